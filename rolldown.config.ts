@@ -19,7 +19,7 @@ const browser = defineConfig({
   resolve: {
     alias: {
       'msgpackr/index-no-eval': fileURLToPath(new URL('src/browser/msgpack.ts', import.meta.url)),
-      '../telemetry/meter.ts': fileURLToPath(new URL('src/browser/meter.ts', import.meta.url)),
+      '../../platform/telemetry/meter.ts': fileURLToPath(new URL('src/browser/meter.ts', import.meta.url)),
     },
     // The packages may be links to a directory elsewhere.
     symlinks: false,
@@ -31,7 +31,7 @@ const browser = defineConfig({
     // The maps include the sources, because a node serves only this directory.
     sourcemap: true,
     comments: { legal: true, annotation: false, jsdoc: false },
-    // src/http/files.ts knows by it what never changes.
+    // src/api/http/static/files.ts knows by it what never changes.
     chunkFileNames: '[name]-[hash].js',
     hashCharacters: 'hex',
     codeSplitting: { groups: [{ name: 'store', tags: ['$initial'] }] },
@@ -62,7 +62,7 @@ const command = defineConfig({
     sourcemap: true,
     // The package has the sources.
     sourcemapExcludeSources: true,
-    // Two levels below dist, where src/store/serving.ts expects to be when it looks for dist/browser.
+    // Two levels below dist, where src/platform/builds.ts expects to be.
     chunkFileNames: 'chunks/[name].js',
   },
 });

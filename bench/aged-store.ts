@@ -16,13 +16,13 @@ import type { OrderedStore } from '../crdts/store.ts';
 import { addToCounter } from '../crdts/types/counter.ts';
 import { decodeValue, encodeValue, setRegister } from '../crdts/types/register.ts';
 import type { Value } from '../crdts/value.ts';
-import { pathOfNode } from '../src/cluster/node-record.ts';
+import { pathOfNode } from '../src/core/cluster/node-record.ts';
 import { open, type Role } from '../src/index.ts';
-import { now } from '../src/node/node.ts';
-import { roleInNode } from '../src/replica/roles.ts';
-import { Replica } from '../src/replica/replica.ts';
-import { openLmdb } from '../src/storage/lmdb/lmdb.ts';
-import { sha256 } from '../src/system/hash.ts';
+import { now } from '../src/runtime/node/node.ts';
+import { roleInNode } from '../src/core/replica/roles.ts';
+import { Replica } from '../src/core/replica/replica.ts';
+import { openLmdb } from '../src/platform/storage/lmdb/lmdb.ts';
+import { sha256 } from '../src/platform/system/hash.ts';
 
 export const VISITS = 'visits';
 

@@ -1,6 +1,6 @@
 /** Live rows and queries beside TinyBase. Both keep their data in memory, and the time ends when every listener has run. */
 import { createQueries, createStore } from 'tinybase';
-import { collection, defineCollection } from '../src/collections/index.ts';
+import { collection, defineCollection } from '../src/app/collections/index.ts';
 import { open } from '../src/index.ts';
 import { type Effort, type Figures, type Group, inChild, inTurns, median, type Row, rowOf } from './harness.ts';
 

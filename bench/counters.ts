@@ -1,6 +1,6 @@
 /** One counter that three nodes, each connected to both others, add to at the same time: exact, and cheap. */
 import { Child, type Effort, type Group, type Row, withDirectory } from './harness.ts';
-import { openLmdb } from '../src/storage/lmdb/lmdb.ts';
+import { openLmdb } from '../src/platform/storage/lmdb/lmdb.ts';
 import { addUp, counted, linkBytes, PEER, start, stop, synced } from './peer.ts';
 
 const NODES = 3;

@@ -13,8 +13,8 @@ import {
   heartbeatDelayMs,
   type DetectorOptions,
   type LivenessState,
-} from '../src/cluster/detector.ts';
-import { Random } from '../src/testing/random.ts';
+} from '../src/core/cluster/detector.ts';
+import { Random } from '../src/testing/kit/random.ts';
 
 // ---------------------------------------------------------------- what can be late, and how
 

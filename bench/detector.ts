@@ -9,7 +9,7 @@
  * Time is simulated, so the figures depend on the seed alone, not on the machine. Exits with 1 when a target is missed.
  */
 import { parseArgs } from 'node:util';
-import { DETECTOR_PRESETS } from '../src/cluster/detector.ts';
+import { DETECTOR_PRESETS } from '../src/core/cluster/detector.ts';
 import { FAULTS, type Found, QUIET, Simulation, type Trace } from './detector-traces.ts';
 
 const { values } = parseArgs({

@@ -2,7 +2,7 @@
 import { readdirSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import * as Y from 'yjs';
-import { HearsayProvider } from '../src/documents/yjs.ts';
+import { HearsayProvider } from '../src/app/documents/yjs.ts';
 import { open } from '../src/index.ts';
 import { madeUpTrace, realTrace, type Trace } from './editing.ts';
 import { type Effort, type Figures, type Group, inChild, inTurns, type Row, withDirectory } from './harness.ts';

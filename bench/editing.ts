@@ -10,7 +10,7 @@ import { gunzipSync } from 'node:zlib';
 import { actorFrom } from '../crdts/dot.ts';
 import type { List } from '../crdts/handles.ts';
 import { Replica } from '../crdts/replica.ts';
-import { Random } from '../src/testing/random.ts';
+import { Random } from '../src/testing/kit/random.ts';
 
 export interface Trace {
   readonly isReal: boolean;

@@ -4,7 +4,7 @@
  * Time is from before the store is opened, its code loaded as that of the others is, until both know that they have the same, against raw lmdb that puts as many
  * records of that size in batches of 1,000. Memory is measured in runs of their own, since garbage is collected all along.
  */
-import { generateKey } from '../src/auth/key.ts';
+import { generateKey } from '../src/platform/auth/key.ts';
 import { countOf, LARGE, nameOf, OTHERS, type Shape, USUAL } from './data.ts';
 import {
   Child,

@@ -10,7 +10,7 @@
  * Fifty: members in this process, with networks and disks between them that take a while (simulated.ts).
  */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { generateKey } from '../src/auth/key.ts';
+import { generateKey } from '../src/platform/auth/key.ts';
 import { USUAL } from './data.ts';
 import { type Effort, type Figures, type Group, inChild, inTurns, median, type Row } from './harness.ts';
 import { allEqual, type Member, withMembers } from './members.ts';

@@ -1,6 +1,6 @@
 /** Opening a store up to the first read, by how much is in it. What is read was written a moment ago, so it is in memory. */
 import { statSync } from 'node:fs';
-import { openLmdb } from '../src/storage/lmdb/lmdb.ts';
+import { openLmdb } from '../src/platform/storage/lmdb/lmdb.ts';
 import { open, type Store } from '../src/index.ts';
 import { USUAL } from './data.ts';
 import { type Effort, type Figures, type Group, inChild, inTurns, type Row, withDirectory } from './harness.ts';

@@ -4,7 +4,7 @@ import { readFileSync } from 'node:fs';
 import { setTimeout } from 'node:timers/promises';
 import { WebSocket } from 'ws';
 import { type Durability, open, type OpenOptions, type Pace, type Store } from '../src/index.ts';
-import type { Level } from '../src/quorum/levels.ts';
+import type { Level } from '../src/core/quorum/levels.ts';
 import { checked, timeReplacing, VALUE } from './agreement-clients.ts';
 import { outstanding, randomKeys, randomValues, type Shape } from './data.ts';
 

@@ -13,8 +13,8 @@ import { Child, type Effort, type Figures, type Group, inTurns, median, type Row
 import { allEqual, type Member, withMembers } from './members.ts';
 import { linkBytes, refreshRepeatedly, writeOutstanding } from './peer.ts';
 import { echoSealed, receive, SEAL } from './seal.ts';
-import type { Level } from '../src/quorum/levels.ts';
-import { generateKey } from '../src/auth/key.ts';
+import type { Level } from '../src/core/quorum/levels.ts';
+import { generateKey } from '../src/platform/auth/key.ts';
 
 const OUTSTANDING = 256;
 /** Of echoes and reads, the first are slower: code is not compiled yet. */

@@ -7,8 +7,8 @@ import { once } from 'node:events';
 import { createServer, type Server } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { WebSocket, WebSocketServer } from 'ws';
-import { decodeMessage } from '../src/protocol/codec.ts';
-import type { Message } from '../src/protocol/messages.ts';
+import { decodeMessage } from '../src/core/protocol/codec.ts';
+import type { Message } from '../src/core/protocol/messages.ts';
 
 export class Relay {
   readonly #upstream: string;

@@ -5,16 +5,16 @@
  * it. Under load several messages share a frame, and many records share a message, so records a second suffer less; they
  * are what has a limit, and these rows have none.
  *
- * Besides, what both ciphers that are in question cost on this machine: see the head of src/transport/noise.ts.
+ * Besides, what both ciphers that are in question cost on this machine: see the head of src/platform/transport/noise.ts.
  */
 import { createCipheriv, randomBytes } from 'node:crypto';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { setImmediate as turn } from 'node:timers/promises';
-import type { Connection } from '../src/transport/contract.ts';
-import { sealAsDialer, SealListener, type SealSelf } from '../src/transport/seal.ts';
-import { attachSyncServer, dialWebSocket } from '../src/transport/ws.ts';
-import { ClusterKey } from '../src/auth/key.ts';
+import type { Connection } from '../src/platform/transport/contract.ts';
+import { sealAsDialer, SealListener, type SealSelf } from '../src/platform/transport/seal.ts';
+import { attachSyncServer, dialWebSocket } from '../src/platform/transport/ws.ts';
+import { ClusterKey } from '../src/platform/auth/key.ts';
 import { Child, type Effort, type Figures, type Group, inChild, inTurns, type Row } from './harness.ts';
 
 export const SEAL = import.meta.url;

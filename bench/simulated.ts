@@ -6,17 +6,17 @@
  * The simulator of the tests looks for what is wrong and is made for a handful of nodes; this is made for many, and for
  * counting.
  */
-import type { Effect, LinkId, Now } from '../src/protocol/terms.ts';
+import type { Effect, LinkId, Now } from '../src/core/protocol/terms.ts';
 import { createHash } from 'node:crypto';
 import { Reader } from '../crdts/bytes.ts';
 import { Handles } from '../crdts/handles.ts';
 import { MemoryStore } from '../crdts/memory.ts';
 import { PATH_BYTES_MAX } from '../crdts/path.ts';
 import { readRecords } from '../crdts/record.ts';
-import { decodeFrame } from '../src/protocol/codec.ts';
-import { roleInNode } from '../src/replica/roles.ts';
-import { Replica } from '../src/replica/replica.ts';
-import { Random } from '../src/testing/random.ts';
+import { decodeFrame } from '../src/core/protocol/codec.ts';
+import { roleInNode } from '../src/core/replica/roles.ts';
+import { Replica } from '../src/core/replica/replica.ts';
+import { Random } from '../src/testing/kit/random.ts';
 
 export const SIMULATED = import.meta.url;
 

@@ -4,7 +4,7 @@
  * cluster grows.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { generateKey } from '../src/auth/key.ts';
+import { generateKey } from '../src/platform/auth/key.ts';
 import { USUAL } from './data.ts';
 import {
   type Child,

@@ -11,7 +11,7 @@
  */
 import { open as openRaw } from 'lmdb';
 import { Writer as ByteWriter } from '../crdts/bytes.ts';
-import { sha256 } from '../src/system/hash.ts';
+import { sha256 } from '../src/platform/system/hash.ts';
 import { open } from '../src/index.ts';
 import { countOf, LARGE, nameOf, OTHERS, outstanding, randomKeys, randomValues, type Shape, USUAL } from './data.ts';
 import {

@@ -1,7 +1,7 @@
 /** Parses command-line values, durations and counts. A value that could not be stored exactly is rejected. */
 import { readFileSync } from 'node:fs';
 import { InvalidArgumentError } from 'commander';
-import { parseJson } from '../src/client/index.ts';
+import { parseJson } from '../src/api/client/index.ts';
 import { type Failure, usageFailure } from './failure.ts';
 import { type Json, note } from './output.ts';
 import { refuseInputInShell } from './shell/session.ts';

@@ -4,7 +4,7 @@
  */
 import { type IncomingMessage, request as httpRequest } from 'node:http';
 import { request as httpsRequest } from 'node:https';
-import { Client, ClientError, type Fetch, nodeUrl } from '../src/client/index.ts';
+import { Client, ClientError, type Fetch, nodeUrl } from '../src/api/client/index.ts';
 import { usageFailure } from './failure.ts';
 import { oneLine, paint } from './output.ts';
 import { isLoopbackHost } from './platform.ts';

@@ -2,7 +2,7 @@
  * Displays Yjs and Automerge documents: as text or JSON if the node has the library, otherwise as a size and
  * modification time. Their stored form, binary fields in a map, is not readable.
  */
-import type { StoredDocument } from '../src/client/index.ts';
+import type { StoredDocument } from '../src/api/client/index.ts';
 import { jsonText } from './controls.ts';
 import { bytesText } from './format.ts';
 import type { Json } from './output.ts';

@@ -1,5 +1,5 @@
 /** Compact, human-readable formats for numbers, durations and node names. */
-import type { Member } from '../src/client/index.ts';
+import type { Member } from '../src/api/client/index.ts';
 import { harmlessLine } from './controls.ts';
 import { oneLine } from './output.ts';
 

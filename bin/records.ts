@@ -1,5 +1,5 @@
 /** Human-readable formats for records, events and times, and paginated listings of them. */
-import type { NamedDot, RecordPlace } from '../src/client/index.ts';
+import type { NamedDot, RecordPlace } from '../src/api/client/index.ts';
 import { jsonText } from './controls.ts';
 import { isTerminal, type Json, note, oneLine, paint, table, valueCell } from './output.ts';
 

@@ -6,7 +6,7 @@
  *     const status = await source.client.status();
  */
 import { setImmediate } from 'node:timers/promises';
-import { Client, type Fetch, type Query, type RemoteSpace, type SendOptions } from '../src/client/index.ts';
+import { Client, type Fetch, type Query, type RemoteSpace, type SendOptions } from '../src/api/client/index.ts';
 import { connect, type NodeAddress } from './client.ts';
 import { jsonText } from './controls.ts';
 import { EXIT, Failure } from './failure.ts';

@@ -1,5 +1,5 @@
 /** Finds the types stored at a key or field. It fetches only names, so the cost does not depend on the values' size. */
-import { keySegment, type Query } from '../src/client/index.ts';
+import { keySegment, type Query } from '../src/api/client/index.ts';
 import { type SourceOptions, sourceOf } from './source.ts';
 
 /**

@@ -1,5 +1,5 @@
 /** Requests of the commands for agreed keys and queues. */
-import { type Client, ClientError, type Query } from '../src/client/index.ts';
+import { type Client, ClientError, type Query } from '../src/api/client/index.ts';
 import { connect } from './client.ts';
 import { EXIT, Failure, HINTS } from './failure.ts';
 import { isTerminal, print, printJson, table } from './output.ts';

@@ -31,7 +31,7 @@ import { crc32 } from './crc32.ts';
  */
 const PART_BYTES = 500_000;
 
-/** The timestamp of a tentative event in a draft (src/store/draft.ts). */
+/** The timestamp of a tentative event in a draft (src/api/store/space/draft.ts). */
 const DRAFT_TIME = Number.MAX_SAFE_INTEGER;
 
 /** Identifies one event in the log, which holds a chunk or a part of one. */

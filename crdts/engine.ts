@@ -10,10 +10,10 @@
  *   contexts.
  * - An index of expiry times, and the operations that repair a replica that has lost events.
  *
- * src/replica adds sync streams, fingerprints and durability around this class, but has no join or index of its own.
+ * src/core/replica adds sync streams, fingerprints and durability around this class, but has no join or index of its own.
  *
  * In storage, each key starts with a letter for its kind and a two-byte shard number, which is 0. A named space
- * puts a prefix before these keys (src/spaces/keys.ts). A *row* is a record as it is stored.
+ * puts a prefix before these keys (src/core/spaces/keys.ts). A *row* is a record as it is stored.
  *
  *     r path → row            records
  *     n path …                the dots of large counters (large-counters.ts)

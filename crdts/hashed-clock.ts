@@ -3,7 +3,7 @@
  * clocks.
  *
  * The hash of a clock is the sum of one hash per actor. So the order of actors does not matter, a subset of actors can
- * be compared (src/repair/digest.ts), and a `HashedClock` rehashes only the actors that changed.
+ * be compared (src/core/repair/digest.ts), and a `HashedClock` rehashes only the actors that changed.
  *
  * The hash is not cryptographic, so a collision could be forged. That is acceptable because actor ids are random and
  * peers are members, which are trusted.

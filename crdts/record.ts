@@ -44,7 +44,7 @@ export interface Entry {
   readonly body: Uint8Array;
   /**
    * For a live dot, the wall clock time in ms at which it expires, or 0 for never. For a tombstone, the timestamp of the
-   * newest value that it deleted, or 0 if it does not say (src/replica/writing.ts).
+   * newest value that it deleted, or 0 if it does not say (src/core/replica/writing.ts).
    */
   readonly expires: number;
 }

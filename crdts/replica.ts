@@ -8,7 +8,7 @@
  * Merging is commutative, associative and idempotent. Changes may be sent twice, late, or through a third replica.
  *
  * Each delete leaves a tombstone of about 20 bytes, which stays until the app calls `forget`. A durable node
- * (src/replica) adds streams, pushes, and a membership table with which it drops tombstones automatically.
+ * (src/core/replica) adds streams, pushes, and a membership table with which it drops tombstones automatically.
  */
 import { fromByteString, Reader, refuseUnless, Writer } from './bytes.ts';
 import { checkRecord } from './check.ts';

@@ -2,7 +2,7 @@
  * The contract of the ordered key-value store that an engine runs on.
  *
  * The engine is synchronous, so reads are too. They see every earlier write, durable or not. Durability is outside this
- * contract: src/storage adds `commit`.
+ * contract: src/platform/storage adds `commit`.
  *
  * Keys are *byte strings*: JavaScript strings with one char (code 0–255) per byte. They compare in byte order with `<`,
  * work as Map keys, are immutable, and need no conversion for ASCII.

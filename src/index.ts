@@ -2,7 +2,7 @@
 /**
  * `hearsay`: a replicated key-value store whose values are CRDTs. Start with `open`.
  */
-export type { LinkStatus, Pace, PeerReport, PeerState, Role } from './protocol/terms.ts';
+export type { LinkStatus, Pace, PeerReport, PeerState, Role } from './core/protocol/terms.ts';
 export type {
   ActorReport,
   BucketDigests,
@@ -33,7 +33,7 @@ export type {
   ReplacedValue,
   SeenChain,
   WaitsFor,
-} from './inspect/reports.ts';
+} from './core/inspect/reports.ts';
 export { HearsayError } from '../crdts/error.ts';
 export type { ErrorCode } from '../crdts/error-code.ts';
 export type {
@@ -51,7 +51,7 @@ export type {
   Thing,
   TtlOption,
 } from '../crdts/handles.ts';
-export type { AppStore } from './store/app-store.ts';
+export type { AppStore } from './api/store/app-store.ts';
 export type { OrderedStore, RangeOptions } from '../crdts/store.ts';
 export type { Storable, Value } from '../crdts/value.ts';
 export type {
@@ -74,7 +74,7 @@ export type {
   QueuedJob,
   QueueWorker,
   WorkOptions,
-} from './coordination/coordination.ts';
+} from './runtime/coordination/coordination.ts';
 export type {
   AgreementOperator,
   AgreementReport,
@@ -82,20 +82,20 @@ export type {
   InitOptions,
   QueueDepth,
   RecoverOptions,
-} from './coordination/operator.ts';
-export type { DetectorOptions } from './cluster/detector.ts';
-export type { MemberEntry, MemberStatus } from './cluster/membership.ts';
-export type { ListedToken, TokenEntry } from './cluster/tokens.ts';
-export type { SpaceReader } from './replica/rules/reader.ts';
-export type { AnyRule, BatchRule, ProposedWrite, ReadingRule, Rule } from './replica/rules/rule.ts';
-export type { AppClaims } from './cluster/grants.ts';
-export type { Receipt, ReplicatedOptions, Replication, Write } from './node/write.ts';
-export { type Compacted, compact, type CompactOptions } from './backup/compact.ts';
-export type { Lost } from './backup/salvage.ts';
-export type { ExportedItem } from './backup/export.ts';
-export type { ImportResult } from './backup/import.ts';
-export type { BackupOptions } from './backup/backup.ts';
-export type { BackupSpaces } from './backup/format.ts';
+} from './runtime/coordination/operator.ts';
+export type { DetectorOptions } from './core/cluster/detector.ts';
+export type { MemberEntry, MemberStatus } from './core/cluster/membership.ts';
+export type { ListedToken, TokenEntry } from './core/cluster/tokens.ts';
+export type { SpaceReader } from './core/replica/rules/reader.ts';
+export type { AnyRule, BatchRule, ProposedWrite, ReadingRule, Rule } from './core/replica/rules/rule.ts';
+export type { AppClaims } from './core/cluster/grants.ts';
+export type { Receipt, ReplicatedOptions, Replication, Write } from './runtime/node/write.ts';
+export { type Compacted, compact, type CompactOptions } from './runtime/backup/compact.ts';
+export type { Lost } from './runtime/backup/salvage.ts';
+export type { ExportedItem } from './runtime/backup/export.ts';
+export type { ImportResult } from './runtime/backup/import.ts';
+export type { BackupOptions } from './runtime/backup/backup.ts';
+export type { BackupSpaces } from './runtime/backup/format.ts';
 export {
   type BackupInfo,
   backupInfo,
@@ -105,29 +105,35 @@ export {
   restore,
   type RestoreOptions,
   type RestoreProgress,
-} from './backup/restore.ts';
-export type { JournalOptions, ListenOptions, OpenOptions, SwarmOptions, TokenFunction } from './node/options.ts';
-export type { SignInStatus } from './node/sign-in.ts';
-export type { DestroyOptions } from './store/destroying.ts';
-export type { DiscoveryStatus, Sighting } from './discovery/contract.ts';
-export { type Nearby, nearby, type NearbyOptions } from './discovery/nearby.ts';
-export type { Durability, Snapshot, Storage } from './storage/contract.ts';
-export { type ClusterKey, generateKey, parseKey } from './auth/key.ts';
-export { type IssueOptions, issueToken } from './auth/issuer.ts';
-export type { SpaceStatus } from './node/space-leaves/space-leaf.ts';
-export type { SpaceRight } from './cluster/grants.ts';
-export type { Invitation } from './auth/invitation.ts';
-export { type KeySource, loadKey, saveKey } from './auth/key-file.ts';
-export type { ContentsOptions, Inspector } from './store/inspector.ts';
-export type { Log, Logger } from './node/logger.ts';
-export type { MeshStatus } from './node/mesh.ts';
-export type { TargetStatus } from './node/target.ts';
-export type { PeersStatus } from './node/network.ts';
-export type { Level } from './quorum/levels.ts';
-export { type OpenReadOnlyOptions, openReadOnly, type ReadOnlyStore } from './store/read-only.ts';
-export type { MemberReport, ReplicaStatus } from './replica/contract.ts';
-export type { ClockTrouble } from './replica/wall-clock.ts';
-export type { Scope } from './node/scope.ts';
+} from './runtime/backup/restore.ts';
+export type {
+  JournalOptions,
+  ListenOptions,
+  OpenOptions,
+  SwarmOptions,
+  TokenFunction,
+} from './runtime/options/options.ts';
+export type { SignInStatus } from './runtime/leaves/sign-in.ts';
+export type { DestroyOptions } from './api/store/destroying.ts';
+export type { DiscoveryStatus, Sighting } from './platform/discovery/contract.ts';
+export { type Nearby, nearby, type NearbyOptions } from './platform/discovery/nearby.ts';
+export type { Durability, Snapshot, Storage } from './platform/storage/contract.ts';
+export { type ClusterKey, generateKey, parseKey } from './platform/auth/key.ts';
+export { type IssueOptions, issueToken } from './platform/auth/issuer.ts';
+export type { SpaceStatus } from './runtime/spaces/leaves/space-leaf.ts';
+export type { SpaceRight } from './core/cluster/grants.ts';
+export type { Invitation } from './platform/auth/invitation.ts';
+export { type KeySource, loadKey, saveKey } from './platform/auth/key-file.ts';
+export type { ContentsOptions, Inspector } from './api/store/space/inspector.ts';
+export type { Log, Logger } from './runtime/node/logger.ts';
+export type { MeshStatus } from './runtime/mesh/mesh.ts';
+export type { TargetStatus } from './runtime/mesh/target.ts';
+export type { PeersStatus } from './runtime/mesh/network.ts';
+export type { Level } from './core/quorum/levels.ts';
+export { type OpenReadOnlyOptions, openReadOnly, type ReadOnlyStore } from './api/store/read-only.ts';
+export type { MemberReport, ReplicaStatus } from './core/replica/contract.ts';
+export type { ClockTrouble } from './core/replica/wall-clock.ts';
+export type { Scope } from './runtime/node/scope.ts';
 export {
   type Copies,
   type ExportOptions,
@@ -140,9 +146,16 @@ export {
   type StoreStatus,
   type SyncedOptions,
   type TokenOptions,
-} from './store/store.ts';
-export { open } from './store/open.ts';
-export type { ListSpacesOptions, Placement, SpaceChange, SpacesOperator, SpacesWait } from './http/api-spaces.ts';
-export type { LeafStatus } from './store/standing.ts';
-export type { Session, View, WriteOptions } from './store/view.ts';
-export type { ListingBegins, ListingEnds, Watch, WatchChange, WatchItem, WatchOptions } from './store/watch.ts';
+} from './api/store/store.ts';
+export { open } from './api/store/open.ts';
+export type { ListSpacesOptions, Placement, SpaceChange, SpacesOperator, SpacesWait } from './api/types/api-spaces.ts';
+export type { LeafStatus } from './api/store/space/readiness.ts';
+export type { Session, View, WriteOptions } from './api/store/space/view.ts';
+export type {
+  ListingBegins,
+  ListingEnds,
+  Watch,
+  WatchChange,
+  WatchItem,
+  WatchOptions,
+} from './api/store/space/watch.ts';

@@ -1,5 +1,5 @@
 /** `hearsay agreed`: reads and writes agreed keys. */
-import { keySegment, toJson } from '../../src/client/index.ts';
+import { keySegment, toJson } from '../../src/api/client/index.ts';
 import { parseValue } from '../arguments.ts';
 import { connect } from '../client.ts';
 import { EXIT, Failure } from '../failure.ts';

@@ -1,5 +1,5 @@
 /** `hearsay agreement`: turns agreement on, shows its status, changes the voters, and recovers from a lost majority. */
-import type { AgreementReport, Client, Member } from '../../src/client/index.ts';
+import type { AgreementReport, Client, Member } from '../../src/api/client/index.ts';
 import { agreementFacts, agreementProblemsOf } from '../agreement-text.ts';
 import { connect } from '../client.ts';
 import { confirm } from '../confirm.ts';

@@ -1,5 +1,5 @@
 /** `hearsay clock`: the events that a node has seen, by actor and node. `--diff URL` compares two nodes' clocks. */
-import type { ActorReport, ClockAnswer } from '../../src/client/index.ts';
+import type { ActorReport, ClockAnswer } from '../../src/api/client/index.ts';
 import { EXIT } from '../failure.ts';
 import { note, print, printJson } from '../output.ts';
 import { itemsOf, type PageOptions, rowsText, writerText } from '../records.ts';

@@ -1,5 +1,5 @@
 /** The cluster commands: listing, inviting and removing members, and managing keys and tokens. */
-import { type Client, ClientError, type ListedToken, type Member, type Status } from '../../src/client/index.ts';
+import { type Client, ClientError, type ListedToken, type Member, type Status } from '../../src/api/client/index.ts';
 import { generateKey, type Invitation, loadKey, saveKey, type SpaceRight } from '../../src/index.ts';
 import { connect, type NodeAddress, parseNodeUrl } from '../client.ts';
 import { confirm } from '../confirm.ts';

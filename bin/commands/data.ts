@@ -1,5 +1,5 @@
 /** The commands that read values: `get` and `ls`. docs/reference/HTTP.md describes the responses. */
-import { ClientError, keySegment, type Query, type StoredDocument } from '../../src/client/index.ts';
+import { ClientError, keySegment, type Query, type StoredDocument } from '../../src/api/client/index.ts';
 import { parseValue } from '../arguments.ts';
 import { jsonText } from '../controls.ts';
 import { apart, documentText, summary } from '../documents.ts';

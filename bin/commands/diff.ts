@@ -6,7 +6,13 @@
  * lost events, and clocks cannot show which. `--deep` then compares all contents, first by the digests of 256 buckets
  * and then record by record.
  */
-import type { BucketDigests, ClockAnswer, Differences, RecordDigest, RecordDigests } from '../../src/client/index.ts';
+import type {
+  BucketDigests,
+  ClockAnswer,
+  Differences,
+  RecordDigest,
+  RecordDigests,
+} from '../../src/api/client/index.ts';
 import { EXIT } from '../failure.ts';
 import { note, oneLine, print, printJson } from '../output.ts';
 import { Progress } from '../progress.ts';

@@ -1,5 +1,5 @@
 /** `hearsay explain KEY`: shows why a key has its value. Also implements its short form, `get --all-versions`. */
-import { type Explanation, keySegment } from '../../src/client/index.ts';
+import { type Explanation, keySegment } from '../../src/api/client/index.ts';
 import { jsonText } from '../controls.ts';
 import { EXIT, Failure } from '../failure.ts';
 import { namesOf } from '../format.ts';

@@ -1,5 +1,5 @@
 /** `hearsay find`: lists records that have conflicts, are large, or expire soon. */
-import type { Found } from '../../src/client/index.ts';
+import type { Found } from '../../src/api/client/index.ts';
 import { bytesText } from '../format.ts';
 import { note, print, printJson } from '../output.ts';
 import { Progress } from '../progress.ts';

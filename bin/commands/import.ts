@@ -10,7 +10,7 @@
  * line.
  */
 import { stat } from 'node:fs/promises';
-import { parseJson } from '../../src/client/index.ts';
+import { parseJson } from '../../src/api/client/index.ts';
 import { jsonText } from '../controls.ts';
 import { EXIT, Failure, failureOf, usageFailure } from '../failure.ts';
 import { bytesText } from '../format.ts';

@@ -5,7 +5,7 @@
  * and cancels the request if there is none. The node then takes its slots back.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { Client, SpacesSummary } from '../../src/client/index.ts';
+import type { Client, SpacesSummary } from '../../src/api/client/index.ts';
 import { connect } from '../client.ts';
 import { EXIT, Failure } from '../failure.ts';
 import { secondsText } from '../format.ts';

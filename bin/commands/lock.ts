@@ -10,7 +10,7 @@ import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { constants, hostname } from 'node:os';
 import { isatty } from 'node:tty';
-import type { HeldLock } from '../../src/client/index.ts';
+import type { HeldLock } from '../../src/api/client/index.ts';
 import { connect, type NodeAddress } from '../client.ts';
 import { EXIT, Failure } from '../failure.ts';
 import { oneLine } from '../output.ts';

@@ -5,7 +5,7 @@ import { dirname } from 'node:path';
 import { Readable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
 import { backupSince, compact, type Lost, restore, type RestoredSpaces } from '../../src/index.ts';
-import type { Client, VerifyFinding, VerifyProgress, VerifyReport } from '../../src/client/index.ts';
+import type { Client, VerifyFinding, VerifyProgress, VerifyReport } from '../../src/api/client/index.ts';
 import { tableText } from '../agreement-text.ts';
 import { asciiJson, harmlessJson, jsonText } from '../controls.ts';
 import { EXIT, Failure, usageFailure } from '../failure.ts';

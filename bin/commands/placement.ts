@@ -1,6 +1,6 @@
 /** `hearsay placement`: each member's share of the slots, and the unfinished moves, grouped by member. */
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { Client, SpacesSummary, Status } from '../../src/client/index.ts';
+import type { Client, SpacesSummary, Status } from '../../src/api/client/index.ts';
 import { connect } from '../client.ts';
 import { EXIT, Failure } from '../failure.ts';
 import { namerOf } from '../format.ts';

@@ -1,6 +1,6 @@
 /** `hearsay queue`: adds, claims, finishes and lists jobs. */
 import { hostname } from 'node:os';
-import { type AgreementReport, keySegment } from '../../src/client/index.ts';
+import { type AgreementReport, keySegment } from '../../src/api/client/index.ts';
 import { parseValue } from '../arguments.ts';
 import { EXIT, Failure, usageFailure } from '../failure.ts';
 import { type Json, note, oneLine, print, printJson, valueCell } from '../output.ts';

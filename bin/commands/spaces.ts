@@ -1,5 +1,5 @@
 /** `hearsay spaces`: enables, lists, locates and deletes named spaces. */
-import { ClientError } from '../../src/client/index.ts';
+import { ClientError } from '../../src/api/client/index.ts';
 import { connect } from '../client.ts';
 import { confirm } from '../confirm.ts';
 import { jsonText } from '../controls.ts';

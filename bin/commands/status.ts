@@ -4,8 +4,8 @@
  * rest are counted.
  */
 import { stripVTControlCharacters } from 'node:util';
-import type { Link, Member, Status, Target, Usage } from '../../src/client/index.ts';
-import * as diagnosis from '../../src/http/diagnosis.ts';
+import type { Link, Member, Status, Target, Usage } from '../../src/api/client/index.ts';
+import * as diagnosis from '../../src/api/http/diagnosis.ts';
 import { agreementFacts, agreementProblemsOf } from '../agreement-text.ts';
 import { bytesText, equalText, lagText, membershipText, namesOf, secondsText, trafficText } from '../format.ts';
 import { isTerminal, oneLine, paint, print, printJson, table } from '../output.ts';

@@ -8,7 +8,7 @@
  * it prints one line per sample instead.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { Client, Member, Status } from '../../src/client/index.ts';
+import type { Client, Member, Status } from '../../src/api/client/index.ts';
 import { EXIT, Failure, failureOf } from '../failure.ts';
 import { bytesText, countText, equalText, lagText, membershipText, phiText, secondsText, sentence } from '../format.ts';
 import { cutLine, isTerminal, oneLine, paint, printJson, table } from '../output.ts';

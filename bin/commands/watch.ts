@@ -1,6 +1,6 @@
 /** `hearsay watch`: prints changes under a prefix as they happen, and resumes after a broken connection. */
 import { dataOf, type NodeOptions } from '../source.ts';
-import { toJson, type WatchItem } from '../../src/client/index.ts';
+import { toJson, type WatchItem } from '../../src/api/client/index.ts';
 import { connect } from '../client.ts';
 import { jsonText } from '../controls.ts';
 import { kindOf } from '../documents.ts';

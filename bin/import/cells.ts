@@ -10,7 +10,7 @@
  * apostrophe precedes text that a spreadsheet would read as a formula or a number, or that import would read as JSON.
  * The header `~key` marks a file that follows these rules.
  */
-import { fromJson, type Json, parseJson } from '../../src/client/index.ts';
+import { fromJson, type Json, parseJson } from '../../src/api/client/index.ts';
 import type { ExportedItem, Value } from '../../src/index.ts';
 import { escaped, isSteering, jsonText } from '../controls.ts';
 

@@ -54,7 +54,7 @@ async function* readChunks(file: string): AsyncGenerator<Buffer, void> {
   }
 }
 
-/** The first line of a backup, as src/backup/format.ts writes it. */
+/** The first line of a backup, as src/runtime/backup/format.ts writes it. */
 const BACKUP_START = /^hearsay backup \d+\n/;
 
 function checkBackup(file: string, bytes: Buffer): void {

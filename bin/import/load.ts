@@ -1,5 +1,5 @@
 /** Imports a CSV or JSON file: checks all of it, then writes its rows or, with `--dry-run`, shows them. */
-import { type Json, toJson } from '../../src/client/index.ts';
+import { type Json, toJson } from '../../src/api/client/index.ts';
 import type { ImportResult, Value } from '../../src/index.ts';
 import { harmless, jsonText } from '../controls.ts';
 import { usageFailure } from '../failure.ts';

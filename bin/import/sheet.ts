@@ -2,7 +2,7 @@
  * Collects the items of an export into a CSV file with one row per key (cells.ts). The columns are known only after the
  * last item, so the rows are held in memory. The limits are those of import, so that every file can be imported again.
  */
-import type { Json } from '../../src/client/index.ts';
+import type { Json } from '../../src/api/client/index.ts';
 import { EXIT, Failure } from '../failure.ts';
 import { cellOf, type Column, csvLine, headerOf, KEY_HEADER } from './cells.ts';
 import { COLUMNS_MAX, count, FILE_BYTES_MAX, quoted, ROWS_MAX } from './table.ts';

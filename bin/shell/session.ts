@@ -3,7 +3,7 @@
  * few files that reach outside the process (client.ts, source.ts and the readers of standard input) look here.
  */
 import type { Agent } from 'node:http';
-import type { Client } from '../../src/client/index.ts';
+import type { Client } from '../../src/api/client/index.ts';
 import { usageFailure } from '../failure.ts';
 
 export interface Session {

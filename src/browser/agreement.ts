@@ -3,11 +3,11 @@
  * database beside the store's, because tabs load that one into memory.
  */
 import { Reader } from '../../crdts/bytes.ts';
-import { LeafGateway, type LeafParts } from '../coordination/leaf/gateway.ts';
-import type { ViewStorage } from '../coordination/leaf/views.ts';
-import { answered } from '../storage/indexeddb/indexeddb-frames.ts';
-import { invoke, type PageCall } from '../store/coordinating.ts';
-import type { ObserverSlot } from '../store/observer.ts';
+import { LeafGateway, type LeafParts } from '../runtime/coordination/leaf/gateway.ts';
+import type { ViewStorage } from '../runtime/coordination/leaf/views.ts';
+import { answered } from '../platform/storage/indexeddb/indexeddb-frames.ts';
+import { invoke, type PageCall } from '../api/store/features/coordinating.ts';
+import type { ObserverSlot } from '../api/store/space/context.ts';
 
 const TABLE = 'views';
 

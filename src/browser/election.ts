@@ -11,7 +11,7 @@
  * Two tabs may briefly both believe that they lead. This is safe, because the database has one owner
  * (indexeddb-frames.ts): the tab that took it last. The other tab finds out at its next commit and becomes a follower.
  */
-import { soon } from '../system/timers.ts';
+import { soon } from '../platform/system/timers.ts';
 
 /**
  * Time without an answer after which the leader is considered gone. It is longer with locks, where only a hung leader

@@ -2,11 +2,11 @@
  * Removes what a browser keeps of a store: its database, the databases of its files (files/page-database.ts) and of
  * its agreed rows (agreement.ts), and its entries in `localStorage` (rescue.ts, kept-token.ts).
  */
-import { answered, denied } from '../storage/indexeddb/indexeddb-frames.ts';
-import { checkSent, type DestroyOptions, eraseOnce, refuseClosed } from '../store/destroying.ts';
-import type { Emitter } from '../store/emitter.ts';
-import type { ObserverSlot } from '../store/observer.ts';
-import type { StoreEvents, StoreStatus } from '../store/store.ts';
+import { answered, denied } from '../platform/storage/indexeddb/indexeddb-frames.ts';
+import { checkSent, type DestroyOptions, eraseOnce, refuseClosed } from '../api/store/destroying.ts';
+import type { Emitter } from '../api/store/emitter.ts';
+import type { ObserverSlot } from '../api/store/space/context.ts';
+import type { StoreEvents, StoreStatus } from '../api/store/store.ts';
 import { placeOf } from './kept-token.ts';
 import type { MovingHost } from './moving-host.ts';
 

@@ -1,5 +1,5 @@
 /** `store.inspect()` in a browser. The real inspector is loaded on first use, or runs in the leader tab. */
-import type { Inspector, InspectorHost } from '../store/inspector.ts';
+import type { Inspector, InspectorHost } from '../api/store/space/inspector.ts';
 
 type Ask = (method: string, values: readonly unknown[]) => Promise<unknown>;
 
@@ -22,6 +22,6 @@ export function inspectorOf(host: InspectorHost): Inspector {
   type Methods = Record<string, (...values: readonly unknown[]) => unknown>;
   let loading: Promise<Methods> | undefined;
   const load = (): Promise<Methods> =>
-    (loading ??= import('../store/inspector.ts').then(({ Inspector }) => new Inspector(host) as never));
+    (loading ??= import('../api/store/space/inspector.ts').then(({ Inspector }) => new Inspector(host) as never));
   return inspectorBy(async (method, values) => (await load())[method]?.(...values));
 }

@@ -1,8 +1,8 @@
 /**
- * The browser build's replacement for src/telemetry/meter.ts (see rolldown.config.ts). A page is never scraped, so it
+ * The browser build's replacement for src/platform/telemetry/meter.ts (see rolldown.config.ts). A page is never scraped, so it
  * counts only what its status needs and loads no histograms.
  */
-import type { Meter as NodeMeter } from '../telemetry/meter.ts';
+import type { Meter as NodeMeter } from '../platform/telemetry/meter.ts';
 
 const uncounted = { add(): void {}, observe(): void {} };
 

@@ -12,16 +12,21 @@ import { MemoryStore } from '../../crdts/memory.ts';
 import type { Path } from '../../crdts/path.ts';
 import type { Entry } from '../../crdts/record.ts';
 import type { Key } from '../../crdts/store.ts';
-import type { Snapshot } from '../storage/contract.ts';
-import { MemorySnapshot } from '../storage/memory.ts';
-import { type Birth, Database, type DatabaseOptions, isCleared } from '../storage/indexeddb/indexeddb-frames.ts';
-import { type Frame, type Marks, RollingLog } from '../storage/indexeddb/rolling-log.ts';
-import { RemovalNotes } from '../replica/removal-notes.ts';
-import { ClockBases } from '../sync/clock-bases.ts';
-import type { KeyHook } from '../store/observer.ts';
-import type { Watched } from '../store/watches.ts';
-import { savedIdentity } from '../cluster/identity.ts';
-import { pathsOf } from '../replica/holding.ts';
+import type { Snapshot } from '../platform/storage/contract.ts';
+import { MemorySnapshot } from '../platform/storage/memory.ts';
+import {
+  type Birth,
+  Database,
+  type DatabaseOptions,
+  isCleared,
+} from '../platform/storage/indexeddb/indexeddb-frames.ts';
+import { type Frame, type Marks, RollingLog } from '../platform/storage/indexeddb/rolling-log.ts';
+import { RemovalNotes } from '../core/replica/removal-notes.ts';
+import { ClockBases } from '../core/sync/clock-bases.ts';
+import type { KeyHook } from '../api/store/space/context.ts';
+import type { Watched } from '../api/store/space/watches.ts';
+import { savedIdentity } from '../core/cluster/identity.ts';
+import { pathsOf } from '../core/replica/holding.ts';
 
 /** Beyond this many, changed paths are not tracked individually, and watches recheck everything. */
 const CHANGED_MAX = 10_000;

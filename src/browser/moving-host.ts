@@ -7,11 +7,11 @@ import { HearsayError } from '../../crdts/error.ts';
 import type { Lists } from '../../crdts/list-counts.ts';
 import type { Path } from '../../crdts/path.ts';
 import type { Entry } from '../../crdts/record.ts';
-import { checkHandleOptions } from '../node/checks.ts';
-import type { Write } from '../node/write.ts';
-import type { Demand, WritingHost } from '../store/store-host.ts';
-import { observed, type ObserverSlot } from '../store/observer.ts';
-import { positions } from '../store/positions.ts';
+import { checkHandleOptions } from '../runtime/options/checks.ts';
+import type { Write } from '../runtime/node/write.ts';
+import type { Demand, WritingHost } from '../api/store/space/store-host.ts';
+import { observed, type ObserverSlot } from '../api/store/space/context.ts';
+import { positions } from '../api/store/space/positions.ts';
 
 export class MovingHost implements WritingHost {
   readonly slot: ObserverSlot = {};

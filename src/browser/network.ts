@@ -1,19 +1,19 @@
 /**
- * Keeps a page connected, by running a leaf's mesh (node/mesh.ts) over the browser's WebSockets.
+ * Keeps a page connected, by running a leaf's mesh (mesh/mesh.ts) over the browser's WebSockets.
  *
  * Browsers freeze background pages and drop their connections. Network and visibility events are treated only as hints
  * to dial immediately. Only dialling shows whether a node is reachable.
  */
-import type { Connection, DialOnce } from '../transport/contract.ts';
-import { REDIAL_CAP_MS } from '../transport/redial.ts';
-import { isCurrent } from '../cluster/membership.ts';
-import { LATE_DIAL_MS } from '../node/dialler.ts';
-import { type Logger, silent } from '../node/logger.ts';
-import { Mesh, type MeshLink, type Refusal } from '../node/mesh.ts';
-import type { Network, NetworkOptions, PeersStatus } from '../node/network.ts';
-import type { Node } from '../node/node.ts';
-import type { Config } from '../node/options.ts';
-import { provenOf } from '../node/proven.ts';
+import type { Connection, DialOnce } from '../platform/transport/contract.ts';
+import { REDIAL_CAP_MS } from '../platform/transport/redial.ts';
+import { isCurrent } from '../core/cluster/membership.ts';
+import { LATE_DIAL_MS } from '../runtime/mesh/dialler.ts';
+import { type Logger, silent } from '../runtime/node/logger.ts';
+import { Mesh, type MeshLink, type Refusal } from '../runtime/mesh/mesh.ts';
+import type { Network, NetworkOptions, PeersStatus } from '../runtime/mesh/network.ts';
+import type { Node } from '../runtime/node/node.ts';
+import type { Config } from '../runtime/options/options.ts';
+import { provenOf } from '../runtime/leaves/proven.ts';
 import { notInBrowser } from './config.ts';
 
 /** Time limit for one connection attempt. */

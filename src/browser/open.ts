@@ -2,17 +2,17 @@
  * Opens a store in a browser. It is the same store as in Node, with browser storage and WebSocket connections
  * underneath.
  */
-import { memoryStorage } from '../storage/memory.ts';
-import type { Config, OpenOptions } from '../node/options.ts';
-import { LEAF_SPACE_KEY } from '../cluster/identity.ts';
-import { roleInPage } from '../replica/leaf-role.ts';
-import { opened } from '../store/observer.ts';
-import { Store } from '../store/store.ts';
-import type { StoreHost } from '../store/store-host.ts';
+import { memoryStorage } from '../platform/storage/memory.ts';
+import type { Config, OpenOptions } from '../runtime/options/options.ts';
+import { LEAF_SPACE_KEY } from '../core/cluster/identity.ts';
+import { roleInPage } from '../core/replica/leaf-role.ts';
+import { opened } from '../api/store/space/context.ts';
+import { Store } from '../api/store/store.ts';
+import type { StoreHost } from '../api/store/space/store-host.ts';
 import { checkOptions, notInBrowser } from './config.ts';
 import { inspectorOf } from './inspector.ts';
-import type { SealSelf } from '../transport/seal-dialer.ts';
-import { unhex } from '../protocol/terms.ts';
+import type { SealSelf } from '../platform/transport/seal-dialer.ts';
+import { unhex } from '../core/protocol/terms.ts';
 import { keptToken } from './kept-token.ts';
 import { PageNetwork } from './network.ts';
 import { PageStore } from './page-store.ts';
@@ -20,8 +20,8 @@ import { sha256 } from './sha256.ts';
 import { standIns } from './stand-ins.ts';
 import type { OpenStore } from './tab-coordinator.ts';
 import type * as Seal from './seal.ts';
-import { LEAF_OPERATOR, rejectOnLeaf } from '../store/leaf-spaces.ts';
-import type { Platform } from '../store/platform.ts';
+import { LEAF_OPERATOR, rejectOnLeaf } from '../api/store/features/leaf-spaces.ts';
+import type { Platform } from '../api/store/platform.ts';
 import { dialInTheOpen, dialSocket } from './socket.ts';
 
 const randomBytes = (count: number): Uint8Array => crypto.getRandomValues(new Uint8Array(count));

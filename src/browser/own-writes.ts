@@ -15,13 +15,13 @@ import { removalsUnder } from '../../crdts/handles.ts';
 import type { Lists } from '../../crdts/list-counts.ts';
 import type { Path } from '../../crdts/path.ts';
 import type { Entry } from '../../crdts/record.ts';
-import { checkHandleOptions } from '../node/checks.ts';
-import { Commit } from '../node/group-commit.ts';
-import { type Receipt, Write } from '../node/write.ts';
-import type { Demand, WritingHost } from '../store/store-host.ts';
+import { checkHandleOptions } from '../runtime/options/checks.ts';
+import { Commit } from '../runtime/node/group-commit.ts';
+import { type Receipt, Write } from '../runtime/node/write.ts';
+import type { Demand, WritingHost } from '../api/store/space/store-host.ts';
 import { intentOf } from './intent.ts';
 import { isOfRole, type Order } from './tabs.ts';
-import { positions } from '../store/positions.ts';
+import { positions } from '../api/store/space/positions.ts';
 
 /** A write that another tab may have to apply. */
 export interface Kept {

@@ -7,18 +7,18 @@
  */
 import { Handles } from '../../crdts/handles.ts';
 import { endOfPrefix, keyPrefix } from '../../crdts/path.ts';
-import type { ListedToken } from '../cluster/tokens.ts';
-import type { ExportedItem } from '../backup/export.ts';
-import { importItems, type ImportResult } from '../backup/import.ts';
-import { syncUrl } from '../transport/sync-url.ts';
-import { checkPresence } from '../node/checks.ts';
-import type { Config } from '../node/options.ts';
-import type { Replication, Write } from '../node/write.ts';
-import type { PresenceWord } from '../protocol/terms.ts';
-import type { DestroyOptions } from '../store/destroying.ts';
-import type { Inspector } from '../store/inspector.ts';
-import type { WritingHost } from '../store/store-host.ts';
-import { latest } from '../store/latest.ts';
+import type { ListedToken } from '../core/cluster/tokens.ts';
+import type { ExportedItem } from '../runtime/backup/export.ts';
+import { importItems, type ImportResult } from '../runtime/backup/import.ts';
+import { syncUrl } from '../platform/transport/sync-url.ts';
+import { checkPresence } from '../runtime/options/checks.ts';
+import type { Config } from '../runtime/options/options.ts';
+import type { Replication, Write } from '../runtime/node/write.ts';
+import type { PresenceWord } from '../core/protocol/terms.ts';
+import type { DestroyOptions } from '../api/store/destroying.ts';
+import type { Inspector } from '../api/store/space/inspector.ts';
+import type { WritingHost } from '../api/store/space/store-host.ts';
+import { latest } from '../api/store/space/latest.ts';
 import type {
   Copies,
   ExportOptions,
@@ -28,10 +28,10 @@ import type {
   StoreEvents,
   StoreStatus,
   SyncedOptions,
-} from '../store/store.ts';
-import type { Demand } from '../store/store-host.ts';
-import { checkWriteOptions, Session, View, type WriteOptions } from '../store/view.ts';
-import type { Watch, WatchOptions } from '../store/watch.ts';
+} from '../api/store/store.ts';
+import type { Demand } from '../api/store/space/store-host.ts';
+import { checkWriteOptions, Session, View, type WriteOptions } from '../api/store/space/view.ts';
+import type { Watch, WatchOptions } from '../api/store/space/watch.ts';
 import { notInBrowser } from './config.ts';
 import { until } from './following.ts';
 import { inspectorBy } from './inspector.ts';
@@ -223,7 +223,7 @@ export class PageStore extends Handles<Write> implements Shown {
     await this.flush();
     if (this.#at.elsewhere === null) return yield* this.#at.open().export(options);
     const snapshot = this.#at.elsewhere.mirror.snapshot();
-    const { exportedItems } = await import('../backup/export.ts');
+    const { exportedItems } = await import('../runtime/backup/export.ts');
     yield* exportedItems(snapshot, options.prefix ?? '', options.signal);
   }
 

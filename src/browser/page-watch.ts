@@ -4,7 +4,7 @@
  * the beginning, because the app treats any key that a listing omits as deleted.
  */
 import { HearsayError } from '../../crdts/error.ts';
-import type { Watch, WatchItem, WatchOptions } from '../store/watch.ts';
+import type { Watch, WatchItem, WatchOptions } from '../api/store/space/watch.ts';
 
 export class PageWatch implements AsyncIterableIterator<WatchItem, undefined> {
   readonly #begin: (options: WatchOptions) => Watch;

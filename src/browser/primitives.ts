@@ -16,8 +16,8 @@
 import { equalBytes } from '@noble/ciphers/utils.js';
 import { montgomery } from '@noble/curves/abstract/montgomery.js';
 import { concat } from '../../crdts/bytes.ts';
-import { portableCipher } from '../auth/portable-cipher.ts';
-import type { Primitives } from '../auth/primitives.ts';
+import { portableCipher } from '../platform/auth/portable-cipher.ts';
+import type { Primitives } from '../platform/auth/primitives.ts';
 import { BLOCK_BYTES, sha256 } from './sha256.ts';
 
 const encoder = new TextEncoder();

@@ -19,8 +19,8 @@
  * rest are left out.
  */
 import { fromByteString, toByteString } from '../../crdts/bytes.ts';
-import type { Birth } from '../storage/indexeddb/indexeddb-frames.ts';
-import { soon } from '../system/timers.ts';
+import type { Birth } from '../platform/storage/indexeddb/indexeddb-frames.ts';
+import { soon } from '../platform/system/timers.ts';
 import type { Order } from './tabs.ts';
 
 export interface Rescued {

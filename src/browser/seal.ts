@@ -2,15 +2,15 @@
  * What only a page with a token needs: link encryption (transport/seal.ts), invitations, renewal and signing out. It is one file in
  * the build, so a page that has opened its store can sign out while offline.
  */
-import type { DialOnce } from '../transport/contract.ts';
-import * as dialer from '../transport/seal-dialer.ts';
-import type { SealSelf } from '../transport/seal-dialer.ts';
-import { parseToken, type Token } from '../auth/token.ts';
-import { check } from '../node/checks.ts';
+import type { DialOnce } from '../platform/transport/contract.ts';
+import * as dialer from '../platform/transport/seal-dialer.ts';
+import type { SealSelf } from '../platform/transport/seal-dialer.ts';
+import { parseToken, type Token } from '../platform/auth/token.ts';
+import { check } from '../runtime/options/checks.ts';
 import { browserPrimitives } from './primitives.ts';
 
-export { SignIn, userOf } from '../node/sign-in.ts';
-export { checkAllSent, destroyStore } from '../store/destroying.ts';
+export { SignIn, userOf } from '../runtime/leaves/sign-in.ts';
+export { checkAllSent, destroyStore } from '../api/store/destroying.ts';
 export { destroyPage, guardViews } from './erase.ts';
 export { invitedToken } from './invitation.ts';
 export { TokenRelay } from './token-relay.ts';

@@ -5,7 +5,7 @@
  * reason in a close frame.
  */
 import { HearsayError } from '../../crdts/error.ts';
-import { CLOSE_STATUS, closed, closeText, endOf } from '../transport/close-frame.ts';
+import { CLOSE_STATUS, closed, closeText, endOf } from '../platform/transport/close-frame.ts';
 import {
   BUFFER_BYTES_MAX,
   type Connection,
@@ -14,7 +14,7 @@ import {
   MESSAGE_BYTES_MAX,
   messageTooLong,
   SUBPROTOCOL,
-} from '../transport/contract.ts';
+} from '../platform/transport/contract.ts';
 
 /** How long to wait for the peer to answer a close before treating the connection as closed. */
 const CLOSE_TIMEOUT_MS = 1_000;

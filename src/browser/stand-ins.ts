@@ -3,10 +3,10 @@
  * reject instead of throwing.
  */
 import { HearsayError } from '../../crdts/error.ts';
-import type { Coordinating, QueueWorker } from '../coordination/coordination.ts';
-import type { PageCall } from '../store/coordinating.ts';
-import { isComposing } from '../store/drafting.ts';
-import type { ObserverSlot } from '../store/observer.ts';
+import type { Coordinating, QueueWorker } from '../runtime/coordination/coordination.ts';
+import type { PageCall } from '../api/store/features/coordinating.ts';
+import { isComposing } from '../api/store/space/drafting.ts';
+import type { ObserverSlot } from '../api/store/space/context.ts';
 
 function refuse(): never {
   throw new HearsayError('NotPermitted', 'A leaf cannot manage agreement. Use a member.');

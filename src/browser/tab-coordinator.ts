@@ -8,21 +8,21 @@
  * Invariant: reads show one location or the other, never a mixture. During a move they show the old location.
  */
 import { HearsayError } from '../../crdts/error.ts';
-import type { Storage } from '../storage/contract.ts';
-import { type IndexedDbStorage, openIndexedDb } from '../storage/indexeddb/indexeddb.ts';
-import { denied, isCleared } from '../storage/indexeddb/indexeddb-frames.ts';
-import { soon } from '../system/timers.ts';
-import { DURABLE } from '../node/group-commit.ts';
-import type { Node } from '../node/node.ts';
-import type { Config, TokenFunction } from '../node/options.ts';
-import type { PresenceWord } from '../protocol/terms.ts';
-import { Emitter } from '../store/emitter.ts';
-import type { Store, StoreEvents, StoreStatus, SyncedOptions } from '../store/store.ts';
-import type { WritingHost } from '../store/store-host.ts';
-import { type Observed, type Observer, showEmpty } from '../store/observer.ts';
-import type { Platform } from '../store/platform.ts';
-import { spaceTagOf } from '../quorum/space-tag.ts';
-import { Watches } from '../store/watches.ts';
+import type { Storage } from '../platform/storage/contract.ts';
+import { type IndexedDbStorage, openIndexedDb } from '../platform/storage/indexeddb/indexeddb.ts';
+import { denied, isCleared } from '../platform/storage/indexeddb/indexeddb-frames.ts';
+import { soon } from '../platform/system/timers.ts';
+import { DURABLE } from '../runtime/node/group-commit.ts';
+import type { Node } from '../runtime/node/node.ts';
+import type { Config, TokenFunction } from '../runtime/options/options.ts';
+import type { PresenceWord } from '../core/protocol/terms.ts';
+import { Emitter } from '../api/store/emitter.ts';
+import type { Store, StoreEvents, StoreStatus, SyncedOptions } from '../api/store/store.ts';
+import type { WritingHost } from '../api/store/space/store-host.ts';
+import { type Observed, type Observer, showEmpty } from '../api/store/space/context.ts';
+import type { Platform } from '../api/store/platform.ts';
+import { spaceTagOf } from '../core/quorum/space-tag.ts';
+import { Watches } from '../api/store/space/watches.ts';
 import { Election } from './election.ts';
 import { Following, NOTHING, until } from './following.ts';
 import { Leading, memoryIn } from './leading.ts';

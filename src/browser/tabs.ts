@@ -10,11 +10,11 @@
 import { HearsayError } from '../../crdts/error.ts';
 import type { Dot } from '../../crdts/dot.ts';
 import type { Path } from '../../crdts/path.ts';
-import type { Birth } from '../storage/indexeddb/indexeddb-frames.ts';
-import type { Frame } from '../storage/indexeddb/rolling-log.ts';
-import type { Level } from '../quorum/levels.ts';
-import type { StoreStatus } from '../store/store.ts';
-import type { Runs, UndoNote } from '../store/undo-note.ts';
+import type { Birth } from '../platform/storage/indexeddb/indexeddb-frames.ts';
+import type { Frame } from '../platform/storage/indexeddb/rolling-log.ts';
+import type { Level } from '../core/quorum/levels.ts';
+import type { StoreStatus } from '../api/store/store.ts';
+import type { Runs, UndoNote } from '../api/store/space/undo-note.ts';
 import type { Intent } from './intent.ts';
 
 /**

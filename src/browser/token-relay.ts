@@ -6,7 +6,7 @@
  *
  * The leader prefers the tab that last called `renewToken`, then itself.
  */
-import type { TokenFunction } from '../node/options.ts';
+import type { TokenFunction } from '../runtime/options/options.ts';
 
 /** How long the leader waits for an offer. A closed or frozen tab makes none. */
 const OFFER_MS = 1_000;

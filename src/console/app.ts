@@ -4,7 +4,7 @@
  */
 import type { VNode } from 'preact';
 import { useEffect, useMemo, useState } from 'preact/hooks';
-import { Client } from '../client/index.ts';
+import { Client } from '../api/client/index.ts';
 import { html } from './html.ts';
 import { usePoll } from './poll.ts';
 import { SessionContext, sessionOf } from './session.ts';

@@ -1,7 +1,7 @@
 /** The client and the caller's rights, which the shell provides to every page. */
 import { createContext } from 'preact';
 import { useContext } from 'preact/hooks';
-import type { Client, RemoteSpace, Rights } from '../client/index.ts';
+import type { Client, RemoteSpace, Rights } from '../api/client/index.ts';
 
 export interface Session {
   /** app.ts notices a rejected token or an unreachable node within seconds, so pages need only show the error. */

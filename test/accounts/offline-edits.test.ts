@@ -1,7 +1,7 @@
 /** Of several unsent changes to one row, a rule refuses one. The others stay, as they would have online. */
 import { expect, test } from 'vitest';
-import { refusedActions } from '../../src/accounts/index.ts';
-import { collection, counter, defineCollection, field, rowRules } from '../../src/collections/index.ts';
+import { refusedActions } from '../../src/app/accounts/index.ts';
+import { collection, counter, defineCollection, field, rowRules } from '../../src/app/collections/index.ts';
 import { generateKey, issueToken, type Store } from '../../src/index.ts';
 import { openCluster } from '../support/spaces.ts';
 import { afterEachTidy, openStore, temporaryDir } from '../support/stores.ts';

@@ -2,11 +2,11 @@
 import 'fake-indexeddb/auto';
 import { describe, expect, test, vi } from 'vitest';
 import { WebSocket } from 'ws';
-import { refusedWrites } from '../../src/accounts/index.ts';
-import { WITHHELD_LISTED_MAX, withheldWrites } from '../../src/accounts/withheld.ts';
+import { refusedWrites } from '../../src/app/accounts/index.ts';
+import { WITHHELD_LISTED_MAX, withheldWrites } from '../../src/app/accounts/withheld.ts';
 import { open as openPage } from '../../src/browser/open.ts';
 import { generateKey, type OpenOptions, type Store } from '../../src/index.ts';
-import { sourceOf } from '../../src/live/source.ts';
+import { sourceOf } from '../../src/app/live/source.ts';
 import { eventually } from '../support/eventually.ts';
 import { FakeLocks } from '../support/locks.ts';
 import { afterEachTidy, later, openStore, temporaryDir } from '../support/stores.ts';

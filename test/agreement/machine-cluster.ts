@@ -1,10 +1,10 @@
 /** A few agreement machines in memory. Links and disks are instant unless a test stops them. */
-import { Agreement } from '../../src/agreement/agreement.ts';
-import type { AgreementEffect, Command, MachineOptions } from '../../src/agreement/contract.ts';
-import { keyOf } from '../../src/agreement/table-rows.ts';
-import type { AgreedRow, Answer, Operation } from '../../src/protocol/agreement.ts';
-import type { Now } from '../../src/protocol/terms.ts';
-import { Random } from '../../src/testing/random.ts';
+import { Agreement } from '../../src/core/agreement/agreement.ts';
+import type { AgreementEffect, Command, MachineOptions } from '../../src/core/agreement/contract.ts';
+import { keyOf } from '../../src/core/agreement/table-rows.ts';
+import type { AgreedRow, Answer, Operation } from '../../src/core/protocol/agreement.ts';
+import type { Now } from '../../src/core/protocol/terms.ts';
+import { Random } from '../../src/testing/kit/random.ts';
 
 type Persist = Extract<AgreementEffect, { type: 'persist' }>;
 

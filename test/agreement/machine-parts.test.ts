@@ -1,14 +1,14 @@
 import { describe, expect, it } from 'vitest';
 import { Writer } from '../../crdts/bytes.ts';
-import { Agreement } from '../../src/agreement/agreement.ts';
-import { Lane } from '../../src/agreement/lane.ts';
-import { SortedList } from '../../src/agreement/sorted-list.ts';
-import { Timers } from '../../src/agreement/timers.ts';
-import { Voter } from '../../src/agreement/voter.ts';
-import { writeTableChanges } from '../../src/protocol/agreement-codec.ts';
-import { CHANGES_MAX } from '../../src/protocol/agreement.ts';
-import type { LeaseRow, RowChange, TableChanges } from '../../src/protocol/agreement.ts';
-import { Random } from '../../src/testing/random.ts';
+import { Agreement } from '../../src/core/agreement/agreement.ts';
+import { Lane } from '../../src/core/agreement/lane.ts';
+import { SortedList } from '../../src/core/agreement/sorted-list.ts';
+import { Timers } from '../../src/core/agreement/timers.ts';
+import { Voter } from '../../src/core/agreement/voter.ts';
+import { writeTableChanges } from '../../src/core/protocol/agreement-codec.ts';
+import { CHANGES_MAX } from '../../src/core/protocol/agreement.ts';
+import type { LeaseRow, RowChange, TableChanges } from '../../src/core/protocol/agreement.ts';
+import { Random } from '../../src/testing/kit/random.ts';
 import { Cluster } from './machine-cluster.ts';
 
 function framesOf(lane: Lane): Uint8Array[] {

@@ -1,6 +1,6 @@
 /** What the leader does for waiters and delays: turns that lapse, old tickets, and wall clocks that are wrong. */
 import { describe, expect, it } from 'vitest';
-import { afterTicket, type JobRow, type Operation, type Outcome } from '../../src/protocol/agreement.ts';
+import { afterTicket, type JobRow, type Operation, type Outcome } from '../../src/core/protocol/agreement.ts';
 import { requestId } from '../support/agreement-arbitraries.ts';
 import { Cluster } from './machine-cluster.ts';
 

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import type { Answer, Operation, Outcome } from '../../src/protocol/agreement.ts';
+import type { Answer, Operation, Outcome } from '../../src/core/protocol/agreement.ts';
 import { Cluster } from './machine-cluster.ts';
 import type { Process } from './machine-cluster.ts';
 

@@ -2,10 +2,10 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { Reader, Writer } from '../../crdts/bytes.ts';
-import { changesBetween, Rows } from '../../src/agreement/table-rows.ts';
-import { splitChanges, Table } from '../../src/agreement/table.ts';
-import { readTableChanges, writeTableChanges } from '../../src/protocol/agreement-codec.ts';
-import type { AgreedRow, JobRow, Operation, Outcome, TableChanges } from '../../src/protocol/agreement.ts';
+import { changesBetween, Rows } from '../../src/core/agreement/table-rows.ts';
+import { splitChanges, Table } from '../../src/core/agreement/table.ts';
+import { readTableChanges, writeTableChanges } from '../../src/core/protocol/agreement-codec.ts';
+import type { AgreedRow, JobRow, Operation, Outcome, TableChanges } from '../../src/core/protocol/agreement.ts';
 import { operations, requestId } from '../support/agreement-arbitraries.ts';
 import { runs, SEED } from '../support/effort.ts';
 

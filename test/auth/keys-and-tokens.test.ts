@@ -17,11 +17,11 @@ import { inspect } from 'node:util';
 import fc from 'fast-check';
 import { afterAll, describe, expect, test } from 'vitest';
 import { HearsayError } from '../../crdts/error.ts';
-import { createToken, pskOfClaims, verifyToken } from '../../src/auth/issuer.ts';
-import { ClusterKey, derive, generateKey, parseKey } from '../../src/auth/key.ts';
-import { KEY_VARIABLE, loadKey, loadKeyFile, saveKey } from '../../src/auth/key-file.ts';
-import { nodePrimitives } from '../../src/auth/node-primitives.ts';
-import { CLAIMS_BYTES_MAX, decodeClaims, parseToken, type TokenClaims } from '../../src/auth/token.ts';
+import { createToken, pskOfClaims, verifyToken } from '../../src/platform/auth/issuer.ts';
+import { ClusterKey, derive, generateKey, parseKey } from '../../src/platform/auth/key.ts';
+import { KEY_VARIABLE, loadKey, loadKeyFile, saveKey } from '../../src/platform/auth/key-file.ts';
+import { nodePrimitives } from '../../src/platform/auth/node-primitives.ts';
+import { CLAIMS_BYTES_MAX, decodeClaims, parseToken, type TokenClaims } from '../../src/platform/auth/token.ts';
 
 const dir = mkdtempSync(join(tmpdir(), 'hearsay-trust-'));
 afterAll(() => rmSync(dir, { recursive: true, force: true }));

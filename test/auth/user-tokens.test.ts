@@ -1,10 +1,16 @@
 /** The format of user tokens (version 2), and the options for issuing them. */
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { createToken, type IssueOptions, issueToken, issueUserToken, verifyToken } from '../../src/auth/issuer.ts';
-import { ClusterKey, generateKey } from '../../src/auth/key.ts';
-import { decodeClaims, parseToken } from '../../src/auth/token.ts';
-import { grantIn } from '../../src/cluster/space-grants.ts';
+import {
+  createToken,
+  type IssueOptions,
+  issueToken,
+  issueUserToken,
+  verifyToken,
+} from '../../src/platform/auth/issuer.ts';
+import { ClusterKey, generateKey } from '../../src/platform/auth/key.ts';
+import { decodeClaims, parseToken } from '../../src/platform/auth/token.ts';
+import { grantIn } from '../../src/core/cluster/space-grants.ts';
 import { codeThrown } from '../support/stores.ts';
 
 const key = new ClusterKey(new Uint8Array(32).fill(7));

@@ -10,12 +10,12 @@ import { Engine } from '../../crdts/engine.ts';
 import type { Row } from '../../crdts/record.ts';
 import type { OrderedStore } from '../../crdts/store.ts';
 import { encodeValue } from '../../crdts/types/register.ts';
-import { piecesOf } from '../../src/backup/pieces.ts';
-import { type BackupPiece, type BackupSince, BackupWriter, readBackup } from '../../src/backup/format.ts';
+import { piecesOf } from '../../src/runtime/backup/pieces.ts';
+import { type BackupPiece, type BackupSince, BackupWriter, readBackup } from '../../src/runtime/backup/format.ts';
 import { backupSince, openReadOnly, restore, type Restored, type Store } from '../../src/index.ts';
-import { verify } from '../../src/inspect/verify.ts';
-import { Building } from '../../src/backup/restore.ts';
-import { openLmdb } from '../../src/storage/lmdb/lmdb.ts';
+import { verify } from '../../src/core/inspect/verify.ts';
+import { Building } from '../../src/runtime/backup/restore.ts';
+import { openLmdb } from '../../src/platform/storage/lmdb/lmdb.ts';
 import { afterEachTidy, codeOf, openStore, temporaryDir, until } from '../support/stores.ts';
 import { World, type WireNode } from '../support/wire.ts';
 

@@ -3,12 +3,12 @@ import { existsSync, mkdirSync, readdirSync, statSync, writeFileSync } from 'nod
 import { join } from 'node:path';
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { Client } from '../../src/client/index.ts';
+import { Client } from '../../src/api/client/index.ts';
 import { compact, type ExportedItem, openReadOnly, type Store } from '../../src/index.ts';
-import type { VerifyEvent, VerifyReport } from '../../src/inspect/reports.ts';
-import type { Inspector } from '../../src/store/inspector.ts';
-import { openLmdb } from '../../src/storage/lmdb/lmdb.ts';
-import { lockDirectory } from '../../src/storage/lmdb/lock.ts';
+import type { VerifyEvent, VerifyReport } from '../../src/core/inspect/reports.ts';
+import type { Inspector } from '../../src/api/store/space/inspector.ts';
+import { openLmdb } from '../../src/platform/storage/lmdb/lmdb.ts';
+import { lockDirectory } from '../../src/platform/storage/lmdb/lock.ts';
 import { changeDots } from '../support/dots.ts';
 import { values as anyValue } from '../support/arbitraries.ts';
 import { afterEachTidy, codeOf, openStore, temporaryDir, until } from '../support/stores.ts';

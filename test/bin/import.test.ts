@@ -6,7 +6,7 @@ import type { Failure } from '../../bin/failure.ts';
 import { itemsOf, readTable } from '../../bin/import/load.ts';
 import { Sheet, type SheetItem } from '../../bin/import/sheet.ts';
 import type { TableOptions } from '../../bin/import/table.ts';
-import { toJson } from '../../src/client/index.ts';
+import { toJson } from '../../src/api/client/index.ts';
 import type { Value } from '../../src/index.ts';
 
 type Content = string | Buffer;

@@ -2,7 +2,7 @@
 import { mkdirSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import { Client } from '../../src/client/index.ts';
+import { Client } from '../../src/api/client/index.ts';
 import { generateKey } from '../../src/index.ts';
 import { run, startNode } from '../support/cli-process.ts';
 import { repository } from '../support/package.ts';

@@ -5,7 +5,7 @@ import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { readText } from '../../bin/text-file.ts';
 import { decodeText, encodingOf, textLines } from '../../bin/text.ts';
-import { asciiOf } from '../../src/system/ascii.ts';
+import { asciiOf } from '../../src/platform/system/ascii.ts';
 import { afterEachTidy, temporaryDir } from '../support/stores.ts';
 
 afterEachTidy();

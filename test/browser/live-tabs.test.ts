@@ -4,7 +4,7 @@ import { afterEach, expect, test, vi } from 'vitest';
 import { WebSocket } from 'ws';
 import { open } from '../../src/browser/open.ts';
 import type { OpenOptions, Store } from '../../src/index.ts';
-import { hostOf, sourceOf } from '../../src/live/source.ts';
+import { hostOf, sourceOf } from '../../src/app/live/source.ts';
 import { fakeLocalStorage } from '../support/local-storage.ts';
 import { afterEachTidy, later, openStore, until } from '../support/stores.ts';
 import { startValve, stepsOf, viewOf, writeWithGap } from '../support/valve.ts';

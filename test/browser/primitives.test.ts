@@ -2,7 +2,7 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { browserPrimitives as page } from '../../src/browser/primitives.ts';
-import { nodePrimitives as node } from '../../src/auth/node-primitives.ts';
+import { nodePrimitives as node } from '../../src/platform/auth/node-primitives.ts';
 
 const bytes = (minLength: number, maxLength = minLength): fc.Arbitrary<Uint8Array> =>
   fc.uint8Array({ minLength, maxLength });

@@ -2,7 +2,7 @@
 import 'fake-indexeddb/auto';
 import { expect, test } from 'vitest';
 import { WebSocket } from 'ws';
-import { refusedWrites } from '../../src/accounts/refused.ts';
+import { refusedWrites } from '../../src/app/accounts/refused.ts';
 import { open } from '../../src/browser/open.ts';
 import type { Store } from '../../src/index.ts';
 import { fakeLocalStorage } from '../support/local-storage.ts';

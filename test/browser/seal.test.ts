@@ -8,13 +8,13 @@ import { gzipSync } from 'node:zlib';
 import { build } from 'esbuild';
 import { beforeAll, describe, expect, test } from 'vitest';
 import { AS_SHIPPED } from '../../bench/bundle.ts';
-import type { Connection } from '../../src/transport/contract.ts';
-import { memoryNetwork } from '../../src/transport/memory.ts';
-import { SealListener } from '../../src/transport/seal.ts';
+import type { Connection } from '../../src/platform/transport/contract.ts';
+import { memoryNetwork } from '../support/memory-transport.ts';
+import { SealListener } from '../../src/platform/transport/seal.ts';
 import type * as pageSeal from '../../src/browser/seal.ts';
-import { createToken } from '../../src/auth/issuer.ts';
-import { generateKey } from '../../src/auth/key.ts';
-import type * as pageToken from '../../src/auth/token.ts';
+import { createToken } from '../../src/platform/auth/issuer.ts';
+import { generateKey } from '../../src/platform/auth/key.ts';
+import type * as pageToken from '../../src/platform/auth/token.ts';
 import { Probe } from '../transport/transport.contract.ts';
 
 /** Raising it is a decision: each kilobyte is waited for. */

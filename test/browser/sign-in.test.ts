@@ -2,12 +2,12 @@
 import 'fake-indexeddb/auto';
 import { describe, expect, test, vi } from 'vitest';
 import { WebSocket } from 'ws';
-import { issueToken } from '../../src/auth/issuer.ts';
-import { parseToken } from '../../src/auth/token.ts';
+import { issueToken } from '../../src/platform/auth/issuer.ts';
+import { parseToken } from '../../src/platform/auth/token.ts';
 import { open } from '../../src/browser/open.ts';
-import { filesOf } from '../../src/files/index.ts';
+import { filesOf } from '../../src/app/files/index.ts';
 import { generateKey, type OpenOptions, type Store, type TokenFunction } from '../../src/index.ts';
-import { live, undoHistory } from '../../src/live/index.ts';
+import { live, undoHistory } from '../../src/app/live/index.ts';
 import { openProxied } from '../support/files.ts';
 import { fakeLocalStorage } from '../support/local-storage.ts';
 import { FakeLocks } from '../support/locks.ts';

@@ -3,7 +3,7 @@ import 'fake-indexeddb/auto';
 import { describe, expect, test, vi } from 'vitest';
 import { WebSocket } from 'ws';
 import { open } from '../../src/browser/open.ts';
-import { PageDatabase, resultOf } from '../../src/files/page-database.ts';
+import { PageDatabase, resultOf } from '../../src/app/files/page-database.ts';
 import { generateKey, issueToken, type OpenOptions, type Store } from '../../src/index.ts';
 import { openMember } from '../support/files.ts';
 import { fakeLocalStorage } from '../support/local-storage.ts';

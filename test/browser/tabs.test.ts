@@ -14,7 +14,7 @@ import { Handles, type Host } from '../../crdts/handles.ts';
 import type { Entry } from '../../crdts/record.ts';
 import { editOf, intentOf } from '../../src/browser/intent.ts';
 import { open } from '../../src/browser/open.ts';
-import { openIndexedDb } from '../../src/storage/indexeddb/indexeddb.ts';
+import { openIndexedDb } from '../../src/platform/storage/indexeddb/indexeddb.ts';
 import { generateKey, type HearsayError, type OpenOptions, open as openNode, type Store } from '../../src/index.ts';
 import { eventually } from '../support/eventually.ts';
 import { runs } from '../support/effort.ts';

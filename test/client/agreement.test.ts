@@ -1,6 +1,6 @@
 /** Agreed keys, locks and queues through `hearsay/client`, against a real member. */
 import { expect, test } from 'vitest';
-import { Client, type Fetch } from '../../src/client/index.ts';
+import { Client, type Fetch } from '../../src/api/client/index.ts';
 import { countWaits, soleVoter } from '../support/agreed-http.ts';
 import { afterEachTidy, openStore, until } from '../support/stores.ts';
 

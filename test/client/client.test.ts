@@ -16,10 +16,10 @@ import type { MapHandle } from '../../crdts/handles.ts';
 import { WebSocket } from 'ws';
 import { AS_SHIPPED } from '../../bench/bundle.ts';
 import { PORT_DEFAULT } from '../../bin/arguments.ts';
-import { namesIntoPath } from '../../src/http/path-names.ts';
-import { checkBody, parseTarget, Query } from '../../src/http/request.ts';
-import { findRoute, ROUTES } from '../../src/http/routes.ts';
-import type * as base64 from '../../src/system/base64.ts';
+import { namesIntoPath } from '../../src/api/http/path-names.ts';
+import { checkBody, parseTarget, Query } from '../../src/api/http/request.ts';
+import { findRoute, ROUTES } from '../../src/api/http/routes.ts';
+import type * as base64 from '../../src/platform/system/base64.ts';
 import {
   Client,
   ClientError,
@@ -33,8 +33,8 @@ import {
   type Value,
   type WatchItem,
   type WatchOptions,
-} from '../../src/client/index.ts';
-import { eventsOf } from '../../src/client/events.ts';
+} from '../../src/api/client/index.ts';
+import { eventsOf } from '../../src/api/client/events.ts';
 import { generateKey, type ListedToken as StoreToken, open, type Store, type StoreStatus } from '../../src/index.ts';
 import { type Proxy, startProxy } from '../support/proxy.ts';
 import { findTool } from '../support/tools.ts';
@@ -132,7 +132,7 @@ async function withoutBuffer(): Promise<typeof base64> {
     ...AS_SHIPPED,
     format: 'iife',
     globalName: 'base64',
-    entryPoints: [join(repository, 'src/system/base64.ts')],
+    entryPoints: [join(repository, 'src/platform/system/base64.ts')],
   });
   const global = { btoa, atob, Uint8Array };
   return runInNewContext(`${outputFiles[0]?.text};base64`, global) as typeof base64;
@@ -939,7 +939,7 @@ describe('without Node', () => {
       absWorkingDir: repository,
       format: 'iife',
       globalName: 'hearsay',
-      entryPoints: ['src/client/index.ts'],
+      entryPoints: ['src/api/client/index.ts'],
       // It is loaded on first use.
       external: ['./gateway.ts'],
       metafile: true,
@@ -951,7 +951,9 @@ describe('without Node', () => {
     expect(
       inputs.filter(
         (path) =>
-          !/^(crdts\/|src\/client\/|src\/(http\/(json|path-names)|system\/(base64|network-reason))\.ts)/.test(path),
+          !/^(crdts\/|src\/api\/client\/|src\/(api\/http\/(json|path-names)|platform\/system\/(base64|network-reason))\.ts)/.test(
+            path,
+          ),
       ),
     ).toEqual([]);
     const bytes = gzipSync(outputFiles[0]?.contents ?? '', { level: 9 }).length;
@@ -993,7 +995,7 @@ describe('without Node', () => {
       extends: join(repository, 'tsconfig.json'),
       compilerOptions: { types: [], rootDir: repository },
       include: [],
-      files: [join(repository, 'src/client/index.ts')],
+      files: [join(repository, 'src/api/client/index.ts')],
     };
     writeFileSync(join(folder, 'tsconfig.json'), JSON.stringify(configuration));
     const { failed, output } = await runTool('tsc', ['-p', join(folder, 'tsconfig.json')]);
@@ -1009,7 +1011,7 @@ describe('without Node', () => {
     await build({
       ...AS_SHIPPED,
       absWorkingDir: repository,
-      entryPoints: ['src/client/index.ts'],
+      entryPoints: ['src/api/client/index.ts'],
       write: true,
       outfile: file,
     });

@@ -1,9 +1,9 @@
 /** `hearsay/client` with several URLs, against real members that stop, freeze or lose their responses. */
 import { describe, expect, test } from 'vitest';
 import { WebSocket } from 'ws';
-import { Client, type Fetch, type WatchItem } from '../../src/client/index.ts';
-import { createApi } from '../../src/http/api.ts';
-import { closeHttpServer, createHttpServer, listen } from '../../src/http/server.ts';
+import { Client, type Fetch, type WatchItem } from '../../src/api/client/index.ts';
+import { createApi } from '../../src/api/http/api.ts';
+import { closeHttpServer, createHttpServer, listen } from '../../src/api/http/server/server.ts';
 import { generateKey, type Store } from '../../src/index.ts';
 import { eventually } from '../support/eventually.ts';
 import { type Proxy, startProxy } from '../support/proxy.ts';

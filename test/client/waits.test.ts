@@ -3,8 +3,8 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, describe, expect, test } from 'vitest';
-import { Client, ClientError, type Fetch } from '../../src/client/index.ts';
-import { OPERATIONS_MAX } from '../../src/quorum/operations.ts';
+import { Client, ClientError, type Fetch } from '../../src/api/client/index.ts';
+import { OPERATIONS_MAX } from '../../src/core/quorum/operations.ts';
 import { generateKey, open, type OpenOptions, type Store } from '../../src/index.ts';
 
 const WAIT_MAX_MS = 100;

@@ -2,7 +2,7 @@
  * The failure detector: φ against the definition, the window against a naive one, each guard by itself, and laws over random
  * lives. What whole clusters make of it under lossy links and pauses is measured by bench/detector.ts; a slice of it is here.
  */
-import type { PeerState } from '../../src/protocol/terms.ts';
+import type { PeerState } from '../../src/core/protocol/terms.ts';
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { FAULTS, QUIET, Simulation, type Trace } from '../../bench/detector-traces.ts';
@@ -13,8 +13,8 @@ import {
   FailureDetector,
   heartbeatDelayMs,
   type LivenessState,
-} from '../../src/cluster/detector.ts';
-import { HeartbeatWindow, phiOf, zOf } from '../../src/cluster/phi.ts';
+} from '../../src/core/cluster/detector.ts';
+import { HeartbeatWindow, phiOf, zOf } from '../../src/core/cluster/phi.ts';
 import { SEED } from '../support/effort.ts';
 
 const { lan } = DETECTOR_PRESETS;

@@ -1,8 +1,8 @@
 /** The rule for limits that users share, against a model that only remembers who holds what. */
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { type Claim, FairShare, userOf } from '../../src/cluster/fair-share.ts';
-import { OpenSpaces } from '../../src/node/spaces/open-spaces.ts';
+import { type Claim, FairShare, userOf } from '../../src/core/cluster/fair-share.ts';
+import { OpenSpaces } from '../../src/runtime/spaces/open-spaces.ts';
 import { runs } from '../support/effort.ts';
 import { codeThrown } from '../support/stores.ts';
 

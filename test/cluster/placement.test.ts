@@ -2,7 +2,7 @@
 import { createHash } from 'node:crypto';
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { ownersOf, type Placed, shardOf } from '../../src/cluster/placement.ts';
+import { ownersOf, type Placed, shardOf } from '../../src/core/cluster/placement.ts';
 
 const sha256 = (bytes: Uint8Array): Uint8Array => createHash('sha256').update(bytes).digest();
 

@@ -11,7 +11,7 @@ import {
   type RowOf,
   set,
   storedAs,
-} from '../../src/collections/index.ts';
+} from '../../src/app/collections/index.ts';
 import { openPair } from '../support/pair.ts';
 import { afterEachTidy, codeThrown, later, openStore, until } from '../support/stores.ts';
 

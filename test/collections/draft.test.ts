@@ -1,9 +1,9 @@
 /** The draft behind `useField`, when a write is not accepted. use-field.test.ts covers typing, in a browser. */
 import { expect, test } from 'vitest';
-import { refusedWrites } from '../../src/accounts/index.ts';
-import { collection, type Definition, defineCollection, rowRules } from '../../src/collections/index.ts';
+import { refusedWrites } from '../../src/app/accounts/index.ts';
+import { collection, type Definition, defineCollection, rowRules } from '../../src/app/collections/index.ts';
 import { generateKey, issueToken, type Store } from '../../src/index.ts';
-import { Draft } from '../../src/react/draft.ts';
+import { Draft } from '../../src/app/react/draft.ts';
 import { eventually } from '../support/eventually.ts';
 import { openProxied } from '../support/files.ts';
 import { openCluster } from '../support/spaces.ts';

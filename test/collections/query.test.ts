@@ -1,7 +1,7 @@
 /** Live queries on a collection. */
 import fc from 'fast-check';
 import { expect, test, vi } from 'vitest';
-import { collection, counter, defineCollection, field, type RowOf } from '../../src/collections/index.ts';
+import { collection, counter, defineCollection, field, type RowOf } from '../../src/app/collections/index.ts';
 import { runs } from '../support/effort.ts';
 import { openPair } from '../support/pair.ts';
 import { afterEachTidy, codeThrown, later, openStore } from '../support/stores.ts';

@@ -2,10 +2,10 @@
 import { expect, test } from 'vitest';
 import { keyPrefix, typed } from '../../crdts/path.ts';
 import { removeRecord, setRegister } from '../../crdts/types/register.ts';
-import { defineCollection, rowRules } from '../../src/collections/index.ts';
-import { ID_SUFFIX } from '../../src/collections/rows.ts';
-import { engineOf, RuledCluster } from '../../src/testing/rules.ts';
-import type { SimulatedNode } from '../../src/testing/simulated-node.ts';
+import { defineCollection, rowRules } from '../../src/app/collections/index.ts';
+import { ID_SUFFIX } from '../../src/app/collections/rows.ts';
+import { engineOf, RuledCluster } from '../support/rules/simulate.ts';
+import type { SimulatedNode } from '../../src/testing/core/simulated-node.ts';
 
 const ID = typed(keyPrefix('todos/a'), 'map') + ID_SUFFIX;
 

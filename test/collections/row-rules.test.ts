@@ -2,8 +2,8 @@
 import { expect, test } from 'vitest';
 import * as Y from 'yjs';
 import { z } from 'zod';
-import { refusedWrites } from '../../src/accounts/refused.ts';
-import { Client } from '../../src/client/index.ts';
+import { refusedWrites } from '../../src/app/accounts/refused.ts';
+import { Client } from '../../src/api/client/index.ts';
 import {
   collection,
   counter,
@@ -13,11 +13,11 @@ import {
   rowRules,
   set,
   storedAs,
-} from '../../src/collections/index.ts';
-import { HearsayProvider } from '../../src/documents/yjs.ts';
-import { filesOf } from '../../src/files/index.ts';
+} from '../../src/app/collections/index.ts';
+import { HearsayProvider } from '../../src/app/documents/yjs.ts';
+import { filesOf } from '../../src/app/files/index.ts';
 import { type AnyRule, generateKey, issueToken, type OpenOptions, type Store } from '../../src/index.ts';
-import { undoHistory } from '../../src/live/index.ts';
+import { undoHistory } from '../../src/app/live/index.ts';
 import { openCluster } from '../support/spaces.ts';
 import { afterEachTidy, codeThrown, openStore, temporaryDir, until } from '../support/stores.ts';
 

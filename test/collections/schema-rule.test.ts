@@ -1,8 +1,8 @@
 /** `schemaRule` while devices run different versions of a schema. */
 import { expect, test } from 'vitest';
-import { refusedWrites } from '../../src/accounts/index.ts';
-import { collection, counter, defineCollection, schemaRule, set } from '../../src/collections/index.ts';
-import { undoHistory } from '../../src/live/index.ts';
+import { refusedWrites } from '../../src/app/accounts/index.ts';
+import { collection, counter, defineCollection, schemaRule, set } from '../../src/app/collections/index.ts';
+import { undoHistory } from '../../src/app/live/index.ts';
 import { eventually } from '../support/eventually.ts';
 import { afterEachTidy, openStore } from '../support/stores.ts';
 

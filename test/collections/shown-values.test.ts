@@ -12,8 +12,8 @@ import {
   defineCollection,
   type Fields,
   set,
-} from '../../src/collections/index.ts';
-import type { Validator } from '../../src/collections/validator.ts';
+} from '../../src/app/collections/index.ts';
+import type { Validator } from '../../src/app/collections/validator.ts';
 import type { Store, Value } from '../../src/index.ts';
 import { openPair } from '../support/pair.ts';
 import { afterEachTidy, codeThrown, later, openStore } from '../support/stores.ts';

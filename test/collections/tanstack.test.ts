@@ -12,10 +12,10 @@ import {
 } from '@tanstack/db';
 import { expect, expectTypeOf, test, vi } from 'vitest';
 import { z } from 'zod';
-import { collection, counter, defineCollection, set } from '../../src/collections/index.ts';
-import { hearsayCollectionOptions, writeTransaction } from '../../src/collections/tanstack.ts';
-import { undoHistory } from '../../src/live/index.ts';
-import { sourceOf } from '../../src/live/source.ts';
+import { collection, counter, defineCollection, set } from '../../src/app/collections/index.ts';
+import { hearsayCollectionOptions, writeTransaction } from '../../src/app/collections/tanstack.ts';
+import { undoHistory } from '../../src/app/live/index.ts';
+import { sourceOf } from '../../src/app/live/source.ts';
 import { eventually } from '../support/eventually.ts';
 import { afterEachTidy, later, openStore } from '../support/stores.ts';
 

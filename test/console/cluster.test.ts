@@ -1,6 +1,6 @@
 /** What the Cluster page derives from a node's status: the groups, the links, the safety sentence and the layout. */
 import { describe, expect, test } from 'vitest';
-import type { Peer, Status } from '../../src/client/index.ts';
+import type { Peer, Status } from '../../src/api/client/index.ts';
 import { type Graph, graphOf, type Vertex } from '../../src/console/cluster/graph.ts';
 import { type History, rateOf, READINGS_MAX, recorded } from '../../src/console/cluster/history.ts';
 import { layoutOf } from '../../src/console/cluster/layout.ts';

@@ -1,6 +1,6 @@
 /** The logic of the console's Data and Why pages, without a browser. */
 import { expect, test } from 'vitest';
-import type { Client, Found, Value } from '../../src/client/index.ts';
+import type { Client, Found, Value } from '../../src/api/client/index.ts';
 import { EVENTS_MAX, follow } from '../../src/console/data/live.ts';
 import { type Listing, readPage } from '../../src/console/data/paging.ts';
 import { paramsOf, placeOf } from '../../src/console/data/place.ts';

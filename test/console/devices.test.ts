@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import type { Member } from '../../src/client/index.ts';
+import type { Member } from '../../src/api/client/index.ts';
 import { addressesOf } from '../../src/console/devices/addresses.ts';
 
 const LAN = 'http://192.168.1.7:7717';

@@ -1,6 +1,6 @@
 /** The plain functions that all pages of the console share. */
 import { expect, test } from 'vitest';
-import { Client } from '../../src/client/index.ts';
+import { Client } from '../../src/api/client/index.ts';
 import { formatAgo, formatBytes, formatDuration } from '../../src/console/format.ts';
 import { hrefOf, routeOf } from '../../src/console/router.ts';
 import { sessionOf } from '../../src/console/session.ts';

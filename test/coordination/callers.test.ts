@@ -1,7 +1,7 @@
 /** The order of waiters and late acknowledgements, for a member, a leaf, `hearsay/client` and plain HTTP together. */
 import { expect, test, vi } from 'vitest';
-import { Client } from '../../src/client/index.ts';
-import { runningNodeOf } from '../../src/http/running-node.ts';
+import { Client } from '../../src/api/client/index.ts';
+import { runningNodeOf } from '../../src/api/types/running-node.ts';
 import { eventually } from '../support/eventually.ts';
 import { openLeaf, openProxied } from '../support/files.ts';
 import { afterEachTidy, temporaryDir } from '../support/stores.ts';

@@ -1,10 +1,10 @@
 /** A clock that tests turn by hand, and a gateway over a real table whose answers a test can delay, lose or replace. */
-import { Table, type TableLimits } from '../../src/agreement/table.ts';
-import { timeoutOf } from '../../src/agreement/table-operations.ts';
-import { type Coordination, coordinate } from '../../src/coordination/coordination.ts';
-import type { Environment, Gateway } from '../../src/coordination/gateway.ts';
-import { checkRequest } from '../../src/protocol/agreement-codec.ts';
-import type { AgreementRequest, Answer, RowKind, RowRange, ViewedRows } from '../../src/protocol/agreement.ts';
+import { Table, type TableLimits } from '../../src/core/agreement/table.ts';
+import { timeoutOf } from '../../src/core/agreement/table-operations.ts';
+import { type Coordination, coordinate } from '../../src/runtime/coordination/coordination.ts';
+import type { Environment, Gateway } from '../../src/runtime/coordination/gateway.ts';
+import { checkRequest } from '../../src/core/protocol/agreement-codec.ts';
+import type { AgreementRequest, Answer, RowKind, RowRange, ViewedRows } from '../../src/core/protocol/agreement.ts';
 
 const settle = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
 

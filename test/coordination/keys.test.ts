@@ -1,7 +1,7 @@
 /** Agreed keys, and the retries that every call shares. */
 import { beforeEach, describe, expect, test } from 'vitest';
 import { HearsayError } from '../../crdts/error.ts';
-import type { AgreedKey, CallOptions, Coordination } from '../../src/coordination/coordination.ts';
+import type { AgreedKey, CallOptions, Coordination } from '../../src/runtime/coordination/coordination.ts';
 import { collect, executedButLost, observe, type Script, silent, unavailable, Voters } from './harness.ts';
 
 let voters: Voters;

@@ -1,17 +1,17 @@
 /** The limits on both ends of a leaf's agreement connection, in virtual time and over connections in memory. */
 import { describe, expect, test } from 'vitest';
 import { HearsayError } from '../../crdts/error.ts';
-import type { Gateway } from '../../src/coordination/gateway.ts';
-import { LeafGateway } from '../../src/coordination/leaf/gateway.ts';
-import { WAITING_MAX } from '../../src/http/agreement/deciding.ts';
-import { STREAMS_MAX } from '../../src/http/slots.ts';
-import { AgreementSession, memberLimits } from '../../src/node/agreement-session.ts';
-import { CALLS_MAX, REQUEST_BYTES_MAX } from '../../src/node/agreement/gateway.ts';
-import { silent as logger } from '../../src/node/logger.ts';
-import * as wire from '../../src/protocol/agreement-leaf.ts';
-import type { LeafCall, LeafMessage, MemberMessage } from '../../src/protocol/agreement-leaf.ts';
-import { type KeyRow, NAME_BYTES_MAX, TABLE_BYTES_MAX, VALUE_BYTES_MAX } from '../../src/protocol/agreement.ts';
-import { BUFFER_BYTES_MAX, type Connection } from '../../src/transport/contract.ts';
+import type { Gateway } from '../../src/runtime/coordination/gateway.ts';
+import { LeafGateway } from '../../src/runtime/coordination/leaf/gateway.ts';
+import { WAITING_MAX } from '../../src/api/http/agreement/deciding.ts';
+import { STREAMS_MAX } from '../../src/api/http/server/slots.ts';
+import { AgreementSession, memberLimits } from '../../src/runtime/agreement/session.ts';
+import { CALLS_MAX, REQUEST_BYTES_MAX } from '../../src/runtime/agreement/gateway.ts';
+import { silent as logger } from '../../src/runtime/node/logger.ts';
+import * as wire from '../../src/core/protocol/agreement-leaf.ts';
+import type { LeafCall, LeafMessage, MemberMessage } from '../../src/core/protocol/agreement-leaf.ts';
+import { type KeyRow, NAME_BYTES_MAX, TABLE_BYTES_MAX, VALUE_BYTES_MAX } from '../../src/core/protocol/agreement.ts';
+import { BUFFER_BYTES_MAX, type Connection } from '../../src/platform/transport/contract.ts';
 import { requestId } from '../support/agreement-arbitraries.ts';
 import { Clock, collect, observe, silent, Voters } from './harness.ts';
 

@@ -1,6 +1,6 @@
 /** Locks and leases: waiting, the holder's clock, and release on every path. */
 import { beforeEach, describe, expect, test } from 'vitest';
-import type { Coordination } from '../../src/coordination/coordination.ts';
+import type { Coordination } from '../../src/runtime/coordination/coordination.ts';
 import { aborted, type Clock, collect, executedButLost, observe, silent, unavailable, Voters } from './harness.ts';
 
 let voters: Voters;

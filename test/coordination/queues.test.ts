@@ -1,6 +1,6 @@
 /** Queues and their workers. */
 import { beforeEach, expect, test } from 'vitest';
-import type { Coordination, Job, Queue } from '../../src/coordination/coordination.ts';
+import type { Coordination, Job, Queue } from '../../src/runtime/coordination/coordination.ts';
 import { aborted, type Clock, collect, executedButLost, observe, unavailable, Voters } from './harness.ts';
 
 let voters: Voters;

@@ -7,7 +7,7 @@ import { Reader, Writer } from '../../crdts/bytes.ts';
 import { Clock, dotsOf, dotCountOf, gapsIn, roughlyMinus } from '../../crdts/clock.ts';
 import { type Actor, actorFrom, formatActor, formatDot, NUMBERS_END, parseActor } from '../../crdts/dot.ts';
 import { HashedClock, hashOf, hashOfActor } from '../../crdts/hashed-clock.ts';
-import { PeerClock } from '../../src/sync/peer-clock.ts';
+import { PeerClock } from '../../src/core/sync/peer-clock.ts';
 import {
   actorOf,
   ACTORS,

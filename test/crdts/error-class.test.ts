@@ -1,7 +1,7 @@
 /** An error is known by its class, whichever copy of the package it comes from. */
 import { expect, test } from 'vitest';
 import { HearsayError } from '../../crdts/error.ts';
-import { MethodNotAllowed } from '../../src/http/routes.ts';
+import { MethodNotAllowed } from '../../src/api/http/routes.ts';
 
 /** The query makes it a second copy, even if the imports above are resolved to dist/ too (vitest.config.ts). */
 const BUILT = new URL('../../dist/crdts/error.js?copy', import.meta.url).href;

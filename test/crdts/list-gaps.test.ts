@@ -5,7 +5,7 @@ import { ListCounts } from '../../crdts/list-counts.ts';
 import { isPosition, Positions } from '../../crdts/positions.ts';
 import { Replica } from '../../crdts/replica.ts';
 import { open } from '../../src/index.ts';
-import { Random } from '../../src/testing/random.ts';
+import { Random } from '../../src/testing/kit/random.ts';
 import { isThorough } from '../support/effort.ts';
 
 const bytesOf = (n: number): Uint8Array => Uint8Array.from({ length: 8 }, (_, i) => n + 7 * i);

@@ -1,6 +1,6 @@
 /** What every discovery must do, written once: run it over each with `discoveryContract(name, openLan)`. */
 import { afterEach, describe, expect, test } from 'vitest';
-import type { Announcement, Discovery, DiscoveryEvents, Sighting } from '../../src/discovery/contract.ts';
+import type { Announcement, Discovery, DiscoveryEvents, Sighting } from '../../src/platform/discovery/contract.ts';
 
 export type OpenOnLan = (options: { tag: string | null; events: DiscoveryEvents }) => Discovery;
 

@@ -6,12 +6,18 @@ import { createSocket } from 'node:dgram';
 import type { NetworkInterfaceInfo } from 'node:os';
 import fc from 'fast-check';
 import { afterEach, describe, expect, test } from 'vitest';
-import { fingerprintOf, type Interfaces, isAnnouncable, OWN_URLS_MAX, ownUrls } from '../../src/discovery/addresses.ts';
-import { readPacket, SERVICE_NAME, textOf } from '../../src/discovery/dns-sd.ts';
-import { ASK_MAX_MS, openMdns, POLL_MS, RETRY_MS } from '../../src/discovery/mdns.ts';
-import { memoryLan } from '../../src/discovery/memory.ts';
-import { openResponder, type Responder, type ResponderEvents } from '../../src/discovery/responder.ts';
-import { SEEN_AGAIN_MS, SIGHTING_LASTS_MS, Sightings, SIGHTINGS_MAX } from '../../src/discovery/sightings.ts';
+import {
+  fingerprintOf,
+  type Interfaces,
+  isAnnouncable,
+  OWN_URLS_MAX,
+  ownUrls,
+} from '../../src/platform/discovery/addresses.ts';
+import { readPacket, SERVICE_NAME, textOf } from '../../src/platform/discovery/dns-sd.ts';
+import { ASK_MAX_MS, openMdns, POLL_MS, RETRY_MS } from '../../src/platform/discovery/mdns.ts';
+import { memoryLan } from '../support/memory-discovery.ts';
+import { openResponder, type Responder, type ResponderEvents } from '../../src/platform/discovery/responder.ts';
+import { SEEN_AGAIN_MS, SIGHTING_LASTS_MS, Sightings, SIGHTINGS_MAX } from '../../src/platform/discovery/sightings.ts';
 import { announcement, discoveryContract, Ear, OTHER_TAG, TAG } from './discovery.contract.ts';
 import { FakeTimers } from '../support/fake-timers.ts';
 import { freeUdpPort, multicastProblem } from '../support/multicast.ts';

@@ -1,8 +1,8 @@
 /** Who is missing is looked for again, and a machine that has woken up, or moved, looks at once. */
 import type { NetworkInterfaceInfo } from 'node:os';
 import { describe, expect, test } from 'vitest';
-import { LOOK_MS, watchMachine } from '../../src/discovery/machine.ts';
-import { PAUSE_MAX_MS, PAUSE_NEWS_MS, Seeker } from '../../src/discovery/seeker.ts';
+import { LOOK_MS, watchMachine } from '../../src/platform/discovery/machine.ts';
+import { PAUSE_MAX_MS, PAUSE_NEWS_MS, Seeker } from '../../src/platform/discovery/seeker.ts';
 import { FakeTimers } from '../support/fake-timers.ts';
 
 /** A seeker, and when it has looked. */

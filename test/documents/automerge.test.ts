@@ -1,7 +1,7 @@
 /** `hearsay/automerge`: documents of Automerge in stores. What all documents have in common: yjs.test.ts, document-log.test.ts. */
 import * as Automerge from '@automerge/automerge';
 import { afterEach, describe, expect, test } from 'vitest';
-import { type AutomergeDocument, document } from '../../src/documents/automerge.ts';
+import { type AutomergeDocument, document } from '../../src/app/documents/automerge.ts';
 import { type OpenOptions, open, type Store } from '../../src/index.ts';
 import { EFFORT } from '../support/effort.ts';
 import { scenes, TWO_PEOPLE } from '../support/two-people.ts';

@@ -1,8 +1,8 @@
 /** A store whose disk is full still serves reads, so its documents can be opened. */
 import { expect, test } from 'vitest';
 import * as Y from 'yjs';
-import { document } from '../../src/documents/automerge.ts';
-import { HearsayProvider } from '../../src/documents/yjs.ts';
+import { document } from '../../src/app/documents/automerge.ts';
+import { HearsayProvider } from '../../src/app/documents/yjs.ts';
 import { open, type Store } from '../../src/index.ts';
 import { FaultStorage } from '../support/fault-storage.ts';
 

@@ -2,9 +2,9 @@
 import { afterEach, describe, expect, test } from 'vitest';
 import * as Y from 'yjs';
 import { DocumentLog } from '../../crdts/document-log.ts';
-import { Client } from '../../src/client/index.ts';
-import { document } from '../../src/documents/automerge.ts';
-import { HearsayProvider } from '../../src/documents/yjs.ts';
+import { Client } from '../../src/api/client/index.ts';
+import { document } from '../../src/app/documents/automerge.ts';
+import { HearsayProvider } from '../../src/app/documents/yjs.ts';
 import { type ExportedItem, type OpenOptions, open, type Store } from '../../src/index.ts';
 import { run } from '../support/cli-process.ts';
 import { afterEachTidy, codeThrown, temporaryDir } from '../support/stores.ts';

@@ -4,8 +4,8 @@ import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import * as Y from 'yjs';
 import { DocumentLog } from '../../crdts/document-log.ts';
-import { document } from '../../src/documents/automerge.ts';
-import { HearsayProvider } from '../../src/documents/yjs.ts';
+import { document } from '../../src/app/documents/automerge.ts';
+import { HearsayProvider } from '../../src/app/documents/yjs.ts';
 import { open, type Store } from '../../src/index.ts';
 import { runs } from '../support/effort.ts';
 

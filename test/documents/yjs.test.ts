@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import fc from 'fast-check';
 import { afterEach, describe, expect, test } from 'vitest';
 import * as Y from 'yjs';
-import { HearsayProvider } from '../../src/documents/yjs.ts';
+import { HearsayProvider } from '../../src/app/documents/yjs.ts';
 import { type OpenOptions, open, type Store } from '../../src/index.ts';
 import { EFFORT, runs } from '../support/effort.ts';
 import { scenes, TWO_PEOPLE } from '../support/two-people.ts';

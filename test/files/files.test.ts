@@ -4,14 +4,14 @@ import { join } from 'node:path';
 import { pipeline } from 'node:stream/promises';
 import { describe, expect, test } from 'vitest';
 import { setRegister } from '../../crdts/types/register.ts';
-import { BLOCK_BYTES } from '../../src/files/blocks.ts';
-import { FILE_BYTES_MAX, filesOf } from '../../src/files/index.ts';
+import { BLOCK_BYTES } from '../../src/app/files/blocks.ts';
+import { FILE_BYTES_MAX, filesOf } from '../../src/app/files/index.ts';
 import { generateKey, restore, type Store } from '../../src/index.ts';
-import { live } from '../../src/live/index.ts';
-import { hostOf } from '../../src/live/source.ts';
-import { descriptionPath } from '../../src/node/file-records.ts';
-import { CHUNK_BYTES } from '../../src/protocol/files.ts';
-import { openLmdb } from '../../src/storage/lmdb/lmdb.ts';
+import { live } from '../../src/app/live/index.ts';
+import { hostOf } from '../../src/app/live/source.ts';
+import { descriptionPath } from '../../src/runtime/files/records.ts';
+import { CHUNK_BYTES } from '../../src/core/protocol/files.ts';
+import { openLmdb } from '../../src/platform/storage/lmdb/lmdb.ts';
 import { eventually } from '../support/eventually.ts';
 import {
   contentsOf,

@@ -1,9 +1,9 @@
 /** The record that keeps contents for an undo, when it is written while their owner frees them. */
 import { afterEach, expect, test, vi } from 'vitest';
-import { filesOf } from '../../src/files/index.ts';
-import { FileContents } from '../../src/node/file-contents.ts';
-import { Node } from '../../src/node/node.ts';
-import { type ContentsId, KEEP_MS } from '../../src/protocol/files.ts';
+import { filesOf } from '../../src/app/files/index.ts';
+import { FileContents } from '../../src/runtime/files/contents.ts';
+import { Node } from '../../src/runtime/node/node.ts';
+import { type ContentsId, KEEP_MS } from '../../src/core/protocol/files.ts';
 import { eventually } from '../support/eventually.ts';
 import { fileRecordsIn, NO_GRACE, openMember } from '../support/files.ts';
 import { afterEachTidy } from '../support/stores.ts';

@@ -1,15 +1,15 @@
 /** Keeping the contents of many deleted files for an undo. undo.test.ts covers single files. */
 import { afterEach, expect, test, vi } from 'vitest';
-import { filesOf } from '../../src/files/index.ts';
+import { filesOf } from '../../src/app/files/index.ts';
 import { generateKey, issueToken, type Store } from '../../src/index.ts';
-import { undoHistory } from '../../src/live/index.ts';
-import { hostOf } from '../../src/live/source.ts';
-import { FileContents } from '../../src/node/file-contents.ts';
-import { keptPath } from '../../src/node/file-records.ts';
-import { Members } from '../../src/files/members.ts';
-import { idOf } from '../../src/files/upload.ts';
-import { type FileRequest, requestIn } from '../../src/protocol/files.ts';
-import type { FileAccess } from '../../src/store/file-access.ts';
+import { undoHistory } from '../../src/app/live/index.ts';
+import { hostOf } from '../../src/app/live/source.ts';
+import { FileContents } from '../../src/runtime/files/contents.ts';
+import { keptPath } from '../../src/runtime/files/records.ts';
+import { Members } from '../../src/app/files/members.ts';
+import { idOf } from '../../src/app/files/upload.ts';
+import { type FileRequest, requestIn } from '../../src/core/protocol/files.ts';
+import type { FileAccess } from '../../src/api/store/features/file-access.ts';
 import { eventually } from '../support/eventually.ts';
 import { contentsOf, fileRecordsIn, openLeaf, openMember } from '../support/files.ts';
 import { afterEachTidy, later, QUICK } from '../support/stores.ts';

@@ -2,11 +2,11 @@
 import 'fake-indexeddb/auto';
 import { expect, test } from 'vitest';
 import { WebSocket } from 'ws';
-import { refusedWrites } from '../../src/accounts/index.ts';
+import { refusedWrites } from '../../src/app/accounts/index.ts';
 import { open as openPage } from '../../src/browser/open.ts';
-import { filesOf } from '../../src/files/index.ts';
+import { filesOf } from '../../src/app/files/index.ts';
 import { generateKey, issueToken, type OpenOptions, type Rule, type Store } from '../../src/index.ts';
-import { COPIES_MAX, FileAllowance } from '../../src/node/file-allowance.ts';
+import { COPIES_MAX, FileAllowance } from '../../src/runtime/files/allowance.ts';
 import { eventually } from '../support/eventually.ts';
 import { contentsOf, digestOf, digestOfBlob, fileRecordsIn, openLeaf, openMember } from '../support/files.ts';
 import { fakeLocalStorage } from '../support/local-storage.ts';

@@ -1,12 +1,12 @@
 /** The checks that a member makes on file connections, with requests that `hearsay/files` itself would not send. */
 import { expect, test } from 'vitest';
-import { Channel } from '../../src/files/channel.ts';
+import { Channel } from '../../src/app/files/channel.ts';
 import { generateKey, type Store, type TokenOptions } from '../../src/index.ts';
-import { parseToken } from '../../src/auth/token.ts';
-import { encodeFileMessage, FILES_QUERY, type FileRequest, REQUESTS_MAX } from '../../src/protocol/files.ts';
-import { sealedDial } from '../../src/transport/seal.ts';
-import { syncUrl } from '../../src/transport/sync-url.ts';
-import { dialWebSocket } from '../../src/transport/ws.ts';
+import { parseToken } from '../../src/platform/auth/token.ts';
+import { encodeFileMessage, FILES_QUERY, type FileRequest, REQUESTS_MAX } from '../../src/core/protocol/files.ts';
+import { sealedDial } from '../../src/platform/transport/seal.ts';
+import { syncUrl } from '../../src/platform/transport/sync-url.ts';
+import { dialWebSocket } from '../../src/platform/transport/ws.ts';
 import { eventually } from '../support/eventually.ts';
 import { contentsOf, digestOf, fileRecordsIn, openMember } from '../support/files.ts';
 import { afterEachTidy, codeOf, later, QUICK } from '../support/stores.ts';

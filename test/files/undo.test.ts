@@ -4,16 +4,16 @@ import { afterEach, describe, expect, test, vi } from 'vitest';
 import { WebSocket } from 'ws';
 import { HearsayError } from '../../crdts/error.ts';
 import { SYSTEM } from '../../crdts/path.ts';
-import { refusedActions } from '../../src/accounts/index.ts';
+import { refusedActions } from '../../src/app/accounts/index.ts';
 import { open as openPage } from '../../src/browser/open.ts';
-import { filesOf } from '../../src/files/index.ts';
+import { filesOf } from '../../src/app/files/index.ts';
 import { generateKey, issueToken, type OpenOptions, type Store } from '../../src/index.ts';
-import { undoHistory } from '../../src/live/index.ts';
-import { hostOf } from '../../src/live/source.ts';
-import { writtenBackIn } from '../../src/live/written-back.ts';
-import { FileContents } from '../../src/node/file-contents.ts';
-import { CHUNK_BYTES, KEEP_MS } from '../../src/protocol/files.ts';
-import type { AskMember } from '../../src/store/file-access.ts';
+import { undoHistory } from '../../src/app/live/index.ts';
+import { hostOf } from '../../src/app/live/source.ts';
+import { writtenBackIn } from '../../src/app/live/written-back.ts';
+import { FileContents } from '../../src/runtime/files/contents.ts';
+import { CHUNK_BYTES, KEEP_MS } from '../../src/core/protocol/files.ts';
+import type { AskMember } from '../../src/api/store/features/file-access.ts';
 import { eventually } from '../support/eventually.ts';
 import {
   contentsOf,

@@ -1,10 +1,10 @@
 /** The HTTP routes of agreed keys, leases and queues. Every response is also checked against the OpenAPI document. */
 import { expect, test } from 'vitest';
-import { eventsOf } from '../../src/client/events.ts';
-import { diagnose, type DiagnosedStatus } from '../../src/http/diagnosis.ts';
-import { documentOf } from '../../src/http/openapi.ts';
-import { ROUTES } from '../../src/http/routes.ts';
-import { runningNodeOf } from '../../src/http/running-node.ts';
+import { eventsOf } from '../../src/api/client/events.ts';
+import { diagnose, type DiagnosedStatus } from '../../src/api/http/diagnosis.ts';
+import { documentOf } from '../../src/api/http/openapi.ts';
+import { ROUTES } from '../../src/api/http/routes.ts';
+import { runningNodeOf } from '../../src/api/types/running-node.ts';
 import type { Store } from '../../src/index.ts';
 import { countWaits, intercept, soleVoter } from '../support/agreed-http.ts';
 import { Contract, type Document } from '../support/contract.ts';

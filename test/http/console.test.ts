@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { gzipSync } from 'node:zlib';
 import { describe, expect, test } from 'vitest';
 import { WebSocket } from 'ws';
-import { Client, type SocketClass } from '../../src/client/index.ts';
+import { Client, type SocketClass } from '../../src/api/client/index.ts';
 import { generateKey, type ListenOptions } from '../../src/index.ts';
 import { ask, occupyPort } from '../support/http-fake.ts';
 import { afterEachTidy, later, openStore, temporaryDir } from '../support/stores.ts';

@@ -15,8 +15,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { gunzipSync } from 'node:zlib';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { Files } from '../../src/http/files.ts';
-import { Gzipped } from '../../src/http/gzipped.ts';
+import { Files } from '../../src/api/http/static/files.ts';
+import { Gzipped } from '../../src/api/http/static/gzipped.ts';
 import { generateKey, open } from '../../src/index.ts';
 import { type Answer, allOf, ask, type Running, type Sent, startApi } from '../support/http-fake.ts';
 

@@ -1,6 +1,6 @@
 /** The routes of `store.inspect()`, on stores in which there is something to tell: each answer is as the document says. */
 import { beforeAll, afterAll, describe, expect, test } from 'vitest';
-import { Client } from '../../src/client/index.ts';
+import { Client } from '../../src/api/client/index.ts';
 import { generateKey, open, type Store } from '../../src/index.ts';
 import { Contract, type Document } from '../support/contract.ts';
 

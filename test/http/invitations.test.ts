@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { Invitations } from '../../src/auth/invitation.ts';
+import { Invitations } from '../../src/platform/auth/invitation.ts';
 import { generateKey, open, type Store } from '../../src/index.ts';
 import { type Answer, ask, type Sent, startApi } from '../support/http-fake.ts';
 import { Contract, type Document } from '../support/contract.ts';

@@ -1,7 +1,7 @@
 /** JSON text, read so that no number changes unseen. */
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { parseJson } from '../../src/http/json.ts';
+import { parseJson } from '../../src/api/http/json.ts';
 
 const refusal = (number: string, isWhole: boolean): unknown =>
   expect.objectContaining({ code: 'InvalidValue', facts: { number, isWhole } });

@@ -2,9 +2,9 @@
 import { readFileSync } from 'node:fs';
 import { Validator } from '@seriousme/openapi-schema-validator';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { codesOf } from '../../src/http/openapi.ts';
-import { statusOfCode } from '../../src/http/problem.ts';
-import { ROUTES } from '../../src/http/routes.ts';
+import { codesOf } from '../../src/api/http/openapi.ts';
+import { statusOfCode } from '../../src/api/http/problem.ts';
+import { ROUTES } from '../../src/api/http/routes.ts';
 import { generateKey, open, type Store } from '../../src/index.ts';
 import { EventReader } from '../support/http-fake.ts';
 import { Contract, type Document } from '../support/contract.ts';
@@ -264,7 +264,7 @@ const CHECKED_ELSEWHERE = new Set<string>([
 ]);
 
 test('the same is answered without a socket', async () => {
-  const { createApi, responseOf } = await import('../../src/http/api.ts');
+  const { createApi, responseOf } = await import('../../src/api/http/api.ts');
   const store = await open({ storage: 'memory', name: 'cem' });
   const api = createApi(store);
   const ask = async (method: string, url: string, body?: object): Promise<[number, unknown]> => {

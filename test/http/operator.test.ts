@@ -3,11 +3,11 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest';
-import { Client, type Finding, type LeafPage } from '../../src/client/index.ts';
-import { createApi } from '../../src/http/api.ts';
-import { OWNER } from '../../src/http/callers.ts';
-import { Downloads } from '../../src/http/downloads.ts';
-import { setRunningNode } from '../../src/http/running-node.ts';
+import { Client, type Finding, type LeafPage } from '../../src/api/client/index.ts';
+import { createApi } from '../../src/api/http/api.ts';
+import { OWNER } from '../../src/api/http/server/callers.ts';
+import { Downloads } from '../../src/api/http/downloads.ts';
+import { setRunningNode } from '../../src/api/types/running-node.ts';
 import { generateKey, open, type Store } from '../../src/index.ts';
 
 const dir = mkdtempSync(join(tmpdir(), 'hearsay-operator-'));

@@ -1,6 +1,6 @@
 /** Resolving conflicts, changing list items by id and comparing members, through the client on real nodes. */
 import { afterEach, expect, test } from 'vitest';
-import { Client } from '../../src/client/index.ts';
+import { Client } from '../../src/api/client/index.ts';
 import { generateKey, open, type Store } from '../../src/index.ts';
 
 const key = generateKey();

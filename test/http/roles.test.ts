@@ -1,11 +1,11 @@
 /** Who may ask what over HTTP: tokens and their modes, prefixes and ends; other machines, proxies, and pages of other origins. */
 import type { IncomingMessage } from 'node:http';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { callerOf } from '../../src/http/callers.ts';
-import { ROUTES } from '../../src/http/routes.ts';
-import { NEEDS, type Route } from '../../src/http/route.ts';
-import { createToken } from '../../src/auth/issuer.ts';
-import type { TokenMode } from '../../src/auth/token.ts';
+import { callerOf } from '../../src/api/http/server/callers.ts';
+import { ROUTES } from '../../src/api/http/routes.ts';
+import { NEEDS, type Route } from '../../src/api/http/route.ts';
+import { createToken } from '../../src/platform/auth/issuer.ts';
+import type { TokenMode } from '../../src/platform/auth/token.ts';
 import { generateKey, open, type OpenOptions, type Store } from '../../src/index.ts';
 import { type Answer, ask as askPort, EventReader, type Sent } from '../support/http-fake.ts';
 

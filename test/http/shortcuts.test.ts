@@ -1,8 +1,8 @@
 /** The time to live in reads, whole maps, raw values, slashes in keys and the usage route, on a real store. */
 import { beforeEach, describe, expect, test } from 'vitest';
-import { KeyCounter } from '../../src/http/key-count.ts';
-import { findRoute, ROUTES } from '../../src/http/routes.ts';
-import { parseTarget } from '../../src/http/request.ts';
+import { KeyCounter } from '../../src/api/http/data/key-count.ts';
+import { findRoute, ROUTES } from '../../src/api/http/routes.ts';
+import { parseTarget } from '../../src/api/http/request.ts';
 import { generateKey, type Store } from '../../src/index.ts';
 import { afterEachTidy, openStore, temporaryDir } from '../support/stores.ts';
 

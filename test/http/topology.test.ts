@@ -1,6 +1,6 @@
 /** `GET /v1/topology` on real nodes. */
 import { expect, test } from 'vitest';
-import { Client } from '../../src/client/index.ts';
+import { Client } from '../../src/api/client/index.ts';
 import { openDemo } from '../support/demo.ts';
 import { afterEachTidy, openStore } from '../support/stores.ts';
 

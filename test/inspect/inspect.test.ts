@@ -1,8 +1,8 @@
 /**
- * The answers of src/inspect, held to what is read, dropped and sent: over random histories of all types, in worlds of three
+ * The answers of src/core/inspect, held to what is read, dropped and sent: over random histories of all types, in worlds of three
  * replicas whose wires come and go.
  */
-import type { ExplainedRecord, FindOptions, Found } from '../../src/inspect/reports.ts';
+import type { ExplainedRecord, FindOptions, Found } from '../../src/core/inspect/reports.ts';
 import { createHash } from 'node:crypto';
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
@@ -13,15 +13,15 @@ import { keyPrefix, parsePath } from '../../crdts/path.ts';
 import { PATHS_END } from '../../crdts/engine.ts';
 import { EMPTY_ROW, type Entry } from '../../crdts/record.ts';
 import { encodeValue } from '../../crdts/types/register.ts';
-import { clockReport } from '../../src/inspect/clocks.ts';
-import { contentsOf } from '../../src/inspect/contents.ts';
-import { differences } from '../../src/inspect/differences.ts';
-import { bucketDigests, recordDigests } from '../../src/inspect/digests.ts';
-import { explain } from '../../src/inspect/explain.ts';
-import { find } from '../../src/inspect/find.ts';
-import { Journal } from '../../src/inspect/journal.ts';
-import { pending } from '../../src/inspect/pending.ts';
-import { duration } from '../../src/inspect/subject.ts';
+import { clockReport } from '../../src/core/inspect/clocks.ts';
+import { contentsOf } from '../../src/core/inspect/contents.ts';
+import { differences } from '../../src/core/inspect/differences.ts';
+import { bucketDigests, recordDigests } from '../../src/core/inspect/digests.ts';
+import { explain } from '../../src/core/inspect/explain.ts';
+import { find } from '../../src/core/inspect/find.ts';
+import { Journal } from '../../src/core/inspect/journal.ts';
+import { pending } from '../../src/core/inspect/pending.ts';
+import { duration } from '../../src/core/inspect/subject.ts';
 import { type WireNode, World } from '../support/wire.ts';
 
 // ---------------------------------------------------------------- histories

@@ -7,10 +7,10 @@ import { describe, expect, test } from 'vitest';
 import { Engine } from '../../crdts/engine.ts';
 import { Handles } from '../../crdts/handles.ts';
 import type { Value } from '../../crdts/value.ts';
-import type { ListedThing, ListOptions } from '../../src/inspect/reports.ts';
-import { ITEMS_MAX, listElements, listThings, thingsOf, wholeOf } from '../../src/inspect/listing.ts';
-import type { Subject } from '../../src/inspect/subject.ts';
-import { inTurns } from '../../src/node/turns.ts';
+import type { ListedThing, ListOptions } from '../../src/core/inspect/reports.ts';
+import { ITEMS_MAX, listElements, listThings, thingsOf, wholeOf } from '../../src/core/inspect/listing.ts';
+import type { Subject } from '../../src/core/inspect/subject.ts';
+import { inTurns } from '../../src/runtime/node/turns.ts';
 import { actorOf } from '../support/arbitraries.ts';
 import { StrictStore } from '../support/strict-store.ts';
 

@@ -6,8 +6,8 @@ import { Engine } from '../../crdts/engine.ts';
 import { MemoryStore } from '../../crdts/memory.ts';
 import { keyPrefix, type Path } from '../../crdts/path.ts';
 import { addToCounter } from '../../crdts/types/counter.ts';
-import { WAIT_MS } from '../../src/live/cause-wait.ts';
-import { ConsistentView } from '../../src/live/consistent-view.ts';
+import { WAIT_MS } from '../../src/app/live/cause-wait.ts';
+import { ConsistentView } from '../../src/app/live/consistent-view.ts';
 
 const ACTOR = 'writer!!' as Actor;
 const pathOf = (key: string, type = 'r'): Path => keyPrefix(key) + type;

@@ -5,8 +5,8 @@ import { compile } from 'svelte/compiler';
 import { render } from 'svelte/server';
 import { derived, get, type Readable } from 'svelte/store';
 import { expect, test } from 'vitest';
-import { collection, defineCollection } from '../../src/collections/index.ts';
-import { type Live, live } from '../../src/live/index.ts';
+import { collection, defineCollection } from '../../src/app/collections/index.ts';
+import { type Live, live } from '../../src/app/live/index.ts';
 import { afterEachTidy, openStore } from '../support/stores.ts';
 
 afterEachTidy();

@@ -2,9 +2,9 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { afterEach, expect, test, vi } from 'vitest';
 import type { OpenOptions, Store } from '../../src/index.ts';
-import { WAIT_MS } from '../../src/live/cause-wait.ts';
-import { FIRST_DATA_MS, hostOf, Source, sourceOf } from '../../src/live/source.ts';
-import { openLmdb } from '../../src/storage/lmdb/lmdb.ts';
+import { WAIT_MS } from '../../src/app/live/cause-wait.ts';
+import { FIRST_DATA_MS, hostOf, Source, sourceOf } from '../../src/app/live/source.ts';
+import { openLmdb } from '../../src/platform/storage/lmdb/lmdb.ts';
 import { FaultStorage } from '../support/fault-storage.ts';
 import { afterEachTidy, openStore, QUICK, temporaryDir, until } from '../support/stores.ts';
 import { startValve, stepsOf, type Valve, viewOf, writeWithGap } from '../support/valve.ts';

@@ -5,10 +5,10 @@ import { isPresent, removalsUnder } from '../../crdts/host.ts';
 import { keyPrefix, typeOf } from '../../crdts/path.ts';
 import { liveEntries } from '../../crdts/record.ts';
 import { byPrecedence } from '../../crdts/types/register.ts';
-import { collection, counter, defineCollection, field, set } from '../../src/collections/index.ts';
-import { undoHistory } from '../../src/live/index.ts';
-import { hostOf, sourceOf } from '../../src/live/source.ts';
-import { unrecorded } from '../../src/live/unrecorded.ts';
+import { collection, counter, defineCollection, field, set } from '../../src/app/collections/index.ts';
+import { undoHistory } from '../../src/app/live/index.ts';
+import { hostOf, sourceOf } from '../../src/app/live/source.ts';
+import { unrecorded } from '../../src/app/live/unrecorded.ts';
 import { runs } from '../support/effort.ts';
 import { type ManualStore, manualStore, syncAll } from '../support/manual-stores.ts';
 

@@ -2,8 +2,8 @@
 import fc from 'fast-check';
 import { expect, test, vi } from 'vitest';
 import type { Store } from '../../src/index.ts';
-import { type Live, live, liveStatus } from '../../src/live/index.ts';
-import { sourceOf } from '../../src/live/source.ts';
+import { type Live, live, liveStatus } from '../../src/app/live/index.ts';
+import { sourceOf } from '../../src/app/live/source.ts';
 import { runs } from '../support/effort.ts';
 import { openPair } from '../support/pair.ts';
 import { afterEachTidy, codeThrown, later, openStore, until } from '../support/stores.ts';

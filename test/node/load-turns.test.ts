@@ -3,9 +3,9 @@ import { once, setMaxListeners } from 'node:events';
 import { type AddressInfo, connect, createServer } from 'node:net';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { expect, onTestFinished, test, vi } from 'vitest';
-import { Client } from '../../src/client/index.ts';
+import { Client } from '../../src/api/client/index.ts';
 import { generateKey, issueToken, type Store } from '../../src/index.ts';
-import { LOADS_PER_TURN, LoadTurns, PAUSED_TURNS_MAX } from '../../src/node/spaces/load-turns.ts';
+import { LOADS_PER_TURN, LoadTurns, PAUSED_TURNS_MAX } from '../../src/runtime/spaces/load-turns.ts';
 import { allSettled, holdersOf, openCluster, openMember } from '../support/spaces.ts';
 import { afterEachTidy, until } from '../support/stores.ts';
 

@@ -7,15 +7,15 @@ import type { AddressInfo } from 'node:net';
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { HearsayError } from '../../crdts/error.ts';
-import type { Discovery } from '../../src/discovery/contract.ts';
-import { memoryLan, type MemoryLan } from '../../src/discovery/memory.ts';
-import { attachSyncServer, dialWebSocket } from '../../src/transport/ws.ts';
-import { AddressBook, ADDRESSES_MAX, WRONG_ADDRESS_MS } from '../../src/node/address-book.ts';
-import type { Connection, Dial, DialOnce } from '../../src/transport/contract.ts';
-import { KICK_PAUSE_MS, kicked, REDIAL_CAP_MS } from '../../src/transport/redial.ts';
-import { DIALS_MAX, DOUBTFUL_DIALS_MAX, HELLO_TIMEOUT_MS, SHARED_MS } from '../../src/node/dialler.ts';
-import { Mesh, type MeshLink, type MeshOptions, type Refusal } from '../../src/node/mesh.ts';
-import { OWN_ADDRESS_MS, OWN_NAME_MS } from '../../src/node/own-addresses.ts';
+import type { Discovery } from '../../src/platform/discovery/contract.ts';
+import { memoryLan, type MemoryLan } from '../support/memory-discovery.ts';
+import { attachSyncServer, dialWebSocket } from '../../src/platform/transport/ws.ts';
+import { AddressBook, ADDRESSES_MAX, WRONG_ADDRESS_MS } from '../../src/runtime/mesh/address-book.ts';
+import type { Connection, Dial, DialOnce } from '../../src/platform/transport/contract.ts';
+import { KICK_PAUSE_MS, kicked, REDIAL_CAP_MS } from '../../src/platform/transport/redial.ts';
+import { DIALS_MAX, DOUBTFUL_DIALS_MAX, HELLO_TIMEOUT_MS, SHARED_MS } from '../../src/runtime/mesh/dialler.ts';
+import { Mesh, type MeshLink, type MeshOptions, type Refusal } from '../../src/runtime/mesh/mesh.ts';
+import { OWN_ADDRESS_MS, OWN_NAME_MS } from '../../src/runtime/mesh/own-addresses.ts';
 import {
   type Candidate,
   CHOSEN_COUNT,
@@ -24,7 +24,7 @@ import {
   neighboursOf,
   neighboursOfLeaf,
   pairRank,
-} from '../../src/node/neighbours.ts';
+} from '../../src/runtime/mesh/neighbours.ts';
 import { FakeTimers } from '../support/fake-timers.ts';
 
 const LAN = REDIAL_CAP_MS.lan;

@@ -1,18 +1,18 @@
 /** Spaces on real members in one process: the library's API, the driver and the lanes. The simulator covers faults. */
 import { describe, expect, test, vi } from 'vitest';
 import * as Y from 'yjs';
-import { collection, defineCollection, field } from '../../src/collections/index.ts';
+import { collection, defineCollection, field } from '../../src/app/collections/index.ts';
 import { HearsayError } from '../../crdts/error.ts';
-import { HearsayProvider } from '../../src/documents/yjs.ts';
-import { filesOf } from '../../src/files/index.ts';
-import type { ApiSpaces } from '../../src/http/api-spaces.ts';
+import { HearsayProvider } from '../../src/app/documents/yjs.ts';
+import { filesOf } from '../../src/app/files/index.ts';
+import type { ApiSpaces } from '../../src/api/types/api-spaces.ts';
 import type { Space, Store } from '../../src/index.ts';
-import { live } from '../../src/live/index.ts';
-import { Lanes } from '../../src/node/lanes.ts';
-import type { Channel } from '../../src/spaces/contract.ts';
-import { CopyStore } from '../../src/spaces/copy-store.ts';
-import { memoryStorage } from '../../src/storage/memory.ts';
-import { LoggedStorage } from '../../src/storage/wal/logged-storage.ts';
+import { live } from '../../src/app/live/index.ts';
+import { Lanes } from '../../src/runtime/mesh/lanes.ts';
+import type { Channel } from '../../src/core/spaces/contract.ts';
+import { CopyStore } from '../../src/core/spaces/copy-store.ts';
+import { memoryStorage } from '../../src/platform/storage/memory.ts';
+import { LoggedStorage } from '../../src/platform/storage/wal/logged-storage.ts';
 import { allSettled, holdersOf, openCluster, openMember, spacesOption } from '../support/spaces.ts';
 import { afterEachTidy, codeThrown, openStore, temporaryDir, until } from '../support/stores.ts';
 

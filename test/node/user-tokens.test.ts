@@ -1,15 +1,15 @@
 /** User tokens on running nodes: their rights in sync, HTTP and files, and the revocation of a user. */
 import { expect, test } from 'vitest';
-import { issueToken, issueUserToken } from '../../src/auth/issuer.ts';
-import { parseToken } from '../../src/auth/token.ts';
-import { Client } from '../../src/client/index.ts';
-import { Channel } from '../../src/files/channel.ts';
-import { filesOf } from '../../src/files/index.ts';
+import { issueToken, issueUserToken } from '../../src/platform/auth/issuer.ts';
+import { parseToken } from '../../src/platform/auth/token.ts';
+import { Client } from '../../src/api/client/index.ts';
+import { Channel } from '../../src/app/files/channel.ts';
+import { filesOf } from '../../src/app/files/index.ts';
 import { generateKey, type Store } from '../../src/index.ts';
-import type { FileRequest } from '../../src/protocol/files.ts';
-import { sealedDial } from '../../src/transport/seal.ts';
-import { syncUrl } from '../../src/transport/sync-url.ts';
-import { dialWebSocket } from '../../src/transport/ws.ts';
+import type { FileRequest } from '../../src/core/protocol/files.ts';
+import { sealedDial } from '../../src/platform/transport/seal.ts';
+import { syncUrl } from '../../src/platform/transport/sync-url.ts';
+import { dialWebSocket } from '../../src/platform/transport/ws.ts';
 import { eventually } from '../support/eventually.ts';
 import { contentsOf, digestOf, digestOfBlob, openLeaf, openMember } from '../support/files.ts';
 import { afterEachTidy, codeOf, codeThrown, later, QUICK } from '../support/stores.ts';

@@ -1,8 +1,8 @@
 /** A leaving voter finds its successor, however early in the successor's life it leaves. */
 import { expect, test, vi } from 'vitest';
-import { Identity } from '../../src/cluster/identity.ts';
+import { Identity } from '../../src/core/cluster/identity.ts';
 import type { OpenOptions, Store } from '../../src/index.ts';
-import { Driver } from '../../src/node/agreement/driver.ts';
+import { Driver } from '../../src/runtime/agreement/driver.ts';
 import { eventually } from '../support/eventually.ts';
 import { afterEachTidy, later, openStore, temporaryDir } from '../support/stores.ts';
 

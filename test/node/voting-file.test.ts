@@ -3,7 +3,7 @@ import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { crc32 } from 'node:zlib';
 import { describe, expect, test } from 'vitest';
-import { VOTING_FILE, VotingFile } from '../../src/node/agreement/voting-file.ts';
+import { VOTING_FILE, VotingFile } from '../../src/runtime/agreement/voting-file.ts';
 import { afterEachTidy, later, temporaryDir } from '../support/stores.ts';
 
 afterEachTidy();

@@ -2,11 +2,11 @@
 import { afterEach, describe, expect, test, vi } from 'vitest';
 import { clockTroubleOf } from '../../bin/commands/status.ts';
 import { Replica } from '../../crdts/replica.ts';
-import { Client } from '../../src/client/index.ts';
+import { Client } from '../../src/api/client/index.ts';
 import type { Store } from '../../src/index.ts';
-import { OPERATION_TTL_MS, Operations, OPERATIONS_MAX } from '../../src/quorum/operations.ts';
-import { WallClock } from '../../src/replica/wall-clock.ts';
-import type { Core, Now } from '../../src/sync/core.ts';
+import { OPERATION_TTL_MS, Operations, OPERATIONS_MAX } from '../../src/core/quorum/operations.ts';
+import { WallClock } from '../../src/core/replica/wall-clock.ts';
+import type { Core, Now } from '../../src/core/sync/core.ts';
 import { actorOf } from '../support/arbitraries.ts';
 import { afterEachTidy, codeThrown, openStore, temporaryDir, until } from '../support/stores.ts';
 

@@ -86,7 +86,7 @@ const made = sources.flatMap(({ path, nodes }) =>
 /** The table of the HTTP API: the codes that a request can end in. */
 const statuses = new Map(
   Array.from(
-    readFileSync(join(repository, 'src/http/problem.ts'), 'utf8').matchAll(/^ {2}([A-Z][A-Za-z]+): (\d{3}),$/gm),
+    readFileSync(join(repository, 'src/api/http/problem.ts'), 'utf8').matchAll(/^ {2}([A-Z][A-Za-z]+): (\d{3}),$/gm),
     ([, code, status]) => [code as string, status as string] as const,
   ),
 );

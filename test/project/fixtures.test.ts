@@ -2,7 +2,7 @@
  * What released versions have written is read for ever (docs/guides/UPGRADING.md): messages, conversations, stores, and what users
  * keep. Each release has a folder of bytes in test/fixtures, and all of them are read here by the code of now.
  */
-import { hex, unhex } from '../../src/protocol/terms.ts';
+import { hex, unhex } from '../../src/core/protocol/terms.ts';
 import { cpSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
@@ -11,24 +11,24 @@ import { toByteString } from '../../crdts/bytes.ts';
 import { actorFrom } from '../../crdts/dot.ts';
 import { Replica as Changing } from '../../crdts/replica.ts';
 import { encodeValue } from '../../crdts/types/register.ts';
-import { readPacket } from '../../src/discovery/dns-sd.ts';
-import { Responder } from '../../src/transport/noise.ts';
-import { verifyToken } from '../../src/auth/issuer.ts';
-import { parseKey } from '../../src/auth/key.ts';
-import { nodePrimitives } from '../../src/auth/node-primitives.ts';
-import { type TokenClaims, parseToken } from '../../src/auth/token.ts';
-import { decodeFrame, encodeMessage, MESSAGE_TYPES } from '../../src/protocol/codec.ts';
-import type { Message } from '../../src/protocol/messages.ts';
-import { decodeSession } from '../../src/quorum/session.ts';
-import type { ReplicaOptions } from '../../src/replica/contract.ts';
-import { decodePosition } from '../../src/replica/feed.ts';
-import { roleInNodeWith } from '../../src/replica/roles.ts';
-import type { Rule } from '../../src/replica/rules/rule.ts';
-import { refusalsIn, stateIn } from '../../src/replica/stored-refusals.ts';
-import { KEY_SPACES } from '../../src/sync/key-spaces.ts';
-import { openReadOnly } from '../../src/store/read-only.ts';
-import { restore } from '../../src/backup/restore.ts';
-import { openLmdb } from '../../src/storage/lmdb/lmdb.ts';
+import { readPacket } from '../../src/platform/discovery/dns-sd.ts';
+import { Responder } from '../../src/platform/transport/noise.ts';
+import { verifyToken } from '../../src/platform/auth/issuer.ts';
+import { parseKey } from '../../src/platform/auth/key.ts';
+import { nodePrimitives } from '../../src/platform/auth/node-primitives.ts';
+import { type TokenClaims, parseToken } from '../../src/platform/auth/token.ts';
+import { decodeFrame, encodeMessage, MESSAGE_TYPES } from '../../src/core/protocol/codec.ts';
+import type { Message } from '../../src/core/protocol/messages.ts';
+import { decodeSession } from '../../src/core/quorum/session.ts';
+import type { ReplicaOptions } from '../../src/core/replica/contract.ts';
+import { decodePosition } from '../../src/core/replica/feed.ts';
+import { roleInNodeWith } from '../../src/core/replica/roles.ts';
+import type { Rule } from '../../src/core/replica/rules/rule.ts';
+import { refusalsIn, stateIn } from '../../src/core/replica/stored-refusals.ts';
+import { KEY_SPACES } from '../../src/core/sync/key-spaces.ts';
+import { openReadOnly } from '../../src/api/store/read-only.ts';
+import { restore } from '../../src/runtime/backup/restore.ts';
+import { openLmdb } from '../../src/platform/storage/lmdb/lmdb.ts';
 import { parseSchedule, runSchedule } from '../../src/testing/index.ts';
 import { makeRelease, packetOf, proofOf } from '../support/make-fixtures.ts';
 import {

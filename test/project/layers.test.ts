@@ -1,12 +1,12 @@
 /**
- * Holds the rooms of docs/ARCHITECTURE.md: imports only go down, no two files import each other, up to the replica all is pure, and
+ * Holds the layers of docs/ARCHITECTURE.md: imports only go down, no two files import each other, up to the replica all is pure, and
  * what a web page runs needs nothing of Node.
  *
  * Without this test a convenient import from the core into an edge, or one `Date.now()` in a state machine, goes
  * unseen, and the simulator stops being exact. Every source file is parsed (vite's parser, the one that runs these
- * tests), so comments and strings never count, and type-only imports do: a type also ties its file to a room.
+ * tests), so comments and strings never count, and type-only imports do: a type also ties its file to a layer.
  *
- * Known limits: an import whose name is computed is seen only in pure rooms, where `import()` itself is refused;
+ * Known limits: an import whose name is computed is seen only in pure layers, where `import()` itself is refused;
  * a local variable named like a forbidden global (`process`) is taken for the global: choose another name.
  */
 
@@ -28,56 +28,63 @@ interface Manifest {
   readonly devDependencies?: Readonly<Record<string, string>>;
 }
 
-/** From the ground up. Nobody imports from a room above his own. */
-const ROOMS = [
+/** From the ground up. A file imports only from its own layer and those below. The innermost folder decides. */
+const LAYERS = [
   'crdts/',
-  'src/protocol/',
-  'src/cluster/',
-  'src/sync/',
-  'src/repair/',
-  'src/quorum/',
-  'src/inspect/',
-  'src/agreement/',
-  'src/replica/',
-  'src/spaces/',
-  'src/system/',
-  'src/storage/',
-  'src/auth/',
-  'src/transport/',
-  'src/discovery/',
-  'src/telemetry/',
-  'src/coordination/',
-  'src/http/',
-  'src/client/',
+  'src/core/protocol/',
+  'src/core/cluster/',
+  'src/core/sync/',
+  'src/core/repair/',
+  'src/core/quorum/',
+  'src/core/inspect/',
+  'src/core/agreement/',
+  'src/core/replica/',
+  'src/core/spaces/',
+  'src/platform/system/',
+  'src/platform/storage/',
+  'src/platform/auth/',
+  'src/platform/transport/',
+  'src/platform/discovery/',
+  'src/platform/telemetry/',
+  'src/platform/builds.ts',
+  'src/runtime/coordination/',
+  'src/api/types/',
+  'src/runtime/',
+  'src/runtime/backup/',
+  'src/api/http/',
+  'src/api/client/',
   'src/console/',
-  'src/node/',
-  'src/backup/',
-  'src/store/',
-  'src/documents/',
-  'src/live/',
-  'src/collections/',
-  'src/accounts/',
-  'src/files/',
-  'src/react/',
+  'src/api/store/',
+  'src/app/documents/',
+  'src/app/live/',
+  'src/app/collections/',
+  'src/app/accounts/',
+  'src/app/files/',
+  'src/app/react/',
+  'src/app/vite/',
   'src/browser/',
   'src/testing/',
-  'src/vite/',
   'src/index.ts',
 ] as const;
-/** Up to here everything is pure and synchronous: time and luck are arguments. */
-const LAST_PURE = ROOMS.indexOf('src/spaces/');
+/** Up to here everything is pure and synchronous: time and randomness are passed in. */
+const LAST_PURE = LAYERS.indexOf('src/core/spaces/');
 /** What a web page runs. Nothing of Node may be in it, or in what it imports. */
 const IN_A_PAGE = 'src/browser/';
 /** These speak to the public API only, and see nothing of each other. */
 const OUTSIDE = /^(bin|examples)\//;
 
 /** What they may see of the repository; everything else is private to the package. */
-const publicEntries = ['src/index.ts', 'src/client/index.ts', 'src/testing/index.ts', 'crdts/index.ts'];
+const publicEntries = ['src/index.ts', 'src/api/client/index.ts', 'src/testing/index.ts', 'crdts/index.ts'];
 
-/** The room of a file, by its path from the root of the repository, as its place in `ROOMS`; -1 when none claims it. */
-const roomOf = (path: string): number => ROOMS.findIndex((room) => path.startsWith(room));
+/** The layer of a file, by its path from the root of the repository, as its place in `LAYERS`; -1 when none claims it. */
+const layerOf = (path: string): number =>
+  LAYERS.findLastIndex(
+    (layer) =>
+      path.startsWith(layer) &&
+      !LAYERS.some((inner) => inner !== layer && inner.startsWith(layer) && path.startsWith(inner)),
+  );
 
-/** Names that pure rooms must not mention: time, luck, the outside world, and everything that is not synchronous. */
+/** Names that pure layers must not mention: time, randomness, the outside world, and everything that is not synchronous. */
 const forbiddenNames = new Set(
   (
     'setTimeout setInterval setImmediate queueMicrotask Promise PromiseLike ' +
@@ -89,29 +96,29 @@ const forbiddenMembers = new Set(
   'Date.now Math.random crypto.getRandomValues crypto.randomUUID crypto.subtle'.split(' '),
 );
 
-/** What is wrong with one file, as `path:line what`; empty when it keeps to its room. */
+/** What is wrong with one file, as `path:line what`; empty when it keeps to its layer. */
 function violations(path: string, source: string): string[] {
-  const room = roomOf(path);
-  if (room < 0 && !OUTSIDE.test(path))
-    return [`${path}:1 is in no room: give its folder one in test/project/layers.test.ts`];
-  const isPure = room >= 0 && room <= LAST_PURE;
+  const layer = layerOf(path);
+  if (layer < 0 && !OUTSIDE.test(path))
+    return [`${path}:1 is in no layer: give its folder one in test/project/layers.test.ts`];
+  const isPure = layer >= 0 && layer <= LAST_PURE;
   const found: string[] = [];
   for (const node of parse(path, source)) {
     const imported = importedBy(node);
     const problem =
-      (imported === undefined ? undefined : importProblem(path, room, imported)) ??
+      (imported === undefined ? undefined : importProblem(path, layer, imported)) ??
       (isPure ? impurity(node) : undefined);
     if (problem !== undefined) found.push(`${path}:${lineOf(source, node.start)} ${problem}`);
   }
   return found;
 }
 
-function importProblem(path: string, room: number, imported: string): string | undefined {
-  const refused = `${ROOMS[room] ?? 'what uses the package'} may not import '${imported}'`;
-  if (/^[./]/.test(imported)) return mayReach(path, room, imported) ? undefined : refused;
+function importProblem(path: string, layer: number, imported: string): string | undefined {
+  const refused = `${LAYERS[layer] ?? 'what uses the package'} may not import '${imported}'`;
+  if (/^[./]/.test(imported)) return mayReach(path, layer, imported) ? undefined : refused;
   if (packageOf(imported) === manifest.name) return OUTSIDE.test(path) ? undefined : refused;
-  if (room < 0 || room > LAST_PURE) return undefined;
-  return path.startsWith('src/protocol/') && packageOf(imported) === 'msgpackr' ? undefined : refused;
+  if (layer < 0 || layer > LAST_PURE) return undefined;
+  return path.startsWith('src/core/protocol/') && packageOf(imported) === 'msgpackr' ? undefined : refused;
 }
 
 /** What a page does not have, as `path:line what`. Types count too: whoever writes for pages may not have those of Node. */
@@ -123,13 +130,13 @@ function nodesOwn(path: string, source: string): string[] {
   });
 }
 
-function mayReach(path: string, room: number, imported: string): boolean {
+function mayReach(path: string, layer: number, imported: string): boolean {
   const target = posix.join(posix.dirname(path), imported);
   // `hearsay doctor` runs the same checks as the node. They import nothing, and are not public API.
-  if (path.startsWith('bin/') && /^src\/http\/(spaces-)?diagnosis\.ts$/.test(target)) return true;
+  if (path.startsWith('bin/') && /^src\/api\/http\/(spaces-)?diagnosis\.ts$/.test(target)) return true;
   if (OUTSIDE.test(path)) return publicEntries.includes(target) || topFolder(target) === topFolder(path);
-  const targetRoom = roomOf(target);
-  return targetRoom >= 0 && targetRoom <= room;
+  const targetLayer = layerOf(target);
+  return targetLayer >= 0 && targetLayer <= layer;
 }
 
 /** `@scope/name/file` → `@scope/name`; `name/file` → `name`. */
@@ -288,7 +295,7 @@ const filesImportedBy = (path: string, counts: (node: Node) => boolean = () => t
 
 describe('the sources', () => {
   test.each(['crdts', 'src', 'bin', 'examples'])(
-    'imports in %s/ only go down, and the rooms up to the replica stay pure',
+    'imports in %s/ only go down, and the layers up to the replica stay pure',
     (folder) => {
       expect(sourceFiles(folder).flatMap((path) => violations(path, read(path)))).toEqual([]);
     },
@@ -301,7 +308,7 @@ describe('the sources', () => {
 
   test('what a page runs needs nothing of Node', () => {
     const reached = reachedFrom(sourceFiles(IN_A_PAGE));
-    expect(reached).toContain('src/transport/noise.ts');
+    expect(reached).toContain('src/platform/transport/noise.ts');
     expect(reached.flatMap((path) => nodesOwn(path, read(path)))).toEqual([]);
   });
 
@@ -325,11 +332,11 @@ describe('the checker', () => {
   test.each([
     ['crdts/clock.ts', `import { Dot } from './dot.ts';`],
     ['crdts/types/set.ts', `export type { Clock } from '../clock.ts';`],
-    ['src/replica/stream.ts', `import { join } from '../../crdts/index.ts'; import { x } from '../sync/link.ts';`],
-    ['src/protocol/codec.ts', `import { Packr } from 'msgpackr'; import { pack } from 'msgpackr/index-no-eval';`],
-    ['src/http/server.ts', `import http from 'node:http'; import 'ws'; import '../replica/a.ts';`],
-    ['src/node/node.ts', `import '../storage/lmdb/lmdb.ts'; import './config.ts'; import 'pino';`],
-    ['src/testing/simulator.ts', `import { Node } from '../node/node.ts'; import '../../crdts/dot.ts';`],
+    ['src/core/replica/a.ts', `import { join } from '../../../crdts/index.ts'; import { x } from '../sync/link.ts';`],
+    ['src/core/protocol/a.ts', `import { Packr } from 'msgpackr'; import { pack } from 'msgpackr/index-no-eval';`],
+    ['src/api/http/a.ts', `import http from 'node:http'; import 'ws'; import '../../core/replica/a.ts';`],
+    ['src/runtime/node/a.ts', `import '../../platform/storage/a.ts'; import '../mesh/mesh.ts'; import 'pino';`],
+    ['src/testing/a.ts', `import { Node } from '../runtime/node/node.ts'; import '../../crdts/dot.ts';`],
     [
       'bin/hearsay.ts',
       `import { open } from '../src/index.ts'; import './table.ts'; import { Command } from 'commander';`,
@@ -343,32 +350,34 @@ describe('the checker', () => {
   });
 
   test.each([
-    ['crdts/clock.ts', `import { x } from '../src/replica/stream.ts';`],
+    ['crdts/clock.ts', `import { x } from '../src/core/replica/a.ts';`],
     ['crdts/clock.ts', `import type { Logger } from 'pino';`],
     ['crdts/clock.ts', `import 'node:crypto';`],
     ['crdts/clock.ts', `import fs from 'fs';`],
     ['crdts/clock.ts', `import { x } from '../test/support.ts';`],
     ['crdts/clock.ts', `export * from '../src/index.ts';`],
     ['crdts/clock.ts', `export { a } from '../src/index.ts';`],
-    ['crdts/clock.ts', `type A = import('../src/node/config.ts').Config;`],
+    ['crdts/clock.ts', `type A = import('../src/runtime/options/config.ts').Config;`],
     ['crdts/clock.ts', `import ws = require('ws');`],
-    ['src/replica/stream.ts', `import { Packr } from 'msgpackr';`],
-    ['src/replica/stream.ts', `import { put } from '../storage/lmdb/lmdb.ts';`],
-    ['src/replica/stream.ts', `import type { Config } from '../node/config.ts';`],
-    ['src/protocol/codec.ts', `import { sha256 } from '@noble/hashes/sha2.js';`],
-    ['src/protocol/codec.ts', `import { x } from 'msgpackr-extract';`],
-    ['src/protocol/codec.ts', `import { hash } from 'node:crypto';`],
-    ['src/http/server.ts', `import type { Node } from '../../node/node.ts';`],
-    ['src/http/server.ts', `const node = await import('../../node/node.ts');`],
-    ['src/http/server.ts', `import { open } from 'hearsay';`],
-    ['src/node/node.ts', `import { table } from '../../bin/table.ts';`],
-    ['src/sync/link.ts', `import type { Guard } from '../repair/guard.ts';`],
-    ['src/node/node.ts', `import { Store } from '../store/store.ts';`],
-    ['src/testing/simulator.ts', `import { x } from '../../test/support.ts';`],
-    ['bin/hearsay.ts', `import { Node } from '../src/node/node.ts';`],
+    ['src/core/replica/a.ts', `import { Packr } from 'msgpackr';`],
+    ['src/core/replica/a.ts', `import { put } from '../../platform/storage/lmdb/lmdb.ts';`],
+    ['src/core/replica/a.ts', `import type { Config } from '../../runtime/options/config.ts';`],
+    ['src/core/protocol/a.ts', `import { sha256 } from '@noble/hashes/sha2.js';`],
+    ['src/core/protocol/a.ts', `import { x } from 'msgpackr-extract';`],
+    ['src/core/protocol/a.ts', `import { hash } from 'node:crypto';`],
+    ['src/core/sync/a.ts', `import type { Guard } from '../repair/guard.ts';`],
+    ['src/api/http/a.ts', `import type { Store } from '../store/store.ts';`],
+    ['src/api/http/a.ts', `const store = await import('../store/store.ts');`],
+    ['src/api/http/a.ts', `import { open } from 'hearsay';`],
+    ['src/runtime/coordination/a.ts', `import { Node } from '../node/node.ts';`],
+    ['src/runtime/node/a.ts', `import { backupOf } from '../backup/backup.ts';`],
+    ['src/runtime/node/a.ts', `import { table } from '../../../bin/table.ts';`],
+    ['src/runtime/node/a.ts', `import { Store } from '../../api/store/store.ts';`],
+    ['src/testing/a.ts', `import { x } from '../../test/support.ts';`],
+    ['bin/hearsay.ts', `import { Node } from '../src/runtime/node/node.ts';`],
     ['bin/hearsay.ts', `import { Clock } from '../crdts/clock.ts';`],
     ['bin/hearsay.ts', `import '../examples/cart.ts';`],
-    ['examples/cart.ts', `import { Lmdb } from '../src/storage/lmdb/lmdb.ts';`],
+    ['examples/cart.ts', `import { Lmdb } from '../src/platform/storage/lmdb/lmdb.ts';`],
   ])('refuses in %s: %s', (path, source) => {
     expect(violations(path, source)).toEqual([expect.stringContaining('may not import')]);
   });
@@ -380,8 +389,8 @@ describe('the checker', () => {
     'const now = new Date();',
     'const now = new Date;',
     'const now = Date();',
-    'const luck = Math.random();',
-    'const luck = globalThis.crypto.randomUUID();',
+    'const randomness = Math.random();',
+    'const randomness = globalThis.crypto.randomUUID();',
     'const now = performance.now();',
     'setTimeout(tick, 1);',
     'setInterval(tick, 1);',
@@ -401,13 +410,15 @@ describe('the checker', () => {
     'function* f(all: AsyncIterable<number>) { const bytes = Buffer.alloc(1); }',
     `const later = import('./dot.ts');`,
     `const fs = require('node:fs');`,
-  ])('refuses in pure rooms: %s', (source) => {
+  ])('refuses in pure layers: %s', (source) => {
     expect(violations('crdts/clock.ts', source)).toHaveLength(1);
-    expect(violations('src/replica/stream.ts', source)).toHaveLength(1);
+    expect(violations('src/core/replica/a.ts', source)).toHaveLength(1);
   });
 
   test('leaves time, randomness and promises to the layers above the core', () => {
-    expect(violations('src/system/clock.ts', 'export const now = async () => Date.now() + Math.random();')).toEqual([]);
+    expect(
+      violations('src/platform/system/a.ts', 'export const now = async () => Date.now() + Math.random();'),
+    ).toEqual([]);
   });
 
   test.each([
@@ -448,7 +459,7 @@ describe('the checker', () => {
     ]);
   });
 
-  test('refuses a file in no room', () => {
-    expect(violations('src/helpers/misc.ts', '')).toEqual([expect.stringContaining('is in no room')]);
+  test('refuses a file in no layer', () => {
+    expect(violations('src/helpers/misc.ts', '')).toEqual([expect.stringContaining('is in no layer')]);
   });
 });

@@ -10,7 +10,7 @@ import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { afterAll, describe, expect, onTestFinished, test } from 'vitest';
 import { parse, parseAllDocuments } from 'yaml';
-import { METRICS } from '../../src/telemetry/metrics.ts';
+import { METRICS } from '../../src/platform/telemetry/metrics.ts';
 import { generateKey, open } from '../../src/index.ts';
 import { run, type StartedNode, startNode } from '../support/cli-process.ts';
 import { hasTool } from '../support/tools.ts';

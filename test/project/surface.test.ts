@@ -6,9 +6,9 @@
  */
 import { expect, test } from 'vitest';
 import { createProgram } from '../../bin/program.ts';
-import { codesOf } from '../../src/http/openapi.ts';
-import { statusOfCode } from '../../src/http/problem.ts';
-import { ROUTES } from '../../src/http/routes.ts';
+import { codesOf } from '../../src/api/http/openapi.ts';
+import { statusOfCode } from '../../src/api/http/problem.ts';
+import { ROUTES } from '../../src/api/http/routes.ts';
 import { commandsOf } from '../support/command-tree.ts';
 import { entryPoints, publicTypes } from '../support/public-types.ts';
 

@@ -1,15 +1,15 @@
 /** The validation and the encoding of agreement messages. Rows and steps are covered by test/agreement/table.test.ts. */
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { Table } from '../../src/agreement/table.ts';
-import { checkOperation, fitText } from '../../src/protocol/agreement-check.ts';
+import { Table } from '../../src/core/agreement/table.ts';
+import { checkOperation, fitText } from '../../src/core/protocol/agreement-check.ts';
 import {
   decodeLeafMessage,
   decodeMemberMessage,
   encodeLeafMessage,
   encodeMemberMessage,
-} from '../../src/protocol/agreement-leaf.ts';
-import { type Operation, TTL_MS_MAX } from '../../src/protocol/agreement.ts';
+} from '../../src/core/protocol/agreement-leaf.ts';
+import { type Operation, TTL_MS_MAX } from '../../src/core/protocol/agreement.ts';
 import { operations, requestId } from '../support/agreement-arbitraries.ts';
 import { runs, SEED } from '../support/effort.ts';
 import { codeThrown } from '../support/stores.ts';

@@ -1,8 +1,8 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { HearsayError } from '../../crdts/error.ts';
-import { decodeMessage, encodeMessage } from '../../src/protocol/codec.ts';
-import type { Message } from '../../src/protocol/messages.ts';
+import { decodeMessage, encodeMessage } from '../../src/core/protocol/codec.ts';
+import type { Message } from '../../src/core/protocol/messages.ts';
 import { runs } from '../support/effort.ts';
 
 const bytes = (length?: number) =>

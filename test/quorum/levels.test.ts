@@ -11,8 +11,8 @@ import {
   CLOSED,
   failed,
   succeeded,
-} from '../../src/quorum/breaker.ts';
-import { type Level, majorityOf, meets, requiredCount } from '../../src/quorum/levels.ts';
+} from '../../src/core/quorum/breaker.ts';
+import { type Level, majorityOf, meets, requiredCount } from '../../src/core/quorum/levels.ts';
 
 const sizes = fc.integer({ min: 1, max: 60 });
 

@@ -1,11 +1,11 @@
-/** What waits for members (src/quorum/requests.ts), between replicas over real messages; what interleaves is the simulator's. */
-import type { Outcome, RequestId } from '../../src/protocol/terms.ts';
+/** What waits for members (src/core/quorum/requests.ts), between replicas over real messages; what interleaves is the simulator's. */
+import type { Outcome, RequestId } from '../../src/core/protocol/terms.ts';
 import { describe, expect, it } from 'vitest';
 import type { Dot } from '../../crdts/dot.ts';
 import { endOfPrefix, keyPrefix, typed } from '../../crdts/path.ts';
 import { addToCounter } from '../../crdts/types/counter.ts';
-import { decodeFrame } from '../../src/protocol/codec.ts';
-import { OPERATION_TTL_MS, OPERATIONS_MAX, Operations } from '../../src/quorum/operations.ts';
+import { decodeFrame } from '../../src/core/protocol/codec.ts';
+import { OPERATION_TTL_MS, OPERATIONS_MAX, Operations } from '../../src/core/quorum/operations.ts';
 import { World, type WireNode } from '../support/wire.ts';
 
 const RANGE = { start: keyPrefix('x'), end: endOfPrefix(keyPrefix('x')) };

@@ -9,7 +9,7 @@ import { describe, expect, test } from 'vitest';
 import { fromByteString, toByteString } from '../../crdts/bytes.ts';
 import { keyPrefix, typed } from '../../crdts/path.ts';
 import type { OrderedStore } from '../../crdts/store.ts';
-import { openLmdb } from '../../src/storage/lmdb/lmdb.ts';
+import { openLmdb } from '../../src/platform/storage/lmdb/lmdb.ts';
 import { compact, type ExportedItem, open, openReadOnly, type Store, type WatchChange } from '../../src/index.ts';
 import { FaultStorage } from '../support/fault-storage.ts';
 import { afterEachTidy, codeOf, codeThrown, findingsInDir, openStore, temporaryDir, until } from '../support/stores.ts';

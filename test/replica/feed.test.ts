@@ -12,7 +12,7 @@ import { keyPrefix, keyRange, type Path, parsePath, typed } from '../../crdts/pa
 import type { Entry } from '../../crdts/record.ts';
 import { HybridTime } from '../../crdts/timestamp.ts';
 import { registerValue, removeRecord, setRegister } from '../../crdts/types/register.ts';
-import { decodePosition, encodePosition, Feed, type FeedItem, type FeedOptions } from '../../src/replica/feed.ts';
+import { decodePosition, encodePosition, Feed, type FeedItem, type FeedOptions } from '../../src/core/replica/feed.ts';
 import { runs } from '../support/effort.ts';
 
 /** An engine that notes what changes, as a replica does for its feeds. */

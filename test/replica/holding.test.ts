@@ -1,11 +1,11 @@
 /**
  * A leaf that comes to hold other keys while it runs: what is new comes, what was removed stays removed, nothing is let go that no
- * member has, and what it costs is the difference. Rules and states: src/replica/holding.ts.
+ * member has, and what it costs is the difference. Rules and states: src/core/replica/holding.ts.
  */
 import { describe, expect, it } from 'vitest';
 import { MemoryStore } from '../../crdts/memory.ts';
-import { withheldIn } from '../../src/store/withheld-items.ts';
-import type { Grant } from '../../src/cluster/grants.ts';
+import { withheldIn } from '../../src/api/store/space/withheld-items.ts';
+import type { Grant } from '../../src/core/cluster/grants.ts';
 import { World, type WireNode } from '../support/wire.ts';
 
 const keysOf = (node: WireNode): string[] => [...node.data.keys()];

@@ -1,8 +1,8 @@
 /** The table of links finds those of one node without a scan. */
 import { expect, test } from 'vitest';
-import { Links } from '../../src/replica/links.ts';
-import type { Peer } from '../../src/replica/peer.ts';
-import type { PeerInfo } from '../../src/sync/link.ts';
+import { Links } from '../../src/core/replica/links.ts';
+import type { Peer } from '../../src/core/replica/peer.ts';
+import type { PeerInfo } from '../../src/core/sync/link.ts';
 
 test('a link is listed under its current node id, from its hello until it closes', () => {
   const links = new Links();

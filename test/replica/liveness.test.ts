@@ -1,6 +1,6 @@
 /** What a replica makes of the failure detector: who is suspect and down, what follows from it, and what status tells. */
 import { describe, expect, it } from 'vitest';
-import type { MemberReport, ReplicaStatus } from '../../src/replica/contract.ts';
+import type { MemberReport, ReplicaStatus } from '../../src/core/replica/contract.ts';
 import { World, type WireNode } from '../support/wire.ts';
 
 const NAMES = 'abcdefgh';

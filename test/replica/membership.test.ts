@@ -4,8 +4,8 @@ import type { Clock } from '../../crdts/clock.ts';
 import { MemoryStore } from '../../crdts/memory.ts';
 import { endOfPrefix, keyPrefix } from '../../crdts/path.ts';
 import type { OrderedStore } from '../../crdts/store.ts';
-import { namesOf } from '../../src/cluster/membership.ts';
-import type { ReplicaOptions } from '../../src/replica/contract.ts';
+import { namesOf } from '../../src/core/cluster/membership.ts';
+import type { ReplicaOptions } from '../../src/core/replica/contract.ts';
 import { type WireNode, World } from '../support/wire.ts';
 
 const OPTIONS: Partial<ReplicaOptions> = { cluster: '11'.repeat(16), pace: { roundDelayMs: 500 } };

@@ -6,12 +6,12 @@ import { type Edit, Engine } from '../../crdts/engine.ts';
 import { MemoryStore } from '../../crdts/memory.ts';
 import { endOfPrefix, keyPrefix, type Path, typed } from '../../crdts/path.ts';
 import { encodeValue, overwrite } from '../../crdts/types/register.ts';
-import { noticesOf, type RefusedBatch } from '../../src/cluster/notices.ts';
-import { refusedAt } from '../../src/replica/notice-reading.ts';
-import { RefusalInbox } from '../../src/replica/refusal-inbox.ts';
-import { NOTE_MS } from '../../src/replica/rules/notes.ts';
-import { Notices } from '../../src/replica/rules/notices.ts';
-import { REFUSAL_STATE, REFUSED, refusalsIn, stateIn } from '../../src/replica/stored-refusals.ts';
+import { noticesOf, type RefusedBatch } from '../../src/core/cluster/notices.ts';
+import { refusedAt } from '../../src/core/replica/notice-reading.ts';
+import { RefusalInbox } from '../../src/core/replica/refusal-inbox.ts';
+import { NOTE_MS } from '../../src/core/replica/rules/notes.ts';
+import { Notices } from '../../src/core/replica/rules/notices.ts';
+import { REFUSAL_STATE, REFUSED, refusalsIn, stateIn } from '../../src/core/replica/stored-refusals.ts';
 import { findingsIn } from '../support/stores.ts';
 
 const nodeOf = (leaf: number): string => `${leaf}`.padStart(32, '0');

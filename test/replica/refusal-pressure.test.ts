@@ -2,9 +2,9 @@
 import { expect, test } from 'vitest';
 import { keyPrefix, typed } from '../../crdts/path.ts';
 import { setRegister } from '../../crdts/types/register.ts';
-import { roleInNodeWith } from '../../src/replica/roles.ts';
-import type { Rule } from '../../src/replica/rules/rule.ts';
-import { refusalsIn } from '../../src/replica/stored-refusals.ts';
+import { roleInNodeWith } from '../../src/core/replica/roles.ts';
+import type { Rule } from '../../src/core/replica/rules/rule.ts';
+import { refusalsIn } from '../../src/core/replica/stored-refusals.ts';
 import { World } from '../support/wire.ts';
 
 function offline() {

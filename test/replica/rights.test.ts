@@ -1,11 +1,11 @@
-/** A leaf whose token changes. Rules and states: src/replica/holding.ts and withholding.ts. */
+/** A leaf whose token changes. Rules and states: src/core/replica/holding.ts and withholding.ts. */
 import { describe, expect, it } from 'vitest';
 import { MemoryStore } from '../../crdts/memory.ts';
 import { keyPrefix, keyRange } from '../../crdts/path.ts';
-import { withheldIn } from '../../src/store/withheld-items.ts';
-import type { Grant } from '../../src/cluster/grants.ts';
-import type { ReplicaOptions } from '../../src/replica/contract.ts';
-import { Random } from '../../src/testing/random.ts';
+import { withheldIn } from '../../src/api/store/space/withheld-items.ts';
+import type { Grant } from '../../src/core/cluster/grants.ts';
+import type { ReplicaOptions } from '../../src/core/replica/contract.ts';
+import { Random } from '../../src/testing/kit/random.ts';
 import { runs } from '../support/effort.ts';
 import { nextSeed } from '../support/seeds.ts';
 import { type WireNode, World } from '../support/wire.ts';

@@ -1,13 +1,13 @@
 /**
- * Leaves that go on in the seat of one before: what many visits leave behind is that of few. Rules and states: src/replica/own-writer-id.ts,
- * src/replica/writer-ids.ts; under faults the simulator has them (profile `visits`).
+ * Leaves that go on in the seat of one before: what many visits leave behind is that of few. Rules and states: src/core/replica/own-writer-id.ts,
+ * src/core/replica/writer-ids.ts; under faults the simulator has them (profile `visits`).
  */
 import { describe, expect, it } from 'vitest';
 import { MemoryStore } from '../../crdts/memory.ts';
 import { Clock } from '../../crdts/clock.ts';
 import { type Actor, actorFrom } from '../../crdts/dot.ts';
-import type { Grant } from '../../src/cluster/grants.ts';
-import { encodeClock } from '../../src/sync/wire-clock.ts';
+import type { Grant } from '../../src/core/cluster/grants.ts';
+import { encodeClock } from '../../src/core/sync/wire-clock.ts';
 import { ScriptedPeer } from '../support/scripted-peer.ts';
 import { World, type WireNode } from '../support/wire.ts';
 

@@ -2,7 +2,7 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { MemoryStore } from '../../crdts/memory.ts';
-import { shardOf } from '../../src/cluster/placement.ts';
+import { shardOf } from '../../src/core/cluster/placement.ts';
 import {
   CHANNEL_KINDS,
   decodeSpacesMessage,
@@ -14,15 +14,15 @@ import {
   LIST_GROUPS,
   SLOTS,
   type SpacesMessage,
-} from '../../src/protocol/spaces.ts';
-import { Context } from '../../src/spaces/context.ts';
-import type { RunningCopy, SpacesOptions } from '../../src/spaces/contract.ts';
-import { CopyStore } from '../../src/spaces/copy-store.ts';
-import { Directory, NO_WORK, type Row } from '../../src/spaces/directory.ts';
-import { isSameList, listedOf, mergeLists, Quorums } from '../../src/spaces/holder-list.ts';
-import { COPIES, endOf, prefixOfCopy } from '../../src/spaces/keys.ts';
-import { Spaces } from '../../src/spaces/spaces.ts';
-import { cheapHash, Random } from '../../src/testing/random.ts';
+} from '../../src/core/protocol/spaces.ts';
+import { Context } from '../../src/core/spaces/context.ts';
+import type { RunningCopy, SpacesOptions } from '../../src/core/spaces/contract.ts';
+import { CopyStore } from '../../src/core/spaces/copy-store.ts';
+import { Directory, NO_WORK, type Row } from '../../src/core/spaces/directory.ts';
+import { isSameList, listedOf, mergeLists, Quorums } from '../../src/core/spaces/holder-list.ts';
+import { COPIES, endOf, prefixOfCopy } from '../../src/core/spaces/keys.ts';
+import { Spaces } from '../../src/core/spaces/spaces.ts';
+import { cheapHash, Random } from '../../src/testing/kit/random.ts';
 import { runs, SEED } from '../support/effort.ts';
 
 const NODES = Array.from('abcdef', (letter) => letter.repeat(32));

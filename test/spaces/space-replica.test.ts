@@ -3,11 +3,11 @@ import { describe, expect, test } from 'vitest';
 import { keyPrefix, keyRange, typed } from '../../crdts/path.ts';
 import { addToCounter, counterValue, resetCounter } from '../../crdts/types/counter.ts';
 import { registerValue, removeRecord, setRegister } from '../../crdts/types/register.ts';
-import type { Grant } from '../../src/cluster/grants.ts';
-import type { HolderState } from '../../src/protocol/spaces.ts';
-import type { Level, Outcome } from '../../src/protocol/terms.ts';
-import { roleInNodeWith } from '../../src/replica/roles.ts';
-import type { ProposedWrite } from '../../src/replica/rules/rule.ts';
+import type { Grant } from '../../src/core/cluster/grants.ts';
+import type { HolderState } from '../../src/core/protocol/spaces.ts';
+import type { Level, Outcome } from '../../src/core/protocol/terms.ts';
+import { roleInNodeWith } from '../../src/core/replica/roles.ts';
+import type { ProposedWrite } from '../../src/core/replica/rules/rule.ts';
 import { idOf, TestCopies, type TestCopy } from '../support/space-copies.ts';
 
 const X = typed(keyPrefix('x'), 'register');

@@ -6,11 +6,11 @@ import { closeSync, mkdirSync, openSync, readFileSync, rmSync, writeFileSync, wr
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
 import type { HearsayError } from '../../crdts/error.ts';
-import { noteLeft } from '../../src/storage/integrity/clean-shutdown.ts';
-import { compactLmdb } from '../../src/storage/lmdb/compact.ts';
-import type { Storage } from '../../src/storage/contract.ts';
-import { openLmdb } from '../../src/storage/lmdb/lmdb.ts';
-import { Random } from '../../src/testing/random.ts';
+import { noteLeft } from '../../src/platform/storage/integrity/clean-shutdown.ts';
+import { compactLmdb } from '../../src/platform/storage/lmdb/compact.ts';
+import type { Storage } from '../../src/platform/storage/contract.ts';
+import { openLmdb } from '../../src/platform/storage/lmdb/lmdb.ts';
+import { Random } from '../../src/testing/kit/random.ts';
 import { compact, openReadOnly, type ReadOnlyStore } from '../../src/index.ts';
 import {
   afterEachTidy,

@@ -6,9 +6,9 @@ import 'fake-indexeddb/auto';
 import fc from 'fast-check';
 import { afterEach, describe, expect, test, vi } from 'vitest';
 import { MemoryStore } from '../../crdts/memory.ts';
-import type { Storage } from '../../src/storage/contract.ts';
-import { openIndexedDb } from '../../src/storage/indexeddb/indexeddb.ts';
-import { RollingLog } from '../../src/storage/indexeddb/rolling-log.ts';
+import type { Storage } from '../../src/platform/storage/contract.ts';
+import { openIndexedDb } from '../../src/platform/storage/indexeddb/indexeddb.ts';
+import { RollingLog } from '../../src/platform/storage/indexeddb/rolling-log.ts';
 import { bytes, listed, storageContract, text } from './storage.contract.ts';
 import { runs } from '../support/effort.ts';
 

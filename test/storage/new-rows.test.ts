@@ -1,7 +1,7 @@
-/** Which records a new store has not got: see src/storage/wal/new-rows.ts. */
+/** Which records a new store has not got: see src/platform/storage/wal/new-rows.ts. */
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { NewRows } from '../../src/storage/wal/new-rows.ts';
+import { NewRows } from '../../src/platform/storage/wal/new-rows.ts';
 import { runs } from '../support/effort.ts';
 
 const keys = fc.uniqueArray(fc.string({ maxLength: 40 }).map((text) => `r\0\0${text}`));

@@ -1,12 +1,12 @@
-/** A layer of writes in memory (src/storage/wal/pending.ts): however it is packed, ordered and used again, it is the map that it stands for. */
+/** A layer of writes in memory (src/platform/storage/wal/pending.ts): however it is packed, ordered and used again, it is the map that it stands for. */
 import { describe, expect, test } from 'vitest';
 import { SortedMap } from '../../crdts/sorted-map.ts';
-import { hashOfKey } from '../../src/storage/wal/key-hash.ts';
-import { KeyOrder } from '../../src/storage/wal/key-order.ts';
-import { openLmdb } from '../../src/storage/lmdb/lmdb.ts';
-import { type Entry, TOMBSTONE } from '../../src/storage/wal/overlay.ts';
-import { Pending } from '../../src/storage/wal/pending.ts';
-import { Random } from '../../src/testing/random.ts';
+import { hashOfKey } from '../../src/platform/storage/wal/key-hash.ts';
+import { KeyOrder } from '../../src/platform/storage/wal/key-order.ts';
+import { openLmdb } from '../../src/platform/storage/lmdb/lmdb.ts';
+import { type Entry, TOMBSTONE } from '../../src/platform/storage/wal/overlay.ts';
+import { Pending } from '../../src/platform/storage/wal/pending.ts';
+import { Random } from '../../src/testing/kit/random.ts';
 import { runs } from '../support/effort.ts';
 import { afterEachTidy, later, temporaryDir } from '../support/stores.ts';
 

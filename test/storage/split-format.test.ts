@@ -8,10 +8,10 @@ import { MemoryStore } from '../../crdts/memory.ts';
 import { keyPrefix, typed } from '../../crdts/path.ts';
 import { addToCounter, counterValue, resetCounter } from '../../crdts/types/counter.ts';
 import { Mirror } from '../../src/browser/mirror.ts';
-import { openIndexedDb } from '../../src/storage/indexeddb/indexeddb.ts';
-import { RollingLog } from '../../src/storage/indexeddb/rolling-log.ts';
-import { CorruptStorage } from '../../src/storage/integrity/corrupt-storage.ts';
-import { finishLmdb, openLmdb } from '../../src/storage/lmdb/lmdb.ts';
+import { openIndexedDb } from '../../src/platform/storage/indexeddb/indexeddb.ts';
+import { RollingLog } from '../../src/platform/storage/indexeddb/rolling-log.ts';
+import { CorruptStorage } from '../../src/platform/storage/integrity/corrupt-storage.ts';
+import { finishLmdb, openLmdb } from '../../src/platform/storage/lmdb/lmdb.ts';
 import { afterEachTidy, temporaryDir } from '../support/stores.ts';
 
 afterEachTidy();

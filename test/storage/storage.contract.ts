@@ -8,7 +8,7 @@ import { afterEach, describe, expect, test } from 'vitest';
 import { fromByteString, toByteString } from '../../crdts/bytes.ts';
 import { HearsayError } from '../../crdts/error.ts';
 import { KEY_BYTES_MAX, type Key, type OrderedStore, type RangeOptions } from '../../crdts/store.ts';
-import type { Snapshot, Storage } from '../../src/storage/contract.ts';
+import type { Snapshot, Storage } from '../../src/platform/storage/contract.ts';
 import { codeOf } from '../support/arbitraries.ts';
 
 export interface OpenedStorage {

@@ -24,12 +24,12 @@ import { open as openRaw } from 'lmdb';
 import { afterEach, describe, expect, test } from 'vitest';
 import type { HearsayError } from '../../crdts/error.ts';
 import { MemoryStore } from '../../crdts/memory.ts';
-import { compactLmdb } from '../../src/storage/lmdb/compact.ts';
-import type { Storage } from '../../src/storage/contract.ts';
-import { type LmdbOptions, type LmdbPlatform, openLmdb } from '../../src/storage/lmdb/lmdb.ts';
-import { lockDirectory } from '../../src/storage/lmdb/lock.ts';
-import { memoryStorage } from '../../src/storage/memory.ts';
-import { lmdbFailure, readFailure } from '../../src/storage/storage-errors.ts';
+import { compactLmdb } from '../../src/platform/storage/lmdb/compact.ts';
+import type { Storage } from '../../src/platform/storage/contract.ts';
+import { type LmdbOptions, type LmdbPlatform, openLmdb } from '../../src/platform/storage/lmdb/lmdb.ts';
+import { lockDirectory } from '../../src/platform/storage/lmdb/lock.ts';
+import { memoryStorage } from '../../src/platform/storage/memory.ts';
+import { lmdbFailure, readFailure } from '../../src/platform/storage/storage-errors.ts';
 import { open, restore } from '../../src/index.ts';
 import { bytes, listed, storageContract, text } from './storage.contract.ts';
 import { putFormat } from '../support/format.ts';
@@ -633,7 +633,7 @@ function failingLmdb(cause: Error) {
 
 /** Writes two keys a commit, and prints the number of each commit that was acknowledged. */
 const READER_SOURCE = `
-  import { openLmdb } from '${new URL('../../src/storage/lmdb/lmdb.ts', import.meta.url).href}';
+  import { openLmdb } from '${new URL('../../src/platform/storage/lmdb/lmdb.ts', import.meta.url).href}';
   const storage = await openLmdb({ dir: process.argv.at(-2), readOnly: true });
   storage.snapshot();
   process.stdout.write('ready\\n');
@@ -641,7 +641,7 @@ const READER_SOURCE = `
 
 function writerSource(durability: string): string {
   return `
-    import { openLmdb } from '${new URL('../../src/storage/lmdb/lmdb.ts', import.meta.url).href}';
+    import { openLmdb } from '${new URL('../../src/platform/storage/lmdb/lmdb.ts', import.meta.url).href}';
     const [dir, from = '0'] = process.argv.slice(-2);
     // Little at a time, so that it is looked into and killed in the middle of moves as well.
     const logPace = { directCommits: 3, moveBytes: 1_000, fileBytesMax: 3_000, sliceEntries: 7, turnMs: 0 };

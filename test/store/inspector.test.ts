@@ -1,6 +1,6 @@
 /** `store.inspect()` of real stores, on the cases in which people ask why. */
 import { describe, expect, test, vi } from 'vitest';
-import { memoryStorage } from '../../src/storage/memory.ts';
+import { memoryStorage } from '../../src/platform/storage/memory.ts';
 import { type ExplainedRecord, type OpenOptions, openReadOnly, type Store } from '../../src/index.ts';
 import { type Proxy, startProxy } from '../support/proxy.ts';
 import { afterEachTidy, codeOf, later, openStore, QUICK, temporaryDir, until } from '../support/stores.ts';

@@ -1,7 +1,7 @@
 /** The writer ids of unloaded spaces. test/node/writer-ids.test.ts has real leaves. */
 import { expect, test } from 'vitest';
 import type { Actor } from '../../crdts/dot.ts';
-import { KeptWriterIds } from '../../src/store/kept-writer-ids.ts';
+import { KeptWriterIds } from '../../src/api/store/features/kept-writer-ids.ts';
 
 const IDS = [{ node: 'ab', actor: 'a' as Actor, kind: null }];
 const state = (byte: number) => (): Uint8Array => Uint8Array.of(byte);

@@ -1,9 +1,9 @@
 /** What a leaf says of where its writes are, and since when nobody is there. */
 import { expect, test } from 'vitest';
 import { open, type Store } from '../../src/index.ts';
-import type { Config } from '../../src/node/options.ts';
-import type { Node } from '../../src/node/node.ts';
-import { Standing } from '../../src/store/standing.ts';
+import type { Config } from '../../src/runtime/options/options.ts';
+import type { Node } from '../../src/runtime/node/node.ts';
+import { Standing } from '../../src/api/store/space/readiness.ts';
 import { eventually } from '../support/eventually.ts';
 import { openCluster } from '../support/spaces.ts';
 import { afterEachTidy, later, openStore, temporaryDir } from '../support/stores.ts';

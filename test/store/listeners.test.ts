@@ -2,12 +2,12 @@
 import { EventEmitter } from 'node:events';
 import { afterEach, describe, expect, test, vi } from 'vitest';
 import * as Y from 'yjs';
-import { collection, defineCollection } from '../../src/collections/index.ts';
-import { presence } from '../../src/documents/presence.ts';
-import { HearsayProvider } from '../../src/documents/yjs.ts';
+import { collection, defineCollection } from '../../src/app/collections/index.ts';
+import { presence } from '../../src/app/documents/presence.ts';
+import { HearsayProvider } from '../../src/app/documents/yjs.ts';
 import type { Store } from '../../src/index.ts';
-import { live } from '../../src/live/index.ts';
-import { Emitter } from '../../src/store/emitter.ts';
+import { live } from '../../src/app/live/index.ts';
+import { Emitter } from '../../src/api/store/emitter.ts';
 import { afterEachTidy, openStore, until } from '../support/stores.ts';
 
 // Hooks run in reverse order, and closing a store calls the listeners again.

@@ -5,10 +5,10 @@ import { describe, expect, test, vi } from 'vitest';
 import { Clock } from '../../crdts/clock.ts';
 import type { Actor } from '../../crdts/dot.ts';
 import { Engine } from '../../crdts/engine.ts';
-import { Client } from '../../src/client/index.ts';
+import { Client } from '../../src/api/client/index.ts';
 import { restore, type Store } from '../../src/index.ts';
-import { encodeSession } from '../../src/quorum/session.ts';
-import { toBase64Url } from '../../src/system/base64url.ts';
+import { encodeSession } from '../../src/core/quorum/session.ts';
+import { toBase64Url } from '../../src/platform/system/base64url.ts';
 import { afterEachTidy, findingsInDir, openStore, QUICK, temporaryDir } from '../support/stores.ts';
 
 afterEachTidy();

@@ -2,7 +2,7 @@
 import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
-import type { ApiStore } from '../../src/http/api-store.ts';
+import type { ApiStore } from '../../src/api/types/api-store.ts';
 import { openReadOnly, type ReadOnlyStore } from '../../src/index.ts';
 import { afterEachTidy, codeThrown, later, openStore, temporaryDir } from '../support/stores.ts';
 

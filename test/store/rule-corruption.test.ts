@@ -1,10 +1,10 @@
 /** A member's own corruption is no reason to refuse a write. */
 import { expect, test } from 'vitest';
 import { keyPrefix, typed } from '../../crdts/path.ts';
-import { issueToken } from '../../src/auth/issuer.ts';
-import { Client } from '../../src/client/index.ts';
+import { issueToken } from '../../src/platform/auth/issuer.ts';
+import { Client } from '../../src/api/client/index.ts';
 import { generateKey, type ReadingRule, type Store } from '../../src/index.ts';
-import { hostOf } from '../../src/live/source.ts';
+import { hostOf } from '../../src/app/live/source.ts';
 import { afterEachTidy, codeOf, openStore, QUICK, until } from '../support/stores.ts';
 
 afterEachTidy();

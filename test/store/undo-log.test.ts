@@ -2,9 +2,9 @@
 import { afterEach, expect, test, vi } from 'vitest';
 import { HearsayError } from '../../crdts/error.ts';
 import { generateKey, issueToken } from '../../src/index.ts';
-import { undoHistory } from '../../src/live/index.ts';
-import { Node } from '../../src/node/node.ts';
-import { UndoLog } from '../../src/store/undo-log.ts';
+import { undoHistory } from '../../src/app/live/index.ts';
+import { Node } from '../../src/runtime/node/node.ts';
+import { UndoLog } from '../../src/api/store/space/undo-log.ts';
 import { openProxied } from '../support/files.ts';
 import { afterEachTidy, openStore, QUICK, until } from '../support/stores.ts';
 

@@ -1,6 +1,6 @@
 /** The store's methods for user tokens. */
 import { expect, test, vi } from 'vitest';
-import { Client } from '../../src/client/index.ts';
+import { Client } from '../../src/api/client/index.ts';
 import { generateKey } from '../../src/index.ts';
 import { openMember } from '../support/files.ts';
 import { afterEachTidy, codeOf, later } from '../support/stores.ts';

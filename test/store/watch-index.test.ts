@@ -1,7 +1,7 @@
 /** A write wakes only the watches that hold its key. */
 import { expect, test, vi } from 'vitest';
-import { Watch } from '../../src/store/watch.ts';
-import { PrefixIndex } from '../../src/sync/prefix-index.ts';
+import { Watch } from '../../src/api/store/space/watch.ts';
+import { PrefixIndex } from '../../src/core/sync/prefix-index.ts';
 import { afterEachTidy, openStore } from '../support/stores.ts';
 
 afterEachTidy();

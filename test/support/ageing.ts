@@ -4,9 +4,9 @@ import { type Actor, actorFrom } from '../../crdts/dot.ts';
 import { keyPrefix, typed } from '../../crdts/path.ts';
 import type { SentRecord } from '../../crdts/record.ts';
 import { encodeValue } from '../../crdts/types/register.ts';
-import { MEMBER_STATUSES } from '../../src/cluster/membership.ts';
-import { encodeRuns, pathOfNode } from '../../src/cluster/node-record.ts';
-import { hex } from '../../src/protocol/terms.ts';
+import { MEMBER_STATUSES } from '../../src/core/cluster/membership.ts';
+import { encodeRuns, pathOfNode } from '../../src/core/cluster/node-record.ts';
+import { hex } from '../../src/core/protocol/terms.ts';
 import type { WireNode, World } from './wire.ts';
 
 /** Hands the member what `count` leaves would have left: a node record and a key each. */

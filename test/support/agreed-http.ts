@@ -1,6 +1,6 @@
 /** A member with agreement on, and a way to change what its HTTP API hears from the voters. */
-import type { Gateway } from '../../src/coordination/gateway.ts';
-import { runningNodeOf, setRunningNode } from '../../src/http/running-node.ts';
+import type { Gateway } from '../../src/runtime/coordination/gateway.ts';
+import { runningNodeOf, setRunningNode } from '../../src/api/types/running-node.ts';
 import { generateKey, type OpenOptions, type Store } from '../../src/index.ts';
 import { openStore } from './stores.ts';
 

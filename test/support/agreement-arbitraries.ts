@@ -1,6 +1,6 @@
 /** Random agreement operations on a few names, so that they meet each other. */
 import fc from 'fast-check';
-import type { Operation } from '../../src/protocol/agreement.ts';
+import type { Operation } from '../../src/core/protocol/agreement.ts';
 
 const name = fc.constantFrom('a', 'ab', 'é');
 const job = fc.constantFrom('1', '2', '3');

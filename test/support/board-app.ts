@@ -4,14 +4,14 @@
  */
 import * as Y from 'yjs';
 import { z } from 'zod';
-import { withheldWrites } from '../../src/accounts/index.ts';
-import { counter, defineCollection, rowRules, schemaRule, set, storedAs } from '../../src/collections/index.ts';
-import { HearsayProvider, refusedDocument } from '../../src/documents/yjs.ts';
-import { filesOf } from '../../src/files/index.ts';
+import { withheldWrites } from '../../src/app/accounts/index.ts';
+import { counter, defineCollection, rowRules, schemaRule, set, storedAs } from '../../src/app/collections/index.ts';
+import { HearsayProvider, refusedDocument } from '../../src/app/documents/yjs.ts';
+import { filesOf } from '../../src/app/files/index.ts';
 import type { ReadingRule, Store } from '../../src/index.ts';
 import type { AppAction, AppDevice, AppTestOptions, UserRights } from '../../src/testing/app/options.ts';
 import { type AppTestReport, testApp } from '../../src/testing/app/test-app.ts';
-import type { Random } from '../../src/testing/random.ts';
+import type { Random } from '../../src/testing/kit/random.ts';
 
 const common = {
   title: z.string().trim().min(1),

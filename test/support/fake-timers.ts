@@ -1,5 +1,5 @@
 /** Time that a test turns by hand: what is due runs in order, at its own moment, and what it plans in turn too. */
-import type { Timers } from '../../src/system/timers.ts';
+import type { Timers } from '../../src/platform/system/timers.ts';
 
 export class FakeTimers implements Timers {
   #nowMs = 0;

@@ -1,8 +1,8 @@
 /** A storage whose commits can be held back, counted and made to fail. */
 import { HearsayError } from '../../crdts/error.ts';
 import type { Key, RangeOptions } from '../../crdts/store.ts';
-import type { Snapshot, Storage } from '../../src/storage/contract.ts';
-import { memoryStorage } from '../../src/storage/memory.ts';
+import type { Snapshot, Storage } from '../../src/platform/storage/contract.ts';
+import { memoryStorage } from '../../src/platform/storage/memory.ts';
 
 export class FaultStorage implements Storage {
   readonly kind = 'faulty';

@@ -4,11 +4,11 @@ import { type ReactNode, StrictMode } from 'react';
 import { flushSync } from 'react-dom';
 import { createRoot } from 'react-dom/client';
 import { z } from 'zod';
-import { collection, defineCollection } from '../../src/collections/index.ts';
+import { collection, defineCollection } from '../../src/app/collections/index.ts';
 import type { Store } from '../../src/index.ts';
-import { type UndoHistory, undoHistory } from '../../src/live/index.ts';
-import { PAUSE_MS } from '../../src/react/draft.ts';
-import { StoreProvider, useField } from '../../src/react/index.ts';
+import { type UndoHistory, undoHistory } from '../../src/app/live/index.ts';
+import { PAUSE_MS } from '../../src/app/react/draft.ts';
+import { StoreProvider, useField } from '../../src/app/react/index.ts';
 
 const tasks = defineCollection('tasks', {
   plain: '',

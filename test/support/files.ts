@@ -2,7 +2,7 @@
 import { createCipheriv, createHash } from 'node:crypto';
 import { SYSTEM } from '../../crdts/path.ts';
 import type { OpenOptions, Store } from '../../src/index.ts';
-import { hostOf } from '../../src/live/source.ts';
+import { hostOf } from '../../src/app/live/source.ts';
 import { type Proxy, startProxy } from './proxy.ts';
 import { later, openStore, QUICK } from './stores.ts';
 

@@ -5,9 +5,9 @@ import { type Actor, actorFrom } from '../../crdts/dot.ts';
 import type { Path } from '../../crdts/path.ts';
 import { type Entry, NO_BYTES, type SentRecord, writeRecords } from '../../crdts/record.ts';
 import { encodeValue } from '../../crdts/types/register.ts';
-import type { Role } from '../../src/protocol/terms.ts';
-import type { ReplicaOptions } from '../../src/replica/contract.ts';
-import { encodeClock } from '../../src/sync/wire-clock.ts';
+import type { Role } from '../../src/core/protocol/terms.ts';
+import type { ReplicaOptions } from '../../src/core/replica/contract.ts';
+import { encodeClock } from '../../src/core/sync/wire-clock.ts';
 import { ScriptedPeer } from './scripted-peer.ts';
 import { type WireNode, World } from './wire.ts';
 

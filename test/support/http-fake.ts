@@ -11,7 +11,7 @@ import { MemoryStore } from '../../crdts/memory.ts';
 import { endOfPrefix, type Path, parsePath } from '../../crdts/path.ts';
 import { Positions } from '../../crdts/positions.ts';
 import { HybridTime } from '../../crdts/timestamp.ts';
-import { type Api, type ApiOptions, createApi } from '../../src/http/api.ts';
+import { type Api, type ApiOptions, createApi } from '../../src/api/http/api.ts';
 import type {
   ApiChange,
   ApiPlaces,
@@ -22,10 +22,10 @@ import type {
   ApiWatchItem,
   WatchOptions,
   Writes,
-} from '../../src/http/api-store.ts';
-import type { Subject } from '../../src/inspect/subject.ts';
-import { Inspector, type InspectorHost } from '../../src/store/inspector.ts';
-import { closeHttpServer, createHttpServer, listen } from '../../src/http/server.ts';
+} from '../../src/api/types/api-store.ts';
+import type { Subject } from '../../src/core/inspect/subject.ts';
+import { Inspector, type InspectorHost } from '../../src/api/store/space/inspector.ts';
+import { closeHttpServer, createHttpServer, listen } from '../../src/api/http/server/server.ts';
 
 /** Its clocks are the numbers of its writes. Its feed keeps the newest state of each path, and is asked, never pushed. */
 export class FakeStore extends Handles<Writes> implements ApiStore {

@@ -2,12 +2,12 @@
  * The process that test/e2e/processes/limits.test.ts gives little memory: members, and peers that send what costs more than it weighs. Its argument: `leaf` or
  * `member`, who sends it. Prints a line of JSON for each message: what it was, and why the link was closed.
  */
-import type { Role } from '../../src/protocol/terms.ts';
+import type { Role } from '../../src/core/protocol/terms.ts';
 import { Writer } from '../../crdts/bytes.ts';
 import { Clock } from '../../crdts/clock.ts';
 import type { Actor } from '../../crdts/dot.ts';
-import type { Message } from '../../src/protocol/messages.ts';
-import { CLOCK_BYTES_MAX, encodeClock } from '../../src/sync/wire-clock.ts';
+import type { Message } from '../../src/core/protocol/messages.ts';
+import { CLOCK_BYTES_MAX, encodeClock } from '../../src/core/sync/wire-clock.ts';
 import { ScriptedPeer } from './scripted-peer.ts';
 import { World } from './wire.ts';
 

@@ -8,7 +8,7 @@
  * the same bytes, but for the nonce of the challenge, the heads of backups and the file of LMDB.
  */
 import { age } from './ageing.ts';
-import { hex, unhex } from '../../src/protocol/terms.ts';
+import { hex, unhex } from '../../src/core/protocol/terms.ts';
 import { createHash } from 'node:crypto';
 import { cpSync, existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -26,27 +26,27 @@ import { NO_BYTES, type SentRecord, writeRecords } from '../../crdts/record.ts';
 import { addToCounter, resetCounter } from '../../crdts/types/counter.ts';
 import { setRegister } from '../../crdts/types/register.ts';
 import type { Value } from '../../crdts/value.ts';
-import { piecesOf } from '../../src/backup/pieces.ts';
-import type { Grant } from '../../src/cluster/grants.ts';
-import { hostOf, SERVICE_NAME, textOf, readPacket } from '../../src/discovery/dns-sd.ts';
-import { type BackupSince, BackupWriter } from '../../src/backup/format.ts';
-import { writeView } from '../../src/node/agreement/saved-view.ts';
-import { openLmdb } from '../../src/storage/lmdb/lmdb.ts';
-import type { Connection } from '../../src/transport/contract.ts';
-import { type Credentials, sealAsDialer, SealListener } from '../../src/transport/seal.ts';
-import { ClusterKey } from '../../src/auth/key.ts';
-import { createToken } from '../../src/auth/issuer.ts';
-import { sha256 } from '../../src/system/hash.ts';
-import { encodeMessage } from '../../src/protocol/codec.ts';
-import type { Message } from '../../src/protocol/messages.ts';
-import { BatchWriter } from '../../src/sync/upload/format.ts';
-import { Operations } from '../../src/quorum/operations.ts';
-import { encodeSession } from '../../src/quorum/session.ts';
-import type { ReplicaOptions } from '../../src/replica/contract.ts';
-import { encodePosition } from '../../src/replica/feed.ts';
-import { encodeClock } from '../../src/sync/wire-clock.ts';
-import { randomSchedule } from '../../src/testing/random-schedule.ts';
-import { formatSchedule } from '../../src/testing/schedule.ts';
+import { piecesOf } from '../../src/runtime/backup/pieces.ts';
+import type { Grant } from '../../src/core/cluster/grants.ts';
+import { hostOf, SERVICE_NAME, textOf, readPacket } from '../../src/platform/discovery/dns-sd.ts';
+import { type BackupSince, BackupWriter } from '../../src/runtime/backup/format.ts';
+import { writeView } from '../../src/runtime/agreement/saved-view.ts';
+import { openLmdb } from '../../src/platform/storage/lmdb/lmdb.ts';
+import type { Connection } from '../../src/platform/transport/contract.ts';
+import { type Credentials, sealAsDialer, SealListener } from '../../src/platform/transport/seal.ts';
+import { ClusterKey } from '../../src/platform/auth/key.ts';
+import { createToken } from '../../src/platform/auth/issuer.ts';
+import { sha256 } from '../../src/platform/system/hash.ts';
+import { encodeMessage } from '../../src/core/protocol/codec.ts';
+import type { Message } from '../../src/core/protocol/messages.ts';
+import { BatchWriter } from '../../src/core/sync/upload/format.ts';
+import { Operations } from '../../src/core/quorum/operations.ts';
+import { encodeSession } from '../../src/core/quorum/session.ts';
+import type { ReplicaOptions } from '../../src/core/replica/contract.ts';
+import { encodePosition } from '../../src/core/replica/feed.ts';
+import { encodeClock } from '../../src/core/sync/wire-clock.ts';
+import { randomSchedule } from '../../src/testing/core/random-schedule.ts';
+import { formatSchedule } from '../../src/testing/core/schedule.ts';
 import {
   clockJson,
   type ConversationFixture,

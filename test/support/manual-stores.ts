@@ -8,9 +8,9 @@ import type { Path } from '../../crdts/path.ts';
 import type { Entry } from '../../crdts/record.ts';
 import type { Edit } from '../../crdts/records.ts';
 import { Replica } from '../../crdts/replica.ts';
-import type { StepListener, WriteListener } from '../../src/live/source.ts';
-import type { Write } from '../../src/node/write.ts';
-import type { AppStore } from '../../src/store/app-store.ts';
+import type { StepListener, WriteListener } from '../../src/app/live/source.ts';
+import type { Write } from '../../src/runtime/node/write.ts';
+import type { AppStore } from '../../src/api/store/app-store.ts';
 
 const DONE = Promise.resolve() as unknown as Write;
 

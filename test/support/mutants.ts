@@ -23,7 +23,7 @@ export interface Mutant {
   readonly patches: readonly Patch[];
   /** Where chance finds it soonest, should the kept schedules miss it; absent: anywhere. */
   readonly profile?: ProfileName;
-  /** For a law of write rules: the script of src/testing/rule-scripts.ts that has to fail, or a seed of `simulateRules`. */
+  /** For a law of write rules: the script of test/support/rules/scripts.ts that has to fail, or a seed of `simulateRules`. */
   readonly ruled?: string | number;
   /** With `ruled`: the leaves upload their batches, and a seed is one of `simulateUploads`. */
   readonly isUploading?: true;
@@ -33,8 +33,8 @@ const patch = (file: string, find: string, replace: string): Patch => ({ file, f
 
 /** Makes the simulated clients carry partial session tokens, as older builds issue them. */
 const PARTIAL_TOKENS: readonly Patch[] = [
-  patch('src/testing/clients.ts', 'from.core.sessionClock()', 'from.core.seenHere()'),
-  patch('src/testing/clients.ts', 'awaitClock(token, true,', 'awaitClock(token, false,'),
+  patch('src/testing/core/clients.ts', 'from.core.sessionClock()', 'from.core.seenHere()'),
+  patch('src/testing/core/clients.ts', 'awaitClock(token, true,', 'awaitClock(token, false,'),
 ];
 
 export const MUTANTS: readonly Mutant[] = [
@@ -84,7 +84,7 @@ export const MUTANTS: readonly Mutant[] = [
     failure: 'CameBack',
     patches: [
       patch(
-        'src/sync/outbox.ts',
+        'src/core/sync/outbox.ts',
         'const causalContext = this.#core.engine.causalContextOf(row, path);',
         'const causalContext = null;',
       ),
@@ -103,7 +103,7 @@ export const MUTANTS: readonly Mutant[] = [
         'if (kind.length > 0) this.learn(actor, n, n);',
       ),
       patch(
-        'src/sync/outbox.ts',
+        'src/core/sync/outbox.ts',
         'if (!peer.has(entry.actor, entry.n)) entries = pushed(entries, entry);',
         'if (!peer.has(entry.actor, entry.n) && !this.willHave(entry)) entries = pushed(entries, entry);',
       ),
@@ -115,7 +115,7 @@ export const MUTANTS: readonly Mutant[] = [
     failure: 'EqualClocks',
     patches: [
       patch(
-        'src/sync/round.ts',
+        'src/core/sync/round.ts',
         'if (!isLossAhead || !this.#link.wants(path)) return;',
         'if (!isLossAhead || !this.#link.wants(path) || path !== null) return;',
       ),
@@ -126,8 +126,8 @@ export const MUTANTS: readonly Mutant[] = [
     without: 'a full list makes it begin again',
     failure: 'CauseNotShown',
     patches: [
-      patch('src/sync/sender.ts', 'const CHANGED_PATHS = 1_000;', 'const CHANGED_PATHS = 1;'),
-      patch('src/sync/round.ts', "if (this.#isListFull) return 'overrun';", ''),
+      patch('src/core/sync/sender.ts', 'const CHANGED_PATHS = 1_000;', 'const CHANGED_PATHS = 1;'),
+      patch('src/core/sync/round.ts', "if (this.#isListFull) return 'overrun';", ''),
     ],
   },
   {
@@ -135,7 +135,7 @@ export const MUTANTS: readonly Mutant[] = [
     without: 'in the order of paths, what was not read yet is ahead',
     failure: 'CameBack',
     patches: [
-      patch('src/sync/path-order.ts', 'return path >= this.#at;', 'return path > this.#at && path === this.#at;'),
+      patch('src/core/sync/path-order.ts', 'return path >= this.#at;', 'return path > this.#at && path === this.#at;'),
     ],
     profile: 'prefixes',
   },
@@ -145,7 +145,7 @@ export const MUTANTS: readonly Mutant[] = [
     failure: 'CameBack',
     patches: [
       patch(
-        'src/sync/round.ts',
+        'src/core/sync/round.ts',
         "if (row.entries.length === 0) this.#core.count('round: empty record sent');",
         'if (row.entries.every((entry) => this.#outbox.willHave(entry))) {\n        this.#changed.delete(path);\n        continue;\n      }',
       ),
@@ -157,7 +157,7 @@ export const MUTANTS: readonly Mutant[] = [
     failure: 'CameBack',
     patches: [
       patch(
-        'src/sync/round.ts',
+        'src/core/sync/round.ts',
         "if (row.entries.length === 0) this.#core.count('round: empty record sent');",
         'this.#changed.delete(path);\n      if (row.entries.length === 0) continue;',
       ),
@@ -169,7 +169,7 @@ export const MUTANTS: readonly Mutant[] = [
     failure: 'EqualClocks',
     patches: [
       patch(
-        'src/sync/receiver.ts',
+        'src/core/sync/receiver.ts',
         '      isSpoilt: message.acked < this.#link.refused,\n    };',
         '      isSpoilt: message.acked < this.#link.refused,\n    };\n    const early = this.#round;\n    this.#intake.from(this.#link, () => this.#core.engine.complete(early.target.clone()));',
       ),
@@ -179,13 +179,13 @@ export const MUTANTS: readonly Mutant[] = [
     rule: 'complete-last',
     without: 'a complete is ignored when a record of the round was refused',
     failure: 'Wronged',
-    patches: [patch('src/sync/receiver.ts', 'if (isRefused) round.isSpoilt = true;', '')],
+    patches: [patch('src/core/sync/receiver.ts', 'if (isRefused) round.isSpoilt = true;', '')],
   },
   {
     rule: 'complete-last',
     without: 'a round does not count on a message that was refused before it',
     failure: 'CameBack',
-    patches: [patch('src/sync/receiver.ts', 'isSpoilt: message.acked < this.#link.refused,', 'isSpoilt: false,')],
+    patches: [patch('src/core/sync/receiver.ts', 'isSpoilt: message.acked < this.#link.refused,', 'isSpoilt: false,')],
   },
   {
     rule: 'one-instant',
@@ -193,17 +193,17 @@ export const MUTANTS: readonly Mutant[] = [
     failure: 'Vanished',
     patches: [
       patch(
-        'src/sync/sender.ts',
+        'src/core/sync/sender.ts',
         'if (this.#pending.size < PENDING_PATHS_MAX) this.#pending.add(path);',
         'if (this.#pending.size < PENDING_PATHS_MAX) { if (!this.#pending.has(path)) this.stale.set(path, this.#core.engine.read(path)); this.#pending.add(path); }',
       ),
       patch(
-        'src/sync/sender.ts',
+        'src/core/sync/sender.ts',
         '  readonly #pending = new Set<Path>();',
         '  readonly #pending = new Set<Path>();\n  readonly stale = new Map<Path, Row>();',
       ),
       patch(
-        'src/sync/sender.ts',
+        'src/core/sync/sender.ts',
         'const row = this.#link.wants(path) ? this.#core.engine.read(path) : EMPTY_ROW;',
         'const row = this.#link.wants(path) ? (this.stale.get(path) ?? this.#core.engine.read(path)) : EMPTY_ROW;',
       ),
@@ -215,7 +215,7 @@ export const MUTANTS: readonly Mutant[] = [
     failure: 'DroppedTooEarly',
     patches: [
       patch(
-        'src/sync/tombstones.ts',
+        'src/core/sync/tombstones.ts',
         'if (!isKnownTo(others, tombstone)) blockedCount++;',
         'if (others === null) blockedCount++;',
       ),
@@ -227,7 +227,7 @@ export const MUTANTS: readonly Mutant[] = [
     failure: 'DroppedTooEarly',
     patches: [
       patch(
-        'src/sync/tombstones.ts',
+        'src/core/sync/tombstones.ts',
         "if (this.#core.engine.causalContextOf(row, path) !== null) yield { for: 'residue' };",
         '',
       ),
@@ -238,14 +238,18 @@ export const MUTANTS: readonly Mutant[] = [
     without: 'wait until every actor they name was heard',
     failure: 'CounterNotExact',
     patches: [
-      patch('src/sync/reset-tombstones.ts', 'for (const { actor } of chains) yield* this.#unheard(actor, heard);', ''),
+      patch(
+        'src/core/sync/reset-tombstones.ts',
+        'for (const { actor } of chains) yield* this.#unheard(actor, heard);',
+        '',
+      ),
     ],
   },
   {
     rule: 'mark-chain',
     without: 'stay while a chain that they name is left',
     failure: 'CounterNotExact',
-    patches: [patch('src/sync/reset-tombstones.ts', "yield { for: 'chain', actor };", 'continue;')],
+    patches: [patch('src/core/sync/reset-tombstones.ts', "yield { for: 'chain', actor };", 'continue;')],
   },
   {
     rule: 'claim',
@@ -253,7 +257,7 @@ export const MUTANTS: readonly Mutant[] = [
     failure: 'CounterNotExact',
     patches: [
       patch(
-        'src/sync/reset-tombstones.ts',
+        'src/core/sync/reset-tombstones.ts',
         '{ lacking: link.peer.ahead.clone(), known,',
         '{ lacking: new Clock(), known,',
       ),
@@ -265,7 +269,7 @@ export const MUTANTS: readonly Mutant[] = [
     failure: 'CounterNotExact',
     patches: [
       patch(
-        'src/sync/reset-tombstones.ts',
+        'src/core/sync/reset-tombstones.ts',
         'if (member !== identity.node && !nodes.has(member)) yield',
         "if (!nodes.has(node ?? '')) yield",
       ),
@@ -277,7 +281,7 @@ export const MUTANTS: readonly Mutant[] = [
     failure: 'CounterNotExact',
     patches: [
       patch(
-        'src/sync/tombstones.ts',
+        'src/core/sync/tombstones.ts',
         '      this.#askStable(page);\n      return false;',
         "      for (const tombstone of page) this.#dropIfFree(tombstone, 'vouched');\n      return false;",
       ),
@@ -289,7 +293,7 @@ export const MUTANTS: readonly Mutant[] = [
     failure: 'CauseNotShown',
     patches: [
       patch(
-        'src/sync/tombstones.ts',
+        'src/core/sync/tombstones.ts',
         'isKnownTo(others, dot) && !this.#isKept(dot)',
         'isKnownTo(others, dot) && !this.#isMark(dot)',
       ),
@@ -301,7 +305,7 @@ export const MUTANTS: readonly Mutant[] = [
     failure: 'CounterNotExact',
     patches: [
       patch(
-        'src/sync/reset-tombstones.ts',
+        'src/core/sync/reset-tombstones.ts',
         "if (node !== null && !this.#hasBrought(actor, nodes)) yield { for: 'leaf', actor, node };",
         '',
       ),
@@ -313,12 +317,12 @@ export const MUTANTS: readonly Mutant[] = [
     failure: 'Wronged',
     patches: [
       patch(
-        'src/sync/round.ts',
+        'src/core/sync/round.ts',
         "const actors = role === 'leaf' ? [...target.actors()].filter((actor) => identity.isOwn(actor)) : null;",
         'const actors = null as Actor[] | null;',
       ),
       patch(
-        'src/sync/sender.ts',
+        'src/core/sync/sender.ts',
         "if (role === 'member' || identity.isOwn(actor)) gained.add(actor, from, to);",
         "if (role === 'member' || identity !== null) gained.add(actor, from, to);",
       ),
@@ -330,12 +334,12 @@ export const MUTANTS: readonly Mutant[] = [
     failure: 'CameBack',
     patches: [
       patch(
-        'src/sync/round.ts',
+        'src/core/sync/round.ts',
         "core.count('round: begun');",
         "core.count('round: begun');\n  round.early = link.takeUnadvertisedWatermarks();",
       ),
-      patch('src/sync/round.ts', 'floors: this.#link.takeUnadvertisedWatermarks() }', 'floors: this.early }'),
-      patch('src/sync/round.ts', '  #isListFull = false;', '  #isListFull = false;\n  early = new Uint8Array(0);'),
+      patch('src/core/sync/round.ts', 'floors: this.#link.takeUnadvertisedWatermarks() }', 'floors: this.early }'),
+      patch('src/core/sync/round.ts', '  #isListFull = false;', '  #isListFull = false;\n  early = new Uint8Array(0);'),
     ],
   },
   {
@@ -344,12 +348,12 @@ export const MUTANTS: readonly Mutant[] = [
     failure: 'CauseNotShown',
     patches: [
       patch(
-        'src/sync/receiver.ts',
+        'src/core/sync/receiver.ts',
         '    engine.raiseWatermarks(this.#trust.watermarksOf(readClock(this.#link, message.floors)));\n',
         '',
       ),
       patch(
-        'src/sync/receiver.ts',
+        'src/core/sync/receiver.ts',
         '    this.#intake.from(this.#link, () => engine.complete(round.target));',
         '    engine.raiseWatermarks(this.#trust.watermarksOf(readClock(this.#link, message.floors)));\n    this.#intake.from(this.#link, () => engine.complete(round.target));',
       ),
@@ -360,8 +364,8 @@ export const MUTANTS: readonly Mutant[] = [
     without: 'of what a leaf with few records has seen, all that lies there is told to be alive',
     failure: 'Vanished',
     patches: [
-      patch('src/sync/path-order.ts', 'if (most < 1) return false;', 'if (most >= 0) return true;'),
-      patch('src/sync/path-order.ts', 'if (seen.has(actor, n)) held.add(actor, n);', ''),
+      patch('src/core/sync/path-order.ts', 'if (most < 1) return false;', 'if (most >= 0) return true;'),
+      patch('src/core/sync/path-order.ts', 'if (seen.has(actor, n)) held.add(actor, n);', ''),
     ],
     profile: 'prefixes',
   },
@@ -369,7 +373,7 @@ export const MUTANTS: readonly Mutant[] = [
     rule: 'slow-round',
     without: 'tells what is alive',
     failure: 'CameBack',
-    patches: [patch('src/sync/round.ts', 'const isSlow = isBelow(', 'const isSlow = engine === null && isBelow(')],
+    patches: [patch('src/core/sync/round.ts', 'const isSlow = isBelow(', 'const isSlow = engine === null && isBelow(')],
   },
   {
     rule: 'scope',
@@ -377,7 +381,7 @@ export const MUTANTS: readonly Mutant[] = [
     failure: 'CauseNotShown',
     patches: [
       patch(
-        'src/sync/receiver.ts',
+        'src/core/sync/receiver.ts',
         'return readGone(scope, new Reader(gone));',
         'return this.#core.engine.clock.minus(scope.minus(readGone(scope, new Reader(gone))));',
       ),
@@ -389,17 +393,17 @@ export const MUTANTS: readonly Mutant[] = [
     failure: 'Vanished',
     patches: [
       patch(
-        'src/sync/sender.ts',
+        'src/core/sync/sender.ts',
         '  learned(now: Now): void {',
         '  early = new Clock();\n  learned(now: Now): void {\n    if (this.#round === null && this.#roundMs === Number.POSITIVE_INFINITY) {\n      const { engine } = this.#core;\n      this.early = new Clock();\n      for (const { actor, n } of engine.walk(engine.clock.clone(), Number.POSITIVE_INFINITY)) this.early.add(actor, n);\n    }',
       ),
       patch(
-        'src/sync/sender.ts',
+        'src/core/sync/sender.ts',
         'target, this.#changedMax, now);',
         'target, this.#changedMax, now);\n    this.#round.early = this.early;',
       ),
       patch(
-        'src/sync/round.ts',
+        'src/core/sync/round.ts',
         'this.#sayAlive(scope, this.#alive);',
         'this.#sayAlive(scope, this.#alive.intersect(this.early));',
       ),
@@ -411,7 +415,7 @@ export const MUTANTS: readonly Mutant[] = [
     failure: 'EqualClocks',
     patches: [
       patch(
-        'src/sync/receiver.ts',
+        'src/core/sync/receiver.ts',
         'round.dead.addAll(this.#trust.deadOf(dead));',
         'this.#core.engine.removeDead(this.#trust.deadOf(dead), new Clock());',
       ),
@@ -421,13 +425,13 @@ export const MUTANTS: readonly Mutant[] = [
     rule: 'leaf-ahead',
     without: 'of a leaf it completes only when nothing that the leaf has seen can still come',
     failure: 'CameBack',
-    patches: [patch('src/sync/leaf-trust.ts', 'if (this.#isAhead(target, isSlow)) {', 'if (target === null) {')],
+    patches: [patch('src/core/sync/leaf-trust.ts', 'if (this.#isAhead(target, isSlow)) {', 'if (target === null) {')],
   },
   {
     rule: 'accounted',
     without: 'completes only when every dot held was sent or listed',
     failure: 'CameBack',
-    patches: [patch('src/sync/receiver.ts', 'if (!unaccounted.isEmpty) {', 'if (unaccounted === null) {')],
+    patches: [patch('src/core/sync/receiver.ts', 'if (!unaccounted.isEmpty) {', 'if (unaccounted === null) {')],
   },
   {
     rule: 'new-actor',
@@ -435,7 +439,7 @@ export const MUTANTS: readonly Mutant[] = [
     failure: 'DotReused',
     patches: [
       patch(
-        'src/cluster/identity.ts',
+        'src/core/cluster/identity.ts',
         'const actor = actorFrom(this.#options.randomBytes(8));',
         'const actor = actorFrom(unhex(this.#node).slice(0, 8));',
       ),
@@ -446,15 +450,17 @@ export const MUTANTS: readonly Mutant[] = [
     rule: 'durable-first',
     without: 'nothing is told before it is durable',
     failure: 'ToldBeforeDurable',
-    patches: [patch('src/sync/send-queue.ts', 'if (batch > durable) break;', 'if (batch < 0 || durable < 0) break;')],
+    patches: [
+      patch('src/core/sync/send-queue.ts', 'if (batch > durable) break;', 'if (batch < 0 || durable < 0) break;'),
+    ],
   },
   {
     rule: 'durable-first',
     without: 'an acknowledgement waits for the batch of what it acknowledges',
     failure: 'DroppedTooEarly',
     patches: [
-      patch('src/sync/receiver.ts', 'this.#number, refused, this.#core.batch());', 'this.#number, refused, 0);'),
-      patch('src/replica/rules/gate.ts', 'isRefused, this.#core.batch());', 'isRefused, 0);'),
+      patch('src/core/sync/receiver.ts', 'this.#number, refused, this.#core.batch());', 'this.#number, refused, 0);'),
+      patch('src/core/replica/rules/gate.ts', 'isRefused, this.#core.batch());', 'isRefused, 0);'),
     ],
   },
   {
@@ -463,7 +469,7 @@ export const MUTANTS: readonly Mutant[] = [
     failure: 'Vanished',
     patches: [
       patch(
-        'src/replica/dispatch.ts',
+        'src/core/replica/dispatch.ts',
         'if (!peer.link.isNext(number))',
         'if (!peer.link.isNext(number) && number < 0)',
       ),
@@ -499,7 +505,7 @@ export const MUTANTS: readonly Mutant[] = [
     failure: 'Vanished',
     patches: [
       patch(
-        'src/repair/guard.ts',
+        'src/core/repair/guard.ts',
         "if (differing.length > 0) this.#copying.push({ link, buckets: new Set(differing), at: '' });",
         `for (const [path, row] of [...this.#core.engine.rows('', PATHS_END)]) {
         if (!differing.includes(this.#bucketOf(path))) continue;
@@ -511,7 +517,7 @@ export const MUTANTS: readonly Mutant[] = [
       }`,
       ),
       patch(
-        'src/repair/guard.ts',
+        'src/core/repair/guard.ts',
         "import type { Core, Now } from '../sync/core.ts';",
         "import type { Core, Now } from '../sync/core.ts';\nimport { Clock } from '../../crdts/clock.ts';",
       ),
@@ -522,7 +528,7 @@ export const MUTANTS: readonly Mutant[] = [
     rule: 'forget-lost',
     without: 'a replica that lost events forgets what it does not hold',
     failure: 'NotSettled',
-    patches: [patch('src/repair/guard.ts', '    this.#lost(isRepair);\n', '')],
+    patches: [patch('src/core/repair/guard.ts', '    this.#lost(isRepair);\n', '')],
     profile: 'rot',
   },
   {
@@ -538,7 +544,7 @@ export const MUTANTS: readonly Mutant[] = [
     rule: 'backup-alive',
     without: 'an incremental one tells what is still there',
     failure: 'BackupFailed',
-    patches: [patch('src/backup/pieces.ts', '    yield* alive(engine, since.clock, tally);\n', '')],
+    patches: [patch('src/runtime/backup/pieces.ts', '    yield* alive(engine, since.clock, tally);\n', '')],
     profile: 'backups',
   },
   {
@@ -547,7 +553,7 @@ export const MUTANTS: readonly Mutant[] = [
     failure: 'DamageUnseen',
     patches: [
       patch(
-        'src/inspect/verify.ts',
+        'src/core/inspect/verify.ts',
         "    if (this.#engine.storedEntry(path, dot) === undefined) this.#found('record-missing', path, dot);\n",
         '',
       ),
@@ -558,14 +564,14 @@ export const MUTANTS: readonly Mutant[] = [
     rule: 'forget-lost',
     without: 'the scrub finds what a disk has lost, with no alarm',
     failure: 'NotSettled',
-    patches: [patch('src/repair/guard.ts', '    if (isScrubDue) this.#pass ??= this.#newPass(null);\n', '')],
+    patches: [patch('src/core/repair/guard.ts', '    if (isScrubDue) this.#pass ??= this.#newPass(null);\n', '')],
     profile: 'rot',
   },
   {
     rule: 'forget-lost',
     without: 'a record that is not where the index says is told to nobody',
     failure: 'Vanished',
-    patches: [patch('src/sync/round.ts', 'engine.rowOf({ actor, n, path });', 'engine.read(path);')],
+    patches: [patch('src/core/sync/round.ts', 'engine.rowOf({ actor, n, path });', 'engine.read(path);')],
     profile: 'rot',
   },
   {
@@ -574,12 +580,12 @@ export const MUTANTS: readonly Mutant[] = [
     failure: 'UninvitedWrite',
     patches: [
       patch(
-        'src/replica/expiry-turns.ts',
+        'src/core/replica/expiry-turns.ts',
         'this.#core.pace.expiryGraceMs * (1 + this.#rank())',
         'this.#core.pace.expiryGraceMs * (1 + this.#rank()) - 100',
       ),
       patch(
-        'src/replica/expiry.ts',
+        'src/core/replica/expiry.ts',
         'isExpired(this.#core.engine.read(path).entries, wallMs)',
         'isExpired(this.#core.engine.read(path).entries, wallMs + 100)',
       ),
@@ -591,7 +597,7 @@ export const MUTANTS: readonly Mutant[] = [
     without: 'who is connected removes nothing by a clock that others do not agree with',
     failure: 'UninvitedWrite',
     patches: [
-      patch('src/replica/expiry-turns.ts', 'const isAgreed = 2 * agreeing >= all;', 'const isAgreed = all >= 0;'),
+      patch('src/core/replica/expiry-turns.ts', 'const isAgreed = 2 * agreeing >= all;', 'const isAgreed = all >= 0;'),
     ],
     profile: 'expiry',
   },
@@ -601,7 +607,7 @@ export const MUTANTS: readonly Mutant[] = [
     failure: 'UninvitedWrite',
     patches: [
       patch(
-        'src/replica/expiry-turns.ts',
+        'src/core/replica/expiry-turns.ts',
         'this.#core.holders.listed().size <= 1 || Math.abs(this.#agreedMs - aheadMs) <= SKEW_MAX_MS;',
         'true;',
       ),
@@ -614,7 +620,7 @@ export const MUTANTS: readonly Mutant[] = [
     failure: 'GhostsLeft',
     patches: [
       patch(
-        'src/cluster/membership.ts',
+        'src/core/cluster/membership.ts',
         "role === 'member' && status !== 'left' && status !== 'removed';",
         "role === 'member' && status !== 'left';",
       ),
@@ -627,7 +633,7 @@ export const MUTANTS: readonly Mutant[] = [
     failure: 'NotSynced',
     patches: [
       patch(
-        'src/cluster/membership.ts',
+        'src/core/cluster/membership.ts',
         "role === 'member' && status !== 'left' && status !== 'removed';",
         "role === 'member' && status !== 'removed';",
       ),
@@ -640,7 +646,7 @@ export const MUTANTS: readonly Mutant[] = [
     failure: 'WriteLost',
     patches: [
       patch(
-        'src/replica/leaving.ts',
+        'src/core/replica/leaving.ts',
         "return status === 'up' || status === 'joining';",
         "return status !== 'removed';",
       ),
@@ -653,7 +659,7 @@ export const MUTANTS: readonly Mutant[] = [
     failure: 'GhostsLeft',
     patches: [
       patch(
-        'src/cluster/node-table.ts',
+        'src/core/cluster/node-table.ts',
         "removal?.entries.some(({ kind }) => kind === 'live') === true",
         "removal?.entries.some(({ kind }) => kind === 'live') === true && record.entry.incarnation <= 1",
       ),
@@ -666,7 +672,7 @@ export const MUTANTS: readonly Mutant[] = [
     failure: 'FalseAcknowledgement',
     patches: [
       patch(
-        'src/quorum/requests.ts',
+        'src/core/quorum/requests.ts',
         'if (durable < pending.batch || !pending.missing.delete(node)) return;',
         'if (durable < 0 || !pending.missing.delete(node)) return;',
       ),
@@ -679,7 +685,7 @@ export const MUTANTS: readonly Mutant[] = [
     failure: 'StaleRead',
     patches: [
       patch(
-        'src/sync/answers.ts',
+        'src/core/sync/answers.ts',
         'const alive = isBelow(behind, engine.watermarks) ? new Clock() : null;',
         'const alive = null as Clock | null;',
       ),
@@ -690,14 +696,14 @@ export const MUTANTS: readonly Mutant[] = [
     rule: 'dead-covered',
     without: 'what a read has found dead is covered by what the answerer had seen',
     failure: 'EqualClocks',
-    patches: [patch('src/sync/receiver.ts', 'dead, decodeClock(seen));', 'dead, new Clock());')],
+    patches: [patch('src/core/sync/receiver.ts', 'dead, decodeClock(seen));', 'dead, new Clock());')],
     profile: 'quorums',
   },
   {
     rule: 'down-grounds',
     without: 'down has grounds, not silence alone',
     failure: 'WronglyDown',
-    patches: [patch('src/cluster/detector.ts', 'if (!isConfirmed && !isUnreachable) return null;', '')],
+    patches: [patch('src/core/cluster/detector.ts', 'if (!isConfirmed && !isUnreachable) return null;', '')],
     profile: 'verdicts',
   },
   {
@@ -706,7 +712,7 @@ export const MUTANTS: readonly Mutant[] = [
     failure: 'WronglyDown',
     patches: [
       patch(
-        'src/cluster/detector.ts',
+        'src/core/cluster/detector.ts',
         'const isUnreachable = peer.dialFailures >= dialFailuresMin && hearing.length === 0;',
         'const isUnreachable = peer.dialFailures >= dialFailuresMin;',
       ),
@@ -718,9 +724,9 @@ export const MUTANTS: readonly Mutant[] = [
     without: 'a pause of the judge is silence of nobody, and whoever noticed one judges nobody',
     failure: 'WronglyDown',
     patches: [
-      patch('src/cluster/detector.ts', '    this.#pausedMs += lateMs;\n', ''),
-      patch('src/cluster/detector.ts', '    this.#pausedSinceTickMs += lateMs;\n', ''),
-      patch('src/cluster/detector.ts', '    if (lateMs >= 1_000 * this.#options.sleepS) this.#wake();\n', ''),
+      patch('src/core/cluster/detector.ts', '    this.#pausedMs += lateMs;\n', ''),
+      patch('src/core/cluster/detector.ts', '    this.#pausedSinceTickMs += lateMs;\n', ''),
+      patch('src/core/cluster/detector.ts', '    if (lateMs >= 1_000 * this.#options.sleepS) this.#wake();\n', ''),
     ],
     profile: 'verdicts',
   },
@@ -728,7 +734,9 @@ export const MUTANTS: readonly Mutant[] = [
     rule: 'down-grounds',
     without: 'heartbeats are heard',
     failure: 'StillSuspect',
-    patches: [patch('src/replica/liveness.ts', '    this.#detector?.heartbeat(link.info.node, now.monoMs);\n', '')],
+    patches: [
+      patch('src/core/replica/liveness.ts', '    this.#detector?.heartbeat(link.info.node, now.monoMs);\n', ''),
+    ],
     profile: 'verdicts',
   },
   {
@@ -737,7 +745,7 @@ export const MUTANTS: readonly Mutant[] = [
     failure: 'StaleRead',
     patches: [
       patch(
-        'src/replica/roster.ts',
+        'src/core/replica/roster.ts',
         'return this.#hasBeenTold || (this.#isAlone && this.#areAllKnown());',
         'return this.#core.identity.isKnown;',
       ),
@@ -750,7 +758,7 @@ export const MUTANTS: readonly Mutant[] = [
     failure: 'SessionBackwards',
     patches: [
       patch(
-        'src/quorum/requests.ts',
+        'src/core/quorum/requests.ts',
         'if (!isWhole && !this.#core.holders.isOneOfAll())',
         'if (this.#last < 0 && !isWhole)',
       ),
@@ -763,7 +771,7 @@ export const MUTANTS: readonly Mutant[] = [
     without: 'of whom nobody has told, nobody can say what they have',
     failure: 'SessionBackwards',
     patches: [
-      patch('src/replica/seen.ts', '  if (core.holders.copies() === null) return seen;\n', ''),
+      patch('src/core/replica/seen.ts', '  if (core.holders.copies() === null) return seen;\n', ''),
       ...PARTIAL_TOKENS,
     ],
     profile: 'sessions',
@@ -774,7 +782,7 @@ export const MUTANTS: readonly Mutant[] = [
     failure: 'SessionBackwards',
     patches: [
       patch(
-        'src/replica/seen.ts',
+        'src/core/replica/seen.ts',
         'if (run !== undefined && others.some((other) => other?.has(run.actor, 1) === true))',
         'if (run !== undefined && others.length < 0)',
       ),
@@ -786,14 +794,16 @@ export const MUTANTS: readonly Mutant[] = [
     rule: 'marker',
     without: 'only a completed round delivers a marker',
     failure: 'SessionBackwards',
-    patches: [patch('src/replica/base-maker.ts', '    this.#write(setRegister(MARKERS, 1, 0));\n', '')],
+    patches: [patch('src/core/replica/base-maker.ts', '    this.#write(setRegister(MARKERS, 1, 0));\n', '')],
     profile: 'sessions',
   },
   {
     rule: 'answer-alive',
     without: 'what is alive counts only with all records that were told beside it',
     failure: 'Vanished',
-    patches: [patch('src/sync/receiver.ts', 'if (this.#link.refused > this.#before) {', 'if (this.#number < 0) {')],
+    patches: [
+      patch('src/core/sync/receiver.ts', 'if (this.#link.refused > this.#before) {', 'if (this.#number < 0) {'),
+    ],
     profile: 'slow',
   },
   {
@@ -802,7 +812,7 @@ export const MUTANTS: readonly Mutant[] = [
     failure: 'CameBack',
     patches: [
       patch(
-        'src/sync/leaf-trust.ts',
+        'src/core/sync/leaf-trust.ts',
         '    for (const record of records) if (!record.path.startsWith(NOTICES)) this.#rights.check(record);\n',
         '',
       ),
@@ -815,7 +825,7 @@ export const MUTANTS: readonly Mutant[] = [
     failure: 'UninvitedWrite',
     patches: [
       patch(
-        'src/replica/events.ts',
+        'src/core/replica/events.ts',
         'arriving: (records) => this.#parts.removals.settleRecords(records),',
         'arriving: () => {},',
       ),
@@ -826,7 +836,7 @@ export const MUTANTS: readonly Mutant[] = [
     rule: 'removal-seen',
     without: 'who writes to a record removes first what is there',
     failure: 'UninvitedWrite',
-    patches: [patch('src/replica/components.ts', 'this.removals.settle(paths)', '{}')],
+    patches: [patch('src/core/replica/components.ts', 'this.removals.settle(paths)', '{}')],
     profile: 'removals',
   },
   {
@@ -835,7 +845,7 @@ export const MUTANTS: readonly Mutant[] = [
     failure: 'UninvitedWrite',
     patches: [
       patch(
-        'src/replica/components.ts',
+        'src/core/replica/components.ts',
         'isLeftAlone: (path) => this.removals.notes.isAbout(path),',
         'isLeftAlone: () => false,',
       ),
@@ -872,7 +882,7 @@ export const MUTANTS: readonly Mutant[] = [
     rule: 'narrow-safe',
     without: 'nothing is let go that no member has',
     failure: 'ResidueLeft',
-    patches: [patch('src/replica/holding.ts', 'if (this.#hasAll(link)) return', 'if (link.isReady) return')],
+    patches: [patch('src/core/replica/holding.ts', 'if (this.#hasAll(link)) return', 'if (link.isReady) return')],
     profile: 'prefixes',
   },
   {
@@ -882,7 +892,7 @@ export const MUTANTS: readonly Mutant[] = [
     profile: 'rights',
     patches: [
       patch(
-        'src/replica/withholding.ts',
+        'src/core/replica/withholding.ts',
         'this.#settling === undefined && this.#vouched.has(link.info?.node)',
         'this.#settling === undefined',
       ),
@@ -894,8 +904,8 @@ export const MUTANTS: readonly Mutant[] = [
     failure: 'DeliveredWithheld',
     profile: 'rights',
     patches: [
-      patch('src/replica/vouching.ts', 'unansweredCount: links.length', 'unansweredCount: 0'),
-      patch('src/replica/vouching.ts', 'poll.unansweredCount--;', ''),
+      patch('src/core/replica/vouching.ts', 'unansweredCount: links.length', 'unansweredCount: 0'),
+      patch('src/core/replica/vouching.ts', 'poll.unansweredCount--;', ''),
     ],
   },
   {
@@ -903,27 +913,27 @@ export const MUTANTS: readonly Mutant[] = [
     without: 'a member catches up with the answers before it vouches',
     failure: 'DeliveredWithheld',
     profile: 'rights',
-    patches: [patch('src/replica/vouching.ts', 'poll.awaited.addAll(link.peer.ahead);', '')],
+    patches: [patch('src/core/replica/vouching.ts', 'poll.awaited.addAll(link.peer.ahead);', '')],
   },
   {
     rule: 'vouch-fresh',
     without: 'a member does not vouch for a leaf that has met a node unknown to it',
     failure: 'DeliveredWithheld',
     profile: 'rights',
-    patches: [patch('src/replica/vouching.ts', 'identity.nodeOf(actor) === null', 'false')],
+    patches: [patch('src/core/replica/vouching.ts', 'identity.nodeOf(actor) === null', 'false')],
   },
   {
     rule: 'vouch-fence',
     without: "a member that is polled closes the leaf's earlier links",
     failure: 'DeliveredWithheld',
     profile: 'rights',
-    patches: [patch('src/replica/vouching.ts', 'request >= FIRST_REQUEST &&', 'false &&')],
+    patches: [patch('src/core/replica/vouching.ts', 'request >= FIRST_REQUEST &&', 'false &&')],
   },
   {
     rule: 'narrow-actor',
     without: 'a leaf speaks no more for what it has let go',
     failure: 'Vanished',
-    patches: [patch('src/replica/holding.ts', 'identity.disown();\n', '')],
+    patches: [patch('src/core/replica/holding.ts', 'identity.disown();\n', '')],
     profile: 'prefixes',
   },
   {
@@ -931,7 +941,7 @@ export const MUTANTS: readonly Mutant[] = [
     without: 'all that the peer lacks of a document goes together',
     failure: 'ReadsLess',
     profile: 'documents',
-    patches: [patch('src/sync/outbox.ts', 'portionsOf(this.#withDocuments(records))', 'portionsOf(records)')],
+    patches: [patch('src/core/sync/outbox.ts', 'portionsOf(this.#withDocuments(records))', 'portionsOf(records)')],
   },
   {
     rule: 'document-whole',
@@ -939,21 +949,21 @@ export const MUTANTS: readonly Mutant[] = [
     failure: 'ReadsLess',
     profile: 'documents',
     patches: [
-      patch('src/sync/receiver.ts', 'if (isRefused) good = good', 'if (isRefused && good.length < 0) good = good'),
+      patch('src/core/sync/receiver.ts', 'if (isRefused) good = good', 'if (isRefused && good.length < 0) good = good'),
     ],
   },
   {
     rule: 'whole-seat',
     without: 'who goes on in a seat has all that the member had when it gave it',
     failure: 'DotReused',
-    patches: [patch('src/replica/own-writer-id.ts', 'if (!isWhole || ', 'if (')],
+    patches: [patch('src/core/replica/own-writer-id.ts', 'if (!isWhole || ', 'if (')],
     profile: 'visits',
   },
   {
     rule: 'whole-seat',
     without: 'a seat is kept only where all is that its leaf had seen',
     failure: 'DotReused',
-    patches: [patch('src/replica/writer-ids.ts', 'if (link.peer.ahead.isEmpty) ', '')],
+    patches: [patch('src/core/replica/writer-ids.ts', 'if (link.peer.ahead.isEmpty) ', '')],
     profile: 'visits',
   },
   {
@@ -961,7 +971,11 @@ export const MUTANTS: readonly Mutant[] = [
     without: 'a seat is given once',
     failure: 'DotReused',
     patches: [
-      patch('src/replica/writer-ids.ts', '    this.#left.delete(writerId.node);\n    this.#asking', '    this.#asking'),
+      patch(
+        'src/core/replica/writer-ids.ts',
+        '    this.#left.delete(writerId.node);\n    this.#asking',
+        '    this.#asking',
+      ),
     ],
     profile: 'visits',
   },
@@ -969,7 +983,7 @@ export const MUTANTS: readonly Mutant[] = [
     rule: 'view-whole',
     without: 'a view waits while the store lacks a cause',
     failure: 'CauseNotShown',
-    patches: [patch('src/live/cause-wait.ts', 'return store.hasCausalContext && ', 'return false && ')],
+    patches: [patch('src/app/live/cause-wait.ts', 'return store.hasCausalContext && ', 'return false && ')],
   },
   {
     rule: 'view-whole',
@@ -986,7 +1000,7 @@ export const MUTANTS: readonly Mutant[] = [
     ruled: 'a refused write reverts, and nobody else holds it',
     patches: [
       patch(
-        'src/replica/rules/gate.ts',
+        'src/core/replica/rules/gate.ts',
         'if (refusal !== null) this.#judge.revert(changed, refusal, this.#link);\n    else {',
         '{',
       ),
@@ -998,7 +1012,7 @@ export const MUTANTS: readonly Mutant[] = [
     failure: 'Diverged',
     ruled: 'a refused write reverts, and nobody else holds it',
     patches: [
-      patch('src/replica/rules/rules.ts', 'this.#values.revert(path, removed,', 'this.#values.revert(path, [],'),
+      patch('src/core/replica/rules/rules.ts', 'this.#values.revert(path, removed,', 'this.#values.revert(path, [],'),
     ],
   },
   {
@@ -1006,42 +1020,44 @@ export const MUTANTS: readonly Mutant[] = [
     without: 'a rule that throws refuses',
     failure: 'RefusedSeen',
     ruled: 'a refused write reverts, and nobody else holds it',
-    patches: [patch('src/replica/rules/rules.ts', 'return { path, key, reason: FAILED };', 'return null;')],
+    patches: [patch('src/core/replica/rules/rules.ts', 'return { path, key, reason: FAILED };', 'return null;')],
   },
   {
     rule: 'refusal-whole',
     without: 'the events of a batch share a timestamp',
     failure: 'HalfRefused',
     ruled: 'megabytes of offline batches are each allowed or refused whole',
-    patches: [patch('src/replica/writing.ts', 'time ??= this', 'time = this')],
+    patches: [patch('src/core/replica/writing.ts', 'time ??= this', 'time = this')],
   },
   {
     rule: 'refusal-whole',
     without: 'records are held until their batch is whole',
     failure: 'HalfRefused',
     ruled: 'megabytes of offline batches are each allowed or refused whole',
-    patches: [patch('src/replica/rules/gate.ts', 'if (this.#unarrived().isEmpty) return', 'if (number > 0) return')],
+    patches: [
+      patch('src/core/replica/rules/gate.ts', 'if (this.#unarrived().isEmpty) return', 'if (number > 0) return'),
+    ],
   },
   {
     rule: 'refusal-whole',
     without: 'a full gate keeps the batch that may go on',
     failure: 'HalfRefused',
     ruled: 'megabytes of offline batches are each allowed or refused whole',
-    patches: [patch('src/replica/rules/gate.ts', '(batch) => batch.includes(last)', '() => false')],
+    patches: [patch('src/core/replica/rules/gate.ts', '(batch) => batch.includes(last)', '() => false')],
   },
   {
     rule: 'refusal-covers',
     without: 'a correction covers the events that the round has skipped',
     failure: 'Diverged',
     ruled: 'a value that one member has accepted is removed when another refuses its overwrite early in a round',
-    patches: [patch('src/replica/rules/gate.ts', 'if (skipped.isEmpty) continue;', 'continue;')],
+    patches: [patch('src/core/replica/rules/gate.ts', 'if (skipped.isEmpty) continue;', 'continue;')],
   },
   {
     rule: 'refusal-whole',
     without: 'the rest of a batch that another member has refused waits',
     failure: 'RefusedSeen',
     ruled: 439,
-    patches: [patch('src/replica/rules/gate.ts', 'isUndone(batch) || ', '')],
+    patches: [patch('src/core/replica/rules/gate.ts', 'isUndone(batch) || ', '')],
   },
   {
     rule: 'refusal-once',
@@ -1050,7 +1066,7 @@ export const MUTANTS: readonly Mutant[] = [
     ruled: 'two members refuse one addition',
     patches: [
       patch(
-        'src/replica/rules/counters.ts',
+        'src/core/replica/rules/counters.ts',
         'marks.raise(chain, sum(hadMarks.of(chain), above(chain, from)));',
         'this.#copy(path, { original: { actor: this.#engine.actor ?? chain.actor, n: 1 }, generation: 1, stretch: { from: ZERO, to: { plus: 0, minus: chain.plus - from.plus } } }, null);',
       ),
@@ -1062,7 +1078,7 @@ export const MUTANTS: readonly Mutant[] = [
     failure: 'Miscounted',
     ruled: 'two members refuse one reset, twice',
     patches: [
-      patch('src/replica/rules/counters.ts', 'some(([, other]) => overlaps(copy, other))', 'some(() => false)'),
+      patch('src/core/replica/rules/counters.ts', 'some(([, other]) => overlaps(copy, other))', 'some(() => false)'),
     ],
   },
   {
@@ -1070,7 +1086,7 @@ export const MUTANTS: readonly Mutant[] = [
     without: 'one of two copies of a value is removed',
     failure: 'Diverged',
     ruled: 'two members refuse one write, and one copy remains',
-    patches: [patch('src/replica/rules/values.ts', 'if (spare.length > 0)', 'if (spare.length < 0)')],
+    patches: [patch('src/core/replica/rules/values.ts', 'if (spare.length > 0)', 'if (spare.length < 0)')],
   },
   {
     rule: 'refusal-follows',
@@ -1079,7 +1095,7 @@ export const MUTANTS: readonly Mutant[] = [
     ruled: 'an offline delete outlasts the refusals that it had not seen',
     patches: [
       patch(
-        'src/replica/rules/values.ts',
+        'src/core/replica/rules/values.ts',
         'return !isUnclear || later.some((each) => hadSeen(each, original));',
         'return false;',
       ),
@@ -1091,7 +1107,11 @@ export const MUTANTS: readonly Mutant[] = [
     failure: 'OtherUndone',
     ruled: 'a member that has deleted a value never shows its copy',
     patches: [
-      patch('src/replica/rules/values.ts', 'if (!wasCovered(copy.original) ||', 'if (wasCovered(copy.original) ||'),
+      patch(
+        'src/core/replica/rules/values.ts',
+        'if (!wasCovered(copy.original) ||',
+        'if (wasCovered(copy.original) ||',
+      ),
     ],
   },
   {
@@ -1101,11 +1121,11 @@ export const MUTANTS: readonly Mutant[] = [
     ruled: 'a delete that had not seen a value does not remove its copy',
     patches: [
       patch(
-        'src/replica/rules/values.ts',
+        'src/core/replica/rules/values.ts',
         'later.length === 0 || !theirCoverage.has(original.actor, original.n)',
         'later.length === 0',
       ),
-      patch('src/replica/rules/gate.ts', 'return start === null ||', 'return true ||'),
+      patch('src/core/replica/rules/gate.ts', 'return start === null ||', 'return true ||'),
     ],
   },
   {
@@ -1113,49 +1133,49 @@ export const MUTANTS: readonly Mutant[] = [
     without: 'a concurrent reset adds to the correction of a counter',
     failure: 'OtherUndone',
     ruled: 'an offline reset outlasts a refused addition',
-    patches: [patch('src/replica/rules/counters.ts', 'if (reset.has(chain)) due', 'if (!reset.has(chain)) due')],
+    patches: [patch('src/core/replica/rules/counters.ts', 'if (reset.has(chain)) due', 'if (!reset.has(chain)) due')],
   },
   {
     rule: 'refusal-follows',
     without: "a leaf's tombstone names what it deleted",
     failure: 'OtherUndone',
     ruled: 'a delete that a copy has overtaken removes it only if it had seen the original',
-    patches: [patch('src/replica/writing.ts', 'namingDeleted(edit) : edit', 'edit : edit')],
+    patches: [patch('src/core/replica/writing.ts', 'namingDeleted(edit) : edit', 'edit : edit')],
   },
   {
     rule: 'refusal-follows',
     without: 'a copy stays if it is unclear what a delete had seen',
     failure: 'OtherUndone',
     ruled: 'a delete that a copy has overtaken removes it only if it had seen the original',
-    patches: [patch('src/replica/rules/values.ts', 'event.expires === entry.time', 'mayHaveSeen(event, dot)')],
+    patches: [patch('src/core/replica/rules/values.ts', 'event.expires === entry.time', 'mayHaveSeen(event, dot)')],
   },
   {
     rule: 'refusal-follows',
     without: 'a reset is judged with its effect on copies',
     failure: 'NotReverted',
     ruled: 'a reset of the original is judged by what it does to the copy',
-    patches: [patch('src/replica/rules/rules.ts', 'this.#counters.settled(each)', 'each')],
+    patches: [patch('src/core/replica/rules/rules.ts', 'this.#counters.settled(each)', 'each')],
   },
   {
     rule: 'refusal-once',
     without: "a leaf's members take turns to refuse a reset",
     failure: 'Miscounted',
     ruled: 'the members of a leaf take turns to refuse a reset, so nobody counts it twice',
-    patches: [patch('src/replica/rules/gate.ts', ' || isEarly)', ')')],
+    patches: [patch('src/core/replica/rules/gate.ts', ' || isEarly)', ')')],
   },
   {
     rule: 'refusal-time',
     without: 'a copy keeps the timestamp of its original',
     failure: 'OtherUndone',
     ruled: 'a copy loses against a write that would have beaten the original',
-    patches: [patch('src/replica/rules/values.ts', 'body, expires }) }, time);', 'body, expires }) });')],
+    patches: [patch('src/core/replica/rules/values.ts', 'body, expires }) }, time);', 'body, expires }) });')],
   },
   {
     rule: 'refusal-waits',
     without: 'a forwarded write is not refused',
     failure: 'OtherUndone',
     ruled: 'a write that a leaf only forwards is not refused',
-    patches: [patch('src/replica/rules/gate.ts', 'if (missing.isEmpty) return false;', 'return false;')],
+    patches: [patch('src/core/replica/rules/gate.ts', 'if (missing.isEmpty) return false;', 'return false;')],
   },
   {
     rule: 'refusal-waits',
@@ -1164,7 +1184,7 @@ export const MUTANTS: readonly Mutant[] = [
     ruled: 'a refusal restores a value that the member had not received',
     patches: [
       patch(
-        'src/replica/rules/gate.ts',
+        'src/core/replica/rules/gate.ts',
         'return monoMs - sinceMs < PATIENCE_MS || !others.every(lacksThem);',
         'return monoMs - sinceMs < PATIENCE_MS;',
       ),
@@ -1175,14 +1195,14 @@ export const MUTANTS: readonly Mutant[] = [
     without: "the dead dots of a leaf's full round are judged",
     failure: 'NotReverted',
     ruled: 'a delete without a tombstone is judged',
-    patches: [patch('src/sync/receiver.ts', 'this.gate?.mayRemove(round.dead) === false', 'false')],
+    patches: [patch('src/core/sync/receiver.ts', 'this.gate?.mayRemove(round.dead) === false', 'false')],
   },
   {
     rule: 'refusal-unseen',
     without: 'an event takes the place of a refused dot, so that rounds find its record',
     failure: 'Diverged',
     ruled: 'megabytes of offline batches are each allowed or refused whole',
-    patches: [patch('src/replica/rules/values.ts', 'if (removed.length === 0) this.#remove(path, []);', '')],
+    patches: [patch('src/core/replica/rules/values.ts', 'if (removed.length === 0) this.#remove(path, []);', '')],
   },
   {
     rule: 'refusal-removals',
@@ -1191,7 +1211,7 @@ export const MUTANTS: readonly Mutant[] = [
     ruled: 'a delete by an empty record is judged',
     patches: [
       patch(
-        'src/replica/rules/gate.ts',
+        'src/core/replica/rules/gate.ts',
         'if (path === undefined) return null;',
         'if (path === undefined || changes.every(({ added }) => added.length === 0)) return null;',
       ),
@@ -1203,7 +1223,7 @@ export const MUTANTS: readonly Mutant[] = [
     failure: 'Misjudged',
     ruled: 1,
     isUploading: true,
-    patches: [patch('src/sync/sender.ts', 'if (this.#isUploading) return;', '')],
+    patches: [patch('src/core/sync/sender.ts', 'if (this.#isUploading) return;', '')],
   },
   {
     rule: 'upload-first',
@@ -1212,7 +1232,7 @@ export const MUTANTS: readonly Mutant[] = [
     ruled: 3,
     isUploading: true,
     patches: [
-      patch('src/sync/upload/history.ts', 'if (unsent.length === 0) return;', 'if (unsent.length >= 0) return;'),
+      patch('src/core/sync/upload/history.ts', 'if (unsent.length === 0) return;', 'if (unsent.length >= 0) return;'),
     ],
   },
   {
@@ -1221,7 +1241,7 @@ export const MUTANTS: readonly Mutant[] = [
     failure: 'HalfSent',
     ruled: 22,
     isUploading: true,
-    patches: [patch('src/sync/upload/receive.ts', 'if (message.acked < link.refused) return false;', '')],
+    patches: [patch('src/core/sync/upload/receive.ts', 'if (message.acked < link.refused) return false;', '')],
   },
   {
     rule: 'upload-later',
@@ -1229,7 +1249,7 @@ export const MUTANTS: readonly Mutant[] = [
     failure: 'Misjudged',
     ruled: 3,
     isUploading: true,
-    patches: [patch('src/sync/upload/receive.ts', 'peer.ahead.minus(unsent)', 'peer.ahead')],
+    patches: [patch('src/core/sync/upload/receive.ts', 'peer.ahead.minus(unsent)', 'peer.ahead')],
   },
   {
     rule: 'upload-one-judge',
@@ -1237,7 +1257,7 @@ export const MUTANTS: readonly Mutant[] = [
     failure: 'Miscounted',
     ruled: 'the members of a leaf take turns to refuse a reset, so nobody counts it twice',
     isUploading: true,
-    patches: [patch('src/sync/upload/upload.ts', 'if (link.info?.judges !== true) return 0;', 'return 0;')],
+    patches: [patch('src/core/sync/upload/upload.ts', 'if (link.info?.judges !== true) return 0;', 'return 0;')],
   },
   {
     rule: 'upload-spared',
@@ -1245,7 +1265,7 @@ export const MUTANTS: readonly Mutant[] = [
     failure: 'OtherUndone',
     ruled: 'a batch does not remove a value that only a later, refused batch had seen',
     isUploading: true,
-    patches: [patch('src/sync/upload/batch-reader.ts', 'of dotsOf(spared))', 'of dotsOf(new Clock()))')],
+    patches: [patch('src/core/sync/upload/batch-reader.ts', 'of dotsOf(spared))', 'of dotsOf(new Clock()))')],
   },
   {
     rule: 'upload-forwards',
@@ -1253,7 +1273,7 @@ export const MUTANTS: readonly Mutant[] = [
     failure: 'CameBack',
     ruled: 'a replaced value is not sent together with the event of another node that has replaced it',
     isUploading: true,
-    patches: [patch('src/sync/upload/batch-reader.ts', '(isCurrent || (', '(true || (')],
+    patches: [patch('src/core/sync/upload/batch-reader.ts', '(isCurrent || (', '(true || (')],
   },
   {
     rule: 'refusal-whole',
@@ -1261,7 +1281,7 @@ export const MUTANTS: readonly Mutant[] = [
     failure: 'HalfRefused',
     ruled: 'a batch that a lost right has split is refused whole, and the next one arrives',
     isUploading: true,
-    patches: [patch('src/replica/rules/gate.ts', "isSplit ? 'split' : isSurplus", 'isSurplus')],
+    patches: [patch('src/core/replica/rules/gate.ts', "isSplit ? 'split' : isSurplus", 'isSurplus')],
   },
   {
     rule: 'refusal-follows',
@@ -1270,7 +1290,11 @@ export const MUTANTS: readonly Mutant[] = [
     ruled: 5,
     isUploading: true,
     patches: [
-      patch('src/replica/rules/values.ts', 'return writer !== null && latest', 'return writer === undefined && latest'),
+      patch(
+        'src/core/replica/rules/values.ts',
+        'return writer !== null && latest',
+        'return writer === undefined && latest',
+      ),
     ],
   },
 ];

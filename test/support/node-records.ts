@@ -1,7 +1,7 @@
 /** Lists the whole membership table, which the product itself never needs to do. */
 import { endOfPrefix } from '../../crdts/path.ts';
-import { type NodeRecord, NODES } from '../../src/cluster/node-record.ts';
-import type { Replica } from '../../src/replica/replica.ts';
+import { type NodeRecord, NODES } from '../../src/core/cluster/node-record.ts';
+import type { Replica } from '../../src/core/replica/replica.ts';
 
 /** In the order of the node ids. */
 export function nodeRecordsOf({ engine, identity }: Pick<Replica, 'engine' | 'identity'>): NodeRecord[] {

@@ -5,7 +5,7 @@
 import fc from 'fast-check';
 import { startTests } from 'vitest/internal/browser';
 import { dialSocket } from '../../src/browser/socket.ts';
-import type { Connection } from '../../src/transport/contract.ts';
+import type { Connection } from '../../src/platform/transport/contract.ts';
 import { type OpenTransport, transportContract } from '../transport/transport.contract.ts';
 import { SEED } from './effort.ts';
 import type { Told } from './suite-server.ts';

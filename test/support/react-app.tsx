@@ -1,6 +1,6 @@
 /** The components of react.test.ts. The test renders them on the server, and react-page.tsx in a browser. */
 import { Component, memo, type ReactNode, useEffect, useLayoutEffect, useState } from 'react';
-import { counter, defineCollection } from '../../src/collections/index.ts';
+import { counter, defineCollection } from '../../src/app/collections/index.ts';
 import {
   useCollection,
   usePresence,
@@ -10,7 +10,7 @@ import {
   useStatus,
   useStore,
   useValue,
-} from '../../src/react/index.ts';
+} from '../../src/app/react/index.ts';
 
 export const tasks = defineCollection('tasks', { title: '', rank: 0, votes: counter() });
 

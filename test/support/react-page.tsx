@@ -3,9 +3,9 @@ import { open, type OpenOptions } from 'hearsay';
 import { type ReactNode, StrictMode } from 'react';
 import { flushSync } from 'react-dom';
 import { createRoot, hydrateRoot, type Root } from 'react-dom/client';
-import { collection } from '../../src/collections/index.ts';
+import { collection } from '../../src/app/collections/index.ts';
 import type { Store } from '../../src/index.ts';
-import { StoreProvider, type StoreProviderProps } from '../../src/react/index.ts';
+import { StoreProvider, type StoreProviderProps } from '../../src/app/react/index.ts';
 import { Boundary, Filtered, renders, Summary, Sync, Tasks, tasks, Visitor, Visits } from './react-app.tsx';
 
 const element = document.body.appendChild(document.createElement('main'));

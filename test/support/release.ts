@@ -15,7 +15,7 @@
  * What is here are the shapes, and how the meaning of bytes is written down.
  */
 import { nodeRecordsOf } from './node-records.ts';
-import { type Role, hex, unhex } from '../../src/protocol/terms.ts';
+import { type Role, hex, unhex } from '../../src/core/protocol/terms.ts';
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { fromByteString, Reader, toByteString } from '../../crdts/bytes.ts';
@@ -29,9 +29,9 @@ import type { OrderedStore } from '../../crdts/store.ts';
 import { readMark } from '../../crdts/types/counter.ts';
 import { decodeValue } from '../../crdts/types/register.ts';
 import type { Value } from '../../crdts/value.ts';
-import type { Message } from '../../src/protocol/messages.ts';
-import type { Grant } from '../../src/cluster/grants.ts';
-import type { Replica } from '../../src/replica/replica.ts';
+import type { Message } from '../../src/core/protocol/messages.ts';
+import type { Grant } from '../../src/core/cluster/grants.ts';
+import type { Replica } from '../../src/core/replica/replica.ts';
 
 export interface MessageFixture {
   readonly name: string;

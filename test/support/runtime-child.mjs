@@ -1,7 +1,7 @@
 /** Uses each feature that depends on the runtime's sockets, files or ciphers, and prints what it reads. See runtimes.test.ts. */
 import { join } from 'node:path';
-import { Client } from '../../dist/src/client/index.js';
-import { filesOf } from '../../dist/src/files/index.js';
+import { Client } from '../../dist/src/api/client/index.js';
+import { filesOf } from '../../dist/src/app/files/index.js';
 import { open } from '../../dist/src/index.js';
 
 const [dir, key, peer] = process.argv.slice(2);

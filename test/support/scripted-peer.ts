@@ -2,10 +2,10 @@
  * A peer of one replica that says what a test wants, also what no honest one says: as a leaf with a token for everything, or as a member.
  * It acknowledges nothing by itself.
  */
-import { type LinkId, type Role, unhex } from '../../src/protocol/terms.ts';
-import type { Grant } from '../../src/cluster/grants.ts';
-import { decodeMessage, encodeMessage } from '../../src/protocol/codec.ts';
-import type { Message } from '../../src/protocol/messages.ts';
+import { type LinkId, type Role, unhex } from '../../src/core/protocol/terms.ts';
+import type { Grant } from '../../src/core/cluster/grants.ts';
+import { decodeMessage, encodeMessage } from '../../src/core/protocol/codec.ts';
+import type { Message } from '../../src/core/protocol/messages.ts';
 import type { WireNode, World } from './wire.ts';
 
 const NONE = new Uint8Array(0);

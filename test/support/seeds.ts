@@ -1,5 +1,5 @@
 /** Seeds for fixtures. They depend on the seed of the run and the name of the test, not on which tests ran before. */
-import { Random } from '../../src/testing/random.ts';
+import { Random } from '../../src/testing/kit/random.ts';
 import { SEED } from './effort.ts';
 
 let source = Random.of(SEED);

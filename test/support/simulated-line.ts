@@ -2,7 +2,7 @@
  * A network line with a rate and a delay, for use with fake timers. All connections share one queue in each direction. As in a
  * browser, a message is seen only when its last byte has arrived.
  */
-import type { Connection, DialOnce } from '../../src/transport/contract.ts';
+import type { Connection, DialOnce } from '../../src/platform/transport/contract.ts';
 
 type Direction = 'up' | 'down';
 

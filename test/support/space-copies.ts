@@ -6,16 +6,16 @@ import { createHash } from 'node:crypto';
 import type { Actor, Dot } from '../../crdts/dot.ts';
 import type { Edit } from '../../crdts/engine.ts';
 import { SortedMap } from '../../crdts/sorted-map.ts';
-import type { Grant } from '../../src/cluster/grants.ts';
-import { decodeFrame } from '../../src/protocol/codec.ts';
-import type { CopyCount, HolderState } from '../../src/protocol/spaces.ts';
-import type { Now, Outcome, RequestId, Role } from '../../src/protocol/terms.ts';
-import type { ReplicaOptions } from '../../src/replica/contract.ts';
-import { roleInNode } from '../../src/replica/roles.ts';
-import { Replica } from '../../src/replica/replica.ts';
-import type { CopySummary } from '../../src/spaces/contract.ts';
-import { Quorums } from '../../src/spaces/holder-list.ts';
-import { spaceOptions, SpaceReplica } from '../../src/spaces/space-replica.ts';
+import type { Grant } from '../../src/core/cluster/grants.ts';
+import { decodeFrame } from '../../src/core/protocol/codec.ts';
+import type { CopyCount, HolderState } from '../../src/core/protocol/spaces.ts';
+import type { Now, Outcome, RequestId, Role } from '../../src/core/protocol/terms.ts';
+import type { ReplicaOptions } from '../../src/core/replica/contract.ts';
+import { roleInNode } from '../../src/core/replica/roles.ts';
+import { Replica } from '../../src/core/replica/replica.ts';
+import type { CopySummary } from '../../src/core/spaces/contract.ts';
+import { Quorums } from '../../src/core/spaces/holder-list.ts';
+import { spaceOptions, SpaceReplica } from '../../src/core/spaces/space-replica.ts';
 
 const hash = (bytes: Uint8Array | string): Uint8Array => createHash('sha256').update(bytes).digest();
 

@@ -1,16 +1,16 @@
 /** The fixture of a member with spaces, and of its backups. make-fixtures.ts includes it in each release. */
 import { Engine } from '../../crdts/engine.ts';
 import { MemoryStore } from '../../crdts/memory.ts';
-import { type BackupSince, BackupWriter } from '../../src/backup/format.ts';
-import { piecesOfMember } from '../../src/backup/spaces-backup.ts';
-import { writeList, writeSettings } from '../../src/protocol/spaces.ts';
-import { hex } from '../../src/protocol/terms.ts';
-import { withChecksum } from '../../src/spaces/checked.ts';
-import { keyOfSlot, LISTS, SETTINGS } from '../../src/spaces/keys.ts';
-import { written } from '../../src/spaces/rows.ts';
-import { StoredSpaces } from '../../src/spaces/stored.ts';
-import { rowOfStored } from '../../src/spaces/stored-row.ts';
-import { sha256 } from '../../src/system/hash.ts';
+import { type BackupSince, BackupWriter } from '../../src/runtime/backup/format.ts';
+import { piecesOfMember } from '../../src/runtime/backup/spaces-backup.ts';
+import { writeList, writeSettings } from '../../src/core/protocol/spaces.ts';
+import { hex } from '../../src/core/protocol/terms.ts';
+import { withChecksum } from '../../src/core/spaces/checked.ts';
+import { keyOfSlot, LISTS, SETTINGS } from '../../src/core/spaces/keys.ts';
+import { written } from '../../src/core/spaces/rows.ts';
+import { StoredSpaces } from '../../src/core/spaces/stored.ts';
+import { rowOfStored } from '../../src/core/spaces/stored-row.ts';
+import { sha256 } from '../../src/platform/system/hash.ts';
 import { dump, load, type SpacesFixture, valuesOf } from './release.ts';
 import { type WireNode, World } from './wire.ts';
 

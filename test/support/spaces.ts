@@ -1,7 +1,7 @@
 /** In-process clusters with spaces enabled. Call `afterEachTidy` (stores.ts) once in a file that uses them. */
 import type { OpenOptions, Store } from '../../src/index.ts';
-import type { CopyCount } from '../../src/protocol/spaces.ts';
-import type { DriverLimits } from '../../src/node/spaces/driver.ts';
+import type { CopyCount } from '../../src/core/protocol/spaces.ts';
+import type { DriverLimits } from '../../src/runtime/spaces/driver.ts';
 import { openStore } from './stores.ts';
 
 /** Limits that make a test quick. Set `slotCount: 1024` for a store that is also opened without them. */

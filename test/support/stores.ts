@@ -5,10 +5,10 @@ import { join } from 'node:path';
 import { afterEach } from 'vitest';
 import { Engine } from '../../crdts/engine.ts';
 import type { OrderedStore } from '../../crdts/store.ts';
-import { openLmdb } from '../../src/storage/lmdb/lmdb.ts';
+import { openLmdb } from '../../src/platform/storage/lmdb/lmdb.ts';
 import { type OpenOptions, open, type Store } from '../../src/index.ts';
-import { type Finding, verify } from '../../src/inspect/verify.ts';
-import { sha256 } from '../../src/system/hash.ts';
+import { type Finding, verify } from '../../src/core/inspect/verify.ts';
+import { sha256 } from '../../src/platform/system/hash.ts';
 
 const undo: (() => unknown)[] = [];
 

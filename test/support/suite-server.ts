@@ -5,7 +5,7 @@ import type { AddressInfo } from 'node:net';
 import { fileURLToPath } from 'node:url';
 import { build, type Plugin } from 'esbuild';
 import { type WebSocket, WebSocketServer } from 'ws';
-import type { Connection } from '../../src/transport/contract.ts';
+import type { Connection } from '../../src/platform/transport/contract.ts';
 import { listen, overWs } from './sync-server.ts';
 
 /** `error`: null for a test that has passed. */

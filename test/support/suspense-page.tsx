@@ -5,7 +5,7 @@ import { Component, lazy, type ReactNode, StrictMode, Suspense, useEffect, useSt
 import { flushSync } from 'react-dom';
 import { createRoot } from 'react-dom/client';
 import type { Store } from '../../src/index.ts';
-import { StoreProvider, useStore } from '../../src/react/index.ts';
+import { StoreProvider, useStore } from '../../src/app/react/index.ts';
 
 const root = createRoot(document.body.appendChild(document.createElement('main')));
 

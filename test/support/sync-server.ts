@@ -1,8 +1,13 @@
 /** Servers that take connections, for tests: each on a free port of this machine. */
 import { createServer, type Server } from 'node:http';
 import type { AddressInfo, Socket } from 'node:net';
-import type { Connection } from '../../src/transport/contract.ts';
-import { attachSyncServer, dialWebSocket, type SyncServer, type SyncServerOptions } from '../../src/transport/ws.ts';
+import type { Connection } from '../../src/platform/transport/contract.ts';
+import {
+  attachSyncServer,
+  dialWebSocket,
+  type SyncServer,
+  type SyncServerOptions,
+} from '../../src/platform/transport/ws.ts';
 import type { OpenTransport } from '../transport/transport.contract.ts';
 
 export async function listen(server: { listen(port: number, host: string, done: () => void): unknown }): Promise<void> {

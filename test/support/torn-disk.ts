@@ -4,11 +4,11 @@
  */
 import type { Key } from '../../crdts/store.ts';
 import { MemoryStore } from '../../crdts/memory.ts';
-import type { LogFiles } from '../../src/storage/wal/log-files.ts';
-import type { LogNote } from '../../src/storage/wal/log-frames.ts';
-import { type Entry, TOMBSTONE } from '../../src/storage/wal/overlay.ts';
-import type { Tree, TreeSnapshot } from '../../src/storage/wal/tree.ts';
-import type { Random } from '../../src/testing/random.ts';
+import type { LogFiles } from '../../src/platform/storage/wal/log-files.ts';
+import type { LogNote } from '../../src/platform/storage/wal/log-frames.ts';
+import { type Entry, TOMBSTONE } from '../../src/platform/storage/wal/overlay.ts';
+import type { Tree, TreeSnapshot } from '../../src/platform/storage/wal/tree.ts';
+import type { Random } from '../../src/testing/kit/random.ts';
 
 const SECTOR_BYTES = 64;
 

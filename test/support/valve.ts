@@ -4,10 +4,10 @@ import { type AddressInfo, createServer } from 'node:net';
 import { WebSocket, WebSocketServer } from 'ws';
 import { Handles } from '../../crdts/handles.ts';
 import type { Store } from '../../src/index.ts';
-import { sourceOf } from '../../src/live/source.ts';
-import { decodeFrame, encodeMessage } from '../../src/protocol/codec.ts';
-import type { Message } from '../../src/protocol/messages.ts';
-import { syncUrl } from '../../src/transport/sync-url.ts';
+import { sourceOf } from '../../src/app/live/source.ts';
+import { decodeFrame, encodeMessage } from '../../src/core/protocol/codec.ts';
+import type { Message } from '../../src/core/protocol/messages.ts';
+import { syncUrl } from '../../src/platform/transport/sync-url.ts';
 import { later } from './stores.ts';
 
 export interface Valve {

@@ -2,18 +2,18 @@
  * A few replicas over wires that deliver at once and in order, with a clock that the test turns: for tests of the replica
  * that need no faults. Faults are the simulator's (src/testing).
  */
-import type { Effect, LinkId, Now, Outcome, Role } from '../../src/protocol/terms.ts';
+import type { Effect, LinkId, Now, Outcome, Role } from '../../src/core/protocol/terms.ts';
 import { createHash } from 'node:crypto';
 import { Handles } from '../../crdts/handles.ts';
 import { MemoryStore } from '../../crdts/memory.ts';
 import type { OrderedStore } from '../../crdts/store.ts';
-import { decodeMessage } from '../../src/protocol/codec.ts';
-import type { Message } from '../../src/protocol/messages.ts';
-import type { Grant, Proven } from '../../src/cluster/grants.ts';
-import type { ReplicaOptions } from '../../src/replica/contract.ts';
-import { roleInNode } from '../../src/replica/roles.ts';
-import { Replica } from '../../src/replica/replica.ts';
-import { Random } from '../../src/testing/random.ts';
+import { decodeMessage } from '../../src/core/protocol/codec.ts';
+import type { Message } from '../../src/core/protocol/messages.ts';
+import type { Grant, Proven } from '../../src/core/cluster/grants.ts';
+import type { ReplicaOptions } from '../../src/core/replica/contract.ts';
+import { roleInNode } from '../../src/core/replica/roles.ts';
+import { Replica } from '../../src/core/replica/replica.ts';
+import { Random } from '../../src/testing/kit/random.ts';
 import { nextSeed } from './seeds.ts';
 
 export interface Sent {

@@ -1,13 +1,13 @@
-/** Short names for large clocks (src/sync/clock-bases.ts), between replicas over real messages. */
+/** Short names for large clocks (src/core/sync/clock-bases.ts), between replicas over real messages. */
 import { describe, expect, it } from 'vitest';
 import { Clock } from '../../crdts/clock.ts';
 import type { Actor } from '../../crdts/dot.ts';
 import { Engine } from '../../crdts/engine.ts';
 import { MemoryStore } from '../../crdts/memory.ts';
-import { decodeSession, encodeSession, encodeWholeSession } from '../../src/quorum/session.ts';
-import type { ReplicaOptions } from '../../src/replica/contract.ts';
-import { ClockBases } from '../../src/sync/clock-bases.ts';
-import { Random } from '../../src/testing/random.ts';
+import { decodeSession, encodeSession, encodeWholeSession } from '../../src/core/quorum/session.ts';
+import type { ReplicaOptions } from '../../src/core/replica/contract.ts';
+import { ClockBases } from '../../src/core/sync/clock-bases.ts';
+import { Random } from '../../src/testing/kit/random.ts';
 import { type WireNode, World } from '../support/wire.ts';
 
 const CLUSTER = '11'.repeat(16);

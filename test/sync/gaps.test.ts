@@ -2,8 +2,8 @@
 import { describe, expect, test } from 'vitest';
 import { Clock } from '../../crdts/clock.ts';
 import { PATHS_END } from '../../crdts/engine.ts';
-import { FRAME_BYTES_MAX } from '../../src/protocol/messages.ts';
-import { Random } from '../../src/testing/random.ts';
+import { FRAME_BYTES_MAX } from '../../src/core/protocol/messages.ts';
+import { Random } from '../../src/testing/kit/random.ts';
 import { actorOf } from '../support/arbitraries.ts';
 import { runs } from '../support/effort.ts';
 import { type WireNode, World } from '../support/wire.ts';

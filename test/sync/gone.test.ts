@@ -4,8 +4,8 @@ import { describe, expect, test } from 'vitest';
 import { Reader, Writer } from '../../crdts/bytes.ts';
 import { Clock, dotCountOf } from '../../crdts/clock.ts';
 import type { Actor } from '../../crdts/dot.ts';
-import { GONE_RUNS_MAX, packGone, readGone } from '../../src/sync/gone.ts';
-import { Random } from '../../src/testing/random.ts';
+import { GONE_RUNS_MAX, packGone, readGone } from '../../src/core/sync/gone.ts';
+import { Random } from '../../src/testing/kit/random.ts';
 import { runs as runsOf } from '../support/effort.ts';
 
 const [A, B, C] = ['aaaaaaaa', 'bbbbbbbb', 'cccccccc'] as Actor[] as [Actor, Actor, Actor];

@@ -1,6 +1,6 @@
 /** What a member takes from a leaf, and sends it: honest leaves with tokens, and ones that lie. */
 import { nodeRecordsOf } from '../support/node-records.ts';
-import { type LinkId, unhex } from '../../src/protocol/terms.ts';
+import { type LinkId, unhex } from '../../src/core/protocol/terms.ts';
 import { describe, expect, it } from 'vitest';
 import { fromByteString, toByteString, Writer } from '../../crdts/bytes.ts';
 import { Clock } from '../../crdts/clock.ts';
@@ -10,13 +10,13 @@ import { type Entry, type SentRecord, writeRecords } from '../../crdts/record.ts
 import { addToCounter } from '../../crdts/types/counter.ts';
 import { encodeValue } from '../../crdts/types/register.ts';
 import type { Value } from '../../crdts/value.ts';
-import { withheldIn } from '../../src/store/withheld-items.ts';
-import { type Grant, OPERATIONS, type Proven } from '../../src/cluster/grants.ts';
-import { cutoffOf, isRevoked, setCutoff } from '../../src/cluster/revocations.ts';
-import { decodeMessage, encodeMessage } from '../../src/protocol/codec.ts';
-import type { Begin, Hello, Message } from '../../src/protocol/messages.ts';
-import { Operations } from '../../src/quorum/operations.ts';
-import { encodeClock } from '../../src/sync/wire-clock.ts';
+import { withheldIn } from '../../src/api/store/space/withheld-items.ts';
+import { type Grant, OPERATIONS, type Proven } from '../../src/core/cluster/grants.ts';
+import { cutoffOf, isRevoked, setCutoff } from '../../src/core/cluster/revocations.ts';
+import { decodeMessage, encodeMessage } from '../../src/core/protocol/codec.ts';
+import type { Begin, Hello, Message } from '../../src/core/protocol/messages.ts';
+import { Operations } from '../../src/core/quorum/operations.ts';
+import { encodeClock } from '../../src/core/sync/wire-clock.ts';
 import { World, type WireNode } from '../support/wire.ts';
 
 const CLUSTER = '11'.repeat(16);

@@ -7,10 +7,10 @@ import { MemoryStore } from '../../crdts/memory.ts';
 import { keyPrefix, PATH_BYTES_MAX, typed } from '../../crdts/path.ts';
 import { type Entry, readRecords, type SentRecord, writeRecords } from '../../crdts/record.ts';
 import type { Key, RangeOptions } from '../../crdts/store.ts';
-import { CauseWait } from '../../src/live/cause-wait.ts';
-import { decodeFrame, encodeMessage } from '../../src/protocol/codec.ts';
-import { Replica } from '../../src/replica/replica.ts';
-import { simulate } from '../../src/testing/simulate.ts';
+import { CauseWait } from '../../src/app/live/cause-wait.ts';
+import { decodeFrame, encodeMessage } from '../../src/core/protocol/codec.ts';
+import { Replica } from '../../src/core/replica/replica.ts';
+import { simulate } from '../../src/testing/core/simulate.ts';
 import { type WireNode, World } from '../support/wire.ts';
 
 const PATH = typed(keyPrefix('visits'), 'counter');

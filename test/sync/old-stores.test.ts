@@ -5,8 +5,8 @@ import { describe, expect, test } from 'vitest';
 import type { Actor } from '../../crdts/dot.ts';
 import { MemoryStore } from '../../crdts/memory.ts';
 import type { Key, RangeOptions } from '../../crdts/store.ts';
-import { decodeFrame, encodeMessage } from '../../src/protocol/codec.ts';
-import type { Message } from '../../src/protocol/messages.ts';
+import { decodeFrame, encodeMessage } from '../../src/core/protocol/codec.ts';
+import type { Message } from '../../src/core/protocol/messages.ts';
 import { age } from '../support/ageing.ts';
 import { type Sent, type WireNode, World } from '../support/wire.ts';
 

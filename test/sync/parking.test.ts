@@ -2,10 +2,10 @@
 import { describe, expect, test, vi } from 'vitest';
 import { Clock } from '../../crdts/clock.ts';
 import type { Actor } from '../../crdts/dot.ts';
-import { decodeFrame, encodeMessage } from '../../src/protocol/codec.ts';
-import { ClockLog } from '../../src/sync/clock-log.ts';
-import { PeerClock } from '../../src/sync/peer-clock.ts';
-import { Random } from '../../src/testing/random.ts';
+import { decodeFrame, encodeMessage } from '../../src/core/protocol/codec.ts';
+import { ClockLog } from '../../src/core/sync/clock-log.ts';
+import { PeerClock } from '../../src/core/sync/peer-clock.ts';
+import { Random } from '../../src/testing/kit/random.ts';
 import { type WireNode, World } from '../support/wire.ts';
 
 function audience(prefixes: readonly string[]): { world: World; member: WireNode; leaves: WireNode[] } {

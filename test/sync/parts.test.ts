@@ -1,8 +1,8 @@
 /** Messages that arrive in parts: what a replica keeps of them for one peer, and for all of them. */
 import { describe, expect, it } from 'vitest';
-import { encodeMessage } from '../../src/protocol/codec.ts';
-import { type Message, MESSAGE_BYTES_MAX, WINDOW_BYTES_MAX } from '../../src/protocol/messages.ts';
-import { PARTS_BYTES_MAX, TURN_MS } from '../../src/sync/parts.ts';
+import { encodeMessage } from '../../src/core/protocol/codec.ts';
+import { type Message, MESSAGE_BYTES_MAX, WINDOW_BYTES_MAX } from '../../src/core/protocol/messages.ts';
+import { PARTS_BYTES_MAX, TURN_MS } from '../../src/core/sync/parts.ts';
 import { ScriptedPeer } from '../support/scripted-peer.ts';
 import { type WireNode, World } from '../support/wire.ts';
 

@@ -1,17 +1,17 @@
 /** Whole stores with default options, in Node and as in a page, over a slow line in simulated time. */
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
 import { open as openInPage } from '../../src/browser/open.ts';
-import { Presence } from '../../src/documents/presence.ts';
-import type { Connection } from '../../src/transport/contract.ts';
-import type * as Ws from '../../src/transport/ws.ts';
+import { Presence } from '../../src/app/documents/presence.ts';
+import type { Connection } from '../../src/platform/transport/contract.ts';
+import type * as Ws from '../../src/platform/transport/ws.ts';
 import { generateKey, open, type OpenOptions, type Store } from '../../src/index.ts';
-import { encodeMessage } from '../../src/protocol/codec.ts';
+import { encodeMessage } from '../../src/core/protocol/codec.ts';
 import { SimulatedLine, webSocketOver } from '../support/simulated-line.ts';
 import { World } from '../support/wire.ts';
 
 let line: SimulatedLine;
 
-vi.mock('../../src/transport/ws.ts', async (original) => {
+vi.mock('../../src/platform/transport/ws.ts', async (original) => {
   const ws = await original<typeof Ws>();
   const dialWebSocket: SimulatedLine['dial'] = (...args) => line.dial(...args);
   const attachSyncServer: typeof ws.attachSyncServer = (server, options) => {

@@ -5,7 +5,7 @@ import { actorFrom, type Dot } from '../../crdts/dot.ts';
 import { keyPrefix, typed } from '../../crdts/path.ts';
 import type { SentRecord } from '../../crdts/record.ts';
 import { setRegister } from '../../crdts/types/register.ts';
-import { Traces } from '../../src/sync/traces.ts';
+import { Traces } from '../../src/core/sync/traces.ts';
 import { World, type WireNode } from '../support/wire.ts';
 
 const CONTEXT = Uint8Array.of(4, 2);

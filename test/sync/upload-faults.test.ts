@@ -4,9 +4,9 @@ import { MemoryStore } from '../../crdts/memory.ts';
 import { keyPrefix, typed } from '../../crdts/path.ts';
 import { setRegister } from '../../crdts/types/register.ts';
 
-import type { Grant } from '../../src/cluster/grants.ts';
-import { decodeFrame, encodeMessage } from '../../src/protocol/codec.ts';
-import { roleInNodeWith } from '../../src/replica/roles.ts';
+import type { Grant } from '../../src/core/cluster/grants.ts';
+import { decodeFrame, encodeMessage } from '../../src/core/protocol/codec.ts';
+import { roleInNodeWith } from '../../src/core/replica/roles.ts';
 import { type WireNode, World } from '../support/wire.ts';
 
 const makeRole = roleInNodeWith([({ newValue }) => newValue !== 'bad']);

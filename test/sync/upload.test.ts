@@ -8,14 +8,14 @@ import type { Entry } from '../../crdts/record.ts';
 import { addToCounter } from '../../crdts/types/counter.ts';
 import { encodeValue, setRegister } from '../../crdts/types/register.ts';
 
-import { decodeFrame, encodeMessage } from '../../src/protocol/codec.ts';
-import type { ReplicaOptions } from '../../src/replica/contract.ts';
-import { roleInNodeWith } from '../../src/replica/roles.ts';
-import { READS_MAX } from '../../src/replica/rules/reader.ts';
-import type { ReadingRule, Rule } from '../../src/replica/rules/rule.ts';
-import { diff, patch } from '../../src/sync/upload/diff.ts';
-import { type Batch, BatchWriter, readBatches } from '../../src/sync/upload/format.ts';
-import { encodeClock } from '../../src/sync/wire-clock.ts';
+import { decodeFrame, encodeMessage } from '../../src/core/protocol/codec.ts';
+import type { ReplicaOptions } from '../../src/core/replica/contract.ts';
+import { roleInNodeWith } from '../../src/core/replica/roles.ts';
+import { READS_MAX } from '../../src/core/replica/rules/reader.ts';
+import type { ReadingRule, Rule } from '../../src/core/replica/rules/rule.ts';
+import { diff, patch } from '../../src/core/sync/upload/diff.ts';
+import { type Batch, BatchWriter, readBatches } from '../../src/core/sync/upload/format.ts';
+import { encodeClock } from '../../src/core/sync/wire-clock.ts';
 import { findingsIn } from '../support/stores.ts';
 import { type WireNode, World } from '../support/wire.ts';
 

@@ -6,7 +6,7 @@ import { Clock } from '../../crdts/clock.ts';
 import { actorFrom } from '../../crdts/dot.ts';
 import { PATH_BYTES_MAX } from '../../crdts/path.ts';
 import { type Entry, readRecords, type SentRecord, writeRecords } from '../../crdts/record.ts';
-import { checkWeight } from '../../src/sync/weight.ts';
+import { checkWeight } from '../../src/core/sync/weight.ts';
 
 const actor = fc.uint8Array({ minLength: 8, maxLength: 8 }).map(actorFrom);
 const entry: fc.Arbitrary<Entry> = fc

@@ -6,18 +6,18 @@ import { spawnSync } from 'node:child_process';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { describe, expect, test } from 'vitest';
-import { Counts, Histogram, Histograms, SECONDS_BOUNDS } from '../../src/telemetry/histogram.ts';
-import { HttpMeter } from '../../src/telemetry/http-meter.ts';
-import { Meter } from '../../src/telemetry/meter.ts';
-import type { Metric } from '../../src/telemetry/metrics/metric.ts';
-import type { Observed } from '../../src/telemetry/metrics/observed.ts';
-import { PEERS_MAX } from '../../src/telemetry/metrics/peers.ts';
-import { METRICS, METRICS_BY_PART } from '../../src/telemetry/metrics.ts';
-import { prometheusExporter } from '../../src/telemetry/prometheus.ts';
-import { memoryStorage } from '../../src/storage/memory.ts';
+import { Counts, Histogram, Histograms, SECONDS_BOUNDS } from '../../src/platform/telemetry/histogram.ts';
+import { HttpMeter } from '../../src/platform/telemetry/http-meter.ts';
+import { Meter } from '../../src/platform/telemetry/meter.ts';
+import type { Metric } from '../../src/platform/telemetry/metrics/metric.ts';
+import type { Observed } from '../../src/platform/telemetry/metrics/observed.ts';
+import { PEERS_MAX } from '../../src/platform/telemetry/metrics/peers.ts';
+import { METRICS, METRICS_BY_PART } from '../../src/platform/telemetry/metrics.ts';
+import { prometheusExporter } from '../../src/platform/telemetry/prometheus.ts';
+import { memoryStorage } from '../../src/platform/storage/memory.ts';
 import { generateKey } from '../../src/index.ts';
 import { FaultStorage } from '../support/fault-storage.ts';
-import type { MemberReport, ReplicaStatus } from '../../src/replica/contract.ts';
+import type { MemberReport, ReplicaStatus } from '../../src/core/replica/contract.ts';
 import { QUICK, codeOf, afterEachTidy, openStore, temporaryDir, until } from '../support/stores.ts';
 import { hasTool } from '../support/tools.ts';
 
@@ -81,7 +81,7 @@ function tablesOf(parts: ReadonlyMap<string, readonly Metric[]>): string {
 const rowOf = ({ name, type, labels, help }: Metric): string =>
   `| \`${name}\` | ${type} | ${labels.map((label) => `\`${label}\``).join(', ')} | ${help} |`;
 
-const BEGIN = '<!-- The tables are made from src/telemetry/metrics.ts. -->';
+const BEGIN = '<!-- The tables are made from src/platform/telemetry/metrics.ts. -->';
 const END = '<!-- The end of the tables. -->';
 
 function withTables(text: string, tables: string): string {

@@ -18,8 +18,8 @@ import {
   parseTraceparent,
   readTraceContext,
   traceContextBytes,
-} from '../../src/telemetry/trace-context.ts';
-import { openSpans } from '../../src/telemetry/spans.ts';
+} from '../../src/platform/telemetry/trace-context.ts';
+import { openSpans } from '../../src/platform/telemetry/spans.ts';
 import { generateKey, type Logger, type OpenOptions, type Store } from '../../src/index.ts';
 import { afterEachTidy, openStore, until } from '../support/stores.ts';
 

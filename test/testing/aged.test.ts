@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { buildAgedStore, VISITS } from '../../bench/aged-store.ts';
 import { open } from '../../src/index.ts';
-import { Feed } from '../../src/replica/feed.ts';
+import { Feed } from '../../src/core/replica/feed.ts';
 import {
   formatSchedule,
   parseSchedule,
@@ -15,7 +15,7 @@ import {
   type Schedule,
   simulate,
 } from '../../src/testing/index.ts';
-import type { Step } from '../../src/testing/schedule.ts';
+import type { Step } from '../../src/testing/core/schedule.ts';
 import { EFFORT, isThorough, SEED } from '../support/effort.ts';
 
 /** The effort of `npm run test:explore`. */

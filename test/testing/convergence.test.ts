@@ -2,7 +2,7 @@
 import { describe, expect, test } from 'vitest';
 import { type AppStore, open } from '../../src/index.ts';
 import { type ConvergenceOptions, testConvergence, type TestStore } from '../../src/testing/index.ts';
-import { type ProfileName, PROFILES } from '../../src/testing/profiles.ts';
+import { type ProfileName, PROFILES } from '../../src/testing/core/profiles.ts';
 import { runs, SEED } from '../support/effort.ts';
 
 /** An app's own function. It was written for the store of `open`. */

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { findViolation, type KeyCall, type KeyValue } from '../../src/testing/agreement/linearizability.ts';
-import { Random } from '../../src/testing/random.ts';
+import { Random } from '../../src/testing/kit/random.ts';
 import { SEED } from '../support/effort.ts';
 
 type Outcome = KeyCall['outcome'];

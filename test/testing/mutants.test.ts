@@ -15,7 +15,7 @@ import { fileURLToPath, pathToFileURL } from 'node:url';
 import { build, type Plugin } from 'esbuild';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import type * as testing from '../../src/testing/index.ts';
-import type * as ruleScripts from '../../src/testing/rule-scripts.ts';
+import type * as ruleScripts from '../support/rules/scripts.ts';
 import { MUTANTS, type Mutant } from '../support/mutants.ts';
 import { KEPT } from '../support/schedules.ts';
 import { isThorough, runs, sample } from '../support/effort.ts';
@@ -60,7 +60,7 @@ function mutated({ rule, without, patches }: Mutant, file: string): string {
 
 /** Only what the tests call is bundled, because each mutant is built and compiled anew. */
 const SIMULATOR = "export { simulate } from './simulate.ts'; export { SCRIPTS } from './scripts.ts';";
-const RULE_SCRIPTS = "export * from './rule-scripts.ts';";
+const RULE_SCRIPTS = "export * from '../../../test/support/rules/scripts.ts';";
 
 /** The simulator and all below it, with the rule left out. */
 async function load<Module = typeof testing>(mutant: Mutant, name: string): Promise<Module> {
@@ -78,7 +78,10 @@ async function load<Module = typeof testing>(mutant: Mutant, name: string): Prom
   const outfile = join(folder, `${name}.mjs`);
   await build({
     absWorkingDir: root,
-    stdin: { contents: mutant.ruled === undefined ? SIMULATOR : RULE_SCRIPTS, resolveDir: join(root, 'src/testing') },
+    stdin: {
+      contents: mutant.ruled === undefined ? SIMULATOR : RULE_SCRIPTS,
+      resolveDir: join(root, 'src/testing/core'),
+    },
     bundle: true,
     platform: 'node',
     format: 'esm',

@@ -1,11 +1,11 @@
-/** Losing and regaining rights in the simulator. src/testing/rights.ts has the invariants. */
+/** Losing and regaining rights in the simulator. src/testing/core/rights.ts has the invariants. */
 import { describe, expect, test } from 'vitest';
-import { withheldIn } from '../../src/store/withheld-items.ts';
-import type { Cluster } from '../../src/testing/cluster.ts';
+import { withheldIn } from '../../src/api/store/space/withheld-items.ts';
+import type { Cluster } from '../../src/testing/core/cluster.ts';
 import { formatFailure, runSchedule, type Schedule, simulate, type Step } from '../../src/testing/index.ts';
-import { hasDebt } from '../../src/testing/rights.ts';
-import { takeStep } from '../../src/testing/run.ts';
-import type { SimulatedNode } from '../../src/testing/simulated-node.ts';
+import { hasDebt } from '../../src/testing/core/rights.ts';
+import { takeStep } from '../../src/testing/core/run.ts';
+import type { SimulatedNode } from '../../src/testing/core/simulated-node.ts';
 import { runs, SEED } from '../support/effort.ts';
 
 const RANDOM_RUNS = runs(12);

@@ -6,7 +6,7 @@ import {
   simulateRules,
   simulateUploads,
   UPLOAD_SCRIPT_NAMES,
-} from '../../src/testing/rule-scripts.ts';
+} from '../support/rules/scripts.ts';
 import { runs, SEED } from '../support/effort.ts';
 
 /** Seeds that once failed. */

@@ -3,7 +3,7 @@
  * random schedules. In `npm run test:full` the scripts and the random schedules must reach every fault and branch.
  */
 import { describe, expect, test } from 'vitest';
-import { SimulatedDisk } from '../../src/testing/disk.ts';
+import { SimulatedDisk } from '../../src/testing/core/disk.ts';
 import {
   formatFailure,
   formatReport,

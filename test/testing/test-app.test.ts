@@ -5,10 +5,10 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { describe, expect, expectTypeOf, test, vi } from 'vitest';
-import { counter, defineCollection } from '../../src/collections/index.ts';
-import { latest } from '../../src/collections/ids.ts';
+import { counter, defineCollection } from '../../src/app/collections/index.ts';
+import { latest } from '../../src/app/collections/ids.ts';
 import type { HearsayError } from '../../src/index.ts';
-import { positions } from '../../src/store/positions.ts';
+import { positions } from '../../src/api/store/space/positions.ts';
 import { type AppTestOptions, testApp } from '../../src/testing/index.ts';
 
 const guests = defineCollection('guests', { seat: 0, visits: counter() }, { isOrdered: true });

@@ -4,9 +4,9 @@ import { connect, type Socket } from 'node:net';
 import { PassThrough } from 'node:stream';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { expect, onTestFinished, test } from 'vitest';
-import { Admissions } from '../../src/transport/admissions.ts';
-import { SUBPROTOCOL, SYNC_PATH } from '../../src/transport/contract.ts';
-import type { SyncServerOptions } from '../../src/transport/ws.ts';
+import { Admissions } from '../../src/platform/transport/admissions.ts';
+import { SUBPROTOCOL, SYNC_PATH } from '../../src/platform/transport/contract.ts';
+import type { SyncServerOptions } from '../../src/platform/transport/ws.ts';
 import { until } from '../support/stores.ts';
 import { type Listening, startServer } from '../support/sync-server.ts';
 

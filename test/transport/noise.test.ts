@@ -1,8 +1,8 @@
 /** The handshake's cryptography, held to the vectors that its other implementations are held to. */
 import { describe, expect, test } from 'vitest';
 import { browserPrimitives } from '../../src/browser/primitives.ts';
-import { FRAMES_MAX, Initiator, Opener, Responder, Sealer } from '../../src/transport/noise.ts';
-import { nodePrimitives } from '../../src/auth/node-primitives.ts';
+import { FRAMES_MAX, Initiator, Opener, Responder, Sealer } from '../../src/platform/transport/noise.ts';
+import { nodePrimitives } from '../../src/platform/auth/node-primitives.ts';
 
 const hex = (text: string): Uint8Array => new Uint8Array(Buffer.from(text, 'hex'));
 const hexOf = (bytes: Uint8Array | undefined): string => Buffer.from(bytes ?? []).toString('hex');

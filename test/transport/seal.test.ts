@@ -7,9 +7,9 @@ import type { AddressInfo, Socket } from 'node:net';
 import fc from 'fast-check';
 import { afterEach, describe, expect, test, vi } from 'vitest';
 import { browserPrimitives } from '../../src/browser/primitives.ts';
-import { type Connection, MESSAGE_BYTES_MAX } from '../../src/transport/contract.ts';
-import { memoryNetwork } from '../../src/transport/memory.ts';
-import { Initiator, Responder } from '../../src/transport/noise.ts';
+import { type Connection, MESSAGE_BYTES_MAX } from '../../src/platform/transport/contract.ts';
+import { memoryNetwork } from '../support/memory-transport.ts';
+import { Initiator, Responder } from '../../src/platform/transport/noise.ts';
 import {
   type Credentials,
   SEALED_MESSAGE_BYTES_MAX,
@@ -20,14 +20,14 @@ import {
   type SealedConnection,
   type SealSelf,
   unsealed,
-} from '../../src/transport/seal.ts';
-import { sealAsDialer as sealWith, sealedDial as dialWith } from '../../src/transport/seal-dialer.ts';
-import { attachSyncServer, dialWebSocket } from '../../src/transport/ws.ts';
-import { createToken } from '../../src/auth/issuer.ts';
-import { ClusterKey, generateKey } from '../../src/auth/key.ts';
-import { nodePrimitives } from '../../src/auth/node-primitives.ts';
-import type { Primitives } from '../../src/auth/primitives.ts';
-import { parseToken, type Token, type TokenClaims } from '../../src/auth/token.ts';
+} from '../../src/platform/transport/seal.ts';
+import { sealAsDialer as sealWith, sealedDial as dialWith } from '../../src/platform/transport/seal-dialer.ts';
+import { attachSyncServer, dialWebSocket } from '../../src/platform/transport/ws.ts';
+import { createToken } from '../../src/platform/auth/issuer.ts';
+import { ClusterKey, generateKey } from '../../src/platform/auth/key.ts';
+import { nodePrimitives } from '../../src/platform/auth/node-primitives.ts';
+import type { Primitives } from '../../src/platform/auth/primitives.ts';
+import { parseToken, type Token, type TokenClaims } from '../../src/platform/auth/token.ts';
 import { type OpenTransport, Probe, transportContract } from './transport.contract.ts';
 
 const undo: (() => unknown)[] = [];

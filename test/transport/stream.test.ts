@@ -3,9 +3,9 @@ import { Duplex, duplexPair } from 'node:stream';
 import { createRequire } from 'node:module';
 import fc from 'fast-check';
 import { afterEach, describe, expect, test } from 'vitest';
-import { type Connection, type DialOnce, MESSAGE_BYTES_MAX } from '../../src/transport/contract.ts';
-import { type HyperswarmModule, joinSwarm, type Swarm, topicOf } from '../../src/transport/hyperswarm.ts';
-import { streamConnection } from '../../src/transport/stream.ts';
+import { type Connection, type DialOnce, MESSAGE_BYTES_MAX } from '../../src/platform/transport/contract.ts';
+import { type HyperswarmModule, joinSwarm, type Swarm, topicOf } from '../../src/platform/transport/hyperswarm.ts';
+import { streamConnection } from '../../src/platform/transport/stream.ts';
 import { generateKey, open } from '../../src/index.ts';
 import { type OpenTransport, pair, Probe, transportContract } from './transport.contract.ts';
 

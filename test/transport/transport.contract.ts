@@ -1,6 +1,11 @@
 /** What every transport must do, written once: run it over each with `transportContract(name, open)`. */
 import { afterEach, describe, expect, test } from 'vitest';
-import { BUFFER_BYTES_MAX, type Connection, type DialOnce, MESSAGE_BYTES_MAX } from '../../src/transport/contract.ts';
+import {
+  BUFFER_BYTES_MAX,
+  type Connection,
+  type DialOnce,
+  MESSAGE_BYTES_MAX,
+} from '../../src/platform/transport/contract.ts';
 
 export interface OpenedTransport {
   readonly dial: DialOnce;

@@ -8,7 +8,7 @@ import { Duplex } from 'node:stream';
 import { afterAll, afterEach, beforeAll, describe, expect, test, vi } from 'vitest';
 import { WebSocket } from 'ws';
 import { dialSocket } from '../../src/browser/socket.ts';
-import { memoryNetwork } from '../../src/transport/memory.ts';
+import { memoryNetwork } from '../support/memory-transport.ts';
 import {
   ended,
   LASTING_MS,
@@ -17,9 +17,9 @@ import {
   REDIAL_CAP_MS,
   REDIAL_MAX_MS,
   REDIAL_MIN_MS,
-} from '../../src/transport/redial.ts';
-import { dialWebSocket, type SyncServerOptions } from '../../src/transport/ws.ts';
-import { syncUrl, syncUrls } from '../../src/transport/sync-url.ts';
+} from '../../src/platform/transport/redial.ts';
+import { dialWebSocket, type SyncServerOptions } from '../../src/platform/transport/ws.ts';
+import { syncUrl, syncUrls } from '../../src/platform/transport/sync-url.ts';
 import { listen, type Listening, overWs, startServer } from '../support/sync-server.ts';
 import { type OpenTransport, Probe, transportContract } from './transport.contract.ts';
 

@@ -3,9 +3,9 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { createLogger, createServer } from 'vite';
 import { expect, test } from 'vitest';
-import { Client } from '../../src/client/index.ts';
+import { Client } from '../../src/api/client/index.ts';
 import type { Store } from '../../src/index.ts';
-import { hearsay } from '../../src/vite/index.ts';
+import { hearsay } from '../../src/app/vite/index.ts';
 import { afterEachTidy, codeOf, later, temporaryDir, until } from '../support/stores.ts';
 
 afterEachTidy();

@@ -4,7 +4,7 @@
  * A node knows its own links, and each member that it hears reports which members it cannot reach. It knows nothing
  * about the rest: from one side of a cut, a member that is down looks the same as one that runs on the other side.
  */
-import type { Member, Status, Topology } from '../../client/index.ts';
+import type { Member, Status, Topology } from '../../api/client/index.ts';
 
 /**
  * How this node reaches a member. `indirect`: only through another member. `unreachable`: neither it nor any member

@@ -1,5 +1,5 @@
 /** Recent readings for each peer. A node keeps no history, so it begins when the page is opened. */
-import type { Status } from '../../client/index.ts';
+import type { Status } from '../../api/client/index.ts';
 
 /** One minute, at one reading per second. */
 export const READINGS_MAX = 60;

@@ -1,6 +1,6 @@
 /** The table of members: each one's state and links as text, and its φ, lag and traffic. */
 import type { VNode } from 'preact';
-import type { Peer } from '../../client/index.ts';
+import type { Peer } from '../../api/client/index.ts';
 import { formatBytes, formatCount, formatDuration } from '../format.ts';
 import { html } from '../html.ts';
 import type { Graph, Vertex } from './graph.ts';

@@ -1,7 +1,7 @@
 /** The Cluster page: whether the data is safe, a map of the members and their links, and the same as a table. */
 import type { VNode } from 'preact';
 import { useRef } from 'preact/hooks';
-import { ClientError, type Topology } from '../../client/index.ts';
+import { ClientError, type Topology } from '../../api/client/index.ts';
 import { plural } from '../format.ts';
 import { html } from '../html.ts';
 import { usePoll } from '../poll.ts';

@@ -4,7 +4,7 @@
  * It counts the members that are known to have every write that this node has. It cannot count writes that were made
  * on the other side of a cut, and says so.
  */
-import type { Status } from '../../client/index.ts';
+import type { Status } from '../../api/client/index.ts';
 import { type Graph, namesOf, type Vertex } from './graph.ts';
 
 export interface Safety {

@@ -2,8 +2,8 @@
 import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
 import { ITEM } from '../../../crdts/list-fields.ts';
-import { type RemoteSpace, type Json, type Page, toJson } from '../../client/index.ts';
-import { fromAnswer } from '../../http/json.ts';
+import { type RemoteSpace, type Json, type Page, toJson } from '../../api/client/index.ts';
+import { fromAnswer } from '../../api/http/json.ts';
 import { confirm } from '../dialog.ts';
 import { formatAgo, formatBytes, plural } from '../format.ts';
 import { html } from '../html.ts';

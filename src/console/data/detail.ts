@@ -1,7 +1,7 @@
 /** The open value: its path, the actions that all types have, and the view of its type. */
 import type { FunctionComponent, VNode } from 'preact';
 import { isListField } from '../../../crdts/list-fields.ts';
-import type { RemoteSpace, Page } from '../../client/index.ts';
+import type { RemoteSpace, Page } from '../../api/client/index.ts';
 import { confirm } from '../dialog.ts';
 import { html } from '../html.ts';
 import { usePoll } from '../poll.ts';

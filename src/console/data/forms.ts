@@ -1,7 +1,7 @@
 /** The dialogs that edit a value and create one. They own what the user types, so a live update cannot replace it. */
 import type { ComponentChildren, VNode } from 'preact';
 import { useState } from 'preact/hooks';
-import type { Value } from '../../client/index.ts';
+import type { Value } from '../../api/client/index.ts';
 import { Dialog } from '../dialog.ts';
 import { html } from '../html.ts';
 import { useSession } from '../session.ts';

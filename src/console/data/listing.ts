@@ -1,7 +1,7 @@
 /** A live, paged listing, and the rows of keys and map fields. */
 import type { ComponentChildren, VNode } from 'preact';
 import { useState } from 'preact/hooks';
-import { fromAnswer, type Json } from '../../http/json.ts';
+import { fromAnswer, type Json } from '../../api/http/json.ts';
 import { plural } from '../format.ts';
 import { html } from '../html.ts';
 import { ErrorNotice, Loading } from '../states.ts';

@@ -7,7 +7,7 @@
  * six connections per host.
  */
 import { useEffect, useMemo } from 'preact/hooks';
-import type { RemoteSpace } from '../../client/index.ts';
+import type { RemoteSpace } from '../../api/client/index.ts';
 import { type Polled, usePoll } from '../poll.ts';
 
 /** A listener gets the key that changed, or undefined if any key may have. */

@@ -1,7 +1,7 @@
 /** The Data page: the keys under a prefix, beside the open value. The URL holds both. */
 import type { VNode } from 'preact';
 import { useEffect, useRef, useState } from 'preact/hooks';
-import type { Page } from '../../client/index.ts';
+import type { Page } from '../../api/client/index.ts';
 import { html } from '../html.ts';
 import { hrefOf, navigate, type PageProps, routeOf } from '../router.ts';
 import { useSession } from '../session.ts';

@@ -2,7 +2,7 @@
  * Pages through a listing in both directions. A position is one cursor and a direction, so every page costs one
  * request, however far into the listing it is.
  */
-import type { Page } from '../../client/index.ts';
+import type { Page } from '../../api/client/index.ts';
 
 export const PAGE_SIZE = 50;
 

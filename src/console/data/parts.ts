@@ -1,7 +1,7 @@
 /** Small components that the Data and Why pages share. */
 import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
-import type { Value } from '../../client/index.ts';
+import type { Value } from '../../api/client/index.ts';
 import { formatAgo, formatTime, plural } from '../format.ts';
 import { html } from '../html.ts';
 import type { Place } from './place.ts';

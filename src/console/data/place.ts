@@ -1,6 +1,6 @@
 /** The location of a value, its form in the URL, and the requests that address it. */
 import { isListField } from '../../../crdts/list-fields.ts';
-import { type RemoteSpace, keySegment, type SendOptions, type TypeName, type Value } from '../../client/index.ts';
+import { type RemoteSpace, keySegment, type SendOptions, type TypeName, type Value } from '../../api/client/index.ts';
 import type { Params } from '../router.ts';
 
 /** The types of the HTTP API, which include lists and documents. */

@@ -1,7 +1,7 @@
 /** Views of the types that are one record: registers, counters and flags. `explain` gives their versions and expiry. */
 import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
-import type { ExplainedRecord, TypeName } from '../../client/index.ts';
+import type { ExplainedRecord, TypeName } from '../../api/client/index.ts';
 import { confirm } from '../dialog.ts';
 import { formatBytes, formatCount } from '../format.ts';
 import { html } from '../html.ts';

@@ -2,7 +2,7 @@
  * Converts values to the text that the user sees and edits, and back. A value that is opened in the editor and saved
  * unchanged is the same value.
  */
-import { fromJson, parseJson, toJson, type Value } from '../../client/index.ts';
+import { fromJson, parseJson, toJson, type Value } from '../../api/client/index.ts';
 
 /**
  * Characters that are invisible or reorder the text around them. The two joiners are exempt, because emoji and several

@@ -4,7 +4,7 @@
  */
 import { render, type VNode } from 'preact';
 import { useState } from 'preact/hooks';
-import { Client, type Value } from '../../client/index.ts';
+import { Client, type Value } from '../../api/client/index.ts';
 import { html } from '../html.ts';
 import { usePoll } from '../poll.ts';
 import { useRoute } from '../router.ts';

@@ -1,5 +1,5 @@
 /** Chooses the addresses for an invitation. Another device must be able to reach them, so loopback is never one. */
-import type { Status } from '../../client/index.ts';
+import type { Status } from '../../api/client/index.ts';
 
 const isOutside = ({ hostname }: URL): boolean =>
   !/^((.*\.)?localhost|127(\.\d+){3}|0\.0\.0\.0|\[::1?\])$/.test(hostname);

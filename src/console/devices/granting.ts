@@ -1,7 +1,7 @@
 /** The dialogs that give a device access: a new token, and an invitation. */
 import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
-import type { Client, ClientError, MadeToken, TokenMode } from '../../client/index.ts';
+import type { Client, ClientError, MadeToken, TokenMode } from '../../api/client/index.ts';
 import { Dialog } from '../dialog.ts';
 import { formatTime } from '../format.ts';
 import { html } from '../html.ts';

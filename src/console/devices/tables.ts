@@ -1,7 +1,7 @@
 /** The tables of connected leaves and listed tokens. Each shows one page, so thousands of rows cost no more than a few. */
 import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
-import type { ConnectedLeaf, ListedToken } from '../../client/index.ts';
+import type { ConnectedLeaf, ListedToken } from '../../api/client/index.ts';
 import { formatAgo, formatCount, formatTime, plural } from '../format.ts';
 import { html } from '../html.ts';
 import { usePoll } from '../poll.ts';

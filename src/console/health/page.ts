@@ -1,7 +1,7 @@
 /** The Health page: the findings of `hearsay doctor`, charts of the node's metrics, and a backup download. */
 import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
-import type { Finding } from '../../client/index.ts';
+import type { Finding } from '../../api/client/index.ts';
 import { Chart } from '../chart.ts';
 import { formatBytes, formatDuration, plural } from '../format.ts';
 import { html } from '../html.ts';

@@ -1,6 +1,6 @@
 /** Scrapes `/metrics` from the first visit to the Health page on, so that the charts also cover time on other pages. */
 import { useEffect, useState } from 'preact/hooks';
-import type { Client, ClientError } from '../../client/index.ts';
+import type { Client, ClientError } from '../../api/client/index.ts';
 import { savedToken } from '../token.ts';
 import { History, type Point, sampleOf } from './samples.ts';
 

@@ -1,8 +1,8 @@
 /** Compares two members in both directions, by what this node knows of their clocks. */
 import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
-import type { Member } from '../../client/index.ts';
-import type { Comparison, DifferingRecord } from '../../inspect/reports.ts';
+import type { Member } from '../../api/client/index.ts';
+import type { Comparison, DifferingRecord } from '../../core/inspect/reports.ts';
 import { typedIn } from '../data/forms.ts';
 import { previewOf } from '../data/text.ts';
 import { plural } from '../format.ts';

@@ -1,7 +1,7 @@
 /** The list of conflicts. It changes only when the user acts, so a click applies to the versions that were shown. */
 import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
-import type { RemoteSpace, Found, FoundRecord } from '../../client/index.ts';
+import type { RemoteSpace, Found, FoundRecord } from '../../api/client/index.ts';
 import { paramsOf } from '../data/place.ts';
 import { Prefixes } from '../data/prefixes.ts';
 import { plural } from '../format.ts';

@@ -1,7 +1,7 @@
 /** Explains one key: each record's versions, and the members that have them. */
 import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
-import type { ExplainedRecord, Member } from '../../client/index.ts';
+import type { ExplainedRecord, Member } from '../../api/client/index.ts';
 import { Path } from '../data/parts.ts';
 import { paramsOf, type Place } from '../data/place.ts';
 import { previewOf } from '../data/text.ts';

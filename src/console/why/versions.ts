@@ -1,7 +1,7 @@
 /** One record with its concurrent versions, and the buttons that keep one of them. */
 import type { ComponentChildren, VNode } from 'preact';
 import { useRef } from 'preact/hooks';
-import type { ExplainedDot, NamedDot, RecordPlace, Resolution } from '../../client/index.ts';
+import type { ExplainedDot, NamedDot, RecordPlace, Resolution } from '../../api/client/index.ts';
 import { Path, expiryText, useAction, ValueText } from '../data/parts.ts';
 import { isFile, TYPE_LABELS } from '../data/place.ts';
 import { escaped, kindOf, previewOf } from '../data/text.ts';

@@ -1,6 +1,6 @@
 /** What the Why page says about records and members, and which conflicts it offers to resolve. */
 import { AT, TO } from '../../../crdts/list-fields.ts';
-import type { ComparedMember, RecordPlace } from '../../inspect/reports.ts';
+import type { ComparedMember, RecordPlace } from '../../core/inspect/reports.ts';
 import { isDocumentField } from '../data/place.ts';
 import { escaped } from '../data/text.ts';
 import { formatDuration } from '../format.ts';

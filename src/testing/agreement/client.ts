@@ -3,11 +3,18 @@
  * its own, and an unreliable connection to one member at a time.
  */
 import { HearsayError } from '../../../crdts/error.ts';
-import type { Coordinating } from '../../coordination/coordination.ts';
-import type { Environment, Gateway } from '../../coordination/gateway.ts';
-import type { AgreementRequest, Answer, Outcome, RowKind, RowRange, ViewedRows } from '../../protocol/agreement.ts';
-import type { Now } from '../../protocol/terms.ts';
-import type { Random } from '../random.ts';
+import type { Coordinating } from '../../runtime/coordination/coordination.ts';
+import type { Environment, Gateway } from '../../runtime/coordination/gateway.ts';
+import type {
+  AgreementRequest,
+  Answer,
+  Outcome,
+  RowKind,
+  RowRange,
+  ViewedRows,
+} from '../../core/protocol/agreement.ts';
+import type { Now } from '../../core/protocol/terms.ts';
+import type { Random } from '../kit/random.ts';
 import type { Member, Platform } from './member.ts';
 import { Computer } from './timeline.ts';
 

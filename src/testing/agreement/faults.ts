@@ -5,9 +5,9 @@
  * there are at least three voters. One member, the anchor, keeps its disk and takes part in every founding and
  * recovery, so that there are no islands.
  */
-import { EPOCH_REVISIONS } from '../../agreement/terms.ts';
-import { failure } from '../failure.ts';
-import type { Random } from '../random.ts';
+import { EPOCH_REVISIONS } from '../../core/agreement/terms.ts';
+import { failure } from '../kit/failure.ts';
+import type { Random } from '../kit/random.ts';
 import type { Client } from './client.ts';
 import { type Disk, EMPTY_DISK, type Member } from './member.ts';
 import { nodesOf, type World } from './world.ts';

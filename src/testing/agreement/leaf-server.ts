@@ -1,12 +1,12 @@
 /** The member's end of a simulated leaf's connection: the real session, over a gateway to a simulated member. */
 import { HearsayError } from '../../../crdts/error.ts';
-import type { Grant } from '../../cluster/grants.ts';
-import type { Gateway } from '../../coordination/gateway.ts';
-import { AgreementSession, memberLimits } from '../../node/agreement-session.ts';
-import { silent } from '../../node/logger.ts';
-import type { RowRange, ViewedRows } from '../../protocol/agreement.ts';
-import type { Connection } from '../../transport/contract.ts';
-import { SimulationFailure } from '../failure.ts';
+import type { Grant } from '../../core/cluster/grants.ts';
+import type { Gateway } from '../../runtime/coordination/gateway.ts';
+import { AgreementSession, memberLimits } from '../../runtime/agreement/session.ts';
+import { silent } from '../../runtime/node/logger.ts';
+import type { RowRange, ViewedRows } from '../../core/protocol/agreement.ts';
+import type { Connection } from '../../platform/transport/contract.ts';
+import { SimulationFailure } from '../kit/failure.ts';
 import type { Member } from './member.ts';
 import type { Timeline } from './timeline.ts';
 

@@ -3,9 +3,9 @@
  * back while the leaf runs, and it ends equal to the table.
  */
 import { hasCode } from '../../../crdts/error.ts';
-import { changesBetween, isInRange } from '../../agreement/table-rows.ts';
-import type { AgreedRow, RowId, RowRange, ViewedRows } from '../../protocol/agreement.ts';
-import { failure } from '../failure.ts';
+import { changesBetween, isInRange } from '../../core/agreement/table-rows.ts';
+import type { AgreedRow, RowId, RowRange, ViewedRows } from '../../core/protocol/agreement.ts';
+import { failure } from '../kit/failure.ts';
 import type { Leaf } from './leaf.ts';
 import { rowName } from './ledger.ts';
 import type { World } from './world.ts';

@@ -2,13 +2,13 @@
  * A client that reaches the members through the real leaf protocol: the leaf's gateway, channel and saved view, and the
  * member's session. Only the connections, the sync link's status and the storage are simulated.
  */
-import { LeafGateway } from '../../coordination/leaf/gateway.ts';
-import type { LeafStanding } from '../../coordination/leaf/members.ts';
-import { decodeMemberMessage } from '../../protocol/agreement-leaf.ts';
-import type { AgreementRequest, Answer, RowKind, RowRange, ViewedRows } from '../../protocol/agreement.ts';
-import { type Connection, type DialOnce, MESSAGE_BYTES_MAX } from '../../transport/contract.ts';
-import { failure, SimulationFailure } from '../failure.ts';
-import type { Random } from '../random.ts';
+import { LeafGateway } from '../../runtime/coordination/leaf/gateway.ts';
+import type { LeafStanding } from '../../runtime/coordination/leaf/members.ts';
+import { decodeMemberMessage } from '../../core/protocol/agreement-leaf.ts';
+import type { AgreementRequest, Answer, RowKind, RowRange, ViewedRows } from '../../core/protocol/agreement.ts';
+import { type Connection, type DialOnce, MESSAGE_BYTES_MAX } from '../../platform/transport/contract.ts';
+import { failure, SimulationFailure } from '../kit/failure.ts';
+import type { Random } from '../kit/random.ts';
 import { Client, type ClientWorld } from './client.ts';
 import { serveLeaf } from './leaf-server.ts';
 import type { Member } from './member.ts';

@@ -2,8 +2,8 @@
  * Checks that all answers and views of a run fit one history of the table. It uses their revisions, so it notices a
  * fault sooner than linearizability.ts, which sees only values and times.
  */
-import type { AgreedRow, AgreementRequest, Answer, Operation, Outcome, RowId } from '../../protocol/agreement.ts';
-import { failure } from '../failure.ts';
+import type { AgreedRow, AgreementRequest, Answer, Operation, Outcome, RowId } from '../../core/protocol/agreement.ts';
+import { failure } from '../kit/failure.ts';
 import type { Timeline } from './timeline.ts';
 
 export const epochOf = (revision: number): number => Math.floor(revision / 2 ** 40);

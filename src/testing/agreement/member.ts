@@ -1,10 +1,10 @@
 /** A simulated member: the real state machine, driven as the node drives it, with a disk that can fail. */
-import { Agreement } from '../../agreement/agreement.ts';
-import type { AgreementEffect, AgreementMachine, Command, MachineOptions } from '../../agreement/contract.ts';
-import type { AgreedRow, AgreementRequest, Answer, RowKind } from '../../protocol/agreement.ts';
-import type { Now } from '../../protocol/terms.ts';
-import { failure } from '../failure.ts';
-import type { Random } from '../random.ts';
+import { Agreement } from '../../core/agreement/agreement.ts';
+import type { AgreementEffect, AgreementMachine, Command, MachineOptions } from '../../core/agreement/contract.ts';
+import type { AgreedRow, AgreementRequest, Answer, RowKind } from '../../core/protocol/agreement.ts';
+import type { Now } from '../../core/protocol/terms.ts';
+import { failure } from '../kit/failure.ts';
+import type { Random } from '../kit/random.ts';
 import { type Ledger, rowName } from './ledger.ts';
 import type { Network } from './network.ts';
 import { Computer, type Timeline } from './timeline.ts';

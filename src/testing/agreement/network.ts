@@ -1,7 +1,7 @@
 /** The links between simulated members. Like TCP, a link delivers in order, stalls or closes. Members redial by themselves. */
-import type { AgreementMachine } from '../../agreement/contract.ts';
-import type { LinkId, Now } from '../../protocol/terms.ts';
-import type { Random } from '../random.ts';
+import type { AgreementMachine } from '../../core/agreement/contract.ts';
+import type { LinkId, Now } from '../../core/protocol/terms.ts';
+import type { Random } from '../kit/random.ts';
 import type { Computer, Timeline } from './timeline.ts';
 
 /** What the network needs of a simulated member. */

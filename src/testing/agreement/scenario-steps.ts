@@ -1,6 +1,6 @@
 /** The steps that most scenarios need. */
-import type { Answer, Operation } from '../../protocol/agreement.ts';
-import { failure } from '../failure.ts';
+import type { Answer, Operation } from '../../core/protocol/agreement.ts';
+import { failure } from '../kit/failure.ts';
 import type { Member } from './member.ts';
 import type { World } from './world.ts';
 

@@ -3,9 +3,9 @@
  * but rarely. The seed still decides delays, elections and clock rates. Most scenarios assert nothing themselves: the
  * ledger checks every answer and view.
  */
-import type { AgreementStatus } from '../../agreement/contract.ts';
-import { type Operation, VALUE_BYTES_MAX } from '../../protocol/agreement.ts';
-import { failure } from '../failure.ts';
+import type { AgreementStatus } from '../../core/agreement/contract.ts';
+import { type Operation, VALUE_BYTES_MAX } from '../../core/protocol/agreement.ts';
+import { failure } from '../kit/failure.ts';
 import { LeafViews } from './leaf-views.ts';
 import { EMPTY_DISK, type Member } from './member.ts';
 import { expect, found, must, type Six, start } from './scenario-steps.ts';

@@ -3,10 +3,10 @@
  * docs/guides/AGREEMENT.md has an example. The voters and the handles are real. Time, the network and disks are simulated.
  */
 import { hasCode, HearsayError } from '../../../crdts/error.ts';
-import { coordinate } from '../../coordination/coordination.ts';
-import { SimulationFailure } from '../failure.ts';
-import { formatTrace } from '../series.ts';
-import type { Random } from '../random.ts';
+import { coordinate } from '../../runtime/coordination/coordination.ts';
+import { SimulationFailure } from '../kit/failure.ts';
+import { formatTrace } from '../core/series.ts';
+import type { Random } from '../kit/random.ts';
 import type { Client, Handles } from './client.ts';
 import { Faults, PASSING_FAULTS } from './faults.ts';
 import { shortened } from './simulate.ts';

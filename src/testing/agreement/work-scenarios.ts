@@ -1,6 +1,6 @@
 /** Scenarios for what locks and queues promise beyond safety: room, order, punctuality, and no needless dead letters. */
-import { coordinate } from '../../coordination/coordination.ts';
-import type { JobRow, Operation } from '../../protocol/agreement.ts';
+import { coordinate } from '../../runtime/coordination/coordination.ts';
+import type { JobRow, Operation } from '../../core/protocol/agreement.ts';
 import type { Handles } from './client.ts';
 import { expect, found, must, start } from './scenario-steps.ts';
 import type { World } from './world.ts';

@@ -1,10 +1,10 @@
 /** Clients that use the real keys, locks and queues, and the checks of what those promise to a user. */
 import { hasCode } from '../../../crdts/error.ts';
 import { decodeValue } from '../../../crdts/types/register.ts';
-import { coordinate, type HeldLock } from '../../coordination/coordination.ts';
-import type { AgreedRow } from '../../protocol/agreement.ts';
-import { failure, SimulationFailure } from '../failure.ts';
-import type { Random } from '../random.ts';
+import { coordinate, type HeldLock } from '../../runtime/coordination/coordination.ts';
+import type { AgreedRow } from '../../core/protocol/agreement.ts';
+import { failure, SimulationFailure } from '../kit/failure.ts';
+import type { Random } from '../kit/random.ts';
 import type { Client, Handles } from './client.ts';
 import { epochOf } from './ledger.ts';
 import { findViolation, type KeyCall, type KeyValue } from './linearizability.ts';

@@ -1,8 +1,8 @@
 /** One simulated cluster, and what a test or an operator can do with it. */
-import type { AgreementStatus, MachineOptions } from '../../agreement/contract.ts';
-import type { AgreementRequest, Answer, Operation } from '../../protocol/agreement.ts';
-import { failure } from '../failure.ts';
-import { Random } from '../random.ts';
+import type { AgreementStatus, MachineOptions } from '../../core/agreement/contract.ts';
+import type { AgreementRequest, Answer, Operation } from '../../core/protocol/agreement.ts';
+import { failure } from '../kit/failure.ts';
+import { Random } from '../kit/random.ts';
 import { Client } from './client.ts';
 import { Leaf } from './leaf.ts';
 import { Ledger } from './ledger.ts';

@@ -1,15 +1,15 @@
 /** A user's device in `testApp`: a disk, and the app that runs on it with a real leaf. */
 import { hasCode } from '../../../crdts/error.ts';
 import { Positions } from '../../../crdts/positions.ts';
-import { refusedWrites } from '../../accounts/refused.ts';
-import { withheldWrites } from '../../accounts/withheld.ts';
-import { collection } from '../../collections/collection.ts';
-import type { OpenOptions } from '../../node/options.ts';
-import { openIn } from '../../store/open-in.ts';
-import { replacePositions } from '../../store/positions.ts';
-import type { Space, Store } from '../../store/store.ts';
-import { SimulationFailure } from '../failure.ts';
-import { Random } from '../random.ts';
+import { refusedWrites } from '../../app/accounts/refused.ts';
+import { withheldWrites } from '../../app/accounts/withheld.ts';
+import { collection } from '../../app/collections/collection.ts';
+import type { OpenOptions } from '../../runtime/options/options.ts';
+import { openIn } from '../../api/store/open-in.ts';
+import { replacePositions } from '../../api/store/space/positions.ts';
+import type { Space, Store } from '../../api/store/store.ts';
+import { SimulationFailure } from '../kit/failure.ts';
+import { Random } from '../kit/random.ts';
 import { Disk } from './disk.ts';
 import { type Batch, describe, type Ledger } from './ledger.ts';
 import type { Line } from './network.ts';

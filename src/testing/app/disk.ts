@@ -1,7 +1,7 @@
 /** A simulated disk for a real store. A commit takes time, and a crash keeps only the commits that have finished. */
 import type { Key } from '../../../crdts/store.ts';
-import type { Storage } from '../../storage/contract.ts';
-import { memoryStorage } from '../../storage/memory.ts';
+import type { Storage } from '../../platform/storage/contract.ts';
+import { memoryStorage } from '../../platform/storage/memory.ts';
 import type { Process } from './scheduler.ts';
 
 /** Long enough that a crash can fall between a write and its commit. */

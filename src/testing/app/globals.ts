@@ -9,8 +9,8 @@
 import nodeCrypto from 'node:crypto';
 import { syncBuiltinESMExports } from 'node:module';
 import timerPromises from 'node:timers/promises';
-import { latest } from '../../collections/ids.ts';
-import { positions, replacePositions } from '../../store/positions.ts';
+import { latest } from '../../app/collections/ids.ts';
+import { positions, replacePositions } from '../../api/store/space/positions.ts';
 import { currentProcess, outside, type Process, Task } from './scheduler.ts';
 
 type Callback = (...values: unknown[]) => unknown;

@@ -1,5 +1,5 @@
 /** The five laws that `testApp` checks. docs/internals/TESTING.md describes their oracles. */
-import { SimulationFailure } from '../failure.ts';
+import { SimulationFailure } from '../kit/failure.ts';
 
 const LAWS = {
   1: 'Offline equals online',

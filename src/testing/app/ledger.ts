@@ -12,9 +12,9 @@ import type { Engine } from '../../../crdts/engine.ts';
 import { parsePath, type Path, SYSTEM } from '../../../crdts/path.ts';
 import { type Entry, namesOf } from '../../../crdts/record.ts';
 import { counterValue } from '../../../crdts/types/counter.ts';
-import { EDITED, ID } from '../../collections/definition.ts';
-import { hostOf, sourceOf } from '../../live/source.ts';
-import { isUnrecorded } from '../../live/unrecorded.ts';
+import { EDITED, ID } from '../../app/collections/definition.ts';
+import { hostOf, sourceOf } from '../../app/live/source.ts';
+import { isUnrecorded } from '../../app/live/unrecorded.ts';
 import { isCounter, isDocument, nameOf, NOTHING, shown, textOfSum } from './values.ts';
 
 /** What one batch did to one record. */

@@ -3,12 +3,12 @@
  * Cutting a line drops the messages in transit, so a connection always ends between two messages.
  */
 import { HearsayError } from '../../../crdts/error.ts';
-import { runtimeOf } from '../../store/space-copy.ts';
-import { inSpace } from '../../store/in-space.ts';
-import type { Environment } from '../../store/open-in.ts';
-import { roleInNodeWith } from '../../replica/roles.ts';
-import { HttpMeter } from '../../telemetry/http-meter.ts';
-import type { Connection } from '../../transport/contract.ts';
+import { runtimeOf } from '../../api/store/features/space-copy.ts';
+import { inSpace } from '../../api/store/features/in-space.ts';
+import type { Environment } from '../../api/store/open-in.ts';
+import { roleInNodeWith } from '../../core/replica/roles.ts';
+import { HttpMeter } from '../../platform/telemetry/http-meter.ts';
+import type { Connection } from '../../platform/transport/contract.ts';
 import type { Process } from './scheduler.ts';
 
 export interface Speed {

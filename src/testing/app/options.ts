@@ -1,14 +1,14 @@
 /** The options of `testApp`, and their validation. */
 import { HearsayError } from '../../../crdts/error.ts';
-import { type IssueOptions, issueToken } from '../../auth/issuer.ts';
-import { generateKey } from '../../auth/key.ts';
-import { checkSpaceName } from '../../cluster/space-name.ts';
-import type { Collection } from '../../collections/collection.ts';
-import type { Definition } from '../../collections/definition.ts';
-import type { OpenOptions } from '../../node/options.ts';
-import { splitRules } from '../../store/rule-options.ts';
-import type { Space, Store } from '../../store/store.ts';
-import type { Random } from '../random.ts';
+import { type IssueOptions, issueToken } from '../../platform/auth/issuer.ts';
+import { generateKey } from '../../platform/auth/key.ts';
+import { checkSpaceName } from '../../core/cluster/space-name.ts';
+import type { Collection } from '../../app/collections/collection.ts';
+import type { Definition } from '../../app/collections/definition.ts';
+import type { OpenOptions } from '../../runtime/options/options.ts';
+import { splitRules } from '../../api/store/features/rule-options.ts';
+import type { Space, Store } from '../../api/store/store.ts';
+import type { Random } from '../kit/random.ts';
 
 /** The results of `defineCollection`, under names of your choice. */
 export type Definitions = Readonly<Record<string, Definition>>;

@@ -2,11 +2,11 @@
 import { hasCode } from '../../../crdts/error.ts';
 import { endOfPrefix, keyPrefix, parsePath, type Path } from '../../../crdts/path.ts';
 import { namesOf } from '../../../crdts/record.ts';
-import { type Collection, collection } from '../../collections/collection.ts';
-import { type Definition, EDITED, ID } from '../../collections/definition.ts';
-import type { Fields, Patch } from '../../collections/fields.ts';
-import { hostOf } from '../../live/source.ts';
-import type { Space, Store } from '../../store/store.ts';
+import { type Collection, collection } from '../../app/collections/collection.ts';
+import { type Definition, EDITED, ID } from '../../app/collections/definition.ts';
+import type { Fields, Patch } from '../../app/collections/fields.ts';
+import { hostOf } from '../../app/live/source.ts';
+import type { Space, Store } from '../../api/store/store.ts';
 import { violation } from './laws.ts';
 import type { AppVersion } from './options.ts';
 import { nameOf, printed, shown } from './values.ts';

@@ -6,8 +6,8 @@
  * can give it its own timers and randomness, and a crash can end all its work.
  */
 import { AsyncLocalStorage } from 'node:async_hooks';
-import { SimulationFailure } from '../failure.ts';
-import type { Random } from '../random.ts';
+import { SimulationFailure } from '../kit/failure.ts';
+import type { Random } from '../kit/random.ts';
 
 /** The wall clock time at which every run begins: 1 January 2030. */
 const START_MS = Date.UTC(2030, 0, 1);

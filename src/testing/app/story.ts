@@ -2,7 +2,7 @@
  * A story: what the users of `testApp` do, and what happens to their devices. It depends only on the seed and the
  * options. Any subset of its steps is a valid story, which shrinking and `replay` rely on.
  */
-import { Random } from '../random.ts';
+import { Random } from '../kit/random.ts';
 import type { App } from './options.ts';
 
 export type Happening =

@@ -13,8 +13,8 @@
  * their version and lose rights. It checks the five laws (laws.ts) and the app's invariant. A failing story is shrunk.
  */
 import { HearsayError } from '../../../crdts/error.ts';
-import { SimulationFailure } from '../failure.ts';
-import { fewerSteps } from '../shrink.ts';
+import { SimulationFailure } from '../kit/failure.ts';
+import { fewerSteps } from '../core/shrink.ts';
 import { type App, type AppTestOptions, checkApp, type Definitions } from './options.ts';
 import { currentProcess } from './scheduler.ts';
 import { type Step, storyOf } from './story.ts';

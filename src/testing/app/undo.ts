@@ -12,11 +12,11 @@
  */
 import { type Path, typeOf } from '../../../crdts/path.ts';
 import { counterValue } from '../../../crdts/types/counter.ts';
-import { hostOf, sourceOf } from '../../live/source.ts';
-import { type FileChange, UndoFiles } from '../../live/undo-files.ts';
-import { isUnrecorded } from '../../live/unrecorded.ts';
-import { type UndoHistory, undoHistory } from '../../live/undo.ts';
-import type { Store, StoreStatus } from '../../store/store.ts';
+import { hostOf, sourceOf } from '../../app/live/source.ts';
+import { type FileChange, UndoFiles } from '../../app/live/undo-files.ts';
+import { isUnrecorded } from '../../app/live/unrecorded.ts';
+import { type UndoHistory, undoHistory } from '../../app/live/undo.ts';
+import type { Store, StoreStatus } from '../../api/store/store.ts';
 import { violation } from './laws.ts';
 import { type Batch, engineOf, isEditedFlag, isRowId, type Ledger, type Write } from './ledger.ts';
 import { isCounter, isDocument, nameOf, NOTHING, shown, textOfSum } from './values.ts';

@@ -7,7 +7,7 @@ import { type Entry, liveEntries } from '../../../crdts/record.ts';
 import { counterValue } from '../../../crdts/types/counter.ts';
 import { byPrecedence, decodeValue } from '../../../crdts/types/register.ts';
 import { isOn } from '../../../crdts/types/toggle.ts';
-import { hostOf } from '../../live/source.ts';
+import { hostOf } from '../../app/live/source.ts';
 
 /** Also stands for a counter at 0, and for a flag or element that is off. */
 export const NOTHING = 'nothing';

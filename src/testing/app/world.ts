@@ -1,15 +1,15 @@
 /** One run of `testApp`: starts the members and devices, plays a story, heals all faults, and checks the laws. */
 import { parsePath } from '../../../crdts/path.ts';
 import { Positions } from '../../../crdts/positions.ts';
-import type { IssueOptions } from '../../auth/issuer.ts';
-import { ClusterKey } from '../../auth/key.ts';
-import { unreachable } from '../../protocol/unreachable.ts';
-import { roleInNodeWith } from '../../replica/roles.ts';
-import { type Environment, openIn } from '../../store/open-in.ts';
-import { replacePositions } from '../../store/positions.ts';
-import type { Space, Store } from '../../store/store.ts';
-import { SimulationFailure } from '../failure.ts';
-import { Random } from '../random.ts';
+import type { IssueOptions } from '../../platform/auth/issuer.ts';
+import { ClusterKey } from '../../platform/auth/key.ts';
+import { unreachable } from '../../core/protocol/unreachable.ts';
+import { roleInNodeWith } from '../../core/replica/roles.ts';
+import { type Environment, openIn } from '../../api/store/open-in.ts';
+import { replacePositions } from '../../api/store/space/positions.ts';
+import type { Space, Store } from '../../api/store/store.ts';
+import { SimulationFailure } from '../kit/failure.ts';
+import { Random } from '../kit/random.ts';
 import { collectionsOf, Device, thrownBy } from './device.ts';
 import { Disk } from './disk.ts';
 import { replaceGlobals } from './globals.ts';

@@ -1,17 +1,17 @@
-/** Runs the real replica of one space on a simulated machine, as src/node/spaces/ does on a real one. */
+/** Runs the real replica of one space on a simulated machine, as src/runtime/spaces/ does on a real one. */
 import { Handles } from '../../../crdts/handles.ts';
 import { keyRange } from '../../../crdts/path.ts';
-import type { Proven } from '../../cluster/grants.ts';
-import type { Effect, LinkId, Now, Outcome, RequestId, Role } from '../../protocol/terms.ts';
-import type { Level } from '../../quorum/levels.ts';
-import { roleInPage } from '../../replica/leaf-role.ts';
-import { roleInNode } from '../../replica/roles.ts';
-import { Replica } from '../../replica/replica.ts';
-import type { Channel, CopyParts, RunningCopy } from '../../spaces/contract.ts';
-import { type SpaceHost, SpaceReplica, spaceOptions } from '../../spaces/space-replica.ts';
+import type { Proven } from '../../core/cluster/grants.ts';
+import type { Effect, LinkId, Now, Outcome, RequestId, Role } from '../../core/protocol/terms.ts';
+import type { Level } from '../../core/quorum/levels.ts';
+import { roleInPage } from '../../core/replica/leaf-role.ts';
+import { roleInNode } from '../../core/replica/roles.ts';
+import { Replica } from '../../core/replica/replica.ts';
+import type { Channel, CopyParts, RunningCopy } from '../../core/spaces/contract.ts';
+import { type SpaceHost, SpaceReplica, spaceOptions } from '../../core/spaces/space-replica.ts';
 import type { Timeline } from '../agreement/timeline.ts';
-import { failure } from '../failure.ts';
-import { cheapHash } from '../random.ts';
+import { failure } from '../kit/failure.ts';
+import { cheapHash } from '../kit/random.ts';
 import type { History, Ledger, Write } from './ledger.ts';
 import type { Machine } from './machine.ts';
 

@@ -10,11 +10,11 @@ import { Clock } from '../../../crdts/clock.ts';
 import { MemoryStore } from '../../../crdts/memory.ts';
 import type { Key, OrderedStore, RangeOptions } from '../../../crdts/store.ts';
 import { StoredClock } from '../../../crdts/stored-clock.ts';
-import { CopyStore } from '../../spaces/copy-store.ts';
-import { LISTS, prefixOfCopy, ROWS } from '../../spaces/keys.ts';
-import { type Row, Rows } from '../../spaces/rows.ts';
-import type { Backup } from '../disk.ts';
-import type { Random } from '../random.ts';
+import { CopyStore } from '../../core/spaces/copy-store.ts';
+import { LISTS, prefixOfCopy, ROWS } from '../../core/spaces/keys.ts';
+import { type Row, Rows } from '../../core/spaces/rows.ts';
+import type { Backup } from '../core/disk.ts';
+import type { Random } from '../kit/random.ts';
 
 type Change = readonly [key: Key, value: Uint8Array | undefined];
 

@@ -3,8 +3,8 @@
  * with `copies: 'all'` one member at a time leaves.
  */
 import { HearsayError } from '../../../crdts/error.ts';
-import type { Backup } from '../disk.ts';
-import type { Random } from '../random.ts';
+import type { Backup } from '../core/disk.ts';
+import type { Random } from '../kit/random.ts';
 import type { Member } from './member.ts';
 import type { World } from './world.ts';
 

@@ -1,6 +1,6 @@
 /** A simulated leaf of one space. It attaches to one serving holder at a time, and gets the holder list from it. */
-import { CopyStore } from '../../spaces/copy-store.ts';
-import type { Quorums } from '../../spaces/holder-list.ts';
+import { CopyStore } from '../../core/spaces/copy-store.ts';
+import type { Quorums } from '../../core/spaces/holder-list.ts';
 import { CLUSTER, SimulatedCopy } from './copy.ts';
 import { History } from './ledger.ts';
 import type { Machine } from './machine.ts';

@@ -15,7 +15,7 @@ import { isCounterPath } from '../../../crdts/large-counters.ts';
 import type { Path } from '../../../crdts/path.ts';
 import { type Entry, entryOf, ofKind } from '../../../crdts/record.ts';
 import { chainBegin, counterValue } from '../../../crdts/types/counter.ts';
-import { failure } from '../failure.ts';
+import { failure } from '../kit/failure.ts';
 
 export interface Write extends Dot {
   readonly label: string;

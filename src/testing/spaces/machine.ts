@@ -1,7 +1,7 @@
 /** What simulated members and leaves have in common: a process that can end, its clocks, and commits to its disk. */
-import type { Now } from '../../protocol/terms.ts';
+import type { Now } from '../../core/protocol/terms.ts';
 import type { Timeline } from '../agreement/timeline.ts';
-import type { Random } from '../random.ts';
+import type { Random } from '../kit/random.ts';
 import { Disk } from './disk.ts';
 
 const WALL_START_MS = Date.UTC(2030, 0, 1);

@@ -3,14 +3,14 @@
  *
  * The default space is not simulated. Its membership table is a plain map here, which the world spreads by gossip.
  */
-import { MEMBER_STATUSES, type MemberStatus } from '../../cluster/membership.ts';
-import type { LinkId, Now } from '../../protocol/terms.ts';
-import type { CopyParts, Pin, SpacesEffect, SpacesLimits } from '../../spaces/contract.ts';
-import type { SpaceHost } from '../../spaces/space-replica.ts';
-import { Spaces } from '../../spaces/spaces.ts';
+import { MEMBER_STATUSES, type MemberStatus } from '../../core/cluster/membership.ts';
+import type { LinkId, Now } from '../../core/protocol/terms.ts';
+import type { CopyParts, Pin, SpacesEffect, SpacesLimits } from '../../core/spaces/contract.ts';
+import type { SpaceHost } from '../../core/spaces/space-replica.ts';
+import { Spaces } from '../../core/spaces/spaces.ts';
 import type { Timeline } from '../agreement/timeline.ts';
-import { failure } from '../failure.ts';
-import { cheapHash } from '../random.ts';
+import { failure } from '../kit/failure.ts';
+import { cheapHash } from '../kit/random.ts';
 import { CLUSTER, SimulatedCopy } from './copy.ts';
 import { History, type Ledger } from './ledger.ts';
 import type { Machine } from './machine.ts';

@@ -1,7 +1,7 @@
 /** Connections between simulated machines. Like TCP, a connection delivers in order, stalls or closes. */
-import type { Channel } from '../../spaces/contract.ts';
+import type { Channel } from '../../core/spaces/contract.ts';
 import type { Timeline } from '../agreement/timeline.ts';
-import type { Random } from '../random.ts';
+import type { Random } from '../kit/random.ts';
 import type { Machine } from './machine.ts';
 
 /** A connection that has stalled for this long closes. */

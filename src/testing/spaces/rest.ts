@@ -4,12 +4,12 @@
  */
 import { Engine } from '../../../crdts/engine.ts';
 import { entryOf } from '../../../crdts/record.ts';
-import { ownersOf } from '../../cluster/placement.ts';
-import { isSameList, listedOf } from '../../spaces/holder-list.ts';
-import { COPIES, endOf, NUMBER_BYTES, numberOfKey } from '../../spaces/keys.ts';
-import { isMark } from '../../sync/reset-tombstones.ts';
-import { failure } from '../failure.ts';
-import { cheapHash } from '../random.ts';
+import { ownersOf } from '../../core/cluster/placement.ts';
+import { isSameList, listedOf } from '../../core/spaces/holder-list.ts';
+import { COPIES, endOf, NUMBER_BYTES, numberOfKey } from '../../core/spaces/keys.ts';
+import { isMark } from '../../core/sync/reset-tombstones.ts';
+import { failure } from '../kit/failure.ts';
+import { cheapHash } from '../kit/random.ts';
 import type { Ledger, Write } from './ledger.ts';
 import type { Member } from './member.ts';
 import type { World } from './world.ts';

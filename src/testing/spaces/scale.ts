@@ -1,7 +1,7 @@
 /** Runs without faults that measure how placement scales. Their results are in the counts of the report. */
-import { SLOTS } from '../../protocol/spaces.ts';
-import { SPACES_LIMITS } from '../../spaces/contract.ts';
-import { failure } from '../failure.ts';
+import { SLOTS } from '../../core/protocol/spaces.ts';
+import { SPACES_LIMITS } from '../../core/spaces/contract.ts';
+import { failure } from '../kit/failure.ts';
 import type { Member } from './member.ts';
 import { ownersIn, settle } from './rest.ts';
 import type { World } from './world.ts';

@@ -5,15 +5,15 @@
  * scenario tells it. A member that is added later is a better owner.
  */
 import { HearsayError } from '../../../crdts/error.ts';
-import { ownersOf } from '../../cluster/placement.ts';
-import { ROWS_MAX } from '../../protocol/spaces.ts';
-import { hex } from '../../protocol/terms.ts';
-import { stateOf } from '../../spaces/holder-list.ts';
-import { LISTS, SETTINGS } from '../../spaces/keys.ts';
-import type { NamesPage } from '../../spaces/operations.ts';
-import type { Backup } from '../disk.ts';
-import { failure } from '../failure.ts';
-import { cheapHash } from '../random.ts';
+import { ownersOf } from '../../core/cluster/placement.ts';
+import { ROWS_MAX } from '../../core/protocol/spaces.ts';
+import { hex } from '../../core/protocol/terms.ts';
+import { stateOf } from '../../core/spaces/holder-list.ts';
+import { LISTS, SETTINGS } from '../../core/spaces/keys.ts';
+import type { NamesPage } from '../../core/spaces/operations.ts';
+import type { Backup } from '../core/disk.ts';
+import { failure } from '../kit/failure.ts';
+import { cheapHash } from '../kit/random.ts';
 import type { Operation } from './copy.ts';
 import type { Write } from './ledger.ts';
 import type { Member, Opened } from './member.ts';

@@ -1,5 +1,5 @@
 /** Random reads and writes on all members and leaves: registers, sets, and counters with resets. */
-import type { Random } from '../random.ts';
+import type { Random } from '../kit/random.ts';
 import type { Operation } from './copy.ts';
 import type { World } from './world.ts';
 

@@ -14,7 +14,7 @@ import { fileURLToPath } from 'node:url';
 import { build } from 'esbuild';
 import { expect, onTestFinished, test } from 'vitest';
 import { AS_SHIPPED } from '../../../bench/bundle.ts';
-import { createToken } from '../../../src/auth/issuer.ts';
+import { createToken } from '../../../src/platform/auth/issuer.ts';
 import { generateKey, open } from '../../../src/index.ts';
 import { findBrowser } from '../../support/browser.ts';
 
@@ -73,7 +73,7 @@ test.skipIf(browser === undefined)(
       absWorkingDir: repository,
       format: 'iife',
       globalName: 'hearsay',
-      entryPoints: ['src/client/index.ts'],
+      entryPoints: ['src/api/client/index.ts'],
     });
     let page = '';
     let tell: (request: IncomingMessage) => void = () => {};

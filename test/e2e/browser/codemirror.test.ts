@@ -5,7 +5,7 @@
 import { fileURLToPath } from 'node:url';
 import { build } from 'esbuild';
 import { afterEach, expect, test } from 'vitest';
-import type { HearsayProvider } from '../../../src/documents/yjs.ts';
+import type { HearsayProvider } from '../../../src/app/documents/yjs.ts';
 import { generateKey, open } from '../../../src/index.ts';
 import { eventually } from '../../support/eventually.ts';
 import { findBrowser, openTab, Profile, serveSite, type Tab } from '../../support/browser.ts';

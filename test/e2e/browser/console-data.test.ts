@@ -4,7 +4,7 @@ import { describe, expect, test } from 'vitest';
 import { Doc } from 'yjs';
 import { fromByteString, toByteString } from '../../../crdts/bytes.ts';
 import { generateKey } from '../../../src/index.ts';
-import { HearsayProvider } from '../../../src/documents/yjs.ts';
+import { HearsayProvider } from '../../../src/app/documents/yjs.ts';
 import { consoleBrowser, hasChromium, openNode } from '../../support/console.ts';
 import { FaultStorage } from '../../support/fault-storage.ts';
 import { openMember } from '../../support/spaces.ts';

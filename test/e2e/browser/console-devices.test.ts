@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import type { Page } from 'playwright-core';
 import { encode } from 'uqr';
 import { describe, expect, test, vi } from 'vitest';
-import { Client } from '../../../src/client/index.ts';
+import { Client } from '../../../src/api/client/index.ts';
 import { generateKey, type OpenOptions, type Store } from '../../../src/index.ts';
 import { consoleBrowser, hasChromium, openNode, PHONE, urlOf } from '../../support/console.ts';
 import { openStore, temporaryDir, until } from '../../support/stores.ts';

@@ -6,7 +6,7 @@ import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import type { Page } from 'playwright-core';
 import { describe, expect, test } from 'vitest';
-import { Client } from '../../../src/client/index.ts';
+import { Client } from '../../../src/api/client/index.ts';
 import { generateKey, type Store } from '../../../src/index.ts';
 import { consoleBrowser, hasChromium, openNode, PHONE, urlOf } from '../../support/console.ts';
 import { startProxy } from '../../support/proxy.ts';

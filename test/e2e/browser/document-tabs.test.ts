@@ -3,7 +3,7 @@ import { fileURLToPath } from 'node:url';
 import { build } from 'esbuild';
 import { expect, test } from 'vitest';
 import * as Y from 'yjs';
-import { HearsayProvider } from '../../../src/documents/yjs.ts';
+import { HearsayProvider } from '../../../src/app/documents/yjs.ts';
 import { generateKey, open, type Store } from '../../../src/index.ts';
 import { findBrowser, openTab, Profile, serveSite } from '../../support/browser.ts';
 import { afterEachTidy, later } from '../../support/stores.ts';

@@ -2,9 +2,9 @@
 import { fileURLToPath } from 'node:url';
 import { build } from 'esbuild';
 import { expect, test } from 'vitest';
-import { type Files, filesOf } from '../../../src/files/index.ts';
+import { type Files, filesOf } from '../../../src/app/files/index.ts';
 import { generateKey, type OpenOptions, type Store } from '../../../src/index.ts';
-import type { undoHistory } from '../../../src/live/index.ts';
+import type { undoHistory } from '../../../src/app/live/index.ts';
 import { findBrowser, openTab, Profile, serveSite, type Tab } from '../../support/browser.ts';
 import { contentsOf, digestOf, digestOfBlob, openProxied } from '../../support/files.ts';
 import { afterEachTidy, later } from '../../support/stores.ts';

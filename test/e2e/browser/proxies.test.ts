@@ -5,7 +5,7 @@ import { fileURLToPath } from 'node:url';
 import { build } from 'esbuild';
 import type { Page } from 'playwright-core';
 import { describe, expect, test } from 'vitest';
-import { filesOf } from '../../../src/files/index.ts';
+import { filesOf } from '../../../src/app/files/index.ts';
 import { generateKey, type OpenOptions, type Store } from '../../../src/index.ts';
 import { consoleBrowser, hasChromium, openNode } from '../../support/console.ts';
 import { eventually } from '../../support/eventually.ts';

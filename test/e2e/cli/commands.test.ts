@@ -10,7 +10,7 @@ import { parseNodeUrl } from '../../../bin/client.ts';
 import { failureOf } from '../../../bin/failure.ts';
 import { createProgram } from '../../../bin/program.ts';
 import { commandsOf } from '../../support/command-tree.ts';
-import { ClientError, keySegment } from '../../../src/client/index.ts';
+import { ClientError, keySegment } from '../../../src/api/client/index.ts';
 import { prettyLine } from '../../../bin/logging.ts';
 import { hasColour, table } from '../../../bin/output.ts';
 import {

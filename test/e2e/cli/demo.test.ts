@@ -4,7 +4,7 @@ import { existsSync } from 'node:fs';
 import { type IncomingMessage, request } from 'node:http';
 import { expect, test } from 'vitest';
 import { WebSocket } from 'ws';
-import { Client } from '../../../src/client/index.ts';
+import { Client } from '../../../src/api/client/index.ts';
 import { Running } from '../../support/cli-process.ts';
 import { openDemo } from '../../support/demo.ts';
 import { afterEachTidy, later } from '../../support/stores.ts';

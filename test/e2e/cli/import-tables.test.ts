@@ -2,7 +2,7 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import { collection, defineCollection } from '../../../src/collections/index.ts';
+import { collection, defineCollection } from '../../../src/app/collections/index.ts';
 import { run } from '../../support/cli-process.ts';
 import { afterEachTidy, openStore, temporaryDir } from '../../support/stores.ts';
 

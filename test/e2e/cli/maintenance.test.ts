@@ -14,7 +14,7 @@ import { createServer } from 'node:net';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { open, openReadOnly } from '../../../src/index.ts';
-import { openLmdb } from '../../../src/storage/lmdb/lmdb.ts';
+import { openLmdb } from '../../../src/platform/storage/lmdb/lmdb.ts';
 import { run, Running, startNode } from '../../support/cli-process.ts';
 import { afterEachTidy, codeOf, findingsInDir, later, openStore, temporaryDir, until } from '../../support/stores.ts';
 

@@ -15,7 +15,7 @@ import { checkVersions, type Finding } from '../../../bin/commands/doctor.ts';
 import { problemsOf, statusLines } from '../../../bin/commands/status.ts';
 import { type Look, ratesOf, sumsOf, View } from '../../../bin/commands/top.ts';
 import { bytesText, countText, equalText, lagText, secondsText } from '../../../bin/format.ts';
-import { Client, type Member, type Status, type Target } from '../../../src/client/index.ts';
+import { Client, type Member, type Status, type Target } from '../../../src/api/client/index.ts';
 import { generateKey } from '../../../src/index.ts';
 import { type Outcome, run, type StartedNode, startNode } from '../../support/cli-process.ts';
 import { occupyPort } from '../../support/http-fake.ts';

@@ -22,7 +22,9 @@ describe('the command', () => {
     expect(loaded).toContain('bin/program.ts');
     expect(loaded).toContainEqual(expect.stringContaining('node_modules/commander/'));
     expect(
-      loaded.filter((line) => /node_modules\/(?!commander\/)|\bsrc\/(index|store|node|testing)/.test(line)),
+      loaded.filter((line) =>
+        /node_modules\/(?!commander\/)|\bsrc\/(index|api\/store|runtime\/(node|mesh)|testing)/.test(line),
+      ),
     ).toEqual([]);
   });
 });

@@ -12,7 +12,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { build } from 'esbuild';
 import { beforeAll, describe, expect, test } from 'vitest';
-import { generateKey } from '../../../src/auth/key.ts';
+import { generateKey } from '../../../src/platform/auth/key.ts';
 import { Lan, lanProblem } from '../../support/lan.ts';
 import type { tasks } from '../../support/lan-child.ts';
 import { afterEachTidy, later, temporaryDir } from '../../support/stores.ts';

@@ -5,9 +5,9 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { describe, expect, test } from 'vitest';
-import { Client } from '../../../src/client/index.ts';
+import { Client } from '../../../src/api/client/index.ts';
 import { issueToken, openReadOnly } from '../../../src/index.ts';
-import { Random } from '../../../src/testing/random.ts';
+import { Random } from '../../../src/testing/kit/random.ts';
 import { eventually } from '../../support/eventually.ts';
 import { KEY, type Member, OLDER_COMMIT, olderBuild, THIS_BUILD, wireMembers } from '../../support/member-processes.ts';
 import { hasCommit } from '../../support/released.ts';

@@ -11,7 +11,7 @@ import { build } from 'esbuild';
 import { open as openRoot } from 'lmdb';
 import { beforeAll, describe, expect, test } from 'vitest';
 import { isThorough } from '../../support/effort.ts';
-import { generateKey } from '../../../src/auth/key.ts';
+import { generateKey } from '../../../src/platform/auth/key.ts';
 import { buildRelease, lastRelease } from '../../support/released.ts';
 import { afterEachTidy, findingsInDir, later, temporaryDir } from '../../support/stores.ts';
 import type { tasks } from '../../support/upgrade-child.ts';

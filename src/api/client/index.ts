@@ -1,0 +1,99 @@
+/**
+ * `hearsay/client`: a typed client for the HTTP API (docs/reference/HTTP.md). It runs wherever `fetch` exists. Start
+ * with `Client`.
+ */
+export type {
+  ActorReport,
+  BucketDigests,
+  ClockAnswer,
+  ClockReport,
+  ComparedMember,
+  Comparison,
+  Differences,
+  DifferingDot,
+  DifferingRecord,
+  ExplainOptions,
+  ExplainedDot,
+  ExplainedRecord,
+  Explanation,
+  FindOptions,
+  Findable,
+  Found,
+  FoundRecord,
+  NamedDot,
+  Outcome,
+  PendingDelete,
+  PendingDeletes,
+  RecordDigest,
+  RecordDigests,
+  RecordPlace,
+  ReplacedValue,
+  SeenChain,
+  VerifyEvent,
+  VerifyFinding,
+  VerifyProgress,
+  VerifyReport,
+  WaitsFor,
+} from '../../core/inspect/reports.ts';
+export type {
+  AddJobOptions,
+  AgreedKey,
+  AgreedReadOptions,
+  AgreedUpdate,
+  AgreedValue,
+  HeldLock,
+  Job,
+  Lease,
+  LeaseHandle,
+  LeaseHolder,
+  LeaseOptions,
+  LockOptions,
+  Queue,
+  QueueCounts,
+  QueuedJob,
+  QueueWorker,
+  WorkOptions,
+} from '../../runtime/coordination/coordination.ts';
+export type { AgreementReport, InitOptions, RecoverOptions } from '../../runtime/coordination/operator.ts';
+export { fromJson, type Json, parseJson, toJson } from '../http/json.ts';
+export type { Value } from '../../../crdts/value.ts';
+export type * from './shapes.ts';
+export type { Storable } from '../../../crdts/value.ts';
+export {
+  Client,
+  type ClientOptions,
+  type IssueOptions,
+  type RemoteAgreement,
+  type TokenOptions,
+} from './client.ts';
+export type { SpacesSummary } from '../../core/spaces/summary.ts';
+export type { ShardedKeys } from './sharded.ts';
+export type { BackupOptions, ListOptions, RemoteSession, RemoteSpace, ReportPage } from './space.ts';
+export type { Placement, RemoteSpaces, SpaceChange, SpaceLocation, SpaceNames } from './spaces.ts';
+export type { ServerEvent } from './events.ts';
+export {
+  type BiasOption,
+  keySegment,
+  type ReadOptions,
+  type RemoteCounter,
+  type RemoteFlag,
+  type RemoteList,
+  type RemoteMap,
+  type RemotePlace,
+  type RemoteRegister,
+  type RemoteSet,
+  type TtlOption,
+  type WriteOptions,
+} from './places.ts';
+export type { CallOptions, PageOptions } from './requests.ts';
+export {
+  ClientError,
+  type Fetch,
+  type FetchInit,
+  type FetchResponse,
+  nodeUrl,
+  PORT_DEFAULT,
+  type Query,
+  type SendOptions,
+} from './http.ts';
+export type { Change, Interruption, ListingMark, Socket, SocketClass, WatchItem, WatchOptions } from './watch.ts';

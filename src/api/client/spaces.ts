@@ -1,0 +1,140 @@
+/** `client.spaces`: the calls about named spaces, as in `store.spaces`. space.ts has the data inside one. */
+import type { MemberPlacement } from '../../core/spaces/summary.ts';
+import { ClientError, type SendOptions, spacePath } from './http.ts';
+import type { CallOptions } from './requests.ts';
+import type { RemoteSpace } from './space.ts';
+
+type CopyCount = number | 'all';
+type HolderState = 'released' | 'pending' | 'ready' | 'draining';
+
+interface WaitOptions extends CallOptions {
+  /** How long the node waits for other members, in ms. */
+  readonly timeoutMs?: number | undefined;
+}
+
+interface PrefixOptions extends CallOptions {
+  /** Only spaces whose names begin with this prefix. */
+  readonly prefix?: string | undefined;
+}
+
+/** A page may be empty and still have a `next`. */
+export interface SpaceNames {
+  readonly names: readonly string[];
+  /** The `after` of the next page, or null on the last page. */
+  readonly next: string | null;
+}
+
+export interface SpaceChange {
+  readonly name: string;
+  readonly isDeleted: boolean;
+}
+
+/** The members that hold a space, or are about to. */
+export interface SpaceLocation {
+  readonly name: string;
+  readonly slot: number;
+  readonly holders: readonly {
+    readonly node: string;
+    readonly state: HolderState;
+    readonly isOwner: boolean;
+    readonly isReachable: boolean;
+  }[];
+}
+
+/** The response of `GET /v1/placement`. docs/reference/HTTP.md explains its fields. */
+export interface Placement {
+  readonly copies: CopyCount;
+  readonly slots: number;
+  readonly unknownSlots: number;
+  readonly unavailableSlots: number;
+  readonly members: readonly MemberPlacement[];
+  readonly moves: readonly {
+    readonly slot: number;
+    readonly node: string;
+    readonly direction: 'in' | 'out' | 'removed';
+    readonly state: HolderState;
+    readonly waitsFor: readonly string[];
+  }[];
+  readonly local: {
+    readonly stored: number;
+    readonly loaded: number;
+    readonly guests: number;
+    readonly fetching: number;
+    readonly counts: Readonly<Record<string, number>>;
+  };
+}
+
+/** The node's default. It waits that long for the slots to reach their owners, and then succeeds anyway. */
+const ENABLE_MS = 30_000;
+
+/** Three of the node's heartbeats. */
+const SILENCE_MS = 45_000;
+
+/** All calls but `enable` throw `SpacesOff` until spaces are enabled. */
+export class RemoteSpaces {
+  readonly #client: RemoteSpace;
+
+  constructor(client: RemoteSpace) {
+    this.#client = client;
+  }
+
+  /** Enables spaces, once per cluster. `copies` defaults to `all` and cannot be changed later. */
+  enable({ copies, ...wait }: WaitOptions & { readonly copies?: CopyCount | undefined } = {}): Promise<{
+    readonly copies: CopyCount;
+  }> {
+    return this.#ask('POST', '/v1/spaces', { body: { copies }, ...waiting(wait), waitMs: wait.timeoutMs ?? ENABLE_MS });
+  }
+
+  /** Returns one page of the spaces that the client may read. `limit` is 1–10,000, default 1,000. */
+  list({
+    signal,
+    ...query
+  }: PrefixOptions & {
+    readonly after?: string | undefined;
+    readonly limit?: number | undefined;
+  } = {}): Promise<SpaceNames> {
+    return this.#ask('GET', '/v1/spaces', { query, signal });
+  }
+
+  where(name: string, { signal }: CallOptions = {}): Promise<SpaceLocation> {
+    return this.#ask('GET', spacePath(name), { signal });
+  }
+
+  /** Deletes a space for good. Its name cannot be used again. */
+  delete(
+    name: string,
+    wait: WaitOptions = {},
+  ): Promise<{ readonly name: string; readonly acknowledged: readonly string[] }> {
+    return this.#ask('DELETE', spacePath(name), waiting(wait));
+  }
+
+  /**
+   * Yields the spaces that change on the node, until the signal is aborted. The stream cannot be resumed, so it throws
+   * `Unreachable` if the connection ends.
+   */
+  async *watch({ prefix, signal }: PrefixOptions = {}): AsyncGenerator<SpaceChange, void> {
+    try {
+      const options = { query: { prefix }, signal, silenceMs: SILENCE_MS };
+      for await (const { event, data } of await this.#client.events('GET', '/v1/space-changes', options))
+        if (event === 'change') yield data as unknown as SpaceChange;
+      throw new ClientError('Unreachable', 'The node ended the stream. List the spaces and watch again.');
+    } catch (error) {
+      if (!signal?.aborted) throw error;
+    }
+  }
+
+  /** Returns each member's share of the slots, and the unfinished moves. */
+  placement({ signal }: CallOptions = {}): Promise<Placement> {
+    return this.#ask('GET', '/v1/placement', { signal });
+  }
+
+  async #ask<Answer extends object>(method: string, path: string, options: SendOptions): Promise<Answer> {
+    return (await this.#client.request<Answer>(method, path, options)).json;
+  }
+}
+
+const waiting = ({ timeoutMs, signal }: WaitOptions): SendOptions => ({
+  query: { timeoutMs },
+  waitMs: timeoutMs,
+  signal,
+});

@@ -1,0 +1,52 @@
+/** The status of agreement as a caller may see it. */
+import { spacesStatusOf } from '../routes/spaces.ts';
+import type { AgreementReport } from '../../../runtime/coordination/operator.ts';
+import type { Call } from '../route.ts';
+import { BOOLEAN, COUNT, ID, list, object, oneOf, orNull, table, TEXT } from '../schema.ts';
+
+const JOB_COUNTS = { delayed: COUNT, ready: COUNT, claimed: COUNT, dead: COUNT };
+
+export const QUEUE_DEPTH = object({ name: TEXT, ...JOB_COUNTS }, { title: 'QueueDepth' });
+
+export const REPORT = object(
+  {
+    state: oneOf('off', 'available', 'unavailable', 'conflict'),
+    leader: orNull(ID),
+    voters: list(object({ node: ID, state: oneOf('named', 'restarted', 'recovering', 'wiped', 'absent') })),
+    isChangingVoters: BOOLEAN,
+    trustDisks: BOOLEAN,
+    epoch: COUNT,
+    term: COUNT,
+    revision: COUNT,
+    bytes: COUNT,
+    keyCount: COUNT,
+    leaseCount: COUNT,
+    jobCounts: object(JOB_COUNTS),
+    counts: table(COUNT),
+    leases: list(object({ name: TEXT, owner: TEXT, token: { type: 'integer' }, ttlMs: COUNT })),
+    queues: list(QUEUE_DEPTH),
+    queueCount: COUNT,
+    failure: orNull(object({ code: TEXT, message: TEXT })),
+  },
+  { title: 'AgreementReport', description: '`AgreementReport` in the library.' },
+);
+
+/** Lists only the leases and queues under the caller's prefixes. Returns undefined on a leaf. */
+export function reportOf(
+  { store, caller: { prefixes } }: Call,
+  { role } = store.status(),
+): AgreementReport | undefined {
+  const report = role === 'member' ? store.agreement?.status() : undefined;
+  if (report === undefined || prefixes === null) return report;
+  const isCovered = ({ name }: { name: string }): boolean => prefixes.some((prefix) => name.startsWith(prefix));
+  return { ...report, leases: report.leases.filter(isCovered), queues: report.queues.filter(isCovered) };
+}
+
+/** Returns the node's status. It has `agreement` only if that is on or has failed, and `spaces` once they are enabled. */
+export function statusOf(call: Call): object {
+  const own = call.store.status();
+  const status = { ...own, ...spacesStatusOf(call, own.state) };
+  const agreement = reportOf(call, status);
+  const isSilent = agreement === undefined || (agreement.state === 'off' && agreement.failure === null);
+  return isSilent ? status : { ...status, agreement };
+}

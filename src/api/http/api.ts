@@ -1,0 +1,397 @@
+/**
+ * The HTTP API `/v1`: four entry points that share one pipeline. docs/reference/HTTP.md is the contract, and routes.ts
+ * lists the routes. If the node serves a web app, `handle` serves its files at all other paths (files.ts).
+ * `handleWithConsole` serves the web console in its place (console.ts).
+ *
+ *     handle: HTTP request ───────┐                   ┌─▶ JSON, text, events, bytes (sending.ts)
+ *     askFor: WebSocket upgrade ──┼─▶ pipeline.ts ────┤
+ *     ask:    in-process call ────┤                   └─▶ any error: problem+json (problem.ts)
+ *     accept: forwarded request ──┘
+ *
+ * Invariants: every request ends in a response or a closed connection. Memory stays within the limits, whatever a
+ * client sends or leaves unread. A write is acknowledged only after it is durable on this node.
+ */
+import { randomUUID } from 'node:crypto';
+import type { IncomingMessage, ServerResponse } from 'node:http';
+import { HearsayError } from '../../../crdts/error.ts';
+import type { Channel } from '../../core/spaces/contract.ts';
+import type { HttpMeter } from '../../platform/telemetry/http-meter.ts';
+import type { Span, Spans } from '../../platform/telemetry/spans.ts';
+import { logFieldsOf, parseTraceparent } from '../../platform/telemetry/trace-context.ts';
+import type { ApiSpaces } from '../types/api-spaces.ts';
+import type { ApiStore, Logger } from '../types/api-store.ts';
+import { type Authority, callerAs, OWNER } from './server/callers.ts';
+import type { ConsoleFiles } from './static/console.ts';
+import { corsHeaders, preflightHeaders } from './server/cors.ts';
+import { ended } from './streams/events.ts';
+import type { Files } from './static/files.ts';
+import { closing, Pipeline, type Visit } from './pipeline.ts';
+import { closeWithClient, takeTurn, type Turn } from './server/pipelined.ts';
+import { isExpected, problemOf } from './problem.ts';
+import { type Reply, refusalOf } from './reply.ts';
+import { BodyReader, invalidRequest, segmentsOf } from './request.ts';
+import type { Body, Context, Headers } from './route.ts';
+import { isOfApi } from './routes.ts';
+import { refuse, send } from './server/sending.ts';
+import { type Slot, STRANGER } from './server/slots.ts';
+import { NotRun } from './spaces/dispatch.ts';
+import { type Received, readRequest, writeFailure, writeReply } from './spaces/forwarded.ts';
+import { Tunnel } from './spaces/tunnel.ts';
+import { DONE, NOT_RUN } from './spaces/wire.ts';
+
+export type { ApiStore, Logger } from '../types/api-store.ts';
+export { type Reply, responseOf } from './reply.ts';
+export type { ServerEvent } from './route.ts';
+
+export interface ApiOptions extends Partial<Pick<Context, 'leave' | 'metrics' | 'invitations' | 'userTokens'>> {
+  readonly logger?: Logger | undefined;
+  /** Verifies tokens. By default, all tokens are rejected. */
+  readonly authority?: Authority | undefined;
+  /** Origins of web pages that may call the API, such as `https://app.example`. Default: none. */
+  readonly cors?: readonly string[] | undefined;
+  /** The origins of the node's advertised addresses. Default: none. */
+  readonly ownOrigins?: readonly string[] | undefined;
+  /** Serves GET and HEAD at every path outside the API. By default, nothing is served there. */
+  readonly files?: Files | undefined;
+  /** Loads the files of the web console. By default, there is no console. */
+  readonly loadConsole?: (() => Promise<ConsoleFiles>) | undefined;
+  /** Counts responses. */
+  readonly meter?: HttpMeter | undefined;
+  /** Returns true if the node was removed from its cluster. Responses to writes then carry a warning. */
+  readonly isRemoved?: (() => boolean) | undefined;
+  /** Returns the named spaces. Default: those of the store, if it is a member. */
+  readonly spaces?: (() => ApiSpaces | undefined) | undefined;
+  /** Whether the store has write rules. */
+  readonly hasRules?: boolean | undefined;
+  /** Traces requests. */
+  readonly spans?: Spans | null | undefined;
+}
+
+/** A request from the process that holds the store. */
+export interface Asked {
+  /** Default GET. */
+  readonly method?: string | undefined;
+  /** `/v1/…`, including the query. */
+  readonly url: string;
+  /** Names must be lower case. */
+  readonly headers?: Readonly<Record<string, string>> | undefined;
+  /** The body, as parsed JSON. */
+  readonly body?: unknown;
+  /** Cancels any wait and ends an event stream. */
+  readonly signal?: AbortSignal | undefined;
+}
+
+/** A request whose connection is not served by `handle`, such as a WebSocket upgrade. */
+export interface Upgraded {
+  readonly request: IncomingMessage;
+  /** The token, if it is not in the `authorization` header. */
+  readonly bearer?: string | undefined;
+  /** Aborted when the client disconnects. */
+  readonly signal: AbortSignal;
+}
+
+export interface Api {
+  /** The request listener for `createServer`. Never throws. */
+  readonly handle: (request: IncomingMessage, response: ServerResponse) => void;
+  /** Like `handle`, but serves the web console and never `files`. */
+  readonly handleWithConsole: Api['handle'];
+  /**
+   * Makes an in-process request. It uses the same routes, checks and responses, with full permissions and no
+   * concurrency limits. Never throws. If a stream fails midway, its reader gets the error.
+   */
+  ask(asked: Asked): Promise<Reply>;
+  /**
+   * Like `ask`, but for a remote client's GET, with all checks and limits. The request holds its slot until the signal
+   * is aborted. An event stream ends when its token expires or is revoked, or when the API closes.
+   */
+  askFor(upgraded: Upgraded): Promise<Reply>;
+  /** Answers the request that another member forwards over this channel. Never throws. */
+  accept(channel: Channel): void;
+  /** Ends event streams, rejects new requests, and resolves when those in progress have finished. Idempotent. */
+  close(): Promise<void>;
+}
+
+/** Returns what serves a GET or HEAD outside the API, or undefined to leave the request to the API. */
+type Pages = (visit: Visit) => Files | Promise<ConsoleFiles> | undefined;
+
+/** Only a browser is led from `/` to the console. A program gets the API's 404. */
+const isOfConsole = ({ url, headers }: Visit): boolean =>
+  /^\/ui([/?]|$)/.test(url) || (/^\/(\?|$)/.test(url) && headers['accept']?.includes('text/html') === true);
+
+/** Request ids accepted from a client. Any other id is replaced by a generated one. */
+const REQUEST_ID = /^[\w.:/+=-]{1,128}$/;
+
+/** Creates the API for an open store. It keeps only counters, so one store can have several. */
+export function createApi(store: ApiStore, options: ApiOptions = {}): Api {
+  const { logger, authority = null, cors = [], files, loadConsole, meter, spans = null } = options;
+  const pipeline = new Pipeline({
+    store,
+    spaces: options.spaces ?? (() => spacesOfMember(store)),
+    hasRules: options.hasRules === true,
+    admission: { authority, origins: cors, ownOrigins: options.ownOrigins },
+    spans,
+    isRemoved: options.isRemoved,
+    leave: options.leave,
+    metrics: options.metrics,
+    invitations: options.invitations,
+    userTokens: options.userTokens,
+  });
+  const { slots } = pipeline;
+  const bodies = new BodyReader();
+  const underWay = new Set<Promise<void>>();
+  meter?.attach({
+    underWay: () => slots.count('request'),
+    streams: () => slots.count('stream'),
+    bodyBytes: () => bodies.bytes,
+    unreadBytes: () => slots.unread.used,
+  });
+
+  // ---------------------------------------------------------------- over HTTP
+
+  const listenerOf =
+    (pages: Pages): Api['handle'] =>
+    (request, response) => {
+      // The client can disconnect at any time. Errors from writing after that are harmless.
+      request.on('error', () => {});
+      response.on('error', () => {});
+      closeWithClient(request, response);
+      const turn = takeTurn(request);
+      const done = serve(request, response, turn, pages)
+        .catch(() => void response.destroy())
+        .finally(() => {
+          turn.end();
+          underWay.delete(done);
+        });
+      underWay.add(done);
+    };
+
+  async function serve(request: IncomingMessage, response: ServerResponse, turn: Turn, pages: Pages): Promise<void> {
+    const beginMs = performance.now();
+    const { method = '', url = '', headers } = request;
+    const requestId = requestIdOf(headers['x-request-id']);
+    const visit: Visit = {
+      method,
+      url,
+      headers,
+      request,
+      requestId,
+      traceparent: traceparentOf(headers),
+      beginMs,
+      body: (bytesMax) => bodies.read(request, (visit.slot as Slot).user, () => response.writeContinue(), bytesMax),
+      signal: () => signalOf(visit.slot as Slot, response),
+      turn: turn.comes,
+      told: { 'x-request-id': requestId, ...corsHeaders(request, cors) },
+    };
+    let code: string | null = null;
+    try {
+      await answerOver(request, response, visit, pages);
+    } catch (error) {
+      code = error instanceof HearsayError ? error.code : 'Internal';
+      note(visit, error);
+      await refuse(request, response, error, visit.told, slots.unread, visit.slot?.user ?? STRANGER);
+    } finally {
+      answered(visit, response.headersSent ? response.statusCode : null, code);
+    }
+  }
+
+  async function answerOver(
+    request: IncomingMessage,
+    response: ServerResponse,
+    visit: Visit,
+    pages: Pages,
+  ): Promise<void> {
+    const preflight = preflightHeaders(request, cors);
+    if (preflight !== undefined) {
+      response.writeHead(204, { ...visit.told, ...preflight });
+      return ended(response);
+    }
+    const page = visit.method === 'GET' || visit.method === 'HEAD' ? pages(visit) : undefined;
+    if (page !== undefined) {
+      if (pipeline.isClosing) throw closing();
+      return (await page).answer(`/${segmentsOf(visit.url).join('/')}`, request, response, visit.told);
+    }
+    try {
+      const reply = await pipeline.answer(visit);
+      const headers = { ...reply.headers, ...visit.told };
+      await send(response, { ...reply, headers }, visit.slot as Slot, slots.unread);
+    } finally {
+      if (visit.slot !== undefined) slots.end(visit.slot);
+    }
+  }
+
+  function answered(visit: Visit, status: number | null, code: string | null): void {
+    const { requestId, method, route, span = null, beginMs } = visit;
+    const path = route?.path ?? null;
+    const ms = performance.now() - beginMs;
+    meter?.answered(route?.method ?? null, path, status, ms / 1_000);
+    endSpan(span, status, code);
+    // Avoid object spread on this hot path: it took a tenth of the time of a small request.
+    const told = { requestId, method, route: path, status, code, ms };
+    const isTraced = visit.traceparent !== undefined;
+    logger?.debug(isTraced ? { ...logFieldsOf(visit), ...told } : told, 'request completed');
+  }
+
+  // ---------------------------------------------------------------- over a WebSocket
+
+  async function askFor({ request, bearer, signal }: Upgraded): Promise<Reply> {
+    const { method = '', url = '', headers } = request;
+    const visit: Visit = {
+      method,
+      url,
+      headers,
+      request,
+      bearer,
+      requestId: requestIdOf(headers['x-request-id']),
+      traceparent: traceparentOf(headers),
+      beginMs: performance.now(),
+      body: () => ({ json: {} }),
+      signal: () => (visit.slot as Slot).controller.signal,
+      told: {},
+    };
+    const leave = (): void => {
+      if (visit.slot === undefined) return;
+      slots.end(visit.slot);
+      visit.slot.abort();
+    };
+    try {
+      signal.throwIfAborted();
+      // The pipeline takes a slot before its first wait, so `leave` always finds the slot.
+      signal.addEventListener('abort', leave, { once: true });
+      return { ...(await pipeline.answer(visit)), user: visit.slot?.user };
+    } catch (error) {
+      if (visit.slot !== undefined) slots.end(visit.slot);
+      note(visit, error);
+      return refusalOf(error);
+    }
+  }
+
+  // ---------------------------------------------------------------- in process
+
+  async function ask({ method = 'GET', url, headers = {}, body, signal }: Asked): Promise<Reply> {
+    const told: Record<string, string> = {};
+    const visit: Visit = {
+      method,
+      url,
+      headers,
+      request: null,
+      requestId: requestIdOf(headers['x-request-id']),
+      traceparent: traceparentOf(headers),
+      beginMs: performance.now(),
+      body: () => ({ json: objectOf(body) }),
+      signal: () => signal ?? new AbortController().signal,
+      told,
+    };
+    try {
+      if (pipeline.isClosing) throw closing();
+      const reply = await pipeline.answer(visit);
+      if ('json' in reply.answer) reply.answer.after?.();
+      return { ...reply, headers: { ...reply.headers, ...told } };
+    } catch (error) {
+      note(visit, error);
+      const reply = refusalOf(error);
+      return { ...reply, headers: { ...reply.headers, ...told } };
+    }
+  }
+
+  // ---------------------------------------------------------------- forwarded by another member
+
+  function accept(channel: Channel): void {
+    const tunnel = new Tunnel(channel);
+    const done: Promise<void> = readRequest(tunnel)
+      .then(
+        (received) => (received === undefined || pipeline.isClosing ? NOT_RUN : serveForwarded(tunnel, received)),
+        () => NOT_RUN,
+      )
+      .catch(() => 'Internal')
+      .then((code) => {
+        tunnel.close(code);
+        underWay.delete(done);
+      });
+    underWay.add(done);
+  }
+
+  /** Returns the code with which to close the tunnel. The forwarder counts the response in its metrics. */
+  async function serveForwarded(tunnel: Tunnel, { request, body }: Received): Promise<string> {
+    const { method, url, headers, token, requestId, traceparent } = request;
+    const visit: Visit = {
+      method,
+      url,
+      headers,
+      request: null,
+      forwardedFor: token === null ? OWNER : callerAs(token),
+      requestId,
+      traceparent,
+      beginMs: performance.now(),
+      body: () => body ?? { json: {} },
+      signal: () => (visit.slot as Slot).controller.signal,
+      told: {},
+    };
+    if (tunnel.closedAs !== undefined) return NOT_RUN;
+    // The pipeline takes a slot before its first wait.
+    tunnel.onClose = () => visit.slot?.abort(closing());
+    let [status, code]: [number, string | null] = [200, null];
+    try {
+      const reply = await pipeline.answer(visit);
+      const { controller } = visit.slot as Slot;
+      await writeReply(tunnel, { ...reply, headers: { ...reply.headers, ...visit.told } }, controller);
+    } catch (error) {
+      ({ status, code } = problemOf(error));
+      if (error instanceof NotRun) return NOT_RUN;
+      note(visit, error);
+      await writeFailure(tunnel, error, visit.told);
+    } finally {
+      if (visit.slot !== undefined) slots.end(visit.slot);
+      visit.slot?.abort(closing());
+      endSpan(visit.span ?? null, status, code);
+      const route = visit.route?.path ?? null;
+      logger?.debug({ ...logFieldsOf(visit), method, route, status, code }, 'forwarded request completed');
+    }
+    return DONE;
+  }
+
+  function note(visit: Visit, error: unknown): void {
+    const { method } = visit;
+    if (!isExpected(error)) logger?.error({ ...logFieldsOf(visit), method, error }, 'request failed');
+  }
+
+  return {
+    handle: listenerOf(({ url }) => (files === undefined || isOfApi(segmentsOf(url)) ? undefined : files)),
+    handleWithConsole: listenerOf((visit) => (isOfConsole(visit) ? loadConsole?.() : undefined)),
+    ask,
+    askFor,
+    accept,
+    close: () => pipeline.close(underWay),
+  };
+}
+
+/** On a leaf, `store.spaces` has only the operator's methods, and they all throw. */
+const spacesOfMember = ({ spaces }: ApiStore): ApiSpaces | undefined =>
+  spaces !== undefined && 'route' in spaces ? (spaces as ApiSpaces) : undefined;
+
+/** Returns the signal that cancels waits for other members when the client disconnects or the node shuts down. */
+function signalOf(slot: Slot, response: ServerResponse): AbortSignal {
+  response.once('close', () => slot.abort(closing()));
+  return slot.controller.signal;
+}
+
+const requestIdOf = (given: string | readonly string[] | undefined): string =>
+  typeof given === 'string' && REQUEST_ID.test(given) ? given : randomUUID();
+
+/** Returns undefined if the header is missing or malformed. */
+function traceparentOf(headers: Headers): string | undefined {
+  const text = headers['traceparent'];
+  return typeof text === 'string' && parseTraceparent(text) !== undefined ? text : undefined;
+}
+
+function endSpan(span: Span | null, status: number | null, code: string | null): void {
+  if (span === null) return;
+  if (status !== null) span.set({ 'http.response.status_code': status });
+  // Client errors do not mark the span as failed.
+  span.end(status === null || status >= 500 ? (code ?? 'gone') : undefined);
+}
+
+/** Throws `InvalidRequest`. */
+function objectOf(body: unknown): Body {
+  if (typeof body === 'object' && body !== null && !Array.isArray(body)) return body as Body;
+  throw invalidRequest('The body must be a JSON object, such as {"value": 1}.');
+}

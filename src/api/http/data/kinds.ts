@@ -1,0 +1,55 @@
+/**
+ * Lets the HTTP API treat lists and documents as types, although both are stored as maps. A request can use `type=list`
+ * or `type=document`. A response that gives the stored type says `map`, and adds the field `kinds` if that map holds a
+ * list or a document.
+ */
+import { HearsayError } from '../../../../crdts/error.ts';
+import type { Place } from '../../../../crdts/handles.ts';
+import { ITEM, itemsOfFields } from '../../../../crdts/list-fields.ts';
+import { kindOfName, kindsIn, type MapKind, removeFields } from '../../../../crdts/map-kinds.ts';
+import type { TypeName } from '../../../../crdts/path.ts';
+import type { Value } from '../../../../crdts/value.ts';
+import type { Writes } from '../../types/api-store.ts';
+import { list, oneOf, type Schema } from '../schema.ts';
+
+/** The values of `type` in a request. */
+export type AskedType = TypeName | MapKind;
+
+export const isInMap = (type: AskedType | undefined): type is 'list' | 'document' =>
+  type === 'list' || type === 'document';
+
+export const storedType = (type: AskedType): TypeName => (isInMap(type) ? 'map' : type);
+
+export const KINDS: Schema = {
+  ...list(oneOf('map', 'list', 'document')),
+  description:
+    'Present if a map holds a list or a document. Lists every kind that it holds; `map` means ordinary fields.',
+};
+
+/** Returns the `kinds` field for `place`, or undefined for other types, ordinary maps and unreadable maps. */
+export function kindsField(place: () => Place<Writes>, type: TypeName): { kinds: MapKind[] } | undefined {
+  if (type !== 'map') return undefined;
+  try {
+    const map = place().map();
+    // Most maps have no field name that sorts this late, so they cost one seek.
+    if (map.keys({ after: ITEM }).next().done === true) return undefined;
+    const kinds = [...kindsIn(map['host'], map.path)];
+    return kinds.some(isInMap) ? { kinds } : undefined;
+  } catch (error) {
+    if (error instanceof HearsayError) return undefined;
+    throw error;
+  }
+}
+
+export function removeKind(place: Place<Writes>, kind: MapKind): Writes {
+  const map = place.map();
+  return removeFields(map['host'], map.path, kind);
+}
+
+/** Extracts the list from a map that was read in full. */
+export const listIn = (map: Value): Value =>
+  Array.isArray(map) ? map : itemsOfFields(new Map(Object.entries(map as object)));
+
+/** Removes the list's fields from a map that was read in full. */
+export const withoutList = (map: Value): Value =>
+  Object.fromEntries(Object.entries(map as object).filter(([name]) => kindOfName(name) !== 'list'));

@@ -1,0 +1,269 @@
+/**
+ * Translates requests into reads and writes on the handle for each type. Containers with many records are read by
+ * src/core/inspect/listing.ts.
+ */
+import { HearsayError } from '../../../../crdts/error.ts';
+import type { BiasOption, List, Place, SetHandle, TtlOption } from '../../../../crdts/handles.ts';
+import { TYPE_BYTES, type TypeName } from '../../../../crdts/path.ts';
+import type { Value } from '../../../../crdts/value.ts';
+import type { ApiPlaces, Writes } from '../../types/api-store.ts';
+import { fromJson, type Json, parseJson, toJson } from '../json.ts';
+import { type AskedType, removeKind } from './kinds.ts';
+import { invalidRequest } from '../request.ts';
+import type { Body } from '../route.ts';
+import { integer, NUMBER, object, oneOf, orNull, type Schema, TEXT } from '../schema.ts';
+
+export const TYPES = Object.keys(TYPE_BYTES) as readonly TypeName[];
+
+/** A value in the JSON encoding of json.ts. */
+export const VALUE: Schema = {
+  title: 'Value',
+  description:
+    'Any JSON. Values that JSON lacks are encoded as objects with one tag: {"$bigint": "12"}, {"$date": "…Z"}, {"$bytes": "base64"}, ' +
+    '{"$number": "NaN"}. Escape your own keys that begin with $ by adding another $.',
+};
+
+export const TYPE: Schema = { ...oneOf(...TYPES), title: 'Type' };
+
+export const ASKED_TYPE: Schema = { ...oneOf(...TYPES, 'list', 'document'), title: 'AskedType' };
+
+const TTL: Schema = { ...NUMBER, description: 'Time to live in milliseconds, greater than 0. Default: no expiry.' };
+
+/** The body for `put`. */
+export const PUT_BODY = object({ value: VALUE, 'ttlMs?': TTL });
+
+const INDEX: Schema = {
+  type: 'integer',
+  description: 'The index of a list item. A negative index counts from the end.',
+};
+
+/** The body for `operate`. `amount` is for counters; `index`, `to`, `count`, `id` and `after` are for lists. */
+export const OPERATION_BODY = object(
+  {
+    op: oneOf('add', 'remove', 'insert', 'move'),
+    'amount?': { ...NUMBER, description: 'The integer to add. A negative amount subtracts. Default: 1.' },
+    'value?': VALUE,
+    'ttlMs?': TTL,
+    'index?': INDEX,
+    'to?': { ...INDEX, description: 'The index of the item after the move.' },
+    'count?': { ...integer(1, 10_000), description: 'How many items to remove. Default: 1.' },
+    'id?': { ...TEXT, description: 'The id of the list item to move or remove, instead of its index.' },
+    'after?': {
+      ...orNull(TEXT),
+      description: 'With `id`: the id of the item to move it behind, or null for the start.',
+    },
+  },
+  {
+    examples: [
+      { op: 'add' },
+      { op: 'add', amount: -3 },
+      { op: 'add', value: 'milk' },
+      { op: 'remove', value: 'milk' },
+      { op: 'insert', value: 'milk', index: 0 },
+      { op: 'move', index: 2, to: 0 },
+    ],
+  },
+);
+
+/** The location of a value: a key and a path through nested maps. */
+export interface Address {
+  readonly key: string;
+  readonly fields: readonly string[];
+}
+
+export function placeAt(places: ApiPlaces, { key, fields }: Address): Place<Writes> {
+  let place = places.key(key);
+  for (const field of fields) place = place.map().field(field);
+  return place;
+}
+
+/**
+ * Reads a single-record type as JSON. Returns undefined for a missing register. Counters and flags start as 0 and
+ * false.
+ */
+export function readOne(place: Place<Writes>, type: Exclude<TypeName, ContainerType>): Json | undefined {
+  switch (type) {
+    case 'register': {
+      const value = place.register().get();
+      return value === undefined ? undefined : toJson(value);
+    }
+    case 'counter':
+      return counterJson(place);
+    case 'flag':
+    case 'flag-disable-wins':
+      return place.flag(bias(type)).get();
+  }
+}
+
+/** Returns all concurrent values of a register, winner first, or undefined if there is no conflict. */
+export function conflictsOf(place: Place<Writes>): Json[] | undefined {
+  const values = place.register().conflicts();
+  return values.length > 1 ? values.map(toJson) : undefined;
+}
+
+export type SetType = 'set' | 'set-remove-wins';
+
+type ContainerType = SetType | 'map';
+
+export const isSet = (type: AskedType | undefined): type is SetType => type === 'set' || type === 'set-remove-wins';
+
+export const isContainer = (type: TypeName): type is ContainerType => type === 'map' || isSet(type);
+
+export const setOf = (place: Place<Writes>, type: SetType): SetHandle<Writes> => place.set(bias(type));
+
+/** Tests whether the set contains an element. Throws `InvalidRequest` if the type is not a set, and as `elementOf`. */
+export function hasElement(
+  place: Place<Writes>,
+  type: AskedType | undefined,
+  text: string,
+): { element: Json; value: boolean } {
+  if (!isSet(type)) throw invalidRequest("'element' needs type=set or set-remove-wins.");
+  const element = elementOf('element', text);
+  return { element: toJson(element), value: setOf(place, type).has(element) };
+}
+
+/** Parses an element from the query parameter `name`. Throws `InvalidJson`, `InvalidValue`. */
+export function elementOf(name: string, text: string): Value {
+  try {
+    return fromJson(parseJson(text));
+  } catch (error) {
+    if (error instanceof HearsayError) throw error;
+    throw new HearsayError(
+      'InvalidJson',
+      `'${name}' is not JSON (${String(error)}). A string needs quotes.`,
+      {},
+      error,
+    );
+  }
+}
+
+/** PUT: sets a register or a flag. Throws `InvalidRequest` for types that cannot be replaced as a whole. */
+export function put(place: Place<Writes>, type: AskedType, body: Body): Writes {
+  refuseDocument(type);
+  const ttl = ttlOf(body);
+  if (type === 'register') return place.register().set(fromJson(body['value']), ttl);
+  if (type !== 'flag' && type !== 'flag-disable-wins') {
+    throw invalidRequest(`A ${type} cannot be replaced as a whole. ${adviceForPut(type)}`);
+  }
+  if (typeof body['value'] !== 'boolean') throw invalidRequest('The value of a flag must be true or false.');
+  if (!body['value'] && ttl.ttlMs !== undefined)
+    throw invalidRequest("'ttlMs' is allowed only when turning a flag on.");
+  return body['value'] ? place.flag(bias(type)).enable(ttl) : place.flag(bias(type)).disable();
+}
+
+function adviceForPut(type: AskedType): string {
+  if (type === 'counter') return 'POST an operation, such as {"op": "add", "amount": 1}.';
+  return `POST an operation, such as {"op": "${type === 'list' ? 'insert' : 'add'}", "value": …}.`;
+}
+
+/** POST: applies an operation to a counter, set or list. A list can also be addressed as `type=map`. */
+export function operate(place: Place<Writes>, type: AskedType, body: Body): Writes {
+  refuseDocument(type);
+  const op = body['op'];
+  if (type === 'counter' && op === 'add') {
+    checkFields(body, ['op', 'amount']);
+    return place.counter().add((body['amount'] ?? 1) as number);
+  }
+  if (isSet(type) && (op === 'add' || op === 'remove')) {
+    checkFields(body, op === 'add' ? ['op', 'value', 'ttlMs'] : ['op', 'value']);
+    if (body['value'] === undefined)
+      throw invalidRequest('The body needs the element as "value": {"op": …, "value": …}.');
+    const set = setOf(place, type);
+    const element = fromJson(body['value']);
+    return op === 'add' ? set.add(element, ttlOf(body)) : set.remove(element);
+  }
+  const written = type === 'list' || type === 'map' ? changeList(place.list(), body) : undefined;
+  if (written !== undefined) return written;
+  const known =
+    'add (counter, set), remove (set, list), insert or move (list). Use PUT for registers, flags and map fields, and DELETE to reset or clear';
+  throw invalidRequest(`A ${type} has no operation ${JSON.stringify(op) ?? 'in the body'}. "op" is ${known}.`);
+}
+
+function refuseDocument(type: AskedType): void {
+  if (type === 'document')
+    throw invalidRequest('HTTP can only read or delete a document. Edit it through its library (Yjs, Automerge).');
+}
+
+function changeList(items: List<Writes>, body: Body): Writes | undefined {
+  if (body['id'] !== undefined) return changeItem(items, body['id'] as string, body);
+  const [index, to, count] = [body['index'], body['to'], body['count']] as (number | undefined)[];
+  switch (body['op']) {
+    case 'insert': {
+      checkFields(body, ['op', 'value', 'index', 'ttlMs']);
+      if (body['value'] === undefined) throw invalidRequest('An insert needs a value: {"op": "insert", "value": …}.');
+      const value = fromJson(body['value']);
+      return index === undefined ? items.push(value, ttlOf(body)) : items.insert(index, value, ttlOf(body));
+    }
+    case 'move':
+      checkFields(body, ['op', 'index', 'to']);
+      if (index === undefined || to === undefined)
+        throw invalidRequest('A move needs two indexes: {"op": "move", "index": …, "to": …}.');
+      return items.move(index, to);
+    case 'remove':
+      checkFields(body, ['op', 'index', 'count']);
+      if (index === undefined)
+        throw invalidRequest('Removing a list item needs its index: {"op": "remove", "index": …}.');
+      return items.delete(index, count);
+    default:
+      return undefined;
+  }
+}
+
+/** Unlike an index, an id still names the same item after other clients have changed the list. */
+function changeItem(items: List<Writes>, id: string, body: Body): Writes {
+  if (body['op'] === 'remove') {
+    checkFields(body, ['op', 'id']);
+    return items.remove(id);
+  }
+  if (body['op'] !== 'move' || body['after'] === undefined)
+    throw invalidRequest(`'id' applies to {"op": "remove", "id": …} and {"op": "move", "id": …, "after": …}.`);
+  checkFields(body, ['op', 'id', 'after']);
+  return items.moveAfter(id, body['after'] as string | null);
+}
+
+/** DELETE: removes what this node has seen of one type, or of all types if `type` is undefined. */
+export function remove(place: Place<Writes>, type: AskedType | undefined): Writes {
+  switch (type) {
+    case undefined:
+      return place.delete();
+    case 'register':
+      return place.register().delete();
+    case 'counter':
+      return place.counter().reset();
+    case 'flag':
+    case 'flag-disable-wins':
+      return place.flag(bias(type)).disable();
+    case 'set':
+    case 'set-remove-wins':
+      return setOf(place, type).clear();
+    case 'map':
+      return place.map().clear();
+    case 'list':
+    case 'document':
+      return removeKind(place, type);
+  }
+}
+
+const bias = (type: TypeName): BiasOption => (type.endsWith('-wins') ? { wins: 'off' } : {});
+
+const ttlOf = (body: Body): TtlOption => ({ ttlMs: body['ttlMs'] as number | undefined });
+
+/** Rejects fields that belong to other operations. */
+function checkFields(body: Body, known: readonly string[]): void {
+  const foreign = Object.keys(body).find((name) => !known.includes(name));
+  if (foreign !== undefined)
+    throw invalidRequest(`'${foreign}' does not apply to this operation. Allowed fields: ${known.join(', ')}.`);
+}
+
+function counterJson(place: Place<Writes>): Json {
+  const exact = place.counter().exact();
+  const rounded = Number(exact);
+  return toJson(Number.isSafeInteger(rounded) ? rounded : exact);
+}
+
+/** The error for a container that does not fit in one response. Containers are never silently truncated. */
+export const tooLarge = (type: AskedType): HearsayError =>
+  new HearsayError(
+    'AnswerTooLarge',
+    `The ${type} is too large for one response. Read it in pages (limit, after), or request one element or field.`,
+  );

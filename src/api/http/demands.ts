@@ -1,0 +1,184 @@
+/**
+ * Consistency options of a request: the write quorum (`w`), the read quorum (`r`), the timeout, the session and the
+ * idempotency key.
+ *
+ *     PUT /v1/keys/cart?w=quorum&timeoutMs=2000
+ *     hearsay-session: 3q2-7w…            (or: new)
+ *     idempotency-key: order-17
+ *
+ * If a request has the `hearsay-session` header, so does its response. The client sends that value, the session token,
+ * with its next request, to this node or another.
+ *
+ * ⚑ error-session: an error response also carries the token, provided that the node had caught up with the session.
+ * This matters because a write that fails to reach its quorum is not rolled back, and the session's next read must see
+ * it.
+ */
+import { createHash } from 'node:crypto';
+import type { ApiPlaces, ApiSession, Level, Waiting } from '../types/api-store.ts';
+import type { Json } from './json.ts';
+import type { Parameters, Query } from './request.ts';
+import type { Answer, Call, Caller } from './route.ts';
+import { BOOLEAN, integer, type Schema, TEXT } from './schema.ts';
+
+/** The header value that starts a session. */
+const NEW_SESSION = 'new';
+
+/** The longest `timeoutMs`. A client will have given up by then. */
+const TIMEOUT_MS_MAX = 600_000;
+
+const LEVEL: Schema = {
+  type: 'string',
+  pattern: '^(one|two|three|quorum|all|[1-9][0-9]{0,5})$',
+  description: 'one of one, two, three, quorum, all, or a number of members',
+};
+
+export const TIMEOUT_PARAMETER = {
+  timeoutMs: {
+    schema: integer(1, TIMEOUT_MS_MAX),
+    description: 'How long to wait for other members, in milliseconds. Default: 5,000.',
+  },
+} satisfies Parameters;
+
+export const WRITE_PARAMETERS = {
+  w: {
+    schema: LEVEL,
+    description:
+      'Write quorum: how many members, including this one, must store the write durably before the response.',
+  },
+  sloppy: {
+    schema: BOOLEAN,
+    description:
+      'In a named space: members that are not holders count towards `w`, and this one stores the write if it reaches no holder.',
+  },
+  ...TIMEOUT_PARAMETER,
+} satisfies Parameters;
+
+export const READ_PARAMETERS = {
+  r: {
+    schema: LEVEL,
+    description: 'Read quorum: before reading, pull what this many members have under the key, counting this one.',
+  },
+  ...TIMEOUT_PARAMETER,
+} satisfies Parameters;
+
+export const SESSION_HEADER = 'hearsay-session';
+export const OPERATION_HEADER = 'idempotency-key';
+
+export const READ_HEADERS = {
+  [SESSION_HEADER]: {
+    schema: TEXT,
+    description:
+      '`new`, or the value from the previous response. The node waits until it has everything that the session has read and written.',
+  },
+} satisfies Parameters;
+
+export const WRITE_HEADERS = {
+  ...READ_HEADERS,
+  [OPERATION_HEADER]: {
+    schema: { type: 'string', pattern: '^[ -~]{1,128}$', description: '1–128 ASCII characters' },
+    description:
+      'A write that is repeated with the same key within 10 minutes has no effect and returns the first result.',
+  },
+} satisfies Parameters;
+
+export const SESSION_ANSWER = {
+  [SESSION_HEADER]: {
+    schema: TEXT,
+    description: 'Present if the request had this header. Send it with the next request, to any member.',
+  },
+} satisfies Parameters;
+
+/** Error codes of requests that use these options. */
+export const DEMAND_CODES = [
+  'InvalidSession',
+  'QuorumImpossible',
+  'QuorumNotReached',
+  'SessionTooLarge',
+  'StorageReadOnly',
+  'Timeout',
+];
+
+type Asking = Pick<
+  Call,
+  'store' | 'space' | 'query' | 'headers' | 'signal' | 'caller' | 'requestId' | 'traceparent' | 'told'
+>;
+
+/** The work to run once the preconditions are met. Its result becomes the response's `json`. */
+type Work = (places: ApiPlaces) => Told | Promise<Told>;
+type Told = Json | object;
+
+/**
+ * Waits for the session and the read quorum, then reads. Throws `InvalidSession`, `Timeout`, `QuorumNotReached`,
+ * `QuorumImpossible`.
+ */
+export async function reading(asking: Asking, key: string, read: Work): Promise<Answer> {
+  const { store, query } = asking;
+  const r = levelOf(query, 'r');
+  return inSession(asking, async () => {
+    if (r !== undefined) await store.refresh(key, { r, ...waitingOf(asking) });
+    return read(store);
+  });
+}
+
+/** Waits for the session, then writes. Throws `InvalidSession`, `Timeout`. */
+export async function writing(asking: Asking, write: Work): Promise<Answer> {
+  const { store, query, headers, caller } = asking;
+  const w = levelOf(query, 'w');
+  const operationId = operationOf(caller, headers[OPERATION_HEADER]?.toString());
+  return inSession(asking, () => {
+    // A write that does not wait logs nothing, so it needs the request's scope only if it is traced.
+    const isPlain =
+      w === undefined && operationId === undefined && !query.has('timeoutMs') && asking.traceparent === undefined;
+    const options: Waiting = isPlain ? {} : waitingOf(asking);
+    const scope = { ...options.scope, token: caller.token };
+    const isSloppy = asking.space !== undefined && query.flag('sloppy');
+    return write(store.with({ w, operationId, ...options, scope, ...(isSloppy && { sloppy: true }) }));
+  });
+}
+
+async function inSession(asking: Asking, work: () => Told | Promise<Told>): Promise<Answer> {
+  const session = await sessionOf(asking);
+  const tell = async (): Promise<void> => {
+    if (session !== undefined) asking.told[SESSION_HEADER] = await session.token();
+  };
+  try {
+    const answer = { json: await work() };
+    await tell();
+    return answer;
+  } catch (error) {
+    // If the session token fails too, report the original error.
+    await tell().catch(() => {});
+    throw error;
+  }
+}
+
+async function sessionOf(asking: Asking): Promise<ApiSession | undefined> {
+  const text = asking.headers[SESSION_HEADER];
+  if (text === undefined) return undefined;
+  const token = text === NEW_SESSION ? undefined : String(text);
+  return asking.store.session({ token, ...waitingOf(asking) });
+}
+
+/** Returns the timeout, the abort signal and the scope for logs and traces. */
+const waitingOf = ({ query, signal, requestId, traceparent }: Asking): Waiting => ({
+  timeoutMs: query.number('timeoutMs'),
+  signal: signal(),
+  scope: { requestId, traceparent },
+});
+
+/** The schema has already validated the value. */
+function levelOf(query: Query, name: 'w' | 'r'): Level | undefined {
+  const text = query.text<Exclude<Level, number>>(name);
+  return text !== undefined && /^\d/.test(text) ? Number(text) : text;
+}
+
+/**
+ * Scopes the idempotency key to the token, so that one client's key cannot suppress another client's write. A user
+ * token's scope is its user, so that a retry with a renewed token is recognised.
+ */
+export function operationOf({ token }: Caller, name: string | undefined): string | undefined {
+  if (name === undefined || token === null) return name;
+  // A user id has no control characters, so the line break is unambiguous.
+  const [scope, text] = token.user === undefined ? [token.id, name] : ['user', `${token.user}\n${name}`];
+  return `${scope} ${createHash('sha256').update(text).digest('base64url')}`;
+}

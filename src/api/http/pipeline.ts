@@ -1,0 +1,223 @@
+/**
+ * The steps that every request goes through, from any of the entry points in api.ts.
+ *
+ *     find the route ─▶ authenticate (callers.ts) ─▶ check permissions and query ─▶ take a slot (slots.ts)
+ *                                                                                      │
+ *     handle, here or on a holder (spaces/dispatch.ts) ◀─ check headers and body ◀─────┘
+ *
+ * `answer` runs these steps in order. It throws errors, and the entry point turns them into responses.
+ *
+ * Invariants: at most 1 KiB of an unauthenticated body is read. A stream ends when its token expires or is revoked.
+ */
+import type { IncomingMessage } from 'node:http';
+import { HearsayError } from '../../../crdts/error.ts';
+import type { Span, Spans } from '../../platform/telemetry/spans.ts';
+import type { ApiSpaces } from '../types/api-spaces.ts';
+import type { ApiStore } from '../types/api-store.ts';
+import { type Admission, callerFor, callerOf, checkMode, checkPrefix, hasEnded, OWNER } from './server/callers.ts';
+import { namesIntoPath } from './path-names.ts';
+import { type Reply, replyOf } from './reply.ts';
+import {
+  checkBody,
+  checkHeaders,
+  decodeBody,
+  parseTarget,
+  Query,
+  type RawBody,
+  STRANGERS_BODY_BYTES_MAX,
+} from './request.ts';
+import type { Body, Caller, Context, Headers, Route } from './route.ts';
+import { findRoute } from './routes.ts';
+import { spacesOf } from './routes/spaces.ts';
+import { answerInSpace } from './spaces/dispatch.ts';
+import { type Kind, Slot, Slots, STRANGER } from './server/slots.ts';
+
+/** How long waits for other members may continue after the node starts closing. Most finish sooner. */
+const FINISH_MS = 1_000;
+/** The interval between checks of the tokens of open streams. A check takes a few microseconds per stream. */
+const TOKENS_LOOK_MS = 1_000;
+
+const REMOVED_WARNING =
+  'This node was removed from its cluster. Writes will not reach other nodes until it is started with --rejoin.';
+
+/** A request in progress: its inputs, followed by the fields that the pipeline fills in. */
+export interface Visit {
+  readonly method: string;
+  readonly url: string;
+  readonly headers: Headers;
+  /** Identifies the caller. Null for an in-process call, which has full permissions and no limits. */
+  readonly request: IncomingMessage | null;
+  /** For a forwarded request, which has no `request`: the caller that the other member has authenticated. */
+  readonly forwardedFor?: Caller | undefined;
+  /** The token, if it is not in the headers. */
+  readonly bearer?: string | undefined;
+  readonly requestId: string;
+  /** The caller's trace context, replaced by the request's span once that starts. */
+  traceparent: string | undefined;
+  readonly beginMs: number;
+  /** Reads the body. Called once, if the route takes one. `bytesMax` lowers the size limit. */
+  readonly body: (bytesMax?: number) => SentBody | Promise<SentBody>;
+  /** Returns the signal that cancels waits. Only called after the request has a slot. */
+  readonly signal: () => AbortSignal;
+  /** Resolves when the earlier requests on this connection have finished. Undefined if there are none. */
+  readonly turn?: Promise<unknown> | undefined;
+  /** Headers for any response, including errors. They all go to `writeHead`, because `setHeader` is much slower. */
+  readonly told: Record<string, string>;
+
+  route?: Route;
+  span?: Span | null;
+  /** Must be returned to `slots` when the request ends. */
+  slot?: Slot;
+}
+
+/** An in-process caller passes parsed JSON. */
+type SentBody = RawBody | { readonly json: Body };
+
+export interface PipelineParts extends Pick<Context, 'leave' | 'metrics' | 'invitations' | 'userTokens'> {
+  readonly store: ApiStore;
+  readonly spaces: () => ApiSpaces | undefined;
+  readonly hasRules: boolean;
+  readonly admission: Admission;
+  readonly spans: Spans | null;
+  readonly isRemoved?: (() => boolean) | undefined;
+}
+
+export class Pipeline {
+  readonly slots = new Slots();
+  readonly #parts: PipelineParts;
+  readonly #context: Context;
+  #looks: NodeJS.Timeout | undefined;
+  #isClosing = false;
+
+  constructor(parts: PipelineParts) {
+    this.#parts = parts;
+    const { leave, metrics, invitations, userTokens, spaces } = parts;
+    this.#context = { leave, metrics, invitations, userTokens, spaces, isClosing: () => this.#isClosing };
+  }
+
+  get isClosing(): boolean {
+    return this.#isClosing;
+  }
+
+  async answer(visit: Visit): Promise<Reply> {
+    // A forwarded request carries this form too, because the holder may be older than this member.
+    const url = namesIntoPath(visit.url);
+    const target = parseTarget(url);
+    const { route, space, part } = findRoute(visit.method, target);
+    visit.route = route;
+    const caller = callerFor(this.#callerOf(visit, route), route, space);
+    checkMode(caller, route);
+    const query = new Query(target.query, route.query);
+    checkPrefix(caller, route, part, query);
+    const isForwarded = visit.forwardedFor !== undefined;
+    if (visit.request !== null || isForwarded) this.#letIn(visit, route, caller);
+    if (visit.turn !== undefined) await this.#waitFor(visit.turn, visit);
+    const { headers, signal, requestId, traceparent, told, slot } = visit;
+    checkHeaders(headers, route.headers);
+    const sent = route.body && (await visit.body(route.needs === 'nobody' ? STRANGERS_BODY_BYTES_MAX : undefined));
+    if (sent !== undefined && 'bytes' in sent && slot !== undefined) this.slots.holdBody(slot, sent.bytes.length);
+    const body = sent === undefined ? {} : 'json' in sent ? sent.json : decodeBody(sent);
+    if (route.body !== undefined) checkBody(body, route.body);
+    const { store, isRemoved, hasRules } = this.#parts;
+    const mayWrite = route.method !== 'GET' && (route.needs === 'write' || route.needs === 'admin');
+    if (mayWrite && isRemoved?.() === true) told['hearsay-warning'] = REMOVED_WARNING;
+    const context = this.#context;
+    const from = visit.request?.socket.remoteAddress ?? '';
+    const call = {
+      store,
+      space,
+      part,
+      query,
+      headers,
+      body,
+      signal,
+      caller,
+      from,
+      requestId,
+      traceparent,
+      told,
+      context,
+    };
+    if (route.scope !== 'space' || space === undefined) return replyOf(await route.handle(call), mediaOf(route));
+    const request = { spaces: spacesOf(call), space, route, call, slot, isForwarded, hasRules, url };
+    return replyOf(await answerInSpace({ ...request, body: () => sent && rawOf(sent) }), mediaOf(route));
+  }
+
+  /** Public routes, such as health checks, need no authentication and still respond during shutdown. */
+  #callerOf({ request, bearer, forwardedFor }: Visit, { needs }: Route): Caller {
+    if (needs === 'nobody') return OWNER;
+    // The fact tells a client that it may send a write to another node.
+    if (this.#isClosing) throw closing({ hasRun: false });
+    return request === null ? (forwardedFor ?? OWNER) : callerOf(request, this.#parts.admission, bearer);
+  }
+
+  /** Throws `Overloaded`. */
+  #letIn(visit: Visit, route: Route, caller: Caller): void {
+    visit.span = this.#beginSpan(visit, route);
+    visit.traceparent = visit.span?.traceparent ?? visit.traceparent;
+    const kind: Kind = route.answer.type === 'events' || route.answer.type === 'bytes' ? 'stream' : 'request';
+    // A stream that only reads can be resumed or repeated.
+    const isRevocable = kind === 'stream' && route.method === 'GET';
+    visit.slot =
+      route.needs === 'nobody' ? new Slot(kind, caller, STRANGER) : this.slots.take(kind, caller, isRevocable);
+    if (kind === 'stream' && caller.token !== null) {
+      this.#looks ??= setInterval(() => this.#endStreams(), TOKENS_LOOK_MS).unref();
+    }
+  }
+
+  /** Throws if the client disconnected during the wait. */
+  async #waitFor(turn: Promise<unknown>, { signal }: Visit): Promise<void> {
+    const isGone = signal();
+    await turn;
+    isGone.throwIfAborted();
+  }
+
+  /** Traces only authenticated JSON routes. A stream can last for days, and health checks run every second. */
+  #beginSpan({ beginMs, traceparent }: Visit, { method, path, needs, answer }: Route): Span | null {
+    const { spans } = this.#parts;
+    if (spans === null || needs === 'nobody' || answer.type !== 'json') return null;
+    const attributes = { 'http.request.method': method, 'http.route': path };
+    return spans.request(`${method} ${path}`, traceparent, { attributes, beginMs });
+  }
+
+  /** Ends streams whose token has expired or been revoked. */
+  #endStreams(): void {
+    let count = 0;
+    for (const slot of this.slots.all()) {
+      if (slot.kind !== 'stream' || slot.caller.token === null) continue;
+      if (hasEnded(slot.caller, this.#parts.admission.authority)) slot.abort();
+      else count++;
+    }
+    if (count > 0) return;
+    clearInterval(this.#looks);
+    this.#looks = undefined;
+  }
+
+  /** Ends streams, rejects new requests, and resolves when `underWay` has finished. Cancels waits after `FINISH_MS`. */
+  async close(underWay: Iterable<Promise<void>>): Promise<void> {
+    this.#isClosing = true;
+    clearInterval(this.#looks);
+    for (const slot of this.slots.all()) if (slot.kind === 'stream') slot.abort();
+    const impatience = setTimeout(() => {
+      for (const slot of this.slots.all()) slot.abort(closing());
+    }, FINISH_MS);
+    await Promise.all(underWay);
+    clearTimeout(impatience);
+  }
+}
+
+/** Also thrown by a write that waits for a quorum. The write is durable here and replicates now or after a restart. */
+export const closing = (facts?: { readonly hasRun: false }): HearsayError =>
+  new HearsayError(
+    'Closing',
+    'The node is shutting down. Use another node. Completed writes are kept and will replicate.',
+    facts,
+  );
+
+const rawOf = (sent: SentBody): RawBody =>
+  'json' in sent ? { media: 'application/json', isRaw: false, bytes: Buffer.from(JSON.stringify(sent.json)) } : sent;
+
+function mediaOf({ answer }: Route): string {
+  if (answer.type === 'json') return 'application/json';
+  return answer.type === 'events' ? 'text/event-stream' : answer.media;
+}

@@ -1,0 +1,162 @@
+/**
+ * The definition of a route: its inputs, required permission, response and handler. The same definition drives request
+ * validation (pipeline.ts) and /v1/openapi.json (openapi.ts). To add routes, export a list of them from a file in
+ * routes/ and add it to routes.ts.
+ */
+import type { Invitations } from '../../platform/auth/invitation.ts';
+import type { IssueOptions } from '../../platform/auth/issuer.ts';
+import type { Token, TokenClaims, TokenMode } from '../../platform/auth/token.ts';
+import type { ApiSpaces } from '../types/api-spaces.ts';
+import type { ApiStore } from '../types/api-store.ts';
+import type { Json } from './json.ts';
+import type { Parameters, Query } from './request.ts';
+import type { Schema } from './schema.ts';
+
+export interface Caller {
+  readonly mode: TokenMode;
+  /** The key prefixes that the caller may read. Null means all keys. */
+  readonly prefixes: readonly string[] | null;
+  /** Null if the request had no token. */
+  readonly token: TokenClaims | null;
+}
+
+/** Permission levels. Each includes the earlier ones. `nobody` marks a public route that is always available. */
+export const NEEDS = ['nobody', 'read', 'write', 'admin'] as const;
+export type Needs = (typeof NEEDS)[number];
+
+export interface Route {
+  readonly method: 'GET' | 'PUT' | 'POST' | 'DELETE';
+  /** A segment in braces is a parameter. `{name}` is a space, and `{key}` takes the rest of the path. openapi.ts lists them all. */
+  readonly path: string;
+  /**
+   * `space`: a data route that runs inside the space `{name}`. `spaces`: a route about spaces, to which a token's key
+   * prefixes do not apply. By default, a route belongs to the node or its default space.
+   */
+  readonly scope?: 'space' | 'spaces';
+  /** One line for the OpenAPI document. */
+  readonly summary: string;
+  readonly needs: Needs;
+  readonly query?: Parameters;
+  /** Lower-case names. They are validated like the query, but unknown headers are ignored. */
+  readonly headers?: Parameters;
+  /** The schema of the JSON body. If absent, no body is read. */
+  readonly body?: Schema;
+  readonly answer: AnswerShape;
+  /** The media types that the body, or else the response, can have besides JSON if the query has `raw`. */
+  readonly rawMedia?: readonly string[];
+  /** The route's error codes, in addition to `COMMON_CODES` in openapi.ts. */
+  readonly codes?: readonly string[];
+  /** Whether a write has the same effect without the earlier values. Only such a write may be stored as a hint. */
+  readonly isBlind?: (call: Call) => boolean;
+  /** An error that it throws becomes a problem+json response. */
+  readonly handle: (call: Call) => Answer | Promise<Answer>;
+}
+
+/** Whether a data route changes data. The other POST routes only inspect it. */
+export const isWrite = ({ needs, path }: Route): boolean => needs === 'write' || path.endsWith('/import');
+
+export type AnswerShape =
+  | { readonly type: 'json'; readonly schema: Schema; readonly headers?: Parameters }
+  /** Server-sent events, with the data schema for each event name. */
+  | { readonly type: 'events'; readonly events: Readonly<Record<string, Schema>> }
+  | { readonly type: 'bytes' | 'text'; readonly media: string; readonly description: string };
+
+export const json = (schema: Schema, headers?: Parameters): AnswerShape => ({
+  type: 'json',
+  schema,
+  ...(headers && { headers }),
+});
+
+/** A validated request. */
+export interface Call {
+  readonly store: ApiStore;
+  /** The path parameter: a key or an id. */
+  readonly part: string;
+  /** The path parameter `{name}`. */
+  readonly space: string | undefined;
+  /** True if `store` is a guest copy, which may lack everything that the space's holders have. */
+  readonly isHint?: boolean;
+  readonly query: Query;
+  readonly headers: Headers;
+  /**
+   * The caller may see only keys under its prefixes. Its permission for this route, key or prefix is already checked.
+   */
+  readonly caller: Caller;
+  /** The client's address. Empty for an in-process call. */
+  readonly from: string;
+  /** For logs and spans. Supplied by the client or generated. */
+  readonly requestId: string;
+  /** The trace context, in the format of the `traceparent` header. Undefined if there is none. */
+  readonly traceparent: string | undefined;
+  /** `{}` if the route takes no body. */
+  readonly body: Body;
+  /** Aborted when the client disconnects, or shortly after the node starts closing. */
+  readonly signal: () => AbortSignal;
+  /** Lower-case headers for any response, including errors. Routes may add to it. */
+  readonly told: Record<string, string>;
+  readonly context: Context;
+}
+
+/** Headers in the form that node:http uses. */
+export type Headers = Readonly<Record<string, string | readonly string[] | undefined>>;
+
+export type Body = Readonly<Record<string, unknown>>;
+
+/** What the node provides to the API besides the store. */
+export interface Context {
+  /**
+   * Leaves the cluster. Resolves to a function that stops the node after the response. Undefined disables `/v1/leave`.
+   */
+  readonly leave: Leave | undefined;
+  /** Returns the text of `/metrics`. Undefined disables the route. */
+  readonly metrics: (() => Promise<string>) | undefined;
+  /** Invitations to the node's web app. Undefined if there is no app or no cluster key. */
+  readonly invitations: Invitations | undefined;
+  /** Undefined if the store is not a running node. */
+  readonly userTokens: ApiUserTokens | undefined;
+  /** Returns undefined on a leaf. */
+  readonly spaces: () => ApiSpaces | undefined;
+  /** Returns true if the node is closing and serves only public routes. */
+  readonly isClosing: () => boolean;
+}
+
+export interface ApiUserTokens {
+  issue(options: IssueOptions): Token;
+  revoke(user: string): Promise<void>;
+}
+
+export type Leave = (options: {
+  readonly timeoutMs?: number | undefined;
+  readonly signal: AbortSignal;
+}) => Promise<() => void>;
+
+/** `headers` are added to the response's content type and length. */
+export type Answer =
+  | {
+      readonly json: Json | object;
+      readonly headers?: Readonly<Record<string, string>> | undefined;
+      /** Called after the response is sent. */
+      readonly after?: () => void;
+    }
+  /** Pulled one event at a time. The iterator is closed when the client disconnects. */
+  | { readonly events: AsyncIterable<ServerEvent> }
+  | { readonly bytes: AsyncIterable<Uint8Array>; readonly headers?: Readonly<Record<string, string>> | undefined }
+  | { readonly text: string }
+  /** `headers` must include the content type. */
+  | { readonly raw: Uint8Array; readonly headers: Readonly<Record<string, string>> }
+  /** A constant body, serialised once and sent to all clients from one buffer. */
+  | { readonly shared: Uint8Array };
+
+/** An event that carries only an id to resume from. */
+export const POSITION = 'position';
+
+export interface ServerEvent {
+  readonly event: string;
+  readonly data: Json | object;
+  /** Equal for equal data, so that an event sent to many streams is serialised once. */
+  readonly state?: string | undefined;
+  /** The position from which to resume after this event. It may be omitted if another event follows immediately. */
+  readonly id?: string | undefined;
+  /** The id must be sent, because the source has already omitted those of other events. */
+  readonly isIdKept?: boolean | undefined;
+}

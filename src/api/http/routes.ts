@@ -1,0 +1,131 @@
+/** The route table, and route lookup. */
+import { HearsayError } from '../../../crdts/error.ts';
+import { documentOf } from './openapi.ts';
+import type { Target } from './request.ts';
+import { json, type Route } from './route.ts';
+import { AGREED_ROUTES } from './routes/agreed.ts';
+import { AGREEMENT_ROUTES } from './routes/agreement.ts';
+import { GATEWAY_ROUTES } from './routes/agreement-gateway.ts';
+import { BACKUP_ROUTES, CARE_ROUTES, NODE_BACKUP_ROUTES } from './routes/maintenance.ts';
+import { CLUSTER_ROUTES } from './routes/cluster.ts';
+import { INSPECT_ROUTES } from './routes/inspect.ts';
+import { INVITATION_ROUTES } from './routes/invitations.ts';
+import { KEY_ROUTES } from './routes/keys.ts';
+import { LEAF_ROUTES } from './routes/leaves.ts';
+import { NODE_ROUTES } from './routes/node.ts';
+import { RIGHTS_ROUTE } from './routes/rights.ts';
+import { inSpace, SPACES_ROUTES } from './routes/spaces.ts';
+import { USAGE_ROUTES } from './routes/usage.ts';
+import { RESOLVE_ROUTE } from './routes/resolve.ts';
+import { USER_TOKEN_ROUTES } from './routes/user-tokens.ts';
+
+let document: Uint8Array | undefined;
+
+const DOCUMENT_ROUTE: Route = {
+  method: 'GET',
+  path: '/v1/openapi.json',
+  summary: 'Get this OpenAPI document',
+  needs: 'nobody',
+  answer: json({ type: 'object' }),
+  // Cached, because the route is public and the document is about 200 kB.
+  handle: () => ({ shared: (document ??= Buffer.from(`${JSON.stringify(documentOf(ROUTES))}\n`)) }),
+};
+
+/** The routes that every named space has too. */
+const DATA_ROUTES = [...KEY_ROUTES, RESOLVE_ROUTE, ...INSPECT_ROUTES, ...CARE_ROUTES, ...BACKUP_ROUTES];
+
+export const ROUTES: readonly Route[] = [
+  ...KEY_ROUTES,
+  RESOLVE_ROUTE,
+  ...AGREED_ROUTES,
+  ...AGREEMENT_ROUTES,
+  ...GATEWAY_ROUTES,
+  ...INSPECT_ROUTES,
+  ...CLUSTER_ROUTES,
+  RIGHTS_ROUTE,
+  ...USAGE_ROUTES,
+  ...USER_TOKEN_ROUTES,
+  ...INVITATION_ROUTES,
+  ...LEAF_ROUTES,
+  ...NODE_ROUTES,
+  ...CARE_ROUTES,
+  ...NODE_BACKUP_ROUTES,
+  ...SPACES_ROUTES,
+  ...DATA_ROUTES.map(inSpace),
+  DOCUMENT_ROUTE,
+];
+
+interface Pattern {
+  readonly segments: readonly string[];
+  readonly route: Route;
+}
+
+const PATTERNS: readonly Pattern[] = ROUTES.map((route) => ({ segments: route.path.slice(1).split('/'), route }));
+
+/** The patterns by their second segment, which is never a parameter. */
+const PATTERNS_BY_SEGMENT = new Map(
+  PATTERNS.map(({ segments: [, second] }) => [second, PATTERNS.filter(({ segments }) => segments[1] === second)]),
+);
+
+/** Carries the path's methods for the `allow` header. */
+export class MethodNotAllowed extends HearsayError {
+  readonly allowed: readonly string[];
+
+  constructor(allowed: readonly string[]) {
+    super('MethodNotAllowed', `Method not allowed. This route accepts ${allowed.join(', ')}.`);
+    this.allowed = allowed;
+  }
+}
+
+export interface Found {
+  readonly route: Route;
+  /** The path parameter `{name}`. */
+  readonly space: string | undefined;
+  /** The other path parameter. */
+  readonly part: string;
+}
+
+/** Throws `RouteUnknown`, `MethodNotAllowed`. */
+export function findRoute(method: string, { segments }: Target): Found {
+  const here = (PATTERNS_BY_SEGMENT.get(segments[1]) ?? [])
+    .filter((pattern) => isMatch(pattern, segments))
+    .map(({ route }) => route);
+  if (here.length === 0) throw unknown('See /v1/openapi.json for all routes, or try /v1/status.');
+  // HEAD runs the GET route, and node:http omits the body. That would be useless for a stream.
+  const isMet = (each: Route): boolean =>
+    each.method === method ||
+    (method === 'HEAD' && each.method === 'GET' && (each.answer.type === 'json' || each.answer.type === 'text'));
+  const route = here.find(isMet);
+  if (route === undefined) throw new MethodNotAllowed(here.map((each) => each.method));
+  const space = route.scope === undefined ? undefined : segments[2];
+  const rest = segments.slice(space === undefined ? 2 : 4);
+  return { route, space, part: route.path.endsWith('/{key}') ? keyOf(rest) : (rest[0] ?? '') };
+}
+
+const unknown = (hint: string): HearsayError => new HearsayError('RouteUnknown', `No route matches this path. ${hint}`);
+
+/** Returns true if the path belongs to the API. All of /v1 is reserved for future routes. */
+export const isOfApi = (segments: readonly string[]): boolean =>
+  segments[0] === 'v1' || PATTERNS.some((pattern) => isMatch(pattern, segments));
+
+function isMatch({ segments: pattern }: Pattern, segments: readonly string[]): boolean {
+  // A key takes the rest of the path, so no route can have a segment after its key.
+  const hasSlashes = segments.length > pattern.length && pattern.at(-1) === '{key}';
+  if (pattern.length !== segments.length && !hasSlashes) return false;
+  return pattern.every((part, i) =>
+    part.startsWith('{') ? segments[i] !== '' || (hasSlashes && part === '{key}') : part === segments[i],
+  );
+}
+
+/**
+ * Returns the key for the rest of a path. A leading `~` is dropped. This escapes the keys that cannot be a URL segment: the
+ * empty key (`~`), and `.` and `..` (`~.`, `~..`), which clients normalise away. The key `~a` is written `~~a`.
+ *
+ * Every slash is part of the key. `a/../b` is refused, because a client or proxy may or may not change it to `b`.
+ */
+function keyOf(segments: readonly string[]): string {
+  if (segments.length > 1 && segments.some((segment) => segment === '.' || segment === '..'))
+    throw unknown('If a key has . or .. between slashes, write each / as %2F.');
+  const text = segments.join('/');
+  return text.startsWith('~') ? text.slice(1) : text;
+}

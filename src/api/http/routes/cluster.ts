@@ -1,0 +1,274 @@
+/** Cluster routes: status, membership, leaving and tokens. */
+import { HearsayError } from '../../../../crdts/error.ts';
+import { parseToken, TOKEN_MODES, type TokenMode } from '../../../platform/auth/token.ts';
+import { REPORT, statusOf } from '../agreement/report.ts';
+import { type Answer, type Call, json, type Route } from '../route.ts';
+import {
+  BOOLEAN,
+  COUNT,
+  ID,
+  integer,
+  list,
+  NUMBER,
+  object,
+  oneOf,
+  orNull,
+  type Schema,
+  table,
+  TEXT,
+} from '../schema.ts';
+import { SPACES_SUMMARY } from './spaces.ts';
+
+const ROLE = oneOf('member', 'leaf');
+const LINK_STATE = oneOf('hello', 'comparing', 'syncing', 'equal');
+const COUNTS = table(COUNT);
+
+const PEER = object(
+  {
+    state: orNull(oneOf('alive', 'suspect', 'down')),
+    phi: orNull(NUMBER),
+    silenceS: orNull(NUMBER),
+    reason: orNull(TEXT),
+    link: orNull(LINK_STATE),
+    eventsToSend: orNull(COUNT),
+    eventsToReceive: orNull(COUNT),
+    secondsSinceEqual: orNull(NUMBER),
+    bytesSent: COUNT,
+    bytesReceived: COUNT,
+  },
+  { title: 'Peer', description: 'Another member, as seen from this node.' },
+);
+
+const MEMBER = object(
+  {
+    node: ID,
+    name: TEXT,
+    role: ROLE,
+    incarnation: COUNT,
+    status: oneOf('joining', 'up', 'leaving', 'left', 'removed'),
+    addresses: list(TEXT),
+    isSelf: BOOLEAN,
+    isCurrent: BOOLEAN,
+    peer: orNull(PEER),
+  },
+  { title: 'Member' },
+);
+
+const LINK = object(
+  {
+    link: COUNT,
+    state: LINK_STATE,
+    node: orNull(ID),
+    name: orNull(TEXT),
+    role: orNull(ROLE),
+    eventsToSend: COUNT,
+    eventsToReceive: COUNT,
+    bytesSent: COUNT,
+    bytesReceived: COUNT,
+    clockSkewMs: orNull(NUMBER),
+  },
+  { title: 'Link' },
+);
+
+const TARGET = object({
+  node: orNull(ID),
+  state: oneOf('linked', 'dialling', 'waiting', 'idle'),
+  sources: list(TEXT),
+  addresses: list(TEXT),
+  failures: COUNT,
+  lastError: orNull(TEXT),
+  refusal: orNull(TEXT),
+  nextAttemptMs: orNull(NUMBER),
+});
+
+const STATUS: Schema = object(
+  {
+    cluster: orNull(ID),
+    node: ID,
+    name: TEXT,
+    role: ROLE,
+    actor: orNull(TEXT),
+    fingerprint: TEXT,
+    clock: { ...TEXT, description: 'A hash of the clock. Equal hashes mean equal clocks.' },
+    actors: COUNT,
+    hasResidue: BOOLEAN,
+    wentBack: BOOLEAN,
+    clockTrouble: orNull(object({ kind: oneOf('unset', 'set back', 'future writes'), offsetMs: orNull(NUMBER) })),
+    members: list(MEMBER),
+    isReturning: BOOLEAN,
+    isRemoved: BOOLEAN,
+    blockedBy: list(ID),
+    sync: orNull(oneOf('in sync', 'catching up', 'cut off')),
+    links: list(LINK),
+    counts: COUNTS,
+    state: oneOf('open', 'failed', 'closing', 'closed', 'read-only'),
+    failure: orNull(object({ code: TEXT, message: TEXT })),
+    storage: object({ kind: TEXT, dir: orNull(TEXT), pendingBytes: COUNT }),
+    listening: orNull(object({ host: TEXT, port: COUNT })),
+    isReady: BOOLEAN,
+    'leaf?': object(
+      { onlyHere: COUNT, savedOn: COUNT, offlineSinceMs: orNull(COUNT) },
+      {
+        description:
+          'Present on a leaf. `onlyHere`: writes that no member is known to have. `savedOn`: members that have all writes. `offlineSinceMs`: since when no member has been connected.',
+      },
+    ),
+    'spaceLeaves?': object(
+      { attached: COUNT, relayed: COUNT },
+      {
+        description:
+          'Present while spaces are enabled: the leaves that sync with a space here, and those that this member relays.',
+      },
+    ),
+    peers: object({
+      targets: list(TARGET),
+      dialling: COUNT,
+      refusedTargets: COUNT,
+      refusedAddresses: COUNT,
+      refusedSightings: COUNT,
+      refusedProofs: orNull(COUNTS),
+      discovery: orNull({ type: 'object' }),
+      swarmConnections: orNull(COUNT),
+    }),
+    refused: COUNTS,
+    'agreement?': REPORT,
+    'spaces?': SPACES_SUMMARY,
+  },
+  { title: 'Status', description: 'The status of the node: `StoreStatus` in the library.' },
+);
+
+/** Handing over a full disk of spaces can take days. */
+const LEAVE_MS_MAX = 7 * 86_400_000;
+
+const PREFIXES: Schema = {
+  ...list(TEXT),
+  description: '1–100 key prefixes. The default, the empty prefix, covers all keys.',
+};
+const EXPIRY: Schema = {
+  type: ['number', 'null'],
+  description: 'Expiry time in milliseconds since 1970. The default, null, means never.',
+};
+const MODE = oneOf(...TOKEN_MODES);
+
+export const CLUSTER_ROUTES: readonly Route[] = [
+  {
+    method: 'GET',
+    path: '/v1/status',
+    summary: 'Get the status of the node',
+    needs: 'read',
+    answer: json(STATUS),
+    handle: (call) => ({ json: statusOf(call) }),
+  },
+  {
+    method: 'GET',
+    path: '/v1/members',
+    summary: 'List current and former members, as seen from this node',
+    needs: 'read',
+    answer: json(object({ items: list(MEMBER) })),
+    handle: ({ store }) => ({ json: { items: store.status().members } }),
+  },
+  {
+    method: 'GET',
+    path: '/v1/topology',
+    summary: 'List the members that each connected member cannot reach',
+    needs: 'read',
+    answer: json(object({ items: list(object({ node: ID, unreachable: list(ID) })) })),
+    handle: async ({ store }) => ({ json: await store.inspect().topology() }),
+  },
+  {
+    method: 'DELETE',
+    path: '/v1/members/{node}',
+    summary: 'Remove a member permanently',
+    needs: 'admin',
+    query: { force: { schema: BOOLEAN, description: 'Remove the member even if it is connected.' } },
+    answer: json(object({ node: ID, status: oneOf('removed') })),
+    codes: ['AgreementRefused', 'MemberAlive', 'MemberUnknown', 'RemoveSelf', 'StorageReadOnly'],
+    handle: removeMember,
+  },
+  {
+    method: 'POST',
+    path: '/v1/leave',
+    summary: 'Leave the cluster: respond once the other members have all data, then stop the node',
+    needs: 'admin',
+    body: object({ 'timeoutMs?': integer(1, LEAVE_MS_MAX) }),
+    answer: json(object({ node: ID, status: oneOf('left') })),
+    codes: ['AgreementRefused', 'NoMajority', 'LeaveFailed', 'Leaving'],
+    handle: leaveCluster,
+  },
+  {
+    method: 'GET',
+    path: '/v1/tokens',
+    summary: 'List tokens, without their secrets',
+    needs: 'admin',
+    answer: json(
+      object({
+        items: list(
+          object({
+            id: TEXT,
+            name: TEXT,
+            mode: MODE,
+            prefixes: list(TEXT),
+            expiresMs: orNull(NUMBER),
+            createdMs: NUMBER,
+            isRevoked: BOOLEAN,
+          }),
+        ),
+      }),
+    ),
+    handle: ({ store }) => ({ json: { items: store.tokens() } }),
+  },
+  {
+    method: 'POST',
+    path: '/v1/tokens',
+    summary: 'Create a token; only this response contains its secret',
+    needs: 'admin',
+    body: object({
+      name: { ...TEXT, description: 'A human-readable label.' },
+      mode: MODE,
+      'prefixes?': PREFIXES,
+      'expiresMs?': EXPIRY,
+    }),
+    answer: json(object({ token: TEXT, id: TEXT, name: TEXT, mode: MODE, prefixes: list(TEXT), expiresMs: EXPIRY })),
+    codes: ['InvalidToken', 'KeyMissing', 'StorageReadOnly', 'TooManyTokens'],
+    handle: makeToken,
+  },
+  {
+    method: 'DELETE',
+    path: '/v1/tokens/{id}',
+    summary: 'Revoke a token',
+    needs: 'admin',
+    answer: json(object({ id: TEXT, isRevoked: BOOLEAN })),
+    codes: ['InvalidToken', 'StorageReadOnly'],
+    handle: revokeToken,
+  },
+];
+
+async function removeMember({ store, part, query }: Call): Promise<Answer> {
+  await store.remove(part, { isForced: query.flag('force') });
+  return { json: { node: part, status: 'removed' } };
+}
+
+async function leaveCluster({ store, body, signal, context: { leave } }: Call): Promise<Answer> {
+  if (leave === undefined) throw new HearsayError('RouteUnknown', 'This node is not in a cluster that it can leave.');
+  const { node } = store.status();
+  const after = await leave({ timeoutMs: body['timeoutMs'] as number | undefined, signal: signal() });
+  return { json: { node, status: 'left' }, after };
+}
+
+interface TokenBody {
+  readonly name: string;
+  readonly mode: TokenMode;
+  readonly prefixes?: readonly string[];
+  readonly expiresMs?: number | null;
+}
+
+async function makeToken({ store, body }: Call): Promise<Answer> {
+  const { name, mode, prefixes = [''], expiresMs = null } = body as unknown as TokenBody;
+  const token = await store.createToken({ name, mode, prefixes, expiresMs });
+  return { json: { token, id: parseToken(token).claims.id, name, mode, prefixes, expiresMs } };
+}
+
+async function revokeToken({ store, part }: Call): Promise<Answer> {
+  await store.revokeToken(part);
+  return { json: { id: part, isRevoked: true } };
+}

@@ -1,0 +1,52 @@
+/**
+ * Invitation routes. An invitation lets a user open this node's web app on another device, and the page exchanges it
+ * for a token.
+ */
+import { HearsayError } from '../../../../crdts/error.ts';
+import { NAME_CHARS_MAX } from '../../../core/protocol/messages.ts';
+import type { Invitations } from '../../../platform/auth/invitation.ts';
+import { type Answer, type Call, type Context, json, type Route } from '../route.ts';
+import { NUMBER, object, TEXT } from '../schema.ts';
+
+export const INVITATION_ROUTES: readonly Route[] = [
+  {
+    method: 'POST',
+    path: '/v1/invitations',
+    summary: "Create an invitation to this node's web app: a single-use code that is valid for a day",
+    needs: 'admin',
+    body: object({}),
+    answer: json(object({ code: TEXT, expiresMs: NUMBER })),
+    codes: ['AppMissing'],
+    handle: ({ context }) => ({ json: invitationsOf(context).create() }),
+  },
+  {
+    method: 'POST',
+    path: '/v1/invitations/redeem',
+    summary: 'Exchange an invitation for a write token; this uses up the invitation',
+    needs: 'nobody',
+    body: object({
+      code: { ...TEXT, description: 'The code (hi1_…) that follows #invite= in the URL.' },
+      'name?': { ...TEXT, maxLength: NAME_CHARS_MAX, description: 'The name of the token in the token list.' },
+    }),
+    answer: json(object({ token: TEXT })),
+    codes: ['AppMissing', 'InvitationRefused', 'StorageClosed', 'StorageFailed', 'TooManyTokens', 'TooManyTries'],
+    handle: redeem,
+  },
+];
+
+function invitationsOf({ invitations }: Context): Invitations {
+  if (invitations !== undefined) return invitations;
+  const text = 'Invitations need a web app and a cluster key, and this node lacks one of them. Start it with --serve.';
+  throw new HearsayError('AppMissing', text);
+}
+
+async function redeem({ store, body, from, context }: Call): Promise<Answer> {
+  const { code, name = 'invited' } = body as { readonly code: string; readonly name?: string };
+  const giveBack = invitationsOf(context).use(code, from);
+  try {
+    return { json: { token: await store.createToken({ name, mode: 'write', prefixes: [''], expiresMs: null }) } };
+  } catch (error) {
+    giveBack();
+    throw error;
+  }
+}

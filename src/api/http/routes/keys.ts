@@ -1,0 +1,475 @@
+/** Data routes: read, write, list, watch, and report which members hold a key. */
+import { HearsayError } from '../../../../crdts/error.ts';
+import type { Place } from '../../../../crdts/handles.ts';
+import type { TypeName } from '../../../../crdts/path.ts';
+import { Refusal } from '../../../core/quorum/operations.ts';
+import { documentsAt } from '../data/document-reader.ts';
+import type { Writes, Written } from '../../types/api-store.ts';
+import {
+  DEMAND_CODES,
+  OPERATION_HEADER,
+  READ_HEADERS,
+  READ_PARAMETERS,
+  reading,
+  SESSION_ANSWER,
+  SESSION_HEADER,
+  WRITE_HEADERS,
+  WRITE_PARAMETERS,
+  writing,
+} from '../demands.ts';
+import { TTL_LEFT, ttlField } from '../data/expiry.ts';
+import { fromAnswer, type Json, toJson } from '../json.ts';
+import { type AskedType, KINDS, kindsField, listIn, storedType, withoutList } from '../data/kinds.ts';
+import { CONTENT_PARAMETERS, listContents, listKeys } from '../data/listing.ts';
+import { RAW_MEDIA, rawAnswer } from '../data/raw.ts';
+import { invalidRequest, type Parameters } from '../request.ts';
+import { type Answer, type Body, type Call, json, type Route } from '../route.ts';
+import { BOOLEAN, COUNT, ID, list, NUMBER, object, orNull, type Schema, TEXT } from '../schema.ts';
+import {
+  type Address,
+  ASKED_TYPE,
+  conflictsOf,
+  hasElement,
+  OPERATION_BODY,
+  operate,
+  placeAt,
+  PUT_BODY,
+  put,
+  isContainer,
+  isSet,
+  readOne,
+  remove,
+  tooLarge,
+  TYPE,
+  VALUE,
+} from '../data/values.ts';
+import { watchEvents } from '../streams/watching.ts';
+import { putMap } from '../data/whole-map.ts';
+
+/** Parameters that select a value within a key. */
+export const PLACE_PARAMETERS = {
+  type: { schema: ASKED_TYPE, description: 'The type to access. One key can hold values of several types.' },
+  field: { schema: list(TEXT), description: 'A field of the map under the key. Repeat it to reach nested maps.' },
+} satisfies Parameters;
+
+/** The response fields that identify a place. */
+export const PLACE_FIELDS = { key: TEXT, 'fields?': list(TEXT) };
+
+const NEXT: Schema = { ...orNull(TEXT), description: 'The `after` value for the next page, or null on the last page.' };
+
+export const pageOf = (item: Schema): Schema => object({ items: list(item), next: NEXT });
+
+const TYPED_VALUE = { type: ASKED_TYPE, 'kinds?': KINDS, value: VALUE, 'conflicts?': list(VALUE), 'ttlMs?': TTL_LEFT };
+
+const READ_ANSWER: Schema = {
+  title: 'Read',
+  anyOf: [
+    object(
+      { ...PLACE_FIELDS, values: list(object(TYPED_VALUE)) },
+      { description: 'Without `type`: the values of all types.' },
+    ),
+    object({ ...PLACE_FIELDS, ...TYPED_VALUE }, { description: 'With `type`.' }),
+    object(
+      { ...PLACE_FIELDS, type: TYPE, element: VALUE, value: BOOLEAN, 'ttlMs?': TTL_LEFT },
+      { description: 'With `element`.' },
+    ),
+    object(
+      { ...PLACE_FIELDS, type: ASKED_TYPE, items: list({}), next: NEXT },
+      {
+        description:
+          'A page of items: the elements of a set, { field, type, kinds?, value? } for a map, or { id, value? } for a list.',
+      },
+    ),
+  ],
+};
+
+const WRITTEN = object(
+  {
+    ...PLACE_FIELDS,
+    'type?': ASKED_TYPE,
+    'value?': VALUE,
+    dots: list(TEXT),
+    'acknowledged?': list(ID),
+    'isSloppy?': BOOLEAN,
+  },
+  {
+    title: 'Written',
+    description:
+      '`value` is the sum of a counter. `acknowledged` is present if the request had `w`, and `isSloppy` if it had `sloppy`.',
+  },
+);
+
+const CHANGE = object(
+  { ...PLACE_FIELDS, type: TYPE, 'element?': VALUE, isPresent: BOOLEAN, 'value?': VALUE, 'isDamaged?': BOOLEAN },
+  {
+    title: 'Change',
+    description: 'The latest state of a changed value. `isPresent` is false if it was deleted, removed or expired.',
+  },
+);
+
+const DOCUMENT = object(
+  {
+    kind: TEXT,
+    bytes: COUNT,
+    chunks: COUNT,
+    changedMs: { type: 'integer' },
+    'text?': TEXT,
+    'value?': VALUE,
+  },
+  {
+    title: 'Document',
+    description: '`text` is present if the document contains only one text. `value` has all contents by name.',
+  },
+);
+
+const WRITE = {
+  path: '/v1/keys/{key}',
+  needs: 'write',
+  query: { ...PLACE_PARAMETERS, ...WRITE_PARAMETERS },
+  headers: WRITE_HEADERS,
+  answer: json(WRITTEN, SESSION_ANSWER),
+} as const;
+
+const WRITE_CODES = [
+  ...DEMAND_CODES,
+  'BatchTooLarge',
+  'WriteRefused',
+  'InvalidValue',
+  'Leaving',
+  'OperationPending',
+  'OutsideInterests',
+  'PathTooLong',
+  'RecordDamaged',
+  'StorageFull',
+];
+const VALUE_CODES = ['ClockWrong', 'InvalidTtl', 'ValueTooDeep', 'ValueTooLarge'];
+
+export const KEY_ROUTES: readonly Route[] = [
+  {
+    method: 'GET',
+    path: '/v1/keys',
+    summary: 'List a page of keys, with one item for each type under a key',
+    needs: 'read',
+    query: {
+      prefix: { schema: TEXT, description: 'Only keys that begin with this prefix.' },
+      ...CONTENT_PARAMETERS,
+      sizes: { schema: BOOLEAN, description: 'Include sizes, counting up to 1,000 records per item.' },
+    },
+    answer: json(
+      pageOf(
+        object({
+          key: TEXT,
+          type: TYPE,
+          'kinds?': KINDS,
+          'value?': VALUE,
+          'records?': COUNT,
+          'bytes?': COUNT,
+          'isMore?': BOOLEAN,
+          'isDamaged?': BOOLEAN,
+        }),
+      ),
+    ),
+    codes: ['PathTooLong', 'InvalidValue', 'RecordDamaged'],
+    handle: async (call) => ({ json: await listKeys(call) }),
+  },
+  {
+    method: 'GET',
+    path: '/v1/keys/{key}',
+    summary: 'Read a key, or part of it',
+    needs: 'read',
+    query: {
+      ...PLACE_PARAMETERS,
+      element: { schema: VALUE, isJson: true, description: 'An element as JSON. Tests whether the set contains it.' },
+      ...CONTENT_PARAMETERS,
+      ...READ_PARAMETERS,
+      raw: {
+        schema: BOOLEAN,
+        description: 'Return only the value: text as text/plain, bytes as they are, others as JSON.',
+      },
+    },
+    headers: READ_HEADERS,
+    rawMedia: RAW_MEDIA,
+    answer: json(READ_ANSWER, SESSION_ANSWER),
+    codes: [
+      ...DEMAND_CODES,
+      'AnswerTooLarge',
+      'InvalidJson',
+      'InvalidValue',
+      'ItemUnknown',
+      'NotFound',
+      'OutsideInterests',
+      'PathTooLong',
+      'RecordDamaged',
+      'ValueTooDeep',
+    ],
+    handle: read,
+  },
+  {
+    ...WRITE,
+    method: 'PUT',
+    summary: 'Set a register (the default type), turn a flag on or off, or write a whole map',
+    query: {
+      ...WRITE.query,
+      raw: { schema: BOOLEAN, description: 'The body is the value itself: text, bytes or JSON, by its content type.' },
+      ttlMs: { schema: NUMBER, description: 'With `raw`: the time to live in milliseconds.' },
+      merge: { schema: BOOLEAN, description: 'With `type=map`: keep the fields that the object does not name.' },
+    },
+    rawMedia: RAW_MEDIA,
+    body: PUT_BODY,
+    codes: [...WRITE_CODES, ...VALUE_CODES],
+    isBlind: isBlindPut,
+    handle: (call) => change(call, (place, type) => write(place, type, call)),
+  },
+  {
+    ...WRITE,
+    method: 'POST',
+    summary: 'Add to a counter or set, remove from a set, or change a list',
+    body: OPERATION_BODY,
+    codes: [...WRITE_CODES, ...VALUE_CODES, 'InvalidAmount', 'ItemUnknown'],
+    isBlind: ({ query, body }) => body['op'] === 'add' && ['counter', 'set'].includes(query.text('type') ?? ''),
+    handle: (call) => change(call, applyOperation),
+  },
+  {
+    ...WRITE,
+    method: 'DELETE',
+    summary: 'Delete the values of all types, or of one type',
+    codes: WRITE_CODES,
+    handle: (call) => change(call, erase),
+  },
+  {
+    method: 'GET',
+    path: '/v1/watch',
+    summary: 'Stream changes; resume with the last event id',
+    needs: 'read',
+    query: {
+      prefix: { schema: TEXT, description: 'Only keys that begin with this prefix.' },
+      since: {
+        schema: TEXT,
+        description: 'The last event id received, or `start` to list all existing data first. Default: from now on.',
+      },
+    },
+    headers: {
+      'last-event-id': {
+        schema: TEXT,
+        description: 'Like `since`, and overrides it. Browsers send it when they reconnect.',
+      },
+    },
+    answer: { type: 'events', events: { change: CHANGE, 'listing-begins': object({}), 'listing-ends': object({}) } },
+    codes: ['InvalidClock', 'InvalidValue', 'PathTooLong', 'StorageReadOnly'],
+    handle: watch,
+  },
+  {
+    method: 'GET',
+    path: '/v1/documents/{key}',
+    summary: 'Read the Yjs, Automerge and other documents under a key, decoded if the node has the library',
+    needs: 'read',
+    query: { field: PLACE_PARAMETERS.field, ...READ_PARAMETERS },
+    headers: READ_HEADERS,
+    answer: json(object({ ...PLACE_FIELDS, items: list(DOCUMENT) }), SESSION_ANSWER),
+    codes: [...DEMAND_CODES, 'InvalidValue', 'OutsideInterests', 'PathTooLong', 'RecordDamaged'],
+    handle: readDocuments,
+  },
+  {
+    method: 'GET',
+    path: '/v1/copies/{key}',
+    summary: 'List the members that are known to store everything under a key durably',
+    needs: 'read',
+    answer: json(object({ key: TEXT, events: { type: 'integer' }, holders: list(ID), missing: list(ID) })),
+    codes: ['InvalidValue', 'PathTooLong', 'RecordDamaged', 'StorageReadOnly'],
+    handle: ({ store, part }) => ({ json: { key: part, ...store.copies(part) } }),
+  },
+];
+
+const addressOf = ({ part, query }: Call): Address => ({ key: part, fields: query.all('field') });
+
+/** Identifies the place in a response. `fields` is omitted if empty. */
+const named = ({ key, fields }: Address): { key: string; fields?: readonly string[] } =>
+  fields.length === 0 ? { key } : { key, fields };
+
+async function read(call: Call): Promise<Answer> {
+  const address = addressOf(call);
+  const isRaw = call.query.flag('raw');
+  if (isRaw && isPaged(call))
+    throw invalidRequest("'raw' returns a whole value and cannot be combined with paging parameters.");
+  const answer = await reading(call, address.key, (places) => readFrom(placeAt(places, address), address, call));
+  return isRaw && 'json' in answer ? rawAnswer(answer.json as object) : answer;
+}
+
+const isPaged = ({ query }: Call): boolean => Object.keys(CONTENT_PARAMETERS).some((name) => query.has(name));
+
+function readDocuments(call: Call): Promise<Answer> {
+  const address = addressOf(call);
+  return reading(call, address.key, async (places) => ({
+    ...named(address),
+    items: await documentsJson(placeAt(places, address)),
+  }));
+}
+
+async function documentsJson(place: Place<Writes>): Promise<object[]> {
+  const documents = await documentsAt(place);
+  return documents.map(({ value, ...rest }) => ({ ...rest, ...(value !== undefined && { value: toJson(value) }) }));
+}
+
+async function readFrom(place: Place<Writes>, address: Address, call: Call): Promise<Json | object> {
+  const { query } = call;
+  const type = query.text<AskedType>('type');
+  const element = query.text('element');
+  if (isPaged(call)) {
+    if (element !== undefined)
+      throw invalidRequest("'element' tests one element and cannot be combined with paging parameters.");
+    return { ...named(address), type: type ?? null, ...(await listContents(call, address, type)) };
+  }
+  if (element !== undefined) {
+    const found = hasElement(place, type, element);
+    const ttl = found.value && isSet(type) && ttlField(place, type, fromAnswer(found.element));
+    return { ...named(address), type: type ?? null, ...found, ...ttl };
+  }
+  if (type === undefined) return readAll(place, address, call);
+  if (type === 'list') return { ...named(address), type, value: await readWhole(address, type, call) };
+  if (type === 'document') {
+    const documents = await documentsJson(place);
+    if (documents.length === 0) throw notFound(address, type);
+    return { ...named(address), type, value: documents };
+  }
+  const value = isContainer(type) ? await readWhole(address, type, call) : readOne(place, type);
+  if (value === undefined) throw notFound(address, type);
+  return { ...named(address), type, value, ...kindsField(() => place, type), ...detailsOf(place, type, value) };
+}
+
+/** Reads everything at a place, one item per type. */
+async function readAll(place: Place<Writes>, address: Address, { store }: Call): Promise<object> {
+  const things = await store.inspect().things(address.key, { fields: address.fields });
+  if (things.length === 0) throw notFound(address);
+  const values = things.flatMap(({ type, value }): object[] => {
+    if (value === undefined) throw tooLarge(type);
+    const kinds = kindsField(() => place, type)?.kinds;
+    if (kinds?.includes('list') !== true || Array.isArray(value))
+      return [{ type, value: toJson(value), ...(kinds && { kinds }), ...detailsOf(place, type, value) }];
+    // Return the list separately. In one object with other fields, its internal field names would show.
+    const others = kinds.filter((kind) => kind !== 'list');
+    return [
+      { type, value: toJson(withoutList(value)), ...(others.includes('document') && { kinds: others }) },
+      { type: 'list', value: toJson(listIn(value)) },
+    ];
+  });
+  return { ...named(address), values };
+}
+
+async function readWhole({ key, fields }: Address, type: AskedType, { store, signal }: Call): Promise<Json> {
+  const value = await store.inspect().whole(key, { fields, type: storedType(type), signal: signal() });
+  if (value === undefined) throw tooLarge(type);
+  return toJson(type === 'list' ? listIn(value) : value);
+}
+
+function detailsOf(place: Place<Writes>, type: TypeName, value: unknown): { conflicts?: Json; ttlMs?: number } {
+  const conflicts = type === 'register' ? conflictsOf(place) : undefined;
+  const isOff = type !== 'register' && value === false;
+  return { ...(conflicts && { conflicts }), ...(!isOff && ttlField(place, type)) };
+}
+
+interface Change {
+  readonly written: Writes;
+  readonly type: AskedType | undefined;
+  /** An extra value for the response. */
+  readonly value?: Json | undefined;
+}
+
+/** Clients time out after 30 s of silence. */
+const PATIENCE_MS = 20_000;
+
+/**
+ * Waits for the write. If a large removal takes longer than `PATIENCE_MS`, resolves once it is certain to complete.
+ * Reads already hide the removed data, but the removal has no dots to report yet.
+ */
+async function patiently(written: Writes): Promise<Written> {
+  if (written.noted === undefined) return written;
+  let timer: NodeJS.Timeout | undefined;
+  const tooLong = new Promise<void>((resolve) => {
+    timer = setTimeout(resolve, PATIENCE_MS);
+  }).then(written.noted);
+  try {
+    return await Promise.race([written, tooLong.then(() => ({ dots: [], acknowledged: [] }))]);
+  } finally {
+    clearTimeout(timer);
+  }
+}
+
+/** The most dots that one batch can have. */
+const DOTS_MAX = 10_000;
+
+/** Synchronous, so that its reads and writes see the same state. */
+type Act = (place: Place<Writes>, type: AskedType | undefined, body: Body) => Change;
+
+/** The steps shared by all writes. */
+function change(call: Call, act: Act): Promise<Answer> {
+  const address = addressOf(call);
+  return writing(call, async (places) => {
+    const { written, type, value } = changeOnce(call, placeAt(places, address), act);
+    const isAsked = call.query.has('w') || call.headers[SESSION_HEADER] !== undefined;
+    const receipt = await (isAsked ? written : patiently(written));
+    const dots = receipt.latest?.(DOTS_MAX) ?? receipt.dots;
+    // If a write waited for no other member, the local copy satisfied the quorum.
+    const isOwnEnough = receipt.acknowledged.length === 0 && dots.length > 0;
+    return {
+      ...named(address),
+      ...(type && { type }),
+      // A guest copy does not know the counter's sum.
+      ...(value !== undefined && call.isHint !== true && { value }),
+      dots,
+      ...(call.query.flag('sloppy') && { isSloppy: call.isHint === true || receipt.isSloppy === true }),
+      ...(call.query.has('w') && { acknowledged: isOwnEnough ? [call.store.status().node] : receipt.acknowledged }),
+    };
+  });
+}
+
+/**
+ * An unknown list item may have been moved under this idempotency key before, and removed since. The idempotency check
+ * must then run before the error is reported.
+ */
+function changeOnce({ query, headers, body }: Call, place: Place<Writes>, act: Act): Change {
+  const type = query.text<AskedType>('type');
+  try {
+    return act(place, type, body);
+  } catch (error) {
+    const isNamed = headers[OPERATION_HEADER] !== undefined;
+    if (!isNamed || !(error instanceof HearsayError) || error.code !== 'ItemUnknown') throw error;
+    // Uses private members, because no handle method queues a write that is known to fail.
+    return { type, written: place['host'].write([new Refusal(place['prefix'], error)]) };
+  }
+}
+
+function write(place: Place<Writes>, asked: AskedType | undefined, { query, body }: Call): Change {
+  const type = asked ?? 'register';
+  if (query.has('merge') && type !== 'map') throw invalidRequest("'merge' needs type=map.");
+  if (query.has('ttlMs') && !query.flag('raw')) throw invalidRequest("Without 'raw', put 'ttlMs' in the body.");
+  const given = query.has('ttlMs') ? { ...body, ttlMs: query.number('ttlMs') } : body;
+  return { type, written: type === 'map' ? putMap(place, given, query.flag('merge')) : put(place, type, given) };
+}
+
+/** A flag can be set blindly only to the side that wins. Without `merge`, a map loses its other fields. */
+function isBlindPut({ query, body }: Call): boolean {
+  const type = query.text<AskedType>('type') ?? 'register';
+  if (type === 'flag' || type === 'flag-disable-wins') return body['value'] === (type === 'flag');
+  return type === 'register' || (type === 'map' && query.flag('merge'));
+}
+
+function applyOperation(place: Place<Writes>, type: AskedType | undefined, body: Body): Change {
+  if (type === undefined) throw invalidRequest('POST needs a type. Add type=counter, set or list to the URL.');
+  const written = operate(place, type, body);
+  // Read the sum now, before any later addition. It is sent only after this addition is durable.
+  return { type, written, value: type === 'counter' ? readOne(place, type) : undefined };
+}
+
+const erase = (place: Place<Writes>, type: AskedType | undefined): Change => ({ type, written: remove(place, type) });
+
+function watch({ store, query, headers, signal }: Call): Answer {
+  // The header wins: a browser that reconnects repeats the original URL and sends its position in the header.
+  const since = headers['last-event-id']?.toString() ?? query.text('since');
+  const options = { signal: signal(), ...(since !== undefined && { since }) };
+  return { events: watchEvents(store, query.text('prefix') ?? '', options) };
+}
+
+function notFound(address: Address, type?: AskedType): HearsayError {
+  const place = [address.key, ...address.fields].map((part) => JSON.stringify(part)).join(' → ');
+  return new HearsayError('NotFound', `There is no ${type ?? 'value'} at ${place}.`);
+}

@@ -1,0 +1,264 @@
+/** Maintenance routes: verify, backup, export and import. */
+import { setImmediate } from 'node:timers/promises';
+import { HearsayError } from '../../../../crdts/error.ts';
+import type { Value } from '../../../../crdts/value.ts';
+import type { ApiItem } from '../../types/api-store.ts';
+import { downloadsOf } from '../downloads.ts';
+import { fromJson, type Json, toJson } from '../json.ts';
+import { invalidRequest } from '../request.ts';
+import { type Answer, type Call, json, type Route, type ServerEvent } from '../route.ts';
+import { BOOLEAN, COUNT, list, NUMBER, object, oneOf, orNull, type Schema, table, TEXT } from '../schema.ts';
+import { TYPES, VALUE } from '../data/values.ts';
+import { spacesOf } from './spaces.ts';
+
+const ITEM_TYPES = TYPES.filter((type) => type !== 'map');
+
+const PROGRESS = object({ phase: oneOf('records', 'indexes'), records: COUNT, entries: COUNT, findings: COUNT });
+
+const REPORT = object(
+  {
+    isGood: BOOLEAN,
+    records: COUNT,
+    dots: COUNT,
+    ghosts: COUNT,
+    bytes: COUNT,
+    counts: table(COUNT),
+    fingerprint: TEXT,
+    storedFingerprint: orNull(TEXT),
+    findings: list(
+      object({
+        what: TEXT,
+        means: { ...TEXT, description: 'A human-readable explanation.' },
+        'key?': orNull(TEXT),
+        'fields?': list(TEXT),
+        'type?': oneOf(...ITEM_TYPES, 'system'),
+        'element?': VALUE,
+        'about?': TEXT,
+        'bytes?': { ...TEXT, description: 'The raw bytes in hexadecimal, if the key cannot be decoded.' },
+        'dot?': TEXT,
+        'space?': TEXT,
+      }),
+    ),
+    'spaces?': COUNT,
+    'notRepaired?': { ...TEXT, description: 'Why a requested repair did not run.' },
+  },
+  { title: 'VerifyReport' },
+);
+
+const SINCE: Schema = {
+  ...TEXT,
+  description: "The result of the library's `backupSince` for an earlier backup file.",
+};
+
+const BACKUP = {
+  type: 'bytes',
+  media: 'application/vnd.hearsay.backup',
+  description: 'A backup file; see docs/guides/BACKUP.md. It is complete only if it has its end marker.',
+} as const;
+const BACKUP_CODES = ['BackupAhead', 'RecordDamaged', 'StorageMissing'];
+
+/** The most items per import request. They form one batch. */
+const ITEMS_MAX = 1_000;
+/** Buffered lines are sent once they reach this many characters. */
+const CHUNK_CHARS = 32 * 1024;
+
+const ITEM = object({
+  key: TEXT,
+  'fields?': list(TEXT),
+  type: oneOf(...ITEM_TYPES),
+  'element?': VALUE,
+  'value?': VALUE,
+  'expiresMs?': NUMBER,
+});
+
+export const CARE_ROUTES: readonly Route[] = [
+  {
+    method: 'POST',
+    path: '/v1/verify',
+    summary: 'Check all stored data for consistency; with `repair`, fetch corrupt data again from other members',
+    needs: 'admin',
+    body: object({ 'repair?': BOOLEAN }),
+    answer: { type: 'events', events: { progress: PROGRESS, repaired: REPORT, report: REPORT } },
+    handle: ({ store, body, signal }) => ({
+      events: verified(store.inspect().verify({ repair: body['repair'] === true, signal: signal() })),
+    }),
+  },
+  {
+    method: 'GET',
+    path: '/v1/export',
+    summary: 'Export the data under a key prefix as JSON Lines, one item per line',
+    needs: 'admin',
+    query: { prefix: { schema: TEXT, description: 'Only keys that begin with this prefix. Default: all keys.' } },
+    answer: {
+      type: 'bytes',
+      media: 'application/jsonl',
+      description: 'JSON Lines; see docs/guides/BACKUP.md. The export is complete only if its last line says so.',
+    },
+    codes: ['InvalidValue', 'PathTooLong', 'RecordDamaged'],
+    handle: ({ store, query, signal }) => ({
+      bytes: lines(store.export({ prefix: query.text('prefix') ?? '', signal: signal() })),
+    }),
+  },
+  {
+    method: 'POST',
+    path: '/v1/import',
+    summary: 'Import exported items in one batch, skipping those that already match',
+    needs: 'admin',
+    body: object({ items: list(ITEM, { maxItems: ITEMS_MAX }) }),
+    answer: json(object({ written: COUNT, unchanged: COUNT, expired: COUNT })),
+    codes: [
+      'BatchTooLarge',
+      'InvalidAmount',
+      'InvalidItem',
+      'InvalidValue',
+      'PathTooLong',
+      'StorageReadOnly',
+      'ValueTooLarge',
+    ],
+    handle: importItems,
+  },
+];
+
+export const BACKUP_ROUTES: readonly Route[] = [
+  {
+    method: 'GET',
+    path: '/v1/backup',
+    summary: 'Download a full backup, or the changes since an earlier backup',
+    needs: 'admin',
+    query: {
+      since: {
+        schema: SINCE,
+        description: 'Identifies an earlier backup. If the value is too long for a URL, use POST.',
+      },
+    },
+    answer: BACKUP,
+    codes: [...BACKUP_CODES, 'InvalidClock'],
+    handle: ({ store, query, signal }) => ({
+      bytes: held(store.backup({ since: query.text('since'), signal: signal() })),
+    }),
+  },
+  {
+    method: 'POST',
+    path: '/v1/backup',
+    summary: 'Download a backup, with `since` in the body',
+    needs: 'admin',
+    body: object({ 'since?': SINCE }),
+    answer: BACKUP,
+    codes: [...BACKUP_CODES, 'InvalidClock'],
+    handle: ({ store, body, signal }) => ({
+      bytes: held(store.backup({ since: body['since'] as string | undefined, signal: signal() })),
+    }),
+  },
+];
+
+/** Adds the parameter `cluster` to a backup route. */
+const withCluster = (route: Route): Route => ({
+  ...route,
+  query: {
+    ...route.query,
+    cluster: { schema: BOOLEAN, description: "Include all spaces of the cluster, not only this node's copies." },
+  },
+  codes: [...(route.codes ?? []), 'QuorumNotReached', 'SpacesOff', 'StorageReadOnly'],
+  handle: (call) => (call.query.flag('cluster') ? clusterBackup(call) : route.handle(call)),
+});
+
+export const NODE_BACKUP_ROUTES: readonly Route[] = [
+  ...BACKUP_ROUTES.map(withCluster),
+  {
+    method: 'POST',
+    path: '/v1/backup-tickets',
+    summary: 'Create a ticket with which a browser can download one full backup within a minute',
+    needs: 'admin',
+    body: object({}),
+    answer: json(object({ ticket: TEXT, expiresMs: NUMBER })),
+    handle: ({ store, caller }) => ({ json: downloadsOf(store).createTicket(caller) }),
+  },
+  {
+    method: 'GET',
+    path: '/v1/backup-download',
+    summary: 'Download a full backup as a file; this uses up the ticket',
+    needs: 'nobody',
+    query: { ticket: { schema: TEXT, description: 'A ticket from `POST /v1/backup-tickets`.' } },
+    answer: BACKUP,
+    codes: [...BACKUP_CODES, 'Closing', 'Overloaded', 'TokenRefused'],
+    handle: downloadBackup,
+  },
+];
+
+function clusterBackup(call: Call): Answer {
+  if (call.query.has('since') || 'since' in call.body)
+    throw invalidRequest("A backup of the cluster is always full. Remove 'since' or 'cluster'.");
+  return { bytes: held(spacesOf(call).backup({ signal: call.signal() })) };
+}
+
+function downloadBackup({ store, query, signal, context }: Call): Answer {
+  const bytes = downloadsOf(store).start(query.text('ticket') ?? '', context.isClosing, () =>
+    held(store.backup({ since: undefined, signal: signal() })),
+  );
+  const time = new Date().toISOString().replace(/[-:]|\.\d+/g, '');
+  const name = `hearsay-${store.status().node.slice(0, 8)}-${time}.backup`;
+  // A browser cannot check the end marker, so it needs chunks to notice a node that crashes. Node would omit them for
+  // HTTP/1.0. On this route that version means a proxy, and nginx decodes chunks whichever version it has asked for.
+  return {
+    bytes,
+    headers: { 'content-disposition': `attachment; filename="${name}"`, 'transfer-encoding': 'chunked' },
+  };
+}
+
+async function* verified(
+  events: AsyncIterable<{ readonly event: string; readonly data: object }>,
+): AsyncGenerator<ServerEvent> {
+  for await (const { event, data } of events) yield { event, data: toJson(data as Value) };
+}
+
+/**
+ * This much is buffered before the response starts, so that an early failure becomes an error response. A later failure
+ * truncates the response. Most stores are smaller than this.
+ */
+const HELD_BYTES = 2 ** 20;
+
+async function* held(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
+  const waiting: Uint8Array[] = [];
+  let bytes = 0;
+  for await (const chunk of chunks) {
+    waiting.push(chunk);
+    bytes += chunk.length;
+    if (bytes >= HELD_BYTES) yield* waiting.splice(0);
+  }
+  yield* waiting;
+}
+
+/** Yields a header line, the items, and an end line that marks the export as complete. */
+async function* lines(items: AsyncIterable<ApiItem>): AsyncGenerator<Uint8Array> {
+  let text = `${JSON.stringify({ export: 1, createdMs: Date.now() })}\n`;
+  let count = 0;
+  let missing: unknown;
+  try {
+    for await (const item of items) {
+      text += `${JSON.stringify(toJson(item as unknown as Value))}\n`;
+      count++;
+      if (text.length < CHUNK_CHARS) continue;
+      yield Buffer.from(text);
+      text = '';
+    }
+  } catch (error) {
+    // Everything readable has been exported by this point.
+    if (!(error instanceof HearsayError) || error.code !== 'RecordDamaged') throw error;
+    missing = error.facts;
+  }
+  yield Buffer.from(`${text}${JSON.stringify({ end: count, missing })}\n`);
+}
+
+async function importItems({ store, body }: Call): Promise<Answer> {
+  const items = (body['items'] as readonly Record<string, Json>[]).map(
+    ({ element, value, ...rest }) =>
+      ({
+        ...rest,
+        ...(element !== undefined && { element: fromJson(element) }),
+        ...(value !== undefined && { value: fromJson(value) }),
+      }) as unknown as ApiItem,
+  );
+  // Let other requests run between parsing the items and writing them.
+  await setImmediate();
+  return { json: await store.import(items) };
+}

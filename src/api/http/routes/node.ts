@@ -1,0 +1,104 @@
+/** Process routes: health, readiness, diagnosis and metrics. */
+import { statfs } from 'node:fs/promises';
+import { HearsayError } from '../../../../crdts/error.ts';
+import { openFilesMax } from '../../../platform/system/open-files.ts';
+import { METRICS_CONTENT_TYPE } from '../../../platform/telemetry/prometheus.ts';
+import { statusOf } from '../agreement/report.ts';
+import { diagnose, type DiagnosedStatus, type NodeFacts } from '../diagnosis.ts';
+import { type Answer, type Call, json, type Route } from '../route.ts';
+import { COUNT, list, object, oneOf, orNull, TEXT } from '../schema.ts';
+
+const FINDING = object(
+  {
+    check: TEXT,
+    state: oneOf('good', 'warning', 'bad', 'skipped'),
+    text: TEXT,
+    todo: { ...orNull(TEXT), description: 'The suggested fix.' },
+  },
+  { title: 'Finding' },
+);
+
+/** The most findings per check. Each of thousands of leaves can have a wrong wall clock. */
+const FINDINGS_MAX = 50;
+
+export const NODE_ROUTES: readonly Route[] = [
+  {
+    method: 'GET',
+    path: '/healthz',
+    summary: 'Check that the process responds',
+    needs: 'nobody',
+    answer: json(object({ status: oneOf('ok') })),
+    handle: () => ({ json: { status: 'ok' } }),
+  },
+  {
+    method: 'GET',
+    path: '/readyz',
+    summary: 'Check that the node is ready for requests: it is open, and is alone or has compared clocks with a member',
+    needs: 'nobody',
+    answer: json(object({ status: oneOf('ready') })),
+    codes: ['NotReady'],
+    handle: readiness,
+  },
+  {
+    method: 'GET',
+    path: '/v1/doctor',
+    summary: "List the node's problems and suggested fixes; this sends no packets and reads no stored data",
+    needs: 'read',
+    answer: json(
+      object({
+        items: list(FINDING),
+        omitted: {
+          ...COUNT,
+          description: `The number of findings left out. Each check lists at most ${FINDINGS_MAX}.`,
+        },
+      }),
+    ),
+    handle: doctor,
+  },
+  {
+    method: 'GET',
+    path: '/metrics',
+    summary: 'Get Prometheus metrics; see docs/reference/METRICS.md',
+    needs: 'read',
+    answer: { type: 'text', media: METRICS_CONTENT_TYPE, description: 'Prometheus text format 0.0.4.' },
+    codes: ['DependencyMissing'],
+    handle: tellMetrics,
+  },
+];
+
+async function doctor(call: Call): Promise<Answer> {
+  const status = statusOf(call) as DiagnosedStatus & { readonly storage: { readonly dir: string | null } };
+  // `openFilesMax` knows the limit only on Linux.
+  const limit = process.platform === 'linux' ? openFilesMax() : null;
+  const all = diagnose({ status, disk: await diskOf(status.storage.dir), openFilesMax: limit });
+  const counts = new Map<string, number>();
+  const items = all.filter(({ check }) => {
+    const count = (counts.get(check) ?? 0) + 1;
+    counts.set(check, count);
+    return count <= FINDINGS_MAX;
+  });
+  return { json: { items, omitted: all.length - items.length } };
+}
+
+/** Returns null if the store is in memory, or if its directory cannot be examined. */
+async function diskOf(dir: string | null): Promise<NodeFacts['disk']> {
+  const disk = dir === null ? null : await statfs(dir).catch(() => null);
+  return disk && { freeBytes: disk.bavail * disk.bsize, totalBytes: disk.blocks * disk.bsize };
+}
+
+async function tellMetrics({ context: { metrics } }: Call): Promise<Answer> {
+  if (metrics === undefined) throw new HearsayError('RouteUnknown', 'Metrics are available only from a running node.');
+  return { text: await metrics() };
+}
+
+function readiness({ store, context: { isClosing } }: Call): Answer {
+  if (isClosing()) throw notReady('it is closing');
+  const { state, isReady, isRemoved } = store.status();
+  if (state !== 'open' && state !== 'read-only')
+    throw notReady(state === 'failed' ? 'it has failed' : `it is ${state}`);
+  if (state === 'open' && !isReady) throw notReady('it has not compared clocks with another member yet');
+  if (isRemoved) throw notReady('it was removed from its cluster and does not sync');
+  return { json: { status: 'ready' } };
+}
+
+const notReady = (why: string): HearsayError => new HearsayError('NotReady', `The node is not ready: ${why}.`);

@@ -1,0 +1,113 @@
+/**
+ * Replaces the concurrent versions of one record with a single version, but only if the caller has seen them all.
+ *
+ * An ordinary write replaces every version that the node holds, including one that arrived after the caller last read
+ * the record. Here the caller names the versions that it saw, by their dots from `/v1/explain`. The check and the write
+ * are one synchronous step. A version that has not reached this node yet is concurrent with the write, and survives.
+ */
+import { formatDot } from '../../../../crdts/dot.ts';
+import { HearsayError } from '../../../../crdts/error.ts';
+import type { Place } from '../../../../crdts/handles.ts';
+import { expiryAt, readRecord } from '../../../../crdts/host.ts';
+import { kindOfName } from '../../../../crdts/map-kinds.ts';
+import { elementPath, type Path, typed } from '../../../../crdts/path.ts';
+import { type Entry, expiryOf, liveEntries } from '../../../../crdts/record.ts';
+import { decodeValue, overwrite, setRegister } from '../../../../crdts/types/register.ts';
+import type { Writes } from '../../types/api-store.ts';
+import { writing } from '../demands.ts';
+import { fromJson } from '../json.ts';
+import { invalidRequest } from '../request.ts';
+import { type Answer, type Body, type Call, json, type Route } from '../route.ts';
+import { list, NUMBER, object, oneOf, orNull, TEXT } from '../schema.ts';
+import { placeAt, VALUE } from '../data/values.ts';
+import { PLACE_FIELDS, PLACE_PARAMETERS } from './keys.ts';
+
+/** The types whose records can conflict. */
+const TYPES = ['register', 'flag-disable-wins', 'set-remove-wins'] as const;
+type Resolvable = (typeof TYPES)[number];
+
+export const RESOLVE_ROUTE: Route = {
+  method: 'POST',
+  path: '/v1/resolve/{key}',
+  summary: 'Replace the versions of a record with one of them or a new value, unless another version has arrived',
+  needs: 'write',
+  query: {
+    type: { schema: oneOf(...TYPES), description: 'The type of the record. Default: register.' },
+    field: PLACE_PARAMETERS.field,
+  },
+  body: object(
+    {
+      seen: { ...list(TEXT), description: 'The dots of the versions that may be replaced.' },
+      'keep?': { ...TEXT, description: 'The dot of the version to keep, with its expiry time.' },
+      'value?': VALUE,
+      'ttlMs?': {
+        ...orNull(NUMBER),
+        description: 'With `value`: a new time to live, or null for none. Default: the expiry time stays.',
+      },
+      'element?': VALUE,
+    },
+    { examples: [{ seen: [], value: 'first' }] },
+  ),
+  answer: json(object({ ...PLACE_FIELDS, type: oneOf(...TYPES), dots: list(TEXT) })),
+  codes: [
+    'ClockWrong',
+    'InvalidTtl',
+    'InvalidValue',
+    'Leaving',
+    'OutsideInterests',
+    'PathTooLong',
+    'RecordDamaged',
+    'StorageFull',
+    'StorageReadOnly',
+    'ValueChanged',
+    'ValueTooDeep',
+    'ValueTooLarge',
+    'WriteRefused',
+  ],
+  handle: resolve,
+};
+
+function resolve(call: Call): Promise<Answer> {
+  const { part: key, query, body } = call;
+  const [fields, type] = [query.all('field'), query.text<Resolvable>('type') ?? 'register'];
+  check(type, fields, body);
+  return writing(call, async (places) => {
+    const { dots } = await replace(placeAt(places, { key, fields }), type, body);
+    return { key, ...(fields.length > 0 && { fields }), type, dots };
+  });
+}
+
+function check(type: Resolvable, fields: readonly string[], body: Body): void {
+  if ('keep' in body === 'value' in body) throw invalidRequest("The body needs either 'keep' or 'value'.");
+  if ('value' in body && type !== 'register') throw invalidRequest("'value' applies only to registers. Use 'keep'.");
+  if ('ttlMs' in body && 'keep' in body) throw invalidRequest("'ttlMs' applies only to 'value'.");
+  if ('element' in body !== (type === 'set-remove-wins'))
+    throw invalidRequest("'element' is required for a set, and does not apply to other types.");
+  if (fields.some((field) => kindOfName(field) === 'document'))
+    throw invalidRequest('A document merges its own versions. Edit it through its library (Yjs, Automerge).');
+}
+
+/** Uses private members, because handles expose neither dots nor expiry times. */
+function replace(place: Place<Writes>, type: Resolvable, body: Body): Writes {
+  const host = place['host'];
+  const whole = typed(place['prefix'], type);
+  const path: Path = 'element' in body ? elementPath(whole, fromJson(body['element'])) : whole;
+  const versions = readRecord(host, path, liveEntries);
+  const seen = new Set(body['seen'] as readonly string[]);
+  if (versions.length !== seen.size || !versions.every((entry) => seen.has(dotOf(entry))))
+    throw new HearsayError('ValueChanged', 'The value has changed since it was read. Nothing was written.');
+  if ('value' in body) {
+    const ttlMs = body['ttlMs'] as number | null | undefined;
+    const expires = ttlMs === undefined ? expiryOf(versions) : ttlMs === null ? 0 : expiryAt(host, { ttlMs });
+    return host.write([setRegister(path, fromJson(body['value']), expires)]);
+  }
+  const kept = versions.find((entry) => dotOf(entry) === body['keep']);
+  if (kept === undefined) throw invalidRequest("'keep' must be one of the dots in 'seen'.");
+  // A corrupt payload must not be written again as a new version.
+  if (type === 'register') readRecord(host, path, () => decodeValue(kept.body));
+  // A record lives until its last version expires. Keeping a version whose own time has passed must not delete it.
+  const hasPassed = kept.expires !== 0 && kept.expires <= host.nowMs();
+  return host.write([overwrite(path, kept.body.slice(), hasPassed ? expiryOf(versions) : kept.expires)]);
+}
+
+const dotOf = ({ actor, n }: Entry): string => formatDot(actor, n);

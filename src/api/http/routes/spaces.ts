@@ -1,0 +1,240 @@
+/** Routes about named spaces, and the copy of each data route that runs inside one. */
+import { HearsayError } from '../../../../crdts/error.ts';
+import { encodeUtf8 } from '../../../../crdts/bytes.ts';
+import type { SpaceRight } from '../../../core/cluster/grants.ts';
+import { COPIES_MAX, type CopyCount } from '../../../core/protocol/spaces.ts';
+import type { NamesPage } from '../../../core/spaces/operations.ts';
+import { type SpacesSummary, summarize } from '../../../core/spaces/summary.ts';
+import type { ApiSpaces, SpaceChange } from '../../types/api-spaces.ts';
+import { coversSpace } from '../server/callers.ts';
+import { TIMEOUT_PARAMETER } from '../demands.ts';
+import { type Answer, type Call, isWrite, json, type Route, type ServerEvent } from '../route.ts';
+import { BOOLEAN, COUNT, ID, integer, list, object, oneOf, orNull, type Schema, table, TEXT } from '../schema.ts';
+
+/** Returns the route as it is served under `/v1/spaces/{name}/`. The pipeline gives its handler that space as the store. */
+export function inSpace(route: Route): Route {
+  const { path, summary, codes = [] } = route;
+  return {
+    ...route,
+    path: path.replace('/v1/', '/v1/spaces/{name}/'),
+    summary: `${summary} (in a space)`,
+    scope: 'space',
+    codes: [
+      ...codes,
+      ...NAME_CODES,
+      'SpaceDeleted',
+      'SpaceUnavailable',
+      ...(isWrite(route) ? ['OutcomeUnknown', 'TooManySpaces'] : []),
+    ],
+  };
+}
+
+const NAME_CODES = ['InvalidSpace', 'SpacesOff'];
+const LIMIT = { ...integer(1, 10_000), default: 1_000 };
+const PREFIX = { schema: TEXT, description: 'Only spaces whose names begin with this prefix.' };
+
+const COPIES: Schema = {
+  type: ['integer', 'string'],
+  minimum: 1,
+  maximum: COPIES_MAX,
+  pattern: '^all$',
+  description: `a number of members from 1 to ${COPIES_MAX}, or "all"`,
+};
+
+const STATE = oneOf('released', 'pending', 'ready', 'draining');
+
+const WHERE = object(
+  {
+    name: TEXT,
+    slot: COUNT,
+    holders: list(object({ node: ID, state: STATE, isOwner: BOOLEAN, isReachable: BOOLEAN })),
+  },
+  { title: 'SpaceLocation' },
+);
+
+const DIRECTION = oneOf('in', 'out', 'removed');
+
+const SHARES = {
+  copies: COPIES,
+  slots: COUNT,
+  unknownSlots: COUNT,
+  unavailableSlots: COUNT,
+  members: list(
+    object({
+      node: ID,
+      standing: oneOf('active', 'joining', 'leaving', 'removed', 'unaware'),
+      isReachable: BOOLEAN,
+      owned: COUNT,
+      ready: COUNT,
+      pending: COUNT,
+      draining: COUNT,
+      alone: { ...COUNT, description: 'The slots that it serves, and no other reachable member does.' },
+    }),
+  ),
+};
+
+export const SPACES_SUMMARY = object(
+  {
+    ...SHARES,
+    moves: list(
+      object({
+        node: ID,
+        direction: DIRECTION,
+        slots: COUNT,
+        stuckSlots: COUNT,
+        waitsFor: list(object({ node: ID, slots: COUNT, isReachable: BOOLEAN })),
+      }),
+    ),
+    local: object({ stored: COUNT, loaded: COUNT, guests: COUNT }),
+  },
+  { title: 'SpacesSummary', description: 'The placement, with moves grouped by member.' },
+);
+
+/** Returns the field `spaces` of the status. A data directory has no connections, so it has no placement. */
+export function spacesStatusOf({ context }: Call, state: string): { readonly spaces?: SpacesSummary } {
+  const spaces = context.spaces();
+  if (spaces === undefined || spaces.copies === null || state !== 'open') return {};
+  return { spaces: summarize(spaces.placement()) };
+}
+
+const PLACEMENT = object(
+  {
+    ...SHARES,
+    moves: list(object({ slot: COUNT, node: ID, direction: DIRECTION, state: STATE, waitsFor: list(ID) })),
+    local: object({ stored: COUNT, loaded: COUNT, guests: COUNT, fetching: COUNT, counts: table(COUNT) }),
+  },
+  { title: 'Placement' },
+);
+
+export const SPACES_ROUTES: readonly Route[] = [
+  {
+    method: 'GET',
+    path: '/v1/spaces',
+    summary: "List a page of the cluster's spaces that the caller may read",
+    needs: 'read',
+    scope: 'spaces',
+    query: {
+      prefix: PREFIX,
+      after: { schema: TEXT, description: 'The `next` of the previous page.' },
+      limit: { schema: LIMIT, description: 'The maximum number of names.' },
+    },
+    answer: json(object({ names: list(TEXT), next: orNull(TEXT) })),
+    codes: ['InvalidOption', 'QuorumNotReached', 'SpacesOff'],
+    handle: async (call) => ({ json: await listSpaces(call) }),
+  },
+  {
+    method: 'POST',
+    path: '/v1/spaces',
+    summary: 'Enable spaces, once per cluster',
+    needs: 'admin',
+    scope: 'spaces',
+    query: TIMEOUT_PARAMETER,
+    body: object({ 'copies?': COPIES }),
+    answer: json(object({ copies: COPIES })),
+    codes: ['SpacesOff', 'SpacesRefused', 'StorageReadOnly', 'Timeout'],
+    handle: enable,
+  },
+  {
+    method: 'GET',
+    path: '/v1/spaces/{name}',
+    summary: 'List the members that hold a space, or are about to',
+    needs: 'read',
+    scope: 'spaces',
+    answer: json(WHERE),
+    codes: [...NAME_CODES, 'StorageReadOnly'],
+    handle: (call) => ({ json: { name: call.space, ...spacesOf(call).where(call.space ?? '') } }),
+  },
+  {
+    method: 'DELETE',
+    path: '/v1/spaces/{name}',
+    summary: 'Delete a space for good; its name cannot be used again',
+    needs: 'admin',
+    scope: 'spaces',
+    query: TIMEOUT_PARAMETER,
+    answer: json(object({ name: TEXT, acknowledged: list(ID) })),
+    codes: [...NAME_CODES, 'QuorumNotReached', 'StorageReadOnly'],
+    handle: async (call) => ({
+      json: { name: call.space, ...(await spacesOf(call).delete(call.space ?? '', waitOf(call))) },
+    }),
+  },
+  {
+    method: 'GET',
+    path: '/v1/space-changes',
+    summary: 'Stream the names of the spaces that change on this member',
+    needs: 'read',
+    scope: 'spaces',
+    query: { prefix: PREFIX },
+    answer: { type: 'events', events: { change: object({ name: TEXT, isDeleted: BOOLEAN }) } },
+    codes: ['SpacesOff', 'StorageReadOnly'],
+    handle: (call) => {
+      const options = { prefix: call.query.text('prefix'), signal: call.signal() };
+      return { events: eventsOf(spacesOf(call).watch(options, (name) => coversSpace(call.caller, name))) };
+    },
+  },
+  {
+    method: 'GET',
+    path: '/v1/placement',
+    summary: "Get each member's share of the slots, and the unfinished moves",
+    needs: 'read',
+    answer: json(PLACEMENT),
+    codes: ['SpacesOff', 'StorageReadOnly'],
+    handle: (call) => ({ json: spacesOf(call).placement() }),
+  },
+];
+
+/** Throws `SpacesOff` on a leaf. */
+export function spacesOf({ context }: Pick<Call, 'context'>): ApiSpaces {
+  const spaces = context.spaces();
+  if (spaces !== undefined) return spaces;
+  throw new HearsayError('SpacesOff', 'This node serves no named spaces. Send the request to a member.');
+}
+
+const waitOf = ({ query, signal }: Call) => ({ timeoutMs: query.number('timeoutMs'), signal: signal() });
+
+async function enable(call: Call): Promise<Answer> {
+  const spaces = spacesOf(call);
+  await spaces.enable({ copies: call.body['copies'] as CopyCount | undefined, ...waitOf(call) });
+  return { json: { copies: spaces.copies } };
+}
+
+/** A user's spaces are listed right by right. Filtering a page of all spaces would reveal other names in its `next`. */
+async function listSpaces(call: Call): Promise<NamesPage> {
+  const { query, caller } = call;
+  const spaces = spacesOf(call);
+  const [prefix = '', after = ''] = [query.text('prefix'), query.text('after')];
+  const limit = query.number('limit') ?? LIMIT.default;
+  if (caller.mode === 'admin') return spaces.list({ prefix, after, limit });
+  const names: string[] = [];
+  for (const { start, isExact } of rangesOf(caller.token?.spaces ?? [], prefix)) {
+    if (byBytes(start, after) <= 0 && (isExact || !after.startsWith(start))) continue;
+    if (names.length === limit) return { names, next: names.at(-1) ?? null };
+    const page = await spaces.list({ prefix: start, after, limit: isExact ? 1 : limit - names.length });
+    names.push(...page.names.filter((name) => !isExact || name === start));
+    if (!isExact && page.next !== null) return { names, next: page.next };
+  }
+  return { names, next: null };
+}
+
+/** One name, or all names that begin with `start`. */
+interface NameRange {
+  readonly start: string;
+  readonly isExact: boolean;
+}
+
+/** Returns the names that the rights cover under `prefix`, as sorted ranges that do not overlap. */
+function rangesOf(rights: readonly SpaceRight[], prefix: string): NameRange[] {
+  const sorted = rights
+    .map((right) => ({ start: right.prefix ?? right.name, isExact: right.prefix === undefined }))
+    .map((range) => (!range.isExact && prefix.startsWith(range.start) ? { ...range, start: prefix } : range))
+    .filter(({ start }) => start.startsWith(prefix))
+    .toSorted((a, b) => byBytes(a.start, b.start) || Number(a.isExact) - Number(b.isExact));
+  const contains = (outer: NameRange, { start }: NameRange): boolean =>
+    outer.isExact ? start === outer.start : start.startsWith(outer.start);
+  return sorted.filter((range, i) => !sorted.slice(0, i).some((earlier) => contains(earlier, range)));
+}
+
+const byBytes = (a: string, b: string): number => Buffer.compare(encodeUtf8(a), encodeUtf8(b));
+
+async function* eventsOf(changes: AsyncIterable<SpaceChange>): AsyncGenerator<ServerEvent> {
+  for await (const { name, isDeleted } of changes) yield { event: 'change', data: { name, isDeleted } };
+}

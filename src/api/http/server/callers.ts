@@ -1,0 +1,154 @@
+/**
+ * Authenticates a request and checks its permissions.
+ *
+ *     a program on this machine, no token ─▶ everything
+ *     a token of this cluster             ─▶ the token's mode (read, write or admin), under its prefixes
+ *     a page from another origin          ─▶ its token's rights, if the origin is allowed; it always needs a token
+ *     any other client                    ─▶ public routes only
+ *
+ * A token is always checked if one is sent, even from this machine, so a user can test its permissions locally. A
+ * request forwarded by a proxy counts as remote, wherever the proxy runs. browsers.ts has the checks for web pages.
+ *
+ * Known limit: without TLS, anyone on the network path can read a token and use it.
+ */
+import type { IncomingMessage } from 'node:http';
+import { HearsayError } from '../../../../crdts/error.ts';
+import { refusalOf, type TokenCheck, verifyToken } from '../../../platform/auth/issuer.ts';
+import type { ClusterKey } from '../../../platform/auth/key.ts';
+import type { TokenClaims } from '../../../platform/auth/token.ts';
+import { writableOf } from '../../../core/cluster/grants.ts';
+import { grantIn, spaceNotCovered } from '../../../core/cluster/space-grants.ts';
+import { isForeignPage, isOnThisMachine, isOwnHost, isProxied, originOf } from './browsers.ts';
+import type { Query } from '../request.ts';
+import { type Caller, type Needs, NEEDS, type Route } from '../route.ts';
+
+/** Verifies this cluster's tokens and knows which ones are revoked. */
+export interface Authority {
+  readonly key: ClusterKey;
+  readonly isRevoked: TokenCheck['isRevoked'];
+}
+
+export interface Admission {
+  /** Null if this node has no cluster key and so cannot verify tokens. */
+  readonly authority: Authority | null;
+  /** Page origins that may call the API with a token, in addition to the node's own. */
+  readonly origins: readonly string[];
+  /** The origins of the node's advertised addresses. A page there that has a token counts as the node's own. */
+  readonly ownOrigins?: readonly string[] | undefined;
+}
+
+/** The caller with full permissions, such as the process that holds the store. */
+export const OWNER: Caller = { mode: 'admin', prefixes: null, token: null };
+
+/**
+ * Identifies the caller. `bearer` is the token of a request that cannot send it in a header. Throws `TokenRequired`,
+ * `TokenRefused`, `TokenExpired`, `TokenRevoked`, `ForeignHost`, `ForeignPage`.
+ */
+export function callerOf(
+  request: IncomingMessage,
+  { authority, origins, ownOrigins = [] }: Admission,
+  bearer = bearerOf(request),
+): Caller {
+  const origin = originOf(request) ?? '';
+  const isPermitted = origins.includes(origin);
+  // A proxy may rewrite Host. The browser then says that the page is the node's own, but not in every WebSocket request.
+  const isOwnPage =
+    bearer !== undefined && (request.headers['sec-fetch-site'] === 'same-origin' || ownOrigins.includes(origin));
+  if (!isPermitted && !isOwnPage && isForeignPage(request, bearer !== undefined)) {
+    throw new HearsayError('ForeignPage', 'The API rejects web pages from other sites. Allow the origin with --cors.');
+  }
+  if (bearer !== undefined) return callerWith(bearer, authority);
+  if (isPermitted || !isOnThisMachine(request) || isProxied(request)) {
+    const text = 'This request needs a token. Only programs on the machine that runs the node may omit it.';
+    throw new HearsayError(
+      'TokenRequired',
+      `${text} Create one with "hearsay token create" and send the header "authorization: Bearer ht1_…".`,
+    );
+  }
+  if (!isOwnHost(request)) {
+    throw new HearsayError(
+      'ForeignHost',
+      'Host name not allowed. Connect to localhost or to the IP address of the node.',
+    );
+  }
+  return OWNER;
+}
+
+/** Throws `TokenRefused` if the header is present but contains no bearer token. */
+function bearerOf({ headers: { authorization } }: IncomingMessage): string | undefined {
+  if (authorization === undefined) return undefined;
+  const token = /^Bearer +(\S+)$/i.exec(authorization)?.[1];
+  if (token === undefined) throw refused('Expected the header "authorization: Bearer ht1_…".');
+  return token;
+}
+
+function callerWith(text: string, authority: Authority | null): Caller {
+  if (authority === null)
+    throw refused('This node has no cluster key to verify it with. Connect from the same machine, without a token.');
+  const { key, isRevoked } = authority;
+  try {
+    return callerAs(verifyToken(text, key, { isRevoked, nowMs: Date.now() }));
+  } catch (error) {
+    if (error instanceof HearsayError && error.code === 'InvalidToken') throw refused(error.message);
+    throw error;
+  }
+}
+
+export const callerAs = (token: TokenClaims): Caller => ({
+  mode: token.mode,
+  prefixes: token.prefixes.includes('') ? null : token.prefixes,
+  token,
+});
+
+export const coversSpace = ({ token }: Caller, space: string): boolean =>
+  token === null || grantIn(token, space) !== null;
+
+/** Returns the caller's rights for a route and the space that it names. Throws `NotPermitted` if there are none. */
+export function callerFor(caller: Caller, { scope, path }: Route, space: string | undefined): Caller {
+  const { token } = caller;
+  if (token === null) return caller;
+  if (space !== undefined) {
+    const grant = grantIn(token, space);
+    if (grant === null) throw spaceNotCovered(space);
+    return callerAs(grant);
+  }
+  if (token.prefixes.length > 0 || scope !== undefined || path === '/v1/rights') return caller;
+  throw new HearsayError('NotPermitted', 'The token covers only named spaces. Use the routes under /v1/spaces/.');
+}
+
+const refused = (why: string): HearsayError => new HearsayError('TokenRefused', `The token was rejected. ${why}`);
+
+/** Returns true if the caller's token has expired or been revoked. Used to end open streams. */
+export const hasEnded = ({ token }: Caller, authority: Authority | null): boolean =>
+  token !== null &&
+  authority !== null &&
+  refusalOf(token, { isRevoked: authority.isRevoked, nowMs: Date.now() }) !== undefined;
+
+const rank = (needs: Needs): number => NEEDS.indexOf(needs);
+
+/** Throws `NotPermitted` unless the caller's mode is sufficient for the route. */
+export function checkMode({ mode }: Caller, { needs }: Pick<Route, 'needs'>): void {
+  if (rank(mode) >= rank(needs)) return;
+  const text = `The token has mode ${mode}, but this request needs mode ${needs}.`;
+  throw new HearsayError('NotPermitted', text, { mode, needs });
+}
+
+/**
+ * Throws `NotPermitted` if the route's key or prefix is outside the prefixes that the caller may read or, for a route
+ * that writes, outside those that it may write. Routes that take neither are not restricted.
+ */
+export function checkPrefix(caller: Caller, route: Route, part: string, query: Query): void {
+  const { path, scope, needs, query: known } = route;
+  if (caller.token === null || scope === 'spaces') return;
+  const isOfPrefix = known?.['prefix'] !== undefined;
+  const key = path.endsWith('/{key}') ? part : isOfPrefix ? (query.text('prefix') ?? '') : undefined;
+  if (key !== undefined) checkKey(caller, key, needs === 'write', isOfPrefix);
+}
+
+/** Throws `NotPermitted` unless the caller's prefixes allow reading the key, or writing it. */
+export function checkKey(caller: Caller, key: string, isWrite: boolean, isOfPrefix = false): void {
+  const prefixes = isWrite && caller.token !== null ? writableOf(caller.token) : caller.prefixes;
+  if (prefixes === null || prefixes.some((prefix) => key.startsWith(prefix))) return;
+  const text = `The token ${isWrite && caller.token?.user !== undefined ? 'may write only' : 'only covers'} keys that begin with ${prefixes.map((prefix) => JSON.stringify(prefix)).join(', ')}. Use such a ${isOfPrefix ? 'prefix' : 'key'}.`;
+  throw new HearsayError('NotPermitted', text, { prefixes });
+}

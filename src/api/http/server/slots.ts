@@ -1,0 +1,104 @@
+/**
+ * Limits concurrent requests and streams, and the memory that they hold. A request or stream holds a *slot* while it
+ * runs. Users share each limit by the rule of cluster/fair-share.ts.
+ */
+import { HearsayError } from '../../../../crdts/error.ts';
+import { type Claim, FairShare, userOf } from '../../../core/cluster/fair-share.ts';
+import type { Caller } from '../route.ts';
+
+/**
+ * The limit on concurrent requests, excluding streams. Each costs a few kB plus its body and response. A request may be
+ * a write, so it is never revoked. Even then the total stays below the 10,000 waits for a quorum that a replica allows.
+ */
+const REQUESTS_MAX = 1_024;
+/** The limit on event and byte streams. Each costs about 20 kB plus its share of the store's change feed. */
+export const STREAMS_MAX = 2_048;
+/** The limit on the bodies of running requests, which may wait for minutes. It fits 256 of the largest value. */
+const BODIES_BYTES_MAX = 288 * 2 ** 20;
+/** The limit on response bytes that clients have not read. It allows several slow readers of large responses. */
+const UNREAD_BYTES_MAX = 64 * 2 ** 20;
+
+/** The user of requests that are not authenticated. */
+export const STRANGER = 'stranger';
+
+export type Kind = 'request' | 'stream';
+
+/** One admitted request. */
+export class Slot {
+  readonly kind: Kind;
+  readonly caller: Caller;
+  readonly user: string;
+  #controller: AbortController | undefined;
+  #isAborted = false;
+  #reason: unknown;
+
+  constructor(kind: Kind, caller: Caller, user: string) {
+    this.kind = kind;
+    this.caller = caller;
+    this.user = user;
+  }
+
+  /** Created lazily, because most requests never wait. */
+  get controller(): AbortController {
+    if (this.#controller === undefined) {
+      this.#controller = new AbortController();
+      if (this.#isAborted) this.#controller.abort(this.#reason);
+    }
+    return this.#controller;
+  }
+
+  /** Idempotent. The first reason is kept. */
+  abort(reason?: unknown): void {
+    if (this.#isAborted) return;
+    this.#isAborted = true;
+    this.#reason = reason;
+    this.#controller?.abort(reason);
+  }
+}
+
+export class Slots {
+  readonly unread = new FairShare(UNREAD_BYTES_MAX);
+  readonly #limits = { request: new FairShare(REQUESTS_MAX), stream: new FairShare(STREAMS_MAX) };
+  readonly #bodies = new FairShare(BODIES_BYTES_MAX);
+  readonly #open = new Map<Slot, Claim[]>();
+
+  /**
+   * The caller must release the slot with `end`. A revocable slot is aborted if a user below the fair share needs its
+   * room. Throws `Overloaded`.
+   */
+  take(kind: Kind, caller: Caller, isRevocable = false): Slot {
+    const slot = new Slot(kind, caller, userOf(caller.token));
+    if (!this.unread.admits(slot.user, 0)) throw overloaded('unread responses');
+    const revoke = isRevocable ? () => slot.abort(overloaded(`concurrent ${kind}s`)) : undefined;
+    const claim = this.#limits[kind].claim(slot.user, revoke);
+    if (!claim.take()) throw overloaded(`concurrent ${kind}s`);
+    this.#open.set(slot, [claim]);
+    return slot;
+  }
+
+  /** Counts a request's body until the slot ends. Throws `Overloaded`. */
+  holdBody(slot: Slot, bytes: number): void {
+    const claims = this.#open.get(slot);
+    if (claims === undefined) return;
+    const claim = this.#bodies.claim(slot.user);
+    if (!claim.take(bytes)) throw overloaded('large requests in progress');
+    claims.push(claim);
+  }
+
+  /** Idempotent. */
+  end(slot: Slot): void {
+    for (const claim of this.#open.get(slot) ?? []) claim.release();
+    this.#open.delete(slot);
+  }
+
+  all(): Iterable<Slot> {
+    return this.#open.keys();
+  }
+
+  count(kind: Kind): number {
+    return this.#limits[kind].used;
+  }
+}
+
+export const overloaded = (what: string): HearsayError =>
+  new HearsayError('Overloaded', `Too many ${what}. Try again shortly.`);

@@ -1,0 +1,68 @@
+/** Finds problems with named spaces and their placement. Like diagnosis.ts, it computes only from a node's status. */
+import type { SpacesSummary } from '../../core/spaces/summary.ts';
+
+export interface SpacesStatus {
+  readonly members: readonly {
+    readonly node: string;
+    readonly name: string;
+    readonly peer: { readonly link?: string | null } | null;
+  }[];
+  /** Absent until spaces are enabled. */
+  readonly spaces?: SpacesSummary | undefined;
+}
+
+interface Problem {
+  readonly state: 'warning' | 'bad';
+  readonly text: string;
+  readonly todo: string;
+}
+
+/** The most members that one sentence names. */
+const NAMES_MAX = 3;
+
+export const counted = (count: number, noun: string, plural = `${noun}s`): string =>
+  `${count.toLocaleString('en-US')} ${count === 1 ? noun : plural}`;
+
+/** Returns the problems, worst first. `quote` prepares a member's name for display. */
+export function spacesProblemsOf({ members, spaces }: SpacesStatus, quote = (text: string) => text): Problem[] {
+  if (spaces === undefined) return [];
+  const { copies, unknownSlots, unavailableSlots, moves, local } = spaces;
+  const memberOf = (id: string) => members.find(({ node }) => node === id);
+  const namesOf = (some: readonly { readonly node: string }[]): string => {
+    const names = [...new Set(some.map(({ node }) => node))].map((id) => quote(memberOf(id)?.name ?? id.slice(0, 8)));
+    return names.slice(0, NAMES_MAX).join(', ') + (names.length > NAMES_MAX ? ' and more' : '');
+  };
+  const problems: Problem[] = [];
+  const add = (text: string, todo: string, state: Problem['state'] = 'warning'): void =>
+    void problems.push({ state, text, todo });
+  const absent = spaces.members.filter(({ isReachable }) => !isReachable);
+  const start = 'Start or reconnect them. Remove only those that are permanently gone: hearsay members remove NODE';
+
+  if (unknownSlots > 0)
+    add(`The holders of ${counted(unknownSlots, 'slot')} are not known yet.`, 'Connect this node to another member.');
+  if (unavailableSlots > unknownSlots) {
+    const holders = namesOf(absent.filter(({ ready, pending, draining }) => ready + pending + draining > 0));
+    const slots = counted(unavailableSlots - unknownSlots, 'slot');
+    add(`Quorum requests fail in ${slots}, because of unreachable holders: ${holders}.`, start, 'bad');
+  }
+  const stuckCount = moves.reduce((sum, { stuckSlots }) => sum + stuckSlots, 0);
+  if (stuckCount > 0) {
+    const awaited = moves.flatMap(({ waitsFor }) => waitsFor.filter(({ isReachable }) => !isReachable));
+    add(`${counted(stuckCount, 'move is', 'moves are')} stuck on unreachable members: ${namesOf(awaited)}.`, start);
+  }
+  const activeCount = spaces.members.filter(({ standing }) => standing === 'active').length;
+  if (copies !== 'all' && activeCount < copies) {
+    const text = `Each space needs ${counted(copies, 'copy', 'copies')}, but only ${counted(activeCount, 'member')} can own slots.`;
+    add(text, 'Add members: hearsay invite');
+  }
+  // A current build opens its lane for spaces as soon as it is linked.
+  const old = absent.filter(({ node, standing }) => standing === 'unaware' && memberOf(node)?.peer?.link);
+  if (old.length > 0) add(`Members run a version too old to own slots: ${namesOf(old)}.`, 'Upgrade them.');
+  if (local.guests > 0 && moves.length === 0) {
+    add(
+      `This node has ${counted(local.guests, 'guest copy', 'guest copies')} of spaces that other members hold. Keep its directory.`,
+      'A guest copy stays until all holders of its space have it, and while a program has it open here.',
+    );
+  }
+  return problems;
+}

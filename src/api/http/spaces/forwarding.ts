@@ -1,0 +1,210 @@
+/**
+ * Forwards a request to a serving holder of its space (forwarded.ts answers it), and relays the response.
+ *
+ * Invariants: a request makes one hop, because a member never forwards a forwarded request. A write that may have run is
+ * never sent to another holder. An idempotency key would not make that safe: the first holder may have stored the write
+ * and its key, and failed before it replicated them.
+ */
+import { HearsayError } from '../../../../crdts/error.ts';
+import { FairShare, userOf } from '../../../core/cluster/fair-share.ts';
+import type { ApiSpaces } from '../../types/api-spaces.ts';
+import type { RawBody } from '../request.ts';
+import { type Answer, type Call, isWrite, type Route, type ServerEvent } from '../route.ts';
+import { type Message, Tunnel } from './tunnel.ts';
+import {
+  BYTES,
+  CANCELLED,
+  DONE,
+  FAILURE,
+  type Failure,
+  type ForwardedRequest,
+  type Head,
+  jsonOf,
+  NOT_RUN,
+  REQUEST,
+  writeJson,
+} from './wire.ts';
+
+/** The codes with which a member closes a tunnel without running its request. */
+const REFUSALS: ReadonlySet<string | undefined> = new Set([NOT_RUN, 'Refused', 'SpacesOff']);
+
+/** The interval at which a waiting read checks whether its holder is suspected. */
+const SUSPICION_CHECK_MS = 250;
+
+/** The memory limit for the bodies of all requests that this process is forwarding. */
+const BODIES_BYTES_MAX = 64 * 2 ** 20;
+const bodies = new FairShare(BODIES_BYTES_MAX);
+
+export interface Forwarding {
+  readonly spaces: ApiSpaces;
+  readonly space: string;
+  readonly route: Route;
+  readonly call: Call;
+  readonly url: string;
+  readonly body: () => RawBody | undefined;
+}
+
+/**
+ * Tries `nodes` in order. Returns undefined if none answered, and the request has had no effect. Throws the holder's
+ * error, `OutcomeUnknown`, `Overloaded`, or the reason of the call's signal.
+ */
+export async function forward(forwarding: Forwarding, nodes: readonly string[]): Promise<Answer | undefined> {
+  if (nodes.length === 0) return undefined;
+  const body = forwarding.body();
+  const bytes = body?.bytes.length ?? 0;
+  const claim = bodies.claim(userOf(forwarding.call.caller.token));
+  if (!claim.take(bytes))
+    throw new HearsayError('Overloaded', 'Too many large request bodies are being forwarded. Try again later.');
+  try {
+    return await tryEach(forwarding, nodes, body);
+  } finally {
+    claim.release();
+  }
+}
+
+async function tryEach(forwarding: Forwarding, nodes: readonly string[], body?: RawBody): Promise<Answer | undefined> {
+  const { spaces, space, route, call } = forwarding;
+  const signal = call.signal();
+  for (const [index, node] of nodes.entries()) {
+    signal.throwIfAborted();
+    const channel = spaces.tunnel(node, 'http', new Uint8Array());
+    if (channel === undefined) continue;
+    const tunnel = new Tunnel(channel);
+    tunnel.readFor(userOf(call.caller.token));
+    const exchange = new Exchange(tunnel, forwarding, signal);
+    // A frozen holder keeps its link for a long time. A read need not wait for that.
+    const giveUp = (): void => {
+      if (!isWrite(route) && isOvertaken(forwarding, node, nodes.slice(index + 1))) exchange.end();
+    };
+    const timer = setInterval(giveUp, SUSPICION_CHECK_MS);
+    const answer = await exchange.start(body).finally(() => clearInterval(timer));
+    if (answer !== undefined) return answer;
+    signal.throwIfAborted();
+    if (isWrite(route) && exchange.mayHaveRun) throw outcomeUnknown(space);
+  }
+  signal.throwIfAborted();
+  return undefined;
+}
+
+const outcomeUnknown = (space: string): HearsayError =>
+  new HearsayError(
+    'OutcomeUnknown',
+    `The connection to a holder of the space ${JSON.stringify(space)} ended before it answered. The write may have been applied, and may appear only when that holder is back.`,
+    { space },
+  );
+
+/** Whether one of the `untried` holders is now preferred to `node`, which means that `node` is suspected. */
+function isOvertaken({ spaces, space }: Forwarding, node: string, untried: readonly string[]): boolean {
+  try {
+    const { nodes } = spaces.route(space);
+    return nodes.slice(0, Math.max(0, nodes.indexOf(node))).some((other) => untried.includes(other));
+  } catch {
+    // The space was deleted or the store has closed. Either ends the request by itself.
+    return false;
+  }
+}
+
+/** One attempt at one holder. */
+class Exchange {
+  /** Set when `start` returns no answer. */
+  mayHaveRun = false;
+  readonly #tunnel: Tunnel;
+  readonly #forwarding: Forwarding;
+  readonly #signal: AbortSignal;
+
+  constructor(tunnel: Tunnel, forwarding: Forwarding, signal: AbortSignal) {
+    this.#tunnel = tunnel;
+    this.#forwarding = forwarding;
+    this.#signal = signal;
+    signal.addEventListener('abort', this.end);
+  }
+
+  readonly end = (): void => {
+    this.#signal.removeEventListener('abort', this.end);
+    this.#tunnel.close(CANCELLED);
+  };
+
+  /** Returns undefined if the channel closed before the response began, or before a whole one was complete. */
+  async start(body: RawBody | undefined): Promise<Answer | undefined> {
+    let answer: Answer | undefined;
+    try {
+      const isSent = await this.#send(body);
+      answer = await this.#receive();
+      this.mayHaveRun = isSent && !REFUSALS.has(this.#tunnel.closedAs);
+      return answer;
+    } finally {
+      if (answer === undefined || 'raw' in answer) this.end();
+    }
+  }
+
+  async #send(body: RawBody | undefined): Promise<boolean> {
+    const { route, call, url } = this.#forwarding;
+    const request: ForwardedRequest = {
+      method: route.method,
+      url,
+      headers: Object.fromEntries(Object.keys(route.headers ?? {}).map((name) => [name, call.headers[name]])),
+      token: call.caller.token,
+      requestId: call.requestId,
+      traceparent: call.traceparent,
+      body: body && { media: body.media, isRaw: body.isRaw },
+    };
+    if (!(await writeJson(this.#tunnel, REQUEST, request))) return false;
+    return body === undefined || this.#tunnel.write(BYTES, body.bytes);
+  }
+
+  async #receive(): Promise<Answer | undefined> {
+    const first = await this.#next();
+    if (first === undefined) return undefined;
+    const { kind, headers } = jsonOf<Head>(first);
+    if (kind === 'bytes') return { bytes: this.#stream(({ bytes }) => bytes, false), headers };
+    if (kind === 'events') return { events: this.#stream(eventOf, true) };
+    // `Overloaded` would suggest that a write has not run.
+    const whole = await this.#tunnel.read().catch((error: unknown) => {
+      if (!isWrite(this.#forwarding.route)) throw error;
+    });
+    return whole === undefined ? undefined : { raw: whole.bytes, headers };
+  }
+
+  /** Throws the holder's error. */
+  async #next(): Promise<Message | undefined> {
+    const message = await this.#tunnel.read();
+    if (message?.type !== FAILURE) return message;
+    const { problem, headers } = jsonOf<Failure>(message);
+    Object.assign(this.#forwarding.call.told, headers);
+    throw new HearsayError(problem.code, problem.detail, problem.facts);
+  }
+
+  /** As with a local response, an abort ends events quietly, but must not make bytes look complete. */
+  #stream<Item>(itemOf: (message: Message) => Item, endsQuietly: boolean): AsyncIterableIterator<Item> {
+    const end = async (): Promise<IteratorResult<Item>> => {
+      this.end();
+      return { done: true, value: undefined };
+    };
+    const next = async (): Promise<IteratorResult<Item>> => {
+      try {
+        const message = await this.#next();
+        if (message !== undefined) return { done: false, value: itemOf(message) };
+        if (!endsQuietly) this.#signal.throwIfAborted();
+        if (this.#signal.aborted || this.#tunnel.closedAs === DONE) return await end();
+        throw spaceUnavailable(this.#forwarding.space, 'Retry the request.');
+      } catch (error) {
+        this.end();
+        throw error;
+      }
+    };
+    const stream = { next, return: end, [Symbol.asyncIterator]: () => stream };
+    return stream;
+  }
+}
+
+function eventOf(message: Message): ServerEvent {
+  const { event, data, id } = jsonOf<ServerEvent>(message);
+  return { event, data, id, isIdKept: id !== undefined };
+}
+
+export const spaceUnavailable = (space: string, advice: string): HearsayError =>
+  new HearsayError(
+    'SpaceUnavailable',
+    `This node cannot reach a member that serves the space ${JSON.stringify(space)}. ${advice}`,
+    { space },
+  );

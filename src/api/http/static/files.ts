@@ -1,0 +1,223 @@
+/**
+ * Serves a web app: the files of a directory, at every path outside the API.
+ *
+ *     /            ─▶ index.html
+ *     /notes       ─▶ /notes/ ─▶ notes/index.html
+ *     /hearsay/…   ─▶ the app's own file of that name, or else hearsay's browser build
+ *
+ * The directory is public to anyone who can reach the port, because a page must load before it can send a token.
+ *
+ * Invariants: no URL or symbolic link reveals anything outside the directory, or any name that begins with a dot. An
+ * edited file is served at the next page load.
+ *
+ * The `send` package handles media types, ranges and conditional requests. Text is gzipped if the client accepts it
+ * (gzipped.ts). Known limit: there is no fallback page, so an app with client-side routes must put them after the `#`.
+ */
+import type { ReadStream, Stats } from 'node:fs';
+import { realpath, stat } from 'node:fs/promises';
+import type { IncomingMessage, ServerResponse } from 'node:http';
+import { isAbsolute, join, relative } from 'node:path';
+import send from 'send';
+import { isOwnHost } from '../server/browsers.ts';
+import { ended, STALL_MS } from '../streams/events.ts';
+import { Gzipped, textTypeOf, wantsGzip } from './gzipped.ts';
+
+export interface FilesOptions {
+  readonly dir: string;
+  /** The directory of hearsay's browser build. It need not exist. */
+  readonly buildDir?: string;
+  /** Returns the text of a 404 response, or undefined for the default. */
+  readonly notFound?: (path: string) => string | undefined;
+  /** Accept any `Host` header. Any site can then read the files through DNS rebinding. */
+  readonly isForAnyHost: boolean;
+}
+
+/** The URL path of the browser build. */
+const BUILD_PATH = '/hearsay/';
+
+/**
+ * The most concurrent file transfers. Further requests get `503`. Each transfer holds about 100 kB until the client has
+ * read it, and needs no authentication.
+ */
+const FILES_MAX = 512;
+
+const HEADERS = {
+  // Browsers cache the file but revalidate it each time, which usually gives a 304.
+  'cache-control': 'no-cache',
+  'x-content-type-options': 'nosniff',
+  // Stops pages of other sites from loading the file as a script or image.
+  'cross-origin-resource-policy': 'same-origin',
+};
+
+/**
+ * Matches the content-hashed names of the build (rolldown.config.ts), which never change. An app's files may match by
+ * accident, so this applies only to hearsay's own build.
+ */
+const HASHED = /-[0-9a-f]{8}\.\w+$/;
+const FOR_EVER = 'public, max-age=31536000, immutable';
+
+type Told = Readonly<Record<string, string>>;
+
+export class Files {
+  readonly #options: FilesOptions;
+  readonly #gzipped = new Gzipped();
+  #count = 0;
+
+  constructor(options: FilesOptions) {
+    this.#options = options;
+  }
+
+  /** The number of responses in progress. */
+  get underWay(): number {
+    return this.#count;
+  }
+
+  /** Serves a GET or HEAD. `path` is decoded and begins with a slash. `told` has extra response headers. */
+  async answer(path: string, request: IncomingMessage, response: ServerResponse, told: Told): Promise<void> {
+    if (!this.#options.isForAnyHost && !isOwnHost(request)) {
+      return say(response, 403, 'Host name not allowed. Connect to localhost or to the IP address of the node.', told);
+    }
+    if (this.#count >= FILES_MAX) {
+      return say(response, 503, 'Too many concurrent requests. Try again shortly.', { ...told, 'retry-after': '1' });
+    }
+    this.#count++;
+    try {
+      const found = await this.#find(path);
+      if (found === undefined)
+        return await say(response, 404, this.#options.notFound?.(path) ?? 'Page not found.', told);
+      if (found === FOLDER)
+        return await say(response, 301, 'This is a directory. Add a trailing slash.', {
+          ...told,
+          location: withSlash(request),
+        });
+      await this.#send(found, request, response, told);
+    } finally {
+      this.#count--;
+    }
+  }
+
+  async #send(found: Found, request: IncomingMessage, response: ServerResponse, told: Told): Promise<void> {
+    const type = textTypeOf(found.file);
+    const more = { ...told, ...(found.caching !== undefined && { 'cache-control': found.caching }) };
+    if (type === undefined) return transfer(found, request, response, more);
+    const headers = { ...more, vary: told.vary === undefined ? 'accept-encoding' : `accept-encoding, ${told.vary}` };
+    const etag = etagOf(found.stats);
+    const bytes = wantsGzip(request, etag) ? await this.#gzipped.of(found.file, found.stats, etag) : undefined;
+    if (bytes === undefined) return transfer(found, request, response, headers);
+    const encoded = { 'content-type': type, 'content-encoding': 'gzip', 'content-length': bytes.length, etag };
+    response.writeHead(200, { ...HEADERS, ...headers, ...encoded });
+    await ended(response, request.method === 'HEAD' ? undefined : bytes);
+  }
+
+  async #find(path: string): Promise<Found | typeof FOLDER | undefined> {
+    const { dir, buildDir } = this.#options;
+    const own = await fileAt(dir, path);
+    if (own !== undefined || buildDir === undefined || !path.startsWith(BUILD_PATH)) return own;
+    const built = await fileAt(buildDir, path.slice(BUILD_PATH.length));
+    return typeof built === 'object' && HASHED.test(built.file) ? { ...built, caching: FOR_EVER } : built;
+  }
+}
+
+interface Found {
+  /** The real path, with symbolic links resolved. */
+  readonly file: string;
+  readonly stats: Stats;
+  readonly caching?: string;
+}
+
+/** A directory requested without a trailing slash. It needs a redirect, or its page's relative links would break. */
+const FOLDER = Symbol('folder');
+
+/** Returns undefined if the file does not exist or must not be served. */
+async function fileAt(dir: string, path: string): Promise<Found | typeof FOLDER | undefined> {
+  if (isHidden(path) || path.includes('\0')) return undefined;
+  const there = await lookAt(dir, path);
+  if (there === undefined || there.stats.isFile()) return there;
+  const index = await lookAt(dir, join(path, 'index.html'));
+  if (index?.stats.isFile() !== true) return undefined;
+  return path === '' || path.endsWith('/') ? index : FOLDER;
+}
+
+/** Also matches `..`, and treats a backslash as a separator, as some systems do. */
+const isHidden = (path: string): boolean => /(^|[/\\])\./.test(path);
+
+/** Returns the file or directory, or undefined if it is missing, outside `dir`, hidden or inaccessible. */
+async function lookAt(dir: string, path: string): Promise<Found | undefined> {
+  try {
+    const [root, file] = await Promise.all([realpath(dir), realpath(join(dir, path))]);
+    const way = relative(root, file);
+    if (isAbsolute(way) || isHidden(way)) return undefined;
+    const stats = await stat(file);
+    // Opening a pipe or a device could block.
+    return stats.isFile() || stats.isDirectory() ? { file, stats } : undefined;
+  } catch (error) {
+    if (ABSENT.has((error as NodeJS.ErrnoException).code ?? '')) return undefined;
+    throw error;
+  }
+}
+
+const ABSENT = new Set(['ENOENT', 'ENOTDIR', 'ENAMETOOLONG', 'ELOOP', 'EACCES', 'EPERM', 'EINVAL']);
+
+/** Returns the URL with a trailing slash on its path. It is relative, so it also works behind a proxy. */
+function withSlash({ url = '' }: IncomingMessage): string {
+  const mark = url.indexOf('?');
+  const path = mark < 0 ? url : url.slice(0, mark);
+  return `./${path.slice(path.lastIndexOf('/') + 1)}/${url.slice(path.length)}`;
+}
+
+async function transfer({ file }: Found, request: IncomingMessage, response: ServerResponse, told: Told) {
+  // If the client disconnected during the lookup, `close` will not fire again.
+  if (response.destroyed) return;
+  response.setHeaders(new Map(Object.entries({ ...HEADERS, ...told })));
+  // Disconnect a stalled client. It can request the rest again.
+  response.setTimeout(STALL_MS, () => response.destroy());
+  const closed = new Promise<void>((resolve) => void response.once('close', resolve));
+  const failed = new Promise<number>((resolve) => {
+    send(request, encodeURIComponent(file), { index: false, dotfiles: 'allow', lastModified: false })
+      .on('headers', (_: ServerResponse, _path: string, stats: Stats) => response.setHeader('etag', etagOf(stats)))
+      // If the file shrank meanwhile, the promised content length will never be reached.
+      .on('stream', (stream: ReadStream) =>
+        stream.once('end', () => {
+          if (stream.bytesRead < Number(response.getHeader('content-length'))) response.destroy();
+        }),
+      )
+      .on('error', ({ status, code }: { status: number; code?: string }) => resolve(code === 'EACCES' ? 403 : status))
+      .pipe(response);
+  });
+  const status = await Promise.race([closed, failed]);
+  if (status === undefined) return;
+  if (response.headersSent) return void response.destroy();
+  const range = response.getHeader('content-range');
+  for (const name of response.getHeaderNames()) response.removeHeader(name);
+  const more = status === 416 && typeof range === 'string' ? { 'content-range': range } : {};
+  await say(response, status, TEXTS[status] ?? 'The file cannot be read.', {
+    ...told,
+    ...more,
+  });
+}
+
+const TEXTS: Readonly<Record<number, string>> = {
+  403: 'The node has no permission to read the file.',
+  404: 'Page not found.',
+  412: 'The file has changed.',
+  416: 'The requested range is outside the file.',
+};
+
+/**
+ * The modification time alone is not enough, because some tools give every file the same one. The system sets ctime,
+ * and tools cannot choose it.
+ */
+const etagOf = ({ size, mtimeMs, ctimeMs }: Stats): string =>
+  `W/"${[size, mtimeMs, ctimeMs].map((each) => Math.floor(each).toString(36)).join('-')}"`;
+
+/** Sends a plain-text response. */
+async function say(response: ServerResponse, status: number, text: string, told: Told): Promise<void> {
+  const body = Buffer.from(`${text}\n`);
+  response.writeHead(status, {
+    ...HEADERS,
+    'content-type': 'text/plain; charset=utf-8',
+    'content-length': body.length,
+    ...told,
+  });
+  await ended(response, body);
+}

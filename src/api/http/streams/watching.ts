@@ -1,0 +1,65 @@
+/**
+ * Converts the store's change feed to the events of a watch: one per changed path, with its latest state.
+ *
+ * *Resuming.* An event's id is a clock. A reader that passes it as the parameter `since` or the header Last-Event-ID
+ * receives what it has not seen, even after the node restarts. Events carry states, not deltas, so a duplicate is
+ * harmless. The store's feed is bounded: for a slow reader, it keeps only the latest state of each path.
+ *
+ * If `since` is the word `start`, or a clock too old to resume from, all existing data is sent between the events
+ * `listing-begins` and `listing-ends`. Anything missing from that listing has been removed.
+ */
+import { HearsayError } from '../../../../crdts/error.ts';
+import type { ApiChange, ApiMark, ApiStore, ApiWatchItem, WatchOptions } from '../../types/api-store.ts';
+import { type Json, toJson } from '../json.ts';
+import { POSITION, type ServerEvent } from '../route.ts';
+
+/** Ends when the signal is aborted. Errors from starting the store's watch are thrown immediately, before iteration. */
+export function watchEvents(store: ApiStore, prefix: string, options: WatchOptions): AsyncIterable<ServerEvent> {
+  const items = store.watch(prefix, options);
+  return eventsOf(items, options.since === undefined ? items.clock : undefined);
+}
+
+/**
+ * `begin` is the start of a watch without `since`. It lets a client resume if it disconnects before the first change.
+ */
+async function* eventsOf(items: AsyncIterable<ApiWatchItem>, begin: string | undefined): AsyncGenerator<ServerEvent> {
+  if (begin !== undefined) yield { event: POSITION, data: {}, id: begin };
+  for await (const item of items) yield isMark(item) ? { event: item.type, data: {}, id: item.clock } : eventOf(item);
+}
+
+/** Uses lazy getters, because a stream that finds the frame in the cache does not need the data. */
+const eventOf = (change: ApiChange): ServerEvent => ({
+  event: 'change',
+  state: change.state,
+  get data() {
+    return changeJson(change);
+  },
+  get id() {
+    return change.clock;
+  },
+});
+
+const isMark = (item: ApiWatchItem): item is ApiMark => item.type === 'listing-begins' || item.type === 'listing-ends';
+
+function changeJson(change: ApiChange): Json {
+  const { key, fields, type, element, isPresent } = change;
+  return {
+    key,
+    ...(fields.length > 0 && { fields }),
+    type,
+    ...(element !== undefined && { element: toJson(element) }),
+    isPresent,
+    ...(element === undefined && valueIn(change)),
+  };
+}
+
+/** Marks an unreadable value as corrupt instead of throwing, so that the stream continues. */
+function valueIn(change: ApiChange): { value?: Json; isDamaged?: true } {
+  try {
+    const { value } = change;
+    return value === undefined ? {} : { value: toJson(value) };
+  } catch (error) {
+    if (!(error instanceof HearsayError) || error.code !== 'RecordDamaged') throw error;
+    return { isDamaged: true };
+  }
+}

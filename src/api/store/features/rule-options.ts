@@ -1,0 +1,16 @@
+/** The option `validate`. Only members have it, so it is checked here and not in the code that web pages load. */
+import { check } from '../../../runtime/options/checks.ts';
+import type { OpenOptions } from '../../../runtime/options/options.ts';
+import { type AnyRule, isRule } from '../../../core/replica/rules/rule.ts';
+
+/** Returns the write rules, and the other options. Throws `InvalidOption`. */
+export function splitRules(options: OpenOptions): [rules: readonly AnyRule[], others: OpenOptions] {
+  if (typeof options !== 'object' || options === null || !('validate' in options)) return [[], options];
+  const { validate, ...others } = options;
+  if (validate === undefined) return [[], others];
+  const rules = [validate].flat();
+  const areRules = rules.length > 0 && rules.every(isRule);
+  check('validate', validate, areRules, 'a function or the result of rowRules(), or an array of one or more of those');
+  check('validate', '(a rule)', options.role !== 'leaf', 'omitted for a leaf: members apply the rules');
+  return [rules, others];
+}

@@ -1,0 +1,136 @@
+/**
+ * The store's server. One port carries the HTTP API, its WebSockets, the files of a web app and peer connections.
+ * It also carries the web console, unless there is an app. The console then has a second port, and so its own origin,
+ * which keeps its token from the app's scripts.
+ *
+ * Invariant: requests are answered from the moment `serve` resolves until `close` is called.
+ */
+import type { Server } from 'node:http';
+import { fileURLToPath } from 'node:url';
+import { BROWSER_BUILD, CONSOLE_BUILD } from '../../platform/builds.ts';
+import { isRevoked } from '../../core/cluster/revocations.ts';
+import { type Api, type ApiOptions, type ApiStore, createApi } from '../http/api.ts';
+import type { ApiSpaces } from '../types/api-spaces.ts';
+import { type Certificate, readCertificate } from '../http/server/certificate.ts';
+import type { ConsoleFiles } from '../http/static/console.ts';
+import type { Files } from '../http/static/files.ts';
+import { runningNodeOf } from '../types/running-node.ts';
+import { answerWithoutUpgrade, closeHttpServer, createHttpServer, listen } from '../http/server/server.ts';
+import { watchSockets } from '../http/streams/sockets.ts';
+import { HttpMeter } from '../../platform/telemetry/http-meter.ts';
+import { Invitations } from '../../platform/auth/invitation.ts';
+import { openFilesMax } from '../../platform/system/open-files.ts';
+import { attachSyncServer } from '../../platform/transport/ws.ts';
+import type { Config, ListenConfig } from '../../runtime/options/options.ts';
+import { UserTokens } from '../../runtime/leaves/user-tokens.ts';
+import { ownOriginsOf, PageAdmission } from './page-admission.ts';
+import type { Served, ServingParts } from './platform.ts';
+import type { Connection } from '../../platform/transport/contract.ts';
+
+/** The share of the limit of open files that peers may use. The rest is for the store, HTTP clients and refusals. */
+const PEERS_SHARE = 0.75;
+
+/** The limit on connections to the console's own port. A browser opens about six. */
+const CONSOLE_CONNECTIONS_MAX = 512;
+
+export interface ServingOptions {
+  readonly where: ListenConfig;
+  readonly config: Config;
+  readonly hasRules: boolean;
+  /** Called when a peer connects, with the URL of its request. */
+  readonly accept: (connection: Connection, url?: string) => void;
+}
+
+/** Throws `PortInUse`, `PortForbidden`, `AddressUnavailable`, or a certificate error. */
+export async function serve(
+  { store, node, leave, metrics }: ServingParts,
+  { where, config, hasRules, accept }: ServingOptions,
+): Promise<Served> {
+  const { host, port, connectionsMax, tls, cors, serve: dir } = where;
+  const { logger, key } = config;
+  const { engine } = node.subject();
+  const meter = new HttpMeter();
+  const invitations = dir === null || key === null ? undefined : new Invitations();
+  let consolePort: number | undefined;
+  let consoleFiles: Promise<ConsoleFiles> | undefined;
+  const api: Api = createApi(store, {
+    logger,
+    meter,
+    spans: node.spans,
+    metrics,
+    cors,
+    ownOrigins: ownOriginsOf(config.addresses),
+    files: dir === null ? undefined : await filesIn(dir, key !== null, () => consolePort),
+    loadConsole: () => (consoleFiles ??= loadConsole(key !== null)),
+    authority: key === null ? undefined : { key, isRevoked: (_, token) => isRevoked(engine, token) },
+    userTokens: new UserTokens(node, key),
+    leave,
+    invitations,
+    isRemoved: () => node.isRemoved,
+    hasRules,
+  });
+  runningNodeOf(store)?.spaces?.onTunnel('http', (channel) => api.accept(channel));
+  const certificate = tls === null ? undefined : readCertificate(tls.cert, tls.key);
+  const withConsole = { ...api, handle: api.handleWithConsole };
+  const server = createHttpServer(where.console === true ? withConsole : api, certificate);
+  const pages = new PageAdmission(config, cors);
+  server.on('request', (request) => pages.noticeLostUpgrade(request));
+  const sync = attachSyncServer(server, {
+    accept,
+    refusalOf: (request) => pages.refusalOf(request),
+    answerOther: (request, socket, head) => answerWithoutUpgrade(server, request, socket, head),
+    upgradeOther: watchSockets(api),
+    connectionsMax: Math.min(connectionsMax, Math.floor(PEERS_SHARE * openFilesMax())),
+    hasUsers: key !== null,
+  });
+  const listening = await listen(server, { host, port });
+  const servers = [server];
+  const close = async (): Promise<void> => void (await Promise.all(servers.map((each) => closeHttpServer(each, api))));
+  if (where.console === true) consolePort = listening.port;
+  if (typeof where.console === 'number') {
+    const own = consoleServer(withConsole, certificate);
+    try {
+      consolePort = (await listen(own, { host, port: where.console })).port;
+    } catch (error) {
+      sync.close();
+      await close();
+      throw error;
+    }
+    servers.push(own);
+  }
+  Object.defineProperty(store, 'consolePort', { value: consolePort });
+  logger.info({ ...listening, consolePort }, 'listening');
+  return { ...listening, meter, sync, invitations, close };
+}
+
+/** Answers the requests that other members forward, on a member that has no server. `serve` replaces this handler. */
+export function answerForwarded(spaces: ApiSpaces, store: () => ApiStore, options: ApiOptions): void {
+  let api: Api | undefined;
+  spaces.onTunnel('http', (channel) => (api ??= createApi(store(), options)).accept(channel));
+}
+
+/** Serves the console and the API, but no app and no peers. */
+function consoleServer(api: Api, certificate: Certificate | undefined): Server {
+  const server = createHttpServer(api, certificate, CONSOLE_CONNECTIONS_MAX / 2);
+  server.maxConnections = CONSOLE_CONNECTIONS_MAX;
+  const watch = watchSockets(api);
+  return server.on('upgrade', (request, socket, head) => {
+    if (!watch(request, socket, head)) answerWithoutUpgrade(server, request, socket, head);
+  });
+}
+
+/** Loads the file server on demand, so that nodes without a web app start faster. */
+async function filesIn(dir: string, hasKey: boolean, consolePort: () => number | undefined): Promise<Files> {
+  const { Files } = await import('../http/static/files.ts');
+  // A redirect would invite bookmarks and `#token=` links to this origin, which the app controls.
+  const notFound = (path: string): string | undefined =>
+    /^\/ui\/?$/.test(path) && consolePort() !== undefined
+      ? `This port serves an app. The console is at /ui/ on port ${consolePort()}.`
+      : undefined;
+  return new Files({ dir, buildDir: fileURLToPath(BROWSER_BUILD), isForAnyHost: hasKey, notFound });
+}
+
+async function loadConsole(hasKey: boolean): Promise<ConsoleFiles> {
+  const { ConsoleFiles } = await import('../http/static/console.ts');
+  return new ConsoleFiles(fileURLToPath(CONSOLE_BUILD), hasKey);
+}

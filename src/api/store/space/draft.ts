@@ -1,0 +1,137 @@
+/**
+ * A batch under construction: its edits, and their effect on reads inside the batch.
+ *
+ * Nothing is written until the batch is complete, so a batch that throws halfway leaves no trace. Reads inside the
+ * batch must still see its writes, as in `if (!set.has(x)) set.add(x)`. Before a read, the pending edits are therefore
+ * applied to an overlay, using provisional dots. At the end, the same edits are evaluated again with real dots and
+ * written. Nothing can intervene, because a batch is one synchronous call. A batch that never reads, such as a bulk
+ * load, builds no overlay.
+ */
+import { readStored } from '../../../../crdts/corruption.ts';
+import type { Dot } from '../../../../crdts/dot.ts';
+import type { Edit } from '../../../../crdts/engine.ts';
+import { HearsayError } from '../../../../crdts/error.ts';
+import type { Lists } from '../../../../crdts/list-counts.ts';
+import { MemoryStore } from '../../../../crdts/memory.ts';
+import type { Path } from '../../../../crdts/path.ts';
+import { type Entry, NO_BYTES } from '../../../../crdts/record.ts';
+import { BATCH_BYTES_MAX, BATCH_OPERATIONS_MAX } from '../../../runtime/node/limits.ts';
+
+/** The data underneath the overlay. */
+export interface DraftBase {
+  entries(path: Path): readonly Entry[];
+  scan(start: Path, end: Path, reverse: boolean): Iterable<readonly [Path, readonly Entry[]]>;
+  /** The next dot of the actor that will write the batch, or of a placeholder if there is no actor yet. */
+  nextDot(): Dot;
+  /** See `Host`. The draft notifies the lists of each change to the overlay. */
+  lists?(): Lists | undefined;
+}
+
+export interface DraftMax {
+  readonly operations: number;
+  readonly bytes: number;
+}
+
+const BATCH_MAX: DraftMax = { operations: BATCH_OPERATIONS_MAX, bytes: BATCH_BYTES_MAX };
+
+export class Draft {
+  readonly #base: DraftBase;
+  readonly #max: DraftMax;
+  readonly edits: Edit[] = [];
+  /** How many edits have been applied to the overlay. */
+  #triedCount = 0;
+  readonly #records = new Map<Path, readonly Entry[]>();
+  /** The paths of `#records`, in order. */
+  readonly #paths = new MemoryStore();
+  #byteCount = 0;
+
+  /** Exceeding `max` throws `BatchTooLarge`. */
+  constructor(base: DraftBase, max: DraftMax = BATCH_MAX) {
+    this.#base = base;
+    this.#max = max;
+  }
+
+  entries(path: Path): readonly Entry[] {
+    this.#tryAll();
+    return this.#entries(path);
+  }
+
+  /** See `Host`. */
+  get lists(): Lists | undefined {
+    this.#tryAll();
+    return this.#base.lists?.();
+  }
+
+  /** Reverts the lists to their state without the batch. */
+  end(): void {
+    const lists = this.#base.lists?.();
+    if (lists === undefined || lists.isEmpty) return;
+    for (const [path, entries] of this.#records) lists.changed(path, entries, this.#base.entries(path));
+  }
+
+  #entries(path: Path): readonly Entry[] {
+    return this.#records.get(path) ?? this.#base.entries(path);
+  }
+
+  /** See `Host`. Writes made during the scan may or may not be visible. */
+  *scan(start: Path, end: Path, reverse = false): Generator<readonly [Path, readonly Entry[]]> {
+    this.#tryAll();
+    const own = this.#paths.range(start, end, { reverse });
+    let next = own.next();
+    for (const [path, entries] of this.#base.scan(start, end, reverse)) {
+      for (; next.done !== true && isBefore(next.value[0], path, reverse); next = own.next()) {
+        yield [next.value[0], this.#entries(next.value[0])];
+      }
+      if (next.done !== true && next.value[0] === path) next = own.next();
+      yield [path, this.#records.get(path) ?? entries];
+    }
+    for (; next.done !== true; next = own.next()) yield [next.value[0], this.#entries(next.value[0])];
+  }
+
+  /** Throws `BatchTooLarge`, after which the draft is unusable. */
+  add(edits: readonly Edit[]): void {
+    for (const edit of edits) {
+      this.edits.push(edit);
+      // Evaluate against an empty record, which gives the size without a read.
+      this.#byteCount += edit.path.length + (edit.decide([], this.#dotOf(this.edits.length))?.body.length ?? 0);
+      if (this.edits.length > this.#max.operations || this.#byteCount > this.#max.bytes) throw tooLarge();
+    }
+  }
+
+  #dotOf(index: number): Dot {
+    const { actor, n } = this.#base.nextDot();
+    return { actor, n: n + index };
+  }
+
+  #tryAll(): void {
+    while (this.#triedCount < this.edits.length) {
+      const index = this.#triedCount++;
+      this.#try(this.edits[index] as Edit, this.#dotOf(index));
+    }
+  }
+
+  #try({ path, decide }: Edit, dot: Dot): void {
+    const { actor, n } = dot;
+    const before = this.#entries(path);
+    const decision = readStored(path, () => decide(before, dot));
+    if (decision === null) return;
+    const { keep, kind, body, expires } = decision;
+    // Use the maximum time: the edit is later than every dot it saw, and the draft contains no others.
+    // List the fields explicitly, because `{ ...dot, … }` takes microseconds in V8.
+    const after = [...keep, { actor, n, time: Number.MAX_SAFE_INTEGER, kind, body, expires }];
+    this.#records.set(path, after);
+    this.#base.lists?.()?.changed(path, before, after);
+    this.#paths.put(path, NO_BYTES);
+  }
+}
+
+function isBefore(left: Path, right: Path, reverse: boolean): boolean {
+  return reverse ? left > right : left < right;
+}
+
+function tooLarge(): HearsayError {
+  const text =
+    `The batch exceeds ${BATCH_OPERATIONS_MAX} operations or ${BATCH_BYTES_MAX} bytes. ` +
+    'Nothing was written. Split the batch.';
+  return new HearsayError('BatchTooLarge', text, { operationsMax: BATCH_OPERATIONS_MAX, bytesMax: BATCH_BYTES_MAX });
+}

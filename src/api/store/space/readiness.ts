@@ -1,0 +1,185 @@
+/**
+ * Tracks whether a store is ready and whether it is in sync with its peers, and wakes the callers that wait for either.
+ *
+ * A store is *ready* if it is standalone or has compared clocks with a member since it started. Until then, it can
+ * serve only the data that it had when it was last closed. Once ready, it stays ready even if its peers disconnect.
+ *
+ * Invariant: checking the state of the links has a small cost, so it is done only while a caller is waiting or
+ * listening.
+ */
+import { HearsayError } from '../../../../crdts/error.ts';
+import { isCurrent } from '../../../core/cluster/membership.ts';
+import type { Config } from '../../../runtime/options/options.ts';
+import type { Node } from '../../../runtime/node/node.ts';
+import { type WaitOptions, Waiters } from '../../../runtime/node/waiters.ts';
+import type { LinkStatus } from '../../../core/protocol/terms.ts';
+import type { ReplicaStatus } from '../../../core/replica/contract.ts';
+
+export interface LeafMemory {
+  /** The wall-clock time at which a member was last connected. */
+  readonly metMs: number | undefined;
+}
+
+export interface LeafStatus {
+  /** The user's writes that no member is known to have, including those of earlier runs. A batch counts as one. */
+  readonly onlyHere: number;
+  /** The number of members known to have all local data. */
+  readonly savedOn: number;
+  /**
+   * The wall-clock time since which no member has been connected, or the time of `open` if the last contact of an earlier
+   * run was not recorded. Null if one is connected or none has ever been.
+   */
+  readonly offlineSinceMs: number | null;
+}
+
+/** Long enough for a laptop's Wi-Fi to reconnect and for a busy disk. */
+const LEAVE_TIMEOUT_MS = 30_000;
+
+export class Standing {
+  readonly #node: Node;
+  readonly #memory: LeafMemory | undefined;
+  /** True if there was no other node to wait for when the store started. */
+  readonly isAlone: boolean;
+  /** When the store was opened, if it already belonged to a cluster. Only a page records its last contact. */
+  readonly #reopenedMs: number | undefined;
+  #hasMet = false;
+  #end: HearsayError | undefined;
+  /** When this object first noticed that no member is connected. */
+  #missedMs: number | undefined;
+  readonly #readyWaiters = new Waiters<symbol>();
+  /** Keyed by the sync mark taken at the time of each call. */
+  readonly #syncWaiters = new Waiters<{ isReached(): boolean }>();
+  /** A summary of links and members at the last reported change. Empty if a listener may know another state. */
+  #seen = '';
+
+  constructor(config: Config, node: Node, memory?: LeafMemory) {
+    this.#memory = memory;
+    this.#node = node;
+    this.isAlone = isAlone(config, node);
+    this.#reopenedMs = node.cluster === null ? undefined : Date.now();
+  }
+
+  /** Reports how much of the local data is on members, according to what they have advertised. */
+  leaf(): LeafStatus {
+    const { links, members } = this.#node.status();
+    const onlyHere = this.#node.unsentCount();
+    const complete = members.filter(
+      ({ node, isCurrent: counts, peer }) =>
+        onlyHere === 0 && counts && peer?.eventsToSend === 0 && !this.#node.isLacking(node),
+    );
+    const isOffline = !hasMember(links);
+    // The connection to a lost member may take another moment to close.
+    this.#missedMs = isOffline && this.#hasMet ? (this.#missedMs ?? Date.now()) : undefined;
+    const sinceMs = this.#node.partedMs ?? this.#missedMs ?? this.#memory?.metMs ?? this.#reopenedMs;
+    return {
+      onlyHere,
+      savedOn: complete.length,
+      offlineSinceMs: isOffline ? (sinceMs ?? null) : null,
+    };
+  }
+
+  get isReady(): boolean {
+    return this.isAlone || this.#hasMet;
+  }
+
+  /**
+   * The replica reports `in sync` while it knows no other member, because it is unaware of nodes that it has yet to
+   * join. This corrects that. A leaf with unsent writes is never in sync.
+   */
+  status(): ReplicaStatus {
+    const status = this.#node.status();
+    // A caller that sees an unreported state must also be told when the reported one returns.
+    if (this.#seen !== '' && this.#summaryOf(status) !== this.#seen) this.#seen = '';
+    const hasUnsent = status.role === 'leaf' && this.#node.unsentCount() > 0;
+    if (hasMember(status.links)) return hasUnsent ? { ...status, sync: 'catching up' } : status;
+    return this.isReady && !hasUnsent ? status : { ...status, sync: 'cut off' };
+  }
+
+  /**
+   * Wakes the callers whose condition is now met. If `isWatched`, also returns whether a link, a member or the overall
+   * sync state has changed.
+   */
+  moved(isWatched: boolean): boolean {
+    this.#hasMet ||= !this.isAlone && this.#node.hasMember;
+    // A subclass has further conditions, which may be met later.
+    if (this.isReady) this.#readyWaiters.resolveAll();
+    for (const mark of this.#syncWaiters.keys()) if (mark.isReached()) this.#syncWaiters.resolve(mark);
+    const before = this.#seen;
+    this.#seen = isWatched ? this.#summaryOf(this.#node.status()) : '';
+    return isWatched && this.#seen !== before;
+  }
+
+  #summaryOf({ links, members, role, sync }: ReplicaStatus): string {
+    return [
+      sync,
+      role === 'leaf' && Object.values(this.leaf()).join(),
+      ...links.map(({ link, state }) => `${link} ${state}`),
+      ...members.map(({ node, status, peer }) => `${node} ${status} ${peer?.state}`),
+    ].join();
+  }
+
+  // ---------------------------------------------------------------- waiting
+
+  /** See `Store.ready`. */
+  async ready({ timeoutMs, signal }: WaitOptions): Promise<void> {
+    if (this.isReady) return;
+    if (this.#end) throw this.#end;
+    await this.#readyWaiters.wait(Symbol('ready'), { timeoutMs, signal }, () => {
+      const text = `No member was reached in ${timeoutMs} ms. Check status().peers, or open the store with alone: true.`;
+      return new HearsayError('Timeout', text, { timeoutMs });
+    });
+  }
+
+  /** See `Store.synced`. Call `moved` next, because the store may already be in sync. */
+  synced({ timeoutMs, signal }: WaitOptions, mark = this.#node.markSync()): Promise<void> {
+    if (this.#end) throw this.#end;
+    return this.#syncWaiters.wait(mark, { timeoutMs, signal }, () => {
+      const { links } = this.#node.status();
+      const text = `Not in sync with all connected peers after ${timeoutMs} ms (${linksText(links)}). Wait longer, or check status().`;
+      return new HearsayError('Timeout', text, { timeoutMs, links: links.length });
+    });
+  }
+
+  /** Leaves the cluster. On failure the node stays a member, and this throws `LeaveFailed` or the signal's reason. */
+  async leave({ timeoutMs = LEAVE_TIMEOUT_MS, signal }: WaitOptions): Promise<void> {
+    signal?.throwIfAborted();
+    const left = this.#node.leave({ timeoutMs, signal }, () => {
+      const { links } = this.#node.status();
+      const text = `Other members still lack data after ${timeoutMs} ms (${linksText(links)}). This node stays a member.`;
+      return new HearsayError('LeaveFailed', text, { timeoutMs, links: links.length });
+    });
+    try {
+      await left;
+    } catch (error) {
+      this.#node.stay();
+      throw error;
+    }
+  }
+
+  /** Rejects all waiting and later callers, when the store closes or fails or its space is deleted. */
+  end(error: HearsayError): void {
+    this.#end = error;
+    this.#syncWaiters.rejectAll(error);
+    this.#readyWaiters.rejectAll(error);
+  }
+}
+
+function isAlone({ alone, join, discovery, swarm, cluster }: Config, node: Node): boolean {
+  if (alone !== undefined) return alone;
+  const members = node.members();
+  const hasOthers = members.some((member) => member.node !== node.id && isCurrent(member));
+  if (hasOthers) return false;
+  // A node that is up and knows no other member either founded the cluster or is its last member.
+  const isUp = members.some((member) => member.node === node.id && member.status === 'up');
+  // A node that adopted a peer's cluster id is not alone, even if it disconnected before it learned the members.
+  const isNew = node.cluster === null || cluster !== undefined;
+  const hasSomebodyToMeet = join.length > 0 || discovery !== null || swarm !== null;
+  return isUp || (isNew && !hasSomebodyToMeet);
+}
+
+/** True if this node has compared clocks with a connected member. */
+const hasMember = (links: readonly LinkStatus[]): boolean =>
+  links.some(({ role, state }) => role === 'member' && (state === 'equal' || state === 'syncing'));
+
+const linksText = (links: readonly LinkStatus[]): string =>
+  links.map(({ name, state }) => `${name ?? 'unknown'}: ${state}`).join(', ') || 'no peer is connected';

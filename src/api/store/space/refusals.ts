@@ -1,0 +1,163 @@
+/**
+ * Reads the refused writes that a leaf has stored (src/core/replica/refusal-inbox.ts), in whichever tab it runs. Documents,
+ * undo and `hearsay/accounts` build on it. A member and a closed store have none.
+ */
+import { Clock } from '../../../../crdts/clock.ts';
+import type { OrderedStore } from '../../../../crdts/store.ts';
+import {
+  refusalsIn,
+  refusedDotsOf,
+  type StoredRefusal,
+  stateIn,
+  UNLISTED,
+  versionIn,
+} from '../../../core/replica/stored-refusals.ts';
+import { idle, type Timer } from '../../../platform/system/timers.ts';
+import type { ObserverSlot } from './context.ts';
+
+export type { StoredRefusal };
+
+/** Refusals are not records, so no watch reports them. */
+const POLL_MS = 100;
+/** Subscribers hear of a refusal no later than of these events. */
+const EVENTS = ['status', 'caughtUp'] as const;
+
+interface Owner {
+  status(): { readonly state: string; readonly role: string };
+  on(name: (typeof EVENTS)[number] | 'closing', listener: () => void): unknown;
+  off(name: (typeof EVENTS)[number], listener: () => void): unknown;
+}
+
+interface Snapshot {
+  readonly version: number;
+  readonly dots: Clock;
+  readonly time: number;
+  list?: readonly StoredRefusal[];
+}
+
+const NONE: Snapshot = { version: 0, dots: new Clock(), time: 0, list: [] };
+
+const all = new WeakMap<ObserverSlot, Refusals>();
+
+export function refusalsOf(slot: ObserverSlot = {}): Refusals {
+  if (!all.has(slot)) all.set(slot, new Refusals(slot));
+  return all.get(slot) as Refusals;
+}
+
+export class Refusals {
+  readonly #slot: ObserverSlot;
+  readonly #owner: Owner | undefined;
+  #isListed: boolean;
+  #snapshot = NONE;
+  /** What subscribers last heard of. */
+  #told: Snapshot | undefined;
+  readonly #wakes = new Set<() => void>();
+  #timer: Timer | undefined;
+  readonly #dismissed: string[] = [];
+  #dismissal: Promise<void> | undefined;
+
+  /** Internal: use `refusalsOf`. */
+  constructor(slot: ObserverSlot) {
+    this.#slot = slot;
+    this.#owner = slot.store as Owner | undefined;
+    const status = this.#owner?.status();
+    this.#isListed = status?.state === 'open' && status.role === 'leaf';
+    if (!this.#isListed) return;
+    this.#owner?.on('closing', () => {
+      if (this.#dismissed.length > 0) this.change(this.#dismissed.splice(0)).catch(() => {});
+      // The other listeners of this event may still write, and need to know what was refused.
+      queueMicrotask(() => this.#close());
+    });
+  }
+
+  get isOfLeaf(): boolean {
+    return this.#isListed;
+  }
+
+  /** This device's latest refused events, including dismissed ones. It is the same object until the refusals change. */
+  get dots(): Clock {
+    return this.#current.dots;
+  }
+
+  /** The timestamp of the latest refused batch. */
+  get time(): number {
+    return this.#current.time;
+  }
+
+  /** The refused records that are not dismissed, oldest first. It is the same array until they change. */
+  get list(): readonly StoredRefusal[] {
+    return (this.#current.list ??= [...refusalsIn(this.#store as OrderedStore)]);
+  }
+
+  /** The records that the app does not see. Throws if the store has failed or is moving to another tab. */
+  get unlisted(): StoredRefusal[] {
+    const store = this.#store;
+    return store === undefined ? [] : [...refusalsIn(store, UNLISTED, `${UNLISTED}~`)];
+  }
+
+  /** Deletes the records with these ids, and stores `added`. Resolves when that is durable. Throws `StorageClosed`. */
+  async change(removed: readonly string[], added: readonly StoredRefusal[] = []): Promise<void> {
+    await this.#slot.changeRefusals?.(removed, added);
+    this.#tell();
+  }
+
+  /** Like `change`. The calls of one turn are combined, so that dismissing a long list item by item reads it once. */
+  dismiss(ids: readonly string[]): Promise<void> {
+    for (const id of ids) this.#dismissed.push(id);
+    return (this.#dismissal ??= Promise.resolve().then(() => {
+      this.#dismissal = undefined;
+      return this.change(this.#dismissed.splice(0));
+    }));
+  }
+
+  /** Calls `wake` after the refusals have changed. Returns a function that stops it. */
+  subscribe(wake: () => void): () => void {
+    const own = (): void => wake();
+    this.#wakes.add(own);
+    this.#follow();
+    return () => {
+      this.#wakes.delete(own);
+      this.#follow();
+    };
+  }
+
+  #follow(): void {
+    const isDue = this.#isListed && this.#wakes.size > 0;
+    if (isDue === (this.#timer !== undefined)) return;
+    clearInterval(this.#timer);
+    this.#timer = isDue ? idle(setInterval(this.#tell, POLL_MS)) : undefined;
+    for (const event of EVENTS) this.#owner?.[isDue ? 'on' : 'off'](event, this.#tell);
+  }
+
+  readonly #tell = (): void => {
+    const current = this.#current;
+    if (current === this.#told) return;
+    this.#told = current;
+    for (const wake of [...this.#wakes]) if (this.#wakes.has(wake)) wake();
+  };
+
+  #close(): void {
+    this.#isListed = false;
+    this.#follow();
+    this.#tell();
+  }
+
+  get #store(): OrderedStore | undefined {
+    return this.#isListed ? this.#slot.observed?.engine.store : undefined;
+  }
+
+  get #current(): Snapshot {
+    const store = this.#store;
+    if (store === undefined) return NONE;
+    try {
+      const version = versionIn(store);
+      if (version !== this.#snapshot.version) {
+        const state = stateIn(store);
+        this.#snapshot = { version, dots: refusedDotsOf(state), time: state.time };
+      }
+    } catch {
+      // The store has failed or is moving to another tab. It reports that itself.
+    }
+    return this.#snapshot;
+  }
+}

@@ -1,0 +1,62 @@
+/**
+ * A short-lived row cache shared by watches. A batch wakes every waiting watch. Without the cache, a thousand watches
+ * would each read and hold their own copy of every changed record.
+ *
+ * Invariant: the cache lasts for one call of `during`, in which nothing is written, so it is never stale.
+ */
+import type { Clock } from '../../../../crdts/clock.ts';
+import type { Actor } from '../../../../crdts/dot.ts';
+import type { HeldDot } from '../../../../crdts/engine.ts';
+import type { Path } from '../../../../crdts/path.ts';
+import type { Row } from '../../../../crdts/record.ts';
+import type { FeedSource } from '../../../core/replica/feed.ts';
+
+/** The maximum number of cached rows. Each watch reads any further rows itself. */
+const ROWS_MAX = 256;
+
+export class SharedRows implements FeedSource {
+  readonly #source: FeedSource;
+  #rows: Map<Path, Row> | null = null;
+
+  constructor(source: FeedSource) {
+    this.#source = source;
+  }
+
+  get clock(): Clock {
+    return this.#source.clock;
+  }
+
+  unadvertisedUpTo(actor: Actor): number {
+    return this.#source.unadvertisedUpTo(actor);
+  }
+
+  get hasCausalContext(): boolean {
+    return this.#source.hasCausalContext;
+  }
+
+  /** Calls `action` with the cache enabled. `action` must not write. */
+  during(action: () => void): void {
+    this.#rows = new Map();
+    try {
+      action();
+    } finally {
+      this.#rows = null;
+    }
+  }
+
+  read(path: Path): Row {
+    const shared = this.#rows?.get(path);
+    if (shared !== undefined) return shared;
+    const row = this.#source.read(path);
+    if (this.#rows !== null && this.#rows.size < ROWS_MAX) this.#rows.set(path, row);
+    return row;
+  }
+
+  rows(start: Path, end: Path): Iterable<readonly [Path, Row]> {
+    return this.#source.rows(start, end);
+  }
+
+  walk(remaining: Clock, limit: number): HeldDot[] {
+    return this.#source.walk(remaining, limit);
+  }
+}

@@ -1,0 +1,269 @@
+/**
+ * A *handle*, such as `store.register('x')`, reads and writes through a *host*. This is the host for a store. It routes
+ * writes to the node or, inside `batch()`, to the batch being built. It also applies write options such as quorums and
+ * operation ids.
+ */
+import type { Actor } from '../../../../crdts/dot.ts';
+import type { Edit, Engine } from '../../../../crdts/engine.ts';
+import { HearsayError } from '../../../../crdts/error.ts';
+import { type Host, isPresent, removalOf } from '../../../../crdts/handles.ts';
+import type { BiasOption, TtlOption } from '../../../../crdts/host.ts';
+import type { Lists } from '../../../../crdts/list-counts.ts';
+import { endOfPrefix, type Path } from '../../../../crdts/path.ts';
+import type { Entry } from '../../../../crdts/record.ts';
+import { Commit } from '../../../runtime/node/group-commit.ts';
+import { Write } from '../../../runtime/node/write.ts';
+import { checkHandleOptions } from '../../../runtime/options/checks.ts';
+import { userOf } from '../../../core/cluster/fair-share.ts';
+import { BATCH_OPERATIONS_MAX } from '../../../runtime/node/limits.ts';
+import { Drafting } from './drafting.ts';
+import type { Meter } from '../../../platform/telemetry/meter.ts';
+import { BatchSpan } from '../../../platform/telemetry/batch-span.ts';
+import { type Node, now } from '../../../runtime/node/node.ts';
+import type { WaitOptions } from '../../../runtime/node/waiters.ts';
+import type { Level } from '../../../core/quorum/levels.ts';
+import type { Scope } from '../../../runtime/node/scope.ts';
+import { Operations } from '../../../core/quorum/operations.ts';
+import type { ReplicaData } from '../../../core/replica/contract.ts';
+import type { RemovalNotes } from '../../../core/replica/removal-notes.ts';
+import { SLICE_RECORDS } from '../../../core/replica/removals.ts';
+import { observed, type ObserverSlot } from './context.ts';
+import { positions } from './positions.ts';
+
+/** Validated write options. */
+export interface Demand {
+  readonly w?: Level | undefined;
+  readonly timeoutMs?: number | undefined;
+  readonly signal?: AbortSignal | undefined;
+  readonly operationId?: string | undefined;
+  readonly scope?: Scope | undefined;
+  readonly sloppy?: boolean | undefined;
+}
+
+const NO_DEMAND: Demand = {};
+
+/** A placeholder for drafts until the node has an actor. It is never stored or sent. */
+const NOBODY = '\0\0\0\0\0\0\0\0' as Actor;
+
+/** The part of the host that handles and views use. */
+export type WritingHost = Pick<
+  StoreHost,
+  'entries' | 'scan' | 'revision' | 'lists' | 'nowMs' | 'check' | 'positions' | 'write' | 'removeUnder' | 'batch'
+> & { readonly slot?: ObserverSlot | undefined };
+
+/** Routes reads and writes to the node or to the current batch. */
+export class StoreHost implements Host<Write> {
+  readonly slot: ObserverSlot = {};
+  readonly #node: Node;
+  readonly #meter: Meter;
+  readonly #engine: Engine;
+  readonly #operations: Operations;
+  readonly #removed: RemovalNotes;
+  readonly #demand: Demand;
+  readonly #drafting: Drafting;
+  readonly #wallClock: ReplicaData['wallClock'];
+  readonly #rules: ReplicaData['rules'];
+  /** The `Write` that the current batch will return. */
+  #batch: Write | null = null;
+
+  /** `demand` holds the default write options. */
+  constructor(node: Node, replica: ReplicaData, demand: Demand) {
+    const { engine, identity, removals, wallClock } = (this.slot.observed = replica);
+    this.#removed = removals.notes;
+    this.#wallClock = wallClock;
+    this.#rules = replica.rules;
+    this.#demand = demand.w === undefined ? NO_DEMAND : demand;
+    this.#node = node;
+    this.#meter = node.meter;
+    this.#engine = engine;
+    this.#operations = new Operations(engine, identity);
+    this.#drafting = new Drafting({
+      entries: (path) => this.#read(path),
+      scan: (start, end, reverse) => this.#rows(start, end, reverse),
+      nextDot: () => {
+        const actor = engine.actor ?? NOBODY;
+        return { actor, n: engine.clock.max(actor) + 1 };
+      },
+      lists: () => engine.lists,
+    });
+  }
+
+  entries(path: Path): readonly Entry[] {
+    this.#meter.pointReads++;
+    return this.#drafting.draft?.entries(path) ?? this.#read(path);
+  }
+
+  #read(path: Path): readonly Entry[] {
+    return this.slot.isDestroyed ? [] : this.#removed.shown(path, this.#engine.read(path));
+  }
+
+  scan(start: Path, end: Path, reverse = false): Iterable<readonly [Path, readonly Entry[]]> {
+    this.#meter.rangeReads++;
+    return this.#drafting.draft?.scan(start, end, reverse) ?? this.#rows(start, end, reverse);
+  }
+
+  *#rows(start: Path, end: Path, reverse: boolean): Generator<readonly [Path, readonly Entry[]]> {
+    if (this.slot.isDestroyed) return;
+    for (const [path, row] of this.#engine.rows(start, end, reverse)) yield [path, this.#removed.shown(path, row)];
+  }
+
+  /** An open batch, a delete in progress, a failure and closing all change what is read without a write to the engine. */
+  get revision(): object | undefined {
+    const isPlain = this.#drafting.draft === null && this.#removed.size === 0 && this.#node.state === 'open';
+    return isPlain ? this.#engine.revision : undefined;
+  }
+
+  get lists(): Lists | undefined {
+    if (this.slot.isDestroyed) return undefined;
+    return this.#drafting.draft === null ? this.#engine.lists : this.#drafting.draft.lists;
+  }
+
+  nowMs(): number {
+    return Date.now();
+  }
+
+  /** Throws `InvalidOption`, `ClockWrong`. */
+  check(options: TtlOption & BiasOption, name: 'ttlMs' | 'wins'): void {
+    checkHandleOptions(options, name);
+    const { ttlMs = 0 } = options;
+    if (ttlMs > 0) this.#wallClock?.checkTtl(ttlMs, now());
+  }
+
+  readonly positions = positions;
+
+  /** True while the function of this store's `batch()` runs. */
+  get isBatching(): boolean {
+    return this.#batch !== null;
+  }
+
+  write(edits: readonly Edit[], demand: Demand = this.#demand): Write {
+    return observed(this.slot, edits, () => this.#write(edits, demand));
+  }
+
+  removeUnder(prefix: Path, demand: Demand = this.#demand): Write {
+    return observed(this.slot, prefix, () => this.#removeUnder(prefix, demand));
+  }
+
+  batch(compose: () => unknown, demand: Demand = this.#demand): Write {
+    return observed(this.slot, null, () => this.#compose(compose, demand));
+  }
+
+  #write(edits: readonly Edit[], demand: Demand): Write {
+    if (this.#batch === null) return this.#carryOut(edits, demand);
+    this.#drafting.add(edits);
+    return this.#batch;
+  }
+
+  /** Removes a few records in one batch. Removes many in slices, unless the removal has to be a single batch. */
+  #removeUnder(prefix: Path, demand: Demand): Write {
+    const isOneBatch =
+      this.#batch !== null || demand.operationId !== undefined || this.#rules?.applyTo(demand.scope?.token);
+    const edits: Edit[] = [];
+    let count = 0;
+    for (const [path, entries] of this.scan(prefix, endOfPrefix(prefix))) {
+      if (!isOneBatch && ++count > SLICE_RECORDS) return this.#removeMany(prefix, demand);
+      // Remove expired records too. Otherwise a later, longer time to live would revive their dots.
+      if (isPresent(path, entries, 0)) edits.push(removalOf(path));
+      // The batch is already too large and will be refused, so stop scanning.
+      if (edits.length > BATCH_OPERATIONS_MAX) break;
+    }
+    return this.#write(edits, demand);
+  }
+
+  #removeMany(prefix: Path, { w, timeoutMs, signal, scope, sloppy }: Demand): Write {
+    signal?.throwIfAborted();
+    const copies = w === undefined ? 0 : this.#node.quorum.requiredCopies(w, 'w');
+    const attributes = { 'hearsay.node': this.#node.id };
+    const span = this.#node.spans?.begin('hearsay.remove', scope?.traceparent, attributes);
+    const { write, events } = this.#node.removeUnder(prefix, userOf(scope?.token));
+    events.then(
+      () => span?.end(),
+      (error: unknown) => span?.end(error),
+    );
+    if (copies <= this.#node.quorum.ownCopies(w)) {
+      write.noted = () => this.#node.flush();
+      return write;
+    }
+    return write.waitingFor(
+      events.then((clock) => this.#node.quorum.replicate(clock, { copies: w, timeoutMs, signal, scope, sloppy })),
+    );
+  }
+
+  #compose(compose: () => unknown, demand: Demand): Write {
+    if (this.#batch !== null) {
+      this.#drafting.compose(compose);
+      return this.#batch;
+    }
+    const write = new Write(this.#node.quorum.replicate);
+    this.#batch = write;
+    try {
+      const edits = this.#drafting.compose(compose);
+      this.#batch = null;
+      return this.#carryOut(edits, demand, write);
+    } catch (error) {
+      const never = new Commit();
+      never.fail(error as HearsayError);
+      write.settle(never, []);
+      throw error;
+    } finally {
+      this.#batch = null;
+    }
+  }
+
+  #carryOut(edits: readonly Edit[], demand: Demand, write?: Write): Write {
+    const { spans } = this.#node;
+    if (spans === null) return this.#carryOutUnder(undefined, edits, demand, write);
+    const attributes = { 'hearsay.node': this.#node.id, 'hearsay.operations': edits.length };
+    const span = spans.begin('hearsay.write', demand.scope?.traceparent, attributes);
+    try {
+      return this.#carryOutUnder(new BatchSpan(span), edits, demand, write);
+    } catch (error) {
+      span.end(error);
+      throw error;
+    }
+  }
+
+  /** ⚑ whole-batch: every check that can refuse the batch runs before anything is written. */
+  #carryOutUnder(follower: BatchSpan | undefined, edits: readonly Edit[], demand: Demand, write?: Write): Write {
+    if (demand === NO_DEMAND) return this.#node.write(edits, write, follower);
+    const { w, timeoutMs, signal, operationId, scope, sloppy } = demand;
+    signal?.throwIfAborted();
+    const copies = w === undefined ? 0 : this.#node.quorum.requiredCopies(w, 'w');
+    if (
+      operationId === undefined ||
+      (this.#rules?.applyTo(scope?.token) && !this.#operations.earlier(operationId, edits, this.nowMs()))
+    )
+      this.#rules?.check(edits, scope?.token, (path) => this.#read(path));
+    const user = scope?.token ? userOf(scope.token) : undefined;
+    const done =
+      operationId === undefined
+        ? this.#node.write(edits, write, follower, user)
+        : this.#writeOnce(operationId, user, edits, { timeoutMs, signal }, write, follower);
+    if (copies <= this.#node.quorum.ownCopies(w) || done.dots.length === 0) return done;
+    const wait = follower?.span.child('hearsay.quorum', { attributes: { 'hearsay.copies': copies } });
+    const replication = this.#node.quorum.replicate(done.dots, { copies: w, timeoutMs, signal, scope, sloppy });
+    if (wait !== undefined) follower?.alsoFor(wait, replication);
+    return done.waitingFor(replication);
+  }
+
+  #writeOnce(
+    operationId: string,
+    user: string | undefined,
+    edits: readonly Edit[],
+    options: WaitOptions,
+    write?: Write,
+    follower?: BatchSpan,
+  ): Write {
+    const nowMs = this.nowMs();
+    const earlier = this.#operations.earlier(operationId, edits, nowMs);
+    if (earlier !== null) {
+      const repeated = this.#node.repeated(earlier.dots, write, follower, user);
+      return earlier.isHere ? repeated : repeated.waitingFor(this.#node.quorum.arrival(earlier.dots, options));
+    }
+    if (edits.length >= BATCH_OPERATIONS_MAX) {
+      const text = `A write with an operation id must fit in one batch. ${edits.length + 1} operations are too many.`;
+      throw new HearsayError('BatchTooLarge', text, { operations: edits.length + 1, limit: BATCH_OPERATIONS_MAX });
+    }
+    return this.#node.write(this.#operations.remembered(operationId, edits, nowMs, user), write, follower, user);
+  }
+}

@@ -1,0 +1,168 @@
+/**
+ * Views and sessions. `store.with({ w: 'quorum' })` returns a view of the store whose writes use those options. A
+ * session is a view that can carry what it has seen to another node.
+ */
+import type { Edit } from '../../../../crdts/engine.ts';
+import { Handles, type Host } from '../../../../crdts/handles.ts';
+import type { Lists } from '../../../../crdts/list-counts.ts';
+import type { Path } from '../../../../crdts/path.ts';
+import type { Entry } from '../../../../crdts/record.ts';
+import type { Write } from '../../../runtime/node/write.ts';
+import { check, checkNames, isCount } from '../../../runtime/options/checks.ts';
+import type { WaitOptions } from '../../../runtime/node/waiters.ts';
+import type { Level } from '../../../core/quorum/levels.ts';
+import { checkScope, type Scope } from '../../../runtime/node/scope.ts';
+import type { Demand, WritingHost } from './store-host.ts';
+import type { ObserverSlot } from './context.ts';
+import { positions } from './positions.ts';
+
+/** What a write requires beyond local durability. */
+export interface WriteOptions {
+  /**
+   * How many members must store the write durably before it resolves: `one`, `two`, `three`, `quorum` (more than half),
+   * `all`, or a number. This node counts if it is a member. The total includes members that are down, but not those
+   * that left or were removed. Default: the store's `w`. If neither is set, a write resolves when it is durable
+   * locally.
+   */
+  readonly w?: Level | undefined;
+  /**
+   * Maximum wait for `w`, in milliseconds, at least 1. The write then rejects with `QuorumNotReached` but is not
+   * undone. Default: 5,000.
+   */
+  readonly timeoutMs?: number | undefined;
+  readonly signal?: AbortSignal | undefined;
+  /**
+   * An idempotency key of 1–128 bytes, for a single write or a batch. A retry with the same id within 10 minutes writes
+   * nothing and resolves with the first attempt's receipt. This works on any node that the first attempt has reached.
+   * If only the id has arrived there, the retry waits up to `timeoutMs` for the data, then rejects with
+   * `OperationPending`.
+   */
+  readonly operationId?: string | undefined;
+  /** The request id and trace context to use in logs and spans. */
+  readonly scope?: Scope | undefined;
+  /**
+   * In a space: other members stand in for holders that are down, count towards `w`, and hand the write over later
+   * (hinted handoff). A quorum read may miss the write until then. Default: false.
+   */
+  readonly sloppy?: boolean | undefined;
+}
+
+export function checkWriteOptions(options: WriteOptions): Demand {
+  checkNames(options, ['w', 'timeoutMs', 'signal', 'operationId', 'scope', 'sloppy']);
+  const { w, timeoutMs, signal, operationId, scope, sloppy } = options;
+  const isLevel = w === undefined || typeof w === 'string' || typeof w === 'number';
+  check('w', w, isLevel, "'one', 'two', 'three', 'quorum', 'all' or a number");
+  checkWait({ timeoutMs, signal });
+  const isId = operationId === undefined || typeof operationId === 'string';
+  check('operationId', operationId, isId, 'a string of 1–128 bytes');
+  checkScope(scope);
+  check('sloppy', sloppy, sloppy === undefined || typeof sloppy === 'boolean', 'true or false');
+  return { w, timeoutMs, signal, operationId, scope, sloppy };
+}
+
+export function checkWait({ timeoutMs, signal }: WaitOptions): void {
+  check(
+    'timeoutMs',
+    timeoutMs,
+    timeoutMs === undefined || isCount(timeoutMs, 1, 2 ** 31 - 1),
+    'an integer from 1 to 2^31-1',
+  );
+  check('signal', signal, signal === undefined || signal instanceof AbortSignal, 'an AbortSignal');
+}
+
+/** A view of a store whose writes use the options passed to `Store.with`. Reads are the same as on the store. */
+export class View extends Handles<Write> {
+  readonly #store: WritingHost;
+  readonly #demand: Demand;
+
+  /** Internal: use `Store.with`. */
+  constructor(store: WritingHost, demand: Demand, host: Host<Write> = new DemandingHost(store, demand)) {
+    super(host);
+    this.#store = store;
+    this.#demand = demand;
+  }
+
+  /** Like `Store.batch`, with this view's write options. */
+  batch(compose: (view: this) => unknown): Write {
+    return this.#store.batch(() => compose(this), this.#demand);
+  }
+}
+
+/** Forwards every call to the store and adds the view's options to writes. */
+class DemandingHost implements Host<Write> {
+  readonly #store: WritingHost;
+  readonly #demand: Demand;
+
+  constructor(store: WritingHost, demand: Demand) {
+    this.#store = store;
+    this.#demand = demand;
+  }
+
+  entries(path: Path): readonly Entry[] {
+    return this.#store.entries(path);
+  }
+
+  scan(start: Path, end: Path, reverse?: boolean): Iterable<readonly [Path, readonly Entry[]]> {
+    return this.#store.scan(start, end, reverse);
+  }
+
+  get revision(): object | undefined {
+    return this.#store.revision;
+  }
+
+  get slot(): ObserverSlot | undefined {
+    return this.#store.slot;
+  }
+
+  get lists(): Lists | undefined {
+    return this.#store.lists;
+  }
+
+  nowMs(): number {
+    return this.#store.nowMs();
+  }
+
+  check(...args: Parameters<WritingHost['check']>): void {
+    this.#store.check(...args);
+  }
+
+  readonly positions = positions;
+
+  write(edits: readonly Edit[]): Write {
+    return this.#store.write(edits, this.#demand);
+  }
+
+  removeUnder(prefix: Path): Write {
+    return this.#store.removeUnder(prefix, this.#demand);
+  }
+}
+
+/**
+ * A session never sees older data than it has already read or written, even on another node. To move it, pass the
+ * result of `token()` to `session` on another member.
+ *
+ *     const session = await store.session();
+ *     await session.register('cart').set(['tea']);
+ *     const token = await session.token();            // keep it in a cookie, for example
+ *     …
+ *     const there = await other.session({ token });   // waits until that node has what this session has seen
+ *     there.register('cart').get();                   // ['tea'], or a later value
+ */
+export class Session extends View {
+  readonly #token: () => Promise<string>;
+
+  /** Internal: use `Store.session`. */
+  constructor(store: WritingHost, demand: Demand, token: () => Promise<string>) {
+    super(store, demand);
+    this.#token = token;
+  }
+
+  /**
+   * Returns a token of up to about 2,800 characters that covers everything this session has written or may have read.
+   * Resolves when all of that is durable locally. Throws `SessionTooLarge` if this node is so far out of sync that
+   * what it has seen cannot be described in a token.
+   */
+  token(): Promise<string> {
+    return this.#token();
+  }
+}

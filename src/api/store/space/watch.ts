@@ -1,0 +1,360 @@
+/**
+ * Change feeds for apps: `for await (const item of store.watch('user:'))`. The pure logic is in replica/feed.ts. This
+ * file adds the promises and builds the items that apps see.
+ *
+ * A watch reads changes from its feed in groups, called pages. It reads a page only while the app is waiting for an
+ * item, so a slow app uses no more memory than the feed's buffer. It also reads only between batches of writes, never
+ * while one is open. Everything in the page is then durable after a single commit.
+ */
+import { readStored } from '../../../../crdts/corruption.ts';
+import { isCorruptionError } from '../../../../crdts/engine.ts';
+import { HearsayError } from '../../../../crdts/error.ts';
+import { NO_BYTES } from '../../../../crdts/record.ts';
+import { keyRange, type ParsedPath, type Path, parsePath, type TypeName } from '../../../../crdts/path.ts';
+import type { Clock } from '../../../../crdts/clock.ts';
+import { type Entry, liveEntries } from '../../../../crdts/record.ts';
+import type { Value } from '../../../../crdts/value.ts';
+import type { Commit } from '../../../runtime/node/group-commit.ts';
+import { soon } from '../../../platform/system/timers.ts';
+import { fromBase64Url, toBase64Url } from '../../../platform/system/base64url.ts';
+import { check, isCount } from '../../../runtime/options/checks.ts';
+import { WATCH_BUFFER_DEFAULT, WATCH_BUFFER_MAX } from '../../../runtime/node/limits.ts';
+import { placeOfCorrupt } from '../../../core/inspect/names.ts';
+import { valueOf } from '../../../core/inspect/reading.ts';
+import { untagged } from '../../../core/quorum/space-tag.ts';
+import {
+  decodePosition,
+  encodePosition,
+  Feed,
+  type FeedPage,
+  type FeedPositions,
+  type FeedSource,
+} from '../../../core/replica/feed.ts';
+
+export interface WatchOptions {
+  /**
+   * Where to start. Pass the `clock` of an earlier item to resume with everything that has changed since, including
+   * deletes. Pass `'start'` to list all existing data first. Default: only future changes.
+   */
+  readonly since?: string | undefined;
+  /** Ends the iteration when aborted. */
+  readonly signal?: AbortSignal | undefined;
+  /**
+   * How many changed paths to buffer for a slow reader, 1–1,000,000. Each uses up to 1 KiB. If the buffer overflows,
+   * the watch catches up from the index. Default: 1,024.
+   */
+  readonly bufferMax?: number | undefined;
+}
+
+/** The current state of a record that changed. The same state may be delivered twice. */
+export interface WatchChange {
+  readonly type: Exclude<TypeName, 'map'>;
+  readonly key: string;
+  /** The path through nested maps, outermost field first. Empty for a value directly under the key. */
+  readonly fields: readonly string[];
+  /** For a set: the element that was added or removed. */
+  readonly element?: Value;
+  /** False if the value was deleted, removed, reset or disabled, or has expired. */
+  readonly isPresent: boolean;
+  /**
+   * An opaque string that is equal for equal states of one record. A feed with many readers can use it to encode each
+   * state only once.
+   */
+  readonly state: string;
+  /**
+   * A register's value, a counter's sum (a bigint beyond ±(2^53 − 1)), or true for a flag or set element. Absent if
+   * `isPresent` is false. Reading it throws `RecordDamaged` if the stored value is corrupt.
+   */
+  readonly value?: Value;
+  /**
+   * Pass this as `since` to resume, on any node of the cluster. No later change is missed, but some may be repeated.
+   */
+  readonly clock: string;
+}
+
+/**
+ * Starts a full listing, which lasts until `listing-ends`. A watch sends one for `since: 'start'`, or if `since` is so
+ * old that later tombstones have been garbage-collected. Anything under the prefix that the listing omits does not
+ * exist.
+ */
+export interface ListingBegins {
+  readonly type: 'listing-begins';
+  readonly clock: string;
+}
+
+export interface ListingEnds {
+  readonly type: 'listing-ends';
+  readonly clock: string;
+}
+
+export type WatchItem = WatchChange | ListingBegins | ListingEnds;
+
+/** The maximum number of records or dots per page. Larger pages block the event loop for longer. */
+const PAGE_MAX = 256;
+/**
+ * Payload bytes per page. The record that exceeds the limit (at most 1 MiB) is the last. Each watch may hold one page.
+ */
+const PAGE_BYTES = 256 * 1024;
+
+export interface WatchHost {
+  readonly source: FeedSource;
+  readonly positions: FeedPositions;
+  /** The prefix of the cursors. See `spaceTagOf`. */
+  readonly tag: string;
+  /** See `Node.atBatchClose`. */
+  atBatchClose(callback: (commit: Commit) => void): void;
+  nowMs(): number;
+  /** Called with `Feed.isUnsettled` after every read. */
+  setUnsettled(watch: Watch, isUnsettled: boolean): void;
+  /** Called when the watch ends. */
+  ended(watch: Watch): void;
+}
+
+interface Reader {
+  readonly resolve: (result: IteratorResult<WatchItem, undefined>) => void;
+  readonly reject: (error: HearsayError) => void;
+}
+
+const DONE = { done: true, value: undefined } as const;
+
+/**
+ * A running watch. It ends when you leave the loop, abort `signal` or close the store. Iteration throws `StorageFailed`
+ * if the store fails.
+ */
+export class Watch implements AsyncIterableIterator<WatchItem, undefined> {
+  readonly #host: WatchHost;
+  readonly #feed: Feed;
+  readonly #signal: AbortSignal | undefined;
+  readonly #begin: string | Clock;
+  readonly #items: WatchItem[] = [];
+  readonly #readers: Reader[] = [];
+  #isReading = false;
+  #isListing = false;
+  #state: 'open' | 'ended' | HearsayError = 'open';
+
+  /** Throws `InvalidClock`, `InvalidOption`, `PathTooLong`. */
+  constructor(host: WatchHost, prefix: string, { since, signal, bufferMax = WATCH_BUFFER_DEFAULT }: WatchOptions) {
+    check('prefix', prefix, typeof prefix === 'string', 'a string');
+    check('since', since, since === undefined || typeof since === 'string', 'the clock of a watch item');
+    check('bufferMax', bufferMax, isCount(bufferMax, 1, WATCH_BUFFER_MAX), 'an integer from 1 to 1,000,000');
+    check('signal', signal, signal === undefined || signal instanceof AbortSignal, 'an AbortSignal');
+    this.#host = host;
+    this.#signal = signal;
+    this.#feed = new Feed(
+      host.source,
+      { ...keyRange(prefix), since: positionOf(since, host.tag), bufferMax },
+      host.positions,
+    );
+    this.#begin = since ?? this.#feed.position;
+    host.setUnsettled(this, this.#feed.isUnsettled);
+    if (signal?.aborted === true) this.end();
+    else signal?.addEventListener('abort', this.#abort);
+  }
+
+  readonly #abort = (): void => this.end();
+
+  /** The watch's starting position. Pass it as `since` to resume if no item has arrived yet. */
+  get clock(): string {
+    return typeof this.#begin === 'string' ? this.#begin : this.#host.tag + textOf(this.#begin);
+  }
+
+  [Symbol.asyncIterator](): this {
+    return this;
+  }
+
+  next(): Promise<IteratorResult<WatchItem, undefined>> {
+    const item = this.#items.shift();
+    if (item !== undefined) return Promise.resolve({ done: false, value: item });
+    if (this.#state === 'open') {
+      return new Promise((resolve, reject) => {
+        this.#readers.push({ resolve, reject });
+        this.#read();
+      });
+    }
+    const failure = this.#state;
+    this.#state = 'ended';
+    return failure === 'ended' ? Promise.resolve(DONE) : Promise.reject(failure);
+  }
+
+  return(): Promise<IteratorResult<WatchItem, undefined>> {
+    this.end();
+    return Promise.resolve(DONE);
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    this.end();
+  }
+
+  /**
+   * Internal: called when a batch closes, or when none is open. `changed` lists the paths that changed or expired, or
+   * is null if there were too many to track.
+   */
+  batchClosed(changed: readonly Path[] | null): void {
+    if (changed === null) this.#feed.missed();
+    else this.#feed.changed(changed);
+    this.#read();
+  }
+
+  /** Internal: false once the watch has ended or failed. */
+  get isOpen(): boolean {
+    return this.#state === 'open';
+  }
+
+  /** Ends the watch and discards undelivered items. Idempotent. */
+  end(): void {
+    this.#close('ended');
+    this.#items.length = 0;
+    for (const { resolve } of this.#readers.splice(0)) resolve(DONE);
+  }
+
+  /** Ends the watch with an error, which is delivered once. */
+  fail(error: HearsayError): void {
+    if (this.#state !== 'open') return;
+    this.#close(error);
+    const [first, ...others] = this.#readers.splice(0);
+    if (first === undefined) return;
+    this.#state = 'ended';
+    first.reject(error);
+    for (const { resolve } of others) resolve(DONE);
+  }
+
+  #close(state: 'ended' | HearsayError): void {
+    if (this.#state === 'open') this.#host.ended(this);
+    this.#state = state;
+    this.#signal?.removeEventListener('abort', this.#abort);
+  }
+
+  /** Reads a page if a reader is waiting and the feed may have more. */
+  #read(): void {
+    if (this.#state !== 'open' || this.#isReading || this.#readers.length === 0 || !this.#feed.hasMore) return;
+    this.#isReading = true;
+    this.#host.atBatchClose((commit) => {
+      if (this.#state !== 'open') return;
+      let items: WatchItem[];
+      try {
+        items = this.#itemsOf(this.#feed.read(PAGE_MAX, PAGE_BYTES));
+      } catch (error) {
+        // A corrupt record cannot be delivered. A resumed watch gets it once it has been repaired from a peer.
+        if (error instanceof HearsayError && isCorruptionError(error)) return this.fail(error);
+        throw error;
+      }
+      this.#host.setUnsettled(this, this.#feed.isUnsettled);
+      if (commit.isDurable) this.#deliver(items);
+      // If the commit fails, the store fails and notifies all its watches.
+      else commit.promise.then(() => this.#deliver(items)).catch(() => {});
+    });
+  }
+
+  #deliver(items: readonly WatchItem[]): void {
+    this.#isReading = false;
+    if (this.#state !== 'open') return;
+    for (const item of items) {
+      const reader = this.#readers.shift();
+      if (reader === undefined) this.#items.push(item);
+      else reader.resolve({ done: false, value: item });
+    }
+    // A walk may pass over a million dots of other keys, so yield to the event loop between pages.
+    if (this.#readers.length > 0) soon(() => this.#read());
+  }
+
+  #itemsOf(page: FeedPage | null): WatchItem[] {
+    if (page === null) return [];
+    const { before, after } = page;
+    const { tag } = this.#host;
+    const last = page.items.at(-1);
+    const items: WatchItem[] = [];
+    for (const item of page.items) {
+      const position = item === last ? after : before;
+      if (item.type === 'state') {
+        const change = changeOf(item.path, item.entries, this.#host.nowMs(), position, tag);
+        // A listing omits absent records, such as expired ones.
+        if (change.isPresent || !this.#isListing) items.push(change);
+      } else {
+        this.#isListing = item.type === 'listing-begins';
+        const { type } = item;
+        items.push(
+          visible({
+            type,
+            get clock() {
+              return tag + textOf(position);
+            },
+          }),
+        );
+      }
+    }
+    return items;
+  }
+}
+
+const texts = new WeakMap<Clock, string>();
+
+/** A position is encoded on first use. All items and watches at that position share the text. */
+function textOf(position: Clock): string {
+  const text = texts.get(position) ?? toBase64Url(encodePosition(position));
+  texts.set(position, text);
+  return text;
+}
+
+function positionOf(since: string | undefined, tag: string): Clock | 'start' | 'now' {
+  if (since === undefined) return 'now';
+  if (since === 'start') return since;
+  const text = untagged(since, tag);
+  if (text !== null) return decodePosition(fromBase64Url(text) ?? NO_BYTES);
+  throw new HearsayError(
+    'InvalidClock',
+    "The feed position is from another space. Pass one of this space, or 'start'.",
+  );
+}
+
+function changeOf(path: Path, entries: readonly Entry[], nowMs: number, position: Clock, tag: string): WatchChange {
+  const { key, fields, type, element } = placeIn(path);
+  const isPresent =
+    type === 'register' || type === 'counter'
+      ? liveEntries(entries, nowMs).length > 0
+      : valueOf(type, entries, nowMs) !== undefined;
+  const change = visible({
+    type,
+    key,
+    fields,
+    ...(element !== undefined && { element }),
+    isPresent,
+    get state() {
+      return stateOf(path, entries, nowMs);
+    },
+    get clock() {
+      return tag + textOf(position);
+    },
+  });
+  if (!isPresent) return change;
+  // Decode lazily: the value may be large, and the reader may already have it from another watch.
+  let value: Value | undefined;
+  return Object.defineProperty(change, 'value', {
+    get: () => (value ??= readStored(path, () => valueOf(parsePath(path).type, entries, nowMs))),
+    enumerable: true,
+  });
+}
+
+/** Parses a path, even a corrupt one. A record that was omitted from a listing would be mistaken for a deleted one. */
+function placeIn(path: Path): ParsedPath {
+  try {
+    return parsePath(path);
+  } catch {
+    return { ...placeOfCorrupt(path), fields: [] };
+  }
+}
+
+/** The hook that `console.log` calls in Node, Deno and Bun. */
+const INSPECT = Symbol.for('nodejs.util.inspect.custom');
+
+/** Makes `console.log` print the values of lazy getters. Hides `state`, which is only for programs. */
+const visible = <Item extends object>(item: Item): Item =>
+  Object.defineProperty(item, INSPECT, {
+    value: () => {
+      const { state: _, ...shown } = item as Partial<WatchChange>;
+      return shown;
+    },
+  });
+
+/** A record's dots determine its contents, and the number of live dots determines whether it has expired. */
+const stateOf = (path: Path, entries: readonly Entry[], nowMs: number): string =>
+  `${path}\0${liveEntries(entries, nowMs).length} ${entries.map(({ actor, n }) => `${actor}${n}`).join(' ')}`;

@@ -1,0 +1,44 @@
+/**
+ * What routes can learn about the node behind a store, beyond its status. These are not methods of the store, because a
+ * web page loads the store's class and has no use for them.
+ */
+import type { TokenCheck } from '../../platform/auth/issuer.ts';
+import type { Grant } from '../../core/cluster/grants.ts';
+import type { Gateway } from '../../runtime/coordination/gateway.ts';
+import type { LinkId, LinkStatus } from '../../core/protocol/terms.ts';
+import type { ApiSpaces } from './api-spaces.ts';
+import type { ApiStore } from './api-store.ts';
+
+export interface RunningNode {
+  /** The open links, oldest first. */
+  readonly links: () => readonly LinkStatus[];
+  readonly arrivalOf: (link: LinkId) => Arrival | undefined;
+  readonly isRevoked: TokenCheck['isRevoked'];
+  /** Reaches the agreement table. It checks no permissions. */
+  readonly gateway?: (() => Promise<Gateway>) | undefined;
+  /** Undefined on a leaf. */
+  readonly spaces?: ApiSpaces | undefined;
+  /** The leaves that sync with this member's spaces, oldest first. */
+  readonly spaceLeaves?: (() => readonly ListedLeaf[]) | undefined;
+}
+
+export interface ListedLeaf {
+  readonly status: LinkStatus;
+  readonly arrival: Arrival | undefined;
+  readonly space?: string;
+}
+
+export interface Arrival {
+  /** Wall-clock time at which the connection was opened. */
+  readonly sinceMs: number;
+  readonly address: string;
+  /** Null for a member, and in a cluster without a key. */
+  readonly grant: Grant | null;
+}
+
+const nodes = new WeakMap<ApiStore, RunningNode>();
+
+export const setRunningNode = (store: ApiStore, node: RunningNode): void => void nodes.set(store, node);
+
+/** Returns undefined if the store does not listen, such as a read-only view of a directory. */
+export const runningNodeOf = (store: ApiStore): RunningNode | undefined => nodes.get(store);

@@ -1,0 +1,122 @@
+/** Describes records that were not saved in the app's terms: as changes to rows and documents. */
+import type { Value } from '../../../crdts/value.ts';
+import type { Notice } from '../../core/cluster/notices.ts';
+import { type Definition, EDITED, ID, ORDER } from '../collections/definition.ts';
+
+/** A change to one row. */
+export interface UnsavedRow {
+  /** The name of the definition. */
+  readonly collection: string;
+  /** What precedes that name in the row's key, as given to `under`. Otherwise ''. */
+  readonly prefix: string;
+  readonly id: string;
+  /** `move` changed only the row's place in the manual order. */
+  readonly kind: 'insert' | 'update' | 'delete' | 'move';
+  /** What the user entered, in the shape of the argument of `insert` or `update`. Empty for a delete and a move. */
+  readonly values: { readonly [name: string]: unknown };
+}
+
+/** A change to a Yjs or Automerge document. `refusedDocument` has the content of a refused edit. */
+export interface UnsavedDocument {
+  readonly key: string;
+  readonly kind: 'edit' | 'delete';
+}
+
+/** A change to one register, counter, flag or set element. */
+export interface UnsavedWrite extends Pick<Notice, 'key' | 'fields' | 'type' | 'element' | 'isTooLarge'> {
+  /** A register's value, the amount added to a counter, or true for a flag or element that was turned on. Undefined for a delete. */
+  readonly value: Value | undefined;
+}
+
+export interface Unsaved {
+  readonly rows: readonly UnsavedRow[];
+  readonly documents: readonly UnsavedDocument[];
+  /** The changes that belong to no row of the given collections, and to no document. */
+  readonly writes: readonly UnsavedWrite[];
+}
+
+interface Draft extends UnsavedRow {
+  kind: UnsavedRow['kind'];
+  readonly values: Record<string, unknown>;
+  isMoved?: true;
+}
+
+/** For a document, a write's `value` is true unless it is a delete. */
+export function describe(records: readonly UnsavedWrite[], definitions: readonly Definition[]): Unsaved {
+  const rows = new Map<string, Draft>();
+  const documents = new Map<string, UnsavedDocument>();
+  const writes: UnsavedWrite[] = [];
+  for (const record of records) {
+    const { key, type, value, isTooLarge } = record;
+    if (type === 'document') {
+      const isEdit = value !== undefined || isTooLarge === true || documents.get(key)?.kind === 'edit';
+      documents.set(key, { key, kind: isEdit ? 'edit' : 'delete' });
+      continue;
+    }
+    const place = placeOf(key, definitions);
+    const row: Draft | undefined = place && (rows.get(key) ?? { ...place.row, kind: 'update', values: {} });
+    if (place !== undefined && row !== undefined && addTo(row, place.definition, record)) rows.set(key, row);
+    else writes.push(record);
+  }
+  const isKept = ({ key, value }: UnsavedWrite): boolean => value !== undefined || rows.get(key)?.kind !== 'delete';
+  return {
+    rows: Array.from(rows.values(), finished),
+    documents: [...documents.values()],
+    writes: writes.filter(isKept),
+  };
+}
+
+/** The longest name wins, so a definition that was made by `under` is preferred. */
+function placeOf(
+  key: string,
+  definitions: readonly Definition[],
+): { definition: Definition; row: Pick<UnsavedRow, 'collection' | 'prefix' | 'id'> } | undefined {
+  const slash = key.lastIndexOf('/');
+  const start = key.slice(0, Math.max(0, slash));
+  const [definition] = definitions
+    .filter(({ name }) => start.endsWith(name) && !/[\p{L}\p{N}_-]$/u.test(start.slice(0, -name.length)))
+    .sort((a, b) => b.name.length - a.name.length);
+  if (definition === undefined) return undefined;
+  const { name } = definition;
+  return { definition, row: { collection: name, prefix: start.slice(0, -name.length), id: key.slice(slash + 1) } };
+}
+
+/** Returns false if the record is not a field of the row. */
+function addTo(
+  row: Draft,
+  { columns }: Definition,
+  { fields, type, element, value, isTooLarge }: UnsavedWrite,
+): boolean {
+  const [field] = fields;
+  if (fields.length !== 1) return false;
+  if (field === ORDER) return (row.isMoved = true);
+  const column = [...columns.values()].find((each) => each.storedName === field && each.type === type);
+  if (column === undefined && field !== ID && field !== EDITED) return false;
+  if (field === ID) row.kind = value === undefined && isTooLarge !== true ? 'delete' : 'insert';
+  if (column === undefined || isTooLarge === true) return true;
+  if (type === 'register') row.values[column.name] = value;
+  else if (type === 'counter') row.values[column.name] = value === undefined ? 0 : new Change({ add: value });
+  else {
+    const { parts } = (row.values[column.name] ??= new Change({})) as Change;
+    ((parts[value === undefined ? 'remove' : 'add'] ??= []) as unknown[]).push(element);
+  }
+  return true;
+}
+
+/** The change of a counter or a set. */
+class Change {
+  readonly parts: { add?: unknown; remove?: unknown };
+
+  constructor(parts: Change['parts']) {
+    this.parts = parts;
+  }
+}
+
+function finished({ kind, values, isMoved, ...row }: Draft): UnsavedRow {
+  const entries = Object.entries(kind === 'delete' ? {} : values).map(([name, value]) => [
+    name,
+    value instanceof Change ? (kind === 'insert' ? value.parts.add : value.parts) : value,
+  ]);
+  const isMove = kind === 'update' && isMoved === true && entries.length === 0;
+  return { ...row, kind: isMove ? 'move' : kind, values: Object.fromEntries(entries) };
+}

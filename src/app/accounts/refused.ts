@@ -1,0 +1,172 @@
+/** The writes of this leaf that members have refused, as live values: by action, and by record. */
+import { decodeValue } from '../../../crdts/types/register.ts';
+import type { Value } from '../../../crdts/value.ts';
+import { batchOf, type Notice } from '../../core/cluster/notices.ts';
+import type { Definition } from '../collections/definition.ts';
+import { hubOf } from '../live/hub.ts';
+import { type Live, LiveValue } from '../live/live.ts';
+import { share } from '../live/sharing.ts';
+import { hostOf } from '../live/source.ts';
+import { check } from '../../runtime/options/checks.ts';
+import type { Write } from '../../runtime/node/write.ts';
+import type { AppStore } from '../../api/store/app-store.ts';
+import { type Refusals, refusalsOf, type StoredRefusal } from '../../api/store/space/refusals.ts';
+import { describe, type Unsaved, type UnsavedWrite } from './describe.ts';
+
+/** One batch that a member refused, or several that continue each other. */
+export interface RefusedAction extends Unsaved {
+  readonly id: string;
+  readonly reason: string;
+  /** The member's wall clock time at the refusal. */
+  readonly atMs: number;
+  /** The number of refused batches that the item stands for. */
+  readonly batchCount: number;
+  /** The number of records whose content was dropped at a limit. Normally 0. */
+  readonly missingCount: number;
+}
+
+/** One record of a batch that a member refused. */
+export interface RefusedWrite extends Omit<Notice, 'value'> {
+  readonly id: string;
+  /**
+   * A register's value, the amount added to a counter, or true for a flag or element that was turned on. Undefined for
+   * a delete and for a document.
+   */
+  readonly value: Value | undefined;
+  /** Present if this many further records were refused, and were dropped at a limit. */
+  readonly missingCount?: number;
+}
+
+interface Dismissable<Item> extends Live<readonly Item[]> {
+  /**
+   * Deletes an item from the device. Resolves when that is durable, also if the id is unknown. Throws `InvalidOption`
+   * or `StorageClosed`.
+   */
+  readonly dismiss: (id: string) => Promise<void>;
+}
+
+export interface RefusedWrites extends Dismissable<RefusedWrite> {}
+export interface RefusedActions extends Dismissable<RefusedAction> {}
+
+/** Definitions with one name may differ, so the cache of live values knows them by a number. */
+const numbers = new WeakMap<Definition, number>();
+let numberCount = 0;
+
+/**
+ * Returns the refused actions of a leaf, oldest first. Changes to the rows of `collections`, under any prefix, are
+ * described as rows. Items survive restarts until they are dismissed. A member and a closed store list none. It is safe
+ * to call in a render. Throws `InvalidOption`.
+ */
+export function refusedActions(store: AppStore<Write>, collections: readonly Definition[] = []): RefusedActions {
+  const { source, values } = hubOf(store);
+  const isList = Array.isArray(collections) && collections.every((each) => each?.columns instanceof Map);
+  check('collections', collections, isList, 'an array of results of defineCollection');
+  const definitions = [...collections];
+  for (const each of definitions) if (!numbers.has(each)) numbers.set(each, numberCount++);
+  return values.get(`refused actions ${definitions.map((each) => numbers.get(each)).join()}`, () =>
+    listOf(
+      refusalsOf(hostOf(source.store).slot),
+      (stored) => groupsOf(stored).all.map((records) => actionOf(records, definitions)),
+      // The edits of a document may have grown since the app read the item.
+      (stored, id) =>
+        (groupsOf(stored).byBatch.get(id) ?? []).map((each) => each.id).filter((each) => batchOf(each) <= id),
+    ),
+  );
+}
+
+/** Like `refusedActions`, with one item for each record. Dismissing in one list also changes the other. */
+export function refusedWrites(store: AppStore<Write>): RefusedWrites {
+  const { source, values } = hubOf(store);
+  return values.get('refused', () =>
+    listOf(
+      refusalsOf(hostOf(source.store).slot),
+      (stored) => stored.map(refusedWriteOf),
+      (_, id) => [id],
+    ),
+  );
+}
+
+function listOf<Item extends { readonly id: string }>(
+  refusals: Refusals,
+  itemsOf: (stored: readonly StoredRefusal[]) => Item[],
+  idsOf: (stored: readonly StoredRefusal[], id: string) => string[],
+): Dismissable<Item> {
+  let stored: readonly StoredRefusal[] | undefined;
+  let list: readonly Item[] = Object.freeze([]);
+  const get = (): readonly Item[] => {
+    if (stored === refusals.list) return list;
+    stored = refusals.list;
+    const known = new Map(list.map((item) => [item.id, item]));
+    const items = itemsOf(stored).map((item) => share(known.get(item.id), item));
+    const isSame = items.length === list.length && items.every((item, i) => item === list[i]);
+    return isSame ? list : (list = Object.freeze(items));
+  };
+  const { subscribe } = new LiveValue(get, (wake) => refusals.subscribe(wake));
+  const dismiss = async (id: string): Promise<void> => {
+    check('id', id, typeof id === 'string' && /^[0-9a-f-]{1,100}$/.test(id), 'the id of a refused write');
+    await refusals.dismiss(idsOf(refusals.list, id));
+  };
+  return { get, subscribe, dismiss };
+}
+
+interface Groups {
+  readonly all: readonly StoredRefusal[][];
+  readonly byBatch: ReadonlyMap<string, readonly StoredRefusal[]>;
+}
+
+const knownGroups = new WeakMap<readonly StoredRefusal[], Groups>();
+
+/** Groups records by batch. All batches that only edit one document form one group, at the place of the first. */
+function groupsOf(stored: readonly StoredRefusal[]): Groups {
+  const known = knownGroups.get(stored);
+  if (known !== undefined) return known;
+  const batches = new Map<string, StoredRefusal[]>();
+  for (const each of stored)
+    if (batches.get(batchOf(each.id))?.push(each) === undefined) batches.set(batchOf(each.id), [each]);
+  const groups = new Map<string, StoredRefusal[]>();
+  for (const [id, records] of batches) {
+    const [{ key }] = records as [StoredRefusal];
+    const isEdit = records.every((each) => each.type === 'document' && each.key === key && !isDocumentDelete(each));
+    const name = isEdit ? `/${key}` : id;
+    if (groups.get(name)?.push(...records) === undefined) groups.set(name, records);
+    batches.set(id, groups.get(name) as StoredRefusal[]);
+  }
+  const result = { all: [...groups.values()], byBatch: batches };
+  knownGroups.set(stored, result);
+  return result;
+}
+
+/** A member of an earlier release names no slot, and does not say what happened to the document. */
+const isDocumentDelete = ({ slot, value, isDropped }: StoredRefusal): boolean =>
+  slot !== '' && value.length === 0 && !isDropped;
+
+function actionOf(records: readonly StoredRefusal[], definitions: readonly Definition[]): RefusedAction {
+  const [{ reason, atMs }] = records as [StoredRefusal];
+  const batches = [...new Map(records.map((each) => [batchOf(each.id), each])).values()];
+  const lost = records.filter(({ isDropped, type, slot }) => isDropped || (type === 'document' && slot === ''));
+  const writes = records.map((each) =>
+    each.type === 'document' && !isDocumentDelete(each) ? { ...writeOf(each), value: true } : writeOf(each),
+  );
+  return {
+    id: batchOf((records.at(-1) as StoredRefusal).id),
+    reason,
+    atMs,
+    ...describe(writes, definitions),
+    batchCount: batches.reduce((sum, { batchCount }) => sum + batchCount, 0),
+    missingCount: batches.reduce((sum, { missingCount }) => sum + missingCount, lost.length),
+  };
+}
+
+const writeOf = ({ key, fields, type, element, value, isDropped }: StoredRefusal): UnsavedWrite => ({
+  key,
+  fields,
+  type,
+  ...(element.length > 0 && { element: decodeValue(element) }),
+  value: value.length === 0 || type === 'document' ? undefined : decodeValue(value),
+  ...(isDropped && { isTooLarge: true }),
+});
+
+function refusedWriteOf(stored: StoredRefusal): RefusedWrite {
+  const { id, reason, atMs, batchSize, missingCount } = stored;
+  return { id, ...writeOf(stored), reason, atMs, batchSize, ...(missingCount > 0 && { missingCount }) };
+}

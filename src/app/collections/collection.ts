@@ -1,0 +1,224 @@
+/** A collection in a store: the typed reads and writes that an app uses. definition.ts describes how rows are stored. */
+import { HearsayError } from '../../../crdts/error.ts';
+import { removalsUnder } from '../../../crdts/host.ts';
+import { endOfName } from '../../../crdts/path.ts';
+import type { Edit } from '../../../crdts/records.ts';
+import { setRegister } from '../../../crdts/types/register.ts';
+import { turnOn } from '../../../crdts/types/toggle.ts';
+import { type Hub, hubOf } from '../live/hub.ts';
+import { type Live, LiveValue } from '../live/live.ts';
+import { hostOf } from '../live/source.ts';
+import { share } from '../live/sharing.ts';
+import { WeakCache } from '../live/weak-cache.ts';
+import type { Write } from '../../runtime/node/write.ts';
+import type { AppStore } from '../../api/store/app-store.ts';
+import type { WritingHost } from '../../api/store/space/store-host.ts';
+import { liveProblems, onChange, type RowChange } from './changes.ts';
+import type { Definition } from './definition.ts';
+import { insertEdits, invalidRow, registerOf, type Target, updateEdits } from './edits.ts';
+import type { Editable, Fields, Input, Patch, Row } from './fields.ts';
+import { newId } from './ids.ts';
+import { inputOf, shows } from './inputs.ts';
+import { ManualOrder } from './order.ts';
+import { LiveQuery, type Query, type QueryOptions, Sorted } from './query.ts';
+import { keyOfQuery } from './query-key.ts';
+import { Readings } from './readings.ts';
+import { EDITED_SUFFIX, ID_SUFFIX, type Problem } from './rows.ts';
+import { isId, Table } from './table.ts';
+import { warnOfUndefined } from './undefined-filter.ts';
+
+export interface Placement {
+  /** The id of the row to follow, or null for the start. Default: the end. */
+  readonly after?: string | null | undefined;
+}
+
+/** What the collections of a store and of its views share. */
+interface Shared {
+  readonly table: Table;
+  readonly order: ManualOrder;
+  readonly values: WeakCache<object>;
+}
+
+const shared = new WeakMap<Hub, WeakMap<Definition, Shared>>();
+const collections = new WeakMap<object, WeakMap<Definition, object>>();
+
+function cached<Owner extends object, Item>(
+  cache: WeakMap<Owner, WeakMap<Definition, Item>>,
+  owner: Owner,
+  definition: Definition,
+  create: () => Item,
+): Item {
+  const items = cache.get(owner) ?? new WeakMap<Definition, Item>();
+  cache.set(owner, items);
+  if (!items.has(definition)) items.set(definition, create());
+  return items.get(definition) as Item;
+}
+
+/**
+ * Returns the collection in `store`, which may be a view or a session. It reads nothing yet, and is the same object for
+ * the same arguments. Throws `InvalidOption`.
+ */
+export function collection<F extends Fields>(store: AppStore<Write>, definition: Definition<F>): Collection<F> {
+  const hub = hubOf(store);
+  if (!(definition?.columns instanceof Map))
+    throw new HearsayError('InvalidOption', 'collection() takes a store and the result of defineCollection().');
+  const parts = cached(shared, hub, definition, () => {
+    const table = new Table(hub, definition);
+    return { table, order: new ManualOrder(table), values: new WeakCache() };
+  });
+  return cached(
+    collections,
+    store,
+    definition,
+    () => new Collection(hostOf(store), definition, parts),
+  ) as Collection<F>;
+}
+
+/** The methods are bound, so they can be destructured. Inside `store.batch`, writes become part of the batch. */
+export class Collection<F extends Fields> {
+  readonly definition: Definition<F>;
+  readonly #host: WritingHost;
+  readonly #table: Table;
+  readonly #order: ManualOrder;
+  readonly #values: WeakCache<object>;
+
+  /** Internal: use `collection`. */
+  constructor(host: WritingHost, definition: Definition<F>, { table, order, values }: Shared) {
+    this.definition = definition;
+    this.#host = host;
+    this.#table = table;
+    this.#order = order;
+    this.#values = values;
+  }
+
+  // ---------------------------------------------------------------- reading
+
+  /** Returns the row, or undefined if there is none. */
+  readonly get = (id: string): Row<F> | undefined => this.#table.current(id)?.row as Row<F> | undefined;
+
+  /** Returns the live value of one row. */
+  readonly row = (id: string): Live<Row<F> | undefined> =>
+    this.#values.get(
+      `row ${id}`,
+      () => new LiveValue(() => this.#table.get(id)?.row as Row<F> | undefined, this.#table.cursor(String(id)).follow),
+    );
+
+  /**
+   * Returns a live query. Equal options give the same object, where functions are compared by identity. The first
+   * query decodes all rows and keeps them in memory. Throws `InvalidOption`.
+   */
+  readonly query = (options: QueryOptions<F> = {}): Query<Row<F>> => {
+    warnOfUndefined(this.definition, options.where);
+    return this.#values.get(
+      `query ${keyOfQuery(options)}`,
+      () => new LiveQuery(new Sorted(this.#table, options as QueryOptions<Fields>)),
+    ) as unknown as Query<Row<F>>;
+  };
+
+  /**
+   * Returns the live value of one field for an input control: the shown value if that is also a valid input with the
+   * same meaning, and otherwise the stored input. It is undefined if there is no such row. Throws `InvalidOption`.
+   */
+  readonly editable = <Name extends keyof F & string>(id: string, name: Name): Live<Editable<F, Name> | undefined> => {
+    const column = this.definition.columns.get(name);
+    if (column === undefined)
+      throw new HearsayError('InvalidOption', `${name} is not a field of ${this.definition.name}.`);
+    const read = (): unknown => {
+      const row = this.get(id);
+      if (column.type !== 'register') return row?.[name];
+      if (!this.#table.exists(id)) return undefined;
+      const { stored, shown } = registerOf(this.targetOf(id), column);
+      if (shown === undefined) return stored;
+      return shows(column, shown.output, shown.output) ? shown.output : inputOf(column, shown);
+    };
+    return this.#values.get(`field ${keyOfQuery([id, name])}`, () => {
+      const cursor = this.#table.cursor(String(id));
+      let value: unknown;
+      return new LiveValue(() => {
+        cursor.pull(() => (value = share(value, read())));
+        return value as Editable<F, Name> | undefined;
+      }, cursor.follow);
+    });
+  };
+
+  /**
+   * The stored rows that do not fit the schema, by id. They stay in the store. Other reads show such a row with
+   * defaults for its invalid fields, and leave it out if one of those has no default.
+   */
+  get problems(): Live<readonly Problem[]> {
+    return this.#values.get('problems', () => liveProblems(this.#table));
+  }
+
+  /** Calls `listener` with all rows at once, and then with the rows that each step changes. Returns a function that stops it. */
+  readonly onChange = (listener: (changes: readonly RowChange<Row<F>>[]) => void): (() => void) =>
+    onChange(this.#table, listener as (changes: readonly RowChange<unknown>[]) => void);
+
+  // ---------------------------------------------------------------- writing
+
+  /**
+   * Adds a row, with defaults for the fields that are left out. The result has the row's `id`, which is generated unless
+   * `values` has one. Throws `InvalidRow`, `RowExists`, `ItemUnknown`, and the errors of any write.
+   */
+  readonly insert = (values: Input<F>, { after }: Placement = {}): Write & { readonly id: string } => {
+    const { definition } = this;
+    const given = (values as { readonly id?: unknown } | null)?.id;
+    const id = given ?? newId();
+    if (!isId(id)) throw invalidRow(definition, [{ field: 'id', message: 'expected text without a slash' }]);
+    const map = this.#table.pathOf(id);
+    const edits = [setRegister(map + ID_SUFFIX, id, 0), ...insertEdits(definition, map, values)];
+    if (id === given && this.#table.current(id) !== undefined)
+      throw new HearsayError('RowExists', `${definition.name} already has a row ${id}. Use update().`, { id });
+    if (definition.isOrdered || after !== undefined) for (const edit of this.#place(id, after)) edits.push(edit);
+    // An earlier row with this id may have left fields behind.
+    const write = this.#host.write(id === given ? removalsUnder(this.#host, map).concat(edits) : edits);
+    // Inside a batch, all writes are one object, which cannot hold every id.
+    const result = new Proxy(write, {
+      get: (_, name: keyof Write | 'id') => {
+        const member = name === 'id' ? id : write[name];
+        return typeof member === 'function' ? member.bind(write) : member;
+      },
+    });
+    return result as Write & { readonly id: string };
+  };
+
+  /**
+   * Changes the given fields and leaves the others alone. A value that equals the shown one writes nothing, and any
+   * other is an input of the field's validator. A counter takes `{ add }` and a set `{ add, remove }`; a
+   * number or an array is applied as the difference from the current value. Undefined resets a field to its default.
+   * Does nothing if there is no such row. Throws `InvalidRow`, and the errors of any write.
+   */
+  readonly update = (id: string, changes: Patch<F>): Write => {
+    const edits = updateEdits(this.definition, this.targetOf(id), changes);
+    if ('id' in changes && (changes.id as unknown) !== id)
+      throw invalidRow(this.definition, [{ field: 'id', message: 'cannot be changed' }]);
+    return this.#edit(id, edits);
+  };
+
+  /** Moves a row in the manual order. Does nothing if there is no such row. Throws `ItemUnknown`, `InvalidOption`. */
+  readonly move = (id: string, { after }: Placement): Write =>
+    this.#edit(id, after === id || !this.#table.exists(id) ? [] : this.#place(id, after));
+
+  /** Deletes a row with all its fields, also those that the schema does not know. It wins over a concurrent update. */
+  readonly delete = (id: string): Write =>
+    isId(id) ? this.#host.removeUnder(this.#table.pathOf(id)) : this.#host.write([]);
+
+  /** Internal. */
+  targetOf(id: string): Target {
+    const table = this.#table;
+    // A row that the table has not read was never shown, and the table would never forget its readings.
+    const readings = table.hasRead(id) ? table.readings : new Readings();
+    return { id, map: table.pathOf(id), records: table.hub.source, readings };
+  }
+
+  #edit(id: string, edits: readonly Edit[]): Write {
+    if (edits.length === 0 || !this.#table.exists(id)) return this.#host.write([]);
+    // A move may give positions to other rows too.
+    const maps = new Set(edits.map(({ path }) => path.slice(0, endOfName(path, 0) + 1)));
+    return this.#host.write(edits.concat(Array.from(maps, (map) => turnOn(map + EDITED_SUFFIX, 0))));
+  }
+
+  #place(id: string, after: string | null | undefined): Edit[] {
+    if (this.definition.isOrdered) return this.#order.place(id, after);
+    throw new HearsayError('InvalidOption', `${this.definition.name} has no manual order. Define it with isOrdered.`);
+  }
+}

@@ -1,0 +1,149 @@
+/** The fields of a collection's schema, and the types of rows that follow from them. */
+import type { Storable, Value } from '../../../crdts/value.ts';
+import type { Parts } from './equality.ts';
+import type { InputOf, OutputOf, Validator, Verdict } from './validator.ts';
+
+export interface CounterField {
+  readonly kind: 'counter';
+}
+
+export interface SetField<In = unknown, Out = In> {
+  readonly kind: 'set';
+  readonly element: Validator<In, Out>;
+}
+
+export interface RenamedField<Inner extends PlainField = PlainField> {
+  readonly kind: 'renamed';
+  readonly storedName: string;
+  readonly field: Inner;
+}
+
+/** A string, number or boolean is the field's default, and gives its type. */
+type PlainField = Validator | string | number | boolean | CounterField | SetField;
+
+export type Field = PlainField | RenamedField;
+
+export type Fields = { readonly [name: string]: Field };
+
+export const schemaOf = <In, Out>(validate: (value: unknown) => Verdict<Out>): Validator<In, Out> => ({
+  '~standard': { version: 1, vendor: 'hearsay', validate },
+});
+
+/**
+ * A field of any storable type, which is not checked at run time. Without a default it is required. For an optional
+ * field, pass `undefined`: `field<Date | undefined>(undefined)`.
+ */
+export function field<T extends Storable<T> = Value>(): Validator<T, T>;
+export function field<T extends Storable<T> | undefined>(fallback: T): Validator<T | undefined, T>;
+export function field(...fallback: readonly unknown[]): Validator {
+  return schemaOf((value) => {
+    if (value !== undefined) return { value };
+    return fallback.length > 0 ? { value: fallback[0] } : { issues: [{ message: 'a value is required' }] };
+  });
+}
+
+/** An integer that counts all concurrent additions. It starts at 0. */
+export const counter = (): CounterField => ({ kind: 'counter' });
+
+/** A set, in which an addition wins over a concurrent removal. It starts empty. `element` validates each element. */
+export function set<T extends Storable<T> = Value>(): SetField<T>;
+export function set<In, Out>(element: Validator<In, Out>): SetField<In, Out>;
+export function set(element: Validator = field()): SetField {
+  return { kind: 'set', element };
+}
+
+/**
+ * Renames a field in the app while it keeps its name in the store. Old and new versions of the app then edit the same
+ * record, and nothing has to be migrated.
+ */
+export const storedAs = <Inner extends PlainField>(storedName: string, field: Inner): RenamedField<Inner> => ({
+  kind: 'renamed',
+  storedName,
+  field,
+});
+
+/** See `asInput`. */
+export class AsInput<T = unknown> {
+  readonly #input: T;
+
+  constructor(input: T) {
+    this.#input = input;
+  }
+
+  get input(): T {
+    return this.#input;
+  }
+}
+
+/**
+ * Marks a value of `update`, or an element of a set, as an input of the validator. It is then stored even if it equals
+ * the shown value, and replaces the stored value whole.
+ */
+export const asInput = <T>(input: T): AsInput<T> => new AsInput(input);
+
+type Plain<F> = F extends RenamedField<infer Inner> ? Inner : F;
+
+type Widened<F> = F extends string ? string : F extends number ? number : boolean;
+
+type Output<F> = F extends Validator
+  ? OutputOf<F>
+  : F extends CounterField
+    ? number
+    : F extends SetField<unknown, infer Out>
+      ? readonly Out[]
+      : Widened<F>;
+
+type Given<F> = F extends Validator
+  ? InputOf<F>
+  : F extends CounterField
+    ? number | undefined
+    : F extends SetField<infer In, unknown>
+      ? readonly In[] | undefined
+      : Widened<F> | undefined;
+
+type Change<F> = F extends Validator
+  ? AsInput<InputOf<F>>
+  : F extends CounterField
+    ? { readonly add: number }
+    : F extends SetField<infer In, infer Out>
+      ? Elements<In, Out> | { readonly add?: Elements<In, Out>; readonly remove?: Elements<In, Out> }
+      : AsInput<Given<F>>;
+
+type Elements<In, Out> = readonly (In | Out | AsInput<In>)[];
+
+/** An input or an output, or an object or array with parts of both. */
+type Mixed<In, Out> = In | Out | MixedParts<In, Out>;
+
+type MixedParts<In, Out> = Out extends readonly (infer Item)[]
+  ? In extends readonly (infer Given)[]
+    ? readonly Mixed<Given, Item>[]
+    : never
+  : Out extends Parts
+    ? In extends Parts
+      ? { readonly [Key in keyof Out]: Key extends keyof In ? Mixed<In[Key], Out[Key]> : Out[Key] }
+      : never
+    : never;
+
+type Flat<T> = { [Name in keyof T]: T[Name] } & {};
+
+type Optional<F> = { [Name in keyof F]: undefined extends Given<Plain<F[Name]>> ? Name : never }[keyof F];
+
+/** A row as it is read. */
+export type Row<F extends Fields> = Flat<
+  { readonly id: string } & { readonly [Name in keyof F]: Output<Plain<F[Name]>> }
+>;
+
+/** The argument of `insert`. Fields with a default may be left out. */
+export type Input<F extends Fields> = Flat<
+  { readonly id?: string | undefined } & { readonly [Name in Exclude<keyof F, Optional<F>>]: Given<Plain<F[Name]>> } & {
+    readonly [Name in Optional<F>]?: Given<Plain<F[Name]>>;
+  }
+>;
+
+/** The argument of `update`. It may contain shown values, as in `{ ...row, title }`. */
+export type Patch<F extends Fields> = {
+  readonly [Name in keyof F]?: Mixed<Given<Plain<F[Name]>>, Output<Plain<F[Name]>>> | Change<Plain<F[Name]>>;
+};
+
+/** The value of the field `Name` in an input control. */
+export type Editable<F extends Fields, Name extends keyof F> = Given<Plain<F[Name]>>;

@@ -1,0 +1,97 @@
+/** Typed rows for write rules: a collection as a rule's `SpaceReader` shows it. Nothing is kept beyond one batch. */
+import { HearsayError } from '../../../crdts/error.ts';
+import { endOfPrefix, keyPrefix, keysPrefix, nameAt, PATH_BYTES_MAX, type Path, typed } from '../../../crdts/path.ts';
+import { isEqual } from '../live/sharing.ts';
+import type { SpaceReader, StoredRecord } from '../../core/replica/rules/reader.ts';
+import type { Definition } from './definition.ts';
+import type { Fields, Row } from './fields.ts';
+import { type AnyRow, RowReader } from './rows.ts';
+import { isId } from './table.ts';
+
+/** Testing this many decoded rows takes about as long as reading one record. */
+const ROWS_PER_READ = 20;
+
+/** The values that fields must equal, or a function. Unlike in a query, undefined matches only undefined. */
+export type RowFilter<F extends Fields> = Partial<Row<F>> | ((row: Row<F>) => boolean);
+
+/** Like a `Collection`, it leaves out an invalid row that defaults cannot repair. */
+export interface ReadRows<F extends Fields> {
+  /** Returns undefined if there is no such row. It reads only that row's records. */
+  get(id: string | null | undefined): Row<F> | undefined;
+  has(id: string | null | undefined): boolean;
+  /** Returns all rows, by id. The first call for a batch reads the whole collection, and so do `find` and `filter`. */
+  all(): readonly Row<F>[];
+  find(where: RowFilter<F>): Row<F> | undefined;
+  filter(where: RowFilter<F>): Row<F>[];
+}
+
+const listed = new WeakMap<SpaceReader, Map<Definition, readonly AnyRow[]>>();
+
+/**
+ * Returns the rows of a collection in the space that a rule judges. Throws `InvalidOption`.
+ *
+ *     readRows(reader, projects).get(after.project)?.owner === user
+ */
+export function readRows<F extends Fields>(reader: SpaceReader, definition: Definition<F>): ReadRows<F> {
+  if (reader?.records === undefined || !(definition?.columns instanceof Map))
+    throw new HearsayError('InvalidOption', "readRows() takes a rule's reader and the result of defineCollection().");
+  const get = (id: unknown): Row<F> | undefined => {
+    const map = isId(id) ? mapOrNull(`${definition.name}/${id}`) : null;
+    return map === null
+      ? undefined
+      : (rowIn(new RowReader(definition), id as string, map, recordsOf(reader, map)) as Row<F>);
+  };
+  const all = (): readonly Row<F>[] => {
+    const lists = listed.get(reader) ?? new Map<Definition, readonly AnyRow[]>();
+    const rows = lists.get(definition) ?? Object.freeze([...scanRows(reader, definition)]);
+    listed.set(reader, lists.set(definition, rows));
+    reader.countReads(rows.length / ROWS_PER_READ);
+    return rows as readonly Row<F>[];
+  };
+  return {
+    get,
+    has: (id) => get(id) !== undefined,
+    all,
+    find: (where) => all().find(matcherOf(definition, where)),
+    filter: (where) => all().filter(matcherOf(definition, where)),
+  };
+}
+
+export const recordsOf = (reader: SpaceReader, map: Path): StoredRecord[] => [
+  ...reader.records.scan(map, endOfPrefix(map)),
+];
+
+/** The id often comes from the writer. One that is too long for a key names no row. */
+const mapOrNull = (key: string): Path | null =>
+  keysPrefix(key).length + 2 > PATH_BYTES_MAX ? null : typed(keyPrefix(key), 'map');
+
+function rowIn(rows: RowReader, id: string, map: Path, records: readonly StoredRecord[]): AnyRow | undefined {
+  const stored = rows.read(id, map, records, undefined);
+  return typeof stored === 'object' ? stored.row : undefined;
+}
+
+function* scanRows(reader: SpaceReader, definition: Definition): Generator<AnyRow> {
+  const start = keysPrefix(`${definition.name}/`);
+  const byKey = new Map<string, StoredRecord[]>();
+  for (const record of reader.records.scan(start, endOfPrefix(start))) {
+    const key = nameAt(record[0], 0);
+    if (byKey.get(key)?.push(record) === undefined) byKey.set(key, [record]);
+  }
+  const rows = new RowReader(definition);
+  for (const [key, records] of byKey) {
+    const id = key.slice(definition.name.length + 1);
+    const map = typed(keyPrefix(key), 'map');
+    const own = records.filter(([path]) => path.startsWith(map));
+    const row = isId(id) ? rowIn(rows, id, map, own) : undefined;
+    if (row !== undefined) yield row;
+  }
+}
+
+function matcherOf<F extends Fields>({ name, columns }: Definition<F>, where: RowFilter<F>): (row: Row<F>) => boolean {
+  if (typeof where === 'function') return (row) => where(row);
+  const wanted = Object.entries(where);
+  for (const [field] of wanted)
+    if (field !== 'id' && !columns.has(field))
+      throw new HearsayError('InvalidOption', `The filter names ${field}, which is not a field of ${name}.`);
+  return (row) => wanted.every(([field, value]) => isEqual((row as AnyRow)[field], value));
+}

@@ -1,0 +1,191 @@
+/**
+ * Write rules per row. A member receives records, not calls of `insert` or `update`. So the operation follows from what
+ * the batch does to the row's `id` (definition.ts), and a raw write is judged like one from a collection:
+ *
+ *     the row exists    before   after   asked
+ *                       no       yes     insert
+ *                       yes      yes     update; also insert if `id` is written again, and delete if it is removed
+ *                       yes      no      delete
+ *                       no       no      nothing: a removal is allowed, and a value is refused
+ *
+ * The last line lets any device remove leftovers (leftovers.ts). It refuses an edit that has met a delete, because no
+ * function could judge its values, and they would become part of the next row with that id. A second `id` outlives a
+ * concurrent delete, which is why writing it needs the right to insert.
+ *
+ * Known limit: a member judges against its own copy. Batches that two members accept at the same time are both kept.
+ */
+import { HearsayError } from '../../../crdts/error.ts';
+import type { AppClaims, Grant } from '../../core/cluster/grants.ts';
+import type { SpaceReader } from '../../core/replica/rules/reader.ts';
+import type { BatchRule, Change, ProposedBatch, Question } from '../../core/replica/rules/rule.ts';
+import { type Column, type Definition, ORDER } from './definition.ts';
+import type { Fields, Row } from './fields.ts';
+import { isRemoval, type ProposedRow, proposedRows, RowDecoder, type RowState } from './proposed-row.ts';
+import { describe, type Issue } from './validation.ts';
+
+export interface RowRequest {
+  /** The user that the writer's token names, or null. */
+  readonly user: string | null;
+  /** The app's own claims in that token. Empty if there are none. */
+  readonly claims: AppClaims;
+  readonly token: Grant | null;
+  /** Undefined in the default space. */
+  readonly space: string | undefined;
+  /** The row is in `definition.under(prefix)`. Empty for the definition itself. */
+  readonly prefix: string;
+  readonly id: string;
+  /** The space before the batch. `reader.after` includes the batch. */
+  readonly reader: SpaceReader;
+}
+
+export interface RowInsert<F extends Fields> extends RowRequest {
+  readonly after: Row<F>;
+}
+
+export interface RowDelete<F extends Fields> extends RowRequest {
+  /** If the stored row does not fit the schema, an invalid field has its default, or is undefined. */
+  readonly before: Row<F>;
+}
+
+export interface RowUpdate<F extends Fields> extends RowInsert<F>, RowDelete<F> {
+  /**
+   * What the batch writes: the names of fields, `~order` for a move, `/body` for the key `<row>/body`, and `/` for a
+   * file or document at the row's own key.
+   */
+  readonly changed: readonly string[];
+}
+
+/** Each function answers like a `Rule`. Without a function, that operation is refused. */
+export interface RowRules<F extends Fields> {
+  readonly insert?: ((request: RowInsert<F>) => boolean | string) | undefined;
+  readonly update?: ((request: RowUpdate<F>) => boolean | string) | undefined;
+  readonly delete?: ((request: RowDelete<F>) => boolean | string) | undefined;
+}
+
+export interface RowRulesOptions {
+  /** Also judges the rows of `definition.under(prefix)`, for every prefix that ends with a slash. Default: true. */
+  readonly isUnderAnyPrefix?: boolean | undefined;
+}
+
+const PARTICIPLES = { insert: 'inserted', update: 'changed', delete: 'deleted' } as const;
+const NO_CLAIMS: AppClaims = Object.freeze({});
+
+/**
+ * Returns a rule for the option `validate` that judges whole rows. Before it calls a function, it refuses a row that
+ * lacks a required field or is given an invalid value. Throws `InvalidOption`.
+ *
+ *     rowRules(todos, {
+ *       insert: ({ user, after }) => after.author === user,
+ *       update: ({ user, before, after }) => before.author === user && after.author === user,
+ *     });
+ */
+export function rowRules<F extends Fields>(
+  definition: Definition<F>,
+  rules: RowRules<F>,
+  { isUnderAnyPrefix = true }: RowRulesOptions = {},
+): BatchRule {
+  if (!(definition?.columns instanceof Map) || typeof rules !== 'object' || rules === null)
+    throw new HearsayError('InvalidOption', 'rowRules() takes a definition and { insert, update, delete }.');
+  for (const [name, rule] of Object.entries(rules))
+    if (!Object.hasOwn(PARTICIPLES, name) || (rule !== undefined && typeof rule !== 'function'))
+      throw new HearsayError(
+        'InvalidOption',
+        `Invalid row rule ${name}. Pass the functions insert, update and delete.`,
+      );
+  const decoder = new RowDecoder(definition);
+  return {
+    judgeBatch(batch) {
+      const rows = proposedRows(decoder, batch.changes, batch.reader, isUnderAnyPrefix);
+      return new RowJudge(definition, rules as RowRules<Fields>, batch).questions(rows);
+    },
+  };
+}
+
+/** Judges the rows of one collection in one batch. An answer is whatever the app's function returned. */
+class RowJudge {
+  readonly #definition: Definition;
+  readonly #rules: RowRules<Fields>;
+  readonly #batch: ProposedBatch;
+
+  constructor(definition: Definition, rules: RowRules<Fields>, batch: ProposedBatch) {
+    this.#definition = definition;
+    this.#rules = rules;
+    this.#batch = batch;
+  }
+
+  /**
+   * Placing a row also gives positions to rows that had none (order.ts), and those may belong to other users. So one
+   * allowed placement in a collection allows the first position of its other rows, and the undo of that.
+   */
+  *questions(rows: readonly ProposedRow[]): Generator<Question> {
+    const placedPrefixes = new Set<string>();
+    const carried = new Map<string, ProposedRow[]>();
+    for (const row of rows) {
+      if (this.#definition.isOrdered && row.isCarriedAlong(this.#batch.isOwn)) {
+        if (carried.get(row.prefix)?.push(row) === undefined) carried.set(row.prefix, [row]);
+        continue;
+      }
+      yield questionAbout(row, () => this.#judge(row));
+      if (row.changed.includes(ORDER) && row.existsAfter) placedPrefixes.add(row.prefix);
+    }
+    for (const [prefix, group] of carried)
+      if (!placedPrefixes.has(prefix)) yield questionAbout(group[0] as ProposedRow, () => this.#judgeAny(group));
+  }
+
+  #judgeAny(rows: readonly ProposedRow[]): unknown {
+    let answer: unknown;
+    for (const row of rows) {
+      answer = this.#judge(row);
+      if (answer !== false && typeof answer !== 'string') break;
+    }
+    return answer;
+  }
+
+  #judge(row: ProposedRow): unknown {
+    const { name } = this.#definition;
+    const { before, existsAfter, idChange } = row;
+    if (!existsAfter && !row.changes.every(isRemoval))
+      return `${name} has no such row. It may have been deleted, or its insert may have been refused.`;
+    // When the value expired, the row would change without any rule being asked.
+    if (row.hasTtl) return `The rows of ${name} cannot have a time to live.`;
+    if (before !== null && idChange !== undefined && isRemoval(idChange)) {
+      const answer = this.#ask('delete', row, { before: before.row });
+      if (answer !== true) return answer;
+    }
+    for (const after of existsAfter ? row.outcomes() : []) {
+      const answer = this.#judgeOutcome(row, after);
+      if (answer !== true) return answer;
+    }
+    return true;
+  }
+
+  #judgeOutcome(row: ProposedRow, after: RowState): unknown {
+    const { before, idChange } = row;
+    const issues = before === null ? after.issues : row.columns.flatMap((column) => newIssues(column, before, after));
+    if (issues.length > 0) return `Invalid row for ${this.#definition.name}: ${describe(issues)}.`;
+    if (before !== null) {
+      const answer = this.#ask('update', row, { before: before.row, after: after.row, changed: row.changed });
+      if (answer !== true || idChange === undefined || isRemoval(idChange)) return answer;
+    }
+    return this.#ask('insert', row, { after: after.row });
+  }
+
+  #ask(operation: keyof typeof PARTICIPLES, { prefix, id }: ProposedRow, rows: Partial<RowUpdate<Fields>>): unknown {
+    const rule = this.#rules[operation];
+    if (rule === undefined) return `The rows of ${this.#definition.name} cannot be ${PARTICIPLES[operation]}.`;
+    const { token, space, reader } = this.#batch;
+    const request = { user: token?.user ?? null, claims: token?.claims ?? NO_CLAIMS, token, space, prefix, id, reader };
+    return rule({ ...request, ...rows } as RowUpdate<Fields>);
+  }
+}
+
+const questionAbout = ({ changes }: ProposedRow, ask: () => unknown): Question => ({
+  path: (changes[0] as Change).path,
+  ask,
+});
+
+/** The issues of a written field. A set may keep the invalid elements that it had. */
+function newIssues({ name, type }: Column, before: RowState, after: RowState): Issue[] {
+  const issuesIn = ({ issues }: RowState): Issue[] => issues.filter(({ field }) => `${field}.`.startsWith(`${name}.`));
+  return issuesIn(after).slice(type === 'set' ? issuesIn(before).length : 0);
+}

@@ -1,0 +1,117 @@
+/** Decodes the records under one key into a row. */
+import { readStored } from '../../../crdts/corruption.ts';
+import { isPresent } from '../../../crdts/host.ts';
+import { fieldPrefix, parsePath, type Path, typed, type TypeName } from '../../../crdts/path.ts';
+import { isPosition } from '../../../crdts/positions.ts';
+import type { Entry } from '../../../crdts/record.ts';
+import { counterValue } from '../../../crdts/types/counter.ts';
+import { registerValue } from '../../../crdts/types/register.ts';
+import type { Value } from '../../../crdts/value.ts';
+import { share } from '../live/sharing.ts';
+import { fieldsOf, NO_BRANCHES, patch, type Records } from '../live/tree.ts';
+import { type Column, type Definition, EDITED, ID, ORDER } from './definition.ts';
+import { keyOf } from './equality.ts';
+import type { Readings } from './readings.ts';
+import { isValid, type Issue, validate } from './validation.ts';
+
+export type AnyRow = { readonly id: string; readonly [name: string]: unknown };
+
+/** A stored row that does not fit the schema. */
+export interface Problem {
+  readonly id: string;
+  readonly issues: readonly Issue[];
+  /** The row's fields as they are stored. */
+  readonly stored: { readonly [name: string]: Value };
+}
+
+/** What a key holds. Immutable. */
+export interface StoredRow {
+  readonly id: string;
+  /** Undefined if the row is invalid and defaults cannot repair it. */
+  readonly row: AnyRow | undefined;
+  readonly problem: Problem | undefined;
+  /** The position in the manual order, or '' if the row has none. */
+  readonly position: string;
+}
+
+/** The path of a field, relative to the map of its row. */
+export const suffixOf = (name: string, type: TypeName): Path => typed(fieldPrefix('', name), type);
+
+export const ID_SUFFIX = suffixOf(ID, 'register');
+export const EDITED_SUFFIX = suffixOf(EDITED, 'flag');
+export const ORDER_SUFFIX = suffixOf(ORDER, 'register');
+
+export class RowReader {
+  readonly #columns: readonly (readonly [Path, Column])[];
+  readonly #readings: Readings | undefined;
+
+  /** With `readings`, a field shows the same output while its stored value is the same. */
+  constructor({ columns }: Pick<Definition, 'columns'>, readings?: Readings) {
+    this.#readings = readings;
+    this.#columns = Array.from(columns.values(), (column) => [suffixOf(column.storedName, column.type), column]);
+  }
+
+  /**
+   * Decodes `records`, which are all those under `map`. Returns `previous` itself if the result equals it, undefined if
+   * there is nothing, and 'leftovers' for the remains of an edit that met a delete.
+   */
+  read(id: string, map: Path, records: Records, previous: StoredRow | undefined): StoredRow | 'leftovers' | undefined {
+    try {
+      const next = readStored(map, () => this.#decode(id, map, records, Date.now()));
+      return typeof next === 'object' ? share(previous, next) : next;
+    } catch (error) {
+      const problem = { id, issues: [{ field: '', message: (error as Error).message }], stored: {} };
+      return share(previous, { id, row: undefined, problem, position: '' });
+    }
+  }
+
+  #decode(id: string, map: Path, records: Records, nowMs: number): StoredRow | 'leftovers' | undefined {
+    const present = records.filter(([path, entries]) => isPresent(path, entries, nowMs));
+    if (present.length === 0) return undefined;
+    const bySuffix = new Map<Path, readonly Entry[]>();
+    for (const [path, entries] of present) bySuffix.set(path.slice(map.length), entries);
+    const exists = bySuffix.has(ID_SUFFIX);
+    if (!exists && bySuffix.has(EDITED_SUFFIX)) return 'leftovers';
+    const issues: Issue[] = exists ? [] : [{ field: ID, message: 'a row needs this field, set to its id' }];
+    const row: { id: string; [name: string]: unknown } = { id };
+    let isUsable = exists;
+    for (const [suffix, column] of this.#columns) {
+      const entries = bySuffix.get(suffix) ?? [];
+      if (column.type === 'counter') row[column.name] = Number(counterValue(entries));
+      else if (column.type === 'set') row[column.name] = elementsOf(column, map + suffix, present, issues);
+      else {
+        const { length } = issues;
+        row[column.name] = this.#output(id, column, registerValue(entries, nowMs), issues);
+        if (issues.length === length) continue;
+        if (isValid(column, undefined)) row[column.name] = this.#output(id, column, undefined, []);
+        else isUsable = false;
+      }
+    }
+    const position = registerValue(bySuffix.get(ORDER_SUFFIX) ?? [], nowMs);
+    return {
+      id,
+      row: isUsable ? row : undefined,
+      problem: issues.length === 0 ? undefined : { id, issues, stored: storedFields(map, present, nowMs) },
+      position: typeof position === 'string' && isPosition(position) ? position : '',
+    };
+  }
+
+  #output(id: string, column: Column, input: unknown, issues: Issue[]): unknown {
+    return this.#readings ? this.#readings.output(id, column, input, issues) : validate(column, input, issues);
+  }
+}
+
+/** Returns the valid elements of a set. Inputs with the same output are one element. */
+function elementsOf(column: Column, set: Path, records: Records, issues: Issue[]): unknown[] {
+  const elements = new Map<string, unknown>();
+  for (const [path] of records) {
+    if (!path.startsWith(set)) continue;
+    const { length } = issues;
+    const element = validate(column, parsePath(path).element, issues);
+    if (issues.length === length) elements.set(keyOf(element), element);
+  }
+  return [...elements.values()];
+}
+
+const storedFields = (map: Path, records: Records, nowMs: number): Problem['stored'] =>
+  Object.fromEntries(fieldsOf(patch(NO_BRANCHES, map.length, { records, isWhole: true, nowMs })));

@@ -1,0 +1,62 @@
+/** Turns the schema of a collection into a write rule for members. */
+import type { ProposedWrite, Rule } from '../../core/replica/rules/rule.ts';
+import { isPosition } from '../../../crdts/positions.ts';
+import { type Definition, EDITED, ID, ORDER } from './definition.ts';
+import { describe, type Issue, validate } from './validation.ts';
+
+export interface SchemaRuleOptions {
+  /** Also checks the rows of `definition.under(prefix)`, for every prefix that ends with a slash. Default: true. */
+  readonly isUnderAnyPrefix?: boolean | undefined;
+  /**
+   * Also refuses the fields that the schema lacks, and so the writes of every version of the app that has other fields.
+   * Default: false.
+   */
+  readonly isStrict?: boolean | undefined;
+}
+
+/**
+ * Returns a rule that refuses values that do not fit the schema. It allows deletes, and all writes to other keys. It
+ * checks one field at a time, so it does not notice that a row lacks a required field.
+ *
+ * It allows fields that the schema lacks, which no row shows. An older device still writes a field that was removed, a
+ * newer one writes an added field, and the undo of a delete restores both.
+ *
+ *     await open({ dir, validate: [schemaRule(todos), ownerRule] });
+ */
+export function schemaRule(
+  definition: Definition,
+  { isUnderAnyPrefix = true, isStrict = false }: SchemaRuleOptions = {},
+): Rule {
+  const { name } = definition;
+  return (write) => {
+    const slash = write.key.lastIndexOf('/');
+    const collection = write.key.slice(0, Math.max(0, slash));
+    if (collection !== name && !(isUnderAnyPrefix && collection.endsWith(`/${name}`))) return true;
+    if (write.newValue === undefined && write.type !== 'document' && !write.type.endsWith('wins')) return true;
+    const issues = issuesOf(definition, write.key.slice(slash + 1), write, isStrict);
+    return issues.length === 0 || `Invalid row for ${name}: ${describe(issues)}.`;
+  };
+}
+
+function issuesOf(
+  { columns }: Definition,
+  id: string,
+  { fields, type, element, newValue }: ProposedWrite,
+  isStrict: boolean,
+): Issue[] {
+  const [field] = fields;
+  if (field === undefined || fields.length > 1)
+    return [{ field: field ?? 'row', message: 'expected a field of a row' }];
+  const unless = (isFine: boolean, message: string): Issue[] => (isFine ? [] : [{ field, message }]);
+  if (field === ID) return unless(type === 'register' && newValue === id, 'expected the id of the row');
+  if (field === EDITED) return unless(type === 'flag', 'expected a flag');
+  if (field === ORDER) return unless(typeof newValue === 'string' && isPosition(newValue), 'expected a position');
+  const column = [...columns.values()].find((each) => each.storedName === field && each.type === type);
+  if (column === undefined) {
+    const isOfOtherVersion = !field.startsWith('~') && ['register', 'counter', 'set'].includes(type);
+    return unless(isOfOtherVersion && !isStrict, `no such field of type ${type}`);
+  }
+  const issues: Issue[] = [];
+  validate(column, type === 'set' ? element : newValue, issues);
+  return issues;
+}

@@ -1,0 +1,175 @@
+/**
+ * The decoded rows of one collection in one store. A row is decoded when it is first asked for, and again only after
+ * one of its records has changed. All queries share the table, so they return the same row objects.
+ */
+import { endOfName, endOfPrefix, keyPrefix, keysPrefix, nameAt, type Path, typed } from '../../../crdts/path.ts';
+import { type Entry, liveEntries } from '../../../crdts/record.ts';
+import { Cursor, type Hub } from '../live/hub.ts';
+import type { Follow } from '../live/live.ts';
+import { declareCollection } from '../live/row-keys.ts';
+import type { Records } from '../live/tree.ts';
+import type { Definition } from './definition.ts';
+import { Leftovers } from './leftovers.ts';
+import { Readings } from './readings.ts';
+import { ID_SUFFIX, RowReader, type StoredRow } from './rows.ts';
+import { describe } from './validation.ts';
+
+/** One reader's progress through the changes of a table. */
+export interface TableCursor {
+  /** Like `Cursor.pull`, with the ids of the changed rows. */
+  readonly pull: (apply: (ids: ReadonlySet<string> | null) => void) => void;
+  readonly follow: Follow;
+}
+
+export class Table {
+  readonly hub: Hub;
+  readonly definition: Definition;
+  /** Set once a problem was logged, or the app has asked for the problems itself. */
+  isQuiet = false;
+  readonly readings = new Readings();
+  readonly #prefix: Path;
+  readonly #cursor: Cursor;
+  readonly #reader: RowReader;
+  readonly #leftovers: Leftovers;
+  #rows = new Map<string, StoredRow>();
+  /** True if `#rows` has every row. */
+  #isWhole = false;
+  #holderCount = 0;
+  #release = (): void => {};
+
+  constructor(hub: Hub, definition: Definition) {
+    this.hub = hub;
+    this.definition = definition;
+    this.#prefix = keysPrefix(`${definition.name}/`);
+    this.#cursor = new Cursor(hub, this.#prefix);
+    this.#reader = new RowReader(definition, this.readings);
+    this.#leftovers = new Leftovers(hub.source);
+    declareCollection(hub.source, definition.name);
+  }
+
+  /** Returns the path of a row's map. Throws `PathTooLong`. */
+  pathOf(id: string): Path {
+    return typed(keyPrefix(`${this.definition.name}/${id}`), 'map');
+  }
+
+  /** Returns undefined for a path that belongs to no row. A key with a further slash may belong to a nested collection. */
+  #idOf(path: Path): string | undefined {
+    if (path[endOfName(path, 0)] !== 'm') return undefined;
+    const id = nameAt(path, 0).slice(this.definition.name.length + 1);
+    return isId(id) ? id : undefined;
+  }
+
+  #idsOf(paths: ReadonlySet<Path>): Set<string> {
+    const ids = new Set<string>();
+    for (const path of paths) {
+      const id = this.#idOf(path);
+      if (id !== undefined) ids.add(id);
+    }
+    return ids;
+  }
+
+  get(id: string): StoredRow | undefined {
+    this.#cursor.pull(this.#apply);
+    return this.#rows.get(id) ?? (this.#isWhole || !isId(id) ? undefined : this.#refresh(id));
+  }
+
+  /** Like `get`, but inside a batch it also sees the batch's earlier writes. */
+  current(id: string): StoredRow | undefined {
+    if (!isId(id)) return undefined;
+    return this.hub.source.isWriting ? this.#read(id, this.#rows.get(id)) : this.get(id);
+  }
+
+  /** Returns true if the table holds the row, or may have shown it in the running batch. */
+  hasRead(id: string): boolean {
+    return this.#rows.has(id) || this.readings.has(id);
+  }
+
+  /** Returns true if the row is stored, whether or not it is valid. */
+  exists(id: string): boolean {
+    return isId(id) && liveEntries(this.hub.source.entries(this.pathOf(id) + ID_SUFFIX), Date.now()).length > 0;
+  }
+
+  all(): ReadonlyMap<string, StoredRow> {
+    this.#cursor.pull(this.#apply);
+    if (!this.#isWhole) this.#load();
+    return this.#rows;
+  }
+
+  /** Returns a cursor over the changes of all rows, or of the row `id`. */
+  cursor(id?: string): TableCursor {
+    const cursor = new Cursor(this.hub, id === undefined ? this.#prefix : this.pathOf(id));
+    return {
+      pull: (apply) => cursor.pull((paths) => apply(paths && this.#idsOf(paths))),
+      follow: (wake) => {
+        // The table follows too, so that writes to other keys cannot push it out of the hub's log.
+        const stops = [cursor.follow(wake), this.#hold()];
+        return () => stops.forEach((stop) => stop());
+      },
+    };
+  }
+
+  #hold(): () => void {
+    if (this.#holderCount++ === 0) this.#release = this.#cursor.follow(() => this.#cursor.pull(this.#apply));
+    return () => void (--this.#holderCount === 0 && this.#release());
+  }
+
+  readonly #apply = (paths: ReadonlySet<Path> | null): void => {
+    if (paths === null && this.#isWhole) return this.#load();
+    for (const id of paths === null ? [...this.#rows.keys()] : this.#idsOf(paths))
+      if (this.#isWhole || this.#rows.has(id)) this.#refresh(id);
+  };
+
+  #refresh(id: string): StoredRow | undefined {
+    const row = this.#read(id, this.#rows.get(id));
+    if (row === undefined) this.#rows.delete(id);
+    else this.#rows.set(id, row);
+    return row;
+  }
+
+  #read(id: string, previous: StoredRow | undefined): StoredRow | undefined {
+    const map = this.pathOf(id);
+    return this.#decode(id, map, [...this.hub.source.scan(map, endOfPrefix(map))], previous);
+  }
+
+  #load(): void {
+    const rows = new Map<string, StoredRow>();
+    let map = '';
+    let records: (readonly [Path, readonly Entry[]])[] = [];
+    const finish = (): void => {
+      const id = records.length === 0 ? undefined : this.#idOf(map);
+      const row = id === undefined ? undefined : this.#decode(id, map, records, this.#rows.get(id));
+      if (row !== undefined) rows.set(row.id, row);
+      records = [];
+    };
+    for (const record of this.hub.source.scan(this.#prefix, endOfPrefix(this.#prefix))) {
+      const [path] = record;
+      if (map === '' || !path.startsWith(map)) {
+        finish();
+        map = path.slice(0, endOfName(path, 0) + 1);
+      }
+      records.push(record);
+    }
+    finish();
+    for (const id of this.#rows.keys()) if (!rows.has(id)) this.readings.forget(id);
+    this.#rows = rows;
+    this.#isWhole = true;
+  }
+
+  #decode(id: string, map: Path, records: Records, previous: StoredRow | undefined): StoredRow | undefined {
+    const row = this.#reader.read(id, map, records, previous);
+    if (typeof row !== 'object') this.readings.forget(id);
+    if (row === 'leftovers') {
+      this.#leftovers.add(map);
+      return undefined;
+    }
+    if (row?.problem !== undefined && !this.isQuiet && !this.hub.source.isLoading) {
+      this.isQuiet = true;
+      const key = JSON.stringify(`${this.definition.name}/${id}`);
+      const advice = "The collection's `problems` lists all such rows.";
+      console.warn(`hearsay: the row ${key} does not fit its schema (${describe(row.problem.issues)}). ${advice}`);
+    }
+    return row;
+  }
+}
+
+export const isId = (id: unknown): id is string => typeof id === 'string' && id !== '' && !id.includes('/');

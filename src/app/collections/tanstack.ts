@@ -1,0 +1,146 @@
+/**
+ * `hearsay/tanstack`: presents a collection to TanStack DB, for joins and aggregates. See docs/guides/APPS.md.
+ *
+ *     const todoRows = createCollection(hearsayCollectionOptions(store, todos));
+ *
+ * TanStack DB gets a copy of the rows and then their changes. Its mutations become writes to the store. Only its types
+ * are imported here.
+ *
+ * Limitation: TanStack DB commits each collection by itself. A batch that changes two collections reaches it as two
+ * commits, and a collection with a mutation under way takes its commit only when that mutation is durable.
+ */
+import type { CollectionConfig, PendingMutation } from '@tanstack/db';
+import { HearsayError } from '../../../crdts/error.ts';
+import { type Source, sourceOf } from '../live/source.ts';
+import type { Write } from '../../runtime/node/write.ts';
+import type { AppStore } from '../../api/store/app-store.ts';
+import { collection } from './collection.ts';
+import type { Definition } from './definition.ts';
+import { keyOf, type Parts } from './equality.ts';
+import { type Fields, type Input, type Patch, type Row, schemaOf } from './fields.ts';
+import { OptimisticRows } from './optimistic-rows.ts';
+import type { Validator, Verdict } from './validator.ts';
+
+type Mutation = Pick<PendingMutation, 'type' | 'key' | 'original' | 'modified' | 'changes'> & {
+  readonly collection: { readonly id: string; readonly config: { readonly sync: object } };
+};
+
+export type HearsayCollectionOptions<F extends Fields> = CollectionConfig<
+  Row<F>,
+  string,
+  Validator<Input<F>, Row<F>>
+> & { schema: Validator<Input<F>, Row<F>> };
+
+interface Target {
+  readonly store: AppStore<Write>;
+  readonly definition: Definition;
+  readonly pending: OptimisticRows;
+}
+
+/** By the `sync` option of a TanStack collection, which stays the same object when an app spreads the options. */
+const targets = new WeakMap<object, Target>();
+
+/** The stores and spaces of this process are numbered in the order of their first use. */
+const numbers = new WeakMap<Source, number>();
+let lastNumber = 0;
+
+/** TanStack DB takes collections with the same id for one collection. */
+function idOf(source: Source, { name }: Definition): string {
+  const number = numbers.get(source) ?? ++lastNumber;
+  numbers.set(source, number);
+  return number === 1 ? name : `${name}#${number}`;
+}
+
+/**
+ * Returns the options for TanStack DB's `createCollection`. The collection is ready once the store is not loading.
+ * `store` may be a view or a session. Throws `InvalidOption`.
+ */
+export function hearsayCollectionOptions<F extends Fields>(
+  store: AppStore<Write>,
+  definition: Definition<F>,
+): HearsayCollectionOptions<F> {
+  const rows = collection(store, definition);
+  const source = sourceOf(store);
+  const pending = new OptimisticRows(collection(store, definition as Definition));
+  const sync: HearsayCollectionOptions<F>['sync'] = {
+    rowUpdateMode: 'full',
+    sync({ collection: copy, begin, write, commit, markReady }) {
+      pending.copy = copy;
+      const stopChanges = rows.onChange((changes) => {
+        begin();
+        for (const { id, row, previous } of changes) {
+          if (row === undefined) write({ type: 'delete', key: id });
+          else write({ type: previous === undefined ? 'insert' : 'update', value: row });
+        }
+        void commit();
+      });
+      const noticeLoaded = (): void => {
+        if (source.isLoading) return;
+        stopSteps();
+        markReady();
+      };
+      const stopSteps = source.onStep(noticeLoaded);
+      noticeLoaded();
+      return () => [stopChanges, stopSteps].forEach((stop) => stop());
+    },
+  };
+  targets.set(sync, { store, definition, pending });
+  return {
+    id: idOf(source, definition),
+    getKey: ({ id }) => id,
+    schema: schemaOf((values) => pending.rowOf(values as Parts) as Verdict<Row<F>>),
+    sync,
+    onInsert: writeTransaction,
+    onUpdate: writeTransaction,
+    onDelete: writeTransaction,
+  };
+}
+
+/**
+ * Writes all mutations of a transaction as one batch, and resolves when that is durable. Pass it to `createTransaction`
+ * as `mutationFn`. Rejects with `InvalidOption` unless all collections belong to one store, and with the errors of any
+ * write.
+ */
+export async function writeTransaction({
+  transaction: { mutations },
+}: {
+  readonly transaction: { readonly mutations: readonly Mutation[] };
+}): Promise<void> {
+  const writes = mutations.map((mutation) => ({ mutation, target: targets.get(mutation.collection.config.sync) }));
+  const store = writes[0]?.target?.store;
+  for (const { mutation, target } of writes) {
+    if (target !== undefined && sourceOf(target.store) === sourceOf(store as object)) continue;
+    const text = `The collection ${mutation.collection.id} cannot be part of this batch. All must belong to one hearsay store.`;
+    throw new HearsayError('InvalidOption', text);
+  }
+  await store?.batch(() => {
+    for (const { mutation, target } of writes) void apply(mutation, target as Target);
+  });
+}
+
+function apply({ type, key, original, modified, changes }: Mutation, { store, definition, pending }: Target): Write {
+  const rows = collection(store, definition);
+  const id = key as string;
+  if (type === 'delete') return rows.delete(id);
+  const valueOf = (name: string): unknown => {
+    const column = definition.columns.get(name);
+    const [before, after] = [(original as Parts)[name], modified[name]];
+    if (column === undefined) return after;
+    const givenFor = (output: unknown): unknown => pending.givenFor(id, column, output);
+    if (column.type === 'register') return givenFor(after);
+    if (type === 'insert') return column.type === 'set' ? (after as unknown[]).map(givenFor) : after;
+    // The store may have additions that TanStack DB did not show yet. Writing only the difference keeps those.
+    if (column.type === 'counter') return { add: (after as number) - (before as number) };
+    return { add: without(after, before).map(givenFor), remove: without(before, after) };
+  };
+  // TanStack DB adds properties of its own to rows.
+  const isOwn = (name: string): boolean => !name.startsWith('$') || definition.columns.has(name);
+  const names = Object.keys(type === 'insert' ? modified : changes).filter(isOwn);
+  const values = Object.fromEntries(names.map((name) => [name, valueOf(name)]));
+  return type === 'insert' ? rows.insert(values as Input<Fields>) : rows.update(id, values as Patch<Fields>);
+}
+
+function without(all: unknown, some: unknown): unknown[] {
+  const keys = new Set((some as unknown[]).map((element) => keyOf(element)));
+  return (all as unknown[]).filter((element) => !keys.has(keyOf(element)));
+}

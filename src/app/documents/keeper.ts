@@ -1,0 +1,560 @@
+/**
+ * A `Keeper` synchronises an in-memory document (Yjs, Automerge, …) with its *log* in the store. The log holds the
+ * document's changes as *chunks* of bytes (crdts/document-log.ts).
+ *
+ *     a local change ──▶ a new chunk, in a microtask ──▶ now and then, chunks are merged (compaction.ts)
+ *     a new chunk in the log, from any writer ──▶ the document's library applies it
+ *
+ * A new change may refer to anything in the in-memory document. If any of that is missing from the log, readers cannot
+ * apply the change. The keeper prevents this in three ways:
+ *
+ * - A change stays in memory until it is durable. If the store refuses it, it is written again before the next one.
+ * - Compaction replaces only chunks that the library has applied.
+ * - The log has a *root marker*, a record that is removed only when the document is deleted. If the marker is gone, the
+ *   log may lack earlier changes, and the in-memory document is *detached*: its next write is the whole document, with
+ *   a new marker. A document stored by a release without markers is detached too.
+ *
+ * A member may refuse a chunk long after it was written. No library can take a change back, so a keeper whose document
+ * holds a refused chunk *stops*: it writes nothing more to the log, and hands later changes back (refused-edits.ts).
+ * Members refuse what it wrote before it knew (src/core/replica/rules/document-barriers.ts).
+ *
+ * Only local changes and deletes cause writes. Applying a chunk never does, so idle editors cannot keep each other
+ * busy.
+ */
+import type { Marker } from '../../../crdts/chunk-path.ts';
+import { Clock } from '../../../crdts/clock.ts';
+import { type Chunk, DocumentLog } from '../../../crdts/document-log.ts';
+import type { Actor } from '../../../crdts/dot.ts';
+import { HearsayError } from '../../../crdts/error.ts';
+import { wallMsOf } from '../../../crdts/timestamp.ts';
+import { dotOfId } from '../../core/cluster/notices.ts';
+import { idle, soon, type Timer } from '../../platform/system/timers.ts';
+import type { Write } from '../../runtime/node/write.ts';
+import type { Refusals } from '../../api/store/space/refusals.ts';
+import type { Watch } from '../../api/store/space/watch.ts';
+import { bytesOf, CHUNKS_MAX, chunksToMerge, isWasteful } from './compaction.ts';
+import type { DocumentRefusal, DocumentStore, Library } from './library.ts';
+import { Draft, isOfDocument, refusalsAt } from './refused-edits.ts';
+
+/** A keeper that only reads prunes its names of replaced chunks at this number. */
+const READ_MAX = 10_000;
+/** More refused changes than this are merged into one. */
+const UNWRITTEN_MAX = 8;
+
+/** The wait before a detached document is compared with its log. Another replica may be about to restore it; the spread lets one editor go first. */
+const COMPARE_MS = { least: 500, most: 1_500 } as const;
+/** A comparison loads the whole log, so comparisons may take at most this share of the time. */
+const COMPARE_SHARE = 0.02;
+
+/** The wait before a write is repeated after `Overloaded`. */
+const OVERLOADED_MS = 100;
+
+/** How long the report of a refusal waits for the verdicts on later changes. A document that is opened before them is refused again. */
+const VERDICTS_MS = 3_000;
+
+/** Longer: more editors begin with a rewrite. Shorter: a delete at a full quota is more often refused once before it works. */
+const RECENT_REFUSAL_MS = 3_600_000;
+
+/** The name of a part is its actor, which has 8 characters, and its number. */
+const dotOf = (name: string): [Actor, number] => [name.slice(0, 8) as Actor, Number(name.slice(8))];
+
+/** Not by its class: in a page the store may come from another bundle, with classes of its own. */
+const codeOf = (error: unknown): unknown => (error as { code?: unknown }).code;
+
+export class Keeper {
+  readonly #store: DocumentStore;
+  readonly #key: string;
+  readonly #library: Library;
+  readonly #log: DocumentLog<Write>;
+  readonly #failed: (error: Error) => void;
+  /** null while paused or closed. */
+  #watch: Watch | null = null;
+  #isClosed = false;
+  /** Fields of the map under the key that have changed and were not read yet. */
+  readonly #news = new Set<string>();
+
+  /** Names of the chunks that the library has or cannot read, and of the latter alone. */
+  readonly #read = new Set<string>();
+  readonly #unreadable = new Set<string>();
+  /** Upper estimates of the number and size of the chunks in the log. */
+  #count = 0;
+  #bytes = 0;
+  #hasContent = false;
+
+  /** Names of the root markers that were last seen. */
+  #roots: readonly string[] = [];
+  #isDetached = false;
+  #isDeleteReported = false;
+  #comparison: Timer | undefined;
+  #comparisonMs = 0;
+
+  #isFlushDue = false;
+  /** Changes that were taken from the library, and are neither durable nor on their way. */
+  #unwritten: Uint8Array[] = [];
+  /** Another writer's drafts that the library has applied. The store may refuse them, so they are written with the next local change. */
+  #borrowed: Uint8Array[] = [];
+  /** Writes that are neither durable nor refused yet. */
+  #writingCount = 0;
+  /** Resolves once every write so far is durable or refused. */
+  #settled: Promise<unknown> = Promise.resolve();
+  /** The latest write that the store refused, as a new object each time. */
+  #failure: { readonly error: Error } | undefined;
+  /** The latest write is durable here, but too few members have confirmed it. */
+  #quorumError: Error | undefined;
+
+  readonly #refusals: Refusals;
+  readonly #stopHearing: () => void;
+  /** On a leaf: the dots of all chunks that the library has ever had. */
+  readonly #held = new Clock();
+  /** The refused dots that `#held` was last compared with. */
+  #compared: Clock | undefined;
+  #stopped: { readonly refusal: DocumentRefusal; readonly error: Error; readonly draft: Draft } | undefined;
+  #isDraftDue = false;
+
+  /**
+   * The library has the stored document once this returns, unless `isPaused`. `failed` is called when a change cannot be written or read, and with
+   * errors of the document's observers.
+   */
+  constructor(
+    store: DocumentStore,
+    key: string,
+    kind: string,
+    library: Library,
+    failed: (error: Error) => void,
+    { isPaused = false }: { readonly isPaused?: boolean } = {},
+  ) {
+    this.#store = store;
+    this.#key = key;
+    this.#library = library;
+    this.#failed = failed;
+    this.#log = new DocumentLog(store.key(key), kind);
+    this.#refusals = refusalsAt(store);
+    if (!isPaused) this.resume();
+    this.#stopHearing = this.#refusals.subscribe(() => this.#checkRefusals());
+    store.on('closing', this.#onClosing);
+    store.on('flushing', this.#onFlushing);
+    store.on('caughtUp', this.#onCaughtUp);
+  }
+
+  readonly #onClosing = (): void => this.close();
+  readonly #onFlushing = (): void => this.#flushIfDue();
+  readonly #onCaughtUp = (): void => this.#look(undefined);
+
+  get isClosed(): boolean {
+    return this.#isClosed;
+  }
+
+  get refusal(): DocumentRefusal | null {
+    this.#checkRefusals();
+    return this.#stopped?.refusal ?? null;
+  }
+
+  /** Whether the store has nothing of the document. */
+  get isEmpty(): boolean {
+    return this.#log.isEmpty;
+  }
+
+  /** Whether compaction keeps deleted content. */
+  get keepsHistory(): boolean {
+    return this.#log.marks('history').length > 0;
+  }
+
+  /** Sets `keepsHistory` for all writers of the document. Resolves once that is durable. */
+  async keepHistory(isKept: boolean): Promise<void> {
+    if (!isKept) await this.#log.unmark('history');
+    else if (!this.keepsHistory) await this.#log.mark('history');
+  }
+
+  // ---------------------------------------------------------------- reading
+
+  /**
+   * Applies what the log has, follows it, and writes local changes as they come. Does nothing unless paused. A failed
+   * store can still be read: the log is applied, the failure is reported, and the keeper stays paused.
+   */
+  resume(): void {
+    if (this.#watch !== null || this.#isClosed) return;
+    let watch: Watch;
+    try {
+      // The watch begins before the log is read, so that no change falls between the two.
+      watch = this.#store.watch(this.#key);
+    } catch (error) {
+      if (codeOf(error) !== 'StorageFull' && codeOf(error) !== 'StorageFailed') throw error;
+      this.#catchUp(undefined, true);
+      return this.#failed(error as Error);
+    }
+    this.#watch = watch;
+    void this.#follow(watch);
+    try {
+      this.#catchUp(undefined, true);
+    } catch (error) {
+      this.pause();
+      throw error;
+    }
+    this.changed();
+  }
+
+  /** Writes the changes so far and stops following the log. Later changes wait for `resume`, `flush`, `saved` or `close`. */
+  pause(): void {
+    if (this.#watch === null) return;
+    this.flush();
+    this.#compareIfDue();
+    this.#watch?.end();
+    this.#watch = null;
+  }
+
+  async #follow(watch: Watch): Promise<void> {
+    try {
+      for await (const item of watch) {
+        // A listing replaces changes that were missed, and does not name deletes.
+        if (!('key' in item)) this.#look(undefined);
+        else if (item.key === this.#key) {
+          // Changes that arrive together are applied together.
+          if (this.#news.size === 0) soon(() => this.#lookAtNews());
+          this.#news.add(item.fields[0] ?? '');
+        }
+      }
+    } catch (error) {
+      if (this.#watch === watch) this.#failed(error as Error);
+    }
+  }
+
+  #lookAtNews(): void {
+    if (this.#news.size === 0) return;
+    const fields = [...this.#news];
+    this.#news.clear();
+    this.#look(fields);
+    if (this.#isDetached) this.#compareLater();
+  }
+
+  /** `fields`: undefined for the whole log. */
+  #look(fields: readonly string[] | undefined): void {
+    if (this.#watch === null) return;
+    this.#guarded(() => {
+      this.#catchUp(fields);
+      if (this.#isDetached && this.#log.isEmpty) this.#reportDelete();
+    });
+  }
+
+  #guarded(read: () => void): void {
+    try {
+      read();
+    } catch (error) {
+      // A store that was closed in the meantime is reported to the next write.
+      if (codeOf(error) !== 'StorageClosed') this.#failed(error as Error);
+    }
+  }
+
+  /** Gives the library the chunks that it has not seen. Drafts are skipped unless `withDrafts`: the watch reports them once they are accepted. */
+  #catchUp(fields: readonly string[] | undefined, withDrafts = false): void {
+    if (this.#read.size > READ_MAX) this.#recount();
+    let isComplete = true;
+    // A notice may arrive before the correction that removes the chunk.
+    const refused = this.#refusals.dots;
+    const known = refused.isEmpty
+      ? this.#read
+      : { has: (name: string) => this.#read.has(name) || refused.has(...dotOf(name)) };
+    let chunks = [...this.#log.chunks({ known, fields, damaged: () => (isComplete = false) })];
+    // The other parts of a long chunk may be in fields that have not changed.
+    if (!isComplete && fields !== undefined) chunks = [...this.#log.chunks({ known })];
+    // Oldest first: a library is slower with changes that refer to ones it has not seen yet.
+    const news = chunks.filter(({ isDraft }) => withDrafts || !isDraft).sort((a, b) => a.timeMs - b.timeMs);
+    this.#hasContent ||= news.length > 0;
+    this.#checkRoots();
+    if (news.length === 0) return;
+    const applyAll = (): void => news.forEach((chunk) => this.#apply(chunk));
+    try {
+      if (this.#library.transact === undefined) applyAll();
+      else this.#library.transact(applyAll);
+    } catch (error) {
+      this.#failed(error as Error);
+    }
+    this.#library.applied();
+  }
+
+  #apply({ bytes, parts, isDraft }: Chunk): void {
+    try {
+      this.#library.apply(bytes);
+      if (isDraft) this.#borrowed.push(bytes);
+    } catch (error) {
+      if (!isDraft) for (const { name } of parts) this.#unreadable.add(name);
+      this.#failed(error as Error);
+    }
+    if (isDraft) return;
+    for (const { name } of parts) this.#noteRead(name);
+    this.#count++;
+    this.#bytes += bytes.length;
+  }
+
+  #noteRead(name: string): void {
+    this.#read.add(name);
+    if (!this.#refusals.isOfLeaf) return;
+    this.#held.add(...dotOf(name));
+    // A follower tab may learn the names of its chunks late.
+    if (this.#compared?.has(...dotOf(name)) === true) this.#compared = undefined;
+  }
+
+  /** Returns the chunks in the log that the library has, and forgets the names of all others. */
+  #recount(): Chunk[] {
+    const chunks = [...this.#log.chunks({ known: this.#unreadable })].filter(({ parts }) =>
+      parts.every(({ name }) => this.#read.has(name)),
+    );
+    this.#read.clear();
+    for (const name of this.#unreadable) this.#read.add(name);
+    for (const { parts } of chunks) for (const { name } of parts) this.#read.add(name);
+    this.#count = chunks.length;
+    this.#bytes = bytesOf(chunks);
+    return chunks;
+  }
+
+  // ---------------------------------------------------------------- deletes
+
+  /** Detaches the document if a root marker is gone, or if there is none. Returns whether there is one. */
+  #checkRoots(): boolean {
+    const marks = this.#log.marks('root');
+    const isLost = this.#roots.some((name) => !marks.includes(name));
+    this.#roots = marks.filter((name) => name !== null);
+    if (this.#hasContent && (isLost || marks.length === 0)) this.#isDetached = true;
+    if (this.#hasContent && isLost) this.#compareLater();
+    return marks.length > 0;
+  }
+
+  #compareLater(): void {
+    if (this.#watch === null) return;
+    const ms = COMPARE_MS.least + Math.random() * (COMPARE_MS.most - COMPARE_MS.least);
+    this.#comparison ??= idle(setTimeout(() => this.#compareIfDue(), Math.max(ms, this.#comparisonMs / COMPARE_SHARE)));
+  }
+
+  /** Finds out what became of a detached document: it was restored, it was created again, or an edit was left that needs it. */
+  #compareIfDue(): void {
+    if (this.#comparison === undefined) return;
+    clearTimeout(this.#comparison);
+    this.#comparison = undefined;
+    this.#flushIfDue();
+    // A refused change is not in the log, so the comparison would show a delete.
+    if (!this.#isDetached || this.#unwritten.length > 0 || this.refusal !== null) return;
+    const beginMs = performance.now();
+    this.#guarded(() => {
+      const all = [...this.#log.chunks({ known: this.#unreadable })];
+      if (all.length === 0) return this.#reportDelete();
+      const rest = this.#library.compare?.(all.map(({ bytes }) => bytes));
+      if (rest === 'all' && this.#checkRoots()) this.#attach();
+      // Chunks that are still to be applied make the two differ as well. Applying them starts another comparison.
+      else if (all.some(({ parts }) => parts.some(({ name }) => !this.#read.has(name)))) this.#compareLater();
+      else if (rest === 'less') this.#reportDelete();
+      else if (rest === 'broken') {
+        this.#unwritten.push(this.#library.whole());
+        this.flush();
+      }
+    });
+    this.#comparisonMs = performance.now() - beginMs;
+  }
+
+  #attach(): void {
+    this.#isDetached = false;
+    this.#isDeleteReported = false;
+  }
+
+  #reportDelete(): void {
+    // A refused first write leaves an empty log too.
+    if (this.#isDeleteReported || this.#unwritten.length > 0 || this.refusal !== null) return;
+    if (this.#writingCount > 0) return this.#compareLater();
+    this.#isDeleteReported = true;
+    this.#library.deleted();
+  }
+
+  // ---------------------------------------------------------------- refusals
+
+  /** Stops if the document holds a chunk that a member has refused. */
+  #checkRefusals(): void {
+    const { dots } = this.#refusals;
+    if (this.#stopped !== undefined || dots === this.#compared) return;
+    this.#compared = dots;
+    if (dots.intersect(this.#held).isEmpty) return;
+    const isHeld = ({ id }: { id: string }): boolean => this.#held.has(...dotOfId(id));
+    const records = this.#refusals.list.filter((each) => isOfDocument(each, this.#key));
+    // The app may have dismissed the item already.
+    const reason = (records.find(isHeld) ?? records.at(-1))?.reason ?? 'A member refused an edit.';
+    const key = this.#key;
+    const text = `An edit of document ${JSON.stringify(key)} was refused: ${reason} Open the document again to continue.`;
+    const error = new HearsayError('WriteRefused', text, { key, reason });
+    const refusal = Object.freeze({ reason });
+    this.#stopped = { refusal, error, draft: new Draft(this.#refusals, key, this.#log.kind, reason) };
+    const report = (): void => {
+      if (this.#isClosed) return;
+      this.#library.refused?.(refusal);
+      this.#failed(error);
+    };
+    Promise.resolve()
+      .then(() => this.#store.synced?.({ timeoutMs: VERDICTS_MS }))
+      .then(report, report);
+  }
+
+  /** Keeps the document among the refused writes. Unless `isUrgent`, it first waits for the previous draft to be durable. */
+  #handBack(draft: Draft, isUrgent: boolean): void {
+    this.#isDraftDue ||= this.#unwritten.splice(0).length > 0;
+    if (!this.#isDraftDue || (this.#writingCount > 0 && !isUrgent)) return;
+    this.#isDraftDue = false;
+    this.#writingCount++;
+    const done = draft.keep(this.#library.whole()).then(
+      () => {
+        this.#writingCount--;
+        this.#handBack(draft, false);
+      },
+      (error: Error) => {
+        this.#writingCount--;
+        this.#isDraftDue = true;
+        this.#refused(error);
+      },
+    );
+    this.#settled = this.#settled.then(() => done);
+  }
+
+  // ---------------------------------------------------------------- writing
+
+  /** The document was changed locally. All changes of this turn are written together, once it is over. */
+  changed(): void {
+    if (this.#isFlushDue || this.#watch === null) return;
+    this.#isFlushDue = true;
+    queueMicrotask(() => this.#flushIfDue());
+  }
+
+  #flushIfDue(): void {
+    if (this.#isFlushDue) this.flush(false);
+  }
+
+  /** Writes the local changes now, and those that were refused before. Never throws: refusals go to `failed`. `isUrgent`: see `#handBack`. */
+  flush(isUrgent = true): void {
+    this.#isFlushDue = false;
+    if (!this.#isClosed) this.#unwritten.push(...this.#library.takeChanges());
+    this.#checkRefusals();
+    if (this.#stopped !== undefined) return this.#handBack(this.#stopped.draft, isUrgent);
+    if (this.#unwritten.length === 0) return;
+    if (this.#refusals.isOfLeaf) this.#log.refusalTime = this.#refusals.time;
+    this.#unwritten.unshift(...this.#borrowed.splice(0));
+    try {
+      if (this.#unwritten.length > UNWRITTEN_MAX) this.#unwritten = [this.#library.merge(this.#unwritten)];
+      let markers: Marker[] = this.#checkRoots() ? [] : ['root'];
+      if (this.#library.needsHistory === true && !this.keepsHistory) markers.push('history');
+      if (this.#isDetached || this.#mayNeedRoom) return this.#writeWhole(markers);
+      for (let [change] = this.#unwritten; change !== undefined; [change] = this.#unwritten) {
+        this.#track(this.#log.append(change, markers), change, markers, true);
+        this.#unwritten.shift();
+        markers = [];
+      }
+      this.#compact();
+    } catch (error) {
+      this.#refused(error as Error);
+    }
+  }
+
+  /**
+   * A chunk that deletes text makes the log longer, so a full quota refuses it too. After a recent refusal, the first
+   * write therefore replaces the log, if that drops deleted text.
+   */
+  get #mayNeedRoom(): boolean {
+    const { dots, time } = this.#refusals;
+    if (this.#log.written.length > 0 || dots.isEmpty || Date.now() - wallMsOf(time) > RECENT_REFUSAL_MS) return false;
+    return (this.#library.garbageBytes ?? 0) > 0 && !this.keepsHistory;
+  }
+
+  #writeWhole(markers: readonly Marker[]): void {
+    const replaced = this.keepsHistory ? [] : this.#recount();
+    const whole = this.#library.whole();
+    this.#track(this.#log.replace(replaced, whole, markers), whole, markers, true, replaced);
+    this.#unwritten = [];
+    this.#attach();
+  }
+
+  #compact(): void {
+    const garbageBytes = this.#library.garbageBytes ?? 0;
+    const hasGarbage = isWasteful(garbageBytes, this.#bytes) && !this.keepsHistory;
+    if (!hasGarbage && this.#count < CHUNKS_MAX) return;
+    const all = this.#recount();
+    const chunks = hasGarbage ? all : chunksToMerge(all);
+    if (chunks.length === 0) return;
+    const isWhole = chunks.length === all.length && !this.keepsHistory;
+    const bytes = isWhole ? this.#library.whole() : this.#library.merge(chunks.map((chunk) => chunk.bytes));
+    // Another writer has already discarded the deleted content.
+    if (hasGarbage && all.length < CHUNKS_MAX && !isWasteful(this.#bytes - bytes.length, 0)) return;
+    this.#track(this.#log.replace(chunks, bytes), bytes, [], false, chunks);
+  }
+
+  /** `isNew`: the bytes have changes that the log lacks, so they must be written again if the store refuses them. */
+  #track(
+    write: Write,
+    bytes: Uint8Array,
+    markers: readonly Marker[],
+    isNew: boolean,
+    replaced: readonly Chunk[] = [],
+  ): void {
+    const noteNames = (): boolean => {
+      const names = write.dots.map(({ actor, n }) => actor + n);
+      for (const name of names) this.#noteRead(name);
+      if (markers[0] === 'root') this.#roots = [...this.#roots, ...names.slice(0, 1)];
+      return names.length > 0;
+    };
+    // In a follower tab the names are known only once the leader has answered.
+    const isNamed = noteNames();
+    this.#hasContent = true;
+    this.#count += 1 - replaced.length;
+    this.#bytes += bytes.length - bytesOf(replaced);
+    this.#writingCount++;
+    const durable = (quorumError?: Error): void => {
+      this.#writingCount--;
+      if (!isNamed) noteNames();
+      this.#quorumError = quorumError;
+    };
+    const wasDetached = this.#isDetached;
+    const done = write.then(
+      () => durable(),
+      (error: Error) => {
+        if (codeOf(error) === 'QuorumNotReached') return durable(error);
+        this.#writingCount--;
+        if (isNew) this.#unwritten.push(bytes);
+        this.#isDetached ||= wasDetached;
+        this.#refused(error);
+      },
+    );
+    this.#settled = this.#settled.then(() => done);
+  }
+
+  #refused(error: Error): void {
+    this.#failure = { error };
+    if (codeOf(error) === 'Overloaded') setTimeout(() => this.flush(), OVERLOADED_MS);
+    else this.#failed(error);
+  }
+
+  /** Resolves once all local changes so far are durable and readable. Rejects if the store refuses one; a later call tries again. */
+  async saved(): Promise<void> {
+    for (;;) {
+      const before = this.#failure;
+      this.flush();
+      await this.#settled;
+      // A delete may have overtaken the write. The comparison then writes the whole document.
+      const written = this.#settled;
+      this.#lookAtNews();
+      if (this.#watch !== null) this.#guarded(() => this.#checkRoots());
+      this.#compareIfDue();
+      if (this.#settled !== written) await this.#settled;
+      const failure = this.#failure;
+      if (failure === before || failure === undefined) break;
+      if (codeOf(failure.error) !== 'Overloaded') throw failure.error;
+      await new Promise((resolve) => setTimeout(resolve, OVERLOADED_MS));
+    }
+    this.#checkRefusals();
+    if (this.#stopped !== undefined) throw this.#stopped.error;
+    if (this.#quorumError !== undefined) throw this.#quorumError;
+  }
+
+  /** Writes the changes so far and stops following the log. Idempotent. */
+  close(): void {
+    if (this.#isClosed) return;
+    if (this.#watch === null) this.flush();
+    else this.pause();
+    this.#isClosed = true;
+    this.#stopHearing();
+    this.#store.off('closing', this.#onClosing);
+    this.#store.off('flushing', this.#onFlushing);
+    this.#store.off('caughtUp', this.#onCaughtUp);
+  }
+}

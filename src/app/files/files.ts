@@ -1,0 +1,411 @@
+/**
+ * The files of a store. docs/guides/FILES.md is the manual, and src/core/protocol/files.ts explains descriptions and chunks.
+ *
+ *     a member          reads and writes its own records
+ *     a leaf in Node    transfers contents during each call, and keeps nothing (as does a page with a memory store)
+ *     a page            stores into its outbox and uploads later; reads through its cache
+ */
+import { HearsayError, overLimit } from '../../../crdts/error.ts';
+import { type Live, reportErrors } from '../live/live.ts';
+import { hostOf, sourceOf } from '../live/source.ts';
+import { keepFiles } from '../live/undo-files.ts';
+import { unrecorded } from '../live/unrecorded.ts';
+import { WeakCache } from '../live/weak-cache.ts';
+import { check, checkNames } from '../../runtime/options/checks.ts';
+import {
+  descriptionIn,
+  FILE_BYTES_MAX,
+  type FileDescription,
+  isLabel,
+  LABEL_CHARS_MAX,
+} from '../../core/protocol/files.ts';
+import { hex } from '../../core/protocol/terms.ts';
+import type { FileAccess } from '../../api/store/features/file-access.ts';
+import type { Store } from '../../api/store/store.ts';
+import { blockOf, Hasher } from './blocks.ts';
+import { blocksOf } from './download.ts';
+import { type FileInfo, infoOf, listOf, liveList } from './listing.ts';
+import { Members, type Wait } from './members.ts';
+import { PageFiles } from './page-files.ts';
+import { Restorer } from './restorer.ts';
+import { abandon, described, hashListOf, idOf, upload } from './upload.ts';
+
+/** As long as a quorum waits. It covers a page that has just started to connect. */
+const TIMEOUT_MS = 5_000;
+
+export interface FilesOptions {
+  /** In a page: the total size of the files that are cached without `prefetch`. Default: 256 MiB. */
+  readonly cacheBytes?: number | undefined;
+}
+
+export interface Progress {
+  readonly bytes: number;
+  readonly size: number;
+}
+
+export interface TransferOptions {
+  readonly onProgress?: ((progress: Progress) => void) | undefined;
+  readonly signal?: AbortSignal | undefined;
+  /** How long to keep trying while no member can continue the transfer. Default: 5,000. */
+  readonly timeoutMs?: number | undefined;
+}
+
+export interface PutOptions extends TransferOptions {
+  /** Default: the name of the `File`, else the part of the key after its last slash. */
+  readonly name?: string | undefined;
+  /** The media type. Default: that of the `Blob`, else ''. */
+  readonly type?: string | undefined;
+}
+
+const instances = new WeakMap<Store, Files>();
+
+/**
+ * Returns the files of a store, always as the same object. In a page, the first call resumes unfinished uploads, so make
+ * it when the app starts. Throws `InvalidOption`.
+ */
+export function filesOf(store: Store, options: FilesOptions = {}): Files {
+  const source = sourceOf(store);
+  const access = hostOf(store).slot?.files;
+  if (access === undefined)
+    throw new HearsayError(
+      'InvalidOption',
+      'filesOf() takes a store from open(). Files are kept in the default space, not in a named one.',
+    );
+  const files = instances.get(source.store) ?? new Files(source.store, access);
+  instances.set(source.store, files);
+  files.configure(options);
+  return files;
+}
+
+export class Files {
+  readonly #store: Store;
+  readonly #members: Members;
+  readonly #hasher: Hasher;
+  readonly #page: PageFiles | undefined;
+  readonly #restorer: Restorer;
+  /** Reports a change to the undo histories. */
+  readonly #changed: ReturnType<typeof keepFiles>;
+  readonly #lists = new WeakCache<Live<readonly FileInfo[]>>();
+  readonly #closed = new AbortController();
+  /** One for each running call. They abort when the store closes. */
+  readonly #calls = new Set<AbortController>();
+  #storedMs = 0;
+
+  /** Internal: use `filesOf`. */
+  constructor(store: Store, access: FileAccess) {
+    const { name } = access;
+    const members = new Members(store, access);
+    const hasher = new Hasher(access.hash);
+    const closed = this.#closed.signal;
+    this.#store = store;
+    this.#members = members;
+    this.#hasher = hasher;
+    const close = (): void => {
+      this.#closed.abort(new HearsayError('StorageClosed', 'The store is closed. Open it again.'));
+      for (const call of this.#calls) call.abort(closed.reason);
+      members.close();
+    };
+    store.on('closing', close);
+    if (/^clos/.test(store.status().state)) close();
+    else if (typeof name === 'string')
+      this.#page = new PageFiles({ name, tab: randomId(), store, members, hasher, closed });
+    const listed = (key: string): FileDescription | undefined => descriptionIn(this.#infoOf(key));
+    const nextMs = (key: string): number => this.#nextMs(key);
+    this.#restorer = new Restorer({ store, members, page: this.#page, closed, listed, nextMs });
+    this.#changed = keepFiles(sourceOf(store), this.#restorer);
+  }
+
+  /** Internal: use `filesOf`. */
+  configure(options: FilesOptions): void {
+    checkNames(options, ['cacheBytes']);
+    const { cacheBytes } = options;
+    if (cacheBytes === undefined) return;
+    check('cacheBytes', cacheBytes, typeof cacheBytes === 'number' && cacheBytes >= 0, 'a number of bytes');
+    if (this.#page !== undefined) this.#page.cache.bytesMax = cacheBytes;
+  }
+
+  // ---------------------------------------------------------------- writing
+
+  /**
+   * Stores a file under `key`, replacing any earlier one. In a page, resolves when the file is durable in the browser;
+   * see `uploaded`. Elsewhere, resolves when a member has it.
+   *
+   * Throws `FileTooLarge`, `FileUnavailable`, `NotPermitted`, `OutsideInterests`, `WriteRefused`, `InvalidValue`,
+   * `InvalidOption`, `StorageFull`, `StorageClosed`, or the signal's reason.
+   */
+  async put(key: string, contents: Blob | ArrayBuffer | ArrayBufferView, options: PutOptions = {}): Promise<FileInfo> {
+    const { name: givenName, type: givenType, ...transfer } = options;
+    const blob = blobOf(contents);
+    const storedMs = this.#nextMs(key);
+    const name = givenName ?? (blob as Partial<File>).name ?? key.slice(key.lastIndexOf('/') + 1);
+    const type = givenType ?? blob.type;
+    for (const [option, label] of Object.entries({ name, type }))
+      check(option, label, isLabel(label) && !/\p{Cs}/u.test(label), `text of at most ${LABEL_CHARS_MAX} characters`);
+    const draft = { file: randomId(), name, type, size: blob.size, hash: '', storedMs };
+    return this.#call(transfer, async (wait, report) => {
+      await this.#checkWritable(key, draft.file);
+      const progressed = (bytes: number): void => report({ bytes, size: blob.size });
+      const page = this.#page;
+      const before = this.#restorer.current(key);
+      const description = await (page === undefined
+        ? this.#putOnMember(key, blob, draft, wait, progressed)
+        : page.put(key, blob, draft, wait.signal, progressed));
+      this.#changed(key, before, description);
+      return { key, ...description, upload: page === undefined ? null : { bytes: 0, error: null } };
+    });
+  }
+
+  #nextMs(key: string): number {
+    const earlier = [descriptionIn(this.#store.register(key).get()), this.#page?.uploader.shown.get(key)?.description];
+    const ownMs = (this.#storedMs = Math.max(Date.now(), this.#storedMs + 1));
+    return Math.max(ownMs, ...earlier.map((each) => (each?.storedMs ?? 0) + 1));
+  }
+
+  /** Deletes a field that does not exist. That changes nothing, but fails as any write to the key would. */
+  async #checkWritable(key: string, field: string): Promise<void> {
+    await unrecorded(sourceOf(this.#store), () => this.#store.map(key).field(field).register().delete());
+  }
+
+  async #putOnMember(
+    key: string,
+    blob: Blob,
+    draft: FileDescription,
+    wait: Wait,
+    progressed: (bytes: number) => void,
+  ): Promise<FileDescription> {
+    const hashes = await hashListOf(blob, this.#hasher, () => wait.signal.throwIfAborted());
+    const description = { ...draft, hash: await this.#hasher.ofList(hashes) };
+    const id = idOf(key, description);
+    try {
+      const blockAt = (index: number): Promise<Uint8Array> => blockOf(blob, index);
+      await upload(this.#store, this.#members, { key, description, hashes, blockAt }, wait, progressed);
+    } catch (error) {
+      abandon(this.#members, id, this.#closed.signal);
+      throw error;
+    }
+    // The file is stored. If the connection breaks now, its description arrives later.
+    await described(this.#store, this.#members, id, wait).catch(() => {});
+    return description;
+  }
+
+  /**
+   * Resolves when members have the files under `key`, or all files, that wait in this browser. It waits while the page
+   * is offline. Rejects if an upload is refused, as with `NotPermitted`. Outside a page, nothing ever waits.
+   */
+  async uploaded(key?: string, options: Omit<TransferOptions, 'timeoutMs'> = {}): Promise<void> {
+    checkNames(options, ['onProgress', 'signal']);
+    await this.#call(options, async ({ signal }, report) => {
+      const uploader = this.#page?.uploader;
+      await uploader?.reload();
+      await uploader?.emptied(key, signal, report);
+    });
+  }
+
+  /**
+   * Deletes the file, and cancels its upload. Works offline. Throws the same errors as any write, but outside a batch, an
+   * upload can be cancelled even if the key may not be written. In a batch that fails, the upload continues.
+   */
+  async delete(key: string): Promise<void> {
+    const store = this.#store;
+    const wasWaiting = this.#page?.uploader.shown.has(key) === true;
+    const source = sourceOf(store);
+    const isInBatch = source.isWriting;
+    let cancelled: Promise<void> | undefined;
+    const cancel = (): void => {
+      cancelled = this.#restorer.restore(key, undefined);
+      cancelled.catch(() => {});
+    };
+    try {
+      const before = this.#restorer.current(key);
+      const write = store.batch(() => {
+        void store.register(key).delete();
+        this.#changed(key, before, undefined);
+      });
+      // An enclosing batch may still fail, and the upload may have the only copy of the contents.
+      if (isInBatch) queueMicrotask(source.onWrite((_, ended) => void (ended === write && cancel())));
+      else cancel();
+      await write;
+    } catch (error) {
+      // Not by its class: in a page, the store comes from another bundle.
+      const { code } = error as HearsayError;
+      if (isInBatch || (code !== 'NotPermitted' && code !== 'OutsideInterests')) throw error;
+      await this.#reload();
+      // A follower tab learns of the error only after it has cancelled the upload.
+      if (this.#page === undefined || !(wasWaiting || this.#page.uploader.shown.has(key))) throw error;
+      await this.#page.delete(key);
+      return this.#page.cache.evict(key);
+    }
+    // Outside a page, only a member can stop a file that an undo is bringing back.
+    if (this.#page !== undefined) await cancelled;
+  }
+
+  // ---------------------------------------------------------------- listing
+
+  /** Returns undefined if `key` holds no file. */
+  async info(key: string): Promise<FileInfo | undefined> {
+    await this.#reload();
+    return this.#infoOf(key);
+  }
+
+  #infoOf(key: string): FileInfo | undefined {
+    return infoOf(key, this.#store.register(key).get(), this.#page?.uploader.shown.get(key));
+  }
+
+  /** Returns the files whose keys start with `prefix`, in key order. */
+  async list(prefix = ''): Promise<FileInfo[]> {
+    await this.#reload();
+    const store = this.#store;
+    const stored = Array.from(store.keys(prefix), (key) => ({
+      key,
+      type: 'register' as const,
+      value: descriptionIn(store.register(key).get()) ?? null,
+    }));
+    return listOf(prefix, stored, this.#page?.uploader.shown);
+  }
+
+  /** Like `list`, as a live value. The result is the same object for the same prefix. */
+  live(prefix = ''): Live<readonly FileInfo[]> {
+    return this.#lists.get(prefix, () => liveList(this.#store, prefix, this.#page?.uploader));
+  }
+
+  /** Includes what another tab has just stored. Files on members can be read even if the page's database fails. */
+  async #reload(): Promise<void> {
+    this.#closed.signal.throwIfAborted();
+    await this.#page?.uploader.reload().catch(() => {});
+  }
+
+  // ---------------------------------------------------------------- reading
+
+  /**
+   * Returns the file, or undefined if `key` holds none. Throws `FileUnavailable`, `FileCorrupt`, `StorageClosed`, or the
+   * signal's reason.
+   */
+  async get(key: string, options: TransferOptions = {}): Promise<File | undefined> {
+    const info = await this.info(key);
+    if (info === undefined) return undefined;
+    // A browser keeps the bytes of a Blob outside the page's heap.
+    const parts: Blob[] = [];
+    for await (const block of this.#read(info, options, false)) parts.push(new Blob([block as BlobPart]));
+    return new File(parts, info.name, { type: info.type, lastModified: info.storedMs });
+  }
+
+  /** Like `get`, but fetches each part when it is read. The errors of the transfer come from the stream. */
+  async stream(key: string, options: TransferOptions = {}): Promise<ReadableStream<Uint8Array> | undefined> {
+    const info = await this.info(key);
+    if (info === undefined) return undefined;
+    checkTransfer(options);
+    const cancelled = new AbortController();
+    const blocks = this.#read(info, options, false, cancelled);
+    return new ReadableStream<Uint8Array>({
+      async pull(controller) {
+        const { done, value } = await blocks.next();
+        if (done) controller.close();
+        else controller.enqueue(value);
+      },
+      async cancel(reason) {
+        cancelled.abort(reason);
+        await blocks.return();
+      },
+    });
+  }
+
+  /**
+   * In a page, downloads the file and keeps it for offline use until it is evicted, deleted or replaced. Returns false
+   * if `key` holds no file. Throws like `get`, and `StorageFull`. Elsewhere, it transfers nothing.
+   */
+  async prefetch(key: string, options: TransferOptions = {}): Promise<boolean> {
+    checkTransfer(options);
+    const info = await this.info(key);
+    if (info === undefined || this.#page === undefined) return info !== undefined;
+    if (await this.#page.cache.has(key, info)) await this.#page.cache.open(key, info, true);
+    else for await (const _ of this.#read(info, options, true));
+    return true;
+  }
+
+  /** Whether this page can read the file while offline. Always false outside a page. */
+  async isCached(key: string): Promise<boolean> {
+    const info = await this.info(key);
+    return info !== undefined && this.#page !== undefined && this.#page.cache.has(key, info);
+  }
+
+  /** Frees the contents in this browser. A file that waits for its upload stays until that is done. */
+  async evict(key: string): Promise<void> {
+    await this.#page?.cache.evict(key);
+  }
+
+  async *#read(
+    info: FileInfo,
+    options: TransferOptions,
+    pins: boolean,
+    controller = new AbortController(),
+  ): AsyncGenerator<Uint8Array, void> {
+    const { key, size } = info;
+    const { wait: limits, report, end } = this.#begin(options, controller);
+    const wait = { ...limits, isOutdated: () => this.#infoOf(key)?.file !== info.file };
+    try {
+      const kept = await this.#page?.cache.open(key, info, pins);
+      const received = (bytes: number): void => report({ bytes, size });
+      yield* blocksOf({ key, description: info, members: this.#members, hasher: this.#hasher, kept, wait, received });
+    } finally {
+      end();
+      this.#page?.tidySoon();
+    }
+  }
+
+  // ---------------------------------------------------------------- calls
+
+  async #call<T>(options: TransferOptions, work: (wait: Wait, report: Report) => Promise<T>): Promise<T> {
+    const { wait, report, end } = this.#begin(options, new AbortController());
+    try {
+      return await work(wait, report);
+    } finally {
+      end();
+    }
+  }
+
+  /** Makes `controller` follow the caller's signal and the store. `end` also stops the call's open requests. */
+  #begin(options: TransferOptions, controller: AbortController): { wait: Wait; report: Report; end: () => void } {
+    checkTransfer(options);
+    const { onProgress, signal, timeoutMs = TIMEOUT_MS } = options;
+    this.#closed.signal.throwIfAborted();
+    signal?.throwIfAborted();
+    const abort = (): void => controller.abort(signal?.reason);
+    signal?.addEventListener('abort', abort);
+    this.#calls.add(controller);
+    return {
+      wait: { timeoutMs, signal: controller.signal },
+      report: (progress) => reportErrors(() => onProgress?.(progress)),
+      end: () => {
+        signal?.removeEventListener('abort', abort);
+        this.#calls.delete(controller);
+        controller.abort();
+      },
+    };
+  }
+}
+
+type Report = (progress: Progress) => void;
+
+const randomId = (): string => hex(crypto.getRandomValues(new Uint8Array(16)));
+
+function checkTransfer(options: TransferOptions): void {
+  checkNames(options, ['onProgress', 'signal', 'timeoutMs']);
+  const { onProgress, signal, timeoutMs = 0 } = options;
+  check('onProgress', onProgress, onProgress === undefined || typeof onProgress === 'function', 'a function');
+  check('signal', signal, signal === undefined || signal instanceof AbortSignal, 'an AbortSignal');
+  check('timeoutMs', timeoutMs, typeof timeoutMs === 'number' && timeoutMs >= 0, 'a number of milliseconds');
+}
+
+/** Bytes are copied, so the caller may reuse them at once. Throws `InvalidValue` or `FileTooLarge`. */
+function blobOf(contents: Blob | ArrayBuffer | ArrayBufferView): Blob {
+  const isBytes = contents instanceof ArrayBuffer || ArrayBuffer.isView(contents);
+  // A Blob from another frame is an instance of another class.
+  if (!isBytes && typeof contents?.arrayBuffer !== 'function')
+    throw new HearsayError(
+      'InvalidValue',
+      "A file's contents must be a Blob, a File, an ArrayBuffer or a typed array.",
+    );
+  if ((isBytes ? contents.byteLength : contents.size) > FILE_BYTES_MAX)
+    throw overLimit('FileTooLarge', 'File size in bytes', FILE_BYTES_MAX, 'compress or split the file');
+  return isBytes ? new Blob([contents as BlobPart]) : contents;
+}

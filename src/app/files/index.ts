@@ -1,0 +1,11 @@
+/** `hearsay/files`: photos, PDFs and other files of up to 100 MiB. See docs/guides/FILES.md. */
+export { FILE_BYTES_MAX, type FileDescription } from '../../core/protocol/files.ts';
+export {
+  type Files,
+  type FilesOptions,
+  filesOf,
+  type Progress,
+  type PutOptions,
+  type TransferOptions,
+} from './files.ts';
+export type { FileInfo } from './listing.ts';

@@ -1,0 +1,70 @@
+/** Combines the descriptions in the store with the files that wait in a page's outbox. */
+import { type Live, LiveValue } from '../live/live.ts';
+import { isSameArray, share } from '../live/sharing.ts';
+import { type LiveKey, live } from '../live/values.ts';
+import { descriptionIn, type FileDescription } from '../../core/protocol/files.ts';
+import type { Store } from '../../api/store/store.ts';
+import type { Upload } from './outbox.ts';
+import type { Uploader } from './uploader.ts';
+
+export interface FileInfo extends FileDescription {
+  readonly key: string;
+  /** Null if a member has the file. Otherwise only this browser has it. */
+  readonly upload: {
+    /** How much a member has received. */
+    readonly bytes: number;
+    /** Why the last attempt failed. The page keeps trying. */
+    readonly error: { readonly code: string; readonly message: string } | null;
+  } | null;
+}
+
+/** `value` is that of the key's register. The later version wins, as it will on the member. */
+export function infoOf(key: string, value: unknown, waiting: Upload | undefined): FileInfo | undefined {
+  const stored = descriptionIn(value);
+  if (waiting === undefined || waiting.description.storedMs < (stored?.storedMs ?? 0))
+    return stored && { key, ...stored, upload: null };
+  const error = waiting.error && { code: waiting.error.code, message: waiting.error.message };
+  return { key, ...waiting.description, upload: { bytes: waiting.sentBytes, error } };
+}
+
+/** `stored` is what the store has under `prefix`, in key order. */
+export function listOf(
+  prefix: string,
+  stored: Iterable<Pick<LiveKey, 'key' | 'type' | 'value'>>,
+  uploads: ReadonlyMap<string, Upload> = new Map(),
+): FileInfo[] {
+  const values = new Map<string, unknown>();
+  for (const { key, type, value } of stored) if (type === 'register') values.set(key, value);
+  const added = [...uploads.keys()].filter((key) => key.startsWith(prefix) && !values.has(key));
+  const keys = added.length === 0 ? [...values.keys()] : [...values.keys(), ...added].sort(byCodePoints);
+  return keys.flatMap((key) => infoOf(key, values.get(key), uploads.get(key)) ?? []);
+}
+
+/** The order of keys in the store. */
+function byCodePoints(a: string, b: string): number {
+  let at = 0;
+  while (at < a.length && a[at] === b[at]) at++;
+  return (a.codePointAt(at) ?? -1) - (b.codePointAt(at) ?? -1);
+}
+
+export function liveList(store: Store, prefix: string, uploader: Uploader | undefined): Live<readonly FileInfo[]> {
+  const keys = live(store, prefix);
+  let inputs: readonly unknown[] = [];
+  let list: readonly FileInfo[] = Object.freeze([]);
+  const get = (): readonly FileInfo[] => {
+    const current = [keys.get(), uploader?.shown] as const;
+    if (isSameArray(inputs, current)) return list;
+    inputs = current;
+    const before = new Map(list.map((info) => [info.key, info]));
+    const next = listOf(prefix, ...current).map((info) => share(before.get(info.key), info));
+    return isSameArray(list, next) ? list : (list = Object.freeze(next));
+  };
+  return new LiveValue(get, (wake) => {
+    const stop = keys.subscribe(wake);
+    uploader?.listeners.add(wake);
+    return () => {
+      stop();
+      uploader?.listeners.delete(wake);
+    };
+  });
+}

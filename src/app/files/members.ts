@@ -1,0 +1,158 @@
+/**
+ * Chooses the member for a transfer, and retries. A member uses itself. A leaf tries, in turn, the members that its
+ * store is connected to. Each tab of a page opens its own connections, so contents never pass between tabs.
+ */
+import { HearsayError, hasCode } from '../../../crdts/error.ts';
+import { unhex } from '../../core/protocol/terms.ts';
+import type { FileAnswer } from '../../core/protocol/files.ts';
+import type { AskMember, FileAccess } from '../../api/store/features/file-access.ts';
+import type { Store } from '../../api/store/store.ts';
+import { Channel } from './channel.ts';
+import { pause, unlessAborted } from './waiting.ts';
+
+/** The pause after all members have failed doubles between these. */
+const RETRY_MS_MIN = 20;
+const RETRY_MS_MAX = 1_000;
+
+export interface Wait {
+  /** How long to keep trying after a failure. Each chunk that is transferred with this object renews the time. */
+  readonly timeoutMs: number;
+  readonly signal: AbortSignal;
+  /** Whether the file has been deleted or replaced, so that its contents will not become available. */
+  readonly isOutdated?: () => boolean;
+}
+
+interface Route {
+  readonly node: string;
+  readonly url: string;
+}
+
+export class Members {
+  readonly #store: Store;
+  readonly #access: FileAccess;
+  readonly #channels = new Map<string, Channel>();
+  /** The member that last transferred a chunk. An interrupted upload resumes only there. */
+  #preferred: string | undefined;
+  /** The token with which the channels were opened. */
+  #tokenId: string | null | undefined;
+  /** When each transfer last made progress. Its chunks are separate attempts, which wait behind each other. */
+  readonly #progressMs = new WeakMap<Wait, number>();
+
+  constructor(store: Store, access: FileAccess) {
+    this.#store = store;
+    this.#access = access;
+  }
+
+  get isAnyConnected(): boolean {
+    return this.#routes().length > 0;
+  }
+
+  /**
+   * Runs `work` against one member after another until it succeeds. Throws `FileUnavailable` or `FileCorrupt` after
+   * the timeout, an error that no retry can help, or the signal's reason.
+   */
+  async attempt<T>(key: string, wait: Wait, work: (ask: AskMember) => Promise<T>): Promise<T> {
+    const { timeoutMs, signal, isOutdated } = wait;
+    const progressed = (): void => void this.#progressMs.set(wait, performance.now());
+    let stalledMs = Number.NEGATIVE_INFINITY;
+    for (let retryMs = RETRY_MS_MIN; ; retryMs = Math.min(2 * retryMs, RETRY_MS_MAX)) {
+      let failure = new HearsayError('FileUnavailable', 'No member is connected.');
+      signal.throwIfAborted();
+      for (const route of this.#routes()) {
+        try {
+          const ask = this.#access.ask ?? this.#channelTo(route).ask;
+          const result = await work(async (request, bytes) => {
+            signal.throwIfAborted();
+            const answer = await unlessAborted(ask(request, bytes), signal);
+            if (request.type === 'write') progressed();
+            if ('index' in request) this.#preferred = route.node;
+            return answer;
+          });
+          progressed();
+          return result;
+        } catch (error) {
+          if (signal.aborted || !this.#mayPass(error)) throw error;
+          failure = error;
+        }
+      }
+      // The time that a working connection took does not count, however slow it was.
+      if (stalledMs <= (this.#progressMs.get(wait) ?? 0)) {
+        stalledMs = performance.now();
+        retryMs = RETRY_MS_MIN;
+      }
+      const leftMs = stalledMs + timeoutMs - performance.now();
+      if (leftMs <= 0 || isOutdated?.() === true) throw finalError(key, failure);
+      await pause(Math.min(retryMs, leftMs), signal);
+    }
+  }
+
+  /** Like `attempt`, for a request that needs contents. Throws `gone` once the connected members have been asked. */
+  async find(key: string, wait: Wait, work: (ask: AskMember) => Promise<FileAnswer>): Promise<void> {
+    let isMissing = false;
+    try {
+      await this.attempt(key, { ...wait, isOutdated: () => isMissing }, async (ask) => {
+        if ((await work(ask)).isGone !== true) return;
+        isMissing = true;
+        throw gone(key);
+      });
+    } catch (error) {
+      throw isMissing && hasCode(error, ['FileUnavailable']) ? gone(key) : error;
+    }
+  }
+
+  /** Whether another member, or the same one later, may succeed. */
+  #mayPass(error: unknown): error is HearsayError {
+    if (hasCode(error, ['FileUnavailable', 'Overloaded', 'RecordDamaged'])) return true;
+    const isRemote = this.#access.ask === undefined && error instanceof HearsayError;
+    return (
+      isRemote && !hasCode(error, ['NotPermitted', 'WriteRefused', 'InvalidRequest', 'TokenExpired', 'TokenRevoked'])
+    );
+  }
+
+  #routes(): Route[] {
+    if (this.#access.ask !== undefined) return [{ node: '', url: '' }];
+    return this.#store
+      .status()
+      .peers.targets.flatMap(({ node, state, addresses: [url] }) =>
+        state === 'linked' && node !== null && url !== undefined ? [{ node, url }] : [],
+      )
+      .sort((a, b) => Number(b.node === this.#preferred) - Number(a.node === this.#preferred));
+  }
+
+  #channelTo({ node, url }: Route): Channel {
+    const self = this.#store.status();
+    // A connection keeps the rights and the expiry of the token that opened it.
+    if (self.signIn?.tokenId !== this.#tokenId) this.close('The token was renewed.');
+    this.#tokenId = self.signIn?.tokenId;
+    const known = this.#channels.get(node);
+    if (known !== undefined) return known;
+    const dial = this.#access.dial as NonNullable<FileAccess['dial']>;
+    const channel = new Channel({
+      node,
+      url,
+      dial: dial(() => ({ node: unhex(self.node), cluster: unhex(self.cluster ?? '') })),
+      isLinked: () => this.#routes().some((route) => route.node === node),
+      closed: () => this.#channels.delete(node),
+    });
+    this.#channels.set(node, channel);
+    return channel;
+  }
+
+  close(reason = 'The store is closed.'): void {
+    for (const channel of this.#channels.values()) channel.close(reason);
+  }
+}
+
+export const gone = (key: string): HearsayError =>
+  new HearsayError('FileUnavailable', `Cannot bring back ${JSON.stringify(key)}. Its contents have been freed.`, {
+    key,
+    isGone: true,
+  });
+
+export const isGone = (error: unknown): boolean => error instanceof HearsayError && error.facts['isGone'] === true;
+
+function finalError(key: string, failure: HearsayError): HearsayError {
+  if (failure.code === 'FileCorrupt') return failure;
+  const text = `Cannot transfer the contents of ${JSON.stringify(key)}. ${failure.message}`;
+  return new HearsayError('FileUnavailable', text, { key }, failure);
+}

@@ -1,0 +1,127 @@
+/** The parts of `hearsay/files` that only a page with a persistent store has: its outbox and its cache. */
+import { onRights, rightsOf } from '../live/rights.ts';
+import type { FileDescription } from '../../core/protocol/files.ts';
+import type { Store } from '../../api/store/store.ts';
+import { BLOCK_BYTES, type Hasher } from './blocks.ts';
+import { Cache } from './cache.ts';
+import type { Members } from './members.ts';
+import { Outbox } from './outbox.ts';
+import { databaseNameOf, PageDatabase } from './page-database.ts';
+import { hashListOf } from './upload.ts';
+import { Uploader } from './uploader.ts';
+
+/** How often outdated contents are freed while nothing is transferred. */
+const TIDY_MS = 60_000;
+/** The delay after a transfer. It lets one pass cover a screen full of photos. */
+const TIDY_SOON_MS = 500;
+
+export interface PageFilesParts {
+  /** The store's name. */
+  readonly name: string;
+  /** A random id of this tab. */
+  readonly tab: string;
+  readonly store: Store;
+  readonly members: Members;
+  readonly hasher: Hasher;
+  /** Aborts when the store closes. */
+  readonly closed: AbortSignal;
+}
+
+export class PageFiles {
+  readonly cache: Cache;
+  readonly uploader: Uploader;
+  readonly #outbox: Outbox;
+  readonly #parts: PageFilesParts;
+  #timer: ReturnType<typeof setTimeout> | undefined;
+  #isTidyDue = false;
+
+  constructor(parts: PageFilesParts) {
+    const { name, tab, store, members, closed } = parts;
+    const database = new PageDatabase(name);
+    const outbox = new Outbox(database, tab);
+    const channel = databaseNameOf(name);
+    this.#parts = parts;
+    this.#outbox = outbox;
+    this.cache = new Cache(store, database);
+    this.uploader = new Uploader({ store, outbox, members, channel, closed, uploaded: () => this.tidySoon() });
+    const stop = onRights(store, () => void this.#dropUnreadable().catch(() => {}));
+    closed.addEventListener('abort', () => {
+      stop();
+      clearTimeout(this.#timer);
+      database.close();
+    });
+    // A failure shows in the app's next call.
+    this.uploader.reload().catch(() => {});
+    this.tidySoon();
+  }
+
+  /** Resolves with the description when the file is durable in this browser. */
+  async put(
+    key: string,
+    blob: Blob,
+    draft: FileDescription,
+    signal: AbortSignal,
+    stored: (bytes: number) => void,
+  ): Promise<FileDescription> {
+    const outbox = this.#outbox;
+    const { hasher } = this.#parts;
+    const name = await outbox.begin(key, draft);
+    let description: FileDescription;
+    try {
+      const hashes = await hashListOf(blob, hasher, async (block, index) => {
+        signal.throwIfAborted();
+        await outbox.add(name, index, block);
+        stored(index * BLOCK_BYTES + block.length);
+      });
+      description = { ...draft, hash: await hasher.ofList(hashes) };
+      signal.throwIfAborted();
+      await outbox.finish(name, description, hashes);
+    } catch (error) {
+      await outbox.discard(name).catch(() => {});
+      throw error;
+    }
+    await this.uploader.changed();
+    return description;
+  }
+
+  /** Cancels the upload to `key`. Returns the ids of the files that it may have stored. */
+  async delete(key: string): Promise<string[]> {
+    const shown = this.uploader.shown.get(key);
+    const files = await this.#outbox.delete(key);
+    await this.uploader.changed();
+    this.tidySoon();
+    return shown === undefined ? files : [shown.description.file, ...files];
+  }
+
+  /** Lists an earlier file again, and queues it like an upload. */
+  async restore(key: string, description: FileDescription): Promise<void> {
+    await this.#outbox.restore(key, description);
+    await this.uploader.changed();
+  }
+
+  async #dropUnreadable(): Promise<void> {
+    const rights = rightsOf(this.#parts.store);
+    if (rights !== undefined) await this.cache.keepOnly(rights.read);
+    await this.uploader.reload();
+  }
+
+  tidySoon(): void {
+    if (this.#isTidyDue) return;
+    this.#isTidyDue = true;
+    this.#tidyIn(TIDY_SOON_MS);
+  }
+
+  #tidyIn(delayMs: number): void {
+    clearTimeout(this.#timer);
+    if (this.#parts.closed.aborted) return;
+    this.#timer = setTimeout(() => {
+      this.#isTidyDue = false;
+      this.#tidyIn(TIDY_MS);
+      // A store that has failed may show no keys, which would make every file look outdated.
+      if (this.#parts.store.status().state !== 'open') return;
+      // The last call reloads the outbox, and so finds an upload whose tab was closed before it could announce it. The
+      // next pass retries any failure.
+      void Promise.allSettled([this.#outbox.discardAbandoned(), this.cache.trim(), this.#dropUnreadable()]);
+    }, delayMs);
+  }
+}

@@ -1,0 +1,288 @@
+/**
+ * Keeps the contents of deleted and replaced files for undo histories, and brings such files back
+ * (src/app/live/undo-files.ts).
+ *
+ * A file returns like an upload: a member checks that it has the contents, and then writes the description. A page that
+ * has the contents sends them again if no member does. So no other replica lists a file whose contents are gone.
+ *
+ * The exception is a delete that is undone before any member was connected. The members cannot have freed the contents
+ * because of it, so the history writes the description back. Somebody else may have deleted the file meanwhile, so
+ * the leaf remembers the file (src/app/live/written-back.ts) until a member has said whether it has the contents.
+ */
+import { hasCode } from '../../../crdts/error.ts';
+import { sourceOf } from '../live/source.ts';
+import type { FileKeeper } from '../live/undo-files.ts';
+import { unrecorded } from '../live/unrecorded.ts';
+import { forgetWrittenBack, reportLost, type WrittenBack, writtenBackIn } from '../live/written-back.ts';
+import {
+  CANCELLED_IDS_MAX,
+  descriptionIn,
+  type FileDescription,
+  KEEP_OTHERS_BYTES_MAX,
+  KEEP_OTHERS_MAX,
+} from '../../core/protocol/files.ts';
+import type { Store } from '../../api/store/store.ts';
+import { idle } from '../../platform/system/timers.ts';
+import { gone, isGone, type Members, type Wait } from './members.ts';
+import { nameOf } from './page-database.ts';
+import type { PageFiles } from './page-files.ts';
+import { described, idOf, restoreOnMember } from './upload.ts';
+
+/** Files that wait for a member to keep them: as many as one step can delete. Beyond that, the oldest is not kept. */
+const UNKEPT_MAX = 10_000;
+/** How often to look for descriptions that were written back. Another tab or an earlier run may have left them. */
+const CHECK_MS = 1_000;
+/** How long their check waits for the members to get this leaf's writes. */
+const SYNC_WAIT_MS = 5_000;
+
+export interface RestorerParts {
+  readonly store: Store;
+  readonly members: Members;
+  readonly page: PageFiles | undefined;
+  /** Aborts when the store closes. */
+  readonly closed: AbortSignal;
+  /** The file that is listed under `key`. */
+  readonly listed: (key: string) => FileDescription | undefined;
+  /** Returns a `storedMs` that is later than that of any file known under `key`. */
+  readonly nextMs: (key: string) => number;
+}
+
+/** A file that no member has been asked to keep yet. */
+interface Unkept {
+  readonly key: string;
+  readonly description: FileDescription;
+  /** No member has been connected since its description was deleted. */
+  isDeleteUnsent: boolean;
+  /** A request for many files has not kept this one. A request of its own tells why. */
+  needsOwnRequest?: true;
+}
+
+/** A running call of `restore`. */
+interface Call {
+  readonly version: FileDescription | undefined;
+  /** The files that this call and those before it may have brought back. */
+  readonly files: readonly string[];
+  readonly controller: AbortController;
+  readonly ended: Promise<unknown>;
+  /** The page's outbox has the file, and lists it from now on. */
+  isQueued?: true;
+}
+
+export class Restorer implements FileKeeper {
+  readonly #parts: RestorerParts;
+  /** By `nameOf`, oldest first. */
+  readonly #unkept = new Map<string, Unkept>();
+  /** By key. */
+  readonly #calls = new Map<string, Call>();
+  #state: 'idle' | 'offline' | 'asking' = 'idle';
+  #isChecking = false;
+
+  constructor(parts: RestorerParts) {
+    this.#parts = parts;
+    if (parts.closed.aborted) return;
+    const timer = parts.store.status().leaf && idle(setInterval(() => void this.#checkAll(), CHECK_MS));
+    parts.closed.addEventListener('abort', () => {
+      clearInterval(timer);
+      for (const { controller } of this.#calls.values()) controller.abort(parts.closed.reason);
+    });
+  }
+
+  current(key: string): FileDescription | undefined {
+    const call = this.#calls.get(key);
+    if (call === undefined || call.isQueued) return this.#parts.listed(key);
+    // A page still lists an upload while it is being cancelled.
+    return this.#isReturning(key) ? call.version : descriptionIn(this.#parts.store.register(key).get());
+  }
+
+  /** Whether a file is on its way back, or is being stopped on that way. */
+  #isReturning(key: string): boolean {
+    return (this.#calls.get(key)?.files.length ?? 0) > 0;
+  }
+
+  // ---------------------------------------------------------------- keeping
+
+  keep(key: string, description: FileDescription): void {
+    const { members, page } = this.#parts;
+    const isPending = this.#isReturning(key) || page?.uploader.shown.has(key) === true;
+    const isDeleteUnsent = !isPending && !members.isAnyConnected && this.#state !== 'asking';
+    this.#unkept.set(nameOf(key, description.file), { key, description, isDeleteUnsent });
+    for (const oldest of this.#unkept.keys()) {
+      if (this.#unkept.size <= UNKEPT_MAX) break;
+      this.#unkept.delete(oldest);
+    }
+    // An undo then depends on the members alone.
+    page?.cache.keep(key, description).catch(() => {});
+    if (this.#state !== 'idle') return;
+    this.#state = 'offline';
+    this.#parts.store.on('status', this.#askMembers);
+    this.#askMembers();
+  }
+
+  takeBackDelete(key: string, { file }: FileDescription): boolean {
+    const unkept = this.#unkept.get(nameOf(key, file));
+    return unkept?.isDeleteUnsent === true && !this.#isReturning(key) && !this.#parts.members.isAnyConnected;
+  }
+
+  /** Waits for a connection, and then asks for all files to be kept. */
+  readonly #askMembers = (): void => {
+    if (!this.#parts.members.isAnyConnected) return;
+    this.#parts.store.off('status', this.#askMembers);
+    void this.#askAll();
+  };
+
+  async #askAll(): Promise<void> {
+    this.#state = 'asking';
+    for (const unkept of this.#unkept.values()) unkept.isDeleteUnsent = false;
+    for (const [name, { key, description }] of this.#unkept) {
+      // Members free contents after a minute, which is too short for a round trip per file.
+      for (let group = this.#nextGroup(); group.length > 1; group = this.#nextGroup()) await this.#keepGroup(group);
+      if (!this.#unkept.has(name)) continue;
+      // An error shows if the file is brought back.
+      await this.#keepOnMember(key, description, Number.POSITIVE_INFINITY).catch(() => {});
+      this.#unkept.delete(name);
+    }
+    this.#state = 'idle';
+    await this.#checkAll();
+  }
+
+  /** Returns the oldest files that fit one request. */
+  #nextGroup(): Unkept[] {
+    const group: Unkept[] = [];
+    let bytes = 0;
+    for (const unkept of this.#unkept.values()) {
+      if (unkept.needsOwnRequest) continue;
+      bytes += new TextEncoder().encode(JSON.stringify(idOf(unkept.key, unkept.description))).length + 1;
+      if (group.length > KEEP_OTHERS_MAX || bytes > KEEP_OTHERS_BYTES_MAX) break;
+      group.push(unkept);
+    }
+    return group;
+  }
+
+  async #keepGroup(group: readonly Unkept[]): Promise<void> {
+    const [first, ...others] = group.map(({ key, description }) => idOf(key, description));
+    if (first === undefined) return;
+    const wait = { timeoutMs: Number.POSITIVE_INFINITY, signal: this.#parts.closed };
+    const answer = await this.#parts.members
+      .attempt(first.key, wait, (ask) => ask({ ...first, type: 'keep', others }))
+      .catch(() => undefined);
+    for (const [index, unkept] of group.entries()) {
+      if (answer?.kept?.[index] === true) this.#unkept.delete(nameOf(unkept.key, unkept.description.file));
+      else unkept.needsOwnRequest = true;
+    }
+  }
+
+  #keepOnMember(key: string, description: FileDescription, timeoutMs: number): Promise<void> {
+    return this.#parts.members.find(key, { timeoutMs, signal: this.#parts.closed }, (ask) =>
+      ask({ ...idOf(key, description), type: 'keep' }),
+    );
+  }
+
+  // ---------------------------------------------------------------- checking what was written back
+
+  /** A file that cannot be decided now is checked again in the next pass. */
+  async #checkAll(): Promise<void> {
+    const { store, members, closed } = this.#parts;
+    if (this.#isChecking) return;
+    this.#isChecking = true;
+    try {
+      const files = writtenBackIn(store);
+      if (files.length === 0 || !members.isAnyConnected) return;
+      // A member that has the description no longer frees the contents.
+      await store.synced({ timeoutMs: SYNC_WAIT_MS, signal: closed }).catch(() => {});
+      for (const file of files) await this.#check(file).catch(() => {});
+    } catch {
+      // The store has failed or is moving to another tab.
+    } finally {
+      this.#isChecking = false;
+    }
+  }
+
+  async #check(file: WrittenBack): Promise<void> {
+    const { store, members, page, closed } = this.#parts;
+    const { key, description } = file;
+    const [id, wait] = [idOf(key, description), { timeoutMs: 0, signal: closed }];
+    const isListed = (): boolean => this.current(key)?.file === description.file;
+    const isLost = isListed() && (await this.#keepOnMember(key, description, 0).then(() => false, isGone));
+    const hasContents = isLost && (await page?.cache.has(key, description));
+    if (!isListed()) return forgetWrittenBack(store, file);
+    // A member that may lag behind does not call contents gone, so only a read proves that they exist.
+    if (!isLost) await members.attempt(key, wait, (ask) => ask({ ...id, type: 'hashes' }));
+    else if (hasContents) await this.restore(key, description);
+    else {
+      await reportLost(store, file, gone(key).message);
+      try {
+        // Unlike a delete, this leaves a concurrent file in place. The next pass sees whether it has worked.
+        return void (await members.attempt(key, wait, (ask) => ask({ ...id, type: 'cancel', deletes: [id.file] })));
+      } catch (error) {
+        if (!hasCode(error, ['NotPermitted', 'WriteRefused'])) throw error;
+      }
+    }
+    await forgetWrittenBack(store, file);
+  }
+
+  // ---------------------------------------------------------------- bringing back
+
+  /** A later call for the same key takes over, and this one then resolves. */
+  restore(key: string, version: FileDescription | undefined): Promise<void> {
+    const earlier = this.#calls.get(key);
+    earlier?.controller.abort();
+    const controller = new AbortController();
+    const wait = { timeoutMs: Number.POSITIVE_INFINITY, signal: controller.signal };
+    const description = version && { ...version, storedMs: this.#parts.nextMs(key) };
+    const files = [...new Set([version?.file ?? [], earlier?.files ?? []].flat())].slice(0, CANCELLED_IDS_MAX);
+    const run = async (): Promise<void> => {
+      try {
+        // This also lets an enclosing batch end, whose history must keep the contents first.
+        await earlier?.ended;
+        this.#parts.closed.throwIfAborted();
+        await (description === undefined ? this.#remove(key, files, wait) : this.#bringBack(key, description, wait));
+      } catch (error) {
+        if (this.#calls.get(key)?.controller === controller) throw error;
+      } finally {
+        if (this.#calls.get(key)?.controller === controller) this.#calls.delete(key);
+      }
+    };
+    const done = run();
+    this.#calls.set(key, { version, files, controller, ended: done.catch(() => {}) });
+    return done;
+  }
+
+  async #bringBack(key: string, description: FileDescription, wait: Wait): Promise<void> {
+    const { store, members, page } = this.#parts;
+    if (page === undefined) {
+      await restoreOnMember(store, members, key, description, wait);
+      return described(store, members, idOf(key, description), wait);
+    }
+    const hasContents = await page.cache.has(key, description);
+    try {
+      if (!hasContents) await this.#keepOnMember(key, description, 0);
+    } catch (error) {
+      if (isGone(error) || !hasCode(error, ['FileUnavailable'])) throw error;
+    }
+    wait.signal.throwIfAborted();
+    await page.restore(key, description);
+    if (hasContents) return;
+    wait.signal.throwIfAborted();
+    (this.#calls.get(key) as Call).isQueued = true;
+    // Only a member can tell whether the file is back.
+    await page.uploader.emptied(key, wait.signal, () => {});
+    const listed = this.#parts.listed(key);
+    if (listed?.file !== description.file && (listed?.storedMs ?? 0) < description.storedMs) throw gone(key);
+  }
+
+  async #remove(key: string, files: readonly string[], wait: Wait): Promise<void> {
+    const { store, members, page } = this.#parts;
+    if (page !== undefined) {
+      const pending = await page.delete(key);
+      // The upload may have finished in the meantime.
+      const stored = descriptionIn(store.register(key).get());
+      if (stored !== undefined && [...pending, ...files].includes(stored.file) && !wait.signal.aborted)
+        await unrecorded(sourceOf(store), () => store.register(key).delete());
+      return;
+    }
+    const [file] = files;
+    if (file === undefined) return;
+    // The hash only names an unfinished upload, which the member frees in any case.
+    await members.attempt(key, wait, (ask) => ask({ key, file, hash: '0'.repeat(64), type: 'cancel', deletes: files }));
+  }
+}

@@ -1,0 +1,131 @@
+/** Sends a file to a member, which then writes its description. */
+import { concat } from '../../../crdts/bytes.ts';
+import { hasCode } from '../../../crdts/error.ts';
+import { live } from '../live/values.ts';
+import {
+  CHUNK_BYTES,
+  type ContentsId,
+  chunkCountOf,
+  descriptionIn,
+  type FileDescription,
+  REQUESTS_MAX,
+} from '../../core/protocol/files.ts';
+import type { Store } from '../../api/store/store.ts';
+import { BLOCK_CHUNKS, blockCountOf, blockOf, chunksOf, type Hasher } from './blocks.ts';
+import type { Members, Wait } from './members.ts';
+import { pause } from './waiting.ts';
+
+/** While a description is on its way, how often to look for it, and after how many looks to ask the member. */
+const LOOK_MS = 10;
+const LOOKS_PER_REQUEST = 20;
+/** The description never arrives if the leaf has stopped holding its key. */
+const DESCRIPTION_WAIT_MS = 30_000;
+/** How long a file that comes back waits for the writes before it. */
+const EARLIER_WRITES_MS = 5_000;
+/** How long a refused file waits for the writes before it, which may be those of a long time offline. */
+const REFUSED_WAIT_MS = 30_000;
+
+export interface Outgoing {
+  readonly key: string;
+  readonly description: FileDescription;
+  readonly hashes: Uint8Array;
+  readonly blockAt: (index: number) => Promise<Uint8Array>;
+}
+
+export const idOf = (key: string, { file, hash }: FileDescription): ContentsId => ({ key, file, hash });
+
+/** Returns the hash list of a Blob. Passes each block to `each` before it reads the next. */
+export async function hashListOf(
+  blob: Blob,
+  hasher: Hasher,
+  each: (block: Uint8Array, index: number) => unknown,
+): Promise<Uint8Array> {
+  const parts: Uint8Array[] = [];
+  for (let index = 0; index < blockCountOf(blob.size); index++) {
+    const block = await blockOf(blob, index);
+    parts.push(await hasher.ofChunks(block));
+    await each(block, index);
+  }
+  return concat(parts);
+}
+
+/** Resolves when a member has the file durably. Skips the chunks that the member has from an earlier attempt. */
+export async function upload(
+  store: Store,
+  members: Members,
+  outgoing: Outgoing,
+  wait: Wait,
+  sent: (bytes: number) => void,
+): Promise<void> {
+  try {
+    await send(members, outgoing, wait, sent);
+  } catch (error) {
+    if (!hasCode(error, ['WriteRefused']) || !store.status().leaf) throw error;
+    // A file has its own connection, so it may overtake the insert of the row that a rule looks for.
+    await store.synced({ timeoutMs: REFUSED_WAIT_MS, signal: wait.signal }).catch(() => {});
+    await send(members, outgoing, wait, sent);
+  }
+}
+
+function send(members: Members, outgoing: Outgoing, wait: Wait, sent: (bytes: number) => void): Promise<void> {
+  const { key, description, hashes, blockAt } = outgoing;
+  const id = idOf(key, description);
+  return members.attempt(key, wait, async (ask) => {
+    const { count = 0 } = await ask({ ...id, type: 'begin', description }, hashes);
+    const writes: Promise<number>[] = [];
+    const awaitOldest = async (): Promise<void> => sent(await (writes.shift() as Promise<number>));
+    let chunks: Uint8Array[] = [];
+    for (let index = count; index < chunkCountOf(description.size); index++) {
+      if (index === count || index % BLOCK_CHUNKS === 0)
+        chunks = chunksOf(await blockAt(Math.floor(index / BLOCK_CHUNKS)));
+      const bytes = Math.min((index + 1) * CHUNK_BYTES, description.size);
+      const write = ask({ ...id, type: 'write', index }, chunks[index % BLOCK_CHUNKS]).then(() => bytes);
+      // Only the first failure is awaited.
+      write.catch(() => {});
+      if (writes.push(write) === REQUESTS_MAX) await awaitOldest();
+    }
+    while (writes.length > 0) await awaitOldest();
+    await ask({ ...id, type: 'commit', description });
+  });
+}
+
+/** Makes a member describe contents that it still has. Throws like `Members.find`. */
+export function restoreOnMember(
+  store: Store,
+  members: Members,
+  key: string,
+  description: FileDescription,
+  wait: Wait,
+): Promise<void> {
+  return members.find(key, wait, async (ask) => {
+    // Earlier writes may make room in the quota, or create what a rule looks for.
+    if (store.status().leaf) await store.synced({ timeoutMs: EARLIER_WRITES_MS, signal: wait.signal }).catch(() => {});
+    try {
+      return await ask({ ...idOf(key, description), type: 'restore', description });
+    } catch (error) {
+      // A member of an earlier release lacks the request. Another member may have it, or the page the contents.
+      if (hasCode(error, ['InvalidRequest'])) return { isGone: true };
+      throw error;
+    }
+  });
+}
+
+/** After an upload, resolves when this store shows the description, or the member reports that it is outdated. */
+export async function described(store: Store, members: Members, id: ContentsId, wait: Wait): Promise<void> {
+  const value = live(store.register(id.key));
+  const untilMs = performance.now() + DESCRIPTION_WAIT_MS;
+  for (let looks = 1; descriptionIn(value.get())?.file !== id.file && performance.now() < untilMs; looks++) {
+    await pause(LOOK_MS, wait.signal);
+    if (looks % LOOKS_PER_REQUEST !== 0) continue;
+    const { isCurrent } = await members.attempt(id.key, wait, (ask) => ask({ ...id, type: 'current' }));
+    if (isCurrent !== true) return;
+  }
+  await store.flush();
+}
+
+/** Frees the chunks of an upload that will not finish. If that fails, the member frees them later. */
+export function abandon(members: Members, id: ContentsId, signal: AbortSignal): void {
+  members
+    .attempt(id.key, { timeoutMs: 0, signal }, (ask) => ask({ ...id, type: 'cancel', deletes: [] }))
+    .catch(() => {});
+}

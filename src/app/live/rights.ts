@@ -1,0 +1,29 @@
+/** Follows the rights of a leaf's token, for the add-ons that keep data outside the store. */
+import type { Store } from '../../api/store/store.ts';
+
+export interface Rights {
+  readonly read: readonly string[];
+  readonly write: readonly string[];
+}
+
+/** Returns undefined if the store has no token, or has never received one from its token function. */
+export function rightsOf(store: Store): Rights | undefined {
+  const { signIn } = store.status();
+  // A token that has stopped covering the leaf's space has no prefixes.
+  return signIn?.read.length || signIn?.tokenId ? { read: signIn.read, write: signIn.write } : undefined;
+}
+
+/** Calls `listener` whenever the store adopts other rights, in any tab. Returns a function that stops it. */
+export function onRights(store: Store, listener: (rights: Rights) => void): () => void {
+  if (store.status().leaf === undefined) return () => {};
+  let known = JSON.stringify(rightsOf(store));
+  const look = (): void => {
+    const rights = rightsOf(store);
+    const text = JSON.stringify(rights);
+    if (rights === undefined || text === known) return;
+    known = text;
+    listener(rights);
+  };
+  store.on('status', look);
+  return () => void store.off('status', look);
+}

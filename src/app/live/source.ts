@@ -1,0 +1,356 @@
+/**
+ * The data that live values show, and the steps in which it changes. There is one source per store.
+ *
+ * consistent-view.ts decides what is shown. This file connects it to a store, which may move between tabs, and to time.
+ * docs/reference/CONSISTENCY.md states the guarantees.
+ *
+ * Listeners may write, so they are never called while the store is in the middle of its own work. A step for anything
+ * but a local write runs in a microtask.
+ *
+ * A write rule runs in the middle of that work, and must see the batches that were joined just before. So inside a rule,
+ * reads bypass the view.
+ */
+import type { Edit, Engine } from '../../../crdts/engine.ts';
+import { HearsayError } from '../../../crdts/error.ts';
+import { endOfPrefix, keyRange, type Path } from '../../../crdts/path.ts';
+import { type Entry, expiryOf } from '../../../crdts/record.ts';
+import type { Write } from '../../runtime/node/write.ts';
+import { isEvictionPending } from '../../core/replica/holding.ts';
+import { type Observed, type Observer, type ObserverSlot, OPENED } from '../../api/store/space/context.ts';
+import type { Store } from '../../api/store/store.ts';
+import type { WritingHost } from '../../api/store/space/store-host.ts';
+import { idle, type Timer } from '../../platform/system/timers.ts';
+import { ConsistentView, type Records } from './consistent-view.ts';
+import { reportErrors } from './live.ts';
+import { hook } from './record-hooks.ts';
+
+/** `paths` is null if any path may have changed. It is empty if only `isLoading` or `isSettled` has. */
+export type StepListener = (paths: readonly Path[] | null) => void;
+
+/** `before` has the records that a local write or batch touched, as the store held them before it. */
+export type WriteListener = (before: ReadonlyMap<Path, readonly Entry[]>, write: Write) => void;
+
+/** The interval at which expiries and the ends of waits are noticed. */
+const POLL_MS = 250;
+/** If more records expire in one interval, the step does not list them. */
+const EXPIRED_MAX = 10_000;
+/** If this many records change between two reads of a rule, live values are read again whole. */
+const BYPASSED_MAX = 10_000;
+/** An empty store counts as loading for this long while no data has arrived. */
+export const FIRST_DATA_MS = 3_000;
+
+const NO_PATHS: readonly Path[] = [];
+
+export const hostOf = (owner: object): WritingHost => (owner as { host: WritingHost }).host;
+
+/** Returns the source of a store, or of one of its views or handles. Throws `InvalidOption` for anything else. */
+export function sourceOf(owner: object): Source {
+  const slot: ObserverSlot | undefined = hostOf(owner ?? {})?.slot;
+  if (slot?.store === undefined)
+    throw new HearsayError('InvalidOption', 'Expected a store from open(), or one of its views or handles.');
+  return (slot.observer ??= new Source(slot.store as Store)) as Source;
+}
+
+// A source that began only with the first subscription could not undo the part of a catch-up that came before it.
+Object.assign(globalThis, { [OPENED]: sourceOf });
+
+export class Source implements Observer {
+  readonly store: Store;
+  readonly #host: WritingHost;
+  readonly #view: ConsistentView;
+  readonly #stepListeners = new Set<StepListener>();
+  readonly #writeListeners = new Set<WriteListener>();
+  /** The records that the running write has touched. Null outside a write. */
+  #before: Map<Path, readonly Entry[]> | null = null;
+  /** The keys that the view is hooked to. They are replaced when the store moves or a mirror is reloaded. */
+  #hooked: { readonly keys: object; readonly unhook: () => void } | undefined;
+  #state: 'open' | 'failed' | 'closed' = 'open';
+  #isMidEviction = false;
+  /** A mirror has applied frames, and its clock does not show them yet. */
+  #isMirrorBusy = false;
+  /** While an empty store waits for its first data: the time at which it stops. */
+  #firstDataMs: number | undefined;
+  /** Paths that changed without an image, for the next step. */
+  #unreported: Path[] | null = [];
+  #isScheduled = false;
+  /** What listeners last knew. */
+  #wasLoading = false;
+  #wasSettled = false;
+  #timer: Timer | undefined;
+  /** Expiries up to this wall clock time have been reported. */
+  #expiredMs = 0;
+  /** Set while live values hold what a rule has read: the paths that have changed since its last read. */
+  #sinceRule: Set<Path> | undefined;
+
+  constructor(store: Store) {
+    this.store = store;
+    this.#host = hostOf(store);
+    this.#view = new ConsistentView(this.#host);
+    store.on('closing', () => this.#close());
+    store.on('caughtUp', () => this.#advance(this.#view.hasUnshown));
+    const { state } = store.status();
+    if (state !== 'open') this.#state = state === 'failed' ? 'failed' : 'closed';
+    else {
+      const { start, end } = keyRange('');
+      const isEmpty = this.#unlessFailed(() => this.#host.scan(start, end)[Symbol.iterator]().next().done);
+      if (isEmpty === true) this.#firstDataMs = performance.now() + FIRST_DATA_MS;
+      this.#rehook();
+      this.#advance(true);
+    }
+  }
+
+  get #observed(): Observed {
+    return this.#host.slot?.observed as Observed;
+  }
+
+  get #engine(): Engine {
+    return this.#observed.engine;
+  }
+
+  /** True while the data may be incomplete, as during a first sync. */
+  get isLoading(): boolean {
+    return this.#state === 'open' && (this.#view.wait.isLoading || this.#firstDataMs !== undefined);
+  }
+
+  /** True if the store itself lacks no cause of anything that it holds, and the view equals the store. */
+  get isSettled(): boolean {
+    const isSettled =
+      this.#state === 'open' &&
+      !(this.#view.hasUnshown || this.#isMidEviction || this.#isMirrorBusy) &&
+      !(this.#engine.hasCausalContext || this.#observed.isDoubtful === true);
+    // The caller waits for a step, even if the store is settled again before anything has changed.
+    if (!isSettled) this.#wasSettled = false;
+    return isSettled;
+  }
+
+  get isDestroyed(): boolean {
+    return this.#host.slot?.isDestroyed === true;
+  }
+
+  /** True during a local write or batch. Reads then show its edits. A step reports their paths, even if the batch fails. */
+  get isWriting(): boolean {
+    return this.#before !== null;
+  }
+
+  /** Reads a record of the view. */
+  entries(path: Path): readonly Entry[] {
+    return (this.#isInRule ? this.#host : this.#view).entries(path);
+  }
+
+  /** Reads a range of the view, like `Host.scan`. */
+  scan(start: Path, end: Path, reverse?: boolean): Records {
+    return (this.#isInRule ? this.#host : this.#view).scan(start, end, reverse);
+  }
+
+  get #isInRule(): boolean {
+    return this.#host.slot?.observed?.rules?.isJudging === true;
+  }
+
+  /**
+   * Returns the paths that read differently than at the last call, although no step has said so, because a rule has
+   * begun or ended. Returns null if any may. Call it before using anything that was read earlier.
+   */
+  takeBypassed(): readonly Path[] | null {
+    const since = this.#sinceRule;
+    const isInRule = this.#isInRule;
+    if (!isInRule && since === undefined) return NO_PATHS;
+    this.#sinceRule = isInRule ? new Set() : undefined;
+    if (since?.size === BYPASSED_MAX) return null;
+    if (isInRule && since !== undefined) return [...since];
+    return this.#view.isIncomplete ? null : [...(since ?? []), ...Array.from(this.#view.images, ([path]) => path)];
+  }
+
+  /** Calls `listener` after each step of the view. Returns a function that stops it. */
+  onStep(listener: StepListener): () => void {
+    this.#stepListeners.add(listener);
+    this.#setTimer();
+    return () => void this.#stepListeners.delete(listener);
+  }
+
+  /** Calls `listener` after each local write or batch of this tab, before its step. Returns a function that stops it. */
+  onWrite(listener: WriteListener): () => void {
+    this.#writeListeners.add(listener);
+    return () => void this.#writeListeners.delete(listener);
+  }
+
+  // ---------------------------------------------------------------- called by the store
+
+  aroundWrite(what: readonly Edit[] | Path | null, run: () => Write): Write {
+    const isOutermost = this.#before === null;
+    const before = (this.#before ??= new Map<Path, readonly Entry[]>());
+    let write: Write | undefined;
+    let edited: Path[] = [];
+    try {
+      // The first listener may be added later in the same batch.
+      const isWatched = !isOutermost || this.#stepListeners.size + this.#writeListeners.size > 0;
+      if (what !== null && isWatched) this.#note(what, before);
+      write = run();
+      if (what !== null) this.#view.edit(what);
+    } finally {
+      if (isOutermost) {
+        this.#before = null;
+        edited = this.#view.endWrite(write !== undefined);
+        // A value that was read inside a failed batch shows edits that were never applied.
+        if (write === undefined && what === null && before.size > 0)
+          this.#tell(this.#stepListeners, [...before.keys()]);
+      }
+    }
+    if (isOutermost) {
+      const paths = [...before.keys(), ...edited.filter((path) => !before.has(path))];
+      this.#tell(this.#writeListeners, before, write);
+      if (paths.length > 0) this.#tell(this.#stepListeners, paths);
+    }
+    return write;
+  }
+
+  #note(what: readonly Edit[] | Path, before: Map<Path, readonly Entry[]>): void {
+    if (typeof what === 'string') {
+      for (const [path, entries] of this.#host.scan(what, endOfPrefix(what)))
+        if (!before.has(path)) before.set(path, entries);
+    } else for (const { path } of what) if (!before.has(path)) before.set(path, this.#host.entries(path));
+  }
+
+  pathsChanged(paths: readonly Path[] | null): void {
+    if (this.#state === 'closed') return;
+    this.#isMirrorBusy = false;
+    if (paths === null) {
+      this.#state = this.#unlessFailed(() => this.store.status().failure) === null ? 'open' : 'failed';
+      // A failed store has lost the writes that were not durable.
+      if (this.#state === 'failed') this.#view.reset();
+    }
+    if (this.#hooked?.keys !== this.#engine.store) {
+      this.#rehook();
+      this.#view.reset();
+    }
+    this.#schedule();
+  }
+
+  withdrawn(edits: readonly Edit[]): void {
+    // An image cannot give back an edit.
+    if (edits.some(({ path }) => this.#view.hasImage(path))) this.#view.reset();
+    for (const { path } of edits) this.#unreported?.push(path);
+    this.#schedule();
+  }
+
+  destroyed(): void {
+    this.#close();
+    this.#hooked = undefined;
+    this.#unreported = [];
+    this.#view.reset();
+    for (const listener of [...this.#stepListeners]) reportErrors(() => listener(null));
+  }
+
+  #rehook(): void {
+    this.#hooked?.unhook();
+    const engine = this.#engine;
+    const unhook = hook(engine, {
+      changing: (path, isPrefix) => {
+        const isUnseen = this.#view.wait.isLoading && this.#stepListeners.size === 0;
+        if (!this.isWriting && !isUnseen) this.#view.changing(path, isPrefix);
+        if (this.#sinceRule !== undefined && this.#sinceRule.size < BYPASSED_MAX) this.#sinceRule.add(path);
+      },
+      loading: () => {
+        this.#isMirrorBusy = true;
+        // A follower decides on its first read which of its writes the mirror lacks. The frame would mislead it.
+        this.#host.entries('');
+      },
+    });
+    this.#hooked = { keys: engine.store, unhook };
+  }
+
+  // ---------------------------------------------------------------- steps
+
+  #schedule(): void {
+    if (this.#isScheduled) return;
+    this.#isScheduled = true;
+    queueMicrotask(() => {
+      this.#isScheduled = false;
+      this.#advance(false);
+    });
+  }
+
+  /** Takes a step if anything has changed. With `mustShow`, nothing stays held back. */
+  #advance(mustShow: boolean): void {
+    if (this.#state === 'closed' || (this.#isMirrorBusy && !mustShow)) return;
+    const engine = this.#engine;
+    const nowMs = performance.now();
+    const isFirst = this.#firstDataMs !== undefined;
+    this.#isMidEviction = this.#unlessFailed(() => isEvictionPending(engine)) ?? false;
+    const shown = this.#view.takeStep(
+      engine,
+      this.#isMidEviction,
+      mustShow || isFirst || this.#state === 'failed',
+      nowMs,
+    );
+    if (isFirst && !this.#awaitsFirstData(shown, nowMs)) this.#firstDataMs = undefined;
+    const unreported = this.#unreported;
+    const paths = shown && unreported && (unreported.length === 0 ? shown : [...new Set([...shown, ...unreported])]);
+    this.#unreported = [];
+    const { isLoading } = this;
+    const wasSettled = this.#wasSettled;
+    const { isSettled } = this;
+    const isNews = paths?.length !== 0 || isLoading !== this.#wasLoading || isSettled !== wasSettled;
+    this.#wasLoading = isLoading;
+    this.#wasSettled = isSettled;
+    this.#setTimer();
+    if (isNews) this.#tell(this.#stepListeners, paths);
+  }
+
+  /** Reads the storage where no caller could catch an error. The store reports its own failure. */
+  #unlessFailed<Result>(read: () => Result): Result | undefined {
+    try {
+      return read();
+    } catch {
+      return undefined;
+    }
+  }
+
+  #awaitsFirstData(shown: readonly Path[] | null, nowMs: number): boolean {
+    if (this.#view.wait.isLoading || shown?.length !== 0 || nowMs >= (this.#firstDataMs ?? 0)) return false;
+    return !this.store.isReady || this.store.status().sync === 'catching up';
+  }
+
+  #tell<News extends unknown[]>(listeners: ReadonlySet<(...news: News) => void>, ...news: News): void {
+    for (const listener of [...listeners]) {
+      try {
+        if (this.#state !== 'closed' && listeners.has(listener)) listener(...news);
+      } catch (error) {
+        console.error('A listener of a live value threw:', error);
+      }
+    }
+  }
+
+  // ---------------------------------------------------------------- time
+
+  /** The timer runs only while somebody listens or the view waits. */
+  #setTimer(): void {
+    const isTimed = this.#view.wait.isTimed || this.#firstDataMs !== undefined;
+    if (this.#state !== 'open' || !(isTimed || this.#stepListeners.size > 0)) {
+      clearInterval(this.#timer);
+      this.#timer = undefined;
+    } else if (this.#timer === undefined) {
+      this.#expiredMs = Date.now();
+      this.#timer = idle(setInterval(() => this.#poll(), POLL_MS));
+    }
+  }
+
+  #poll(): void {
+    const afterMs = this.#expiredMs;
+    const nowMs = (this.#expiredMs = Date.now());
+    if (nowMs > afterMs && this.#stepListeners.size > 0) {
+      const expired = this.#unlessFailed(() => this.#engine.expired(nowMs, EXPIRED_MAX, afterMs)) ?? [];
+      for (const [path, image] of this.#view.images) {
+        const expires = expiryOf(image);
+        if (expires > afterMs && expires <= nowMs) expired.push(path);
+      }
+      this.#unreported = expired.length < EXPIRED_MAX ? (this.#unreported?.concat(expired) ?? null) : null;
+    }
+    this.#advance(false);
+  }
+
+  #close(): void {
+    this.#state = 'closed';
+    this.#hooked?.unhook();
+    this.#setTimer();
+  }
+}

@@ -1,0 +1,183 @@
+/**
+ * Files in an undo history. Members free the contents of a deleted or replaced file, so writing its description back
+ * would list a file that cannot be read. The history therefore asks a *keeper*, which `hearsay/files` provides, to keep
+ * the contents and to bring the file back.
+ *
+ * A step has a file change if `files.put` or `files.delete` reports one, or if any write removes a description.
+ */
+import { removalOf } from '../../../crdts/host.ts';
+import { endOfName, keyPrefix, nameAt, type Path, typed, typeOf } from '../../../crdts/path.ts';
+import { type Entry, liveEntries } from '../../../crdts/record.ts';
+import type { Edit } from '../../../crdts/records.ts';
+import { registerValue, setRegister } from '../../../crdts/types/register.ts';
+import { descriptionIn, type FileDescription } from '../../core/protocol/files.ts';
+import { hostOf, type Source } from './source.ts';
+import { isUnrecorded } from './unrecorded.ts';
+import { noteWrittenBack, type WrittenBack } from './written-back.ts';
+
+/** Without a keeper, a connected store writes a description back for this long. Members free contents after 60 s. */
+const UNKEPT_MS = 30_000;
+
+/** Undefined stands for no file. */
+type Version = FileDescription | undefined;
+
+export interface FileChange {
+  readonly key: string;
+  /** The path of the key's register. */
+  readonly path: Path;
+  readonly before: Version;
+  readonly after: Version;
+  /** The wall clock time of the change. */
+  readonly atMs: number;
+}
+
+export interface FileKeeper {
+  /** The file that the key holds for this user, once all calls of `restore` have finished. */
+  current(key: string): Version;
+  /** Keeps the contents of a file that has just been deleted or replaced. */
+  keep(key: string, description: FileDescription): void;
+  /** True if no member can have heard of the file's delete, so that the caller may write its description back. */
+  takeBackDelete(key: string, description: FileDescription): boolean;
+  /** Makes the key hold this file again. For no file, the caller has already deleted the description. */
+  restore(key: string, version: Version): Promise<void>;
+}
+
+/** What the files and the histories of one store share. */
+interface Link {
+  keeper?: FileKeeper;
+  readonly listeners: Set<(change: FileChange) => void>;
+}
+
+const links = new WeakMap<Source, Link>();
+
+function linkOf(source: Source): Link {
+  const link = links.get(source) ?? { listeners: new Set() };
+  links.set(source, link);
+  return link;
+}
+
+/** Returns the function that reports a change to the histories. Inside a batch, the change belongs to its step. */
+export function keepFiles(source: Source, keeper: FileKeeper): (key: string, before: Version, after: Version) => void {
+  const link = linkOf(source);
+  link.keeper = keeper;
+  return (key, before, after) => {
+    const change = { key, path: typed(keyPrefix(key), 'register'), before, after, atMs: Date.now() };
+    if (before !== after && !isUnrecorded(source)) for (const listener of [...link.listeners]) listener(change);
+  };
+}
+
+/** Returns the file that a record describes. A value with further fields, such as a `FileInfo`, is the app's own. */
+export function fileIn(path: Path, entries: readonly Entry[], nowMs: number): Version {
+  if (typeOf(path) !== 'register' || endOfName(path, 0) !== path.length - 1) return undefined;
+  if (!entries.some(({ body }) => body.length >= DESCRIPTION_BYTES_MIN && body.length <= DESCRIPTION_BYTES_MAX))
+    return undefined;
+  const value = registerValue(entries, nowMs);
+  const description = descriptionIn(value);
+  return description && Object.keys(value as object).length === Object.keys(description).length
+    ? description
+    : undefined;
+}
+
+/** A value of another size need not be decoded. */
+const DESCRIPTION_BYTES_MIN = 96;
+const DESCRIPTION_BYTES_MAX = 2_000;
+
+/** How to revert a step. */
+export interface Reversal {
+  readonly edits: readonly Edit[];
+  /** What it does to files. */
+  readonly changes: readonly FileChange[];
+  /** Call once the edits are written. Returns undefined if they are all that is needed. */
+  readonly start: () => Promise<unknown> | undefined;
+}
+
+/** The files of one history. */
+export class UndoFiles {
+  readonly #source: Source;
+  readonly #link: Link;
+  readonly #isRecorded: (path: Path) => boolean;
+  /** The changes that were reported during the running batch. */
+  readonly #reported = new Map<Path, FileChange>();
+
+  constructor(source: Source, isRecorded: (path: Path) => boolean) {
+    this.#source = source;
+    this.#link = linkOf(source);
+    this.#isRecorded = isRecorded;
+  }
+
+  /** Calls `record` for each change outside a batch. Returns a function that stops it. */
+  follow(record: (change: FileChange) => void): () => void {
+    const listener = (change: FileChange): void => {
+      if (!this.#isRecorded(change.path)) return;
+      if (this.#source.isWriting) this.#reported.set(change.path, change);
+      else record(change);
+    };
+    this.#link.listeners.add(listener);
+    return () => void this.#link.listeners.delete(listener);
+  }
+
+  /** Returns the changes of the write that has just ended. */
+  changesIn(
+    records: readonly { readonly path: Path; readonly before: readonly Entry[]; readonly after: readonly Entry[] }[],
+    nowMs: number,
+  ): FileChange[] {
+    const changes = [...this.#reported.values()];
+    for (const record of records) {
+      const { path } = record;
+      const [before, after] = [fileIn(path, record.before, nowMs), fileIn(path, record.after, nowMs)];
+      if (before?.file !== after?.file && !this.#reported.has(path))
+        changes.push({ key: nameAt(path, 0), path, before, after, atMs: nowMs });
+    }
+    this.endWrite();
+    return changes;
+  }
+
+  /** Call after each write, also if it failed. */
+  endWrite(): void {
+    this.#reported.clear();
+  }
+
+  keep(changes: readonly FileChange[]): void {
+    for (const { key, before } of changes) if (before !== undefined) this.#link.keeper?.keep(key, before);
+  }
+
+  /** Adds to the edits of a step what reverts its files. A file that somebody has changed since is left alone. */
+  plan(files: readonly FileChange[], recordEdits: readonly Edit[]): Reversal {
+    const { keeper } = this.#link;
+    const host = hostOf(this.#source.store);
+    const nowMs = host.nowMs();
+    const edits = [...recordEdits];
+    const edited = new Set(edits.map(({ path }) => path));
+    const changes: FileChange[] = [];
+    const restored: FileChange[] = [];
+    const writtenBack: WrittenBack[] = [];
+    for (const file of files) {
+      const { key, path, before, after, atMs } = file;
+      const entries = host.entries(path);
+      const stored = fileIn(path, entries, nowMs);
+      const hasOtherValue = stored === undefined && liveEntries(entries, nowMs).length > 0 && !edited.has(path);
+      if (hasOtherValue || (keeper === undefined ? stored : keeper.current(key))?.file !== after?.file) continue;
+      if (before === undefined) {
+        if (!edited.has(path)) edits.push(removalOf(path));
+        restored.push(file);
+      } else if (keeper ? after === undefined && keeper.takeBackDelete(key, before) : this.#isUnfreed(atMs, nowMs)) {
+        edits.push(setRegister(path, before, 0));
+        writtenBack.push({ key, description: before, atMs: nowMs });
+      } else if (keeper === undefined) continue;
+      else restored.push(file);
+      changes.push({ key, path, before: after, after: before, atMs: nowMs });
+    }
+    noteWrittenBack(this.#source.store, writtenBack);
+    const start = (): Promise<unknown> | undefined =>
+      keeper && restored.length > 0
+        ? Promise.all(restored.map(({ key, before }) => keeper.restore(key, before)))
+        : undefined;
+    return { edits, changes, start };
+  }
+
+  /** Without a keeper: whether a description that is written now reaches the members before they free its contents. */
+  #isUnfreed(deletedMs: number, nowMs: number): boolean {
+    const offlineSinceMs = this.#source.store.status().leaf?.offlineSinceMs ?? null;
+    return offlineSinceMs === null ? nowMs - deletedMs < UNKEPT_MS : offlineSinceMs <= deletedMs;
+  }
+}

@@ -1,0 +1,58 @@
+/** The hooks for stored data and the status. Each is a live value passed to `useLive`. */
+import type { CounterHandle, FlagHandle, List, MapHandle, RegisterHandle, SetHandle } from '../../../crdts/handles.ts';
+import type { Storable, Value } from '../../../crdts/value.ts';
+import {
+  type Collection,
+  collection,
+  type Definition,
+  type Fields,
+  type QueryOptions,
+  type Row,
+} from '../collections/index.ts';
+import { live, type LiveItem, type LiveKey, type LiveStatus, liveStatus } from '../live/index.ts';
+import type { Write } from '../../runtime/node/write.ts';
+import type { AppStore } from '../../api/store/app-store.ts';
+import { useStore } from './provider.ts';
+import { useLive } from './use-live.ts';
+
+/** Returns the value of a handle, or the keys that start with `prefix`, as `live` does. The handle may be created inline. */
+export function useValue<T extends Storable<T>>(register: RegisterHandle<Write, T>): T | undefined;
+export function useValue(counter: CounterHandle<Write>): number;
+export function useValue(flag: FlagHandle<Write>): boolean;
+export function useValue<T extends Storable<T>>(set: SetHandle<Write, T>): readonly T[];
+export function useValue(map: MapHandle<Write>): { readonly [name: string]: Value };
+export function useValue<T extends Storable<T>>(list: List<Write, T>): readonly LiveItem<T>[];
+export function useValue(store: AppStore<Write>, prefix: string): readonly LiveKey[];
+export function useValue(owner: object, prefix?: string): unknown {
+  return useLive(live(owner as AppStore<Write>, prefix as string));
+}
+
+/** Returns the collection, for writing. It is the same object in every render, and never causes one. */
+export function useCollection<F extends Fields>(definition: Definition<F>): Collection<F> {
+  return collection(useStore(), definition);
+}
+
+/** Returns the row, or undefined if there is none. */
+export function useRow<F extends Fields>(definition: Definition<F>, id: string): Row<F> | undefined {
+  return useLive(useCollection(definition).row(id));
+}
+
+/**
+ * Returns the matching rows. The options may be inline. A new `where` or `orderBy` function runs over all rows again,
+ * so memoize it for a large collection.
+ */
+export function useQuery<F extends Fields>(definition: Definition<F>, options?: QueryOptions<F>): readonly Row<F>[] {
+  return useLive(useCollection(definition).query(options));
+}
+
+/** Like `useQuery`, but returns only the ids. The component renders again only when rows enter, leave or move. */
+export function useQueryIds<F extends Fields>(definition: Definition<F>, options?: QueryOptions<F>): readonly string[] {
+  return useLive(useCollection(definition).query(options).ids);
+}
+
+/** Returns the status of the store. It changes often while syncing, so select the part that the component shows. */
+export function useStatus(): LiveStatus;
+export function useStatus<Part>(select: (status: LiveStatus) => Part): Part;
+export function useStatus(select?: (status: LiveStatus) => unknown): unknown {
+  return useLive(liveStatus(useStore()), select as (status: LiveStatus) => unknown);
+}

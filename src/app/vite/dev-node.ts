@@ -1,0 +1,158 @@
+/**
+ * Runs a node inside Vite's development and preview servers. The page joins `location.origin`, as it does when a node
+ * serves its build, so an app needs no address, token or CORS setting of its own.
+ *
+ *     page ──▶ Vite's port, /v1/sync ──▶ the node, on a loopback port
+ *
+ * Only the sync WebSocket is forwarded, so the HTTP API stays local. Pages of other sites are refused, as by any node.
+ *
+ * Known limits: with `vite --host`, every device that reaches the server can sync, unless the node has a key. In
+ * middleware mode Vite has no port, so no node is started.
+ */
+import type { IncomingMessage } from 'node:http';
+import { type AddressInfo, connect } from 'node:net';
+import { resolve } from 'node:path';
+import type { Duplex } from 'node:stream';
+import {
+  type CommonServerOptions,
+  normalizePath,
+  type Plugin,
+  type PreviewServer,
+  resolveConfig,
+  type ServerOptions,
+  type UserConfig,
+  type ViteDevServer,
+} from 'vite';
+import { isForeignPage } from '../../api/http/server/browsers.ts';
+import type { OpenOptions } from '../../runtime/options/options.ts';
+import type { Store } from '../../api/store/store.ts';
+import { SYNC_PATH } from '../../platform/transport/contract.ts';
+import { callListener } from '../../platform/system/listeners.ts';
+import { isAllowedHost } from './allowed-hosts.ts';
+import { loadRules } from './rules-file.ts';
+
+/** The options of `open`. `dir` is relative to Vite's root, and defaults to `.hearsay-dev`. */
+export interface DevNodeOptions extends Omit<OpenOptions, 'listen'> {
+  /** The node's own port on 127.0.0.1, for the command line and the HTTP API. Default: a free port. */
+  readonly port?: number | undefined;
+  /** A module with write rules, as for `hearsay start --rules`, relative to Vite's root. They are added to `validate`. */
+  readonly rules?: string | undefined;
+  /** Called with the node's store each time it has started, for a backend that runs in Vite's server. */
+  readonly onOpen?: ((store: Store) => void) | undefined;
+}
+
+/** Not the default of `hearsay start`, which creates a cluster key there when it serves the build. */
+const DIR_DEFAULT = '.hearsay-dev';
+
+/** These break if a page has two copies. A linked checkout of hearsay would import its own. */
+const SINGLE_COPY = ['react', 'react-dom', 'yjs', 'y-protocols'];
+
+/** Starts a node with `vite` and `vite preview`, and stops it with them. A build starts none. */
+export function hearsay(options: DevNodeOptions = {}): Plugin {
+  return {
+    name: 'hearsay',
+    config: async (given, { command }) => ({
+      resolve: { dedupe: SINGLE_COPY },
+      ...(command === 'serve' && { server: await hideData(given, options) }),
+    }),
+    configureServer: (server) => attach(server, options),
+    configurePreviewServer: (server) => attach(server, options),
+  };
+}
+
+/** Vite serves every file of the project. That must not include a node's data or its cluster key. */
+async function hideData(
+  { root = '', server }: UserConfig,
+  { dir = DIR_DEFAULT }: DevNodeOptions,
+): Promise<ServerOptions> {
+  const own = normalizePath(resolve(root, dir)).replace(/[()[\]{}*?!+@|]/g, '\\$&');
+  const data = ['**/.hearsay*/**', `${own}/**`];
+  // Vite appends this list to the app's. If the app has none, it would replace the default, which protects .env files.
+  const defaults = server?.fs?.deny
+    ? []
+    : (await resolveConfig({ configFile: false, envDir: false }, 'serve')).server.fs.deny;
+  return { fs: { deny: [...defaults, ...data] }, watch: { ignored: data } };
+}
+
+type Server = ViteDevServer | PreviewServer;
+
+/** Resolves once the nodes of closed servers have released their directories. A restart does not wait for that. */
+let stopped: Promise<unknown> = Promise.resolve();
+
+function attach(server: Server, options: DevNodeOptions): void {
+  const { httpServer, config } = server;
+  if (httpServer === null) return;
+  let node: Promise<Store | undefined> = Promise.resolve(undefined);
+  // When Vite restarts, it configures the new server while the old one still holds the directory.
+  httpServer.once('listening', () => void (node = start(server, httpServer.address() as AddressInfo, options)));
+  httpServer.on('upgrade', (request: IncomingMessage, socket: Duplex, head: Buffer) => {
+    if (request.url?.split('?', 1)[0] !== SYNC_PATH) return;
+    socket.on('error', () => {});
+    const isHostSafe = options.key !== undefined || isAllowedHost(request, settingsOf(server).allowedHosts);
+    const isOwn = !isForeignPage(request, isHostSafe);
+    void node.then((store) => (store?.port ? forward(request, socket, head, store.port, isOwn) : socket.destroy()));
+  });
+  httpServer.once('close', () => {
+    const failed = (error: Error): void => config.logger.error(`hearsay: the node failed to stop. ${error.message}`);
+    stopped = Promise.all([stopped, node.then((store) => store?.close()).catch(failed)]);
+  });
+  const close = server.close.bind(server);
+  server.close = async () => {
+    await close();
+    await stopped;
+  };
+}
+
+/** Resolves to undefined if the node cannot start. The app then still loads, and works offline. */
+async function start(server: Server, bound: AddressInfo, given: DevNodeOptions): Promise<Store | undefined> {
+  const { logger, root } = server.config;
+  const { port = 0, onOpen, rules, ...options } = given;
+  try {
+    await stopped;
+    const { open } = await import('../../api/store/open.ts');
+    const store = await open({
+      // Pages also dial the addresses that a node advertises, and its own port would refuse their origin.
+      addresses: [originOf(server, bound)],
+      ...options,
+      ...(rules !== undefined && { validate: [options.validate ?? [], await loadRules(server, rules)].flat() }),
+      dir: options.storage === undefined ? resolve(root, options.dir ?? DIR_DEFAULT) : options.dir,
+      listen: { port },
+    });
+    store.on('error', ({ message, code }) => logger.error(`hearsay: ${message} [${code}]`));
+    logger.info(`  ➜  hearsay: npx hearsay ls --url ${store.port}`);
+    if (options.key === undefined && !/^(127\.|::1$)/.test(bound.address))
+      logger.warn('  ➜  hearsay: every device that reaches this server can read and write its data.');
+    queueMicrotask(() => callListener('onOpen', () => onOpen?.(store)));
+    return store;
+  } catch (error) {
+    logger.error(`hearsay: the node did not start, so pages will not sync. ${(error as Error).message}`);
+    return undefined;
+  }
+}
+
+const settingsOf = (server: Server): CommonServerOptions =>
+  'ws' in server ? server.config.server : server.config.preview;
+
+function originOf(server: Server, { port }: AddressInfo): string {
+  const { https, host } = settingsOf(server);
+  const name = typeof host !== 'string' || host === '0.0.0.0' || host === '::' ? 'localhost' : host;
+  return `${https === undefined ? 'http' : 'https'}://${name.includes(':') ? `[${name}]` : name}:${port}`;
+}
+
+/**
+ * The node cannot recognise a page of this server that was loaded over https, by a name or from another device. So the
+ * origin of such a page (`isOwn`) is removed. Any other is left for the node, which tells the page why it is refused.
+ */
+function forward(request: IncomingMessage, socket: Duplex, head: Buffer, port: number, isOwn: boolean): void {
+  if (socket.destroyed) return;
+  const removed = isOwn ? ['origin', 'sec-fetch-site'] : [];
+  const lines = Object.entries(request.headers)
+    .filter(([name]) => !removed.includes(name))
+    .map(([name, value]) => `${name}: ${String(value)}\r\n`);
+  const upstream = connect({ host: '127.0.0.1', port, noDelay: true });
+  upstream.on('error', () => socket.destroy());
+  socket.on('close', () => upstream.destroy());
+  upstream.write(`GET ${request.url} HTTP/1.1\r\n${lines.join('')}\r\n`, 'latin1');
+  upstream.write(head);
+  socket.pipe(upstream).pipe(socket);
+}

@@ -1,0 +1,115 @@
+/**
+ * The format of a *node record*: a node's entry in the membership table, and the list of its runs. identity.ts explains
+ * their purpose, and node-table.ts finds them.
+ *
+ * A record can come from any peer, so a malformed one is ignored and never thrown.
+ */
+import { Reader, Writer } from '../../../crdts/bytes.ts';
+import type { Actor } from '../../../crdts/dot.ts';
+import { type Path, SYSTEM } from '../../../crdts/path.ts';
+import type { Row } from '../../../crdts/record.ts';
+import { decodeValue } from '../../../crdts/types/register.ts';
+import { NAME_CHARS_MAX } from '../protocol/messages.ts';
+import {
+  ADDRESS_CHARS_MAX,
+  ADDRESSES_MAX,
+  MEMBER_STATUSES,
+  type MemberEntry,
+  type MemberStatus,
+  mergeEntries,
+} from './membership.ts';
+
+/** One run of one node. */
+export interface Run {
+  readonly actor: Actor;
+  readonly sinceMs: number;
+  /**
+   * The run's last event number, as known when the node started its next run. 0 if the run is not known to have ended.
+   */
+  readonly ended: number;
+}
+
+export interface NodeRecord {
+  readonly entry: MemberEntry;
+  /** Oldest first. */
+  readonly runs: readonly Run[];
+}
+
+/** The path prefixes of node records and removal records. The node id follows the prefix. */
+export const NODES: Path = `${SYSTEM}n`;
+export const REMOVALS: Path = `${SYSTEM}x`;
+
+export const pathOfNode = (node: string): Path => NODES + node;
+
+export function encodeRuns(runs: readonly Run[]): Uint8Array {
+  const writer = new Writer();
+  for (const { actor, sinceMs, ended } of runs) {
+    writer.byteString(actor);
+    writer.varint(Math.floor(sinceMs / 1000));
+    writer.varint(ended);
+  }
+  return writer.finish();
+}
+
+/** Several processes may have written the record concurrently. Their lists of runs are merged. */
+export function recordOf(node: string, row: Row | null | undefined): NodeRecord | undefined {
+  let entry: MemberEntry | undefined;
+  const runs = new Map<Actor, Run>();
+  for (const { kind, body } of row?.entries ?? []) {
+    const version = kind === 'live' ? readRecord(node, body) : null;
+    if (version === null) continue;
+    entry = entry === undefined ? version.entry : mergeEntries(entry, version.entry);
+    for (const run of version.runs) addRun(runs, run);
+  }
+  return entry && { entry, runs: [...runs.values()] };
+}
+
+function addRun(runs: Map<Actor, Run>, { actor, sinceMs, ended }: Run): void {
+  runs.set(actor, { actor, sinceMs, ended: Math.max(ended, runs.get(actor)?.ended ?? 0) });
+}
+
+/** Returns null if the record is malformed, which is possible because it came from a peer. */
+export function readRecord(node: string, body: Uint8Array): NodeRecord | null {
+  try {
+    // Records from the earliest builds end after the runs.
+    const items = decodeValue(body) as unknown[];
+    const [name, role, packed, incarnation = 0, rank = MEMBER_STATUSES.indexOf('up'), addresses = []] = items;
+    if (typeof name !== 'string' || (role !== 'member' && role !== 'leaf') || !(packed instanceof Uint8Array))
+      return null;
+    const status = statusOf(rank);
+    if (status === null || !Number.isSafeInteger(incarnation) || !isAddressList(addresses)) return null;
+    const runs = new Map<Actor, Run>();
+    const reader = new Reader(packed);
+    while (!reader.done)
+      addRun(runs, { actor: reader.byteString(8) as Actor, sinceMs: reader.varint() * 1000, ended: reader.varint() });
+    // Reports repeat a name for each of the node's writes.
+    const shown = name.slice(0, NAME_CHARS_MAX);
+    const entry: MemberEntry = { node, name: shown, role, incarnation: incarnation as number, status, addresses };
+    return { entry, runs: [...runs.values()] };
+  } catch {
+    return null;
+  }
+}
+
+/** Up to this many runs are searched, which saves a map for each of a member's leaves. */
+const SEARCHED_RUNS_MAX = 16;
+const RUNS = new WeakMap<NodeRecord, ReadonlyMap<Actor, Run>>();
+
+/** Returns an actor's run in constant time. A leaf can list 100,000 runs. */
+export function runOf(record: NodeRecord, actor: Actor): Run | undefined {
+  if (record.runs.length <= SEARCHED_RUNS_MAX) return record.runs.find((run) => run.actor === actor);
+  const runs = RUNS.get(record) ?? new Map(record.runs.map((run) => [run.actor, run]));
+  RUNS.set(record, runs);
+  return runs.get(actor);
+}
+
+/** A node cannot declare itself removed. */
+function statusOf(rank: unknown): MemberStatus | null {
+  const status = MEMBER_STATUSES[rank as number];
+  return status === undefined || status === 'removed' ? null : status;
+}
+
+const isAddressList = (value: unknown): value is string[] =>
+  Array.isArray(value) &&
+  value.length <= ADDRESSES_MAX &&
+  value.every((address) => typeof address === 'string' && address.length <= ADDRESS_CHARS_MAX);

@@ -1,0 +1,115 @@
+/**
+ * What the cluster stores about access tokens: which tokens are revoked, and a list of the created tokens for operators
+ * to read.
+ *
+ * Nothing else needs storing, because a member can verify a token without looking it up (src/platform/auth/token.ts). Both kinds
+ * of record are system records that replicate to all members and to no leaf, and they contain no secrets. A revocation
+ * spreads like any other write, so a partitioned member accepts the token until the revocation reaches it.
+ *
+ * Creating a token also removes the records of tokens that expired long ago, including their revocations. This is safe,
+ * because an expired token is refused in any case. User tokens are not listed, and their revocations expire
+ * (revocations.ts).
+ */
+import type { Edit, Engine } from '../../../crdts/engine.ts';
+import { HearsayError } from '../../../crdts/error.ts';
+import { endOfPrefix, type Path, SYSTEM } from '../../../crdts/path.ts';
+import type { Row } from '../../../crdts/record.ts';
+import { decodeValue, removeRecord, setRegister } from '../../../crdts/types/register.ts';
+import type { Grant } from './grants.ts';
+import { REVOCATION_MS, REVOKED } from './revocations.ts';
+
+export { REVOKED };
+export const MADE: Path = `${SYSTEM}T`;
+
+/** The maximum number of listed tokens. Each is a record of at least a hundred bytes on every member. */
+const TOKENS_MAX = 10_000;
+const NAME_CHARS_MAX = 64;
+/** How long an expired token stays listed, so that operators can still identify it. */
+const KEPT_MS = 30 * 24 * 60 * 60_000;
+
+export interface TokenEntry extends Grant {
+  /** A display name of at most 64 characters. */
+  readonly name: string;
+  readonly createdMs: number;
+}
+
+export interface ListedToken extends TokenEntry {
+  readonly isRevoked: boolean;
+}
+
+export class Tokens {
+  readonly #engine: Engine;
+
+  constructor(engine: Engine) {
+    this.#engine = engine;
+  }
+
+  isRevoked(id: string): boolean {
+    return isLive(this.#engine.read(REVOKED + id));
+  }
+
+  /** Throws `InvalidToken` for a malformed id. Unlisted tokens can be revoked too. Idempotent. */
+  revoke(id: string, apply: (edit: Edit) => void, wallMs: number): void {
+    checkId(id);
+    const atMs = Math.floor(wallMs);
+    // Only user tokens have long ids. Any other token may be valid for ever.
+    if (!this.isRevoked(id)) apply(setRegister(REVOKED + id, [atMs], id.length > 16 ? atMs + REVOCATION_MS : 0));
+  }
+
+  /** Adds a newly created token to the list. Throws `InvalidToken`, `TooManyTokens`. */
+  note(token: TokenEntry, apply: (edit: Edit) => void, wallMs: number): void {
+    const { id, name, mode, prefixes, expiresMs, createdMs } = token;
+    checkId(id);
+    if (name.length > NAME_CHARS_MAX)
+      throw new HearsayError('InvalidToken', `A token name is limited to ${NAME_CHARS_MAX} characters.`, { id });
+    const tokens = this.list();
+    for (const { id: old, expiresMs: endMs } of tokens) {
+      if (endMs === null || endMs + KEPT_MS > wallMs) continue;
+      apply(removeRecord(MADE + old));
+      if (this.isRevoked(old)) apply(removeRecord(REVOKED + old));
+    }
+    if (tokens.length >= TOKENS_MAX) {
+      const text = `The limit of ${TOKENS_MAX} tokens is reached. Tokens with an expiry are dropped 30 days after it.`;
+      throw new HearsayError('TooManyTokens', text, { limit: TOKENS_MAX });
+    }
+    apply(setRegister(MADE + id, [name, mode, [...prefixes], expiresMs, Math.floor(createdMs)], 0));
+  }
+
+  /** Returns the tokens, oldest first. */
+  list(): ListedToken[] {
+    const tokens: ListedToken[] = [];
+    for (const [path, row] of this.#engine.storedRows(MADE, endOfPrefix(MADE))) {
+      const id = path.slice(MADE.length);
+      const token = row === null ? null : readToken(id, row);
+      if (token !== null) tokens.push({ ...token, isRevoked: this.isRevoked(id) });
+    }
+    return tokens.toSorted((a, b) => a.createdMs - b.createdMs);
+  }
+}
+
+const isLive = ({ entries }: Row): boolean => entries.some(({ kind }) => kind === 'live');
+
+function checkId(id: string): void {
+  if (/^([0-9a-f]{8}){2,3}$/.test(id)) return;
+  throw new HearsayError('InvalidToken', 'A token id is 16 or 24 hexadecimal digits. See the token list.', { id });
+}
+
+/** Returns null if the record is malformed, which is possible because it came from a peer. */
+function readToken(id: string, { entries }: Row): TokenEntry | null {
+  const entry = entries.find(({ kind }) => kind === 'live');
+  if (entry === undefined) return null;
+  const [name, mode, prefixes, expiresMs, createdMs] = itemsOf(entry.body);
+  const isOne =
+    typeof name === 'string' &&
+    (mode === 'read' || mode === 'write' || mode === 'admin') &&
+    Array.isArray(prefixes) &&
+    prefixes.every((prefix) => typeof prefix === 'string') &&
+    (expiresMs === null || typeof expiresMs === 'number') &&
+    typeof createdMs === 'number';
+  return isOne ? { id, name, mode, prefixes, expiresMs, createdMs } : null;
+}
+
+function itemsOf(body: Uint8Array): unknown[] {
+  const value = decodeValue(body);
+  return Array.isArray(value) ? value : [];
+}

@@ -1,0 +1,34 @@
+/** Counts the records and bytes in a range of paths, up to a limit. */
+import type { Engine } from '../../../crdts/engine.ts';
+import type { Path } from '../../../crdts/path.ts';
+import type { Row } from '../../../crdts/record.ts';
+import { readableRows } from './readable.ts';
+import type { Contents } from './reports.ts';
+
+/**
+ * Counts at most `limit` records with `start` <= path < `end`. Throws `RecordDamaged` unless a `corrupt` callback is
+ * given.
+ */
+export function contentsOf(
+  engine: Engine,
+  start: Path,
+  end: Path,
+  limit: number,
+  corrupt?: (path: Path) => void,
+): Contents {
+  let records = 0;
+  let bytes = 0;
+  const rows = corrupt === undefined ? engine.rows(start, end) : readableRows(engine, { start, end, corrupt });
+  for (const [path, row] of rows) {
+    if (records === limit) return { records, bytes, isMore: true };
+    records++;
+    bytes += bytesOf(path, row);
+  }
+  return { records, bytes, isMore: false };
+}
+
+/** The overhead of a dot: its id, its timestamp and its dot index entry. The entry also repeats the path. */
+const DOT_BYTES = 40;
+
+export const bytesOf = (path: Path, { entries }: Row): number =>
+  entries.reduce((sum, { body }) => sum + body.length + path.length + DOT_BYTES, path.length);

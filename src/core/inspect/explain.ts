@@ -1,0 +1,208 @@
+/**
+ * Explains a key's value. For each record under the key, it lists every dot with its writer and time, why the dot wins
+ * or loses, and which members have it. With a journal, it also lists earlier values.
+ *
+ *     explain('color')    register "color" = "red"     among concurrent writes, the latest timestamp wins, …
+ *                           ✓ "red"   kitchen   concurrent with 1 other write, and its timestamp is the latest, by 3.2 s
+ *                           · "blue"  cellar    concurrent with the winner, and its timestamp is 3.2 s earlier
+ *
+ * Results are paged, because a set of a million elements has a million records. Each page is limited in records and in
+ * bytes. Of a record with very many dots, only the first are listed.
+ */
+import { dotCountOf } from '../../../crdts/clock.ts';
+import { type Actor, type Dot, formatActor, formatDot } from '../../../crdts/dot.ts';
+import { endOfPrefix, type ParsedPath, type Path, parsePath, typed } from '../../../crdts/path.ts';
+import { EMPTY_ROW, type Entry, expiryOf, type Row } from '../../../crdts/record.ts';
+import { chainOf } from '../../../crdts/types/counter.ts';
+import { decodeValue } from '../../../crdts/types/register.ts';
+import { isOff } from '../../../crdts/types/toggle.ts';
+import { wallMsOf } from '../../../crdts/timestamp.ts';
+import type { Value } from '../../../crdts/value.ts';
+import { isMark } from '../sync/reset-tombstones.ts';
+import type { ExplainOptions, ExplainedDot, ExplainedRecord, Explanation } from './reports.ts';
+import { type Judged, judge, marksOf, RULES } from './outcome.ts';
+import {
+  DOT_BYTES,
+  DOTS_MAX,
+  LIMIT_DEFAULT,
+  pathOfToken,
+  pathToken,
+  placeOf,
+  prefixOf,
+  ValueBudget,
+  VALUES_BYTES,
+} from './place.ts';
+import { plainNumber, valueOf } from './reading.ts';
+import { soundRows } from './sound.ts';
+import { duration, isAhead, nameOf, namedDot, type Subject, writerOf } from './subject.ts';
+
+/** The maximum number of replaced values per record. */
+const REPLACED_MAX = 100;
+/** Each dot lists every member, by an id of this size. */
+const MEMBER_BYTES = 35;
+
+/** Throws `InvalidCursor`, `PathTooLong`, `InvalidValue`, `RecordDamaged`. */
+export function explain(
+  subject: Subject,
+  key: string,
+  options: ExplainOptions = {},
+  budget = new ValueBudget(VALUES_BYTES),
+): Explanation {
+  const { fields = [], type, after, limit = LIMIT_DEFAULT } = options;
+  const prefix = prefixOf(key, fields);
+  const whole = type === undefined ? prefix : typed(prefix, type);
+  const start = after === undefined ? whole : endOfPrefix(pathOfToken(after));
+  const items: ExplainedRecord[] = [];
+  let last: Path | null = null;
+  let next: string | null = null;
+  for (const [path, row] of rowsToTell(subject, start < whole ? whole : start, endOfPrefix(whole))) {
+    if (last !== null && (items.length === limit || budget.isPageFull)) {
+      next = pathToken(last);
+      break;
+    }
+    items.push(explainRecord(subject, path, row, budget));
+    last = path;
+  }
+  const { sinceMs, entryCount } = subject.journal;
+  return {
+    key,
+    items,
+    next,
+    journal: sinceMs === null ? null : { sinceMs, entries: entryCount },
+  };
+}
+
+/** Yields the stored rows, and an empty row for each path that exists only in the journal. */
+function* rowsToTell({ engine, journal }: Subject, start: Path, end: Path): Generator<readonly [Path, Row]> {
+  let gone = journal.firstPath(start, end);
+  for (const [path, row] of soundRows(engine, start, end)) {
+    for (; gone !== null && gone <= path; gone = journal.firstPath(endOfPrefix(gone), end))
+      if (gone < path) yield [gone, EMPTY_ROW];
+    yield [path, row];
+  }
+  for (; gone !== null; gone = journal.firstPath(endOfPrefix(gone), end)) yield [gone, EMPTY_ROW];
+}
+
+export function explainRecord(subject: Subject, path: Path, row: Row, budget: ValueBudget): ExplainedRecord {
+  const { engine, journal, nowMs } = subject;
+  const { type } = parsePath(path);
+  const { entries } = row;
+  const value = valueOf(type, entries, nowMs);
+  const expires = expiryOf(entries);
+  const causalContext = engine.causalContextOf(row, path);
+  budget.read(row);
+  const all = judge(type, entries, nowMs, (actor) => writerOf(subject, actor));
+  const listed = budget.first(all, DOT_BYTES + MEMBER_BYTES * subject.members.length);
+  // The reset tombstones of a record share one limit on the chains that they list.
+  const chainsMax = Math.ceil(DOTS_MAX / listed.filter(({ entry }) => isMark(entry)).length);
+  return {
+    ...placeOf(path),
+    isPresent: value !== undefined,
+    ...(value !== undefined && { value }),
+    rule: RULES[type],
+    ...(expires !== 0 && { expiresMs: expires }),
+    dots: listed.map((judged) => explainDot(subject, type, judged, budget, chainsMax)),
+    ...(listed.length < all.length && { dotCount: all.length }),
+    residue: causalContext === null ? 0 : dotCountOf(causalContext.minus(engine.clock)),
+    replaced: journal.of(path, REPLACED_MAX).map(({ entry, replacedBy, atMs }) => {
+      const { dot, node, name, timeMs } = namedDot(subject, entry);
+      const by = replacedBy === null ? null : formatDot(replacedBy.actor, replacedBy.n);
+      return {
+        dot,
+        node,
+        name,
+        timeMs,
+        ...toldOf(type, entry, budget),
+        replacedBy: by,
+        replacedByName: replacedBy === null ? null : nameOfActor(subject, replacedBy.actor),
+        atMs,
+      };
+    }),
+  };
+}
+
+function explainDot(
+  subject: Subject,
+  type: ParsedPath['type'],
+  { entry, outcome, why, sum }: Judged,
+  budget: ValueBudget,
+  chainsMax: number,
+): ExplainedDot {
+  const { kind, body } = entry;
+  const expires = expiryOf([entry]);
+  return {
+    ...namedDot(subject, entry),
+    kind: kind === 'live' ? 'value' : isMark(entry) ? 'mark' : 'ghost',
+    ...(kind === 'live' &&
+      budget.value(body.length, () => (sum === undefined ? payloadOf(type, entry) : plainNumber(sum)))),
+    ...(kind === 'live' && type === 'counter' && totalsOf(entry)),
+    ...(isMark(entry) && seenBy(subject, entry, budget, chainsMax)),
+    ...(expires !== 0 && { expiresMs: expires }),
+    outcome,
+    why: isAhead(entry.time, subject.nowMs) ? `${why}; ${aheadText(subject, entry)}` : why,
+    ...holdersOfDot(subject, entry),
+  };
+}
+
+/** Returns the value of one live dot, ignoring the record's other dots. */
+export function payloadOf(type: ParsedPath['type'], entry: Entry): Value {
+  if (type === 'register') return decodeValue(entry.body);
+  if (type !== 'counter') return !isOff(entry);
+  const { plus, minus } = chainOf(entry);
+  return plainNumber(BigInt(plus) - BigInt(minus));
+}
+
+/** Like `payloadOf`, but returns only the size if the budget is spent or the payload is corrupt. */
+export function toldOf(type: ParsedPath['type'], entry: Entry, budget: ValueBudget): ReturnType<ValueBudget['value']> {
+  const bytes = entry.body.length;
+  try {
+    return budget.value(bytes, () => payloadOf(type, entry));
+  } catch {
+    return { valueBytes: bytes };
+  }
+}
+
+function totalsOf(entry: Entry): { added: number; subtracted: number } {
+  const { plus, minus } = chainOf(entry);
+  return { added: plus, subtracted: minus };
+}
+
+function aheadText(subject: Subject, { actor, time }: Entry): string {
+  const ms = wallMsOf(time) - subject.nowMs;
+  return `the clock of ${writerOf(subject, actor)} was ${duration(ms)} ahead of this node's`;
+}
+
+const nameOfActor = ({ identity }: Subject, actor: Actor): string | null => nameOf(identity, identity.nodeOf(actor));
+
+function seenBy(
+  subject: Subject,
+  entry: Entry,
+  budget: ValueBudget,
+  chainsMax: number,
+): Pick<ExplainedDot, 'seen' | 'seenCount'> {
+  const chains = marksOf(entry);
+  const seen = budget.first(chains.slice(0, chainsMax)).map(({ actor, plus, minus }) => ({
+    actor: formatActor(actor),
+    node: subject.identity.nodeOf(actor),
+    name: nameOfActor(subject, actor),
+    added: plus,
+    subtracted: minus,
+  }));
+  return { seen, ...(seen.length < chains.length && { seenCount: chains.length }) };
+}
+
+/** Reports which members have a dot. */
+export function holdersOfDot(
+  { engine, identity, members, told }: Subject,
+  { actor, n }: Dot,
+): Pick<ExplainedDot, 'holders' | 'missing' | 'unknown'> {
+  if (told === null) return { holders: null, missing: null, unknown: null };
+  const [holders, missing, unknown]: [string[], string[], string[]] = [[], [], []];
+  for (const node of members) {
+    const clock = node === identity.node ? engine.clock : told.clockOf(node);
+    if (clock === undefined) unknown.push(node);
+    else if (clock.has(actor, n)) holders.push(node);
+    else missing.push(node);
+  }
+  return { holders, missing, unknown };
+}

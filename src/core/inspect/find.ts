@@ -1,0 +1,191 @@
+/**
+ * Finds records that may need attention: those with concurrent values, large ones, and those that expire soon. A
+ * request scans a limited number of records and returns a cursor, even if it found nothing. `expiring` scans the expiry
+ * index instead, soonest first. Each search is a generator that yields every few milliseconds.
+ */
+import { PATHS_END } from '../../../crdts/engine.ts';
+import { isPresent } from '../../../crdts/handles.ts';
+import {
+  endOfPrefix,
+  keyRange,
+  keysPrefix,
+  type ParsedPath,
+  type Path,
+  parsePath,
+  SYSTEM,
+} from '../../../crdts/path.ts';
+import { type Entry, expiryOf, liveEntries, type Row } from '../../../crdts/record.ts';
+import { byPrecedence } from '../../../crdts/types/register.ts';
+import { isOff } from '../../../crdts/types/toggle.ts';
+import type { Value } from '../../../crdts/value.ts';
+import { unreachable } from '../protocol/unreachable.ts';
+import type { FindOptions, Findable, Found, FoundRecord } from './reports.ts';
+import { bytesOf } from './contents.ts';
+import { payloadOf } from './explain.ts';
+import {
+  invalidCursor,
+  LIMIT_DEFAULT,
+  pathOfToken,
+  pathToken,
+  placeOf,
+  placeOfCorrupt,
+  VALUES_BYTES,
+  ValueBudget,
+} from './place.ts';
+import { rowsOrGaps } from './readable.ts';
+import { namedDot, type Subject } from './subject.ts';
+
+export const FINDABLE: readonly Findable[] = ['conflicts', 'large', 'expiring'];
+
+/** Records scanned per page: about a tenth of a second of work. */
+const SCANNED_MAX = 20_000;
+/** Records or bytes to read between yields, whichever limit comes first. */
+const SLICE = 500;
+const SLICE_BYTES = 2 ** 20;
+
+const BYTES_DEFAULT = 64 * 1024;
+const WITHIN_DEFAULT_MS = 3_600_000;
+
+/** Yields regularly so that other work can run. Throws `InvalidCursor`, `PathTooLong`, `RecordDamaged`. */
+export function* find(subject: Subject, options: FindOptions): Generator<void, Found> {
+  return yield* options.what === 'expiring' ? findExpiring(subject, options) : findInRecords(subject, options);
+}
+
+function* findInRecords(subject: Subject, options: FindOptions): Generator<void, Found> {
+  const { after, prefix = '', limit = LIMIT_DEFAULT } = options;
+  const { start, end } = keyRange(prefix);
+  const from = after === undefined ? start : endOfPrefix(pathOfToken(after));
+  const budget = new ValueBudget(VALUES_BYTES);
+  const items: FoundRecord[] = [];
+  let last: Path | null = null;
+  let scanned = 0;
+  let bytes = 0;
+  for (const [path, row] of rowsOrGaps(subject.engine, from < start ? start : from, end)) {
+    if (last !== null && (items.length === limit || budget.isPageFull || scanned === SCANNED_MAX))
+      return { items, scanned, next: pathToken(last) };
+    last = path;
+    scanned++;
+    if (row === null) {
+      items.push(corruptAt(path));
+      continue;
+    }
+    bytes += bytesOf(path, row);
+    const found = foundIn(subject, path, row, options, budget);
+    if (found !== null) items.push(found);
+    if (scanned % SLICE !== 0 && bytes < SLICE_BYTES) continue;
+    bytes = 0;
+    yield;
+  }
+  return { items, scanned, next: null };
+}
+
+/** A corrupt record is always reported. It might match, and it needs attention anyway. */
+function corruptAt(path: Path): FoundRecord {
+  const told = { bytes: 0, isDamaged: true } as const;
+  try {
+    return { ...placeOf(path), ...told };
+  } catch {
+    return { ...placeOfCorrupt(path), ...told };
+  }
+}
+
+function foundIn(
+  subject: Subject,
+  path: Path,
+  row: Row,
+  { what, bytes: least = BYTES_DEFAULT }: FindOptions,
+  budget: ValueBudget,
+): FoundRecord | null {
+  const bytes = bytesOf(path, row);
+  if (what === 'large') {
+    // A deleted record is never large, however long its path.
+    const isLarge = bytes >= least && row.entries.some(({ kind }) => kind === 'live');
+    return isLarge ? { ...placeOf(path), bytes } : null;
+  }
+  const { type } = parsePath(path);
+  const versions = concurrentVersions(type, row.entries, subject.nowMs);
+  if (versions.length < 2) return null;
+  const listed = budget.first(versions);
+  const values: Value[] = [];
+  for (const entry of listed) {
+    if (budget.isSpent) break;
+    budget.spend(entry.body.length + 1);
+    values.push(payloadOf(type, entry));
+  }
+  const dots = listed.map((entry) => ({
+    ...namedDot(subject, entry),
+    ...(entry.expires !== 0 && { expiresMs: entry.expires }),
+  }));
+  return { ...placeOf(path), bytes, versions: versions.length, values, dots };
+}
+
+/** Returns the conflicting dots, winner first. Fewer than two means that there is no conflict. */
+function concurrentVersions(type: ParsedPath['type'], entries: readonly Entry[], nowMs: number): Entry[] {
+  const live = liveEntries(entries, nowMs);
+  switch (type) {
+    case 'register':
+      return live.toSorted(byPrecedence);
+    case 'flag-disable-wins':
+    case 'set-remove-wins': {
+      const off = live.find(isOff);
+      const on = live.find((entry) => !isOff(entry));
+      return off === undefined || on === undefined ? [] : [off, on];
+    }
+    case 'counter':
+    case 'flag':
+    case 'set':
+      return [];
+    default:
+      return unreachable(type);
+  }
+}
+
+interface Expiring {
+  readonly expires: number;
+  readonly path: Path | undefined;
+}
+
+function* findExpiring(subject: Subject, options: FindOptions): Generator<void, Found> {
+  const { after, prefix = '', limit = LIMIT_DEFAULT, withinMs = WITHIN_DEFAULT_MS } = options;
+  const { engine, nowMs } = subject;
+  const start = keysPrefix(prefix);
+  let behind: Expiring = after === undefined ? { expires: Math.floor(nowMs), path: undefined } : expiryOfToken(after);
+  const items: FoundRecord[] = [];
+  let scanned = 0;
+  for (let read = 0; ; ) {
+    const page = engine.expiring(behind.expires, Math.floor(nowMs + withinMs), SLICE, behind.path);
+    for (const expiring of page) {
+      const { path, expires } = expiring;
+      if (items.length === limit || read === SCANNED_MAX)
+        return { items, scanned, next: expiryToken(placeWithin(start, behind)) };
+      read++;
+      behind = expiring;
+      if (path.startsWith(SYSTEM) || !path.startsWith(start)) continue;
+      scanned++;
+      for (const [, row] of rowsOrGaps(engine, path, `${path}\0`)) {
+        if (row === null) items.push({ ...corruptAt(path), expiresMs: expires });
+        else if (expiryOf(row.entries) === expires && isPresent(path, row.entries, nowMs))
+          items.push({ ...placeOf(path), bytes: bytesOf(path, row), expiresMs: expires });
+      }
+    }
+    if (page.length < SLICE) return { items, scanned, next: null };
+    yield;
+  }
+}
+
+/**
+ * Returns a resume position that reveals no path outside the prefix `start`, which may be all that the caller is
+ * allowed to see. An earlier path maps to `start`, and a later one to the next expiry time.
+ */
+function placeWithin(start: Path, { expires, path }: Expiring): Expiring {
+  if (path === undefined || path.startsWith(start)) return { expires, path };
+  return { expires, path: path < start ? start : PATHS_END };
+}
+
+const expiryToken = ({ expires, path }: Expiring): string => `${expires}:${pathToken(path ?? '')}`;
+
+function expiryOfToken(token: string): { expires: number; path: Path } {
+  const [, expires = '', path = ''] = /^([0-9]{1,16}):([0-9a-f]+)$/.exec(token) ?? [];
+  if (expires === '') throw invalidCursor();
+  return { expires: Number(expires), path: pathOfToken(path) };
+}

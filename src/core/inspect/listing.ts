@@ -1,0 +1,343 @@
+/**
+ * Lists keys, map fields and set elements for remote clients, either in pages or as one whole value.
+ *
+ * Each listing is a single pass that reads each record once. A map's fields and their values are adjacent records. If
+ * only names are needed, the pass seeks past large containers. A pass may cross a million tombstones or read ten
+ * thousand elements, so each function is a generator that yields regularly.
+ *
+ * As with a store scan, concurrent writes may or may not be visible.
+ */
+import type { Engine } from '../../../crdts/engine.ts';
+import { isPresent } from '../../../crdts/handles.ts';
+import { valueOfFields } from '../../../crdts/list-fields.ts';
+import {
+  elementPath,
+  endOfName,
+  endOfPrefix,
+  fieldPrefix,
+  keysPrefix,
+  nameAt,
+  type Path,
+  parsePath,
+  type TypeName,
+  typed,
+  typeNameOf,
+} from '../../../crdts/path.ts';
+import type { Row } from '../../../crdts/record.ts';
+import type { Value } from '../../../crdts/value.ts';
+import type {
+  ElementOptions,
+  ElementPage,
+  ListedThing,
+  ListOptions,
+  ThingPage,
+  TypedValue,
+  WholeOptions,
+} from './reports.ts';
+import { contentsOf } from './contents.ts';
+import { LIMIT_DEFAULT, nameOfCorrupt, prefixOf } from './place.ts';
+import { readableRows } from './readable.ts';
+import { valueOf } from './reading.ts';
+import { soundRows } from './sound.ts';
+import type { Subject } from './subject.ts';
+
+/** Records or bytes to read between yields: about 2 ms of work. */
+const STEP = 256;
+const STEP_BYTES = 2 ** 18;
+
+/**
+ * The maximum number of elements and fields in one value, including nested ones, and their maximum size. Larger values
+ * must be read in pages.
+ */
+export const ITEMS_MAX = 10_000;
+export const WHOLE_BYTES_MAX = 8 * 2 ** 20;
+
+/** The item that takes a page past this size is its last. */
+const PAGE_BYTES = 2 ** 20;
+
+/** The maximum number of records counted per container when sizes are requested. */
+const COUNTED_MAX = 1_000;
+/** The item that takes a page past this many records is its last. */
+const PAGE_RECORDS = 10_000;
+
+/** A seek costs about as much as reading this many records. */
+const PASSED_MAX = 7;
+
+type Turns<Result> = Generator<void, Result>;
+
+type Readable = Pick<Subject, 'engine' | 'seen'>;
+
+/** The position of a pass. `next` and `leave` return true when the caller should yield. */
+class Cursor {
+  readonly #engine: Engine;
+  readonly #seen: Subject['seen'];
+  #start: Path;
+  #end: Path;
+  readonly #reverse: boolean;
+  /** Receives the paths of corrupt records, which are skipped. If undefined, a corrupt record throws. */
+  readonly #corrupt: ((path: Path) => void) | undefined;
+  #rows!: Iterator<readonly [Path, Row]>;
+  #sinceTurn = 0;
+  #bytesSinceTurn = 0;
+  /** '' after the last record. */
+  path!: Path;
+  row!: Row;
+  /** The size of the current record, and of all earlier ones. */
+  bytes = 0;
+  bytesPassed = 0;
+
+  constructor({ engine, seen }: Readable, start: Path, end: Path, reverse = false, corrupt?: (path: Path) => void) {
+    this.#engine = engine;
+    this.#seen = seen;
+    this.#corrupt = corrupt;
+    this.#start = start;
+    this.#end = end;
+    this.#reverse = reverse;
+    this.#begin();
+  }
+
+  #begin(): boolean {
+    const [start, end, reverse, corrupt] = [this.#start, this.#end, this.#reverse, this.#corrupt];
+    const rows =
+      corrupt === undefined
+        ? soundRows(this.#engine, start, end, reverse)
+        : readableRows(this.#engine, { start, end, reverse, corrupt });
+    this.#rows = rows[Symbol.iterator]();
+    return this.next();
+  }
+
+  next(): boolean {
+    this.bytesPassed += this.bytes;
+    const { done, value } = this.#rows.next();
+    if (done === true) {
+      this.path = '';
+      this.bytes = 0;
+      return false;
+    }
+    const [path, row] = value;
+    const entries = this.#seen(path, row.entries);
+    this.path = path;
+    this.row = entries === row.entries ? row : { ...row, entries };
+    this.bytes = this.path.length;
+    for (const { body } of this.row.entries) this.bytes += body.length;
+    this.#bytesSinceTurn += this.bytes;
+    if (++this.#sinceTurn < STEP && this.#bytesSinceTurn < STEP_BYTES) return false;
+    this.#sinceTurn = this.#bytesSinceTurn = 0;
+    return true;
+  }
+
+  /** Moves past all paths that start with `prefix`, in the cursor's direction. */
+  leave(prefix: Path): boolean {
+    let isDue = false;
+    for (let passed = 0; this.path.startsWith(prefix); passed++) {
+      if (passed === PASSED_MAX) {
+        if (this.#reverse) this.#end = prefix;
+        else this.#start = endOfPrefix(prefix);
+        return this.#begin() || isDue;
+      }
+      isDue = this.next() || isDue;
+    }
+    return isDue;
+  }
+}
+
+/** The remaining budget for one value. */
+class Room {
+  #items = ITEMS_MAX;
+  #bytes = WHOLE_BYTES_MAX;
+  isSpent = false;
+
+  spend(bytes: number): void {
+    this.#bytes -= bytes;
+    this.isSpent = --this.#items < 0 || this.#bytes < 0;
+  }
+}
+
+/** Returns one item per type under `place`, where the cursor must be. With `roomFor`, includes each value that fits. */
+function* thingsAt(cursor: Cursor, place: Path, nowMs: number, roomFor: (() => Room) | null): Turns<TypedValue[]> {
+  const things: TypedValue[] = [];
+  while (cursor.path.startsWith(place)) {
+    if (!isPresent(cursor.path, cursor.row.entries, nowMs)) {
+      if (cursor.next()) yield;
+      continue;
+    }
+    const thing = cursor.path.slice(0, place.length + 1);
+    const type = typeNameOf(thing.charCodeAt(place.length));
+    const room = roomFor?.();
+    const value = room === undefined ? undefined : yield* wholeAt(cursor, thing, type, nowMs, room);
+    things.push(value === undefined || room?.isSpent === true ? { type } : { type, value });
+    if (cursor.leave(thing)) yield;
+  }
+  return things;
+}
+
+/** Returns the value of one type. The result is meaningless if `room` runs out. */
+function* wholeAt(cursor: Cursor, thing: Path, type: TypeName, nowMs: number, room: Room): Turns<Value | undefined> {
+  if (type === 'map') return yield* mapAt(cursor, thing, nowMs, room);
+  if (type === 'set' || type === 'set-remove-wins') return yield* setAt(cursor, thing, nowMs, room);
+  room.spend(cursor.bytes);
+  return valueOf(type, cursor.row.entries, nowMs);
+}
+
+function* setAt(cursor: Cursor, set: Path, nowMs: number, room: Room): Turns<Value> {
+  const elements: Value[] = [];
+  while (cursor.path.startsWith(set) && !room.isSpent) {
+    if (isPresent(cursor.path, cursor.row.entries, nowMs)) {
+      room.spend(cursor.bytes);
+      elements.push(parsePath(cursor.path).element as Value);
+    }
+    if (cursor.next()) yield;
+  }
+  return elements;
+}
+
+/**
+ * If a field has several types, all but the first get the type as a suffix, as in `MapHandle.toObject`. A list becomes
+ * an array.
+ */
+function* mapAt(cursor: Cursor, map: Path, nowMs: number, room: Room): Turns<Value> {
+  const fields = new Map<string, Value>();
+  while (cursor.path.startsWith(map) && !room.isSpent) {
+    const place = cursor.path.slice(0, endOfName(cursor.path, map.length));
+    const things = yield* thingsAt(cursor, place, nowMs, () => room);
+    const name = things.length === 0 ? '' : nameAt(place, map.length);
+    for (const { type, value } of things) {
+      if (value !== undefined) fields.set(fields.has(name) ? `${name} (${type})` : name, value);
+    }
+  }
+  return valueOfFields(fields);
+}
+
+/** Returns the part of the range of `prefix` that follows `after`, or precedes it in reverse. */
+function rangeOf(prefix: Path, after: Path | undefined, reverse: boolean): [start: Path, end: Path] {
+  const end = endOfPrefix(prefix);
+  if (after === undefined) return [prefix, end];
+  if (reverse) return [prefix, after < end ? after : end];
+  return [after < prefix ? prefix : endOfPrefix(after), end];
+}
+
+/** Returns the path prefix of a map's fields, or '' to list keys. */
+const levelOf = ({ key, fields = [] }: ListOptions): Path =>
+  key === undefined ? '' : typed(prefixOf(key, fields), 'map');
+
+/**
+ * Returns a page of keys or map fields, with one item per type. Corrupt items come last. Throws `PathTooLong`,
+ * `InvalidValue`.
+ */
+export function* listThings(subject: Subject, options: ListOptions): Turns<ThingPage> {
+  const { engine, nowMs } = subject;
+  const { prefix = '', after, limit = LIMIT_DEFAULT, reverse = false, hasValues = false, hasSizes = false } = options;
+  const level = levelOf(options);
+  const whole = level === '' ? keysPrefix(prefix) : level;
+  const corrupt = new Set<Path>();
+  const note = (path: Path): void => void corrupt.add(path.slice(0, endOfName(path, level.length) + 1));
+  const cursor = new Cursor(
+    subject,
+    ...rangeOf(whole, after === undefined ? after : fieldPrefix(level, after), reverse),
+    reverse,
+    note,
+  );
+  const items: ListedThing[] = [];
+  let last: string | null = null;
+  let count = 0;
+  let bytes = 0;
+  let records = 0;
+  const roomFor = hasValues ? (): Room => new Room() : null;
+  while (cursor.path !== '') {
+    if (!isPresent(cursor.path, cursor.row.entries, nowMs)) {
+      if (cursor.next()) yield;
+      continue;
+    }
+    if (count === limit || bytes > PAGE_BYTES || records > PAGE_RECORDS)
+      return { items: withCorrupt(items, corruptThings(corrupt, level, last, reverse)), next: last };
+    const place = cursor.path.slice(0, endOfName(cursor.path, level.length));
+    const name = nameAt(place, level.length);
+    // Types and elements stay in ascending order even if names are reversed.
+    const inside = reverse ? new Cursor(subject, place, endOfPrefix(place), false, note) : cursor;
+    for (const thing of yield* thingsAt(inside, place, nowMs, roomFor)) {
+      const size = hasSizes ? sizeOf(engine, typed(place, thing.type), note) : undefined;
+      records += size?.records ?? 0;
+      items.push({ name, ...thing, ...size });
+      if (hasSizes) yield;
+    }
+    if (reverse && cursor.leave(place)) yield;
+    if (hasValues) bytes = reverse ? bytes + inside.bytesPassed : cursor.bytesPassed;
+    last = name;
+    count++;
+  }
+  return { items: withCorrupt(items, corruptThings(corrupt, level, null, reverse)), next: null };
+}
+
+/**
+ * Appends the corrupt items. They replace any partly read item of the same name and type, whose value would be wrong.
+ */
+function withCorrupt(items: readonly ListedThing[], corrupt: Iterable<ListedThing>): ListedThing[] {
+  const named = new Map(Array.from(corrupt, (thing) => [thing.type + thing.name, thing]));
+  return [...items.filter(({ type, name }) => !named.has(type + name)), ...named.values()];
+}
+
+/** Yields the corrupt items up to the page's last name. Later ones appear on the next page. */
+function* corruptThings(
+  things: ReadonlySet<Path>,
+  level: Path,
+  last: string | null,
+  reverse: boolean,
+): Generator<ListedThing> {
+  const bound = last === null ? null : fieldPrefix(level, last);
+  for (const thing of things) {
+    const isBefore = bound === null || (reverse ? thing >= bound : thing < endOfPrefix(bound));
+    if (!isBefore) continue;
+    yield { name: nameOfCorrupt(thing, level.length), type: typeOfCorrupt(thing), isDamaged: true };
+  }
+}
+
+/** Falls back to register, the most common type, if the type byte is corrupt too. */
+function typeOfCorrupt(thing: Path): TypeName {
+  try {
+    return typeNameOf(thing.charCodeAt(thing.length - 1));
+  } catch {
+    return 'register';
+  }
+}
+
+const sizeOf = (engine: Engine, thing: Path, corrupt: (path: Path) => void): ReturnType<typeof contentsOf> =>
+  contentsOf(engine, thing, endOfPrefix(thing), COUNTED_MAX, corrupt);
+
+/** Returns a page of a set's elements. */
+export function* listElements(
+  subject: Subject,
+  key: string,
+  { fields = [], type, after, limit = LIMIT_DEFAULT, reverse = false }: ElementOptions,
+): Turns<ElementPage> {
+  const set = typed(prefixOf(key, fields), type);
+  const range = rangeOf(set, after === undefined ? after : elementPath(set, after), reverse);
+  const cursor = new Cursor(subject, ...range, reverse);
+  const items: Value[] = [];
+  let bytes = 0;
+  while (cursor.path !== '') {
+    if (isPresent(cursor.path, cursor.row.entries, subject.nowMs)) {
+      if (items.length === limit || bytes > PAGE_BYTES) return { items, isMore: true };
+      bytes += cursor.bytes;
+      items.push(parsePath(cursor.path).element as Value);
+    }
+    if (cursor.next()) yield;
+  }
+  return { items, isMore: false };
+}
+
+/**
+ * Returns the values under one key or field, one item per type. An item that is too large for one response has no
+ * value.
+ */
+export function* thingsOf(subject: Subject, key: string, fields: readonly string[]): Turns<TypedValue[]> {
+  const place = prefixOf(key, fields);
+  return yield* thingsAt(new Cursor(subject, place, endOfPrefix(place)), place, subject.nowMs, () => new Room());
+}
+
+/** Returns a set as an array or a map as an object. Returns undefined if it is too large for one response. */
+export function* wholeOf(subject: Subject, key: string, { fields = [], type }: WholeOptions): Turns<Value | undefined> {
+  const thing = typed(prefixOf(key, fields), type);
+  const room = new Room();
+  const value = yield* wholeAt(new Cursor(subject, thing, endOfPrefix(thing)), thing, type, subject.nowMs, room);
+  return room.isSpent ? undefined : value;
+}

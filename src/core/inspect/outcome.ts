@@ -1,0 +1,193 @@
+/**
+ * Explains, in words, how each dot of a record affects the value that is read.
+ *
+ * It calls the CRDT types' own read functions instead of duplicating their rules:
+ *
+ * - For a register, it sorts the values with the register's own comparison, and the first one wins.
+ * - For a flag or set element, it compares each add or remove with the result of reading the record.
+ * - For a counter, each entry holds how much one actor has added and subtracted so far (its *chain*). Its
+ *   contribution is the value that the counter would have with that chain alone, after any resets.
+ *
+ * test/inspect/inspect.test.ts checks every outcome against the value read.
+ *
+ * All dots of a record are concurrent, because an event replaces the events it has seen.
+ */
+import type { Actor } from '../../../crdts/dot.ts';
+import type { ParsedPath } from '../../../crdts/path.ts';
+import { type Entry, expiryOf, isExpired, liveEntries, ofKind } from '../../../crdts/record.ts';
+import { type Chain, chainOf, counterValue, partsOfMark, readMark } from '../../../crdts/types/counter.ts';
+import { byPrecedence } from '../../../crdts/types/register.ts';
+import { isOff, isOn } from '../../../crdts/types/toggle.ts';
+import { wallMsOf } from '../../../crdts/timestamp.ts';
+import type { Outcome } from './reports.ts';
+import { duration } from './subject.ts';
+
+export interface Judged {
+  readonly entry: Entry;
+  readonly outcome: Outcome;
+  /** A human-readable explanation. */
+  readonly why: string;
+  /** For a counter chain: its contribution to the sum. */
+  readonly sum?: bigint;
+}
+
+/** A description of each type's conflict rule. */
+export const RULES: Readonly<Record<ParsedPath['type'], string>> = {
+  register: 'among concurrent writes, the latest timestamp wins, then the greater dot',
+  counter: "the sum of each actor's additions, minus those that a reset had seen",
+  flag: 'on if there is an enable that no disable has seen',
+  'flag-disable-wins': 'on if there is an enable and no concurrent disable',
+  set: 'in the set if there is an add that no removal has seen',
+  'set-remove-wins': 'in the set if there is an add and no concurrent removal',
+};
+
+/**
+ * Explains every dot, starting with those that determine the value. `nameOf` returns the display name of an actor's
+ * node.
+ */
+export function judge(
+  type: ParsedPath['type'],
+  entries: readonly Entry[],
+  nowMs: number,
+  nameOf: (actor: Actor) => string,
+): Judged[] {
+  const isSurvived = entries.some(({ kind }) => kind === 'live');
+  const tombstones = ofKind(entries, 'ghost').map((entry) => judgeTombstone(entry, isSurvived, nameOf));
+  const live = isExpired(entries, nowMs) ? judgeExpired(entries, nowMs) : judgeLive(type, entries, nowMs);
+  return [...live, ...tombstones];
+}
+
+function judgeLive(type: ParsedPath['type'], entries: readonly Entry[], nowMs: number): Judged[] {
+  if (type === 'register') return judgeRegister(entries, nowMs);
+  if (type === 'counter') return judgeCounter(entries);
+  return judgeToggle(type, entries, nowMs);
+}
+
+function judgeExpired(entries: readonly Entry[], nowMs: number): Judged[] {
+  const why = `expired ${duration(nowMs - expiryOf(entries))} ago, so reads do not return it`;
+  return ofKind(entries, 'live').map((entry) => ({ entry, outcome: 'expired', why }));
+}
+
+function judgeTombstone(entry: Entry, isSurvived: boolean, nameOf: (actor: Actor) => string): Judged {
+  const writer = nameOf(entry.actor);
+  const why =
+    entry.body.length > 0
+      ? `a reset: it cancels the additions that ${writer} had seen; concurrent ones still count`
+      : `a delete: it removed what ${writer} had seen${isSurvived ? '; the remaining values were written concurrently' : ''}`;
+  return { entry, outcome: 'remembered', why };
+}
+
+// ---------------------------------------------------------------- register
+
+function judgeRegister(entries: readonly Entry[], nowMs: number): Judged[] {
+  const [winner, ...others] = liveEntries(entries, nowMs).toSorted(byPrecedence);
+  if (winner === undefined) return [];
+  const losers = others.map(
+    (entry): Judged => ({ entry, outcome: 'loses', why: `concurrent with the winner, ${behind(entry, winner)}` }),
+  );
+  const why =
+    others[0] === undefined
+      ? 'the only value: its writer had seen and replaced any earlier ones'
+      : `concurrent with ${count(others.length, 'other write')}, ${ahead(winner, others[0])}`;
+  return [{ entry: winner, outcome: 'wins', why }, ...losers];
+}
+
+const behind = (loser: Entry, winner: Entry): string =>
+  loser.time === winner.time
+    ? `with the same timestamp; the winner's dot ${greater(winner, loser)}`
+    : `and its timestamp is ${earlier(winner, loser)} earlier`;
+
+const ahead = (winner: Entry, next: Entry): string =>
+  winner.time === next.time
+    ? `with the same timestamp; its dot ${greater(winner, next)}`
+    : `and its timestamp is the latest, by ${earlier(winner, next)}`;
+
+const greater = (winner: Entry, loser: Entry): string =>
+  winner.n === loser.n ? 'has the greater actor id' : `has the greater number (${winner.n}, not ${loser.n})`;
+
+/** Timestamps are in microseconds, but the part below a millisecond is a logical counter. */
+function earlier(late: Entry, early: Entry): string {
+  const ms = wallMsOf(late.time) - wallMsOf(early.time);
+  return ms === 0 ? 'less than 1 ms' : duration(ms);
+}
+
+const count = (n: number, what: string): string => `${n} ${what}${n === 1 ? '' : 's'}`;
+
+// ---------------------------------------------------------------- flag, element of a set
+
+const IS_SET: ReadonlySet<string> = new Set(['set', 'set-remove-wins']);
+
+function judgeToggle(type: ParsedPath['type'], entries: readonly Entry[], nowMs: number): Judged[] {
+  const live = liveEntries(entries, nowMs);
+  const on = isOn(entries, nowMs);
+  const [enable, disable] = IS_SET.has(type) ? ['add', 'removal'] : ['enable', 'disable'];
+  const offs = live.filter(isOff).length;
+  const judged = live.map((entry): Judged => {
+    const says = !isOff(entry);
+    if (says !== on)
+      return {
+        entry,
+        outcome: 'loses',
+        why: `concurrent with ${count(offs, disable)}, and a ${disable} wins for this type`,
+      };
+    if (!says)
+      return {
+        entry,
+        outcome: 'wins',
+        why: `a ${disable}: it is kept so that it wins over any concurrent ${enable}`,
+      };
+    const others = live.length - 1;
+    return {
+      entry,
+      outcome: 'wins',
+      why: `an ${enable} that no ${disable} has seen${others === 0 ? '' : `, along with ${count(others, 'other')}; one is enough`}`,
+    };
+  });
+  return [
+    ...judged.filter(({ outcome }) => outcome === 'wins'),
+    ...judged.filter(({ outcome }) => outcome === 'loses'),
+  ];
+}
+
+// ---------------------------------------------------------------- counter
+
+const keyOf = ({ actor, begin }: Chain): string => `${actor}${begin}`;
+
+/** Chains are independent: the counter is the sum of each chain's totals minus what reset tombstones record for it. */
+function judgeCounter(entries: readonly Entry[]): Judged[] {
+  const chains = new Map<string, { readonly dots: Entry[]; readonly marks: Entry[] }>();
+  for (const entry of ofKind(entries, 'live')) {
+    const key = keyOf(chainOf(entry));
+    const chain = chains.get(key);
+    if (chain === undefined) chains.set(key, { dots: [entry], marks: [] });
+    else chain.dots.push(entry);
+  }
+  // One reset tombstone may name thousands of chains, so give each chain only its own part.
+  for (const tombstone of ofKind(entries, 'ghost')) {
+    for (const { chain, body } of partsOfMark(tombstone.body))
+      chains.get(keyOf(chain))?.marks.push({ ...tombstone, body });
+  }
+  return [...chains.values()].flatMap(({ dots, marks }) => {
+    // A chain's totals only grow, so its latest dot has the greatest.
+    const [latest, ...copies] = dots.toSorted((a, b) => b.n - a.n) as [Entry, ...Entry[]];
+    const whole = counterValue(dots);
+    const sum = counterValue([...marks, ...dots]);
+    const { plus, minus } = chainOf(latest);
+    const totals = minus === 0 ? `${plus} added` : `${plus} added, ${minus} subtracted`;
+    const why = sum === whole ? totals : `${totals}; a reset cancelled ${whole - sum}, which leaves ${sum}`;
+    return [
+      { entry: latest, outcome: 'counts' as const, why, sum },
+      ...copies.map((entry) => ({
+        entry,
+        outcome: 'loses' as const,
+        why: 'a later dot of the same chain has greater totals, and a chain counts only once',
+        sum: 0n,
+      })),
+    ];
+  });
+}
+
+/** Returns the chains that a reset had seen. */
+export function marksOf({ body }: Entry): Chain[] {
+  return readMark(body);
+}

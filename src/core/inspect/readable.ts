@@ -1,0 +1,122 @@
+/**
+ * Reads past corruption: yields the readable records and reports the paths of the others. A record also counts as
+ * corrupt if its row decodes but its path or a value is invalid. For all-or-nothing reads use `soundRows` (sound.ts),
+ * which throws at the first corrupt record.
+ */
+import { DotIndex } from '../../../crdts/dot-index.ts';
+import { type Engine, isCorruptionError } from '../../../crdts/engine.ts';
+import { HearsayError } from '../../../crdts/error.ts';
+import type { Path } from '../../../crdts/path.ts';
+import type { Row } from '../../../crdts/record.ts';
+import type { Key, OrderedStore, RangeOptions } from '../../../crdts/store.ts';
+import { isLegible } from './corruption.ts';
+
+export interface ReadableRange {
+  readonly start: Path;
+  readonly end: Path;
+  readonly reverse?: boolean | undefined;
+  /** Called for each corrupt record, in scan order. */
+  readonly corrupt: (path: Path) => void;
+}
+
+/** Like `engine.rows`, but skips corrupt records. */
+export function* readableRows(
+  engine: Engine,
+  { start, end, reverse, corrupt }: ReadableRange,
+): Generator<readonly [Path, Row]> {
+  for (const [path, row] of rowsOrGaps(engine, start, end, reverse)) {
+    if (row === null) corrupt(path);
+    else yield [path, row];
+  }
+}
+
+/** Like `engine.rows`, but yields a null row for each corrupt record. */
+export function* rowsOrGaps(
+  engine: Engine,
+  start: Path,
+  end: Path,
+  reverse = false,
+): Generator<readonly [Path, Row | null]> {
+  for (;;) {
+    let gap: Gap;
+    try {
+      for (const [path, row] of engine.rows(start, end, reverse)) {
+        if (reverse) end = path;
+        else start = `${path}\0`;
+        yield [path, isLegible(path, row) ? row : null];
+      }
+      return;
+    } catch (error) {
+      gap = gapOf(error, start, end);
+    }
+    // The failed read-ahead may have included good records before the gap.
+    if (reverse) yield* rowsOrGaps(engine, gap.end, end, true);
+    else yield* rowsOrGaps(engine, start, gap.start);
+    const paths = gap.paths ?? pathsIn(engine, gap);
+    for (const path of reverse ? paths.toReversed() : paths) yield [path, null];
+    if (reverse) end = gap.start;
+    else start = gap.end;
+    if (start >= end) return;
+  }
+}
+
+interface Gap {
+  readonly start: Path;
+  readonly end: Path;
+  /** The paths of the records in the gap, if known. */
+  readonly paths: readonly Path[] | null;
+}
+
+/** The length of the storage key prefix before a record's path: the key space and the shard. */
+const PREFIX_CHARS = 3;
+
+function gapOf(error: unknown, from: Path, to: Path): Gap {
+  const { facts } = error as HearsayError;
+  if (isCorruptionError(error)) {
+    const path = facts['path'] as Path;
+    return { start: path, end: `${path}\0`, paths: [path] };
+  }
+  const { start, end } = facts ?? {};
+  if ((error as HearsayError).code !== 'PageDamaged' || typeof start !== 'string' || typeof end !== 'string')
+    throw error;
+  // The corrupt range may start before the first record or end after the last.
+  const path = (key: string, otherwise: Path): Path => (key.startsWith('r') ? key.slice(PREFIX_CHARS) : otherwise);
+  const [first, last] = [path(start, from), path(end, to)];
+  return { start: first > from ? first : from, end: last < to ? last : to, paths: null };
+}
+
+/** Returns the sorted paths in the gap, according to the readable part of the dot index. */
+function pathsIn({ store, shard }: Engine, { start, end }: Gap): Path[] {
+  const readable: OrderedStore = {
+    get: (key) => store.get(key),
+    range: (from, to, options) => behindCorruption(store, from, to, options),
+    put: (key, value) => store.put(key, value),
+    delete: (key) => store.delete(key),
+  };
+  const index = new DotIndex(readable, (letter) => letter + String.fromCharCode(shard >> 8, shard & 0xff));
+  const paths = new Set<Path>();
+  for (const [, path] of index.range('', '\u0100')) if (path >= start && path < end) paths.add(path);
+  return [...paths].sort();
+}
+
+/** Like `store.range`, but skips corrupt pages. */
+export function* behindCorruption(
+  store: OrderedStore,
+  start: Key,
+  end: Key,
+  { reverse = false, limit = Infinity }: RangeOptions = {},
+): Generator<readonly [Key, Uint8Array], void> {
+  for (let left = limit; start < end; ) {
+    try {
+      for (const entry of store.range(start, end, { reverse, limit: left })) {
+        yield entry;
+        left--;
+      }
+      return;
+    } catch (error) {
+      if (!(error instanceof HearsayError) || error.code !== 'PageDamaged') throw error;
+      if (reverse) end = error.facts['start'] as Key;
+      else start = error.facts['end'] as Key;
+    }
+  }
+}

@@ -1,0 +1,14 @@
+/** All-or-nothing reads, for callers that need a whole value and must fail if part of it is corrupt. */
+import { corruptRecordError } from '../../../crdts/corruption.ts';
+import type { Engine } from '../../../crdts/engine.ts';
+import type { Path } from '../../../crdts/path.ts';
+import type { Row } from '../../../crdts/record.ts';
+import { isLegible } from './corruption.ts';
+
+/** Like `engine.rows`. Throws `RecordDamaged`, also if a row decodes but its path or a value is invalid. */
+export function* soundRows(engine: Engine, start: Path, end: Path, reverse = false): Generator<readonly [Path, Row]> {
+  for (const row of engine.rows(start, end, reverse)) {
+    if (!isLegible(...row)) throw corruptRecordError(row[0]);
+    yield row;
+  }
+}

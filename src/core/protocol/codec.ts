@@ -1,0 +1,504 @@
+/**
+ * Encodes and decodes messages. Each is a flat msgpack tuple: the type code, the sequence number on the link, then the
+ * items.
+ *
+ * The flat format makes decoding safe. Before msgpackr sees any input, `checkFlat` verifies that the tuple holds only
+ * scalars, text and byte strings that end inside the frame. So there is no nesting, no extension type, and no
+ * allocation from an unchecked length.
+ *
+ * Two changes are compatible: a new message type (older builds ignore and count it), and a new item at the end of a
+ * tuple (older builds ignore it). Any other change needs a new protocol version.
+ */
+import { Packr, Unpackr } from 'msgpackr/index-no-eval';
+import { malformed } from '../../../crdts/bytes.ts';
+import { PATH_BYTES_MAX } from '../../../crdts/path.ts';
+import { unreachable } from './unreachable.ts';
+import {
+  type Hello,
+  LINKED_MAX,
+  MESSAGE_BYTES_MAX,
+  type Message,
+  NAME_CHARS_MAX,
+  NODE_ID_BYTES,
+  PRESENCE_BYTES_MAX,
+  SUSPECTS_MAX,
+  TRACE_CONTEXT_BYTES_MAX,
+  TRACE_DOTS_BYTES_MAX,
+} from './messages.ts';
+
+const packr = new Packr({ useRecords: false, variableMapSize: true });
+const unpackr = new Unpackr({ useRecords: false, copyBuffers: true, int64AsType: 'number' });
+
+const NO_BYTES = new Uint8Array(0);
+const LEAF = 1;
+const LONE = 2;
+const READS_GONE = 4;
+const HAS_KEYS = 8;
+const READS_SKETCHES = 16;
+const READS_PARTIAL = 32;
+const RESTS = 64;
+const AGREES = 128;
+const READS_SPACES = 256;
+const HAS_SPACES = 512;
+const READS_UPLOADS = 4096;
+const JUDGES = 8192;
+const KEEPS_REFUSALS = 1024;
+
+const CODES = {
+  hello: 1,
+  ask: 2,
+  entries: 3,
+  told: 4,
+  records: 5,
+  begin: 6,
+  alive: 7,
+  complete: 8,
+  ack: 9,
+  named: 10,
+  check: 11,
+  heard: 12,
+  'ask-stable': 13,
+  stable: 14,
+  buckets: 15,
+  copies: 16,
+  beat: 17,
+  part: 18,
+  'part-ack': 19,
+  bye: 20,
+  fetch: 21,
+  fetched: 22,
+  'alive-range': 23,
+  trace: 24,
+  presence: 25,
+  seat: 26,
+  'seat-left': 27,
+  arrived: 28,
+  linked: 29,
+  refusal: 30,
+  upload: 31,
+} as const satisfies Record<Message['type'], number>;
+
+export const MESSAGE_TYPES = Object.keys(CODES) as readonly Message['type'][];
+
+const TYPES = new Map<number, Message['type']>(MESSAGE_TYPES.map((type) => [CODES[type], type]));
+
+/** `number` is the sequence number on the link, or 0 for a message that may overtake others. */
+export function encodeMessage(message: Message, number = 0): Uint8Array {
+  const items = [CODES[message.type], number, ...itemsOf(message)];
+  // Optional items are at the end.
+  while (items.at(-1) === undefined) items.pop();
+  return packr.pack(items);
+}
+
+function itemsOf(m: Message): unknown[] {
+  switch (m.type) {
+    case 'hello':
+      return [
+        m.versionMin,
+        m.versionMax,
+        m.cluster,
+        m.node,
+        m.name,
+        // The flags share one item, because a tuple has at most 15.
+        (m.role === 'leaf' ? LEAF : 0) +
+          (m.isLone ? LONE : 0) +
+          (m.readsGone ? READS_GONE : 0) +
+          (m.rests ? RESTS : 0) +
+          (m.agrees ? AGREES : 0) +
+          (m.readsSpaces ? READS_SPACES : 0) +
+          (m.hasSpaces ? HAS_SPACES : 0) +
+          (m.readsUploads ? READS_UPLOADS : 0) +
+          (m.judges ? JUDGES : 0) +
+          (m.readsPartial ? READS_PARTIAL : 0) +
+          (m.hasKeys ? HAS_KEYS : 0) +
+          (m.keepsRefusals ? KEEPS_REFUSALS : 0) +
+          (m.readsSketches ? READS_SKETCHES : 0),
+        m.actor,
+        m.nonce,
+        m.interests,
+        m.wallMs,
+        m.shard,
+        m.clockHash,
+        m.floorsHash,
+      ];
+    case 'ask':
+      return [m.shard, m.clock, m.floors, m.retries];
+    case 'entries':
+      return [m.shard, m.clockBuckets, m.clock, m.floorsBuckets, m.floors, m.sketches];
+    case 'told':
+      return [m.shard, m.told];
+    case 'records':
+      return [m.shard, m.told, m.records];
+    case 'upload':
+      return [m.shard, m.told, m.acked, m.unsent, m.heads, m.records];
+    case 'begin':
+      return [m.shard, m.told, m.slow, m.acked, m.actors];
+    case 'alive':
+      return [m.shard, m.scope, m.held, m.gone, m.clockHash];
+    case 'complete':
+      return [m.shard, m.floors, m.bases];
+    case 'ack':
+      return [m.shard, m.upTo, m.told, m.refused];
+    case 'arrived':
+      return [m.upTo];
+    case 'named':
+    case 'ask-stable':
+    case 'stable':
+    case 'refusal':
+      return [m.shard, m.dots];
+    case 'check':
+      return [m.shard, m.clockHash, m.fingerprint];
+    case 'heard':
+      return [m.shard, m.told, m.heard];
+    case 'buckets':
+      return [m.shard, m.sums, m.isAnswer];
+    case 'copies':
+      return [m.shard, m.records];
+    case 'fetch':
+      return [m.shard, m.told, m.request, m.start, m.end];
+    case 'fetched':
+      return [m.shard, m.told, m.request];
+    case 'alive-range':
+      return [m.shard, m.start, m.end, m.scope, m.held, m.seen];
+    case 'trace':
+      return [m.shard, m.dots, m.context];
+    case 'presence':
+      return [m.path, m.author, m.number, m.body];
+    case 'seat':
+      return [m.shard, m.node, m.actor];
+    case 'seat-left':
+      return [m.shard, m.node, m.actor, m.isFree];
+    case 'linked':
+      return [m.members];
+    case 'beat':
+      if (m.restMs !== undefined) return [m.wallMs, m.sent, m.suspects, m.restMs];
+      return m.suspects.length === 0 ? [m.wallMs, m.sent] : [m.wallMs, m.sent, m.suspects];
+    case 'part':
+      return [m.bytes, m.isLast];
+    case 'part-ack':
+      return [m.byteCount];
+    case 'bye':
+      return [m.code, m.reason];
+    default:
+      return unreachable(m);
+  }
+}
+
+export interface Frame {
+  readonly number: number;
+  /** Null if this build does not know the message type. */
+  readonly message: Message | null;
+}
+
+/** Throws `Malformed` if the bytes are not a valid message. */
+export function decodeFrame(bytes: Uint8Array): Frame {
+  if (bytes.length > MESSAGE_BYTES_MAX) throw malformed('message too long');
+  const count = checkFlat(bytes);
+  const items = unpackr.unpack(bytes) as unknown[];
+  if (!Array.isArray(items) || items.length !== count) throw malformed('message is not a tuple');
+  const type = TYPES.get(items[0] as number);
+  const rest = new Items(items);
+  const number = rest.count();
+  return { number, message: type === undefined ? null : read(type, rest) };
+}
+
+export const decodeMessage = (bytes: Uint8Array): Message | null => decodeFrame(bytes).message;
+
+/** Reads the items after the type code one by one, and checks the type of each. */
+class Items {
+  readonly #items: readonly unknown[];
+  #at = 1;
+
+  constructor(items: readonly unknown[]) {
+    this.#items = items;
+  }
+
+  get isOver(): boolean {
+    return this.#at >= this.#items.length;
+  }
+
+  count(): number {
+    const item = this.#items[this.#at++];
+    if (!Number.isSafeInteger(item) || (item as number) < 0) throw malformed('message field is not a count');
+    return item as number;
+  }
+
+  bytes(length?: number): Uint8Array {
+    const item = this.#items[this.#at++];
+    if (!(item instanceof Uint8Array) || (length !== undefined && item.length !== length)) {
+      throw malformed('message field has the wrong type or length');
+    }
+    return item;
+  }
+
+  bytesUpTo(lengthMax: number): Uint8Array {
+    const bytes = this.bytes();
+    if (bytes.length > lengthMax) throw malformed('message field too long');
+    return bytes;
+  }
+
+  bytesOrNull(): Uint8Array | null {
+    if (this.#items[this.#at] !== null) return this.bytes();
+    this.#at++;
+    return null;
+  }
+
+  /** Reads `length` bytes, or an empty byte string that means "none". */
+  bytesOrEmpty(length: number): Uint8Array {
+    const bytes = this.bytes();
+    if (bytes.length !== 0 && bytes.length !== length) throw malformed('message field has the wrong length');
+    return bytes;
+  }
+
+  /** Reads concatenated node ids. Returns none if the tuple has ended. */
+  ids(countMax: number): Uint8Array {
+    const bytes = this.isOver ? NO_BYTES : this.bytes();
+    if (bytes.length % NODE_ID_BYTES !== 0 || bytes.length > countMax * NODE_ID_BYTES)
+      throw malformed('message field has the wrong length');
+    return bytes;
+  }
+
+  text(charsMax: number): string {
+    const item = this.#items[this.#at++];
+    if (typeof item !== 'string' || item.length > charsMax)
+      throw malformed('message field has the wrong type or length');
+    return item;
+  }
+
+  flag(): boolean {
+    const item = this.#items[this.#at++];
+    if (typeof item !== 'boolean') throw malformed('message field is not a boolean');
+    return item;
+  }
+}
+
+function readHello(items: Items): Hello {
+  const [versionMin, versionMax] = [items.count(), items.count()];
+  const [cluster, node, name] = [items.bytesOrEmpty(16), items.bytes(16), items.text(NAME_CHARS_MAX)];
+  const flags = items.count();
+  return {
+    type: 'hello',
+    versionMin,
+    versionMax,
+    cluster,
+    node,
+    name,
+    role: (flags & LEAF) === 0 ? 'member' : 'leaf',
+    isLone: (flags & LONE) !== 0,
+    actor: items.bytesOrEmpty(8),
+    nonce: items.bytes(8),
+    interests: items.bytesOrNull(),
+    wallMs: items.count(),
+    shard: items.count(),
+    clockHash: items.bytes(8),
+    floorsHash: items.bytes(8),
+    ...((flags & READS_GONE) !== 0 && { readsGone: true }),
+    ...((flags & READS_PARTIAL) !== 0 && { readsPartial: true }),
+    ...((flags & RESTS) !== 0 && { rests: true }),
+    ...((flags & AGREES) !== 0 && { agrees: true }),
+    ...((flags & READS_SPACES) !== 0 && { readsSpaces: true }),
+    ...((flags & HAS_SPACES) !== 0 && { hasSpaces: true }),
+    ...((flags & READS_UPLOADS) !== 0 && { readsUploads: true }),
+    ...((flags & JUDGES) !== 0 && { judges: true }),
+    ...((flags & HAS_KEYS) !== 0 && { hasKeys: true }),
+    ...((flags & KEEPS_REFUSALS) !== 0 && { keepsRefusals: true }),
+    ...((flags & READS_SKETCHES) !== 0 && { readsSketches: true }),
+  };
+}
+
+function read(type: Message['type'], items: Items): Message {
+  switch (type) {
+    case 'hello':
+      return readHello(items);
+    case 'ask':
+      return {
+        type,
+        shard: items.count(),
+        clock: items.bytesOrNull(),
+        floors: items.bytesOrNull(),
+        ...(!items.isOver && { retries: items.count() }),
+      };
+    case 'entries':
+      return {
+        type,
+        shard: items.count(),
+        clockBuckets: items.bytesOrNull(),
+        clock: items.bytes(),
+        floorsBuckets: items.bytesOrNull(),
+        floors: items.bytes(),
+        ...(!items.isOver && { sketches: items.count() }),
+      };
+    case 'told':
+      return { type, shard: items.count(), told: items.bytes() };
+    case 'records':
+      return { type, shard: items.count(), told: items.bytes(), records: items.bytes() };
+    case 'upload':
+      return {
+        type,
+        shard: items.count(),
+        told: items.bytes(),
+        acked: items.count(),
+        unsent: items.bytes(),
+        heads: items.bytes(),
+        records: items.bytes(),
+      };
+    case 'begin':
+      return {
+        type,
+        shard: items.count(),
+        told: items.bytes(),
+        slow: items.flag(),
+        acked: items.count(),
+        actors: items.bytesOrNull(),
+      };
+    case 'alive':
+      return {
+        type,
+        shard: items.count(),
+        scope: items.bytes(),
+        held: items.bytes(),
+        ...(!items.isOver && { gone: items.bytes() }),
+        ...(!items.isOver && { clockHash: items.bytes(8) }),
+      };
+    case 'complete':
+      return { type, shard: items.count(), floors: items.bytes(), ...(!items.isOver && { bases: items.bytes() }) };
+    case 'ack':
+      return { type, shard: items.count(), upTo: items.count(), told: items.bytes(), refused: items.flag() };
+    case 'arrived':
+      return { type, upTo: items.count() };
+    case 'named':
+    case 'ask-stable':
+    case 'stable':
+    case 'refusal':
+      return { type, shard: items.count(), dots: items.bytes() };
+    case 'check':
+      return { type, shard: items.count(), clockHash: items.bytes(8), fingerprint: items.bytesOrEmpty(16) };
+    case 'heard':
+      return { type, shard: items.count(), told: items.bytes(), heard: items.bytes() };
+    case 'buckets':
+      return { type, shard: items.count(), sums: items.bytes(256 * 16), isAnswer: items.flag() };
+    case 'copies':
+      return { type, shard: items.count(), records: items.bytes() };
+    case 'fetch':
+      return {
+        type,
+        shard: items.count(),
+        told: items.bytes(),
+        request: items.count(),
+        start: items.bytes(),
+        end: items.bytes(),
+      };
+    case 'fetched':
+      return { type, shard: items.count(), told: items.bytes(), request: items.count() };
+    case 'alive-range':
+      return {
+        type,
+        shard: items.count(),
+        start: items.bytes(),
+        end: items.bytes(),
+        scope: items.bytes(),
+        held: items.bytes(),
+        seen: items.bytes(),
+      };
+    case 'trace':
+      return {
+        type,
+        shard: items.count(),
+        dots: items.bytesUpTo(TRACE_DOTS_BYTES_MAX),
+        context: items.bytesUpTo(TRACE_CONTEXT_BYTES_MAX),
+      };
+    case 'presence':
+      return {
+        type,
+        path: items.bytesUpTo(PATH_BYTES_MAX),
+        author: items.bytesUpTo(8),
+        number: items.count(),
+        body: items.bytesUpTo(PRESENCE_BYTES_MAX),
+      };
+    case 'seat':
+      return { type, shard: items.count(), node: items.bytes(16), actor: items.bytesOrEmpty(8) };
+    case 'seat-left':
+      return {
+        type,
+        shard: items.count(),
+        node: items.bytes(16),
+        actor: items.bytes(8),
+        isFree: items.flag(),
+      };
+    case 'linked':
+      return { type, members: items.ids(LINKED_MAX) };
+    case 'beat':
+      return {
+        type,
+        wallMs: items.count(),
+        sent: items.count(),
+        suspects: items.ids(SUSPECTS_MAX),
+        ...(!items.isOver && { restMs: items.count() }),
+      };
+    case 'part':
+      return { type, bytes: items.bytes(), isLast: items.flag() };
+    case 'part-ack':
+      return { type, byteCount: items.count() };
+    case 'bye':
+      return { type, code: items.text(64), reason: items.text(1024) };
+    default:
+      return unreachable(type);
+  }
+}
+
+/** Checks that `bytes` are exactly one msgpack tuple of scalars, text and byte strings. Returns the number of items. */
+function checkFlat(bytes: Uint8Array): number {
+  const head = bytes[0] ?? 0;
+  if ((head & 0xf0) !== 0x90 || head === 0x90) throw malformed('message is not a short tuple');
+  const count = head & 0x0f;
+  let at = 1;
+  for (let i = 0; i < count; i++) at += itemBytes(bytes, at);
+  if (at !== bytes.length) throw malformed('message has the wrong length');
+  return count;
+}
+
+/** Returns the length of the item at `at`, including its header. */
+function itemBytes(bytes: Uint8Array, at: number): number {
+  const tag = bytes[at];
+  if (tag === undefined) throw malformed('message truncated');
+  if (tag <= 0x7f || tag >= 0xe0) return 1; // small integers
+  if (tag >= 0xa0 && tag <= 0xbf) return 1 + (tag & 0x1f); // short text
+  switch (tag) {
+    case 0xc0: // nil
+    case 0xc2: // false
+    case 0xc3: // true
+      return 1;
+    case 0xcc: // integers of 1, 2, 4, 8 bytes; floats of 4 and 8
+    case 0xd0:
+      return 2;
+    case 0xcd:
+    case 0xd1:
+      return 3;
+    case 0xca:
+    case 0xce:
+    case 0xd2:
+      return 5;
+    case 0xcb:
+    case 0xcf:
+    case 0xd3:
+      return 9;
+    case 0xc4: // bytes and text with lengths of 1, 2, 4 bytes
+    case 0xd9:
+      return sized(bytes, at, 1);
+    case 0xc5:
+    case 0xda:
+      return sized(bytes, at, 2);
+    case 0xc6:
+    case 0xdb:
+      return sized(bytes, at, 4);
+    default:
+      throw malformed('message field has an unsupported type');
+  }
+}
+
+/** Like `itemBytes`, for an item whose length follows its tag. */
+function sized(bytes: Uint8Array, at: number, lengthBytes: number): number {
+  let length = 0;
+  for (let i = 1; i <= lengthBytes; i++) length = length * 256 + (bytes[at + i] ?? 0);
+  return 1 + lengthBytes + length;
+}

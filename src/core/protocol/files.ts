@@ -1,0 +1,179 @@
+/**
+ * The file protocol: the requests that move a file's contents to and from a member, and their encoding.
+ *
+ * A file is a *description*, which is the value of an ordinary register, and *contents*, which only members store. The
+ * contents are cut into chunks. The *hash list* is the SHA-256 of each chunk in order, and the description holds the
+ * SHA-256 of that list. So each chunk can be verified on its own.
+ *
+ *     upload:    begin(hash list) ─▶ write(chunk) … ─▶ commit(description)
+ *     download:  hashes ─▶ read …
+ *     undo:      keep, after a delete or replacement ─▶ restore(description)
+ *
+ * Requests travel on a connection of their own, so they never queue ahead of sync messages. Each message is the byte
+ * `F`, the length of a JSON header in two bytes, the header, and a payload. Every request is idempotent.
+ */
+import { concat, malformed } from '../../../crdts/bytes.ts';
+
+export const FILE_BYTES_MAX = 100 * 2 ** 20;
+
+/** With its header, a chunk fits one frame on any link. So does the hash list of the largest file. */
+export const CHUNK_BYTES = 64_000;
+export const HASH_BYTES = 32;
+
+/** The length limit of a file's name and of its media type. */
+export const LABEL_CHARS_MAX = 255;
+
+/** Unanswered requests per connection. That many chunks fit the transport's send buffer twice. */
+export const REQUESTS_MAX = 8;
+
+/** How long the contents of a deleted or replaced file are kept for an undo. */
+export const KEEP_MS = 24 * 3_600_000;
+
+/** The most `others` in a `keep` request, and their size as JSON. With the longest key, the request fits one frame. */
+export const KEEP_OTHERS_MAX = 255;
+export const KEEP_OTHERS_BYTES_MAX = 48_000;
+
+/** The most file ids in a `cancel` request. */
+export const CANCELLED_IDS_MAX = 16;
+
+/** Added to the query of the sync URL to ask for a file connection. */
+export const FILES_QUERY = 'hearsay-files';
+
+/** The value stored under a file's key. */
+export type FileDescription = {
+  /** A random id of this version of the file: 32 hexadecimal digits. */
+  readonly file: string;
+  readonly name: string;
+  /** The media type, or '' if it is unknown. */
+  readonly type: string;
+  /** In bytes. */
+  readonly size: number;
+  /** The SHA-256 of the hash list, in hexadecimal. It is not the SHA-256 of the contents. */
+  readonly hash: string;
+  /** When the file was stored, in ms since the epoch. Always later than the version that it replaced. */
+  readonly storedMs: number;
+};
+
+/** Identifies contents. They belong to one key, so a token's prefixes apply to them. */
+export interface ContentsId {
+  readonly key: string;
+  readonly file: string;
+  readonly hash: string;
+}
+
+export type FileRequest = ContentsId &
+  /** `description` lets the member refuse the file before it is sent. Earlier versions omit it. */
+  (
+    | { readonly type: 'begin'; readonly description?: FileDescription }
+    | { readonly type: 'hashes' | 'current' }
+    /** `others` are further files to keep. Earlier versions ignore them. */
+    | { readonly type: 'keep'; readonly others?: readonly ContentsId[] }
+    | { readonly type: 'write' | 'read'; readonly index: number }
+    | { readonly type: 'commit' | 'restore'; readonly description: FileDescription }
+    /** Frees an unfinished upload. Also deletes the key if it describes one of the files in `deletes`. */
+    | { readonly type: 'cancel'; readonly deletes: readonly string[] }
+  );
+
+export interface FileAnswer {
+  /** For `begin`: the number of chunks that the member already has. */
+  readonly count?: number;
+  /** For `current`: whether the key describes this file. */
+  readonly isCurrent?: boolean;
+  /** For `keep` and `restore`: the member does not have the contents. */
+  readonly isGone?: boolean;
+  /** For `keep` with `others`, instead of `isGone`: whether the request's own file and each of the others is kept. */
+  readonly kept?: readonly boolean[];
+  /** For `hashes` and `read`. */
+  readonly bytes?: Uint8Array;
+}
+
+export const chunkCountOf = (size: number): number => Math.ceil(size / CHUNK_BYTES);
+
+const ID = /^[0-9a-f]{32}$/;
+const HASH = /^[0-9a-f]{64}$/;
+
+const matches = (pattern: RegExp, value: unknown): boolean => typeof value === 'string' && pattern.test(value);
+const isUpTo = (max: number, value: unknown): boolean =>
+  Number.isInteger(value) && (value as number) >= 0 && (value as number) <= max;
+
+export const isLabel = (value: unknown): value is string =>
+  typeof value === 'string' && value.length <= LABEL_CHARS_MAX;
+
+/** Returns the description in `value` without any other fields, or undefined if it is not one. */
+export function descriptionIn(value: unknown): FileDescription | undefined {
+  const { file, name, type, size, hash, storedMs } = (value ?? {}) as FileDescription;
+  const isValid =
+    matches(ID, file) &&
+    matches(HASH, hash) &&
+    isLabel(name) &&
+    isLabel(type) &&
+    isUpTo(FILE_BYTES_MAX, size) &&
+    isUpTo(Number.MAX_SAFE_INTEGER, storedMs);
+  return isValid ? { file, name, type, size, hash, storedMs } : undefined;
+}
+
+export type FileHeader = Readonly<Record<string, unknown>>;
+
+/** Returns the request in a header, or undefined if it is invalid or of an unknown type. */
+export function requestIn(header: FileHeader): FileRequest | undefined {
+  const request = header as unknown as FileRequest;
+  return isContentsId(request) && hasValidFields(request) ? request : undefined;
+}
+
+const isContentsId = (id: ContentsId | null): boolean =>
+  typeof id?.key === 'string' && matches(ID, id.file) && matches(HASH, id.hash);
+
+function hasValidFields(request: FileRequest): boolean {
+  switch (request.type) {
+    case 'begin':
+      return request.description === undefined || isDescribed(request, request.description);
+    case 'hashes':
+    case 'current':
+      return true;
+    case 'keep': {
+      const { others = [] } = request;
+      return Array.isArray(others) && others.length <= KEEP_OTHERS_MAX && others.every(isContentsId);
+    }
+    case 'write':
+    case 'read':
+      return isUpTo(chunkCountOf(FILE_BYTES_MAX) - 1, request.index);
+    case 'commit':
+    case 'restore':
+      return isDescribed(request, request.description);
+    case 'cancel':
+      return Array.isArray(request.deletes) && request.deletes.length <= CANCELLED_IDS_MAX;
+    default:
+      return false;
+  }
+}
+
+function isDescribed({ file, hash }: ContentsId, value: unknown): boolean {
+  const description = descriptionIn(value);
+  return description?.file === file && description.hash === hash;
+}
+
+/** `F`. No sync message starts with it. */
+const MAGIC = 0x46;
+const HEAD_BYTES = 3;
+
+export function encodeFileMessage(header: FileHeader, bytes: Uint8Array = new Uint8Array(0)): Uint8Array {
+  const text = new TextEncoder().encode(JSON.stringify(header));
+  return concat([Uint8Array.of(MAGIC, text.length >> 8, text.length & 0xff), text, bytes]);
+}
+
+/** Throws `Malformed`. */
+export function decodeFileMessage(message: Uint8Array): { readonly header: FileHeader; readonly bytes: Uint8Array } {
+  const [magic, high = 0, low = 0] = message.subarray(0, HEAD_BYTES);
+  const end = HEAD_BYTES + 256 * high + low;
+  const header = magic === MAGIC && end <= message.length ? parse(message.subarray(HEAD_BYTES, end)) : null;
+  if (typeof header !== 'object' || header === null) throw malformed('not a file message');
+  return { header: header as FileHeader, bytes: message.subarray(end) };
+}
+
+function parse(text: Uint8Array): unknown {
+  try {
+    return JSON.parse(new TextDecoder().decode(text));
+  } catch {
+    return null;
+  }
+}

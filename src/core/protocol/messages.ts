@@ -1,0 +1,452 @@
+import type { PresenceWord, Role } from './terms.ts';
+/**
+ * All messages that two replicas exchange, as one closed union. docs/internals/PROTOCOL.md describes them in
+ * chronological order.
+ *
+ * The clocks and records inside messages are encoded by crdts/, so they have the same format on the wire, in the change
+ * sets of `hearsay/crdts`, and in tests.
+ *
+ * Some fields occur in many messages:
+ *
+ * - `told` holds the dots that the sender's clock has gained since the sender last reported its clock on this
+ *   connection.
+ * - Fields whose names start with `floors` refer to the GC watermarks: per actor, the highest dot whose tombstone may
+ *   have been dropped (src/core/sync/watermarks.ts).
+ * - `shard` is in every message about data. It is always 0: a named space syncs over its own channel or connection.
+ */
+
+/** The protocol versions that this build supports. Only incompatible changes get a new number. */
+export const VERSION_MIN = 1;
+export const VERSION_MAX = 1;
+
+/**
+ * Maximum size of a message on the wire, or of one part of a larger message. It is small, so that a heartbeat never
+ * waits long.
+ */
+export const FRAME_BYTES_MAX = 64 * 1024;
+
+/**
+ * Maximum bytes in flight to one peer, which it has not confirmed receiving. Four frames saturate a LAN and cost little
+ * if lost.
+ */
+export const WINDOW_BYTES_MAX = 256 * 1024;
+
+/** Maximum size of a message sent in parts. It fits the largest record, with many concurrent values. */
+export const MESSAGE_BYTES_MAX = 64 * 1024 * 1024;
+
+export const NAME_CHARS_MAX = 64;
+
+export const NODE_ID_BYTES = 16;
+/** Maximum number of suspects in one heartbeat (16 kB). Suspects beyond it are not marked down on suspicion alone. */
+export const SUSPECTS_MAX = 1_000;
+/** Maximum number of members in a `linked` message. Writes of further members may reach the node twice. */
+export const LINKED_MAX = 256;
+
+/**
+ * Limits for a trace's context and for the dots of one write, which are a few intervals. They bound what is kept for
+ * records that may never arrive.
+ */
+export const TRACE_CONTEXT_BYTES_MAX = 64;
+export const TRACE_DOTS_BYTES_MAX = 1_024;
+
+/** Maximum size of a presence state, such as a name, a colour and a cursor. Larger data belongs in the store. */
+export const PRESENCE_BYTES_MAX = 4_096;
+
+/** The first message on a link, in both directions. */
+export interface Hello {
+  readonly type: 'hello';
+  readonly versionMin: number;
+  readonly versionMax: number;
+  /** 16 bytes. Empty if the store has no cluster yet and adopts the peer's. */
+  readonly cluster: Uint8Array;
+  /** The node id: 16 bytes, fixed for the lifetime of the store. */
+  readonly node: Uint8Array;
+  readonly name: string;
+  readonly role: Role;
+  /** 8 bytes, or empty if the node has not written in this run. All other actors of the node have ended. */
+  readonly actor: Uint8Array;
+  /** 8 random bytes per process. They distinguish two processes with the same node id. */
+  readonly nonce: Uint8Array;
+  /** The encoded key prefixes of a leaf, or null if the sender holds everything. */
+  readonly interests: Uint8Array | null;
+  readonly wallMs: number;
+  readonly shard: number;
+  /** 8 bytes each. If the hashes are equal, the clocks need not be compared. */
+  readonly clockHash: Uint8Array;
+  readonly floorsHash: Uint8Array;
+  /** True if the sender is alone in its cluster, so it may join the receiver's. */
+  readonly isLone: boolean;
+  /** The sender understands `Alive.gone`. */
+  readonly readsGone?: true;
+  /** The sender understands `Ask.retries`, `Entries.sketches` and `Alive.clockHash`. */
+  readonly readsSketches?: true;
+  /** The sender understands partial records (`SentRecord.isPartial`). */
+  readonly readsPartial?: true;
+  /** The sender understands `Beat.restMs`, and as a leaf repeats its request while it waits for a clock. */
+  readonly rests?: true;
+  /** The sender is a member that understands agreement's messages (src/runtime/mesh/lanes.ts). */
+  readonly agrees?: true;
+  /** The sender is a member that understands the messages of spaces (spaces.ts). */
+  readonly readsSpaces?: true;
+  /** The sender is a member that understands `Upload`. */
+  readonly readsUploads?: true;
+  /** The sender is a member that applies write rules or a quota to the receiver's writes. */
+  readonly judges?: true;
+  /** The sender knows that spaces are enabled. */
+  readonly hasSpaces?: true;
+  /** Only with `isLone`: the sender holds keys, which would be merged into the cluster that it joins. */
+  readonly hasKeys?: true;
+  /** The sender is a leaf that copies notices of refused writes to its own storage, and understands `refusal`. */
+  readonly keepsRefusals?: true;
+}
+
+/** Requests the peer's clock or GC watermarks, because the hashes differ. */
+export interface Ask {
+  readonly type: 'ask';
+  readonly shard: number;
+  /**
+   * Null requests nothing, and empty requests everything. A tally (crdts/clock-sketch.ts) requests a sketch. Otherwise
+   * it holds a hash per bucket of actors, and requests the buckets that differ.
+   */
+  readonly clock: Uint8Array | null;
+  readonly floors: Uint8Array | null;
+  /** How many sketches in a row were too short for the sender. Each doubles the length of the next. */
+  readonly retries?: number;
+}
+
+/** The reply to `ask`: the requested entries, and a bitmap of the buckets they fill (empty for all). */
+export interface Entries {
+  readonly type: 'entries';
+  readonly shard: number;
+  readonly clockBuckets: Uint8Array | null;
+  readonly clock: Uint8Array;
+  readonly floorsBuckets: Uint8Array | null;
+  readonly floors: Uint8Array;
+  /** Bit 1: `clock` is a sketch. Bit 2: `floors` is a sketch. */
+  readonly sketches?: number;
+}
+
+/** Advertises the dots that the sender's clock has gained. */
+export interface Told {
+  readonly type: 'told';
+  readonly shard: number;
+  readonly told: Uint8Array;
+}
+
+/**
+ * Records read at one instant, and the dots that the sender's clock had gained by then. It is a push or part of an
+ * anti-entropy round.
+ */
+export interface Records {
+  readonly type: 'records';
+  readonly shard: number;
+  readonly told: Uint8Array;
+  readonly records: Uint8Array;
+}
+
+/** A leaf's own writes, as whole batches in the order of writing (src/core/sync/upload/format.ts). */
+export interface Upload {
+  readonly type: 'upload';
+  readonly shard: number;
+  readonly told: Uint8Array;
+  /** The last sequence number that the leaf had seen acknowledged. If a later message was refused, so is this one. */
+  readonly acked: number;
+  /** The leaf's events from the first batch on. */
+  readonly unsent: Uint8Array;
+  readonly heads: Uint8Array;
+  readonly records: Uint8Array;
+}
+
+/** Starts an anti-entropy round. Its target is the sender's clock as advertised with this message. */
+export interface Begin {
+  readonly type: 'begin';
+  readonly shard: number;
+  readonly told: Uint8Array;
+  /**
+   * True for a full anti-entropy round: the receiver's clock is below the sender's GC watermark, so `alive` precedes
+   * `complete`.
+   */
+  readonly slow: boolean;
+  /**
+   * The last sequence number that the sender had seen acknowledged. The round does not account for messages rejected
+   * after it.
+   */
+  readonly acked: number;
+  /** From a leaf: the actors that the round completes, 8 bytes each. Null means all actors. */
+  readonly actors: Uint8Array | null;
+}
+
+/**
+ * Lists the dots in `scope` that the sender still holds: those in `held` or, if `gone` is present, all except those in
+ * `gone`.
+ */
+export interface Alive {
+  readonly type: 'alive';
+  readonly shard: number;
+  readonly scope: Uint8Array;
+  readonly held: Uint8Array;
+  /** Sent only by members, and only to peers whose hello has `readsGone`. */
+  readonly gone?: Uint8Array;
+  /**
+   * The hash of the sender's clock when the round began. If present, the scope is that clock *except* the dots in
+   * `scope`, in the order of the actors' ids, and an empty `gone` is absent.
+   */
+  readonly clockHash?: Uint8Array;
+}
+
+/**
+ * Ends a round: all records of its target have been sent. `floors` is the growth of the sender's GC watermarks as of
+ * this message.
+ */
+export interface Complete {
+  readonly type: 'complete';
+  readonly shard: number;
+  readonly floors: Uint8Array;
+  /** From a member: the bases whose markers the round delivers (src/core/sync/clock-bases.ts). */
+  readonly bases?: Uint8Array;
+}
+
+/** All messages up to number `upTo` are durable on the sender. This implicitly acknowledges their dots and targets. */
+export interface Ack {
+  readonly type: 'ack';
+  readonly shard: number;
+  readonly upTo: number;
+  readonly told: Uint8Array;
+  /** True if one of the messages was rejected. The open round, if any, cannot complete. */
+  readonly refused: boolean;
+}
+
+/**
+ * Flow control: all messages up to number `upTo` have been received, so the peer may send more. An `ack` follows once
+ * they are durable.
+ */
+export interface Arrived {
+  readonly type: 'arrived';
+  readonly upTo: number;
+}
+
+/**
+ * A `complete` cannot take effect: the sender of this message holds these dots, and the round neither sent them nor had
+ * them in a scope.
+ */
+export interface Named {
+  readonly type: 'named';
+  readonly shard: number;
+  readonly dots: Uint8Array;
+}
+
+/**
+ * Checks whether the replicas are in sync. `fingerprint` is empty while the sender has a per-record causal context or
+ * an open round.
+ */
+export interface Check {
+  readonly type: 'check';
+  readonly shard: number;
+  readonly clockHash: Uint8Array;
+  readonly fingerprint: Uint8Array;
+}
+
+/**
+ * For these reset tombstones (dots), the listed actors have been heard from, as of the sender's clock advertised with
+ * this message.
+ */
+export interface Heard {
+  readonly type: 'heard';
+  readonly shard: number;
+  readonly told: Uint8Array;
+  readonly heard: Uint8Array;
+}
+
+/**
+ * A leaf asks which of its tombstones every member has seen. A member asks which of its reset tombstones the peer has
+ * dropped.
+ */
+export interface AskStable {
+  readonly type: 'ask-stable';
+  readonly shard: number;
+  readonly dots: Uint8Array;
+}
+
+export interface Stable {
+  readonly type: 'stable';
+  readonly shard: number;
+  readonly dots: Uint8Array;
+}
+
+/** From a member to a leaf: a write was refused. The leaf has the notice and the corrections once it has `dots`. */
+export interface RefusalAhead {
+  readonly type: 'refusal';
+  readonly shard: number;
+  readonly dots: Uint8Array;
+}
+
+/**
+ * Requests the records with `start` <= path < `end` that have dots missing from the sender's clock, as advertised with
+ * this message.
+ */
+export interface Fetch {
+  readonly type: 'fetch';
+  readonly shard: number;
+  readonly told: Uint8Array;
+  /** A request id chosen by the sender. */
+  readonly request: number;
+  readonly start: Uint8Array;
+  readonly end: Uint8Array;
+}
+
+/**
+ * Ends the reply to a `fetch`: everything in the range that the sender's clock contained at the time of the request has
+ * been sent.
+ */
+export interface Fetched {
+  readonly type: 'fetched';
+  readonly shard: number;
+  readonly told: Uint8Array;
+  readonly request: number;
+}
+
+/**
+ * Like `alive`, but in one message and only for the paths with `start` <= path < `end`. For those paths, the receiver
+ * has been sent everything that it lacked of the sender's clock. `seen` holds the dots of that clock that the receiver
+ * lacks.
+ */
+export interface AliveRange {
+  readonly type: 'alive-range';
+  readonly shard: number;
+  readonly start: Uint8Array;
+  readonly end: Uint8Array;
+  readonly scope: Uint8Array;
+  readonly held: Uint8Array;
+  readonly seen: Uint8Array;
+}
+
+/**
+ * Fingerprints of 256 buckets of paths, 16 bytes each. Sent after the consistency guard finds a mismatch and both sides
+ * pass their self-check.
+ */
+export interface Buckets {
+  readonly type: 'buckets';
+  readonly shard: number;
+  readonly sums: Uint8Array;
+  /** True in a reply to the peer's buckets, which needs no further reply. */
+  readonly isAnswer: boolean;
+}
+
+/** The records of a bucket that differs. The receiver copies what it lacks, regardless of the clocks. */
+export interface Copies {
+  readonly type: 'copies';
+  readonly shard: number;
+  readonly records: Uint8Array;
+}
+
+/** These events of the sender belong to a trace, and their records follow. Sent to members for traced writes. */
+export interface Trace {
+  readonly type: 'trace';
+  readonly shard: number;
+  readonly dots: Uint8Array;
+  /** 1–64 bytes for the receiver's platform layer, which identify the trace and the parent span. */
+  readonly context: Uint8Array;
+}
+
+export interface Presence extends PresenceWord {
+  readonly type: 'presence';
+}
+
+/**
+ * Negotiates a leaf's reusable writer id. From a member: the leaf may write as `actor` once it has everything that the
+ * member had. From a leaf: it is writing as `actor`, or, if `actor` is empty, it requests a writer id.
+ */
+export interface WriterId {
+  readonly type: 'seat';
+  readonly shard: number;
+  readonly node: Uint8Array;
+  readonly actor: Uint8Array;
+}
+
+/**
+ * The leaf stops writing as `actor` until it is granted that writer id again. `isFree` means that it will never request
+ * it back.
+ */
+export interface WriterIdLeft {
+  readonly type: 'seat-left';
+  readonly shard: number;
+  readonly node: Uint8Array;
+  readonly actor: Uint8Array;
+  readonly isFree: boolean;
+}
+
+/**
+ * The members that the sender has working links with, 16 bytes each. The writes of other members must be forwarded to
+ * it. Empty means all members.
+ */
+export interface Linked {
+  readonly type: 'linked';
+  readonly members: Uint8Array;
+}
+
+export interface Beat {
+  readonly type: 'beat';
+  readonly wallMs: number;
+  /**
+   * The sequence number of the last message sent before this one. If the receiver's last number differs, a message was
+   * lost.
+   */
+  readonly sent: number;
+  /** The ids of the members that the sender considers suspect or down, 16 bytes each. Omitted on the wire if empty. */
+  readonly suspects: Uint8Array;
+  /** The next heartbeat may take this long. Sent only on a link with a leaf, to a peer whose hello has `rests`. */
+  readonly restMs?: number;
+}
+
+/** One part of a message that is longer than a frame. The last part completes the message. */
+export interface Part {
+  readonly type: 'part';
+  readonly bytes: Uint8Array;
+  readonly isLast: boolean;
+}
+
+/** A part has arrived, so its bytes no longer count as in flight. */
+export interface PartAck {
+  readonly type: 'part-ack';
+  readonly byteCount: number;
+}
+
+/** The sender is closing the link. `code` gives the reason (see docs/internals/PROTOCOL.md). */
+export interface Bye {
+  readonly type: 'bye';
+  readonly code: string;
+  readonly reason: string;
+}
+
+export type Message =
+  | Hello
+  | Ask
+  | Entries
+  | Told
+  | Records
+  | Upload
+  | Begin
+  | Alive
+  | Complete
+  | Ack
+  | Arrived
+  | Named
+  | Check
+  | Heard
+  | AskStable
+  | Stable
+  | RefusalAhead
+  | Buckets
+  | Copies
+  | Fetch
+  | Fetched
+  | AliveRange
+  | Trace
+  | Presence
+  | WriterId
+  | WriterIdLeft
+  | Linked
+  | Beat
+  | Part
+  | PartAck
+  | Bye;

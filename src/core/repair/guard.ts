@@ -1,0 +1,377 @@
+/**
+ * The consistency guard detects lost events and recovers them. It never removes data.
+ *
+ * Each replica keeps a *running sum* of the hashes of its live dots, updated with every change: its fingerprint
+ * (fingerprint.ts). Two replicas with equal clocks must have equal fingerprints, provided that neither has per-record
+ * causal context or an unfinished anti-entropy round. A difference means that events were lost, through bit rot or a
+ * bug. It raises an *alarm*, and each side runs an *audit*, which recomputes the sum from its records:
+ *
+ *     alarm ──audit: sum all records──▶ the sum differs from the running sum: this node lost events.
+ *       │                               It removes the lost dots from its clock, closes all links and takes a new
+ *       │                               actor. Its peers then resend them.
+ *       └──▶ the sum matches: this node is self-consistent. It compares the sums of 256 buckets of paths with the
+ *            peer's, and each side copies its records in the differing buckets to the other.
+ *
+ * ⚑ never-remove: if only one side has a dot, there is no way to know which side is wrong, so both keep the dot. That
+ * may undo a delete, which a user can notice and repeat. Removing the dot might lose a record for good.
+ *
+ * A record that vanishes from disk raises no alarm, because the stored running sum still includes it. So the same audit
+ * also runs slowly and continuously from the moment the store opens. This is the *scrub*. It also checks the records
+ * against the dot index, because the sum excludes tombstones and records with a time to live.
+ *
+ * Each pass of an audit or a scrub reads one page of records at a time, while writes continue:
+ *
+ *     rows: a, b, c │ d, e, …     the pass has read b, so a write to b updates its sum as well as the running sum;
+ *                   at            a write to d does not, because the pass will read d's new value
+ *
+ * Any read may find a record that cannot be decoded or is not where the index says. That read throws, so the record is
+ * not mistaken for a deleted one. Once a peer is available to resend the record, the node recovers as it does for lost
+ * events.
+ *
+ * A corrupt value that still decodes, such as a changed string, makes the sum wrong without showing which record is
+ * affected. Comparing contents with a peer identifies the record (record-repair.ts).
+ *
+ * Limitation: the sum does not protect records with a time to live.
+ *
+ * Fingerprints are compared despite causal context in one case. If a node died before replicating an event, causal
+ * context that mentions the event is never pruned (`status` reports `hasResidue`). The comparison is still valid,
+ * because the context reaches every member with its record, and there removes the same values that the event removed.
+ */
+import type { Dot } from '../../../crdts/dot.ts';
+import { type HeldDot, PATHS_END } from '../../../crdts/engine.ts';
+import { type Path, SYSTEM } from '../../../crdts/path.ts';
+import type { Row, SentRecord } from '../../../crdts/record.ts';
+import { isWide } from '../../../crdts/records.ts';
+import type { Core, Now } from '../sync/core.ts';
+import { bucketOf, FINGERPRINT_BYTES, Fingerprint, PATH_BUCKETS } from './fingerprint.ts';
+import type { Link } from '../sync/link.ts';
+import type { Sender } from '../sync/sender.ts';
+
+/** Records read per tick of an audit or a copy, about 10 ms of work. */
+const ROWS_A_TICK = 1_000;
+/** Limits for one page of a scrub, about 2 ms of work. */
+const SCRUB_ROWS = 200;
+const SCRUB_BYTES = 256 * 1024;
+/**
+ * A scrub skips its turn if there were more changes since its last page. Sorting many new keys takes tens of
+ * milliseconds.
+ */
+const SCRUB_CHANGES_MAX = 1_000;
+/** A scrub still reads a page once in this many turns. */
+const SCRUB_WAITS_MAX = 10;
+/** The maximum number of corrupt records that are tracked and logged individually. */
+const CORRUPT_MAX = 1_000;
+const BUCKETS = PATH_BUCKETS;
+/** Bytes of copied records in one message. */
+const COPY_BYTES = 48 * 1024;
+
+/** A scan of all records, followed by a scan of the dot index. */
+interface Pass {
+  /** The sum covers all paths before this one. */
+  at: Path;
+  /** The last dot checked in the index scan. */
+  after: Dot | undefined;
+  /**
+   * For each wide record, how many more index entries may refer to it. Counting them avoids reading the record for each.
+   * Infinity if the record has changed since it was read.
+   */
+  readonly wide: Map<Path, number>;
+  readonly sum: Fingerprint;
+  /** Per-bucket sums for an audit. Null for a scrub. */
+  readonly buckets: readonly Fingerprint[] | null;
+}
+
+interface PeerSums {
+  /** Null until the peer has sent its sums. */
+  readonly sums: Uint8Array | null;
+  readonly isAnswerWanted: boolean;
+}
+
+interface Copying {
+  readonly link: Link;
+  readonly buckets: ReadonlySet<number>;
+  at: Path;
+}
+
+/** The checks for corrupt pages that a store with a data file offers (src/platform/storage/contract.ts). */
+export interface DataFile {
+  /** Throws if data that seems missing may only be unreadable. */
+  readonly refuseDamaged?: () => void;
+  /** Calls `read`, and checks each page before `read` reaches it. */
+  withPageChecks?(read: () => void): void;
+}
+
+export class Guard {
+  readonly #core: Core;
+  readonly #hash: (bytes: Uint8Array) => Uint8Array;
+  readonly #running: () => Fingerprint;
+  readonly #lost: (isRepair: boolean) => void;
+  readonly #senderOf: (link: Link) => Sender;
+  readonly #file: DataFile;
+  #pass: Pass | null = null;
+  #scrubMs: number;
+  /** Changes since the scrub last read a page or skipped a turn. */
+  #changeCount = 0;
+  #scrubWaits = 0;
+  /** The paths of records found to be corrupt. */
+  readonly #corrupt = new Set<Path>();
+  /** The links that get the bucket sums when the audit ends, with any sums that they have sent. */
+  readonly #peers = new Map<Link, PeerSums>();
+  readonly #copying: Copying[] = [];
+
+  /**
+   * `lost` is called when this store has lost events. Its argument `isRepair` is true if an operator requested the
+   * repair.
+   */
+  constructor(
+    core: Core,
+    hash: (bytes: Uint8Array) => Uint8Array,
+    running: () => Fingerprint,
+    lost: (isRepair: boolean) => void,
+    senderOf: (link: Link) => Sender,
+    file: DataFile,
+    nowMs: number,
+  ) {
+    this.#core = core;
+    this.#hash = hash;
+    this.#running = running;
+    this.#lost = lost;
+    this.#senderOf = senderOf;
+    this.#file = file;
+    this.#scrubMs = nowMs;
+  }
+
+  /** Whether an audit or a copy is in progress. A scrub does not count. */
+  get isBusy(): boolean {
+    return (this.#pass !== null && this.#pass.buckets !== null) || this.#copying.length > 0;
+  }
+
+  /** The monotonic time at which `tick` has something to do. */
+  nextMs({ monoMs }: Now): number {
+    return this.isBusy || this.#canHeal() ? monoMs : this.#scrubMs;
+  }
+
+  /** Starts an audit. Called when a peer has an equal clock but a different fingerprint. */
+  alarm(link: Link): void {
+    if (this.#core.role === 'leaf' || this.#peers.has(link)) return;
+    this.#core.count('guard: alarm');
+    this.#core.log('error', 'equal clocks but different fingerprints; checking for lost events', {
+      node: link.info?.node,
+    });
+    this.#begin(link, { sums: null, isAnswerWanted: true });
+  }
+
+  /** Handles the bucket sums of a peer that has passed its own audit. */
+  buckets(link: Link, sums: Uint8Array, isAnswer: boolean): void {
+    this.#begin(link, { sums, isAnswerWanted: !isAnswer });
+  }
+
+  closed(link: Link): void {
+    if (this.#core.role === 'leaf') return;
+    this.#peers.delete(link);
+    for (let i = this.#copying.length - 1; i >= 0; i--) if (this.#copying[i]?.link === link) this.#copying.splice(i, 1);
+  }
+
+  /** Starts an audit in place of any scrub, which may have read a record before it became corrupt. */
+  #begin(link: Link, peer: PeerSums): void {
+    // Only members compare fingerprints.
+    if (this.#core.role === 'leaf') return;
+    this.#peers.set(link, peer);
+    if ((this.#pass?.buckets ?? null) !== null) return;
+    this.#pass = this.#newPass(Array.from({ length: BUCKETS }, () => new Fingerprint(this.#hash)));
+  }
+
+  #newPass(buckets: readonly Fingerprint[] | null): Pass {
+    return { at: '', after: undefined, wide: new Map(), sum: new Fingerprint(this.#hash), buckets };
+  }
+
+  /** Called when a change to the record at `path` has changed the running sum by `difference`. */
+  changed(path: Path, difference: Fingerprint): void {
+    this.#changeCount++;
+    const pass = this.#pass;
+    if (pass === null || path >= pass.at) return;
+    if (pass.wide.has(path)) pass.wide.set(path, Number.POSITIVE_INFINITY);
+    pass.sum.add(difference);
+    pass.buckets?.[this.#bucketOf(path)]?.add(difference);
+  }
+
+  #bucketOf(path: Path): number {
+    return bucketOf(path, this.#hash);
+  }
+
+  /** Advances the work in progress by one page. */
+  tick({ monoMs }: Now): void {
+    if (this.heal()) return;
+    const isTime = monoMs >= this.#scrubMs;
+    if (isTime) this.#scrubMs = monoMs + this.#core.pace.scrubMs;
+    const isScrubDue = isTime && !this.#putOffScrub();
+    if (isScrubDue) this.#pass ??= this.#newPass(null);
+    const pass = this.#pass;
+    if (pass !== null && (isScrubDue || pass.buckets !== null)) this.#step(pass);
+    if (this.#core.role === 'leaf') return;
+    const copying = this.#copying[0];
+    if (copying !== undefined && this.#senderOf(copying.link).hasRoom) this.#copySome(copying);
+  }
+
+  /** Reads the next page of a scrub that has no timer. Returns true when the pass has ended. */
+  scrub(): boolean {
+    this.#step((this.#pass ??= this.#newPass(null)));
+    return this.#pass === null;
+  }
+
+  /** ⚑ damage-first: a pass reads what nothing else has read for a long time, so it meets a corrupt page first. */
+  #step(pass: Pass): void {
+    if (this.#file.withPageChecks === undefined) this.#readSome(pass);
+    else this.#file.withPageChecks(() => this.#readSome(pass));
+  }
+
+  /** Returns true if the scrub should skip this turn to avoid slowing down writes. */
+  #putOffScrub(): boolean {
+    const isMuchWritten = this.#changeCount > SCRUB_CHANGES_MAX;
+    this.#changeCount = 0;
+    this.#scrubWaits = isMuchWritten ? (this.#scrubWaits + 1) % SCRUB_WAITS_MAX : 0;
+    return this.#scrubWaits > 0;
+  }
+
+  #readSome(pass: Pass): void {
+    const isScrub = pass.buckets === null;
+    const rowsMax = isScrub ? SCRUB_ROWS : ROWS_A_TICK;
+    if (pass.at < PATHS_END) return this.#readRows(pass, rowsMax, isScrub ? SCRUB_BYTES : Number.POSITIVE_INFINITY);
+    const page = this.#core.engine.indexed(rowsMax, pass.after);
+    for (const held of page) this.#checkIndexed(pass, held);
+    pass.after = page.at(-1);
+    if (page.length < rowsMax) this.#finish(pass);
+  }
+
+  /** Throws `RecordDamaged` if the record lacks the dot. */
+  #checkIndexed({ wide }: Pass, held: HeldDot): void {
+    const left = wide.get(held.path);
+    if (left === undefined) {
+      if (isWide(this.#core.engine.rowOf(held))) wide.set(held.path, Number.POSITIVE_INFINITY);
+      return;
+    }
+    wide.set(held.path, left - 1);
+    // Each dot of the record was found in the index, so a further entry is for a dot that the record has lost.
+    if (left === 0) this.corrupt(held.path);
+  }
+
+  #readRows(pass: Pass, rowsMax: number, bytesMax: number): void {
+    const { engine } = this.#core;
+    let count = 0;
+    let bytes = 0;
+    let areIndexed = true;
+    let isPageFull = false;
+    for (const [path, row] of engine.storedRows(pass.at, PATHS_END)) {
+      isPageFull = ++count > rowsMax || bytes > bytesMax || !areIndexed;
+      if (isPageFull) break;
+      pass.at = `${path}\x00`;
+      if (row === null) {
+        this.corrupt(path);
+        continue;
+      }
+      pass.sum.addRow(path, row);
+      pass.buckets?.[this.#bucketOf(path)]?.addRow(path, row);
+      bytes += bytesOf(row);
+      if (isWide(row)) pass.wide.set(path, row.entries.length);
+      areIndexed = row.entries.every((entry) => engine.isIndexed(path, entry));
+    }
+    if (!areIndexed) return this.#recover();
+    if (isPageFull) return;
+    pass.at = PATHS_END;
+    // The sum cannot match while records are corrupt, and their recovery is waiting for a peer.
+    if (this.#corrupt.size > 0) this.#pass = null;
+    else if (!pass.sum.equals(this.#running().bytes())) this.#recover();
+  }
+
+  #finish({ buckets }: Pass): void {
+    this.#pass = null;
+    this.#core.count('scrub: all records read');
+    if (this.#core.role === 'member' && buckets !== null) this.#compare(buckets);
+  }
+
+  // ---------------------------------------------------------------- lost events
+
+  /** Reports that the record at `path` is unreadable or is not where the index says. */
+  corrupt(path: Path): void {
+    if (this.#corrupt.has(path) || this.#corrupt.size >= CORRUPT_MAX) return;
+    this.#corrupt.add(path);
+    this.#core.space?.demand();
+    this.#core.count('guard: record damaged');
+    this.#core.log('error', 'corrupt record; it will be fetched from the next connected peer', {
+      path,
+    });
+  }
+
+  /**
+   * Starts recovery of corrupt records if a peer is connected, and returns true if it did. A corrupt system record
+   * needs no peer, because the node can rewrite its own.
+   */
+  heal(): boolean {
+    if (!this.#canHeal()) return false;
+    this.#recover();
+    return true;
+  }
+
+  /**
+   * Starts recovery at an operator's request. Returns false and does nothing if no member is connected to resend the
+   * lost data.
+   */
+  repair(): boolean {
+    const isMet = [...this.#core.links.values()].some((link) => link.isReady && link.info?.role === 'member');
+    if (isMet) this.#recover(true);
+    return isMet;
+  }
+
+  #canHeal(): boolean {
+    if (this.#corrupt.size === 0) return false;
+    for (const link of this.#core.links.values()) if (link.isReady) return true;
+    for (const path of this.#corrupt) if (path.startsWith(SYSTEM)) return true;
+    return false;
+  }
+
+  #recover(isRepair = false): void {
+    this.#pass = null;
+    this.#peers.clear();
+    this.#corrupt.clear();
+    this.#core.count('guard: events lost here');
+    this.#core.log('error', 'this store lost events; fetching them from peers', {});
+    this.#lost(isRepair);
+  }
+
+  // ---------------------------------------------------------------- comparing with a peer
+
+  #compare(buckets: readonly Fingerprint[]): void {
+    const sums = new Uint8Array(BUCKETS * FINGERPRINT_BYTES);
+    buckets.forEach((bucket, i) => sums.set(bucket.bytes(), i * FINGERPRINT_BYTES));
+    const { shard } = this.#core.engine;
+    for (const [link, { sums: theirs, isAnswerWanted }] of this.#peers) {
+      if (!link.isReady) continue;
+      if (isAnswerWanted) link.say({ type: 'buckets', shard, sums, isAnswer: theirs !== null }, this.#core.batch());
+      // The comparison runs again when the peer's sums arrive.
+      if (theirs === null) continue;
+      const differing = buckets.flatMap((bucket, i) =>
+        bucket.equals(theirs.subarray(i * FINGERPRINT_BYTES, (i + 1) * FINGERPRINT_BYTES)) ? [] : [i],
+      );
+      if (differing.length > 0) this.#copying.push({ link, buckets: new Set(differing), at: '' });
+    }
+    this.#peers.clear();
+  }
+
+  #copySome(copying: Copying): void {
+    const { engine } = this.#core;
+    const records: SentRecord[] = [];
+    let count = 0;
+    let bytes = 0;
+    for (const [path, row] of engine.rows(copying.at, PATHS_END)) {
+      if (++count > ROWS_A_TICK || bytes > COPY_BYTES) break;
+      copying.at = `${path}\x00`;
+      if (!copying.buckets.has(this.#bucketOf(path)) || !copying.link.wants(path)) continue;
+      records.push({ path, entries: row.entries, causalContext: null });
+      bytes += path.length + bytesOf(row);
+    }
+    if (records.length > 0) this.#senderOf(copying.link).copy(records);
+    if (count <= ROWS_A_TICK && bytes <= COPY_BYTES) this.#copying.shift();
+  }
+}
+
+const bytesOf = ({ entries }: Row): number => entries.reduce((sum, { body }) => sum + body.length + 32, 0);

@@ -1,0 +1,335 @@
+/**
+ * The components of one replica, and how they are wired to each other.
+ *
+ * The fields are created from top to bottom. A component gets earlier ones as values, and later ones through closures.
+ * What a component reports to several others goes through `ComponentEvents` (events.ts).
+ */
+import { toByteString } from '../../../crdts/bytes.ts';
+import type { Dot } from '../../../crdts/dot.ts';
+import { type Edit, Engine, type EngineObserver } from '../../../crdts/engine.ts';
+import type { Path } from '../../../crdts/path.ts';
+import { DETECTOR_PRESETS } from '../cluster/detector.ts';
+import { prefixesOf } from '../cluster/grants.ts';
+import { Identity } from '../cluster/identity.ts';
+import { Journal } from '../inspect/journal.ts';
+import type { Hello } from '../protocol/messages.ts';
+import type { Effect, Now, Pace } from '../protocol/terms.ts';
+import { Requests } from '../quorum/requests.ts';
+import { ClockBases } from '../sync/clock-bases.ts';
+import type { Core } from '../sync/core.ts';
+import { Forwarding } from '../sync/forwarding.ts';
+import type { Holders, SpaceRules } from '../sync/holders.ts';
+import type { Link, LinkParts } from '../sync/link.ts';
+import { Parts } from '../sync/parts.ts';
+import type { PeerClock } from '../sync/peer-clock.ts';
+import { Presence } from '../sync/presence.ts';
+import type { Intake } from '../sync/receiver.ts';
+import { ReplicationBacklog } from '../sync/replication-backlog.ts';
+import { Tombstones } from '../sync/tombstones.ts';
+import { History, HISTORY_BYTES_MAX } from '../sync/upload/history.ts';
+import { allMembers } from './all-members.ts';
+import { Batches, WatchedStore } from './batches.ts';
+import { Comparing } from './comparing.ts';
+import { Contents } from './contents.ts';
+import type { ReplicaOptions } from './contract.ts';
+import { Counts } from './counts.ts';
+import { DocumentRescue } from './document-rescue.ts';
+import { Expiry } from './expiry.ts';
+import { Heartbeats } from './heartbeats.ts';
+import { Holding } from './holding.ts';
+import { ClusterState } from './joining.ts';
+import { Leaves } from './leaves.ts';
+import { LinkTimers } from './link-timers.ts';
+import { Links } from './links.ts';
+import { Liveness } from './liveness.ts';
+import { Meeting } from './meeting.ts';
+import { OwnEvents } from './own-events.ts';
+import type { Peer } from './peer.ts';
+import { Reach } from './reach.ts';
+import { Removals } from './removals.ts';
+import type { RoleHooks } from './role.ts';
+import { Roster } from './roster.ts';
+import type { SpaceHooks } from './space-hooks.ts';
+import { Status } from './status.ts';
+import { Writing } from './writing.ts';
+
+const PACE: Pace = {
+  roundDelayMs: 150,
+  checkMs: 5_000,
+  silenceMs: 15_000,
+  sweepMs: 1_000,
+  expiryGraceMs: 60_000,
+  scrubMs: 1_000,
+};
+
+export interface ComponentEvents extends Required<EngineObserver> {
+  /** Where the receivers of all links report incoming records. */
+  readonly intake: Intake;
+  /** An event was written here. */
+  written(path: Path, dot: Dot): void;
+  /** The holders or this node's id have changed. */
+  tableChanged(): void;
+  /** The peer is identified and the link is accepted. */
+  met(link: Link, hello: Hello): void;
+  /** The peer's clock is known. */
+  compared(link: Link): void;
+  /** Both sides know each other's clocks. */
+  ready(link: Link): void;
+  /** Closes the link because handling its message threw `error`. */
+  refuse(link: Link, error: unknown): void;
+  /** Either side has closed the link. Calling it twice is safe. */
+  closed(link: Link): void;
+}
+
+/** Field initialisers run before their own class's constructor, so what they read is set in a base class. */
+class Inputs {
+  readonly options: ReplicaOptions;
+  readonly events: ComponentEvents;
+
+  constructor(options: ReplicaOptions, eventsOf: (components: Components) => ComponentEvents) {
+    this.options = options;
+    this.events = eventsOf(this as Inputs as Components);
+  }
+}
+
+export class Components extends Inputs {
+  /** The time that the caller passed in last. */
+  now: Now = this.options.now;
+  /** The links hold on to this array, so it is never replaced. */
+  readonly effects: Effect[] = [];
+  readonly effect = (effect: Effect): unknown => this.effects.push(effect);
+  readonly hangUp = (link: Link, code: string, reason: string): void => this.meeting.hangUp(link, code, reason);
+  readonly touched = (): unknown => (this.batches.isDirty = true);
+  readonly #clockOf = (node: string): PeerClock | undefined => this.tombstones.clockOf(node);
+  readonly #ensureActor = (): void => this.writing.ensureActor();
+  readonly #isRemoving = (): boolean => !this.removals.isIdle;
+  readonly #nonce = toByteString(this.options.randomBytes(8));
+
+  // ---------------------------------------------------------------- shared by all
+
+  readonly batches = new Batches();
+  readonly counts = new Counts();
+  readonly links = new Links();
+  readonly #store = new WatchedStore(this.options.store, this.batches);
+  readonly engine = new Engine(this.#store, this.events);
+  readonly bases = new ClockBases(this.engine);
+  readonly #identityOptions = { ...this.options, granted: prefixesOf(this.options.grant) };
+  readonly identity =
+    this.options.space?.identityOf(this.engine, this.#identityOptions) ??
+    new Identity(this.engine, this.#identityOptions);
+  readonly #spaceRules: SpaceRules | undefined = this.options.space?.rulesOf(this.engine, this.identity, this.links);
+  readonly holders: Holders =
+    this.#spaceRules ??
+    allMembers({
+      identity: this.identity,
+      role: this.options.role,
+      isKnown: () => this.roster.isKnown,
+      isBehind: () => this.cluster.isBehind,
+      isOneOfAll: () => this.cluster.isOneOfAll,
+    });
+  readonly journal = new Journal(this.#store, this.engine.shard, this.options.journal ?? null, this.now.wallMs);
+  readonly core: Core = {
+    bases: this.bases,
+    engine: this.engine,
+    identity: this.identity,
+    holders: this.holders,
+    space: this.#spaceRules,
+    forwarding: new Forwarding(this.identity),
+    role: this.options.role,
+    pace: { ...PACE, ...this.options.pace },
+    detector: this.options.detector ?? DETECTOR_PRESETS.lan,
+    random: this.options.random,
+    links: this.links.all,
+    memberLinks: this.links.members,
+    isOfLinkedLeaf: (actor) => this.links.isOfLeaf(actor),
+    batch: () => this.batches.last,
+    clockOf: this.#clockOf,
+    isSilent: () => this.cluster.isSilent,
+    isHeldHere: (path) => this.reach.holds(path),
+    inPathOrder: (prefixes) => this.roleHooks.inPathOrder(prefixes),
+    assign: (link, dotCount) => this.roleHooks.assign(link, dotCount),
+    packGone: (seen, held) => this.roleHooks.packGone(seen, held),
+    packBases: (link, target) => this.roleHooks.packBases(link, target),
+    count: (name) => this.counts.count(name),
+    log: (level, message, fields = {}) => this.effects.push({ type: 'log', level, message, fields }),
+  };
+
+  // ---------------------------------------------------------------- the data
+
+  readonly #historyBytes = this.options.historyBytes ?? HISTORY_BYTES_MAX;
+  /** Null on a member. */
+  readonly history =
+    this.options.role === 'leaf' && this.#historyBytes > 0 ? new History(this.core, this.#historyBytes) : null;
+  readonly writing: Writing = new Writing({
+    core: this.core,
+    history: this.history,
+    now: () => this.now,
+    takeWriterId: () => this.roleHooks.takeWriterId(),
+    written: (path, dot) => this.events.written(path, dot),
+  });
+  readonly replicationBacklog = new ReplicationBacklog(this.core);
+  readonly holding: Holding = new Holding({
+    core: this.core,
+    history: this.history,
+    replicationBacklog: this.replicationBacklog,
+    hangUp: this.hangUp,
+    ensureActor: this.#ensureActor,
+    declare: () => this.writing.declare(),
+    isRemoving: this.#isRemoving,
+    mayTell: (path) => this.reach.mayTell(path),
+    touched: this.touched,
+  });
+  readonly reach: Reach = new Reach(this.core, this.holding);
+  readonly ownEvents = new OwnEvents({ core: this.core, refuse: (link, error) => this.events.refuse(link, error) });
+  readonly tombstones: Tombstones = new Tombstones(this.core);
+  readonly contents = new Contents(
+    {
+      core: this.core,
+      tombstones: this.tombstones,
+      hash: this.options.hash,
+      senderOf: (link) => (this.links.get(link.id) as Peer).sender,
+      hangUp: this.hangUp,
+      touched: this.touched,
+      file: this.options.store,
+    },
+    // One scrub serves all spaces of a member.
+    this.#spaceRules && this.options.role === 'member' ? Number.POSITIVE_INFINITY : this.now.monoMs,
+  );
+  readonly roleHooks: RoleHooks = this.options.makeRole({
+    core: this.core,
+    contents: this.contents,
+    links: this.links,
+    tombstones: this.tombstones,
+    writing: this.writing,
+    history: this.history,
+    shown: (path, row) => this.removals.notes.shown(path, row),
+    isEphemeral: this.options.isEphemeral ?? false,
+    baseIntervals: this.options.baseIntervals,
+    now: () => this.now,
+    effect: this.effect,
+    hangUp: this.hangUp,
+  });
+  readonly removals: Removals = new Removals({
+    engine: this.engine,
+    apply: (edits) => this.writing.applyWhole(edits),
+    over: (removed) => this.effects.push({ type: 'removed', removed }),
+    sliceRecords: this.options.removalRecords,
+  });
+  readonly expiry = new Expiry(this.core, {
+    turns: this.roleHooks.expiryTurns,
+    // Otherwise expiry could also delete a winning *off*: an edit planned for a record is invalid once its removal
+    // has run.
+    isLeftAlone: (path) => this.removals.notes.isAbout(path),
+    write: (edits) => this.write(edits),
+  });
+  readonly rescue = new DocumentRescue(this.core, {
+    isDeletedHere: (path) => this.removals.notes.isAbout(path),
+    write: (edits) => this.write(edits),
+  });
+
+  // ---------------------------------------------------------------- the other nodes
+
+  readonly roster: Roster = new Roster(this.core);
+  readonly cluster: ClusterState = new ClusterState({
+    core: this.core,
+    roster: this.roster,
+    ensureActor: this.#ensureActor,
+    apply: (edit) => this.writing.apply(edit),
+    isRemoving: this.#isRemoving,
+    hangUp: this.hangUp,
+    effect: this.effect,
+  });
+  readonly leaves: Leaves = new Leaves(this);
+  readonly liveness = new Liveness({
+    core: this.core,
+    roleHooks: this.roleHooks,
+    options: this.core.detector,
+    clockOf: this.#clockOf,
+    owedTo: (clock) => this.replicationBacklog.owedTo(clock),
+    hangUp: this.hangUp,
+    effect: this.effect,
+  });
+  readonly requests = new Requests({
+    core: this.core,
+    clockOf: this.#clockOf,
+    isTrusted: (node) => this.liveness.isTrusted(node, this.now),
+    effect: this.effect,
+  });
+
+  // ---------------------------------------------------------------- the links
+
+  readonly linkParts: LinkParts = {
+    clock: this.engine.clock,
+    role: this.options.role,
+    effects: this.effects,
+    backlog: { queued: 0, asked: 0 },
+    heartbeatMs: 1_000 * this.core.detector.heartbeatS,
+    mayTell: (path) => this.reach.mayTell(path),
+  };
+  /** Messages that are arriving in parts. */
+  readonly messageParts = new Parts();
+  readonly presence = new Presence(this.core, this.effect, (path) => this.links.at(path));
+  readonly heartbeats = new Heartbeats({
+    core: this.core,
+    suspects: () => this.liveness.suspects,
+    isWaiting: () => this.requests.size > 0,
+  });
+  readonly comparing = new Comparing({
+    core: this.core,
+    reach: this.reach,
+    compared: (link) => this.events.compared(link),
+    asked: (link) => this.events.ready(link),
+    hangUp: this.hangUp,
+  });
+  readonly meeting: Meeting = new Meeting({
+    core: this.core,
+    comparing: this.comparing,
+    cluster: this.cluster,
+    leaves: this.leaves,
+    links: this.links,
+    reach: this.reach,
+    liveness: this.liveness,
+    name: this.options.name,
+    nonce: this.#nonce,
+    judges: (link) => this.roleHooks.rules?.applyTo(link.proven?.grant ?? null) === true,
+    effect: this.effect,
+    met: (link, hello) => this.events.met(link, hello),
+    parted: (link) => this.events.closed(link),
+  });
+  readonly linkTimers: LinkTimers = new LinkTimers(this);
+
+  // ---------------------------------------------------------------- reports
+
+  readonly status = new Status({
+    core: this.core,
+    name: this.options.name,
+    hash: this.options.hash,
+    contents: this.contents,
+    counts: this.counts,
+    replicationBacklog: this.replicationBacklog,
+    tombstones: this.tombstones,
+    journal: this.journal,
+    ownEvents: this.ownEvents,
+    removalNotes: this.removals.notes,
+    requests: this.requests,
+    liveness: this.liveness,
+    wallClock: this.roleHooks.wallClock,
+  });
+
+  /** Undefined in the default space. Set last, because a space drives the whole replica. */
+  space: SpaceHooks | undefined;
+
+  /** Records the time that the caller passed in. All components use it until the next call. */
+  enter(now: Now): this {
+    this.now = now;
+    this.roleHooks.wallClock?.note(now);
+    return this;
+  }
+
+  /** Applies edits like a user's write. */
+  write(edits: readonly Edit[]): Dot[] {
+    const paths = edits.map(({ path }) => path);
+    this.reach.check(paths);
+    return this.writing.applyWhole(edits, () => this.removals.settle(paths));
+  }
+}

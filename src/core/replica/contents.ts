@@ -1,0 +1,229 @@
+/**
+ * Checks that replicas with equal clocks have equal contents, and starts a repair if they do not. Contents are compared
+ * by *fingerprint*: a sum of hashes over all dots that currently hold a value.
+ *
+ *     a record changes     → the fingerprint is updated
+ *     periodically         → each idle link carries a check: the hash of the sender's clock, and its fingerprint
+ *     the hashes differ    → if the clocks were thought equal, the nodes reconnect and compare clocks again
+ *     fingerprints differ  → one side has lost events, so the consistency guard raises an alarm (src/core/repair/guard.ts)
+ *     this node lost events → the stored and the recomputed fingerprint differ by the hashes of the lost events
+ *                             (src/core/repair/record-repair.ts)
+ *
+ * Equal clocks imply equal contents only under three conditions, so fingerprints are compared only when all three hold.
+ * Both nodes are members. No anti-entropy round is running. And this node is not waiting for events that it knows of only
+ * from the causal context of a record.
+ *
+ * The fingerprint is stored with every batch that changes it. After a restart it therefore describes what was written,
+ * even if the disk has corrupted the records.
+ */
+import { hashBytes, isHashOf } from '../../../crdts/hashed-clock.ts';
+import type { Path } from '../../../crdts/path.ts';
+import type { Row, SentRecord } from '../../../crdts/record.ts';
+import type { Key } from '../../../crdts/store.ts';
+import { Fingerprint } from '../repair/fingerprint.ts';
+import { type DataFile, Guard } from '../repair/guard.ts';
+import { RecordRepair } from '../repair/record-repair.ts';
+import { corruptionOf } from '../inspect/corruption.ts';
+import type { Check } from '../protocol/messages.ts';
+import { type Core, jittered, type Now } from '../sync/core.ts';
+import type { Tombstones } from '../sync/tombstones.ts';
+import type { Link } from '../sync/link.ts';
+import type { Sender } from '../sync/sender.ts';
+import { isLeaf } from './leaves.ts';
+import type { Peer } from './peer.ts';
+import { causalContextToCome } from './seen.ts';
+
+export const RECOVERING = ['Recovering', 'This replica lost events and is resyncing.'] as const;
+
+/** A resting link is checked this many times less often. */
+const RESTING_CHECKS = 20;
+
+export interface ContentsParts {
+  readonly core: Core;
+  readonly tombstones: Tombstones;
+  readonly hash: (bytes: Uint8Array) => Uint8Array;
+  readonly senderOf: (link: Link) => Sender;
+  readonly hangUp: (link: Link, code: string, reason: string) => void;
+  /** Signals that `save` has work although no record was written. */
+  readonly touched: () => void;
+  readonly file: DataFile;
+}
+
+export class Contents {
+  readonly guard: Guard;
+  readonly #parts: ContentsParts;
+  readonly #core: Core;
+  #fingerprint: Fingerprint;
+  /** Scratch value for the effect of one change, reused for all changes. */
+  readonly #difference: Fingerprint;
+  #isChanged = false;
+  /** Null if no repair is pending. */
+  #recordRepair: RecordRepair | null;
+  #isOwedStored: boolean;
+
+  constructor(parts: ContentsParts, nowMs: number) {
+    this.#parts = parts;
+    this.#core = parts.core;
+    const { engine } = parts.core;
+    this.#fingerprint = new Fingerprint(parts.hash, engine.store.get(this.#key));
+    this.#difference = new Fingerprint(parts.hash);
+    const owed = engine.store.get(this.#owedKey);
+    this.#recordRepair = owed === undefined ? null : RecordRepair.restored(engine, parts.hash, owed);
+    this.#isOwedStored = owed !== undefined;
+    this.guard = new Guard(
+      parts.core,
+      parts.hash,
+      () => this.#fingerprint,
+      (isRepair) => this.#onLost(isRepair),
+      parts.senderOf,
+      parts.file,
+      nowMs,
+    );
+  }
+
+  /** 16 bytes. */
+  get fingerprint(): Uint8Array {
+    return this.#fingerprint.bytes();
+  }
+
+  // ---------------------------------------------------------------- the running sum
+
+  get #key(): Key {
+    const { shard } = this.#core.engine;
+    return `k${String.fromCharCode(shard >> 8, shard & 0xff)}`;
+  }
+
+  /** Key of the fingerprint's deficit, which is stored until a corrupt value is repaired. */
+  get #owedKey(): Key {
+    return `${this.#key}o`;
+  }
+
+  /** Call after every change to a record. */
+  changed(path: Path, before: Row, after: Row): void {
+    this.#difference.clear();
+    this.#difference.change(path, before, after);
+    this.#fingerprint.add(this.#difference);
+    this.#isChanged = true;
+    this.guard.changed(path, this.#difference);
+    this.#recordRepair?.changed(path, before, after);
+  }
+
+  /** Stores what has changed since the last batch was closed. */
+  save(): void {
+    if (!this.#isChanged) return;
+    const { store } = this.#core.engine;
+    store.put(this.#key, this.#fingerprint.bytes());
+    this.#isChanged = false;
+    if (this.#recordRepair !== null) store.put(this.#owedKey, this.#recordRepair.bytes());
+    else if (this.#isOwedStored) store.delete(this.#owedKey);
+    this.#isOwedStored = this.#recordRepair !== null;
+  }
+
+  // ---------------------------------------------------------------- comparing
+
+  /** Sends a `check` on a ready link when one is due. */
+  tick({ link, sender, receiver }: Peer, { monoMs }: Now): void {
+    const { pace, random } = this.#core;
+    if (monoMs < link.checkMs) return;
+    link.checkMs = monoMs + jittered(pace.checkMs, 0.2, random) * (link.heartbeat.isResting ? RESTING_CHECKS : 1);
+    if (link.unadvertised.isEmpty && sender.isIdle && link.queue.isEmpty) this.sayCheck(link, receiver.hasRound);
+  }
+
+  sayCheck(link: Link, hasRound: boolean): void {
+    const { engine, role } = this.#core;
+    const isWhole = role === 'member' && link.info?.role === 'member';
+    const isComparable = isWhole && this.#isComparable && !hasRound && !this.guard.isBusy;
+    const check: Check = {
+      type: 'check',
+      shard: engine.shard,
+      clockHash: hashBytes(engine.clock),
+      fingerprint: isComparable ? this.fingerprint : new Uint8Array(0),
+    };
+    link.say(check, this.#core.batch());
+  }
+
+  /** Handles a peer's `check`. */
+  checked({ link, sender, receiver }: Peer, check: Check): void {
+    // The peer sends it only after advertising its whole clock. If the clocks appear equal, the hashes must match.
+    if (!link.isReady || link.parking?.isCurrent(link) === false || !link.peer.isEqual) return;
+    if (!isHashOf(check.clockHash, this.#core.engine.clock)) {
+      this.#core.count('check: clocks differ');
+      return this.#parts.hangUp(link, 'ClocksDiffer', 'The clocks differ unexpectedly. Comparing again.');
+    }
+    const isComparable =
+      this.#core.role === 'member' &&
+      check.fingerprint.length > 0 &&
+      !isLeaf(link) &&
+      this.#isComparable &&
+      !sender.hasRound &&
+      !receiver.hasRound &&
+      !this.guard.isBusy;
+    if (!isComparable) return;
+    if (!this.#fingerprint.equals(check.fingerprint)) this.guard.alarm(link);
+    // The contents match a healthy peer's, so the old sum was wrong and no value needs repair.
+    else this.#endRecordRepair();
+  }
+
+  get #isComparable(): boolean {
+    return causalContextToCome(this.#core, this.#parts.tombstones).isEmpty;
+  }
+
+  closed(link: Link): void {
+    this.guard.closed(link);
+    this.#recordRepair?.closed(link);
+  }
+
+  // ---------------------------------------------------------------- lost events
+
+  #onLost(isRepair: boolean): void {
+    const { engine, holders, identity, links, role } = this.#core;
+    const { hash, touched, hangUp, file } = this.#parts;
+    // ⚑ damage-first: unreadable data is not lost yet, but the steps below would lose it.
+    file.refuseDamaged?.();
+    const sum = new Fingerprint(hash);
+    const owed = this.#fingerprint;
+    const known = engine.clock.clone();
+    // A member finds what the dot index does not show by comparing contents with another member.
+    const canCompare = role === 'member' && holders.listed().size > 1;
+    // Only an explicit repair also drops records that fail validation. A newer version may have written valid ones.
+    engine.shrinkToHeld(
+      (path, row) => sum.addRow(path, row),
+      isRepair ? (path, row) => corruptionOf(engine, path, row) !== null : undefined,
+      (lost) => !lost.isEmpty || canCompare || sum.equals(owed.bytes()),
+    );
+    identity.forget();
+    owed.subtract(sum);
+    // Carry over an unfinished earlier repair, because the fingerprint has excluded its deficit since then.
+    if (this.#recordRepair !== null) {
+      owed.add(this.#recordRepair.owed);
+      known.addAll(this.#recordRepair.known);
+    }
+    this.#recordRepair = owed.isZero ? null : new RecordRepair(engine, hash, owed, known);
+    this.#fingerprint = sum;
+    this.#isChanged = true;
+    touched();
+    for (const link of [...links.values()]) hangUp(link, ...RECOVERING);
+  }
+
+  /** Handles records from a peer whose clock is equal but whose contents differ. */
+  copied(link: Link, records: readonly SentRecord[]): void {
+    const recordRepair = this.#recordRepair;
+    if (this.#core.role === 'leaf' || recordRepair === null) return;
+    const repairedCount = recordRepair.offered(link, records);
+    for (let i = 0; i < repairedCount; i++) this.#core.count('guard: values mended');
+    if (recordRepair.isDone) this.#endRecordRepair();
+  }
+
+  /** Whether a stored value appears to be corrupt and no peer has supplied the original yet. */
+  get isDoubtful(): boolean {
+    if (this.#recordRepair?.isDone === true) this.#endRecordRepair();
+    return this.#recordRepair !== null;
+  }
+
+  #endRecordRepair(): void {
+    if (this.#recordRepair === null) return;
+    this.#recordRepair = null;
+    this.#isChanged = true;
+    this.#parts.touched();
+  }
+}

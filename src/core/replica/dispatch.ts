@@ -1,0 +1,150 @@
+/**
+ * Takes the bytes of one message to the component that handles it.
+ *
+ *     bytes → decoded → parts are reassembled → the sequence number is checked → the handler for its type
+ *
+ * An error in any of these steps closes the link, and affects nothing else.
+ */
+import { Clock } from '../../../crdts/clock.ts';
+import { HearsayError } from '../../../crdts/error.ts';
+import { decodeFrame, type Frame } from '../protocol/codec.ts';
+import type { Message } from '../protocol/messages.ts';
+import type { Now } from '../protocol/terms.ts';
+import { unreachable } from '../protocol/unreachable.ts';
+import { readClock } from '../sync/leaf-clocks.ts';
+import type { Receiver } from '../sync/receiver.ts';
+import { decodeClock } from '../sync/wire-clock.ts';
+import type { Components } from './components.ts';
+import { checkIsMember } from './leaves.ts';
+import type { Peer } from './peer.ts';
+import { TABLE_REQUEST } from './roster.ts';
+
+/** Never throws. Returns false for a parked leaf's routine heartbeat or check, which has changed nothing. */
+export function dispatch(parts: Components, peer: Peer, bytes: Uint8Array, now: Now): boolean {
+  const { link } = peer;
+  link.heard(bytes.length, now.monoMs);
+  try {
+    const frame = decodeFrame(bytes);
+    takeFrame(parts, peer, frame, bytes.length, now);
+    const isRoutine = frame.message?.type === 'beat' || frame.message?.type === 'check';
+    if (isRoutine && link.parking !== null && parts.effects.length === 0) return false;
+  } catch (error) {
+    parts.events.refuse(link, error);
+  }
+  if (link.state !== 'closed') parts.ownEvents.checkActor(link);
+  parts.liveness.taken(link, now);
+  if (link.info?.role === 'member') parts.requests.heard(link.info.node);
+  parts.links.noteIdentity(link);
+  return true;
+}
+
+function takeFrame(parts: Components, peer: Peer, frame: Frame, byteCount: number, now: Now): void {
+  if (frame.message?.type !== 'part') return takeWhole(parts, peer, frame, now);
+  checkNumber(peer, frame.number);
+  parts.liveness.heard(peer.link, now);
+  const whole = parts.messageParts.take(peer.link, frame.message, byteCount, now.monoMs);
+  if (whole !== null) takeWhole(parts, peer, decodeFrame(whole), now);
+}
+
+function checkNumber(peer: Peer, number: number): void {
+  if (!peer.link.isNext(number)) throw new HearsayError('MessageLost', 'A message was lost or repeated on this link.');
+}
+
+function takeWhole(parts: Components, peer: Peer, { number, message }: Frame, now: Now): void {
+  const { link, sender } = peer;
+  checkNumber(peer, number);
+  if (message?.type !== 'beat') parts.liveness.heard(link, now);
+  if (message === null) return parts.counts.count('ignored: unknown type of message');
+  if (link.state === 'hello' && message.type !== 'hello' && message.type !== 'bye')
+    throw new HearsayError('HelloExpected', 'The first message must be a hello.');
+  parts.links.parking?.heard(link, message, now.monoMs);
+  if ('told' in message) sender.advertised(parts.comparing.told(link, message.told), now.monoMs);
+  handle(parts, peer, message, number, now);
+}
+
+function handle(parts: Components, peer: Peer, message: Message, number: number, now: Now): void {
+  const { link, sender } = peer;
+  switch (message.type) {
+    case 'hello':
+      return parts.meeting.greeted(link, message, now);
+    case 'ask':
+      return parts.comparing.asked(link, message);
+    case 'entries':
+      return parts.comparing.answered(link, message);
+    case 'told':
+      return;
+    case 'copies':
+      checkIsMember(link);
+      return takeData(parts, peer, message, number);
+    case 'alive':
+      if (message.gone !== undefined) checkIsMember(link);
+      return takeData(parts, peer, message, number);
+    case 'alive-range':
+      parts.requests.aliveListed();
+      return takeData(parts, peer, message, number);
+    case 'records':
+    case 'upload':
+    case 'begin':
+    case 'complete':
+      return takeData(parts, peer, message, number);
+    case 'ack':
+      peer.traces?.acknowledged();
+      return sender.acknowledged(message.upTo, message.refused, now);
+    case 'arrived':
+      return sender.arrived(message.upTo);
+    case 'named':
+      return sender.named(readClock(link, message.dots));
+    case 'refusal':
+      checkIsMember(link);
+      (link.refusalDots ??= new Clock()).addAll(decodeClock(message.dots));
+      return parts.roleHooks.refusals?.heard(link);
+    case 'check':
+      return parts.contents.checked(peer, message);
+    case 'heard':
+      checkIsMember(link);
+      return parts.tombstones.marks.onHeard(link, message.heard);
+    case 'stable':
+      checkIsMember(link);
+      parts.tombstones.onStable(link, message.dots);
+      return parts.holding.withholding.stable(link, decodeClock(message.dots));
+    case 'fetch':
+      if (!link.isReady) throw new HearsayError('AskExpected', 'A request arrived before clocks were compared.');
+      parts.roleHooks.handle(peer, message, now);
+      return sender.answers?.add(message);
+    case 'fetched':
+      if (link.info?.role !== 'member') return;
+      if (message.request === TABLE_REQUEST) return parts.roster.answered(link);
+      parts.roleHooks.handle(peer, message, now);
+      return parts.requests.fetched(link, message.request, parts.batches.durable, now);
+    case 'ask-stable':
+    case 'buckets':
+    case 'linked':
+    case 'seat':
+    case 'seat-left':
+    case 'trace':
+      return parts.roleHooks.handle(peer, message, now);
+    case 'beat':
+      if (!link.hasHeardAll(message.sent)) throw new HearsayError('MessageLost', 'A message was lost on this link.');
+      link.heardTime(message.wallMs, now);
+      parts.heartbeats.heard(peer, message, now);
+      return parts.liveness.heartbeat(link, message.suspects, now);
+    case 'presence':
+      return parts.presence.heard(link, message, now);
+    case 'part-ack':
+      return link.queue.partArrived(link.heardMs);
+    case 'bye':
+      return parts.meeting.dismissed(link, message.code, message.reason);
+    case 'part':
+      throw new HearsayError('Malformed', 'Message parts cannot be nested.');
+    default:
+      return unreachable(message);
+  }
+}
+
+type DataMessage = Parameters<Receiver['take']>[0];
+
+function takeData({ rescue }: Components, { link, receiver }: Peer, message: DataMessage, number: number): void {
+  if (link.state !== 'ready') throw new HearsayError('AskExpected', 'Data arrived before clocks were compared.');
+  rescue.around(link, () => receiver.take(message, number));
+  if (message.type === 'complete') rescue.sweep();
+}

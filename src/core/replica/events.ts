@@ -1,0 +1,209 @@
+/**
+ * Passes what happens inside a replica on to the components that need to know, in a fixed order.
+ *
+ *     a record changes → contents.ts, the journal, the membership table, links.ts, the change feed
+ *     a dot is learned → links.ts: each link's view of the peer's clock
+ *     a link advances  → met → compared → ready → caught up → closed
+ *     records arrive   → forwarding, and the timestamps of later writes
+ */
+import { type Clock, dotCountOf } from '../../../crdts/clock.ts';
+import type { Actor, Dot } from '../../../crdts/dot.ts';
+import { isCorruptionError } from '../../../crdts/engine.ts';
+import { HearsayError } from '../../../crdts/error.ts';
+import { type Path, SYSTEM } from '../../../crdts/path.ts';
+import type { Row, SentRecord } from '../../../crdts/record.ts';
+import { wallMsOf } from '../../../crdts/timestamp.ts';
+import type { Hello } from '../protocol/messages.ts';
+import { isJoining } from '../sync/joining-round.ts';
+import type { Link } from '../sync/link.ts';
+import type { Intake } from '../sync/receiver.ts';
+import type { ComponentEvents, Components } from './components.ts';
+import { RECOVERING } from './contents.ts';
+
+export class Events implements ComponentEvents {
+  readonly #parts: Components;
+
+  /** The fields of `parts` are not created yet. */
+  constructor(parts: Components) {
+    this.#parts = parts;
+  }
+
+  // ---------------------------------------------------------------- the engine
+
+  written(path: Path, dot: Dot): void {
+    const { counts, links, ownEvents } = this.#parts;
+    counts.written++;
+    ownEvents.written(dot);
+    links.written(path);
+  }
+
+  changed(path: Path, before: Row, after: Row): void {
+    if (before.entries === after.entries) return;
+    const parts = this.#parts;
+    parts.contents.changed(path, before, after);
+    parts.space?.changed(after);
+    parts.roleHooks.changed(path, before, after);
+    const isSystem = path[0] === SYSTEM;
+    // Eviction is not a change. Neither is a peer's removal of a record that is waiting for eviction.
+    if (parts.holding.isEvicting || !(isSystem || parts.reach.holds(path))) return;
+    parts.journal.note(path, before, after, parts.now.wallMs);
+    parts.rescue.changed(path, before, after);
+    if (isSystem) this.#systemChanged(path, before, after);
+    parts.links.changed(path, before, after);
+    parts.batches.changed(path, before, after);
+  }
+
+  #systemChanged(path: Path, before: Row, after: Row): void {
+    const { identity, leaves, links, ownEvents } = this.#parts;
+    if (links.source !== null) ownEvents.received(path, before, after);
+    identity.changed(path, before, after);
+    leaves.changed(path);
+    if (links.parking?.isOfLeaf(path, before, after) !== true) this.tableChanged();
+  }
+
+  tableChanged(): void {
+    this.#parts.cluster.tableChanged();
+    this.#parts.liveness.tableChanged();
+  }
+
+  learned(actor: Actor, from: number, to: number): void {
+    const { bases, batches, counts, links, now, tombstones } = this.#parts;
+    batches.isDirty = true;
+    counts.learned += to - from + 1;
+    bases.learned(actor, from, to);
+    links.learned(actor, from, to, now);
+    for (const peer of tombstones.clocks()) if (!links.updates(peer)) peer.learned(actor, from, to);
+  }
+
+  /** Like `learned`, for many dots at once. */
+  completed(news: Clock): void {
+    const { bases, batches, counts, links, now, tombstones } = this.#parts;
+    batches.isDirty = true;
+    counts.learned += dotCountOf(news);
+    bases.learnedAll(news);
+    links.completed(news, now);
+    for (const peer of tombstones.clocks()) if (!links.updates(peer)) peer.learnedAll(news);
+  }
+
+  watermarkRaised(actor: Actor, n: number): void {
+    const { batches, links, reach } = this.#parts;
+    batches.isDirty = true;
+    if (reach.speaksFor(actor)) links.watermarkRaised(actor, n);
+  }
+
+  isJoining(): boolean {
+    return isJoining(this.#parts.core);
+  }
+
+  corrupt(path: Path): void {
+    this.#parts.contents.guard.corrupt(path);
+  }
+
+  // ---------------------------------------------------------------- link states
+
+  met(link: Link, hello: Hello): void {
+    const parts = this.#parts;
+    const { core, links, space } = parts;
+    if (hello.role === 'member') links.members.add(link);
+    else parts.leaves.met(link, links.to(link.info?.node ?? ''), parts.now.monoMs);
+    parts.roleHooks.met(link);
+    space?.met(link);
+    parts.comparing.begin(link, hello);
+    if (core.role === 'member' && !space && !parts.identity.isKnown) parts.writing.ensureActor();
+  }
+
+  compared(link: Link): void {
+    const parts = this.#parts;
+    parts.space?.compared(link);
+    parts.links.get(link.id)?.receiver.gate?.compared();
+    if (link.info?.role === 'member') parts.tombstones.chooseClock(link.info.node);
+    if (link.peer.ahead.isEmpty) this.#caughtUp(link);
+    if (link.isReady) this.ready(link);
+    parts.ownEvents.compared(link);
+    parts.requests.ready(parts.now);
+  }
+
+  ready(link: Link): void {
+    const { liveness, now, roster } = this.#parts;
+    liveness.ready(link, now);
+    roster.ready(link, now.monoMs);
+  }
+
+  /** This replica has everything that the peer has. */
+  #caughtUp(link: Link): void {
+    const parts = this.#parts;
+    parts.roster.told(link);
+    parts.holding.caughtUp(link);
+    parts.roleHooks.caughtUp(link);
+    parts.cluster.caughtUp(link);
+  }
+
+  refuse(link: Link, error: unknown): void {
+    const { contents, core, hangUp } = this.#parts;
+    // The fault is local. Even if the consistency guard waits for another peer, this link cannot continue.
+    if (isCorruptionError(error)) {
+      contents.guard.heal();
+      return hangUp(link, ...RECOVERING);
+    }
+    const isExpected = error instanceof HearsayError;
+    core.count(isExpected ? 'refused: message' : 'bug: a message could not be handled');
+    core.log(isExpected ? 'warn' : 'error', 'cannot process a message from a peer; closing the link', {
+      node: link.info?.node,
+      reason: error instanceof Error ? (isExpected ? error.message : error.stack) : String(error),
+    });
+    if (isExpected) hangUp(link, error.code, error.message);
+    else hangUp(link, 'InternalError', 'A message could not be handled.');
+  }
+
+  closed(link: Link): void {
+    const parts = this.#parts;
+    const peer = parts.links.get(link.id);
+    if (peer === undefined) return;
+    // Classify the replication backlog while the link is still available.
+    if (link.isReady) parts.replicationBacklog.arePaid(link);
+    link.close();
+    parts.links.delete(peer);
+    parts.messageParts.closed(link, parts.now.monoMs);
+    parts.tombstones.closed(link);
+    parts.holding.withholding.closed(link);
+    parts.roster.closed(link);
+    parts.contents.closed(link);
+    parts.liveness.closed(link);
+    parts.roleHooks.closed(link);
+    if (link.info !== null) parts.requests.closed(link.info.node, parts.now);
+  }
+
+  // ---------------------------------------------------------------- incoming records
+
+  readonly intake: Intake = {
+    arriving: (records) => this.#parts.removals.settleRecords(records),
+    from: (source, work) => this.#parts.links.from(source, work),
+    taken: (source, records) => this.#taken(source, records),
+    completed: (source) => this.#caughtUp(source),
+    copied: (source, records) => this.#parts.contents.copied(source, records),
+  };
+
+  #taken(link: Link, records: readonly SentRecord[]): void {
+    const { core, links, now, roleHooks, writing } = this.#parts;
+    let latest = 0;
+    for (const { path, entries } of records) {
+      for (const { time } of entries) latest = Math.max(latest, time);
+      if (path.startsWith(SYSTEM)) this.#noticeActor(link);
+    }
+    links.forward(core, records, link, now.monoMs);
+    roleHooks.joined(link, records);
+    this.#parts.requests.taken(link, records);
+    if (latest === 0 || writing.observe(latest)) return;
+    core.count('timestamps too far ahead');
+    roleHooks.wallClock?.noteFutureWrite(wallMsOf(latest), now);
+  }
+
+  /** Learns the actor of a peer that took one after its hello, from the actor's first event. */
+  #noticeActor(link: Link): void {
+    if (link.info === null) return;
+    const run = this.#parts.identity.nodes().get(link.info.node)?.runs.at(-1);
+    if (run === undefined || run.ended !== 0 || !link.peer.has(run.actor, 1)) return;
+    link.actor = run.actor;
+    this.#parts.roleHooks.actorBegun(link);
+  }
+}

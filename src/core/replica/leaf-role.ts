@@ -1,0 +1,108 @@
+/** The role of a leaf (role.ts). It serves nobody. It uploads its batches, keeps the refused ones, and reuses a writer id. */
+import type { SentRecord } from '../../../crdts/record.ts';
+import type { FailureDetector } from '../cluster/detector.ts';
+import type { WriterId } from '../cluster/identity.ts';
+import type { Answers } from '../sync/answers.ts';
+import type { Core } from '../sync/core.ts';
+import type { Link } from '../sync/link.ts';
+import { type Intake, Receiver } from '../sync/receiver.ts';
+import { Sender } from '../sync/sender.ts';
+import type { Uploads } from '../sync/upload/upload.ts';
+import { OwnWriterId } from './own-writer-id.ts';
+import type { Peer } from './peer.ts';
+import { RefusalInbox } from './refusal-inbox.ts';
+import type { RoleHooks, RoleMaker, RoleMessage, RoleParts } from './role.ts';
+import type { WallClock } from './wall-clock.ts';
+
+/** The role of a replica in a web page. */
+export const roleInPage: RoleMaker = (parts) => new LeafRole(parts);
+
+export class LeafRole implements RoleHooks {
+  readonly rules = undefined;
+  readonly refusals: RefusalInbox;
+  readonly expiryTurns = null;
+  readonly wallClock: WallClock | null = null;
+  readonly writerIds = null;
+  /** Null in a web page, which answers no reads. */
+  protected readonly answers: typeof Answers | null = null;
+  readonly #core: Core;
+  readonly #uploads: Uploads | null;
+  readonly #writerId: OwnWriterId;
+
+  constructor(parts: RoleParts) {
+    this.#core = parts.core;
+    this.#uploads = parts.history && { history: parts.history, judge: null };
+    this.#writerId = new OwnWriterId(parts);
+    this.refusals = new RefusalInbox(parts.core);
+    this.refusals.open();
+    if (parts.isEphemeral) this.refusals.beginAt(1_000 * Math.floor(parts.now().wallMs));
+  }
+
+  newDetector(_self: string): FailureDetector | null {
+    return null;
+  }
+
+  newPeer(link: Link, intake: Intake, nowMs: number): Peer {
+    const sender = new Sender(this.#core, link, nowMs, this.answers, this.#uploads);
+    return { link, sender, receiver: new Receiver(this.#core, link, intake, null), traces: null };
+  }
+
+  takeWriterId(): WriterId | null {
+    return this.#writerId.take();
+  }
+
+  handle({ link }: Peer, message: RoleMessage): void {
+    if (message.type === 'seat') this.#writerId.given(link, message);
+  }
+
+  caughtUp(link: Link): void {
+    this.#writerId.caughtUp(link);
+    this.refusals.heard(link, true);
+    // A short run may end before its first sweep.
+    this.sweep();
+  }
+
+  joined(_link: Link, records: readonly SentRecord[]): void {
+    this.refusals.joined(records);
+  }
+
+  setAway(isAway: boolean): void {
+    if (isAway) this.#writerId.leave();
+    else for (const link of this.#core.links.values()) this.#writerId.ask(link);
+  }
+
+  sweep(): void {
+    this.#uploads?.history.sweep();
+  }
+
+  closing(): void {
+    this.#writerId.end();
+  }
+
+  // ---------------------------------------------------------------- a member's tasks
+
+  assign(): null {
+    return null;
+  }
+
+  inPathOrder(): null {
+    return null;
+  }
+
+  packBases(): undefined {}
+
+  packGone(): null {
+    return null;
+  }
+
+  rightsOf(): null {
+    return null;
+  }
+
+  met(): void {}
+  actorBegun(): void {}
+  closed(): void {}
+  changed(): void {}
+  sendTrace(): void {}
+  makeBase(): void {}
+}

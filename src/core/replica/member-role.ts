@@ -1,0 +1,188 @@
+/**
+ * The role of a member (role.ts). A member monitors other members, answers reads, forwards writes and schedules expiry.
+ * It also serves connected leaves: it checks their rights, validates their input, judges their writes, finds the records
+ * that they hold and those that were removed, and stores their writer ids for reuse.
+ */
+import { Clock } from '../../../crdts/clock.ts';
+import type { Dot } from '../../../crdts/dot.ts';
+import type { Path } from '../../../crdts/path.ts';
+import type { Row, SentRecord } from '../../../crdts/record.ts';
+import { FailureDetector } from '../cluster/detector.ts';
+import { type Grant, LeafRights } from '../cluster/grants.ts';
+import { unreachable } from '../protocol/unreachable.ts';
+import { Answers } from '../sync/answers.ts';
+import type { Assignment, Core, Now } from '../sync/core.ts';
+import { packGone } from '../sync/gone.ts';
+import { LeafTrust } from '../sync/leaf-trust.ts';
+import type { Accounts } from '../sync/rewrite-budget.ts';
+import type { Link } from '../sync/link.ts';
+import { PathOrder } from '../sync/path-order.ts';
+import { type Intake, Receiver } from '../sync/receiver.ts';
+import { SecondHop } from '../sync/second-hop.ts';
+import { Sender } from '../sync/sender.ts';
+import { assign } from '../sync/shared-delivery.ts';
+import { Traces } from '../sync/traces.ts';
+import { receiveUpload } from '../sync/upload/receive.ts';
+import { decodeClock, encodeClock } from '../sync/wire-clock.ts';
+import { BaseMaker, basesOfRound } from './base-maker.ts';
+import { ExpiryTurns } from './expiry-turns.ts';
+import { checkIsMember } from './leaves.ts';
+import { Parking } from './parking.ts';
+import type { Peer } from './peer.ts';
+import type { RoleHooks, RoleMessage, RoleParts } from './role.ts';
+import type { AnyRule } from './rules/rule.ts';
+import { Rules } from './rules/rules.ts';
+import { Vouching } from './vouching.ts';
+import { WallClock } from './wall-clock.ts';
+import { WriterIds } from './writer-ids.ts';
+
+export class MemberRole implements RoleHooks {
+  readonly rules: Rules;
+  readonly refusals = null;
+  readonly expiryTurns: ExpiryTurns;
+  readonly wallClock: WallClock;
+  readonly writerIds: WriterIds;
+  readonly #parts: RoleParts;
+  readonly #core: Core;
+  readonly #baseMaker: BaseMaker;
+  readonly #secondHop: SecondHop;
+  readonly #vouching: Vouching;
+  readonly #accounts: Accounts = new Map();
+
+  constructor(parts: RoleParts, rules: readonly AnyRule[]) {
+    const { core, links, now, writing } = parts;
+    this.#parts = parts;
+    this.#core = core;
+    this.rules = new Rules({ core, now, links, writing, shown: parts.shown }, rules);
+    this.expiryTurns = new ExpiryTurns(core);
+    this.wallClock = new WallClock(core);
+    this.#baseMaker = new BaseMaker(core, (edit) => writing.applyWhole([edit]), parts.baseIntervals);
+    this.#vouching = new Vouching(core, parts.hangUp);
+    this.writerIds = new WriterIds(core);
+    // These two run inside loops over links and records, so the owners of those loops call them directly.
+    this.#secondHop = core.forwarding.secondHop = new SecondHop(core.identity);
+    links.parking = new Parking({ core, awake: links.awake, now });
+  }
+
+  // ---------------------------------------------------------------- factories
+
+  newDetector(self: string): FailureDetector {
+    return new FailureDetector(self, this.#core.detector);
+  }
+
+  newPeer(link: Link, intake: Intake, nowMs: number): Peer {
+    const sender = new Sender(this.#core, link, nowMs, Answers);
+    const trustOf = (rights: LeafRights): LeafTrust => new LeafTrust(this.#core, link, rights, this.#accounts);
+    const gate = this.rules.gate(link, intake);
+    const receiver = new Receiver(this.#core, link, intake, { trustOf, gate, receiveUpload });
+    return { link, sender, receiver, traces: new Traces() };
+  }
+
+  rightsOf(node: string, grant: Grant | null): LeafRights {
+    return new LeafRights(node, grant, this.#core.identity);
+  }
+
+  // ---------------------------------------------------------------- rounds
+
+  assign(link: Link, dotCount: number): Assignment | null {
+    return assign(this.#core, link, dotCount);
+  }
+
+  inPathOrder(prefixes: readonly Path[]): PathOrder {
+    return new PathOrder(this.#core.engine, prefixes);
+  }
+
+  packBases(link: Link, target: Clock): Uint8Array | undefined {
+    return basesOfRound(this.#core, link, target);
+  }
+
+  packGone(seen: Clock, held: Clock): Uint8Array | null {
+    return packGone(seen, held);
+  }
+
+  // ---------------------------------------------------------------- links
+
+  met(link: Link): void {
+    this.writerIds.met(link);
+    this.rules.met(link);
+  }
+
+  handle({ link, traces }: Peer, message: RoleMessage, now: Now): void {
+    switch (message.type) {
+      case 'ask-stable':
+        if (this.#vouching.asked(link, message.dots, now.monoMs)) return;
+        return this.#parts.tombstones.answerStable(link, message.dots);
+      case 'buckets':
+        checkIsMember(link);
+        return this.#parts.contents.guard.buckets(link, message.sums, message.isAnswer);
+      case 'fetch':
+        return this.#vouching.polled(link, message);
+      case 'fetched':
+        return this.#vouching.answered(link, message.request);
+      case 'linked':
+        return this.#secondHop.told(link, message);
+      case 'seat':
+        return this.writerIds.told(link, message);
+      case 'seat-left':
+        return this.writerIds.left(link, message);
+      case 'trace':
+        checkIsMember(link);
+        return traces?.expect(decodeClock(message.dots), message.context);
+      default:
+        return unreachable(message);
+    }
+  }
+
+  joined(link: Link, records: readonly SentRecord[]): void {
+    for (const context of this.#parts.links.get(link.id)?.traces?.arrived(records) ?? [])
+      this.#parts.effect({ type: 'traced', node: link.info?.node ?? '', context });
+  }
+
+  actorBegun(link: Link): void {
+    this.writerIds.begun(link);
+  }
+
+  caughtUp(link: Link): void {
+    this.#secondHop.caughtUp(link);
+  }
+
+  closed(link: Link): void {
+    this.writerIds.closed(link);
+  }
+
+  // ---------------------------------------------------------------- local events
+
+  changed(path: Path, before: Row, after: Row): void {
+    this.#baseMaker.changed(path);
+    this.rules.changed(path, before, after);
+  }
+
+  /** Sends the trace context ahead of the records, which are put into frames when the batch is closed. */
+  sendTrace(written: readonly Dot[], context: Uint8Array): void {
+    if (this.#core.isSilent()) return;
+    const dots = new Clock();
+    for (const { actor, n } of written) dots.add(actor, n, n);
+    const message = { type: 'trace', shard: this.#core.engine.shard, dots: encodeClock(dots), context } as const;
+    for (const { link, traces } of this.#parts.links.awake) {
+      if (link.isReady && link.info?.role === 'member' && traces?.mayTell()) link.say(message, this.#core.batch());
+    }
+  }
+
+  makeBase(now: Now): void {
+    this.#baseMaker.advance(now);
+  }
+
+  sweep(now: Now): void {
+    this.rules.sweep(now);
+    this.#baseMaker.advance(now);
+  }
+
+  // ---------------------------------------------------------------- a leaf's tasks
+
+  takeWriterId(): null {
+    return null;
+  }
+
+  setAway(): void {}
+  closing(): void {}
+}

@@ -1,0 +1,359 @@
+/**
+ * The replica: one store, its clock and its peers. It is synchronous and does no I/O. contract.ts describes how the
+ * platform drives it: inputs go in, and effects and batches come out.
+ *
+ * This file has only the entry points. Each one records the time, calls the responsible component, and usually lets
+ * the replica advance.
+ *
+ *     components.ts       creates the components and wires them together
+ *     dispatch.ts         takes a message to its handler
+ *     events.ts           passes changed records, learned dots and link states on
+ *     progress.ts         sends what is ready, and runs the timers
+ *     role.ts             what differs between a member and a leaf
+ *     node-operations.ts  membership and tokens, which concern the node rather than one space
+ */
+import type { Clock } from '../../../crdts/clock.ts';
+import type { Dot } from '../../../crdts/dot.ts';
+import type { Edit, Engine } from '../../../crdts/engine.ts';
+import { HearsayError } from '../../../crdts/error.ts';
+import type { Path } from '../../../crdts/path.ts';
+import { type Grant, permits, prefixesOf, type Proven } from '../cluster/grants.ts';
+import type { Identity } from '../cluster/identity.ts';
+import type { MemberEntry } from '../cluster/membership.ts';
+import { holdsAll, type Prefixes } from '../cluster/prefixes.ts';
+import type { Subject } from '../inspect/subject.ts';
+import type { Effect, LinkId, Now, PathRange, PresenceWord, RemovalId, RequestId } from '../protocol/terms.ts';
+import type { Level } from '../quorum/levels.ts';
+import type { ClockBases } from '../sync/clock-bases.ts';
+import type { Holders } from '../sync/holders.ts';
+import { Link } from '../sync/link.ts';
+import { SyncMark } from '../sync/sync-mark.ts';
+import type { History } from '../sync/upload/history.ts';
+import { Components } from './components.ts';
+import type { ReplicaCore, ReplicaMeasures, ReplicaOptions, ReplicaStatus } from './contract.ts';
+import { dispatch } from './dispatch.ts';
+import { Events } from './events.ts';
+import type { Expected } from './meeting.ts';
+import { NodeOperations } from './node-operations.ts';
+import { Progress } from './progress.ts';
+import type { RefusalInbox } from './refusal-inbox.ts';
+import type { Removals } from './removals.ts';
+import type { Rules } from './rules/rules.ts';
+import { holdersOf, seenHere, sessionClock } from './seen.ts';
+import type { SpaceHooks } from './space-hooks.ts';
+import type { WallClock } from './wall-clock.ts';
+import type { WriterIds } from './writer-ids.ts';
+
+export class Replica implements ReplicaCore {
+  readonly admin: NodeOperations;
+  readonly bases: ClockBases;
+  readonly engine: Engine;
+  readonly holders: Holders;
+  readonly identity: Identity;
+  readonly removals: Removals;
+  readonly rules: Rules | undefined;
+  readonly refusals: RefusalInbox | null;
+  readonly history: History | null;
+  /** Undefined in the default space. */
+  readonly space: SpaceHooks | undefined;
+  readonly spaceName: string | undefined;
+  readonly wallClock: WallClock | null;
+  readonly writerIds: WriterIds | null;
+  readonly #parts: Components;
+  readonly #progress: Progress;
+  #isClosed = false;
+
+  constructor(options: ReplicaOptions) {
+    const parts = (this.#parts = new Components(options, (components) => new Events(components)));
+    const progress = (this.#progress = new Progress(parts));
+    this.admin = new NodeOperations(parts, progress);
+    this.bases = parts.bases;
+    this.engine = parts.engine;
+    this.holders = parts.holders;
+    this.identity = parts.identity;
+    this.removals = parts.removals;
+    this.rules = parts.roleHooks.rules;
+    this.refusals = parts.roleHooks.refusals;
+    this.history = parts.history;
+    this.wallClock = parts.roleHooks.wallClock;
+    this.writerIds = parts.roleHooks.writerIds;
+    this.spaceName = options.space?.name;
+    this.space = parts.space = options.space?.hooksOf({
+      core: parts.core,
+      contents: parts.contents,
+      leaves: parts.leaves,
+      links: parts.links,
+      removals: parts.removals,
+      requests: parts.requests,
+      tombstones: parts.tombstones,
+      hangUp: parts.hangUp,
+      touched: parts.touched,
+      tableChanged: () => parts.events.tableChanged(),
+      run: (now, work) => progress.run(now, work),
+    });
+    if (options.role === 'leaf') this.#regrant(options.grant, options.interests);
+  }
+
+  // ---------------------------------------------------------------- ReplicaInput
+
+  write(edits: readonly Edit[], now: Now, trace?: Uint8Array): Dot[] {
+    const parts = this.#parts.enter(now);
+    const dots = parts.write(edits);
+    if (trace !== undefined && dots.length > 0) parts.roleHooks.sendTrace(dots, trace);
+    return dots;
+  }
+
+  removeUnder(prefix: Path, now: Now, user?: string): RemovalId {
+    this.#parts.enter(now).reach.check([prefix]);
+    return this.removals.begin(prefix, user);
+  }
+
+  share(word: PresenceWord, now: Now): void {
+    this.#parts.enter(now).presence.share(word, now);
+  }
+
+  connect(id: LinkId, now: Now, isDialer = false, proven: Proven | null = null, expected?: Expected): void {
+    const { batches, events, linkParts, links, meeting, roleHooks } = this.#parts.enter(now);
+    const link = new Link(linkParts, id, proven, now.monoMs);
+    links.add(roleHooks.newPeer(link, events.intake, now.monoMs));
+    meeting.opened(link, isDialer, now, expected);
+    link.pump(batches.durable, now.monoMs);
+  }
+
+  receive(id: LinkId, bytes: Uint8Array, now: Now): boolean {
+    const parts = this.#parts.enter(now);
+    const peer = parts.links.get(id);
+    if (peer === undefined) return true;
+    if (!dispatch(parts, peer, bytes, now)) return false;
+    // Visiting every link after each leaf's message would take quadratic time.
+    this.#progress.advance(now, parts.links.isCrowded && peer.link.info?.role !== 'member' ? peer : undefined);
+    return true;
+  }
+
+  receiving(id: LinkId, now: Now): void {
+    const { core, heartbeats, links, liveness } = this.#parts;
+    const peer = links.get(id);
+    if (peer === undefined) return;
+    peer.link.heard(0, now.monoMs);
+    // The peer's heartbeats are stuck behind this message, so it cannot ask for an answer.
+    peer.link.heartbeat.hurry(now.monoMs + core.pace.silenceMs);
+    heartbeats.advance(peer, now.monoMs);
+    liveness.heard(peer.link, now);
+  }
+
+  disconnect(id: LinkId, now: Now): void {
+    const { events, links } = this.#parts.enter(now);
+    const peer = links.get(id);
+    if (peer !== undefined) events.closed(peer.link);
+  }
+
+  tick(now: Now): void {
+    if (this.#isClosed) return;
+    this.#parts.enter(now);
+    this.#progress.tick(now);
+  }
+
+  close(now: Now): void {
+    const { hangUp, links, roleHooks } = this.#parts.enter(now);
+    roleHooks.closing();
+    this.#progress.advance(now);
+    this.#isClosed = true;
+    for (const link of [...links.all.values()]) hangUp(link, 'Closing', 'This node is shutting down.');
+  }
+
+  // ---------------------------------------------------------------- ReplicaOutput
+
+  takeEffects(): Effect[] {
+    const { effects } = this.#parts;
+    return effects.length === 0 ? [] : effects.splice(0);
+  }
+
+  get isDirty(): boolean {
+    return this.#parts.batches.isDirty;
+  }
+
+  closeBatch(now: Now): number {
+    const { batches, contents, roleHooks } = this.#parts.enter(now);
+    roleHooks.makeBase(now);
+    this.#progress.advance(now);
+    this.engine.closeBatch();
+    this.bases.save();
+    contents.save();
+    this.identity.nodes().save();
+    return batches.closeBatch();
+  }
+
+  takeChanged(): Path[] | null {
+    return this.#parts.batches.changedPaths;
+  }
+
+  durable(batch: number, now: Now): void {
+    const { batches } = this.#parts.enter(now);
+    batches.durable = Math.max(batches.durable, batch);
+    this.#progress.advance(now);
+  }
+
+  nextTickMs(): number {
+    return this.#isClosed ? Number.POSITIVE_INFINITY : this.#progress.nextMs();
+  }
+
+  // ---------------------------------------------------------------- ReplicaQuorums
+
+  awaitCopies(dots: readonly Dot[] | Clock, copies: Level, deadlineMs: number, now: Now, isSloppy = false): RequestId {
+    const { batches, requests } = this.#parts.enter(now);
+    return requests.write(dots, copies, deadlineMs, batches.durable, isSloppy);
+  }
+
+  read(range: PathRange, copies: Level, deadlineMs: number, now: Now): RequestId {
+    const { batches, requests } = this.#parts.enter(now);
+    const request = requests.read(range, copies, deadlineMs, now, batches.durable);
+    this.#progress.advance(now);
+    return request;
+  }
+
+  awaitClock(clock: Clock, isWhole: boolean, deadlineMs: number, now: Now): RequestId {
+    const { batches, core, heartbeats, links, requests } = this.#parts.enter(now);
+    const request = requests.clock(clock, isWhole, deadlineMs, now, batches.durable);
+    if (core.role === 'leaf' && requests.size > 0) for (const link of links.members) heartbeats.askForClock(link);
+    this.#progress.advance(now);
+    return request;
+  }
+
+  cancel(request: RequestId): void {
+    this.#parts.requests.cancel(request);
+  }
+
+  get isCounted(): boolean {
+    return this.holders.copies() !== null;
+  }
+
+  memberIds(): ReadonlySet<string> {
+    return this.holders.listed();
+  }
+
+  holdersOf(dots: readonly Dot[]): string[] {
+    return holdersOf(this.#parts.core, dots);
+  }
+
+  // ---------------------------------------------------------------- ReplicaSessions
+
+  get isOneOfAll(): boolean {
+    return this.holders.isOneOfAll();
+  }
+
+  nameClock(now: Now): void {
+    this.#parts.enter(now).roleHooks.makeBase(now);
+  }
+
+  sessionClock(): Clock {
+    return sessionClock(this.#parts.core, this.#parts.tombstones);
+  }
+
+  seenHere(): Clock {
+    return seenHere(this.#parts.core, this.#parts.tombstones);
+  }
+
+  awaitsRefusal(member: string): boolean {
+    return this.refusals?.isAwaited(member, this.#parts.batches.durable) === true;
+  }
+
+  markSync(): SyncMark {
+    const { batches, core, replicationBacklog } = this.#parts;
+    return new SyncMark(core, replicationBacklog, () => batches.durable);
+  }
+
+  // ---------------------------------------------------------------- LeafControls
+
+  get interests(): Prefixes {
+    return this.#parts.holding.wanted;
+  }
+
+  get isLettingGo(): boolean {
+    return this.#parts.holding.isUnsettled;
+  }
+
+  hold(prefixes: readonly string[], now: Now): void {
+    const { holding, reach } = this.#parts.enter(now);
+    reach.checkHold(prefixes);
+    holding.hold(prefixes);
+    this.#progress.advance(now);
+  }
+
+  regrant(grant: Grant, now: Now): void {
+    this.#parts.enter(now);
+    this.#regrant(grant);
+    this.#progress.advance(now);
+  }
+
+  #regrant(grant: Grant | undefined, interests?: readonly string[]): void {
+    const { holding, journal, removals } = this.#parts;
+    // The deletes must exist before they can be withheld.
+    while (grant !== undefined && removals.notes.all.some(({ prefix }) => !permits(grant, prefix))) removals.advance();
+    // The journal has copies of values.
+    if (!holdsAll(prefixesOf(grant), this.identity.interests)) journal.clear();
+    holding.regrant(grant, interests);
+  }
+
+  setAway(isAway: boolean, now: Now): void {
+    this.#parts.enter(now).roleHooks.setAway(isAway);
+    this.#progress.advance(now);
+  }
+
+  // ---------------------------------------------------------------- ReplicaReports
+
+  get node(): string {
+    return this.identity.node;
+  }
+
+  get cluster(): string | null {
+    return this.identity.cluster;
+  }
+
+  get isRemoved(): boolean {
+    return this.identity.isRemoved;
+  }
+
+  get isLone(): boolean {
+    return this.identity.isLone;
+  }
+
+  get hasMember(): boolean {
+    return [...this.#parts.links.members].some((link) => link.isReady);
+  }
+
+  members(): MemberEntry[] {
+    return this.#parts.status.members();
+  }
+
+  status(now: Now): ReplicaStatus {
+    return this.#parts.status.status(now);
+  }
+
+  measures(): ReplicaMeasures {
+    return this.#parts.status.measures();
+  }
+
+  subject(now: Now): Subject {
+    return this.#parts.enter(now).status.subject(now);
+  }
+
+  // ---------------------------------------------------------------- ReplicaRepair
+
+  get isDoubtful(): boolean {
+    return this.#parts.contents.isDoubtful;
+  }
+
+  repair(now: Now): void {
+    if (this.#parts.enter(now).contents.guard.repair()) return;
+    const text = 'No member is connected. Connect one first: repair fetches corrupt records from members.';
+    throw new HearsayError('RepairNeedsPeer', text);
+  }
+
+  clearJournal(): void {
+    this.#parts.journal.clear();
+  }
+
+  deleteLocal(key: string): void {
+    this.engine.store.delete(key);
+  }
+}

@@ -1,0 +1,98 @@
+/**
+ * What differs between a member and a leaf. A replica has one role object, and calls it at fixed points.
+ *
+ * The replica imports neither role; its creator passes one in (roles.ts, leaf-role.ts). A web page, which is always a
+ * leaf, therefore does not load that code.
+ */
+import type { Dot } from '../../../crdts/dot.ts';
+import type { Path } from '../../../crdts/path.ts';
+import type { Row, SentRecord } from '../../../crdts/record.ts';
+import type { FailureDetector } from '../cluster/detector.ts';
+import type { Grant, LeafRights } from '../cluster/grants.ts';
+import type { WriterId } from '../cluster/identity.ts';
+import type { Message } from '../protocol/messages.ts';
+import type { Effect } from '../protocol/terms.ts';
+import type { Core, Now } from '../sync/core.ts';
+import type { Link } from '../sync/link.ts';
+import type { Intake } from '../sync/receiver.ts';
+import type { Tombstones } from '../sync/tombstones.ts';
+import type { History } from '../sync/upload/history.ts';
+import type { Contents } from './contents.ts';
+import type { ExpiryTurns } from './expiry-turns.ts';
+import type { Links } from './links.ts';
+import type { Peer } from './peer.ts';
+import type { RefusalInbox } from './refusal-inbox.ts';
+import type { Rules, RulesParts } from './rules/rules.ts';
+import type { WallClock } from './wall-clock.ts';
+import type { WriterIds } from './writer-ids.ts';
+import type { Writing } from './writing.ts';
+
+/** The components that a role drives. */
+export interface RoleParts {
+  readonly core: Core;
+  readonly contents: Contents;
+  readonly links: Links;
+  readonly tombstones: Tombstones;
+  readonly writing: Writing;
+  /** Null on a member. */
+  readonly history: History | null;
+  readonly shown: RulesParts['shown'];
+  /** See `ReplicaOptions`. */
+  readonly isEphemeral: boolean;
+  readonly baseIntervals: number | undefined;
+  readonly now: () => Now;
+  readonly effect: (effect: Effect) => void;
+  readonly hangUp: (link: Link, code: string, reason: string) => void;
+}
+
+export type RoleMaker = (parts: RoleParts) => RoleHooks;
+
+/** The messages that a member and a leaf handle differently. */
+export type RoleMessage = Extract<
+  Message,
+  { type: 'ask-stable' | 'buckets' | 'fetch' | 'fetched' | 'linked' | 'seat' | 'seat-left' | 'trace' }
+>;
+
+export interface RoleHooks extends Pick<Core, 'assign' | 'inPathOrder' | 'packBases' | 'packGone'> {
+  /** Undefined on a leaf. */
+  readonly rules: Rules | undefined;
+  /** Null on a member. */
+  readonly refusals: RefusalInbox | null;
+  /** Null on a leaf. */
+  readonly expiryTurns: ExpiryTurns | null;
+  /** Null in a web page. */
+  readonly wallClock: WallClock | null;
+  /** The writer ids that leaves have returned. Null on a leaf. */
+  readonly writerIds: WriterIds | null;
+
+  /** Returns null in a web page. */
+  newDetector(self: string): FailureDetector | null;
+  /** Creates the state for a new link. */
+  newPeer(link: Link, intake: Intake, nowMs: number): Peer;
+  /** Returns the rights of a leaf that connects here, or null if this node serves no leaves. */
+  rightsOf(node: string, grant: Grant | null): LeafRights | null;
+  /** Returns an earlier writer id that this node may write under, if it has one. */
+  takeWriterId(): WriterId | null;
+
+  /** A link was accepted, after the peer's hello. */
+  met(link: Link): void;
+  handle(peer: Peer, message: RoleMessage, now: Now): void;
+  /** Records from the peer were joined. */
+  joined(link: Link, records: readonly SentRecord[]): void;
+  /** The peer has started to write under `link.actor`. */
+  actorBegun(link: Link): void;
+  /** This replica has everything that the peer has. */
+  caughtUp(link: Link): void;
+  closed(link: Link): void;
+
+  changed(path: Path, before: Row, after: Row): void;
+  /** These dots were written here as part of a trace. */
+  sendTrace(written: readonly Dot[], context: Uint8Array): void;
+  /** Creates a base for the clock if one is due. */
+  makeBase(now: Now): void;
+  sweep(now: Now): void;
+  /** See `LeafControls.setAway`. */
+  setAway(isAway: boolean): void;
+  /** The replica is about to close its links and shut down. */
+  closing(): void;
+}

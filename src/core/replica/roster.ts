@@ -1,0 +1,121 @@
+/**
+ * Tracks whether this node knows all members of its cluster. A quorum is more than half of all members. A node that is
+ * new, or was offline while others joined, does not know their number and so cannot tell how large a quorum is.
+ *
+ * ⚑ known-members: after every start, the number of members counts as unknown until this node has received the
+ * membership table from a member, or has been told to stand alone. The table on its own disk is not enough: it may lack
+ * members that joined later, or come from a backup.
+ *
+ *     link ready, clocks equal ─────────────────────┐
+ *     link ready, clocks differ ──fetch the table───┼──▶ has the peer's table ──the table is trusted──▶ known
+ *     an anti-entropy round completes ──────────────┘
+ *
+ * A peer's table is trusted if the peer is *established*, meaning that it has completed its initial sync, or if all
+ * members are new.
+ *
+ * A member fetches the table with a request of its own, because a full sync may take minutes. A leaf cannot, since its
+ * requests are answered only for its keys, so it waits for a round to complete.
+ */
+import { endOfPrefix, type Path } from '../../../crdts/path.ts';
+import type { Core } from '../sync/core.ts';
+import { NODES, REMOVALS } from '../cluster/node-record.ts';
+import type { Link } from '../sync/link.ts';
+import { bytesOf } from '../sync/answers.ts';
+
+/** The request id for fetching the table. The ids of callers' requests begin at 1. */
+export const TABLE_REQUEST = 0;
+
+/** Two separate ranges, because the records between them are unrelated and may be many. */
+const TABLE: readonly Path[] = [REMOVALS, NODES];
+
+interface Question {
+  /** Ranges that are not answered yet. */
+  left: number;
+  /** The value of `Link.refused` when the request was sent. */
+  readonly refused: number;
+}
+
+export class Roster {
+  readonly #core: Core;
+  readonly #questions = new Map<Link, Question>();
+  /** Links whose peer's table is here. */
+  readonly #told = new Set<Link>();
+  #isAlone = false;
+  #hasBeenTold = false;
+
+  constructor(core: Core) {
+    this.#core = core;
+  }
+
+  /** Whether all current members are known, except those that joined after the table was received. */
+  get isKnown(): boolean {
+    return this.#hasBeenTold || (this.#isAlone && this.#areAllKnown());
+  }
+
+  /** Treats this node as the whole cluster until it meets another member. */
+  standAlone(): void {
+    this.#isAlone = true;
+  }
+
+  /** Resets to the state after a start. Call it when this node takes a new id. */
+  forget(): void {
+    this.#hasBeenTold = false;
+    this.#told.clear();
+  }
+
+  /** Fetches the table from a peer once clocks have been compared. */
+  ready(link: Link, nowMs: number): void {
+    const core = this.#core;
+    // A space has a holder list instead.
+    if (core.space) return;
+    if (this.#hasBeenTold || core.role === 'leaf' || link.info?.role !== 'member' || this.#questions.has(link)) return;
+    this.#questions.set(link, { left: TABLE.length, refused: link.refused });
+    for (const prefix of TABLE) {
+      const told = link.takeUnadvertised(nowMs);
+      const [start, end] = [bytesOf(prefix), bytesOf(endOfPrefix(prefix))];
+      link.say({ type: 'fetch', shard: core.engine.shard, told, request: TABLE_REQUEST, start, end }, core.batch());
+    }
+    core.count('members: table asked for');
+  }
+
+  /** Handles the answer for one range. */
+  answered(link: Link): void {
+    if (this.#core.role === 'leaf') return;
+    const question = this.#questions.get(link);
+    if (question === undefined || --question.left > 0) return;
+    // A refused record may belong to the table. In that case, wait for a round to deliver it.
+    if (question.refused === link.refused) this.told(link);
+  }
+
+  /** Records that the peer's whole table is here. */
+  told(link: Link): void {
+    if (this.#hasBeenTold || link.info?.role !== 'member') return;
+    this.#told.add(link);
+    this.look();
+  }
+
+  /** Checks whether a peer whose table is here belongs to the cluster. It is cheap once one does. */
+  look(): void {
+    if (this.#hasBeenTold) return;
+    for (const link of this.#told) if (this.isIn(link)) this.#hasBeenTold = true;
+  }
+
+  closed(link: Link): void {
+    this.#questions.delete(link);
+    this.#told.delete(link);
+  }
+
+  /** Whether the peer's table is authoritative: the peer is established, or all members are new. */
+  isIn({ info }: Link): boolean {
+    if (info?.role !== 'member') return false;
+    const { established } = this.#core.identity;
+    return established.size === 0 ? this.#areAllKnown() : established.has(info.node);
+  }
+
+  /** False while a connected member's node record has not arrived. */
+  #areAllKnown(): boolean {
+    const nodes = this.#core.identity.nodes();
+    for (const { info } of this.#core.memberLinks) if (info !== null && !nodes.has(info.node)) return false;
+    return true;
+  }
+}

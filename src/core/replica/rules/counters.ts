@@ -1,0 +1,239 @@
+/**
+ * Corrections of counters (crdts/types/counter.ts).
+ *
+ * ⚑ refusal-once: a refused addition stays in its chain, and a reset tombstone subtracts it. Of several such tombstones
+ * only the greatest counts, so members that refuse the same addition subtract it once.
+ *
+ *     chain: 5, then 15 (refused)     tombstone { chain: 10 }     value: 15 − 10 = 5
+ *
+ * A refused reset has ended chains on the writer. The member starts a *copy* of each: a chain of its own with the
+ * amount that was lost. A member that finds two copies of one amount cancels one, in the step in which they meet.
+ *
+ * ⚑ refusal-follows: a concurrent reset knows nothing of either correction. `settle` raises the tombstones to what the
+ * reset would have subtracted without the refused write.
+ */
+import { Writer } from '../../../../crdts/bytes.ts';
+import type { Dot } from '../../../../crdts/dot.ts';
+import type { Engine } from '../../../../crdts/engine.ts';
+import type { Path } from '../../../../crdts/path.ts';
+import { type Entry, ofKind } from '../../../../crdts/record.ts';
+import { type Chain, chainOf, isCounterPresent, readMark, type Totals } from '../../../../crdts/types/counter.ts';
+import { type Copy, isSameDot, type Notes, type Stretch, type Write } from './notes.ts';
+import type { Change } from './rule.ts';
+import { byDot, CORRECTION_TIME, except } from './values.ts';
+
+/** A refused reset of more chains is corrected by one copy of their sum. */
+const COPIES_MAX = 64;
+
+const ZERO: Totals = { plus: 0, minus: 0 };
+
+const each = (a: Totals, b: Totals, combine: (a: number, b: number) => number): Totals => ({
+  plus: combine(a.plus, b.plus),
+  minus: combine(a.minus, b.minus),
+});
+const sum = (a: Totals, b: Totals): Totals => each(a, b, (x, y) => Math.min(x + y, Number.MAX_SAFE_INTEGER));
+const above = (a: Totals, b: Totals): Totals => each(a, b, (x, y) => Math.max(0, x - y));
+const most = (a: Totals, b: Totals): Totals => each(a, b, Math.max);
+const least = (a: Totals, b: Totals): Totals => each(a, b, Math.min);
+const sizeOf = ({ plus, minus }: Totals): number => plus + minus;
+const lengthOf = ({ from, to }: Stretch): Totals => above(to, from);
+
+const firstDotOf = ({ actor, begin }: Chain): Dot => ({ actor, n: begin });
+
+/** The greatest totals of each chain. */
+class Chains {
+  readonly #byName = new Map<string, Chain>();
+
+  constructor(chains: Iterable<Chain> = []) {
+    for (const chain of chains) this.raise(chain, chain);
+  }
+
+  has({ actor, begin }: Chain): boolean {
+    return this.#byName.has(actor + begin);
+  }
+
+  of({ actor, begin }: Pick<Chain, 'actor' | 'begin'>): Totals {
+    return this.#byName.get(actor + begin) ?? ZERO;
+  }
+
+  raise(chain: Chain, totals: Totals): void {
+    this.#byName.set(chain.actor + chain.begin, { ...chain, ...most(this.of(chain), totals) });
+  }
+
+  get all(): Chain[] {
+    return [...this.#byName.values()];
+  }
+}
+
+const liveIn = (entries: readonly Entry[]): Chains => new Chains(ofKind(entries, 'live').map(chainOf));
+const marksIn = (entries: readonly Entry[]): Chains =>
+  new Chains(ofKind(entries, 'ghost').flatMap(({ body }) => readMark(body)));
+
+/** An amount that must be added again. */
+type Loss = Pick<Copy, 'original' | 'generation'> & { readonly stretch: Stretch };
+
+export class CounterCorrections {
+  readonly #engine: Engine;
+  readonly #notes: Notes;
+  readonly #write: Write;
+
+  constructor(engine: Engine, notes: Notes, write: Write) {
+    this.#engine = engine;
+    this.#notes = notes;
+    this.#write = write;
+  }
+
+  /** Restores the value of `before`. The live dots of `added` have been joined, and its tombstones have not. */
+  revert(path: Path, before: readonly Entry[], added: readonly Entry[], refused: Dot | null): void {
+    const [had, hadMarks] = [liveIn(before), marksIn(before)];
+    const { entries } = this.#engine.read(path);
+    const has = liveIn(entries);
+    const marks = new Chains();
+    for (const chain of liveIn(added).all) {
+      const from = most(had.of(chain), hadMarks.of(chain));
+      marks.raise(chain, sum(hadMarks.of(chain), above(chain, from)));
+      if (had.has(chain)) this.#notes.refuse(path, firstDotOf(chain), { from, to: most(chain, from) });
+    }
+    // The writer subtracts what its reset names, so all must. It cannot have seen more than is held here.
+    for (const chain of marksIn(added).all) if (had.has(chain)) marks.raise(chain, least(chain, had.of(chain)));
+    const losses = had.all.flatMap((chain) => {
+      const from = hadMarks.of(chain);
+      const left = above(has.of(chain), most(from, marks.of(chain)));
+      return this.#lossesOf(chain, { from, to: sum(from, above(above(chain, from), left)) });
+    });
+    const unwanted = ofKind(added, 'live').filter((entry) => !had.has(chainOf(entry)));
+    const isGone = isCounterPresent(before) && !isCounterPresent(except(entries, unwanted));
+    const kept = losses.filter(({ stretch }, at) => sizeOf(lengthOf(stretch)) > 0 || (isGone && at === 0));
+    for (const loss of merged(kept)) this.#copy(path, loss, refused);
+    this.#subtract(path, marks.all, unwanted);
+  }
+
+  /** A copy that is lost again keeps its original. Its member may have added to it since. */
+  #lossesOf(chain: Chain, stretch: Stretch): Loss[] {
+    const original = firstDotOf(chain);
+    const copy = this.#notes.copyAt(original);
+    if (copy === undefined || copy.stretch === null) return [{ original, generation: 1, stretch }];
+    const copied = lengthOf(copy.stretch);
+    const start = copy.stretch.from;
+    const inner = { from: sum(start, least(stretch.from, copied)), to: sum(start, least(stretch.to, copied)) };
+    if (sizeOf(lengthOf(inner)) >= sizeOf(copied)) this.#notes.forget(original);
+    return [
+      { original: copy.original, generation: copy.generation + 1, stretch: inner },
+      { original, generation: 1, stretch: { from: most(stretch.from, copied), to: most(stretch.to, copied) } },
+    ];
+  }
+
+  #copy(path: Path, loss: Loss, refused: Dot | null): void {
+    this.#notes.announce([{ path, refused, ...loss }]);
+    const { plus, minus } = lengthOf(loss.stretch);
+    this.#write({
+      path,
+      decide(keep, { n }) {
+        const writer = new Writer();
+        for (const number of [n, plus, minus]) writer.varint(number);
+        return { keep, kind: 'live', body: writer.finish(), expires: 0 };
+      },
+    });
+  }
+
+  /** Applies resets to the corrections that they had not seen, and cancels spare copies. It is idempotent. */
+  settle(path: Path): void {
+    const { raised, unwanted } = this.#dueIn(this.#engine.read(path).entries, []);
+    if (raised.length > 0) this.#subtract(path, raised, unwanted);
+  }
+
+  /** Returns the change with what `settle` would add. A reset of an original changes nothing else. */
+  settled(change: Change): Change {
+    const [reset] = ofKind(change.added, 'ghost');
+    if (reset === undefined) return change;
+    const { raised, unwanted } = this.#dueIn(change.after, change.added);
+    return { ...change, after: [...except(change.after, unwanted), { ...reset, body: bodyOf(raised) }] };
+  }
+
+  /** A reset in `judged` counts even if another member has refused it. */
+  #dueIn(entries: readonly Entry[], judged: readonly Entry[]): { raised: Chain[]; unwanted: Entry[] } {
+    const resets = ofKind(entries, 'ghost').filter(({ time }) => time !== CORRECTION_TIME);
+    const [marks, reset] = [marksIn(entries), marksIn(resets)];
+    const due = new Chains();
+    const copies: (readonly [Chain, Copy & Loss])[] = [];
+    for (const chain of liveIn(entries).all) {
+      const seen = reset.of(chain);
+      if (reset.has(chain)) due.raise(chain, sum(seen, lengthAbove(this.#notes.stretchesOf(firstDotOf(chain)), seen)));
+      const copy = this.#notes.copyAt(firstDotOf(chain));
+      if (!copy?.stretch) continue;
+      const refused = judged.some((entry) => isSameDot(entry, copy.refused)) ? null : copy.refused;
+      copies.push([chain, { ...copy, refused, stretch: copy.stretch }]);
+    }
+    copies.sort(
+      ([a, ofA], [b, ofB]) =>
+        sizeOf(ofB.stretch.to) - sizeOf(ofA.stretch.to) ||
+        ofB.generation - ofA.generation ||
+        byDot(firstDotOf(a), firstDotOf(b)),
+    );
+    const cancelled: Chain[] = [];
+    for (const [at, [chain, copy]] of copies.entries()) {
+      const isSpare = copies.slice(0, at).some(([, other]) => overlaps(copy, other));
+      const amount = isSpare ? lengthOf(copy.stretch) : resetOf(copy, resets);
+      if (amount === null) continue;
+      due.raise(chain, amount);
+      if (sizeOf(above(chain, amount)) === 0) cancelled.push(chain);
+    }
+    const ended = new Chains(cancelled);
+    const unwanted = ofKind(entries, 'live').filter((entry) => ended.has(chainOf(entry)));
+    const raised = due.all.filter((chain) => ended.has(chain) || sizeOf(above(chain, marks.of(chain))) > 0);
+    return { raised, unwanted };
+  }
+
+  #subtract(path: Path, marks: readonly Chain[], unwanted: readonly Entry[]): void {
+    const body = bodyOf(marks);
+    this.#write(
+      { path, decide: (seen) => ({ keep: except(seen, unwanted), kind: 'ghost', body, expires: 0 }) },
+      CORRECTION_TIME,
+    );
+  }
+}
+
+/** Returns the body of a reset tombstone. */
+function bodyOf(marks: readonly Chain[]): Uint8Array {
+  const writer = new Writer();
+  for (const { actor, begin, plus, minus } of marks) {
+    writer.byteString(actor);
+    for (const number of [begin, plus, minus]) writer.varint(number);
+  }
+  return writer.finish();
+}
+
+function merged(losses: readonly Loss[]): readonly Loss[] {
+  const [first] = losses.toSorted((a, b) => byDot(a.original, b.original));
+  if (first === undefined || losses.length <= COPIES_MAX) return losses;
+  const { from } = first.stretch;
+  return [{ ...first, stretch: { from, to: losses.map(({ stretch }) => lengthOf(stretch)).reduce(sum, from) } }];
+}
+
+function overlaps(a: Loss, b: Loss): boolean {
+  if (!isSameDot(a.original, b.original)) return false;
+  const shared = above(least(a.stretch.to, b.stretch.to), most(a.stretch.from, b.stretch.from));
+  return sizeOf(shared) > 0 || sizeOf(lengthOf(a.stretch)) === 0;
+}
+
+/** Returns how much of a copy the resets have seen in its original, or null if they have seen none of it. */
+function resetOf({ original, stretch, refused }: Copy & Loss, resets: readonly Entry[]): Totals | null {
+  const others = resets.filter((reset) => !isSameDot(reset, refused));
+  const marks = marksIn(others);
+  // A reset does not list the chains of its own actor, or those that their actor has followed with a newer one.
+  const isAfter = ({ actor, n }: Dot): boolean => actor === original.actor && n > original.n;
+  if (others.some(isAfter) || marks.all.map(firstDotOf).some(isAfter)) return lengthOf(stretch);
+  const seen = least(above(marks.of({ actor: original.actor, begin: original.n }), stretch.from), lengthOf(stretch));
+  return sizeOf(seen) > 0 ? seen : null;
+}
+
+/** Returns the length of the union of the stretches, as far as it lies above `floor`. */
+function lengthAbove(stretches: readonly Stretch[], floor: Totals): Totals {
+  let length = ZERO;
+  let reached = floor;
+  for (const { from, to } of stretches.toSorted((a, b) => sizeOf(a.from) - sizeOf(b.from))) {
+    length = sum(length, above(to, most(from, reached)));
+    reached = most(reached, to);
+  }
+  return length;
+}

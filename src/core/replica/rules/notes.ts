@@ -1,0 +1,118 @@
+/**
+ * The notes that members keep about their corrections. They are system records, so all members have them and no leaf
+ * does. A note is written before the event that it describes, and expires after `NOTE_MS`.
+ *
+ *     e <dot>            this dot is a *copy* of a value that a refused write had replaced
+ *     E <chain> <from>   this stretch of a counter's chain was refused
+ */
+import { type Actor, type Dot, formatActor } from '../../../../crdts/dot.ts';
+import type { Edit, Engine } from '../../../../crdts/engine.ts';
+import { endOfPrefix, type Path, SYSTEM } from '../../../../crdts/path.ts';
+import type { Totals } from '../../../../crdts/types/counter.ts';
+import { registerValue, removeRecord, setRegister } from '../../../../crdts/types/register.ts';
+import type { Value } from '../../../../crdts/value.ts';
+
+const COPIES: Path = `${SYSTEM}e`;
+const STRETCHES: Path = `${SYSTEM}E`;
+
+/** A delete that is concurrent with a refusal is recognised if it reaches a member within this time. */
+export const NOTE_MS = 90 * 86_400_000;
+
+const NOTES_A_SWEEP = 200;
+
+/** Writes events of this member. Without `time`, an event gets the next timestamp. */
+export type Write = (edit: Edit, time?: number) => void;
+
+/** The part of a chain between two totals. */
+export interface Stretch {
+  readonly from: Totals;
+  readonly to: Totals;
+}
+
+export interface Copy {
+  readonly path: Path;
+  /** The dot that first held the value. For a counter, the first dot of the chain. */
+  readonly original: Dot;
+  /** 1 for a copy of the original, 2 for a copy of that copy, and so on. */
+  readonly generation: number;
+  /** The refused tombstone, if the refused write was a delete. A member with other rules may hold it. */
+  readonly refused: Dot | null;
+  /** For a value: the refused events that caused this copy and those before it. Absent in the notes of earlier releases. */
+  readonly causes?: readonly Dot[];
+  /** For a counter: the part of the original chain that the copy stands for. */
+  readonly stretch: Stretch | null;
+}
+
+export const isNote = (path: Path): boolean => path.startsWith(COPIES) || path.startsWith(STRETCHES);
+
+export const isSameDot = (a: Dot, b: Dot | null): boolean => a.actor === b?.actor && a.n === b.n;
+
+const nameOf = (actor: Actor, n: number): string => `${formatActor(actor)}.${n}.`;
+
+export class Notes {
+  readonly #engine: Engine;
+  readonly #write: Write;
+  readonly #wallMs: () => number;
+  /** Where the next sweep resumes. */
+  #sweptMs = 0;
+
+  constructor(engine: Engine, write: Write, wallMs: () => number) {
+    this.#engine = engine;
+    this.#write = write;
+    this.#wallMs = wallMs;
+  }
+
+  get isEmpty(): boolean {
+    return [COPIES, STRETCHES].every((prefix) => !this.#engine.hasRows(prefix, endOfPrefix(prefix)));
+  }
+
+  /** Removes some expired notes. */
+  sweep(): void {
+    const page = this.#engine.expiring(this.#sweptMs, Math.floor(this.#wallMs()), NOTES_A_SWEEP);
+    this.#sweptMs = page.length < NOTES_A_SWEEP ? 0 : (page.at(-1)?.expires ?? 0);
+    for (const { path } of page) if (isNote(path)) this.#write(removeRecord(path));
+  }
+
+  /** Returns the path of the record that the note at `path` is about. */
+  subjectOf(path: Path): Path | undefined {
+    return (this.#read(path) as { path?: Path } | undefined)?.path;
+  }
+
+  copyAt({ actor, n }: Dot): Copy | undefined {
+    return this.#read(COPIES + nameOf(actor, n)) as Copy | undefined;
+  }
+
+  /** Describes the next events of this member, which follow their notes. */
+  announce(copies: readonly Copy[]): void {
+    const actor = this.#engine.actor as Actor;
+    const first = this.#engine.clock.max(actor) + copies.length + 1;
+    for (const [i, copy] of copies.entries()) this.#put(COPIES + nameOf(actor, first + i), copy);
+  }
+
+  forget({ actor, n }: Dot): void {
+    this.#write(removeRecord(COPIES + nameOf(actor, n)));
+  }
+
+  /** Returns the refused stretches of the chain that begins with this dot. */
+  stretchesOf({ actor, n }: Dot): Stretch[] {
+    const prefix = STRETCHES + nameOf(actor, n);
+    return [...this.#engine.rows(prefix, endOfPrefix(prefix))].flatMap(([, { entries }]) =>
+      entries.flatMap((entry) => (registerValue([entry], 0) as Stretch | undefined) ?? []),
+    );
+  }
+
+  /** Extends the stretch that ends where this one begins, so that a series of refusals needs one note. */
+  refuse(path: Path, chain: Dot, stretch: Stretch): void {
+    const isBefore = ({ to }: Stretch): boolean => to.plus === stretch.from.plus && to.minus === stretch.from.minus;
+    const { from } = this.stretchesOf(chain).find(isBefore) ?? stretch;
+    this.#put(`${STRETCHES}${nameOf(chain.actor, chain.n)}${from.plus}.${from.minus}`, { path, from, to: stretch.to });
+  }
+
+  #read(path: Path): unknown {
+    return registerValue(this.#engine.read(path).entries, 0);
+  }
+
+  #put(path: Path, note: object): void {
+    this.#write(setRegister(path, note as Value, this.#wallMs() + NOTE_MS));
+  }
+}

@@ -1,0 +1,75 @@
+/**
+ * Measures the data under the prefixes that a token may write, for the token's `quotaBytes`. Each live value counts
+ * with its path and its payload, whoever wrote it. The description of a file also counts with the file's size.
+ * Tombstones do not count.
+ *
+ * A prefix is scanned when a token first writes under it. From then on its size follows the changes.
+ */
+import type { Engine } from '../../../../crdts/engine.ts';
+import { endOfName, endOfPrefix, keysPrefix, type Path, typeOf } from '../../../../crdts/path.ts';
+import type { Entry } from '../../../../crdts/record.ts';
+import { decodeValue } from '../../../../crdts/types/register.ts';
+import type { Grant } from '../../cluster/grants.ts';
+import { descriptionIn } from '../../protocol/files.ts';
+
+/** Prefixes whose size is remembered. Beyond this, all are forgotten and scanned again when needed. */
+const PREFIXES_MAX = 20_000;
+
+/** The ids of a description alone have this many bytes, so a shorter value need not be decoded. */
+const DESCRIPTION_BYTES_MIN = 96;
+
+export function bytesOf(path: Path, entries: readonly Entry[]): number {
+  let bytes = 0;
+  for (const { kind, body } of entries)
+    if (kind === 'live') bytes += path.length + body.length + fileBytesOf(path, body);
+  return bytes;
+}
+
+/** The sweeper frees contents whose description is gone or understates their size (files/sweeper.ts). */
+function fileBytesOf(path: Path, body: Uint8Array): number {
+  if (body.length < DESCRIPTION_BYTES_MIN || endOfName(path, 0) !== path.length - 1) return 0;
+  return typeOf(path) === 'register' ? (descriptionIn(decodeValue(body))?.size ?? 0) : 0;
+}
+
+export class Usage {
+  readonly #engine: Engine;
+  readonly #bytes = new Map<Path, number>();
+  /** The lengths of those prefixes. */
+  readonly #lengths = new Set<number>();
+
+  constructor(engine: Engine) {
+    this.#engine = engine;
+  }
+
+  /** Returns the bytes that count against the token's quota, or some number above `limit` if they exceed that. */
+  of(token: Grant, limit: number): number {
+    const prefixes = [...new Set(token.writable ?? token.prefixes)].map(keysPrefix);
+    const outer = prefixes.filter((prefix) => !prefixes.some((other) => other !== prefix && prefix.startsWith(other)));
+    return outer.reduce((sum, prefix) => sum + (this.#bytes.get(prefix) ?? this.#scan(prefix, limit)), 0);
+  }
+
+  #scan(prefix: Path, limit: number): number {
+    let bytes = 0;
+    for (const [path, { entries }] of this.#engine.rows(prefix, endOfPrefix(prefix))) {
+      bytes += bytesOf(path, entries);
+      // Stop early, so that a small quota on a large prefix cannot cause long scans.
+      if (bytes > 2 * limit) return bytes;
+    }
+    if (this.#bytes.size >= PREFIXES_MAX) {
+      this.#bytes.clear();
+      this.#lengths.clear();
+    }
+    this.#bytes.set(prefix, bytes);
+    this.#lengths.add(prefix.length);
+    return bytes;
+  }
+
+  changed(path: Path, before: readonly Entry[], after: readonly Entry[]): void {
+    if (this.#lengths.size === 0) return;
+    for (const length of this.#lengths) {
+      const prefix = path.slice(0, length);
+      const bytes = prefix.length === length ? this.#bytes.get(prefix) : undefined;
+      if (bytes !== undefined) this.#bytes.set(prefix, bytes + bytesOf(path, after) - bytesOf(path, before));
+    }
+  }
+}

@@ -1,0 +1,112 @@
+/** What a write rule is given and may answer, and how the change of one record is put to it. */
+import { documentsAt } from '../../../../crdts/chunk-path.ts';
+import { parsePath, type ParsedPath, type Path } from '../../../../crdts/path.ts';
+import { type Entry, liveEntries } from '../../../../crdts/record.ts';
+import { counterValue, isCounterPresent } from '../../../../crdts/types/counter.ts';
+import { decodeValue, registerValue } from '../../../../crdts/types/register.ts';
+import { isOn } from '../../../../crdts/types/toggle.ts';
+import type { Value } from '../../../../crdts/value.ts';
+import type { Grant } from '../../cluster/grants.ts';
+import type { SpaceReader } from './reader.ts';
+
+/** A change of one register, counter, flag or set element, or of a document. */
+export interface ProposedWrite {
+  /** The writer's token, with its `user` and the app's own `claims`. Null if the writer has none. */
+  readonly token: Grant | null;
+  /** The name of the space. Absent in the default space. */
+  readonly space?: string;
+  readonly key: string;
+  /** The path through nested maps, outermost field first. Empty unless the key holds a map. */
+  readonly fields: readonly string[];
+  readonly type: ParsedPath['type'] | 'document';
+  /** The element that is added or removed. Sets only. */
+  readonly element?: Value;
+  /**
+   * The value on this member: a register's value, a counter's sum, or true for a flag or element that is on. Undefined
+   * if there is none, and for a document.
+   */
+  readonly oldValue: Value | undefined;
+  /** The value written. Undefined for a delete, and for a document. */
+  readonly newValue: Value | undefined;
+  /** The wall clock time at which the value expires, if it has a time to live. */
+  readonly expiresMs?: number;
+}
+
+/** Returns true to allow the write. Returns false, or the reason as text, to refuse it. It must be synchronous. */
+export type Rule = (write: ProposedWrite) => boolean | string;
+
+/** A rule that also reads the space that it judges, as it is before the write's batch. */
+export type ReadingRule = (write: ProposedWrite, reader: SpaceReader) => boolean | string;
+
+/** A rule that judges several records together. `rowRules` in `hearsay/collections` returns one. */
+export interface BatchRule {
+  /** Internal. Yields questions about the batch. The first answer that is not `true` refuses it. */
+  judgeBatch(batch: ProposedBatch): Iterable<Question>;
+}
+
+/** What the option `validate` takes. */
+export type AnyRule = ReadingRule | BatchRule;
+
+export const isRule = (rule: unknown): rule is AnyRule =>
+  typeof rule === 'function' || typeof (rule as Partial<BatchRule> | null)?.judgeBatch === 'function';
+
+export interface ProposedBatch {
+  readonly token: Grant | null;
+  /** Undefined in the default space. */
+  readonly space: string | undefined;
+  readonly changes: readonly Change[];
+  readonly reader: SpaceReader;
+  /** Whether the leaf that sends the batch wrote this stored value. False for an HTTP client. */
+  readonly isOwn: (entry: Entry) => boolean;
+}
+
+export interface Question {
+  /** The record that a refusal names. */
+  readonly path: Path;
+  /** Answers like a `Rule`. It is called before the next question is taken. */
+  readonly ask: () => unknown;
+}
+
+/** What a write would do to one record. */
+export interface Change {
+  readonly path: Path;
+  readonly before: readonly Entry[];
+  readonly after: readonly Entry[];
+  /** The dots that it adds. */
+  readonly added: readonly Entry[];
+}
+
+/** Why a batch was refused, and the first record that was not allowed. */
+export interface Refusal {
+  readonly path: Path;
+  readonly key: string;
+  readonly reason: string;
+}
+
+export const isCounter = (path: Path): boolean => path.endsWith('\0c') && parsePath(path).type === 'counter';
+
+/** Returns one write for each added value, because a value that loses against a concurrent one can be read too. */
+export function writesOf({ path, before, after, added }: Change, token: Grant | null, nowMs: number): ProposedWrite[] {
+  const place = { token, ...parsePath(path) };
+  if (documentsAt(path) !== null && place.fields.length > 0)
+    return [
+      { ...place, fields: place.fields.slice(0, -1), type: 'document', oldValue: undefined, newValue: undefined },
+    ];
+  if (place.type === 'counter') return [{ ...place, oldValue: sumOf(before), newValue: sumOf(after) }];
+  const isRegister = place.type === 'register';
+  const oldValue = isRegister ? registerValue(before, nowMs) : isOn(before, nowMs) || undefined;
+  const values = liveEntries(added, 0);
+  const writes: ProposedWrite[] = values.map((entry) => ({
+    ...place,
+    oldValue,
+    newValue: isRegister ? decodeValue(entry.body) : isOn([entry], 0) || undefined,
+    ...(entry.expires === 0 ? {} : { expiresMs: entry.expires }),
+  }));
+  if (writes.length > 0) return writes;
+  // Removing the *off* of a flag or set in which off wins may turn it on.
+  const isTurnedOn = !isRegister && oldValue === undefined && isOn(after, nowMs);
+  return [{ ...place, oldValue, newValue: isTurnedOn || undefined }];
+}
+
+const sumOf = (entries: readonly Entry[]): number | undefined =>
+  isCounterPresent(entries) ? Number(counterValue(entries)) : undefined;

@@ -1,0 +1,324 @@
+/**
+ * Write rules on a member. docs/internals/decisions/0026-write-rules.md explains the design.
+ *
+ *     a leaf's records ─▶ gate.ts: whole batches ─▶ `judge` ──allowed──▶ joined
+ *                                                      └──refused──▶ `revert`: values.ts, counters.ts; notices.ts
+ *
+ * A member without rules has this component too. It enforces quotas, and completes the corrections of other members.
+ */
+import { Clock, clockOf } from '../../../../crdts/clock.ts';
+import { readStored, unlessCorrupt } from '../../../../crdts/corruption.ts';
+import type { Actor, Dot } from '../../../../crdts/dot.ts';
+import { type Edit, isCorruptionError } from '../../../../crdts/engine.ts';
+import { HearsayError } from '../../../../crdts/error.ts';
+import { nameAt, type Path, SYSTEM } from '../../../../crdts/path.ts';
+import { type Entry, ofKind, type Row } from '../../../../crdts/record.ts';
+import type { Grant } from '../../cluster/grants.ts';
+import { NOTICES } from '../../cluster/notices.ts';
+import type { Core, Now } from '../../sync/core.ts';
+import type { Link, PeerInfo } from '../../sync/link.ts';
+import type { Gate, Intake } from '../../sync/receiver.ts';
+import { encodeClock } from '../../sync/wire-clock.ts';
+import type { Links } from '../links.ts';
+import { CounterCorrections } from './counters.ts';
+import { DocumentBarriers } from './document-barriers.ts';
+import { LinkGate } from './gate.ts';
+import { isNote, Notes, type Write } from './notes.ts';
+import { Notices } from './notices.ts';
+import { bytesOf, Usage } from './quota.ts';
+import { readerOf, READS_MAX, type RecordSource, type StoredRecord } from './reader.ts';
+import {
+  type AnyRule,
+  type Change,
+  isCounter,
+  type ProposedBatch,
+  type Question,
+  type Refusal,
+  writesOf,
+} from './rule.ts';
+import { type AddAll, except, type Meeting, ValueCorrections } from './values.ts';
+
+/** Longer reasons are cut. */
+const REASON_CHARACTERS_MAX = 500;
+
+/** Restoring a value takes a note and an event, which cost as much as storing this many dots again. */
+const COPY_DOTS = 64;
+
+/** Reads for each changed record that a leaf does not pay for. They cost about as much as joining the record. */
+const FREE_READS = 32;
+
+/** The writer does not get the error, which may contain secrets. */
+const FAILED = 'A write rule failed. The log of the member has the error.';
+
+export interface RulesParts {
+  readonly core: Core;
+  readonly now: () => Now;
+  readonly links: Pick<Links, 'parking' | 'to'>;
+  readonly writing: { readonly apply: Write; readonly addAll: AddAll; ensureActor(): void };
+  /** See `RemovalNotes.shown`. */
+  readonly shown: (path: Path, row: Row) => readonly Entry[];
+}
+
+export class Rules {
+  /** The reads of all rules so far, without the free ones. */
+  paidReadCount = 0;
+  readonly #core: Core;
+  readonly #parts: RulesParts;
+  readonly #rules: readonly AnyRule[];
+  readonly #records: RecordSource;
+  readonly #notes: Notes;
+  readonly #values: ValueCorrections;
+  readonly #counters: CounterCorrections;
+  readonly #notices: Notices;
+  readonly #barriers: DocumentBarriers;
+  readonly #usage: Usage;
+  /** The gates that hold records. */
+  readonly #holding = new Set<LinkGate>();
+  #hasNotes: boolean | undefined;
+  #isJudging = false;
+
+  constructor(parts: RulesParts, rules: readonly AnyRule[] = []) {
+    const { core, now, writing, shown } = parts;
+    const write: Write = (edit, time) => {
+      writing.ensureActor();
+      writing.apply(edit, time);
+    };
+    const wallMs = (): number => now().wallMs;
+    this.#core = core;
+    this.#parts = parts;
+    this.#rules = rules;
+    this.#records = {
+      entries: (path) => shown(path, core.engine.read(path)),
+      *scan(start, end, reverse) {
+        for (const [path, row] of core.engine.rows(start, end, reverse)) yield [path, shown(path, row)];
+      },
+    };
+    this.#notes = new Notes(core.engine, write, wallMs);
+    this.#values = new ValueCorrections(core.engine, this.#notes, write, (...values) => writing.addAll(...values));
+    this.#counters = new CounterCorrections(core.engine, this.#notes, write);
+    this.#notices = new Notices({
+      engine: core.engine,
+      write,
+      wallMs,
+      linksTo: (node) => parts.links.to(node),
+      announce: (link, dots) =>
+        link.say({ type: 'refusal', shard: core.engine.shard, dots: encodeClock(dots) }, core.batch()),
+    });
+    this.#barriers = new DocumentBarriers(core, write, wallMs);
+    this.#usage = new Usage(core.engine);
+  }
+
+  gate(link: Link, intake: Intake): Gate {
+    const { core, now, links } = this.#parts;
+    const wake = (): void => links.parking?.wake(link);
+    return new LinkGate({ core, now, wake, judge: this, holding: this.#holding, link, intake });
+  }
+
+  /** Call for every change to a record. */
+  changed(path: Path, before: Row, after: Row): void {
+    if (path[0] !== SYSTEM) this.#usage.changed(path, before.entries, after.entries);
+    else if (isNote(path)) this.#hasNotes = true;
+    else if (path.startsWith(NOTICES)) this.#notices.changed(path, after);
+  }
+
+  /** Call after the peer's hello. */
+  met(link: Link): void {
+    this.#notices.met(link);
+  }
+
+  sweep(now: Now): void {
+    this.#notices.sweep();
+    for (const gate of this.#holding) gate.sweep(now);
+    if (this.#hasNotes === true) this.#notes.sweep();
+  }
+
+  /** Whether writes with this token must be judged. Undefined stands for the member's own program. */
+  applyTo(token: Grant | null | undefined): token is Grant | null {
+    return token !== undefined && (this.#rules.length > 0 || token?.quotaBytes !== undefined);
+  }
+
+  /** Whether any member has made a correction that a concurrent write could affect. */
+  get hasNotes(): boolean {
+    return (this.#hasNotes ??= !this.#notes.isEmpty);
+  }
+
+  // ---------------------------------------------------------------- judging
+
+  /** True while a rule runs. Live values then read the replica itself, not their consistent view of it. */
+  get isJudging(): boolean {
+    return this.#isJudging;
+  }
+
+  /** Returns null if the whole batch is allowed. `leaf` is the id of the node that sends it. Throws `RecordDamaged`. */
+  judge(changes: readonly Change[], token: Grant | null, leaf?: string): Refusal | null {
+    return (
+      (this.#rules.length === 0 ? null : this.#askRules(changes, token, leaf)) ??
+      (token?.quotaBytes === undefined ? null : this.#checkQuota(changes, token, token.quotaBytes)) ??
+      this.#barriers.check(changes)
+    );
+  }
+
+  /**
+   * Whether an allowed batch must wait for the leaf's other events, like a refused one. A removal that finds nothing may
+   * be aimed at a row that is still on its way here, and no rule per row has seen that row.
+   */
+  mayBeEarly(changes: readonly Change[]): boolean {
+    const isBlind = ({ before, after }: Change): boolean => ofKind([...before, ...after], 'live').length === 0;
+    return this.#rules.some((rule) => typeof rule !== 'function') && changes.some(isBlind);
+  }
+
+  /** ⚑ refusal-closed: only `true` allows a write. */
+  #askRules(given: readonly Change[], token: Grant | null, leaf: string | undefined): Refusal | null {
+    if (given[0] === undefined) return null;
+    const changes = given.map((each) => (this.hasNotes && isCounter(each.path) ? this.#counters.settled(each) : each));
+    const changed = (): StoredRecord[] => changes.map(({ path, after }) => [path, after]);
+    const tally = { readCount: 0 };
+    const reader = readerOf(this.#records, changed, this.#parts.now().wallMs, tally);
+    const isOwn = (entry: Entry): boolean =>
+      this.#core.identity.nodeOf((this.originalOf(entry) ?? entry).actor) === leaf;
+    let { path } = given[0];
+    this.#isJudging = true;
+    try {
+      for (const question of this.#questionsOf({ token, space: this.#core.space?.name, changes, reader, isOwn })) {
+        ({ path } = question);
+        const reason = unlessCorrupt(() => reasonIn(question.ask()));
+        if (reason !== null) return { path, key: nameAt(path, 0), reason };
+      }
+      return null;
+    } catch (error) {
+      const key = nameAt(path, 0);
+      // The fault is this member's, so the write must not be refused for it.
+      if (isCorruptionError(error)) {
+        this.#core.log('warn', 'a write rule read a corrupt record; the write waits for its repair', { key });
+        throw error;
+      }
+      const reason = error instanceof Error ? (error.stack ?? error.message) : typeof error === 'string' ? error : '';
+      this.#core.count('rules: failed');
+      this.#core.log('error', 'a write rule failed; the write is refused', { key, reason });
+      return { path, key, reason: FAILED };
+    } finally {
+      this.#isJudging = false;
+      this.paidReadCount += Math.max(0, Math.min(tally.readCount, READS_MAX) - FREE_READS * changes.length);
+    }
+  }
+
+  /** The rules per record come first, so a rule for the batch sees only records that they allow. */
+  *#questionsOf(batch: ProposedBatch): Generator<Question> {
+    const { token, space, changes, reader } = batch;
+    const perRecord = this.#rules.filter((rule) => typeof rule === 'function');
+    for (const change of perRecord.length === 0 ? [] : changes) {
+      for (const each of readStored(change.path, () => writesOf(change, token, reader.records.nowMs()))) {
+        const write = space === undefined ? each : { ...each, space };
+        for (const rule of perRecord) yield { path: change.path, ask: () => rule(write, reader) };
+      }
+    }
+    for (const rule of this.#rules) if (typeof rule !== 'function') yield* rule.judgeBatch(batch);
+  }
+
+  /** A batch that does not grow is always allowed, so that a user can make room. */
+  #checkQuota(changes: readonly Change[], token: Grant, quota: number): Refusal | null {
+    let growth = 0;
+    for (const { path, before, after } of changes) growth += bytesOf(path, after) - bytesOf(path, before);
+    if (growth <= 0 || this.#usage.of(token, quota) + growth <= quota) return null;
+    const [{ path }] = changes as [Change];
+    return { path, key: nameAt(path, 0), reason: `The quota of ${quota} bytes would be exceeded. Delete some data.` };
+  }
+
+  /** Judges edits that this member is about to apply for a client. Throws `WriteRefused`. */
+  check(edits: readonly Edit[], token: Grant | null | undefined, read: (path: Path) => readonly Entry[]): void {
+    if (!this.applyTo(token)) return;
+    const { engine } = this.#core;
+    const actor = engine.actor ?? ('\0'.repeat(8) as Actor);
+    let n = engine.clock.max(actor);
+    const changes = new Map<Path, Change>();
+    for (const { path, decide } of edits) {
+      if (path[0] === SYSTEM) continue;
+      const earlier = changes.get(path);
+      const seen = earlier?.after ?? read(path);
+      const decision = decide(seen, { actor, n: ++n });
+      if (decision === null) continue;
+      const { keep, ...rest } = decision;
+      const entry = { actor, n, time: Number.MAX_SAFE_INTEGER, ...rest };
+      changes.set(path, { path, before: earlier?.before ?? seen, after: [...keep, entry], added: [entry] });
+    }
+    const refusal = this.judge([...changes.values()], token);
+    if (refusal === null) return;
+    const { key, reason } = refusal;
+    this.#core.count('rules: refused');
+    throw new HearsayError('WriteRefused', `The write to ${JSON.stringify(key)} was refused: ${reason}`, {
+      key,
+      reason,
+    });
+  }
+
+  // ---------------------------------------------------------------- correcting
+
+  /** False while too many notices are on their way to the link's leaf. */
+  mayRefuse(link: Link): boolean {
+    return this.#notices.hasRoom(link);
+  }
+
+  /**
+   * ⚑ refusal-unseen: the refused dots enter the clock as already replaced, in the same step as the events that replace
+   * them. Their payloads are never stored, except the totals of a counter.
+   */
+  revert(changes: readonly Change[], refusal: Refusal, link: Link): void {
+    const { engine } = this.#core;
+    this.#parts.writing.ensureActor();
+    this.#core.count('rules: refused');
+    for (const { path, before, after, added } of changes) {
+      const removed = except(ofKind(before, 'live'), after);
+      if (!isCounter(path)) link.rewrites?.charge(path, COPY_DOTS * removed.length);
+      const refused = dotOf(ofKind(added, 'ghost').at(-1));
+      if (isCounter(path)) {
+        const entries = ofKind(after, 'live');
+        engine.receive([{ path, entries, causalContext: null }], clockOf(removed), new Clock());
+        this.#counters.revert(path, before, added, refused);
+      } else this.#values.revert(path, removed, refused, dotOf(added.at(-1)));
+    }
+    engine.complete(clockOf(changes.flatMap(({ added }) => added)));
+    const token = link.rights?.grant ?? null;
+    const leaf = link.info as PeerInfo;
+    this.#barriers.refused(leaf.node, changes);
+    this.#notices.add(leaf, changes, refusal, token);
+    const { key, reason } = refusal;
+    this.#core.log('debug', 'a write was refused', { node: link.info?.node, token: token?.id, key, reason });
+  }
+
+  /** Call after a record was joined. */
+  follow(meeting: Meeting): void {
+    const { path, added } = meeting;
+    if (!isCounter(path)) this.#values.follow(meeting);
+    else if (added.some(({ kind }) => kind === 'ghost')) this.#counters.settle(path);
+  }
+
+  /** ⚑ refusal-follows: returns the change without the copies that `follow` will remove. The rules must see them go. */
+  followed(change: Change, meeting: Meeting): Change {
+    if (isCounter(change.path)) return change;
+    return { ...change, after: except(change.after, this.#values.outdatedAmong(change.after, meeting)) };
+  }
+
+  /** Call after notes have arrived. The records that they describe may have arrived earlier. */
+  noted(notes: readonly Path[]): void {
+    for (const path of new Set(notes.map((note) => this.#notes.subjectOf(note))))
+      if (path !== undefined) (isCounter(path) ? this.#counters : this.#values).settle(path);
+  }
+
+  originalOf(entry: Entry): Dot | undefined {
+    return this.#notes.copyAt(entry)?.original;
+  }
+}
+
+const dotOf = (entry: Entry | undefined): Dot | null =>
+  entry === undefined ? null : { actor: entry.actor, n: entry.n };
+
+/** Returns null if the answer of a rule allows the write. Throws if it is no valid answer. */
+function reasonIn(answer: unknown): string | null {
+  if (answer === true) return null;
+  if (answer === false || answer === '') return 'A write rule does not allow this.';
+  if (typeof answer === 'string') return answer.slice(0, REASON_CHARACTERS_MAX).replace(/\p{Cs}/gu, '?');
+  const { then } = Object(answer) as { then?: unknown };
+  if (typeof then !== 'function') throw new TypeError('A rule must return true, false or a reason as text.');
+  then.call(answer, null, () => {});
+  throw new TypeError('A rule must be synchronous, but it returned a promise.');
+}

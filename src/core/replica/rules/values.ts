@@ -1,0 +1,191 @@
+/**
+ * Corrections of registers, flags and set elements.
+ *
+ * The writer of a refused write has seen the old dot and dropped it, so no join gives it back. The member therefore
+ * replaces the old dot with a *copy*: a new event with the same payload, expiry and timestamp.
+ *
+ * ⚑ refusal-time: a copy keeps the timestamp of its original, so that it wins and loses against the same writes.
+ * ⚑ refusal-follows: a write or delete that replaced the original has not seen the copy. A member that finds the two
+ * together removes the copy.
+ */
+import { clockOf, type DotSet } from '../../../../crdts/clock.ts';
+import type { Dot } from '../../../../crdts/dot.ts';
+import type { Engine } from '../../../../crdts/engine.ts';
+import type { Path } from '../../../../crdts/path.ts';
+import { type Entry, namesOf, NO_BYTES, ofKind } from '../../../../crdts/record.ts';
+import type { TimedValue } from '../../../../crdts/records.ts';
+import { type Copy, isSameDot, type Notes, type Write } from './notes.ts';
+
+/** The timestamp of a tombstone that is a correction. It tells such a tombstone from a delete. */
+export const CORRECTION_TIME = 0;
+
+/** What was known about one record when it arrived. */
+export interface Meeting {
+  readonly path: Path;
+  /** The dots held here before the join, and the local coverage at that time of the dots asked about. */
+  readonly held: readonly Entry[];
+  readonly wasCovered: (dot: Dot) => boolean;
+  /** The dots that the sender holds, and those of them that were new here. */
+  readonly sent: readonly Entry[];
+  readonly added: readonly Entry[];
+  readonly theirCoverage: DotSet;
+  /** Returns the id of the node that wrote an event, if it is known. */
+  readonly writerOf: (event: Dot) => string | null;
+  /** Whether the sender wrote `event` itself, and had seen `original` by then as far as is known. */
+  readonly mayHaveSeen: (event: Entry, original: Dot) => boolean;
+}
+
+/** Writes each value as an event of this member, with the value's timestamp. The events replace `replaced`. */
+export type AddAll = (path: Path, replaced: DotSet, values: readonly TimedValue[]) => void;
+
+type IsOutdated = (entry: Entry, copy: Copy) => boolean;
+
+/** Each copy is compared with this many of a record's latest events. If only an earlier one replaced it, it stays. */
+const COMPARED_EVENTS_MAX = 32;
+
+/** A note names the latest refused event of this many writers. */
+const CAUSES_MAX = 16;
+
+export const byDot = (a: Dot, b: Dot): number => (a.actor === b.actor ? a.n - b.n : a.actor < b.actor ? -1 : 1);
+
+export class ValueCorrections {
+  readonly #engine: Engine;
+  readonly #notes: Notes;
+  readonly #write: Write;
+  readonly #addAll: AddAll;
+
+  constructor(engine: Engine, notes: Notes, write: Write, addAll: AddAll) {
+    this.#engine = engine;
+    this.#notes = notes;
+    this.#write = write;
+    this.#addAll = addAll;
+  }
+
+  /** Writes the events that take the place of a refused write, which would have removed `removed`. */
+  revert(path: Path, removed: readonly Entry[], refused: Dot | null, cause: Dot | null): void {
+    // A round finds a record only by a dot that it holds.
+    if (removed.length === 0) this.#remove(path, []);
+    const copies = removed.map((entry): Copy => {
+      const { actor, n } = entry;
+      const earlier = this.#notes.copyAt(entry);
+      if (earlier !== undefined) this.#notes.forget(entry);
+      const generation = (earlier?.generation ?? 0) + 1;
+      const others = earlier?.causes?.filter((each) => each.actor !== cause?.actor) ?? [];
+      const causes = others.concat(cause ?? []).slice(-CAUSES_MAX);
+      return { path, original: earlier?.original ?? { actor, n }, generation, refused, causes, stretch: null };
+    });
+    this.#notes.announce(copies);
+    // A write for each of many values would store the record as many times.
+    if (removed.length > 1) return this.#addAll(path, clockOf(removed), removed);
+    for (const { body, expires, time } of removed)
+      this.#write({ path, decide: (seen) => ({ keep: except(seen, removed), kind: 'live', body, expires }) }, time);
+  }
+
+  /** Call after a record was joined. Removes the copies whose original somebody else has replaced. */
+  follow(meeting: Meeting): void {
+    const { path } = meeting;
+    const { entries } = this.#engine.read(path);
+    if (this.#copiesIn(entries).length === 0) return;
+    const outdated = this.outdatedAmong(entries, meeting);
+    if (outdated.length > 0) this.#remove(path, outdated);
+    this.settle(path);
+  }
+
+  /** Returns the copies that `follow` removes, if the join has left `entries`. */
+  outdatedAmong(entries: readonly Entry[], meeting: Meeting): Entry[] {
+    const copies = this.#copiesIn(entries);
+    if (copies.length === 0) return [];
+    const added = namesOf(meeting.added);
+    const [here, there] = [this.#replacedHere(meeting, entries), this.#replacedThere(meeting)];
+    return copies
+      .filter(([entry, copy]) => (added.has(nameOf(entry)) ? here : there)(entry, copy))
+      .map(([entry]) => entry);
+  }
+
+  /** Returns the test for a copy that is new here: this member had already lost the original to another event. */
+  #replacedHere({ held, wasCovered }: Meeting, entries: readonly Entry[]): IsOutdated {
+    const originals = this.#originalsOf(held);
+    const names = namesOf(held);
+    const latest = latestOf(entries.filter((each) => names.has(nameOf(each))));
+    return (entry, copy) => {
+      if (!wasCovered(copy.original) || originals.has(nameOf(copy.original))) return false;
+      return latest.some((each) => isLater(each, entry, copy));
+    };
+  }
+
+  /** Returns the test for a copy that was held here: the sender brings a later event, and has lost the original to it. */
+  #replacedThere({ sent, added, theirCoverage, writerOf, mayHaveSeen }: Meeting): IsOutdated {
+    const [names, originals] = [namesOf(sent), this.#originalsOf(sent)];
+    const latest = latestOf(added);
+    const hasRefused = except(sent, added).some(
+      ({ kind, actor, n }) => kind !== 'ghost' && this.#engine.pathOf(actor, n) === null,
+    );
+    // The writer of a refused write has gone on. It had seen the original, whatever its wall clock says.
+    const isFollowed = (cause: Dot): boolean => {
+      const writer = theirCoverage.has(cause.actor, cause.n) ? writerOf(cause) : null;
+      return writer !== null && latest.some((each) => writerOf(each) === writer && !isSameDot(each, cause));
+    };
+    return (entry, copy) => {
+      const { original, causes = [] } = copy;
+      if (causes.some(isFollowed)) return true;
+      const later = latest.filter((each) => isLater(each, entry, copy));
+      if (later.length === 0 || !theirCoverage.has(original.actor, original.n)) return false;
+      if (names.has(nameOf(original))) return false;
+      // The sender may have lost the original to a copy or to the refused write, which says nothing about the event.
+      const isUnclear = hasRefused || originals.has(nameOf(original));
+      // A delete then counts only if it names the value (writing.ts). In doubt, the value stays.
+      const hadSeen = (event: Entry, dot: Dot): boolean =>
+        event.kind === 'ghost' ? event.expires === entry.time : mayHaveSeen(event, dot);
+      return !isUnclear || later.some((each) => hadSeen(each, original));
+    };
+  }
+
+  /** Returns the names of the dots that these entries are, or are copies of. */
+  #originalsOf(entries: readonly Entry[]): Set<string> {
+    return new Set(entries.flatMap((entry) => [entry, this.#notes.copyAt(entry)?.original ?? entry].map(nameOf)));
+  }
+
+  /**
+   * ⚑ refusal-once: keeps one copy of each original, when several members have refused the same write. A copy of a copy ranks higher,
+   * so no member removes the highest.
+   */
+  settle(path: Path): void {
+    const copies = this.#copiesIn(this.#engine.read(path).entries);
+    copies.sort(([a, ofA], [b, ofB]) => ofB.generation - ofA.generation || byDot(a, b));
+    const kept = new Map(copies.toReversed().map(([entry, { original }]) => [nameOf(original), entry]));
+    const spare = copies.filter(([entry, { original }]) => kept.get(nameOf(original)) !== entry);
+    if (spare.length > 0)
+      this.#remove(
+        path,
+        spare.map(([entry]) => entry),
+      );
+  }
+
+  #copiesIn(entries: readonly Entry[]): (readonly [Entry, Copy])[] {
+    return ofKind(entries, 'live').flatMap((entry) => {
+      const copy = this.#notes.copyAt(entry);
+      return copy === undefined ? [] : [[entry, copy] as const];
+    });
+  }
+
+  #remove(path: Path, entries: readonly Entry[]): void {
+    this.#write(
+      { path, decide: (seen) => ({ keep: except(seen, entries), kind: 'ghost', body: NO_BYTES, expires: 0 }) },
+      CORRECTION_TIME,
+    );
+  }
+}
+
+const nameOf = ({ actor, n }: Dot): string => actor + n;
+
+const latestOf = (entries: readonly Entry[]): Entry[] =>
+  entries.toSorted((a, b) => b.time - a.time).slice(0, COMPARED_EVENTS_MAX);
+
+/** An event that has seen a value has a greater timestamp. No correction has. */
+const isLater = (event: Entry, entry: Entry, { refused }: Copy): boolean =>
+  event.time > entry.time && !isSameDot(event, refused);
+
+export function except(entries: readonly Entry[], others: readonly Dot[]): Entry[] {
+  const names = new Set(others.map(({ actor, n }) => actor + n));
+  return entries.filter(({ actor, n }) => !names.has(actor + n));
+}

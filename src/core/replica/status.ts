@@ -1,0 +1,168 @@
+/**
+ * Builds a replica's status, its metrics, and the view that src/core/inspect queries.
+ *
+ * It only reads, so calling it never changes the replica's behaviour.
+ */
+import { hex, type LinkStatus, type Now } from '../protocol/terms.ts';
+import { dotCountOf } from '../../../crdts/clock.ts';
+import { formatActor } from '../../../crdts/dot.ts';
+import { isCurrent, type MemberEntry } from '../cluster/membership.ts';
+import type { Journal } from '../inspect/journal.ts';
+import type { Subject } from '../inspect/subject.ts';
+import type { Requests } from '../quorum/requests.ts';
+import type { Core } from '../sync/core.ts';
+import type { ReplicationBacklog } from '../sync/replication-backlog.ts';
+import type { Tombstones, Other } from '../sync/tombstones.ts';
+import type { Link } from '../sync/link.ts';
+import { hashBytes } from '../../../crdts/hashed-clock.ts';
+import type { Contents } from './contents.ts';
+import type { MemberReport, ReplicaMeasures, ReplicaStatus } from './contract.ts';
+import type { Counts } from './counts.ts';
+import type { OwnEvents } from './own-events.ts';
+import type { RemovalNotes } from './removal-notes.ts';
+import type { Liveness } from './liveness.ts';
+import type { WallClock } from './wall-clock.ts';
+
+export interface StatusParts {
+  readonly core: Core;
+  /** The node's display name. */
+  readonly name: string;
+  readonly hash: (bytes: Uint8Array) => Uint8Array;
+  readonly contents: Contents;
+  readonly counts: Counts;
+  readonly replicationBacklog: ReplicationBacklog;
+  readonly tombstones: Tombstones;
+  readonly journal: Journal;
+  readonly ownEvents: OwnEvents;
+  readonly removalNotes: RemovalNotes;
+  readonly requests: Requests;
+  readonly liveness: Liveness;
+  readonly wallClock: WallClock | null;
+}
+
+export class Status {
+  readonly #parts: StatusParts;
+  readonly #core: Core;
+
+  constructor(parts: StatusParts) {
+    this.#parts = parts;
+    this.#core = parts.core;
+  }
+
+  status(now: Now): ReplicaStatus {
+    const { engine, identity, role } = this.#core;
+    const { contents, counts, tombstones, name, ownEvents, liveness } = this.#parts;
+    const links = this.#links();
+    return {
+      cluster: identity.cluster,
+      node: identity.node,
+      name,
+      role,
+      actor: engine.actor === null ? null : formatActor(engine.actor),
+      fingerprint: hex(contents.fingerprint),
+      clock: hex(hashBytes(engine.clock)),
+      actors: engine.clock.actorCount,
+      hasResidue: engine.hasCausalContext,
+      wentBack: ownEvents.wentBack,
+      clockTrouble: this.#parts.wallClock?.trouble(now) ?? null,
+      isReturning: this.#core.isSilent(),
+      isRemoved: identity.isRemoved,
+      blockedBy: tombstones.blockedBy,
+      members: this.#memberReports(links, now),
+      sync: liveness.sync(links, now),
+      links,
+      counts: counts.all,
+    };
+  }
+
+  /** All nodes that were ever members, including this one. In a space: its holders. */
+  members(): MemberEntry[] {
+    const { identity, role, space } = this.#core;
+    if (space) return space.members();
+    const entries = identity
+      .nodes()
+      .members()
+      .map(({ entry }) => entry);
+    if (!identity.isKnown && role === 'member') entries.push(identity.self);
+    return entries;
+  }
+
+  #memberReports(links: readonly LinkStatus[], now: Now): MemberReport[] {
+    const { identity } = this.#core;
+    return this.members()
+      .map((entry) => ({
+        ...entry,
+        isSelf: entry.node === identity.node,
+        isCurrent: isCurrent(entry),
+        peer: this.#parts.liveness.reportOf(entry.node, links, now),
+      }))
+      .sort((a, b) => (a.node < b.node ? -1 : 1));
+  }
+
+  #links(): LinkStatus[] {
+    return Array.from(this.#core.links.values(), (link) => this.#statusOf(link));
+  }
+
+  #statusOf(link: Link): LinkStatus {
+    const { info, peer } = link;
+    const isInSync = link.isReady && link.toCome.isEmpty && this.#parts.replicationBacklog.arePaid(link);
+    const beginning = link.state === 'hello' ? 'hello' : 'comparing';
+    return {
+      link: link.id,
+      state: isInSync ? 'equal' : link.isReady ? 'syncing' : beginning,
+      node: info?.node ?? null,
+      name: info?.name ?? null,
+      role: info?.role ?? null,
+      eventsToSend: isInSync ? 0 : dotCountOf(peer.behind),
+      eventsToReceive: dotCountOf(link.toCome),
+      bytesSent: link.queue.bytesSent,
+      bytesReceived: link.bytesReceived,
+      clockSkewMs: link.skewMs,
+    };
+  }
+
+  measures(): ReplicaMeasures {
+    const { engine } = this.#core;
+    const { counts, tombstones, requests } = this.#parts;
+    const { kept, blocked } = tombstones.tally;
+    return {
+      events: dotCountOf(engine.clock),
+      eventsWritten: counts.written,
+      eventsReceived: counts.learned - counts.written,
+      ghosts: kept,
+      ghostsBlocked: blocked,
+      residueEvents: engine.hasCausalContext ? dotCountOf(engine.causalContext) : 0,
+      requests: requests.size,
+    };
+  }
+
+  /** The current state, for the queries in src/core/inspect. */
+  subject(now: Now): Subject {
+    const { engine, identity } = this.#core;
+    const { tombstones, hash, journal, removalNotes, liveness } = this.#parts;
+    // Computed once, because queries cover many dots.
+    let links: readonly LinkStatus[] | undefined;
+    let others: readonly Other[] | undefined;
+    return {
+      engine,
+      seen: (path, entries) => removalNotes.seen(path, entries),
+      identity,
+      members: [...this.#core.holders.listed()].sort(),
+      journal,
+      hash,
+      nowMs: now.wallMs,
+      told: {
+        clockOf: (node) => tombstones.clockOf(node),
+        waitsOf: (tombstone) => tombstones.waitsOf(tombstone, (others ??= tombstones.others())),
+        reportOf: (node) => liveness.reportOf(node, (links ??= this.#links()), now),
+        wallOffsetsMs: () => Array.from(this.#core.memberLinks, ({ wallAheadMs }) => wallAheadMs),
+        ...(this.#core.role === 'member' && { unreachableFrom: (node) => unreachableFrom(this.#core, node) }),
+      },
+    };
+  }
+}
+
+function unreachableFrom({ memberLinks, forwarding, holders }: Core, node: string): string[] | undefined {
+  const link = [...memberLinks].findLast(({ isReady, info }) => isReady && info?.node === node);
+  return link && forwarding.secondHop?.unreachableFrom(link, holders.listed());
+}

@@ -1,0 +1,106 @@
+/**
+ * The keys under which a leaf keeps its refused writes. refusal-inbox.ts writes them, and every tab reads them.
+ *
+ *     h r <id>    one refused record, with the verdict on its batch
+ *     h r ~<id>   the same, for a write that may yet turn out to have failed (src/app/live/written-back.ts)
+ *     h s         the `RefusalState`
+ *
+ * Both have a checksum. A corrupt record is listed as one whose content is missing, and a corrupt state starts anew.
+ */
+import { Reader, Writer } from '../../../crdts/bytes.ts';
+import { Clock } from '../../../crdts/clock.ts';
+import type { Actor } from '../../../crdts/dot.ts';
+import { NO_BYTES } from '../../../crdts/record.ts';
+import type { Key, OrderedStore } from '../../../crdts/store.ts';
+import {
+  readRecord,
+  readVerdict,
+  type RefusedRecord,
+  type Verdict,
+  writeRecord,
+  writeVerdict,
+} from '../cluster/notices.ts';
+import { readChecksummed, withChecksum } from '../sync/checksummed.ts';
+
+export const REFUSED: Key = 'h\0\0r';
+export const REFUSAL_STATE: Key = 'h\0\0s';
+/** An id that starts with this is not listed, by any release. */
+export const UNLISTED = '~';
+
+export interface StoredRefusal extends RefusedRecord, Verdict {}
+
+export interface RefusalState {
+  /** Counts the changes to the stored refusals. */
+  version: number;
+  /** The size of the stored refusals. */
+  bytes: number;
+  /** The timestamp of the latest refused batch. See rules/document-barriers.ts. */
+  time: number;
+  /** The latest refused dots, oldest first. Dismissing does not remove them. */
+  readonly runs: { readonly actor: Actor; readonly from: number; to: number }[];
+}
+
+const CORRUPT: Omit<StoredRefusal, 'id'> = {
+  ...{ key: '', fields: [], type: 'register', slot: '', element: NO_BYTES, value: NO_BYTES, isDropped: true },
+  ...{ reason: 'A refused write is corrupt on this device.', atMs: 0, batchSize: 1, batchCount: 1, missingCount: 0 },
+};
+
+export function encodeRefusal(verdict: Verdict, record: RefusedRecord): Uint8Array {
+  const writer = new Writer();
+  writeVerdict(writer, verdict);
+  writeRecord(writer, record);
+  return withChecksum(writer.finish());
+}
+
+/** Yields the refusals whose ids are at least `start` and less than `end`. The order of ids is that of writing. */
+export function* refusalsIn(
+  store: OrderedStore,
+  start = '',
+  end = UNLISTED,
+  reverse = false,
+): Generator<StoredRefusal> {
+  for (const [key, bytes] of store.range(REFUSED + start, REFUSED + end, { reverse }))
+    yield readChecksummed(bytes, readRefusal) ?? { ...CORRUPT, id: key.slice(REFUSED.length) };
+}
+
+const readRefusal = (reader: Reader): StoredRefusal => ({ ...readVerdict(reader), ...readRecord(reader) });
+
+export const stateIn = (store: OrderedStore): RefusalState =>
+  readChecksummed(store.get(REFUSAL_STATE), readState) ?? { version: 0, bytes: 0, time: 0, runs: [] };
+
+function readState(reader: Reader): RefusalState {
+  const state: RefusalState = { version: reader.varint(), bytes: reader.varint(), time: reader.varint(), runs: [] };
+  while (!reader.done)
+    state.runs.push({ actor: reader.byteString(8) as Actor, from: reader.varint(), to: reader.varint() });
+  return state;
+}
+
+/** Returns a number that changes with the stored refusals. It is polled, so it reads only the first bytes. */
+export function versionIn(store: OrderedStore): number {
+  const stored = store.get(REFUSAL_STATE);
+  if (stored === undefined) return 0;
+  try {
+    const reader = new Reader(stored);
+    reader.varint();
+    return reader.varint();
+  } catch {
+    return -1;
+  }
+}
+
+export function encodeState({ version, bytes, time, runs }: RefusalState): Uint8Array {
+  const writer = new Writer();
+  for (const count of [version, bytes, time]) writer.varint(count);
+  for (const { actor, from, to } of runs) {
+    writer.byteString(actor);
+    writer.varint(from);
+    writer.varint(to);
+  }
+  return withChecksum(writer.finish());
+}
+
+export function refusedDotsOf({ runs }: RefusalState): Clock {
+  const dots = new Clock();
+  for (const { actor, from, to } of runs) dots.add(actor, from, to);
+  return dots;
+}

@@ -1,0 +1,112 @@
+/**
+ * Turns edits into events of this replica. Each event gets the next dot of the current actor, and a timestamp later
+ * than any seen here.
+ *
+ * A run of the process has no actor until its first write. Before that write, the replica picks an actor and writes an
+ * event that assigns it to this node (src/core/cluster/identity.ts), so every dot belongs to a known node. The actor is
+ * normally new, which ensures that no dot is reused. The exception is a leaf, which may continue where an earlier actor
+ * stopped (own-writer-id.ts).
+ */
+import type { DotSet } from '../../../crdts/clock.ts';
+import type { Actor, Dot } from '../../../crdts/dot.ts';
+import type { Edit } from '../../../crdts/engine.ts';
+import { type Path, SYSTEM } from '../../../crdts/path.ts';
+import { ofKind, pushed } from '../../../crdts/record.ts';
+import type { TimedValue } from '../../../crdts/records.ts';
+import { HybridTime } from '../../../crdts/timestamp.ts';
+import type { WriterId } from '../cluster/identity.ts';
+import type { Core, Now } from '../sync/core.ts';
+import type { History } from '../sync/upload/history.ts';
+
+export interface WritingParts {
+  readonly core: Core;
+  /** Null on a member. */
+  readonly history: History | null;
+  readonly now: () => Now;
+  /** On a leaf: consumes the writer id that a member has offered. Returns null if there is none. */
+  readonly takeWriterId: () => WriterId | null;
+  /** Called for each event written here. */
+  readonly written: (path: Path, dot: Dot) => void;
+}
+
+/**
+ * ⚑ refusal-follows: a leaf's tombstone has in `expires` the timestamp of the newest value that the delete saw. It
+ * tells a member whether the delete applies to a copy of that value (rules/values.ts).
+ */
+const namingDeleted = (edit: Edit): Edit => ({
+  ...edit,
+  decide(seen, dot) {
+    const decision = edit.decide(seen, dot);
+    return decision?.kind === 'ghost'
+      ? { ...decision, expires: ofKind(seen, 'live').reduce((newest, { time }) => Math.max(newest, time), 0) }
+      : decision;
+  },
+});
+
+export class Writing {
+  readonly #parts: WritingParts;
+  readonly #time = new HybridTime();
+
+  constructor(parts: WritingParts) {
+    this.#parts = parts;
+  }
+
+  /** Applies one edit. Returns null if the edit had nothing to do. The run must have an actor. */
+  apply(edit: Edit, time = this.#time.next(this.#parts.now().wallMs)): Dot | null {
+    const { core, history, written } = this.#parts;
+    const dot = (history ?? core.engine).apply(edit, time);
+    if (dot !== null) written(edit.path, dot);
+    return dot;
+  }
+
+  /** Writes several values to one record, each as an event with its own timestamp. The run must have an actor. */
+  addAll(path: Path, replaced: DotSet, values: readonly TimedValue[]): void {
+    const { core, written } = this.#parts;
+    for (const dot of core.engine.addAll(path, replaced, values)) written(path, dot);
+  }
+
+  /** Applies all edits or none. `before` runs first, as part of the same atomic step. */
+  applyWhole(edits: readonly Edit[], before?: () => void): Dot[] {
+    if (edits.length <= 1) return this.#applyAll(edits, before);
+    return this.#parts.core.engine.whole(edits, () => this.#applyAll(edits, before));
+  }
+
+  #applyAll(edits: readonly Edit[], before?: () => void): Dot[] {
+    before?.();
+    let dots: Dot[] = [];
+    let time: number | undefined;
+    const isLeaf = this.#parts.core.role === 'leaf';
+    for (const edit of edits) {
+      this.ensureActor();
+      // ⚑ refusal-whole: the events of a leaf's batch are recognised by their timestamp.
+      if (isLeaf) time ??= this.#time.next(this.#parts.now().wallMs);
+      const dot = this.apply(isLeaf && edit.path[0] !== SYSTEM ? namingDeleted(edit) : edit, time);
+      if (dot !== null) dots = pushed(dots, dot);
+    }
+    return dots;
+  }
+
+  /** Takes an actor if this run has none. */
+  ensureActor(): void {
+    const { core, now, takeWriterId } = this.#parts;
+    if (core.engine.actor !== null) return;
+    const writerId = takeWriterId();
+    if (writerId === null) core.identity.begin((edit) => this.apply(edit), now().wallMs);
+    else core.identity.goOn(writerId, (edit) => this.apply(edit), now().wallMs);
+    core.count(writerId === null ? 'actor: begun' : 'actor: gone on');
+  }
+
+  /** Rewrites this node's record as a new event, and returns its dot. */
+  declare(): Dot {
+    const { engine, identity } = this.#parts.core;
+    this.ensureActor();
+    identity.declare((edit) => this.apply(edit));
+    const actor = engine.actor as Actor;
+    return { actor, n: engine.clock.max(actor) };
+  }
+
+  /** Observes a remote timestamp, so that later writes get later ones. Returns false if it is too far ahead. */
+  observe(time: number): boolean {
+    return this.#time.observe(time, this.#parts.now().wallMs);
+  }
+}

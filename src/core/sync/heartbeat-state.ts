@@ -1,0 +1,85 @@
+/**
+ * The heartbeat schedule of one link. src/core/replica/heartbeats.ts explains resting, and decides when a link rests. Other
+ * code only asks for frequent heartbeats, with `hurry`.
+ */
+
+export class HeartbeatState {
+  #dueMs: number;
+  #mayRest = false;
+  /** When this side's announced rest ends. Null if its last heartbeat was an ordinary one. */
+  #restUntilMs: number | null = null;
+  #peerRestMs = 0;
+  /** When this side sent the first ordinary heartbeat after it last heard the peer. */
+  #pingedMs = Number.NEGATIVE_INFINITY;
+  #hurriedUntilMs = Number.NEGATIVE_INFINITY;
+
+  constructor(firstMs: number) {
+    this.#dueMs = firstMs;
+  }
+
+  /** When this side sends its next heartbeat. */
+  get dueMs(): number {
+    return this.#dueMs;
+  }
+
+  /** Whether both sides may send fewer heartbeats while they wait for nothing. */
+  get mayRest(): boolean {
+    return this.#mayRest;
+  }
+
+  /** Whether this side's last heartbeat announced a rest. */
+  get isResting(): boolean {
+    return this.#restUntilMs !== null;
+  }
+
+  /** The rest that the peer's last heartbeat announced. */
+  get peerRestMs(): number {
+    return this.#peerRestMs;
+  }
+
+  allowRest(): void {
+    this.#mayRest = true;
+  }
+
+  /** Neither sends nor expects heartbeats. Use it for a link that runs inside another one. */
+  disable(): void {
+    this.#dueMs = this.#peerRestMs = Number.POSITIVE_INFINITY;
+  }
+
+  /** Keeps this side from resting before `untilMs`. */
+  hurry(untilMs: number): void {
+    this.#hurriedUntilMs = untilMs;
+  }
+
+  isHurried(nowMs: number): boolean {
+    return nowMs < this.#hurriedUntilMs;
+  }
+
+  /** Records a heartbeat from this side. The next one is due after `delayMs`. */
+  sent(isRest: boolean, delayMs: number, heardMs: number, nowMs: number): void {
+    this.#dueMs = nowMs + delayMs;
+    this.#restUntilMs = isRest ? this.#dueMs : null;
+    if (!isRest && this.#pingedMs <= heardMs) this.#pingedMs = nowMs;
+  }
+
+  /** Makes the next heartbeat due by `dueMs` at the latest. */
+  interruptRest(dueMs: number): void {
+    this.#dueMs = Math.min(this.#dueMs, dueMs);
+  }
+
+  /** Undoes `interruptRest`. */
+  resumeRest(): void {
+    this.#dueMs = this.#restUntilMs ?? this.#dueMs;
+  }
+
+  /** Records a heartbeat from the peer, and the rest that it announced. */
+  received(restMs: number): void {
+    this.#peerRestMs = restMs;
+  }
+
+  /** The time from which the peer's silence counts, if it was last heard at `heardMs`. */
+  expectedMs(heardMs: number): number {
+    const restEndMs = heardMs + this.#peerRestMs;
+    return this.#pingedMs > heardMs ? Math.min(this.#pingedMs, restEndMs) : restEndMs;
+  }
+}

@@ -1,0 +1,335 @@
+/**
+ * A link: one replica's state for one connection. Both sides open with a `hello` message and then compare clocks:
+ *
+ *     hello ──peer's hello──▶ comparing ──peer's clock is known──▶ ready ──▶ closed
+ *
+ * The link holds what is known about the peer, and what the peer was told. Its messages wait in send-queue.ts, and
+ * heartbeat-state.ts has its heartbeat schedule. Each group of fields below names the files that may write to it.
+ */
+import type { Effect, LinkId, Now, Role } from '../protocol/terms.ts';
+import { Clock } from '../../../crdts/clock.ts';
+import type { Actor } from '../../../crdts/dot.ts';
+import { endOfPrefix, keyRange, type Path } from '../../../crdts/path.ts';
+import type { LeafRights, Proven } from '../cluster/grants.ts';
+import { writeIds } from '../protocol/ids.ts';
+import { type Message, SUSPECTS_MAX } from '../protocol/messages.ts';
+import { HeartbeatState } from './heartbeat-state.ts';
+import { PeerClock } from './peer-clock.ts';
+import type { RewriteBudget } from './rewrite-budget.ts';
+import { type Backlog, type Said, SendQueue } from './send-queue.ts';
+import { encodeClock } from './wire-clock.ts';
+
+/**
+ * Each byte received extends the time for comparing clocks by this much: 8 kbit/s is enough for a clock of any size.
+ */
+const COMPARING_MS_PER_BYTE = 1;
+/**
+ * Clock intervals per acknowledgement, at most 25 bytes each. An acknowledgement is never split into parts, so a larger
+ * clock goes in a separate message before it.
+ */
+const ACK_INTERVALS_MAX = 2_000;
+
+/** What the peer reported in its hello. */
+export interface PeerInfo {
+  readonly node: string;
+  readonly name: string;
+  readonly role: Role;
+  readonly nonce: string;
+  /** The path prefixes that the peer holds, or null if it holds everything. */
+  readonly interests: readonly string[] | null;
+  /** See `Hello.readsGone`. */
+  readonly readsGone: boolean;
+  readonly readsSketches: boolean;
+  /** See `Hello.readsPartial`. */
+  readonly readsPartial: boolean;
+  /** See `Hello.readsUploads` and `Hello.judges`. */
+  readonly readsUploads: boolean;
+  readonly judges: boolean;
+  /** See `Hello.keepsRefusals`. */
+  readonly keepsRefusals: boolean;
+}
+
+/** Whether a peer gets a writer's events only from here, and until when that is assumed. */
+interface Route {
+  readonly isNeeded: boolean;
+  readonly untilMs: number;
+}
+
+/** What a parked link needs from the code that has parked it (src/core/replica/parking.ts). */
+export interface ParkingHooks {
+  /** Brings the link's clocks up to date, and ends its parking. */
+  wake(link: Link): void;
+  /** Whether the link's clocks are up to date although it is parked. */
+  isCurrent(link: Link): boolean;
+  /** The link has a message to send. */
+  queued(link: Link): void;
+}
+
+export type LinkState = 'hello' | 'comparing' | 'ready' | 'closed';
+
+/** What all links of a replica share. */
+export interface LinkParts {
+  /** The local clock. */
+  readonly clock: Clock;
+  /** The role of this side. */
+  readonly role: Role;
+  readonly effects: Effect[];
+  /** The backlog of all links. */
+  readonly backlog: Backlog;
+  readonly heartbeatMs: number;
+  /** Selects the paths whose records this side may send. */
+  readonly mayTell: (path: Path) => boolean;
+}
+
+export class Link {
+  readonly id: LinkId;
+  readonly openedMs: number;
+  /** The credentials that the peer proved before its hello. Null if none were required. */
+  readonly proven: Proven | null;
+  readonly queue: SendQueue;
+  readonly heartbeat: HeartbeatState;
+  readonly peer: PeerClock;
+  /** Dots in the local clock that were neither advertised to this peer nor received from it. */
+  readonly unadvertised = new Clock();
+  readonly unadvertisedWatermarks = new Clock();
+
+  // Who the peer is: set from its hello, and again when it takes an actor or a writer id.
+  info: PeerInfo | null = null;
+  /** The peer's actor in its current run. Null before its first write. */
+  actor: Actor | null = null;
+  /** The peer's permissions, if it is a leaf. */
+  rights: LeafRights | null = null;
+
+  // src/core/replica/comparing.ts
+  state: LinkState = 'hello';
+  /**
+   * The peer has sent its request to compare clocks. It has a base for this side's clock updates, so it may be sent
+   * data.
+   */
+  isAsked = false;
+  /** GC watermarks that a leaf sent before its actors were known. leaf-trust.ts takes them. */
+  earlyWatermarks: Clock | null = null;
+
+  // receiver.ts, with its leaf-trust.ts and its gate
+  /**
+   * For a leaf: other writers' events that it has seen but its last round did not deliver. Members must supply them.
+   */
+  notToCome: Clock | null = null;
+  /** The number of the peer's last message that was refused in whole or in part. */
+  refused = 0;
+  /** For a leaf that has sent records: the work that it may still cause with large ones. */
+  rewrites: RewriteBudget | null = null;
+  /** Bytes of records received from the peer. */
+  taken = 0;
+
+  // src/core/replica/dispatch.ts
+  /** On a leaf: the dots that this member has announced with `refusal`. */
+  refusalDots: Clock | null = null;
+
+  // src/core/spaces
+  /** The link joins two members' copies of a space. */
+  isChannel = false;
+  /** The peer is sent no records. It is a guest copy that only hands its own over. */
+  isMuted = false;
+
+  // src/core/replica/parking.ts
+  /** Set while the link is parked. `peer` and `unadvertised` then omit the dots that are unrelated to the leaf. */
+  parking: ParkingHooks | null = null;
+  /** For a leaf: a record that it holds may have changed since the local clock was last advertised. */
+  isOwed = true;
+  /** For a leaf: dots that were learned while the link was parked, and that changed none of its records. */
+  unrelated: Clock | null = null;
+
+  // forwarding.ts
+  /** The peer's routes by writer node. Null until it has been in sync, and empty in a full mesh. */
+  routes: Map<string | null, Route> | null = null;
+
+  // src/core/replica/contents.ts, or src/core/spaces for a channel
+  /** When the next consistency check is due. */
+  checkMs: number;
+
+  // This file
+  heardMs: number;
+  advertisedMs: number;
+  bytesReceived = 0;
+  skewMs: number | null = null;
+  /** The peer's last reported wall clock minus the local monotonic clock. */
+  wallAheadMs = Number.NaN;
+  #heard = 0;
+  readonly #parts: LinkParts;
+
+  constructor(parts: LinkParts, id: LinkId, proven: Proven | null, nowMs: number) {
+    this.#parts = parts;
+    this.id = id;
+    this.proven = proven;
+    this.queue = new SendQueue(id, parts.effects, parts.backlog, nowMs);
+    // The hello carries the wall clock, so it counts as the first heartbeat.
+    this.heartbeat = new HeartbeatState(nowMs + parts.heartbeatMs);
+    this.peer = new PeerClock(parts.clock);
+    this.openedMs = this.heardMs = this.checkMs = this.advertisedMs = nowMs;
+  }
+
+  /** Records a sign of life. `byteCount` is the size of a whole message, or 0 for a part of one. */
+  heard(byteCount: number, nowMs: number): void {
+    this.heardMs = nowMs;
+    this.bytesReceived += byteCount;
+  }
+
+  /** The dots that this side lacks and expects this peer to deliver. */
+  get toCome(): Clock {
+    return this.notToCome === null ? this.peer.ahead : this.peer.ahead.minus(this.notToCome);
+  }
+
+  /** Whether the link is parked, and its leaf has every record that it holds. */
+  get isSettled(): boolean {
+    return this.parking !== null && !this.isOwed;
+  }
+
+  /** The part of `dots` that may have changed a record that the peer holds. */
+  related(dots: Clock): Clock {
+    return this.unrelated === null ? dots : dots.minus(this.unrelated);
+  }
+
+  /** Records the wall clock that the peer reported. */
+  heardTime(wallMs: number, now: Now): void {
+    this.skewMs = wallMs - now.wallMs;
+    this.wallAheadMs = wallMs - now.monoMs;
+  }
+
+  /** True when both sides know each other's clocks. */
+  get isReady(): boolean {
+    return this.state === 'ready' && this.isAsked;
+  }
+
+  /**
+   * The deadline for becoming ready. After the hello it grows with the bytes received, because a large clock takes long
+   * on a slow connection.
+   */
+  readyByMs(silenceMs: number): number {
+    return this.openedMs + silenceMs + (this.state === 'hello' ? 0 : COMPARING_MS_PER_BYTE * this.bytesReceived);
+  }
+
+  /** Whether a record at this path may be sent to the peer. */
+  wants(path: string): boolean {
+    return this.#parts.mayTell(path) && this.isHeldThere(path) && (this.rights?.mayRead(path) ?? true);
+  }
+
+  /** Whether the path lies under the prefixes that the peer holds. */
+  isHeldThere(path: string): boolean {
+    const interests = this.info?.interests ?? null;
+    return interests === null || interests.some((prefix) => path.startsWith(prefix));
+  }
+
+  /**
+   * Restricts the range `start` <= path < `end` to what the peer may ask about. Returns one empty range if nothing
+   * remains.
+   * ⚑ leaf-range: an answer reveals the paths at which its pages end, even of records that are not sent. A leaf
+   * therefore gets answers only for keys under its prefixes.
+   */
+  askable(start: Path, end: Path): { start: Path; end: Path }[] {
+    if (this.rights === null) return [{ start, end }];
+    const keys = keyRange('');
+    const ranges = (this.info?.interests ?? [keys.start]).map((prefix) => ({
+      start: [start, keys.start, prefix].reduce(greater),
+      end: [end, keys.end, endOfPrefix(prefix)].reduce(lesser),
+    }));
+    const asked = ranges.filter((range) => range.start < range.end);
+    return asked.length > 0 ? asked : [{ start, end: start }];
+  }
+
+  /** Queues a message to be sent once `batch` is durable. `isData` means that the peer will acknowledge it. */
+  say(message: Message, batch: number, isData = false): Said {
+    const said = this.queue.add(message, batch, isData);
+    this.parking?.queued(this);
+    return said;
+  }
+
+  /** Sends a message immediately, bypassing the queue. Use it only for messages that say nothing about data. */
+  sayNow(message: Message): void {
+    this.queue.sayNow(message);
+  }
+
+  /** Checks the sequence number. Returns false if a message was lost or repeated, which makes the link unusable. */
+  isNext(number: number): boolean {
+    if (number === 0) return true;
+    this.#heard++;
+    return number === this.#heard;
+  }
+
+  /**
+   * Acknowledges all messages up to `upTo` once `batch` is durable. `refused` means that message `upTo` was refused in
+   * whole or in part.
+   */
+  acknowledge(shard: number, upTo: number, refused: boolean, batch: number): void {
+    // A parked leaf that heard of unrelated dots would need a round to complete them.
+    const told = this.parking === null ? this.unadvertised : new Clock();
+    if (told.intervalCount + this.queue.ackIntervalCount > ACK_INTERVALS_MAX) this.sayUnadvertised(shard, batch);
+    if (this.queue.addAck(shard, upTo, refused, this.taken, told, batch)) this.parking?.queued(this);
+    told.clear();
+    if (this.parking === null) this.isOwed = false;
+  }
+
+  /** Bytes of records received from the peer that are not yet durable here. */
+  get unacknowledged(): number {
+    return this.taken - this.queue.acknowledgedBytes;
+  }
+
+  /** Whether the memory limits allow queueing more for the peer. The send window is checked separately. */
+  get hasRoom(): boolean {
+    return this.queue.hasRoom(this.rights !== null);
+  }
+
+  /** Sends the queued messages that are ready. All batches up to `durable` are on disk. */
+  pump(durable: number, nowMs: number): void {
+    // Pace only after the peer's hello. Otherwise the peer would acknowledge a part of this side's hello before sending
+    // its own.
+    if (this.info !== null && (this.#parts.role === 'leaf' || this.info.role === 'leaf')) this.queue.pace();
+    this.queue.pump(durable, nowMs);
+  }
+
+  close(): void {
+    this.queue.close();
+    this.state = 'closed';
+  }
+
+  /** Sends a heartbeat. It bypasses the queue and carries the number of the last message sent. */
+  beat(wallMs: number, suspected: readonly string[], restMs: number): void {
+    const suspects = writeIds(suspected, SUSPECTS_MAX);
+    const sent = this.queue.sentNumber;
+    const beat = { type: 'beat', wallMs: Math.max(0, Math.floor(wallMs)), sent, suspects } as const;
+    this.sayNow(restMs === 0 ? beat : { ...beat, restMs });
+  }
+
+  /** Returns false if the number in the peer's heartbeat differs from the number of messages received. */
+  hasHeardAll(sent: number): boolean {
+    return sent === this.#heard;
+  }
+
+  /** Advertises the unadvertised dots to the peer, if there are any. */
+  sayUnadvertised(shard: number, batch: number, nowMs = this.advertisedMs): void {
+    this.parking?.wake(this);
+    if (!this.unadvertised.isEmpty) this.say({ type: 'told', shard, told: this.takeUnadvertised(nowMs) }, batch);
+  }
+
+  /** Returns the unadvertised dots, encoded, and marks them as advertised. */
+  takeUnadvertised(nowMs: number): Uint8Array {
+    this.parking?.wake(this);
+    this.isOwed = false;
+    this.advertisedMs = nowMs;
+    return this.#take(this.unadvertised);
+  }
+
+  takeUnadvertisedWatermarks(): Uint8Array {
+    return this.#take(this.unadvertisedWatermarks);
+  }
+
+  #take(clock: Clock): Uint8Array {
+    if (clock.isEmpty) return new Uint8Array(0);
+    const bytes = encodeClock(clock);
+    clock.clear();
+    return bytes;
+  }
+}
+
+const greater = (a: Path, b: Path): Path => (a > b ? a : b);
+const lesser = (a: Path, b: Path): Path => (a < b ? a : b);

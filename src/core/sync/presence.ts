@@ -1,0 +1,102 @@
+/**
+ * Presence: small ephemeral updates about a key, such as cursors in a shared text. Every replica that holds the key
+ * receives them, and none stores them.
+ *
+ *     share ─▶ every link ─▶ receiver: is it new? ─▶ effect `presence`, and forward to every other link
+ *
+ * Each author numbers its updates, so duplicates and outdated updates are dropped. Lost updates are not resent. Authors
+ * repeat their state periodically, and disappear for others after a period of silence (documents/presence.ts).
+ *
+ * ⚑ bounded: input from each peer is rate-limited, and nothing is sent to a silent peer.
+ */
+import type { Effect, Now, PresenceWord } from '../protocol/terms.ts';
+import { toByteString } from '../../../crdts/bytes.ts';
+import type { Path } from '../../../crdts/path.ts';
+import type { Core } from './core.ts';
+import type { Link } from './link.ts';
+
+/** Rate limit per peer. A leaf sends only its own users' updates, while a member forwards those of many. */
+const BYTES_A_SECOND = { leaf: 64 * 1024, member: 1024 * 1024 } as const;
+/** Size and age limits of the deduplication table. After an entry is evicted, an update may be delivered twice. */
+const KNOWN_MAX = 10_000;
+const KNOWN_MS = 60_000;
+/** A peer that has been silent for this many heartbeats gets no updates, so that none pile up for it. */
+const SILENT_BEATS = 3;
+
+interface Taken {
+  /** Bytes received in the second that began at `sinceMs`. */
+  bytes: number;
+  sinceMs: number;
+}
+
+export class Presence {
+  readonly #core: Core;
+  readonly #effect: (effect: Effect) => void;
+  readonly #linksAt: (path: Path) => Iterable<Link>;
+  /** The number of the latest update per author and key, oldest entry first. */
+  readonly #known = new Map<string, { readonly number: number; readonly atMs: number }>();
+  readonly #taken = new WeakMap<Link, Taken>();
+
+  /** `linksAt` returns the links that may hold a key. */
+  constructor(core: Core, effect: (effect: Effect) => void, linksAt: (path: Path) => Iterable<Link>) {
+    this.#linksAt = linksAt;
+    this.#core = core;
+    this.#effect = effect;
+  }
+
+  /** Sends an update to all peers that hold its key. */
+  share(word: PresenceWord, now: Now): void {
+    this.#isNew(word, now);
+    this.#tell(word, null, now);
+  }
+
+  heard(link: Link, word: PresenceWord, now: Now): void {
+    const path = toByteString(word.path);
+    const isMeant = this.#core.isHeldHere(path) && (link.rights?.maySpeakOf(path) ?? true);
+    if (!isMeant || !this.#hasRoom(link, word, now)) return this.#core.count('presence: passed over');
+    link.heartbeat.hurry(now.monoMs + this.#core.pace.silenceMs);
+    if (!this.#isNew(word, now)) return;
+    this.#effect({ type: 'presence', word });
+    // Forward it, because some peers are connected only to this member.
+    if (this.#core.role === 'member') this.#tell(word, link, now);
+  }
+
+  #tell(word: PresenceWord, source: Link | null, { monoMs }: Now): void {
+    const path: Path = toByteString(word.path);
+    const author = toByteString(word.author) + path;
+    const silentMs = SILENT_BEATS * 1_000 * this.#core.detector.heartbeatS;
+    // An idle space has no channels to its other holders. They get the author's next repeat.
+    if (this.#core.role === 'member') this.#core.space?.demand();
+    for (const link of this.#linksAt(path)) {
+      if (!link.isReady || !link.wants(path)) continue;
+      // Users see each other, so a dead link must be noticed quickly.
+      link.heartbeat.hurry(monoMs + this.#core.pace.silenceMs);
+      if (link !== source && link.hasRoom && monoMs - link.heardMs < silentMs + link.heartbeat.peerRestMs)
+        link.queue.sayPresence(author, word, monoMs);
+    }
+  }
+
+  #isNew({ path, author, number }: PresenceWord, { monoMs }: Now): boolean {
+    const name = toByteString(author) + toByteString(path);
+    const last = this.#known.get(name);
+    if (last !== undefined && last.number >= number && monoMs - last.atMs < KNOWN_MS) return false;
+    this.#known.delete(name);
+    this.#known.set(name, { number, atMs: monoMs });
+    for (const [oldest, { atMs }] of this.#known) {
+      if (this.#known.size <= KNOWN_MAX && monoMs - atMs < KNOWN_MS) break;
+      this.#known.delete(oldest);
+    }
+    return true;
+  }
+
+  #hasRoom(link: Link, { path, body }: PresenceWord, { monoMs }: Now): boolean {
+    const taken = this.#taken.get(link) ?? { bytes: 0, sinceMs: monoMs };
+    this.#taken.set(link, taken);
+    if (monoMs - taken.sinceMs >= 1_000) {
+      taken.sinceMs = monoMs;
+      taken.bytes = 0;
+    }
+    taken.bytes += path.length + body.length;
+    return taken.bytes <= BYTES_A_SECOND[link.rights === null ? 'member' : 'leaf'];
+  }
+}

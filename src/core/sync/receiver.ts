@@ -1,0 +1,470 @@
+/**
+ * The receiving half of a sync stream. It applies records and anti-entropy rounds from one peer, and acknowledges them
+ * once they are durable. trust.ts decides how the peer's input is validated.
+ *
+ * A round's *target* is the part of the sender's clock that the local clock lacked when the round began. Later changes
+ * do not affect it.
+ *
+ *     no round ──begin──▶ open ──complete, all applied──▶ no round; the local clock contains the target
+ *                          │  └──complete, local dots unaccounted for──▶ `named` is sent; still open
+ *                          └──a record is refused──▶ failed ──complete──▶ ignored, counted, reported to the sender
+ *
+ * ⚑ exact-push, residue: a received record adds exactly its own dots to the local clock. Whatever else the sender had
+ * seen is stored with the record as causal context (Engine.receive).
+ * ⚑ complete-last: the target is added to the local clock only by `complete`, and only if every record of the round was
+ * applied.
+ *
+ * If the sender has dropped tombstones that this replica needs, it runs a *full* round (round.ts). It then also sends
+ * lists, each of which says which dots of some set (its *scope*) are still live. The other dots of the scope are
+ * *dead*.
+ *
+ * ⚑ accounted: a full round completes only if every dot of the target that is held here was either sent in the round or
+ * in a scope. Any other such dot, which a leaf may have delivered during the round, could be live or dead. The message
+ * `named` asks the sender about it.
+ * ⚑ dead-last: dead dots are not removed until the round completes, because until then the local clock lacks the events
+ * that replaced them. Removing them earlier would make this replica differ from others that have an equal clock and
+ * still hold them.
+ */
+import { Reader, refuseUnless, toByteString } from '../../../crdts/bytes.ts';
+import { isWellFormed } from '../../../crdts/check.ts';
+import { documentsAt } from '../../../crdts/chunk-path.ts';
+import { Clock } from '../../../crdts/clock.ts';
+import type { Actor } from '../../../crdts/dot.ts';
+import type { Engine } from '../../../crdts/engine.ts';
+import { HearsayError } from '../../../crdts/error.ts';
+import { isHashOf } from '../../../crdts/hashed-clock.ts';
+import { type Path, PATH_BYTES_MAX } from '../../../crdts/path.ts';
+import { readRecords, type SentRecord } from '../../../crdts/record.ts';
+import { withChainContext } from '../../../crdts/types/counter.ts';
+import type { LeafRights } from '../cluster/grants.ts';
+import {
+  type Alive,
+  type AliveRange,
+  type Begin,
+  type Complete,
+  type Copies,
+  type Records,
+  type Upload,
+} from '../protocol/messages.ts';
+import { unreachable } from '../protocol/unreachable.ts';
+import type { Core } from './core.ts';
+import { inActorOrder, readGone } from './gone.ts';
+import { readClock } from './leaf-clocks.ts';
+import type { Link } from './link.ts';
+import { decodeClock, encodeClock } from './wire-clock.ts';
+import { MemberTrust, type Seen, type Trust } from './trust.ts';
+import type { Batch } from './upload/format.ts';
+import type { UploadParts } from './upload/receive.ts';
+import { checkWeight } from './weight.ts';
+
+/** Intervals used to remember the dots sent in a full round. The sender is asked again about dots beyond this limit. */
+const SENT_INTERVALS_MAX = 10_000;
+/** Actors that a leaf's round may name. This is far more than its node record can list. */
+const ROUND_ACTORS_MAX = 65_536;
+/** Unaccounted dots per `named` message. */
+const NAMED_DOTS = 2_000;
+
+/** An `arrived` message is sent after this many bytes: one or two frames. */
+const ARRIVED_BYTES = 60 * 1024;
+/** Limit on received data that is not durable yet, and so held in memory, for all peers together. */
+const AHEAD_BYTES_MAX = 16 * 2 ** 20;
+
+interface Round {
+  /** The part of the sender's clock that the local clock lacked when the round began. */
+  readonly target: Clock;
+  /** The sender's whole clock at that time. Null unless this is a full round, which also tracks `scopes` and `sent`. */
+  readonly whole: Clock | null;
+  readonly scopes: Clock;
+  /** Dots in these scopes that the sender did not list. */
+  readonly dead: Clock;
+  readonly sent: Clock;
+  /** Dots that an earlier `complete` found to need no answer, so that a repeated one does not walk them again. */
+  readonly passed: Clock;
+  /** The last message that the sender knew to be acknowledged. */
+  readonly acked: number;
+  isSpoilt: boolean;
+}
+
+/** The replica's hooks around incoming records. */
+export interface Intake {
+  /** Called before the records are applied. */
+  arriving(records: readonly SentRecord[]): void;
+  /** Runs `work` with this link as the source of new dots, so that they are not advertised back to it. */
+  from(link: Link, work: () => void): void;
+  /** Called after records from this link are applied, to note their timestamps and forward them. */
+  taken(link: Link, records: readonly SentRecord[]): void;
+  /** Called when a round completes: everything that the peer had at its start is here. */
+  completed(link: Link): void;
+  /** Called with records from a peer whose clock is equal but whose contents differ. */
+  copied(link: Link, records: readonly SentRecord[]): void;
+}
+
+/** Joins records. `mayBeRefused` is true if the peer may not learn of that from the acknowledgement. */
+export type Apply = (records: readonly SentRecord[], mayBeRefused?: boolean) => void;
+
+/** On a member: applies the write rules to one link's stream (src/core/replica/rules/gate.ts). */
+export interface Gate {
+  /** Whether write rules or a quota apply to the peer. */
+  readonly isJudged: boolean;
+  /** Called when the clocks have been compared. */
+  compared(): void;
+  /** The number of held dots at a path, or null if the peer's writes are not judged. */
+  heldCountAt(path: Path): number | null;
+  /** Takes a message's records. It passes to `apply` those that need no verdict, and may hold the others. */
+  records(records: readonly SentRecord[], number: number, bytes: number, apply: Apply): void;
+  /** Joins or reverts a whole batch at once. Returns false if it is postponed. */
+  batch(batch: Batch, seen: Seen, apply: Apply): boolean;
+  /** Decides about all held records. Returns false if the round must fail because some were postponed. */
+  mayComplete(target: Clock, acked: number): boolean;
+  /** Decides about the dead dots of a full round. Returns false if the round must fail. */
+  mayRemove(dead: Clock): boolean;
+  /** Acknowledges a message as soon as neither it nor an earlier one is held. */
+  acknowledge(number: number, isRefused: boolean): void;
+}
+
+/** What a receiver needs on a member. */
+export interface LeafParts {
+  readonly trustOf: (rights: LeafRights) => Trust;
+  readonly gate: Gate;
+  /** Returns false if the message is refused (upload/receive.ts). */
+  readonly receiveUpload: (parts: UploadParts, message: Upload) => boolean;
+}
+
+type DataMessage = Records | Upload | Begin | Alive | AliveRange | Complete | Copies;
+
+export class Receiver {
+  readonly gate: Gate | undefined;
+  readonly #core: Core;
+  readonly #link: Link;
+  readonly #intake: Intake;
+  /** The number of the message being processed. */
+  #number = 0;
+  /** The number of the last earlier message that was not of type `records`. */
+  #before = 0;
+  /** Bytes received since the last `arrived` message. */
+  #silentBytes = 0;
+  #round: Round | null = null;
+  /** ⚑ upload-order: an upload was refused, and the leaf may not know yet. */
+  #isBlocked = false;
+  readonly #leafParts: LeafParts | null;
+  #chosenTrust: Trust | null = null;
+
+  /** `leafParts` is null if no leaf can connect to this node. */
+  constructor(core: Core, link: Link, intake: Intake, leafParts: LeafParts | null) {
+    this.gate = leafParts?.gate;
+    this.#core = core;
+    this.#link = link;
+    this.#intake = intake;
+    this.#leafParts = leafParts;
+  }
+
+  get hasRound(): boolean {
+    return this.#round !== null;
+  }
+
+  /** Chosen on first use, when the peer's role is known. */
+  get #trust(): Trust {
+    const { rights } = this.#link;
+    return (this.#chosenTrust ??=
+      rights === null || this.#leafParts === null
+        ? new MemberTrust(this.#core, this.#link)
+        : this.#leafParts.trustOf(rights));
+  }
+
+  /** Processes a data message. `number` is its sequence number on the link. */
+  take(message: DataMessage, number: number): void {
+    this.#number = number;
+    this.#take(message);
+    if (message.type === 'records' || message.type === 'upload') this.#tellArrived(message.records.length);
+    else this.#before = number;
+  }
+
+  /**
+   * During a bulk transfer, confirms arrival before the data is durable so that the peer keeps sending. Stops
+   * confirming while the disk is far behind.
+   */
+  #tellArrived(bytes: number): void {
+    const link = this.#link;
+    link.taken += bytes;
+    this.#silentBytes += bytes;
+    if (this.#silentBytes < ARRIVED_BYTES || link.unacknowledged > AHEAD_BYTES_MAX / this.#core.links.size) return;
+    this.#silentBytes = 0;
+    link.sayNow({ type: 'arrived', upTo: this.#number });
+  }
+
+  #take(message: DataMessage): void {
+    switch (message.type) {
+      case 'records':
+        return this.#records(message);
+      case 'upload':
+        return this.#upload(message);
+      case 'begin':
+        return this.#begin(message);
+      case 'alive':
+        return this.#alive(message);
+      case 'alive-range':
+        return this.#aliveRange(message);
+      case 'complete':
+        return this.#complete(message);
+      case 'copies':
+        return this.#copies(message);
+      default:
+        return unreachable(message);
+    }
+  }
+
+  #records(message: Records): void {
+    checkWeight(message.records, this.#trust.causalContextBytesMax);
+    const all = readRecords(new Reader(message.records), PATH_BYTES_MAX, true);
+    let good = (this.#isBlocked ? [] : this.#goodOf(all)).map((each) =>
+      each.isPartial ? withChainContext(each) : each,
+    );
+    good = this.#trust.affordable(good, this.#link.peer.ahead);
+    const isRefused = good.length < all.length;
+    // ⚑ document-whole: the refused record may be part of a document.
+    if (isRefused) good = good.filter(({ path }) => documentsAt(path) === null);
+    this.#trust.checkRecords(good);
+    const apply: Apply = (records, mayBeRefused = isRefused) => this.#apply(records, mayBeRefused);
+    if (this.gate) this.gate.records(good, this.#number, message.records.length, apply);
+    else apply(good);
+    const round = this.#round;
+    if (isRefused) this.#link.refused = this.#number;
+    if (round !== null) {
+      if (isRefused) round.isSpoilt = true;
+      if (round.whole !== null && round.sent.intervalCount < SENT_INTERVALS_MAX) {
+        for (const { entries } of good) for (const { actor, n } of entries) round.sent.add(actor, n);
+      }
+    }
+    this.#acknowledge(isRefused);
+  }
+
+  #apply(records: readonly SentRecord[], mayBeRefused: boolean, seen?: Seen): void {
+    this.#intake.arriving(records);
+    this.#learn(mayBeRefused, () => this.#trust.join(records, seen));
+    this.#intake.taken(this.#link, records);
+  }
+
+  /** The peer concludes nothing from a partly refused frame, so the accepted dots must be advertised to it. */
+  #learn(mayBeRefused: boolean, work: () => void): void {
+    if (mayBeRefused) work();
+    else this.#intake.from(this.#link, work);
+  }
+
+  #upload(message: Upload): void {
+    const [link, leafParts] = [this.#link, this.#leafParts];
+    refuseUnless(link.rights !== null && leafParts !== null, 'an upload from a member');
+    const parts: UploadParts = {
+      core: this.#core,
+      link,
+      trust: this.#trust,
+      isJudged: leafParts.gate.isJudged,
+      take: (batch, seen, isOneOfMany) =>
+        leafParts.gate.batch(batch, seen, (records, isOpen = isOneOfMany) => this.#apply(records, isOpen, seen)),
+      complete: (dots, isOneOfMany) => this.#learn(isOneOfMany, () => this.#core.engine.complete(dots)),
+    };
+    this.#isBlocked = !leafParts.receiveUpload(parts, message);
+    if (this.#isBlocked) link.refused = this.#number;
+    if (this.#isBlocked && this.#round !== null) this.#round.isSpoilt = true;
+    this.#acknowledge(this.#isBlocked);
+  }
+
+  /** Returns the records of a message that are not refused. */
+  #goodOf(all: readonly SentRecord[]): SentRecord[] {
+    // Each occurrence of a path would read and write its whole record.
+    refuseUnless(all.length < 2 || new Set(all.map(({ path }) => path)).size === all.length, 'a repeated path');
+    if (this.#trust.mayAfford(all)) return all.filter((record) => this.#isGood(record));
+    this.#core.count('refused: large record changed too often');
+    return [];
+  }
+
+  #isGood(record: SentRecord): boolean {
+    if (
+      !this.#trust.mayKeep(record, this.gate?.heldCountAt(record.path) ?? null, this.#link.peer) ||
+      !isWellFormed(record)
+    ) {
+      this.#core.count('refused: record');
+      return false;
+    }
+    if (this.#core.isHeldHere(record.path)) return true;
+    this.#core.count('refused: record outside the prefixes held here');
+    return false;
+  }
+
+  #begin(message: Begin): void {
+    const { peer } = this.#link;
+    const actors = message.actors === null ? null : readActors(message.actors);
+    this.#trust.checkRound(actors);
+    if (message.acked >= this.#link.refused) this.#isBlocked = false;
+    const isMeant = (actor: Actor): boolean => actors === null || actors.has(actor);
+    if (this.#round !== null) this.#core.count('round: begun before the last was complete');
+    this.#round = {
+      target: filtered(peer.ahead, isMeant),
+      whole: message.slow ? this.#wholeClock() : null,
+      scopes: new Clock(),
+      dead: new Clock(),
+      sent: new Clock(),
+      passed: new Clock(),
+      acked: message.acked,
+      // The round skips dots in flight in earlier messages. It fails if one was refused and the sender did not know
+      // yet.
+      isSpoilt: message.acked < this.#link.refused,
+    };
+    if (message.slow) this.#failIfTooCostly(this.#round);
+    this.#acknowledge(false);
+  }
+
+  #failIfTooCostly(round: Round): void {
+    if (this.#trust.mayAffordFullRound()) return;
+    this.#core.count('refused: full rounds too often');
+    round.isSpoilt = true;
+  }
+
+  #wholeClock(): Clock {
+    const whole = this.#core.engine.clock.minus(this.#link.peer.behind);
+    whole.addAll(this.#link.peer.ahead);
+    return whole;
+  }
+
+  #alive(message: Alive): void {
+    const round = this.#round;
+    const scope = this.#trust.scopeOf(this.#scopeOf(message));
+    const dead = this.#deadIn(scope, message);
+    // A round that did not begin as a full one has not been checked yet.
+    if (round?.whole === null) this.#failIfTooCostly(round);
+    if (round !== null && !round.isSpoilt) {
+      // Only the first list about a dot counts, so that a round walks it once.
+      dead.removeAll(round.scopes);
+      round.scopes.addAll(scope);
+      round.dead.addAll(this.#trust.deadOf(dead));
+      this.#trust.checkScopes(round.scopes);
+    }
+    this.#acknowledge(false);
+  }
+
+  /** Throws `ClocksDiffer` if the scope refers to a clock that is not the one that the peer has advertised. */
+  #scopeOf({ scope, gone, clockHash }: Alive): Clock {
+    const listed = readClock(this.#link, scope);
+    if (clockHash === undefined) return listed;
+    const whole = this.#round?.whole;
+    if (!whole || !isHashOf(clockHash, whole))
+      throw new HearsayError('ClocksDiffer', 'The clocks differ unexpectedly. Comparing again.');
+    return gone?.length === 0 ? whole.minus(listed) : inActorOrder(whole.minus(listed));
+  }
+
+  #deadIn(scope: Clock, { held, gone }: Alive): Clock {
+    if (gone === undefined || gone.length === 0) return scope.minus(readClock(this.#link, held));
+    return readGone(scope, new Reader(gone));
+  }
+
+  /**
+   * Applies the list of live dots in the answer to a read.
+   * ⚑ answer-alive: the list depends on the records sent just before it. If one of them was refused, the events that
+   * replaced the dead dots would wrongly count as seen. In that case the list is refused too, and the read retries.
+   */
+  #aliveRange({ start, end, scope, held, seen }: AliveRange): void {
+    this.#trust.checkAnswer();
+    if (this.#link.refused > this.#before) {
+      this.#link.refused = this.#number;
+      this.#core.count('read: alive ignored');
+      return this.#acknowledge(false);
+    }
+    const { engine } = this.#core;
+    const dead = decodeClock(scope).minus(decodeClock(held));
+    engine.removeDeadBetween(toByteString(start), toByteString(end), dead, decodeClock(seen));
+    this.#core.count('read: alive applied');
+    this.#acknowledge(false);
+  }
+
+  #complete(message: Complete): void {
+    const round = this.#round;
+    const { engine } = this.#core;
+    // Always apply the GC watermarks, because the sender considers them advertised. Watermarks that are too high only
+    // cause extra full rounds.
+    engine.raiseWatermarks(this.#trust.watermarksOf(readClock(this.#link, message.floors)));
+    if (round === null || this.gate?.mayComplete(round.target, round.acked) === false || round.isSpoilt) {
+      this.#core.count('round: complete ignored');
+      this.#round = null;
+      return this.#acknowledge(true);
+    }
+    if (!this.#trust.mayComplete(round.target, round.whole !== null)) {
+      // ⚑ leaf-ahead: refuse, so that the peer does not count these events as held here.
+      this.#round = null;
+      return this.#acknowledge(true);
+    }
+    const unaccounted = this.#unaccounted(round);
+    if (!unaccounted.isEmpty) {
+      this.#core.count('round: dots named');
+      this.#link.say({ type: 'named', shard: engine.shard, dots: encodeClock(unaccounted) }, this.#core.batch());
+      return this.#acknowledge(false);
+    }
+    this.#round = null;
+    if (this.gate?.mayRemove(round.dead) === false) return this.#acknowledge(true);
+    if (!round.scopes.isEmpty) this.#core.count('round: alive applied');
+    engine.removeDead(heldOf(engine, round.dead), new Clock());
+    this.#intake.from(this.#link, () => engine.complete(round.target));
+    if (message.bases !== undefined && this.#link.info?.role === 'member')
+      this.#core.count(
+        this.#core.bases.adopt(message.bases, this.#link.peer.behind) ? 'base: adopted' : 'base: ignored',
+      );
+    this.#acknowledge(false);
+    this.#intake.completed(this.#link);
+  }
+
+  /** ⚑ accounted: returns dots held here that the sender has seen, but this round has neither sent nor listed. */
+  #unaccounted(round: Round): Clock {
+    const unaccounted = new Clock();
+    if (round.whole === null) return unaccounted;
+    const rest = round.whole.intersect(this.#core.engine.clock);
+    rest.removeAll(round.scopes);
+    rest.removeAll(round.sent);
+    rest.removeAll(round.passed);
+    const all = rest.clone();
+    while (!rest.isEmpty && unaccounted.isEmpty)
+      for (const { actor, n } of this.#trust.walk(rest, NAMED_DOTS)) unaccounted.add(actor, n);
+    if (!unaccounted.isEmpty) round.passed.addAll(all.minus(rest).minus(unaccounted));
+    return unaccounted;
+  }
+
+  #copies(message: Copies): void {
+    // Copies follow a comparison of fingerprints, which only members make.
+    if (this.#core.role === 'leaf') return this.#acknowledge(false);
+    checkWeight(message.records, this.#trust.causalContextBytesMax);
+    const all = readRecords(new Reader(message.records), PATH_BYTES_MAX);
+    const good = this.#goodOf(all);
+    this.#intake.arriving(good);
+    this.#intake.copied(this.#link, good);
+    const copied = this.#core.engine.copy(good);
+    if (copied > 0) this.#core.count('guard: dots copied');
+    this.#acknowledge(false);
+  }
+
+  #acknowledge(refused: boolean): void {
+    if (this.gate) return this.gate.acknowledge(this.#number, refused);
+    this.#link.acknowledge(this.#core.engine.shard, this.#number, refused, this.#core.batch());
+  }
+}
+
+/** Returns a subset of `dots` with all that are held here. A leaf holds few of the dots in its clock. */
+function heldOf(engine: Engine, dots: Clock): Clock {
+  const indexed = dots.isLarge ? engine.indexed(dots.actorCount) : null;
+  if (indexed === null || indexed.length === dots.actorCount) return dots;
+  const held = new Clock();
+  for (const { actor, n } of indexed) if (dots.has(actor, n)) held.add(actor, n);
+  return held;
+}
+
+function filtered(clock: Clock, isMeant: (actor: Actor) => boolean): Clock {
+  const part = new Clock();
+  clock.forEach((actor, from, to) => {
+    if (isMeant(actor)) part.add(actor, from, to);
+  });
+  return part;
+}
+
+function readActors(bytes: Uint8Array): Set<Actor> {
+  refuseUnless(bytes.length <= 8 * ROUND_ACTORS_MAX, 'too many actors in a round');
+  const reader = new Reader(bytes);
+  const actors = new Set<Actor>();
+  while (!reader.done) actors.add(reader.byteString(8) as Actor);
+  return actors;
+}

@@ -1,0 +1,65 @@
+/**
+ * The replication backlog: the events that a peer lacks and this replica may send to it.
+ *
+ * A member sends everything. A leaf sends its own writes, and those of other writers where its access rights allow.
+ * Some events in a leaf's clock can therefore reach the peer only from a member: membership records, writes to keys
+ * outside the leaf's rights, and events that were overwritten before they reached the leaf. Those are not in the leaf's
+ * backlog, so a leaf counts as in sync with a member that lacks only such events.
+ */
+import { Clock, dotCountOf } from '../../../crdts/clock.ts';
+import type { Core } from './core.ts';
+import type { Link } from './link.ts';
+import type { PeerClock } from './peer-clock.ts';
+
+/** Events looked up at a time. The search stops at the first one that must be sent. */
+const EVENTS_A_LOOK = 64;
+
+export class ReplicationBacklog {
+  readonly #core: Core;
+  /** Events that this replica cannot send, per peer. An event's path never changes, so the result can be cached. */
+  readonly #notOurs = new WeakMap<PeerClock, Clock>();
+
+  constructor(core: Core) {
+    this.#core = core;
+  }
+
+  /** Whether the peer has everything that it can get from here. `noted` limits the check to an earlier local clock. */
+  arePaid(link: Link, noted?: Clock): boolean {
+    if (link.parking !== null) return link.isSettled;
+    const { behind } = link.peer;
+    if (behind.isEmpty) return true;
+    const lacking = noted === undefined ? behind : behind.intersect(noted);
+    if (lacking.isEmpty || this.#core.role === 'member') return lacking.isEmpty;
+    return this.#areNoneOurs(link, lacking);
+  }
+
+  /** The number of events in the backlog. Events that have not been examined yet are included. */
+  owedTo(peer: PeerClock): number {
+    const notOurs = this.#notOurs.get(peer);
+    return dotCountOf(notOurs === undefined ? peer.behind : peer.behind.minus(notOurs));
+  }
+
+  #areNoneOurs(link: Link, lacking: Clock): boolean {
+    const { engine, identity } = this.#core;
+    const notOurs = this.#notOurs.get(link.peer) ?? new Clock();
+    this.#notOurs.set(link.peer, notOurs);
+    const rest = lacking.minus(notOurs);
+    // Check other writers' events first, so that they are classified even while local writes are in flight.
+    for (const isOwn of [false, true]) {
+      const held = new Clock();
+      rest.forEach((actor, from, to) => identity.isOwn(actor) === isOwn && held.add(actor, from, to));
+      while (!held.isEmpty)
+        for (const { actor, n, path } of engine.walk(held, EVENTS_A_LOOK)) {
+          if (link.wants(path)) return false;
+          notOurs.add(actor, n);
+          rest.remove(actor, n, n);
+        }
+    }
+    // The remaining events were overwritten or removed. A leaf's round still completes its own, but not other writers'.
+    for (const actor of [...rest.actors()]) {
+      if (identity.isOwn(actor)) return false;
+      for (const { from, to } of rest.intervalsOf(actor)) notOurs.add(actor, from, to);
+    }
+    return true;
+  }
+}

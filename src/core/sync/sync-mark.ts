@@ -1,0 +1,58 @@
+/**
+ * A sync point: a fixed goal to wait for when syncing. It is reached when the connected peers have everything that this
+ * replica had when the point was created, and this replica has everything that they had reported. A leaf
+ * also waits for the notices of those of its writes that were refused.
+ *
+ * The goal is fixed because waiting for equal clocks might never end: under constant writing, some replica always lacks
+ * something.
+ */
+import type { Clock } from '../../../crdts/clock.ts';
+import type { Core } from './core.ts';
+import type { ReplicationBacklog } from './replication-backlog.ts';
+import type { Link } from './link.ts';
+
+export class SyncMark {
+  readonly #core: Core;
+  readonly #replicationBacklog: ReplicationBacklog;
+  readonly #mine: Clock;
+  /** What each peer had and this replica lacked when the link was first checked. */
+  readonly #theirs = new Map<Link, Clock>();
+  /** The refusals that each member had announced when it had all of `#mine`. */
+  readonly #refusals = new Map<Link, Clock | undefined>();
+  /** The local batch that stores each member's refusals. */
+  readonly #refusalBatches = new Map<Link, number>();
+  readonly #durable: () => number;
+
+  /** `durable` returns the number of the last batch that is on disk. */
+  constructor(core: Core, replicationBacklog: ReplicationBacklog, durable: () => number) {
+    this.#core = core;
+    this.#durable = durable;
+    this.#replicationBacklog = replicationBacklog;
+    this.#mine = core.engine.clock.clone();
+  }
+
+  /** True once at least one peer is connected, every peer has what was here, and this replica has what they had. */
+  isReached(): boolean {
+    this.#core.space?.demand();
+    const links = [...this.#core.links.values()].filter(({ isMuted }) => !isMuted);
+    // Check every link without short-circuiting, so that the first call records all their clocks.
+    return links.length > 0 && links.map((link) => this.#isMet(link)).every(Boolean);
+  }
+
+  #isMet(link: Link): boolean {
+    if (!link.isReady) return false;
+    const theirs = this.#theirs.get(link) ?? link.peer.ahead.clone();
+    this.#theirs.set(link, theirs);
+    const { clock } = this.#core.engine;
+    const isHere = clock.contains(theirs) || link.notToCome?.contains(theirs.minus(clock)) === true;
+    if (!isHere || !this.#replicationBacklog.arePaid(link, this.#mine)) return false;
+    if (!this.#refusals.has(link)) this.#refusals.set(link, link.refusalDots?.clone());
+    const refusals = this.#refusals.get(link);
+    if (refusals === undefined) return true;
+    if (!clock.contains(refusals)) return false;
+    // A refused write counts as unsaved until its notice is durable.
+    const batch = this.#refusalBatches.get(link) ?? this.#core.batch();
+    this.#refusalBatches.set(link, batch);
+    return this.#durable() >= batch;
+  }
+}

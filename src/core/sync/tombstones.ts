@@ -1,0 +1,360 @@
+/**
+ * Garbage collection of tombstones. Each replica decides by itself when to drop one:
+ *
+ * ⚑ ghost-known: a tombstone may be dropped when every member has reported a clock that contains it, and the local
+ * record that holds it has no causal context.
+ *
+ * A counter's reset tombstone has further conditions (reset-tombstones.ts). A leaf does not know all members' clocks,
+ * so it asks a member which of its tombstones meet the rule (are *stable*), and drops those.
+ *
+ * `#waits` is the single source of the reasons to keep a tombstone. It drives both collection and diagnostics.
+ *
+ * Dropping a tombstone late only costs 30 bytes. Dropping one too early is also safe, and can happen when a member is
+ * restored from a backup that lacks it. The replica remembers the highest dot that it has dropped per actor (the *GC
+ * watermark*; Engine.dropTombstones). A peer that lacks a dot up to there gets a *full* anti-entropy round, which tells
+ * it which of its values still exist (round.ts).
+ */
+import { Clock, dotsOf } from '../../../crdts/clock.ts';
+import type { Dot } from '../../../crdts/dot.ts';
+import type { Path } from '../../../crdts/path.ts';
+import { type Entry, namesOf, ofKind, type Row } from '../../../crdts/record.ts';
+import { isWide } from '../../../crdts/records.ts';
+import type { Core, Now } from './core.ts';
+import type { Link } from './link.ts';
+import { decodeClock, encodeClock } from './wire-clock.ts';
+import { type Grounds, isMark, ResetTombstones, type MarkWait } from './reset-tombstones.ts';
+import type { PeerClock } from './peer-clock.ts';
+
+/** Tombstones examined per sweep. The next sweep continues from there. */
+const TOMBSTONES_A_SWEEP = 500;
+/** Tombstones handled per `ask-stable` or `stable` message. Versions with larger sweeps ask about this many. */
+const TOMBSTONES_A_QUESTION = 1_000;
+
+/** Reasons that `waitsOf` reports besides the members. A reset tombstone has some for each chain that it names. */
+const WAITS_MAX = 100;
+
+/** A reason to keep a tombstone. */
+export type Wait =
+  /** This member's clock is not known to contain it. `isMet` is false if the member has not connected in this run. */
+  | { readonly for: 'member'; readonly node: string; readonly isMet: boolean }
+  /** Its record has causal context, which is pruned when a round completes. */
+  | { readonly for: 'residue' }
+  | MarkWait;
+
+/** A record with its tombstones by name. */
+interface HeldRecord {
+  readonly path: Path;
+  readonly row: Row;
+  readonly tombstones: ReadonlyMap<string, Entry>;
+}
+
+interface HeldTombstone extends HeldRecord {
+  readonly entry: Entry;
+}
+
+/** Another member and its last known clock. */
+export interface Other {
+  readonly node: string;
+  readonly clock: PeerClock | undefined;
+}
+
+export interface TombstoneTally {
+  readonly kept: number;
+  /** The kept tombstones that some member is not known to have. */
+  readonly blocked: number;
+}
+
+const NO_TOMBSTONES: TombstoneTally = { kept: 0, blocked: 0 };
+
+export class Tombstones {
+  readonly marks: ResetTombstones;
+  readonly #core: Core;
+  /** The last known clock of each member that was ever connected in this run. */
+  readonly #members = new Map<string, PeerClock>();
+  #blockedBy: readonly string[] = [];
+  #after: Dot | undefined;
+  /** The record that was read last. Loops take the dots of one record together, and so read it once. */
+  #last: (HeldRecord & { readonly revision: object }) | null = null;
+  /** The wide records whose tombstones the current pass has examined. Later pages skip them. */
+  readonly #swept = new Set<Path>();
+  /** The wide records that still held a tombstone when a peer asked since the last sweep. */
+  readonly #asked = new Set<Path>();
+  /** Counts for the current pass over all tombstones, and for the last complete pass. */
+  #tally: TombstoneTally = NO_TOMBSTONES;
+  #tallied: TombstoneTally = NO_TOMBSTONES;
+
+  constructor(core: Core) {
+    this.#core = core;
+    this.marks = new ResetTombstones(core, (marks) => this.#dropVouched(marks));
+  }
+
+  closed(link: Link): void {
+    this.marks.closed(link);
+    if (link.info?.role === 'member') this.chooseClock(link.info.node);
+  }
+
+  /**
+   * Examines the next page of tombstones and drops those that may go. A leaf asks a member instead. Returns true if it
+   * dropped some and more remain, in which case the next sweep should follow soon.
+   */
+  sweep(now: Now): boolean {
+    const { engine, role } = this.#core;
+    this.#last = null;
+    this.#asked.clear();
+    if (this.#after === undefined) this.#swept.clear();
+    this.marks.listen();
+    const page = engine.tombstones(TOMBSTONES_A_SWEEP, this.#after);
+    this.#after = page.length < TOMBSTONES_A_SWEEP ? undefined : page.at(-1);
+    if (role === 'leaf') {
+      this.#count(page.length, 0);
+      this.#askStable(page);
+      return false;
+    }
+    const others = this.others();
+    this.#noteWhoBlocks(page, others);
+    const stable: Dot[] = [];
+    let blockedCount = 0;
+    for (const tombstone of page) {
+      if (!isKnownTo(others, tombstone)) blockedCount++;
+      else stable.push(tombstone);
+    }
+    const marks: Dot[] = [];
+    let droppedCount = 0;
+    for (const [path, dots] of engine.byPath(stable)) {
+      if (this.#swept.has(path)) continue;
+      const { row } = this.#read(path);
+      if (isWide(row)) this.#swept.add(path);
+      const [first] = dotsOf(dots);
+      this.#dropIfFree(first as Dot, 'heard', (other) => isKnownTo(others, other));
+      for (const tombstone of dotsOf(dots))
+        if (engine.pathOf(tombstone.actor, tombstone.n) === null) droppedCount++;
+        else if (this.#isMark(tombstone)) marks.push(tombstone);
+    }
+    this.#count(page.length - droppedCount, blockedCount);
+    this.marks.askAbout(marks);
+    this.marks.tellNews(now);
+    return droppedCount > 0 && this.#after !== undefined;
+  }
+
+  /** Adds one page to the counts. The last page ends the pass. */
+  #count(kept: number, blocked: number): void {
+    this.#tally = { kept: this.#tally.kept + kept, blocked: this.#tally.blocked + blocked };
+    if (this.#after !== undefined) return;
+    this.#tallied = this.#tally;
+    this.#tally = NO_TOMBSTONES;
+  }
+
+  /** The number of tombstones, and of those waiting for a member, as of the last complete pass. */
+  get tally(): TombstoneTally {
+    return this.#tallied;
+  }
+
+  /** Records the members whose clock is unknown or lacks a tombstone of this page. */
+  #noteWhoBlocks(page: readonly Dot[], others: readonly Other[]): void {
+    const blocking = others.filter((other) => page.some((tombstone) => !isKnownTo([other], tombstone)));
+    this.#blockedBy = blocking.map(({ node }) => node).sort();
+  }
+
+  /** The members that block tombstone collection, as of the last sweep. */
+  get blockedBy(): readonly string[] {
+    return this.#blockedBy;
+  }
+
+  /**
+   * Returns the known reasons to keep a tombstone. Empty if the next sweep will drop it or the dot is not a tombstone.
+   */
+  waitsOf(tombstone: Dot, others: readonly Other[] = this.others()): Wait[] {
+    const { role } = this.#core;
+    const found = this.#find(tombstone);
+    if (found === null) return [];
+    const waits: Wait[] = role === 'leaf' ? [{ for: 'word' }] : [];
+    if (role === 'member')
+      for (const other of others)
+        if (!isKnownTo([other], tombstone))
+          waits.push({ for: 'member', node: other.node, isMet: other.clock !== undefined });
+    const end = waits.length + WAITS_MAX;
+    for (const wait of this.#waits(found, role === 'leaf' ? 'vouched' : 'looked at'))
+      if (waits.push(wait) === end) break;
+    return waits;
+  }
+
+  #find({ actor, n }: Dot): HeldTombstone | null {
+    const path = this.#core.engine.pathOf(actor, n);
+    if (path === null) return null;
+    const { row, tombstones } = this.#read(path);
+    const entry = tombstones.get(actor + n);
+    return entry === undefined ? null : { path, row, tombstones, entry };
+  }
+
+  #read(path: Path): HeldRecord {
+    const { engine } = this.#core;
+    if (this.#last?.path === path && this.#last.revision === engine.revision) return this.#last;
+    const row = engine.read(path);
+    const entries = row.tombstones?.() ?? ofKind(row.entries, 'ghost');
+    const tombstones = new Map(entries.map((entry) => [entry.actor + entry.n, entry]));
+    this.#last = { path, row, tombstones, revision: engine.revision };
+    return this.#last;
+  }
+
+  /**
+   * Drops a stable tombstone, unless its record has causal context or it is a reset tombstone that must still wait. Does
+   * the same, in the same write, for the record's other tombstones that `isStable` selects.
+   */
+  #dropIfFree(tombstone: Dot, grounds: Grounds = 'heard', isStable = (_: Dot): boolean => false): void {
+    const found = this.#find(tombstone);
+    if (found === null) return;
+    const free: Entry[] = [];
+    for (const entry of found.tombstones.values()) {
+      if (entry !== found.entry && !isStable(entry)) continue;
+      const [wait] = this.#waits({ ...found, entry }, grounds);
+      if (wait?.for === 'residue') return this.#core.count('ghost: kept for residue');
+      if (wait !== undefined) this.#core.count('ghost: mark kept');
+      else if (this.#core.space?.keeps(entry) !== true) free.push(entry);
+    }
+    if (free.length === 0) return;
+    const names = namesOf(free);
+    this.#core.engine.dropTombstones(found.path, found.row, { has: (actor, n) => names.has(actor + n) });
+    for (const entry of free) {
+      this.marks.dropped(entry, grounds);
+      this.#core.count('ghost: dropped');
+    }
+  }
+
+  /** Like `#dropIfFree` for each of these stable tombstones, with one write per record. */
+  #dropAll(tombstones: readonly Dot[], grounds: Grounds): void {
+    for (const dots of this.#core.engine.byPath(tombstones).values()) {
+      const first = [...dotsOf(dots)].find((dot) => this.#find(dot) !== null);
+      if (first !== undefined) this.#dropIfFree(first, grounds, ({ actor, n }) => dots.has(actor, n));
+    }
+  }
+
+  /** A member has dropped these reset tombstones, and the local clock contains that member's clock at the time. */
+  #dropVouched(marks: readonly Dot[]): void {
+    const others = this.#core.role === 'leaf' ? [] : this.others();
+    this.#dropAll(
+      marks.filter((mark) => isKnownTo(others, mark)),
+      'vouched',
+    );
+  }
+
+  /** Yields the reasons to keep a tombstone that every member has. It may be dropped if there are none. */
+  *#waits({ path, row: whole, entry }: HeldTombstone, grounds: Grounds): Generator<Wait> {
+    // Whether there is causal context does not depend on the record's dots, and subtracting them is slow.
+    const row = { entries: [], causalContext: whole.causalContext };
+    if (this.#core.engine.causalContextOf(row, path) !== null) yield { for: 'residue' };
+    if (isMark(entry)) yield* this.marks.waits(whole, entry, grounds);
+  }
+
+  /** Returns the first dots of a question or its answer, with those of one record next to each other. */
+  #byRecord(dots: Uint8Array): Dot[] {
+    const found: (Dot & { readonly path: Path })[] = [];
+    for (const { actor, n } of dotsOf(decodeClock(dots)))
+      if (found.push({ actor, n, path: this.#core.engine.pathOf(actor, n) ?? '' }) === TOMBSTONES_A_QUESTION) break;
+    return found.sort((a, b) => (a.path === b.path ? 0 : a.path < b.path ? -1 : 1));
+  }
+
+  // ---------------------------------------------------------------- asking a member
+
+  #askStable(tombstones: readonly Dot[]): void {
+    if (tombstones.length === 0) return;
+    const dots = new Clock();
+    for (const { actor, n } of tombstones) dots.add(actor, n);
+    for (const link of this.#core.memberLinks) {
+      if (!link.isReady) continue;
+      link.say({ type: 'ask-stable', shard: this.#core.engine.shard, dots: encodeClock(dots) }, this.#core.batch());
+      return;
+    }
+  }
+
+  /**
+   * Replies with the dots that this member would drop or has dropped. A reset tombstone is included only if it was
+   * dropped or replaced.
+   * ⚑ leaf-stable: the peer relies on the reply, so the conditions are as strict as for dropping a tombstone here.
+   */
+  answerStable(link: Link, dots: Uint8Array): void {
+    // Nodes ask only members.
+    if (this.#core.role === 'leaf') return;
+    const stable = new Clock();
+    const others = this.others();
+    if (link.rights !== null && others.some(({ clock }) => !clock?.behind.isEmpty)) this.#core.space?.demand();
+    for (const dot of this.#byRecord(dots)) {
+      if (this.#core.engine.clock.has(dot.actor, dot.n) && isKnownTo(others, dot) && !this.#isKept(dot))
+        stable.add(dot.actor, dot.n);
+    }
+    if (!stable.isEmpty)
+      link.say({ type: 'stable', shard: this.#core.engine.shard, dots: encodeClock(stable) }, this.#core.batch());
+  }
+
+  /**
+   * Whether the dot is a reset tombstone, or a tombstone whose record still has causal context. Any dot of a wide record
+   * counts as kept until it is dropped here, so that a peer cannot have the record read for each question.
+   */
+  #isKept(dot: Dot): boolean {
+    const path = this.#core.engine.pathOf(dot.actor, dot.n);
+    if (path === null) return false;
+    if (!this.#asked.has(path) && isWide(this.#read(path).row)) this.#asked.add(path);
+    if (this.#asked.has(path)) return true;
+    const found = this.#find(dot);
+    return found !== null && (isMark(found.entry) || this.#waits(found, 'looked at').next().done !== true);
+  }
+
+  #isMark(dot: Dot): boolean {
+    const found = this.#find(dot);
+    return found !== null && isMark(found.entry);
+  }
+
+  /**
+   * Handles a member's list of stable tombstones and dropped reset tombstones. ⚑ leaf-stable: a leaf drops no others.
+   */
+  onStable(link: Link, dots: Uint8Array): void {
+    const [marks, others]: [Dot[], Dot[]] = [[], []];
+    for (const dot of this.#byRecord(dots)) (this.#isMark(dot) ? marks : others).push(dot);
+    if (this.#core.role === 'leaf') this.#dropAll(others, 'heard');
+    if (marks.length > 0) this.marks.droppedElsewhere(link, marks);
+  }
+
+  // ---------------------------------------------------------------- members' clocks
+
+  /**
+   * Uses the clock of a member's newest link as that member's clock, even after the link closes.
+   * ⚑ newest-link: an older link may still deliver messages. It may also outlive the newer one, if that came from a
+   * copy of the member's directory.
+   */
+  chooseClock(node: string): void {
+    let newest: Link | undefined;
+    for (const link of this.#core.memberLinks)
+      if (link.state === 'ready' && link.info?.node === node && link.id > (newest?.id ?? -1)) newest = link;
+    if (newest !== undefined) this.#members.set(node, newest.peer);
+  }
+
+  /** Forgets the members' clocks, and what was concluded from them. */
+  forgetClocks(): void {
+    this.#members.clear();
+    this.marks.forget();
+  }
+
+  /** The last known clocks of members. The caller must update them when the local clock grows. */
+  clocks(): Iterable<PeerClock> {
+    return this.#members.values();
+  }
+
+  /** The last known clock of a member, connected or not. */
+  clockOf(node: string): PeerClock | undefined {
+    return this.#members.get(node);
+  }
+
+  /** All other members that must have a tombstone before it is dropped. */
+  others(): Other[] {
+    const others: Other[] = [];
+    for (const node of this.#core.holders.listed())
+      if (node !== this.#core.identity.node) others.push({ node, clock: this.#members.get(node) });
+    return others;
+  }
+}
+
+/**
+ * ⚑ ghost-known: judged by the advertised clocks. A member that has not connected in this run counts as lacking the
+ * dot.
+ */
+const isKnownTo = (others: readonly Other[], { actor, n }: Dot): boolean =>
+  others.every(({ clock }) => clock?.has(actor, n) === true);

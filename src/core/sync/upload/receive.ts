@@ -1,0 +1,90 @@
+/**
+ * Applies an `upload` message on a member: one batch after the other, each whole or not at all.
+ *
+ * ⚑ upload-later: the leaf's clock has its later events too. They are no part of a batch's coverage, or the member would
+ * take them for replaced when they arrive.
+ * ⚑ upload-order: the first batch that cannot be taken ends the message. Messages that the leaf sent before it heard of
+ * that are refused too.
+ */
+import { refuseUnless } from '../../../../crdts/bytes.ts';
+import { isWellFormed } from '../../../../crdts/check.ts';
+import { Clock, type DotSet } from '../../../../crdts/clock.ts';
+import { withChainContext } from '../../../../crdts/types/counter.ts';
+import type { Upload } from '../../protocol/messages.ts';
+import type { Core } from '../core.ts';
+import { checkNewRange, readClock } from '../leaf-clocks.ts';
+import type { Link } from '../link.ts';
+import type { Seen, Trust } from '../trust.ts';
+import { checkWeight } from '../weight.ts';
+import { type Batch, readBatches } from './format.ts';
+
+export interface UploadParts {
+  readonly core: Core;
+  readonly link: Link;
+  readonly trust: Trust;
+  readonly isJudged: boolean;
+  /** Joins or reverts a batch. Returns false if it is postponed. With `isOneOfMany`, a later one may be. */
+  readonly take: (batch: Batch, seen: Seen, isOneOfMany: boolean) => boolean;
+  /** Adds the dots to the local clock. */
+  readonly complete: (dots: Clock, isOneOfMany: boolean) => void;
+}
+
+/** Returns false if the message is refused, in whole or from some batch on. Throws what `Trust` throws. */
+export function receiveUpload(parts: UploadParts, message: Upload): boolean {
+  const { core, link, trust, take, complete } = parts;
+  const { engine } = core;
+  const refuse = (what: string): false => {
+    core.count(`refused: ${what}`);
+    return false;
+  };
+  if (message.acked < link.refused) return false;
+  checkWeight(message.records, trust.causalContextBytesMax);
+  const { batches, copiedBytes, shortened } = readBatches(message);
+  if (copiedBytes > 0 && link.rewrites?.payForPayloads(copiedBytes) === false)
+    return refuse('large record changed too often');
+  const unsent = readClock(link, message.unsent);
+  const later = unsent.clone();
+  const { peer } = link;
+  const covered: DotSet = { has: (actor, n) => !later.has(actor, n) && (peer.has(actor, n) || unsent.has(actor, n)) };
+  const seen = { covered, ahead: peer.ahead.minus(unsent) };
+  const all = batches.flatMap(({ records }) => records);
+  if (!all.every(isWellFormed)) return refuse('record');
+  if (!trust.mayAfford(all)) return refuse('large record changed too often');
+  trust.checkRecords(all);
+  const heldCount = parts.isJudged ? 0 : null;
+  const isOneOfMany = batches.length > 1;
+  return batches.every((batch, index) => {
+    const { actor, from, to, isSplit } = batch;
+    const records = batch.records.map((each) => (each.isPartial ? withChainContext(each) : each));
+    later.remove(actor, 1, to);
+    refuseUnless(new Set(records.map(({ path }) => path)).size === records.length, 'a repeated path');
+    if (!trust.mayAfford(records)) return refuse('large record changed too often');
+    if (!batch.records.every((each) => trust.mayKeep(each, heldCount, covered, shortened.get(each))))
+      return refuse('record');
+    // Each batch stores its own copy of what the leaf had seen. As in any message, one copy is free.
+    if (index > 0 && link.rewrites?.payForCopy(seen.ahead.intervalCount) === false)
+      return refuse('too many causal contexts');
+    if (trust.affordable(records, seen.ahead).length < records.length) return false;
+    const range = new Clock();
+    range.add(actor, from, to);
+    // The first event of an actor writes the node record that makes it the leaf's own.
+    if (from > 1 && link.rights?.ownOf(range).isEmpty) return false;
+    checkNewRange(engine.clock, actor, from);
+    if (isSplit && mayBeElsewhere(core, range)) return refuse('split batch that another member may have');
+    if (!take({ ...batch, records }, seen, isOneOfMany)) return false;
+    link.rights?.checkOwn(range);
+    // The other events of the batch were replaced within it.
+    if (!isSplit && !engine.clock.contains(range)) complete(range, isOneOfMany);
+    return true;
+  });
+}
+
+/** Another member may have accepted the whole batch before the right was lost. Reverting the rest would then tear it. */
+function mayBeElsewhere({ holders, identity, memberLinks, space }: Core, events: Clock): boolean {
+  space?.demand();
+  const lacksThem = (node: string): boolean =>
+    [...memberLinks].some(
+      ({ isReady, info, peer }) => isReady && info?.node === node && peer.ahead.intersect(events).isEmpty,
+    );
+  return [...holders.listed()].some((node) => node !== identity.node && !lacksThem(node));
+}

@@ -1,0 +1,236 @@
+/**
+ * Sends a leaf's own writes to one member as whole batches, in the order of writing. Decision 26
+ * explains why: a push or a round sends only what has survived, so a member could neither judge an overwritten write nor
+ * keep a batch whole if the device is lost.
+ *
+ *     sending ──refused──▶ waits, then starts again at the first batch that the member lacks
+ *        └──a gap in the history, or refused for STALL_MS──▶ off ──the member has all own events──▶ sending
+ *
+ * While it is off, and to a member of an earlier release, pushes and rounds send the leaf's writes.
+ *
+ * ⚑ upload-first: otherwise pushes and rounds wait until all batches are sent, because any record may show a later one.
+ * ⚑ upload-one-judge: of the members that judge its writes, the leaf uploads to one. Another would judge a batch against
+ * the later ones that it has from the first. It gets its turn when it has made no progress for `TURN_MS`.
+ */
+import { Clock } from '../../../../crdts/clock.ts';
+import type { Dot } from '../../../../crdts/dot.ts';
+import type { Path } from '../../../../crdts/path.ts';
+import { MESSAGE_BYTES_MAX } from '../../protocol/messages.ts';
+import type { Core } from '../core.ts';
+import type { Link } from '../link.ts';
+import type { Outbox } from '../outbox.ts';
+import { encodeClock } from '../wire-clock.ts';
+import { BatchReader } from './batch-reader.ts';
+import { type Batch, BATCHES_MAX, BatchWriter } from './format.ts';
+import type { History } from './history.ts';
+
+/** Longer: a write waits longer for a member that has stopped answering. Shorter: two members judge it more often. */
+const TURN_MS = 2_000;
+/** A member postpones a refusal for 5 s, or for as long as another member is down (src/core/replica/rules/gate.ts). */
+const STALL_MS = 20_000;
+/** The pause after a refusal is half the time without progress, within these bounds. */
+const RETRY_MS_MIN = 50;
+const RETRY_MS_MAX = 2_000;
+/** A batch has at most 8 MiB, but its records may forward large values of others. A round sends those in portions. */
+const BYTES_MAX = MESSAGE_BYTES_MAX / 2;
+
+/** What the uploads to all members share. */
+export interface Uploads {
+  readonly history: History;
+  /** The link to the member that judges the leaf's writes. */
+  judge: Link | null;
+}
+
+/** How long the member has lacked the same event first. */
+interface Wait {
+  readonly dot: Dot;
+  readonly sinceMs: number;
+}
+
+export class Upload {
+  /** When `advance` next has work, if it has returned false. */
+  dueMs = Infinity;
+  readonly #core: Core;
+  readonly #link: Link;
+  readonly #outbox: Outbox;
+  readonly #uploads: Uploads;
+  readonly #onSent: (path: Path) => void;
+  /** Where sending goes on. Null means at the first event that the member lacks. */
+  #position: Dot | null = null;
+  #isOff = false;
+  #isRefused = false;
+  #retryMs = 0;
+  #turn: Wait | null = null;
+  #hasTurn = false;
+  #stall: Wait | null = null;
+  #gap: Wait | null = null;
+  /** The batches sent since nothing was in flight. */
+  #burstCount = 0;
+
+  constructor(core: Core, link: Link, outbox: Outbox, uploads: Uploads, onSent: (path: Path) => void) {
+    this.#core = core;
+    this.#link = link;
+    this.#outbox = outbox;
+    this.#uploads = uploads;
+    this.#onSent = onSent;
+  }
+
+  /** Whether the leaf's own writes go this way. */
+  get isOn(): boolean {
+    return this.#link.info?.readsUploads === true && !this.#isOff;
+  }
+
+  /** Sends what it can. Returns true if pushes and rounds may go on. Throws `RecordDamaged`. */
+  advance(nowMs: number): boolean {
+    const { peer, info } = this.#link;
+    const { runs } = this.#uploads.history;
+    const outbox = this.#outbox;
+    this.dueMs = Infinity;
+    if (info?.readsUploads !== true) return true;
+    if (this.#isOff && (!outbox.isEmpty || [...peer.behind.actors()].some((actor) => runs.has(actor)))) return true;
+    this.#isOff = false;
+    // The member refuses all that was sent before its refusal was known.
+    if (this.#isRefused && !outbox.isEmpty) return false;
+    const position = this.#position;
+    const isCaughtUp = position !== null && runs.firstFrom(position) === null;
+    const first = isCaughtUp ? null : runs.firstLacking(peer, position);
+    if (this.#isRefused && first !== null) this.#pause(first, nowMs);
+    this.#isRefused = false;
+    if (first === null) {
+      this.#position = runs.end;
+      this.#hasTurn = false;
+      return true;
+    }
+    if (this.#isOff) return true;
+    this.dueMs = Math.max(this.#retryMs, this.#turnMs(first, nowMs));
+    if (nowMs < this.dueMs) return false;
+    this.dueMs = Infinity;
+    // As with pushes, writes are collected while the last ones are in flight.
+    if (outbox.hasPush || !outbox.hasRoom) return false;
+    return this.#send(first, nowMs);
+  }
+
+  /** The member has refused a message. */
+  refused(): void {
+    this.#isRefused = this.isOn;
+    this.#position = null;
+  }
+
+  #pause(first: Dot, nowMs: number): void {
+    const { refusalDots } = this.#link;
+    // The member postpones refusals until the earlier notices are here, which may take long on a slow link.
+    if (refusalDots !== null && !this.#core.engine.clock.contains(refusalDots)) this.#stall = null;
+    const stalledMs = nowMs - (this.#stall = waitFor(first, this.#stall, nowMs)).sinceMs;
+    this.#retryMs = nowMs + Math.min(Math.max(RETRY_MS_MIN, stalledMs / 2), RETRY_MS_MAX);
+    if (stalledMs >= STALL_MS) this.#turnOff('upload: stalled');
+  }
+
+  #turnOff(reason: string): void {
+    this.#core.count(reason);
+    this.#isOff = true;
+    this.#position = null;
+  }
+
+  /** Returns the time from which this link may send `first`. */
+  #turnMs(first: Dot, nowMs: number): number {
+    const link = this.#link;
+    const uploads = this.#uploads;
+    if (link.info?.judges !== true) return 0;
+    if (uploads.judge?.isReady !== true) uploads.judge = link;
+    if (uploads.judge === link || this.#hasTurn) return 0;
+    const turnMs = (this.#turn = waitFor(first, this.#turn, nowMs)).sinceMs + TURN_MS;
+    if (nowMs < turnMs) return turnMs;
+    this.#core.count('upload: turn taken');
+    // If the judge has the batch, the two members cannot reach each other. This one is then only brought up to date.
+    if (uploads.judge.peer.has(first.actor, first.n)) this.#hasTurn = true;
+    else uploads.judge = link;
+    return 0;
+  }
+
+  /** Sends one message. Returns true if nothing is left to send. */
+  #send(first: Dot, nowMs: number): boolean {
+    const link = this.#link;
+    const { history } = this.#uploads;
+    const { recordsBytes } = link.queue;
+    const reader = new BatchReader(this.#core, link, this.#outbox, history, first);
+    const writer = new BatchWriter(recordsBytes);
+    let position = first;
+    let isGap = false;
+    while (!reader.isSpent) {
+      const batch = reader.next(link.info?.judges === true ? 0 : Math.max(1, recordsBytes - writer.byteCount));
+      isGap = batch === 'gap';
+      if (typeof batch === 'object' && batch.records.length > 0) {
+        const checked = this.#withVerdicts(batch, writer);
+        if (checked === null && writer.batches.length === 0) return false;
+        if (checked === null || !this.#mayFollow(writer.batches.at(-1), batch) || !writer.add(checked)) break;
+      }
+      position = reader.position;
+      if (typeof batch === 'string') break;
+    }
+    this.#position = position;
+    const isLast = history.runs.firstFrom(position) === null;
+    if (writer.batches.length > 0 && !this.#say(writer, isLast, nowMs)) this.#turnOff('upload: batch too large');
+    if (this.#isOff) return true;
+    if (isGap) return this.#atGap(position, nowMs);
+    if (!isLast) this.dueMs = nowMs;
+    return isLast;
+  }
+
+  /**
+   * An undo of an addition subtracts. That is wrong if the addition is refused, so the undo waits for the earlier verdicts,
+   * and is then marked as surplus. Returns null while it waits.
+   */
+  #withVerdicts(batch: Batch, writer: BatchWriter): Batch | null {
+    const { undos } = this.#uploads.history;
+    const { info, refusalDots } = this.#link;
+    const first = { actor: batch.actor, n: batch.from };
+    if (info?.judges !== true || undos?.startsAt(first) !== true) return batch;
+    if (writer.batches.length > 0 || !this.#outbox.isEmpty) return null;
+    if (refusalDots !== null && !this.#core.engine.clock.contains(refusalDots)) return null;
+    return undos.isSurplus(first) ? { ...batch, isSurplus: true } : batch;
+  }
+
+  /** Another member may have the forgotten events. If they arrive soon, the later batches are still judged one by one. */
+  #atGap(position: Dot, nowMs: number): boolean {
+    const endMs = (this.#gap = waitFor(position, this.#gap, nowMs)).sinceMs + TURN_MS;
+    if (this.#link.info?.judges === true && nowMs < endMs) this.dueMs = this.#retryMs = nowMs + RETRY_MS_MIN;
+    else this.#turnOff('upload: gap in the history');
+    return this.#isOff;
+  }
+
+  /** ⚑ upload-later: a member cannot tell the order of actors, so one message passes over no events between two. */
+  #mayFollow(last: Batch | undefined, { actor, from }: Batch): boolean {
+    if (last === undefined || last.actor === actor) return true;
+    return from === 1 && this.#uploads.history.runs.firstFrom({ actor: last.actor, n: last.to + 1 })?.actor === actor;
+  }
+
+  /** Returns false if the message is too large. */
+  #say(writer: BatchWriter, isLast: boolean, nowMs: number): boolean {
+    const packed = writer.finish();
+    if (packed.records.length > BYTES_MAX) return false;
+    const dots = new Clock();
+    for (const { actor, from, to, isSplit, records } of writer.batches) {
+      if (!isSplit) dots.add(actor, from, to);
+      for (const { path, entries } of records) {
+        for (const entry of entries) if (entry.kind !== 'omitted') dots.add(entry.actor, entry.n);
+        this.#onSent(path);
+      }
+    }
+    const [first] = writer.batches as [Batch];
+    const head = {
+      type: 'upload',
+      shard: this.#core.engine.shard,
+      told: this.#link.takeUnadvertised(nowMs),
+      acked: this.#outbox.acked,
+      unsent: encodeClock(this.#uploads.history.runs.allFrom({ actor: first.actor, n: first.from })),
+    } as const;
+    this.#burstCount = (this.#outbox.isEmpty ? 0 : this.#burstCount) + writer.batches.length;
+    // A member judges all that has arrived before it serves anyone else, and a window holds thousands of keystrokes.
+    const isEnough = this.#link.info?.judges === true && this.#burstCount >= BATCHES_MAX;
+    this.#outbox.sendDots({ ...head, ...packed }, dots, isLast || isEnough);
+    return true;
+  }
+}
+
+const waitFor = (dot: Dot, earlier: Wait | null, nowMs: number): Wait =>
+  earlier?.dot.actor === dot.actor && earlier.dot.n === dot.n ? earlier : { dot, sinceMs: nowMs };

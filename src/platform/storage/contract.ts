@@ -1,0 +1,80 @@
+/**
+ * The storage interface of a replica: an ordered store that collects writes and commits them as atomic, durable
+ * batches.
+ *
+ * `get` and `range` see a `put` or `delete` immediately, even before it is durable. `commit()` closes the current
+ * batch. Its promise resolves when that batch and all earlier ones are durable. Batches become durable in commit order.
+ *
+ * A failed commit rejects with `StorageFailed`, or with `StorageFull` if there is no space. All writes that are not
+ * durable are dropped, so reads show the durable state. Every later write and commit fails with the same error until
+ * the storage is reopened, because a store that continued after a lost write would tell its peers of events that it
+ * does not have.
+ */
+import type { HearsayError } from '../../../crdts/error.ts';
+import type { OrderedStore } from '../../../crdts/store.ts';
+
+export type Durability =
+  /** A commit resolves once its batch is fsynced. Concurrent commits share one fsync. */
+  | 'strict'
+  /**
+   * A commit resolves once the operating system has its batch. The batch survives a process crash, but not a power cut.
+   */
+  | 'relaxed';
+
+export interface Storage extends OrderedStore {
+  readonly kind: string;
+  /** Bytes of keys and values that are written but not yet durable. A key written twice may count twice. */
+  readonly pendingBytes: number;
+  /**
+   * Closes the current batch. If the batch is empty, resolves when the previous commit is durable. Concurrent commits
+   * may return the same promise.
+   */
+  commit(): Promise<void>;
+  /** Resolves once every commit that has resolved is fsynced. Needed only if commits do not wait for that themselves. */
+  sync?(): Promise<void>;
+  /**
+   * Fails the storage as if a commit had failed with `error`. Use it when pending writes, such as half of a batch, must
+   * not become durable. The memory storage cannot roll back, and only rejects further writes.
+   */
+  abandon(error: HearsayError): void;
+  /** True if commits that are in flight still complete after `abandon`, as those of one space in a shared storage do. */
+  readonly keepsCommits?: boolean;
+  /**
+   * Returns a view of the durable state (in memory, the committed state). It stays unchanged while writes continue.
+   *
+   * On disk, taking a snapshot is free, but no space is reused while it is open. The file grows by every page rewritten
+   * meanwhile, in the worst case by 4 KiB or more per record written. In memory, a snapshot is a copy.
+   */
+  snapshot(): Snapshot;
+  /**
+   * Checks the whole data file, and throws `PageDamaged` if a page is corrupt. Call it before drawing conclusions from
+   * missing data. Once corruption is found, writes fail, and a read that reaches it throws `PageDamaged`. The error's
+   * facts give the unreadable key range, so that the caller can resume after it. Absent if there is no data file.
+   */
+  readonly refuseDamaged?: () => void;
+  /**
+   * Calls `read`, and checks each page of the data file before `read` reaches it. A corrupt page then fails the storage
+   * with `PageDamaged`, where an unchecked read could crash the process. It costs about 10 µs per page. `read` must be
+   * synchronous and must finish its ranges. Absent if there is no data file.
+   */
+  withPageChecks?(read: () => void): void;
+  /** Resolves when any operation finds corruption, or finds that the data was removed. */
+  readonly damage?: Promise<HearsayError>;
+  /**
+   * Commits pending writes and releases all resources, including snapshots. If that commit fails, it still releases
+   * them and rejects with the commit's error. Idempotent. After the call, other methods throw `StorageClosed` and
+   * `commit` rejects with it.
+   */
+  close(): Promise<void>;
+}
+
+/**
+ * A store at one instant, as read by backups, verification and read-only views. A range may stay open for any length of
+ * time, because the data never changes. Writes throw `StorageReadOnly`.
+ */
+export interface Snapshot extends OrderedStore {
+  /** See `Storage.refuseDamaged`. Present only if corruption has been found. */
+  readonly refuseDamaged?: () => void;
+  /** Releases the snapshot. Later reads throw `StorageClosed`. Idempotent. */
+  close(): void;
+}

@@ -1,0 +1,343 @@
+/**
+ * Stores the frames (commits) of a log (rolling-log.ts) in IndexedDB. This file handles transactions and their errors,
+ * and database connections, which may close at any time.
+ *
+ * A frame's IndexedDB key is its number. A large frame is split into pieces with fractional keys, and its last piece
+ * has the frame's number. For example, frame 7 in three pieces is at 6⅓, 6⅔ and 7.
+ *
+ * Browsers freeze background pages. A frozen page never finishes its transactions, which would block the other tabs. So
+ * transactions are aborted before a freeze and retried when the page resumes.
+ *
+ * Browsers may also delete a site's data while a page is open, and the next open then creates a new store. Each store
+ * has a random id, its *birth*, so that a new store is never mistaken for the old one.
+ *
+ * Invariant: a store has one writer at a time. Opening a store takes ownership of it, and every write transaction
+ * checks the ownership, so two tabs never write the same log.
+ */
+import { concat } from '../../../../crdts/bytes.ts';
+import { HearsayError } from '../../../../crdts/error.ts';
+import type { Durability } from '../contract.ts';
+import { messageOf } from '../refusals.ts';
+import type { Frame } from './rolling-log.ts';
+
+export interface DatabaseOptions {
+  /** The name of the store. The database is named `hearsay: NAME`. */
+  readonly name: string;
+  /** `strict`, the default, asks the browser to wait for the disk. */
+  readonly durability?: Durability | undefined;
+  /**
+   * The id of the expected store, if it was open before. Finding a different store throws `StorageCleared` and leaves
+   * it unchanged.
+   */
+  readonly birth?: Birth | undefined;
+  /** Called if the store is found to be deleted or taken over outside of a read or write. */
+  readonly lost?: ((error: HearsayError) => void) | undefined;
+}
+
+/** The random id of a store. Null if the store was created by a version without ids. */
+export type Birth = string | null;
+
+/**
+ * Raise it when older code could misread what newer code writes. Version 2 has grouped dot-index entries
+ * (crdts/dot-index.ts).
+ */
+const DATABASE_VERSION = 2;
+const FRAMES = 'frames';
+/** The key of the current writer, and the name of the object store that holds it and the birth id. */
+const OWNER = 'owner';
+const BIRTH = 'birth';
+
+/** Chromium stores each value over 64 KiB in a separate file, which takes twice as long and uses the page's thread. */
+const PIECE_BYTES_MAX = 60_000;
+
+/** Values per read, at most 15 MB. */
+const PIECES_A_READ = 256;
+
+/** The IndexedDB database of one store. It reconnects when necessary. */
+export class Database {
+  readonly #options: DatabaseOptions;
+  /** A random, private id for this instance. */
+  readonly #owner = randomName();
+  #isOwner = false;
+  /** Undefined until it is known. */
+  #birth: Birth | undefined;
+  #connection: IDBDatabase | null = null;
+  #hasConnected = false;
+  #isClosed = false;
+  readonly #transactions = new Set<IDBTransaction>();
+  #freezeCount = 0;
+  /** Resolves when the page resumes. Undefined if the page is not frozen. */
+  #resumed: Promise<void> | undefined;
+  #resume = (): void => {};
+
+  constructor(options: DatabaseOptions) {
+    this.#options = options;
+    this.#birth = options.birth;
+    this.#listen('addEventListener');
+  }
+
+  get birth(): Birth | undefined {
+    return this.#birth;
+  }
+
+  /** Makes this instance the only writer. */
+  takeOver(): Promise<void> {
+    return this.again(async () => {
+      const transaction = this.#begin(await this.#connected(), [OWNER], 'readwrite');
+      await this.#checkBirth(transaction);
+      transaction.objectStore(OWNER).put(this.#owner, OWNER);
+      await completed(transaction);
+      this.#isOwner = true;
+    });
+  }
+
+  /** Throws `StorageCleared` if the store has been replaced by a new one. */
+  async #checkBirth(transaction: IDBTransaction): Promise<void> {
+    const birth = ((await answered(transaction.objectStore(OWNER).get(BIRTH))) as Birth | undefined) ?? null;
+    if (this.#birth === undefined) this.#birth = birth;
+    if (this.#birth !== birth) throw cleared(this.#options.name);
+  }
+
+  /** Calls `take` with each frame after number `last`, oldest first. All frames are read in one transaction. */
+  async read(last: number, take: (number: number, bytes: Uint8Array) => void): Promise<void> {
+    try {
+      await this.#read(last, take);
+    } catch (error) {
+      this.#disconnect();
+      throw error;
+    }
+  }
+
+  async #read(last: number, take: (number: number, bytes: Uint8Array) => void): Promise<void> {
+    const transaction = this.#begin(await this.#connected(), [FRAMES, OWNER], 'readonly');
+    await this.#checkBirth(transaction);
+    const store = transaction.objectStore(FRAMES);
+    let frame: ArrayBuffer[] = [];
+    for (let from = last; ; ) {
+      const range = IDBKeyRange.lowerBound(from, true);
+      const [keys, pieces] = await Promise.all([
+        answered(store.getAllKeys(range, PIECES_A_READ)),
+        answered(store.getAll(range, PIECES_A_READ) as IDBRequest<ArrayBuffer[]>),
+      ]);
+      for (const [i, piece] of pieces.entries()) {
+        frame.push(piece);
+        from = Number(keys[i]);
+        if (!Number.isInteger(from)) continue;
+        take(from, concat(frame.map((piece) => new Uint8Array(piece))));
+        frame = [];
+      }
+      if (pieces.length < PIECES_A_READ) return;
+    }
+  }
+
+  /** Resolves once the frames are durable. */
+  async append(frames: readonly Frame[]): Promise<void> {
+    try {
+      await this.again(() => this.#append(frames));
+    } catch (error) {
+      // Browsers close connections without warning, in background pages or when their storage process exits.
+      if (error instanceof HearsayError || isFull(error) || this.#isClosed) throw error;
+      this.#disconnect();
+      await this.again(() => this.#append(frames));
+    }
+  }
+
+  async #append(frames: readonly Frame[]): Promise<void> {
+    const { durability = 'strict' } = this.#options;
+    const transaction = this.#begin(await this.#connected(), [FRAMES, OWNER], 'readwrite', { durability });
+    const done = completed(transaction);
+    const owner = transaction.objectStore(OWNER).get(OWNER) as IDBRequest<unknown>;
+    let refusal: HearsayError | undefined;
+    owner.onsuccess = () => {
+      if (owner.result === this.#owner) return;
+      refusal = owner.result === undefined ? cleared(this.#options.name) : takenOver(this.#options.name);
+      transaction.abort();
+    };
+    const store = transaction.objectStore(FRAMES);
+    for (const { number, bytes } of frames) {
+      const count = Math.ceil(bytes.length / PIECE_BYTES_MAX);
+      for (let i = 0; i < count; i++) {
+        // Store an exact copy. Storing a view would copy its whole underlying buffer.
+        const { buffer } = bytes.slice(i * PIECE_BYTES_MAX, (i + 1) * PIECE_BYTES_MAX);
+        store.put(buffer, number - 1 + (i + 1) / count);
+      }
+    }
+    const from = frames.at(-1)?.from ?? 0;
+    if (from > 1) store.delete(IDBKeyRange.upperBound(from - 1));
+    try {
+      await done;
+    } catch (error) {
+      throw refusal ?? error;
+    }
+  }
+
+  // ---------------------------------------------------------------- frozen pages
+
+  /** Runs `work`, and retries if it fails after the page was frozen. */
+  async again<Result>(work: () => Promise<Result>): Promise<Result> {
+    for (;;) {
+      const count = this.#freezeCount;
+      try {
+        return await work();
+      } catch (error) {
+        if (count === this.#freezeCount || this.#isClosed) throw error;
+      }
+    }
+  }
+
+  #listen(how: 'addEventListener' | 'removeEventListener'): void {
+    globalThis[how]?.('freeze', this.#onFreeze, true);
+    globalThis[how]?.('resume', this.#onResume, true);
+  }
+
+  readonly #onFreeze = (): void => {
+    this.#freezeCount++;
+    this.#resumed ??= new Promise((resolve) => (this.#resume = resolve));
+    for (const transaction of this.#transactions) {
+      try {
+        transaction.abort();
+      } catch {
+        // The transaction has ended, but its event has not fired yet.
+      }
+    }
+    // The connection would block a tab that deletes the database.
+    this.#disconnect();
+  };
+
+  readonly #onResume = (): void => {
+    this.#resumed = undefined;
+    this.#resume();
+  };
+
+  #begin(
+    connection: IDBDatabase,
+    stores: string[],
+    mode: IDBTransactionMode,
+    options?: IDBTransactionOptions,
+  ): IDBTransaction {
+    const transaction = connection.transaction(stores, mode, options);
+    this.#transactions.add(transaction);
+    const forget = (): void => void this.#transactions.delete(transaction);
+    transaction.addEventListener('complete', forget);
+    transaction.addEventListener('abort', forget);
+    return transaction;
+  }
+
+  // ---------------------------------------------------------------- connections
+
+  async #connected(): Promise<IDBDatabase> {
+    // Promise callbacks still run between the freeze event and the actual freeze.
+    while (this.#resumed !== undefined) await this.#resumed;
+    return this.#connection ?? this.#connect();
+  }
+
+  async #connect(): Promise<IDBDatabase> {
+    const request = indexedDB.open(`hearsay: ${this.#options.name}`, DATABASE_VERSION);
+    let isGone = false;
+    request.onupgradeneeded = ({ oldVersion }) => {
+      if (oldVersion > 0) return;
+      // The store was deleted. Do not leave an empty one in its place.
+      if ((isGone = this.#birth !== undefined)) return request.transaction?.abort();
+      request.result.createObjectStore(FRAMES);
+      request.result.createObjectStore(OWNER).put(randomName(), BIRTH);
+    };
+    const connection = await answered(request).catch((error: unknown) => {
+      throw isGone ? cleared(this.#options.name) : error;
+    });
+    this.#hasConnected = true;
+    const forget = (): void => {
+      if (this.#connection === connection) this.#connection = null;
+    };
+    connection.onclose = () => {
+      forget();
+      void this.#look();
+    };
+    // The database is being deleted or upgraded, and this connection must not block that.
+    connection.onversionchange = ({ newVersion }) => {
+      connection.close();
+      forget();
+      if (newVersion === null) void this.#look();
+    };
+    this.#connection = connection;
+    if (this.#isClosed) this.close();
+    return connection;
+  }
+
+  /** Checks whether the data still exists after the connection was closed externally. */
+  async #look(): Promise<void> {
+    if (this.#isClosed) return;
+    try {
+      await (this.#isOwner ? this.append([]) : this.read(Number.MAX_SAFE_INTEGER, () => {}));
+    } catch (error) {
+      // The next read or write reports any other error.
+      if (error instanceof HearsayError && !this.#isClosed) this.#options.lost?.(error);
+    }
+  }
+
+  close(): void {
+    this.#isClosed = true;
+    this.#listen('removeEventListener');
+    this.#onResume();
+    this.#disconnect();
+  }
+
+  #disconnect(): void {
+    this.#connection?.close();
+    this.#connection = null;
+  }
+
+  failureOf(error: unknown): HearsayError {
+    if (error instanceof HearsayError && error.code !== 'Malformed') return error;
+    const { name } = this.#options;
+    if (isFull(error)) {
+      const text = `The store ${name} has reached the browser's storage quota. Earlier commits are kept.`;
+      return new HearsayError('StorageFull', text, { name }, error);
+    }
+    if (isNamed(error, 'VersionError')) {
+      const text = `A newer version of this app has opened the store ${name}. Reload the page.`;
+      return new HearsayError('FormatTooNew', text, { name }, error);
+    }
+    // Browsers disagree on the error: SecurityError, InvalidStateError, UnknownError, or no `indexedDB` at all.
+    if (!this.#hasConnected) return denied(name, 'IndexedDB', error);
+    const text = `The browser store ${name} failed (${messageOf(error)}). Earlier commits are kept, and pending writes were dropped.`;
+    return new HearsayError('StorageFailed', text, { name }, error);
+  }
+}
+
+const randomName = (): string => crypto.getRandomValues(new Uint32Array(4)).join('-');
+
+const isNamed = (error: unknown, name: string): boolean => (error as { name?: unknown } | null)?.name === name;
+const isFull = (error: unknown): boolean => isNamed(error, 'QuotaExceededError');
+
+/** `feature` names the browser API that is blocked or missing. */
+export function denied(name: string, feature: string, cause: unknown): HearsayError {
+  const text = `Cannot open the store ${name}: ${feature} is not available to this page (${messageOf(cause)}). Allow cookies and site data for this site, add allow-same-origin to a sandboxed frame, or open the store with storage: 'memory'.`;
+  return new HearsayError('StorageFailed', text, { name, denied: feature }, cause);
+}
+
+function cleared(name: string): HearsayError {
+  const text = `The store ${name} was cleared by the user, or evicted by the browser to free space. Reopen it to start empty.`;
+  return new HearsayError('StorageCleared', text, { name });
+}
+
+export const isCleared = (error: unknown): error is HearsayError =>
+  error instanceof HearsayError && error.code === 'StorageCleared';
+
+function takenOver(name: string): HearsayError {
+  const text = `The store ${name} was opened elsewhere in this browser and cannot be written here.`;
+  return new HearsayError('StorageLocked', text, { name });
+}
+
+export function answered<Result>(request: IDBRequest<Result>): Promise<Result> {
+  return new Promise((resolve, reject) => {
+    request.onsuccess = () => resolve(request.result);
+    request.onerror = () => reject(request.error as DOMException);
+  });
+}
+
+function completed(transaction: IDBTransaction): Promise<void> {
+  return new Promise((resolve, reject) => {
+    transaction.oncomplete = () => resolve();
+    transaction.onabort = () => reject(transaction.error ?? new Error('the transaction was aborted'));
+  });
+}

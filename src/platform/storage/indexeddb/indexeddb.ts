@@ -1,0 +1,241 @@
+/**
+ * Browser storage on IndexedDB. Reads must be synchronous and IndexedDB's are not, so all data is held in memory. Each
+ * commit is written as one *frame* of a log (rolling-log.ts), which is replayed when the store opens. A log is used
+ * because writing each record as its own IndexedDB row would cost ten times as much.
+ *
+ *     put, delete ──▶ memory, with the previous values kept for rollback
+ *     commit ──▶ a frame ──▶ queue ──▶ one transaction for all queued frames ──complete──▶ durable
+ *                                          │ the connection was closed: reconnect and retry once
+ *                                          │ out of space, data deleted or store taken over: the storage fails, and
+ *                                          ▼ memory is rolled back to the last durable commit
+ *
+ * Invariant: opening a store takes it over from its previous writer, such as another tab. The new storage contains
+ * everything that the previous writer wrote, and is the only writer from then on (indexeddb-frames.ts).
+ */
+import { HearsayError } from '../../../../crdts/error.ts';
+import { MemoryStore } from '../../../../crdts/memory.ts';
+import type { Key, RangeOptions } from '../../../../crdts/store.ts';
+import type { Snapshot, Storage } from '../contract.ts';
+import { type Birth, Database, type DatabaseOptions } from './indexeddb-frames.ts';
+import { MemorySnapshot } from '../memory.ts';
+import { type Frame, type Marks, RollingLog } from './rolling-log.ts';
+
+export interface IndexedDbOptions extends Omit<DatabaseOptions, 'lost'> {
+  /** Called with frames once they are durable, before their commits resolve. */
+  readonly written?: ((frames: readonly Frame[]) => void) | undefined;
+}
+
+/** Writes that are not durable yet. */
+interface Batch {
+  /** The previous value of each key. */
+  readonly before: Map<Key, Uint8Array | undefined>;
+  bytes: number;
+}
+
+interface Closed extends Batch {
+  readonly frame: Frame;
+  readonly resolve: () => void;
+  readonly reject: (error: HearsayError) => void;
+}
+
+/**
+ * Opens the named store, creating it if necessary. Throws `StorageFailed`, `StorageFull`, `StorageCleared` or
+ * `FormatTooNew`.
+ */
+export async function openIndexedDb(options: IndexedDbOptions): Promise<IndexedDbStorage> {
+  let lost = (_: HearsayError): void => {};
+  const corruption = new Promise<HearsayError>((resolve) => (lost = resolve));
+  const database = new Database({ ...options, lost });
+  try {
+    await database.takeOver();
+    return await database.again(async () => {
+      const [memory, log] = [new MemoryStore(), new RollingLog()];
+      await database.read(0, (number, bytes) => log.load(number, bytes, memory));
+      log.loaded();
+      return new IndexedDbStorage(database, memory, log, corruption, options.written);
+    });
+  } catch (error) {
+    database.close();
+    throw database.failureOf(error);
+  }
+}
+
+export class IndexedDbStorage implements Storage {
+  readonly kind = 'indexeddb';
+  readonly damage: Promise<HearsayError>;
+  /** Called before each commit, to set marks that are stored with it. */
+  committing: (marks: Marks) => void = () => {};
+  readonly #database: Database;
+  readonly #memory: MemoryStore;
+  readonly #log: RollingLog;
+  readonly #written: IndexedDbOptions['written'];
+  #open: Batch = newBatch();
+  /** Closed batches that are being written or are queued, oldest first. */
+  #closed: Closed[] = [];
+  #isWriting = false;
+  #last: Promise<void> = Promise.resolve();
+  #failure: HearsayError | undefined;
+  #closing: Promise<void> | undefined;
+  readonly #snapshots = new Set<Snapshot>();
+
+  constructor(
+    database: Database,
+    memory: MemoryStore,
+    log: RollingLog,
+    corruption: Promise<HearsayError>,
+    written?: IndexedDbOptions['written'],
+  ) {
+    this.#database = database;
+    this.#memory = memory;
+    this.#log = log;
+    this.damage = corruption;
+    this.#written = written;
+  }
+
+  get pendingBytes(): number {
+    return this.#closed.reduce((sum, { bytes }) => sum + bytes, this.#open.bytes);
+  }
+
+  get(key: Key): Uint8Array | undefined {
+    this.#refuseClosed();
+    return this.#memory.get(key);
+  }
+
+  range(start: Key, end: Key, options?: RangeOptions): Iterable<readonly [Key, Uint8Array]> {
+    this.#refuseClosed();
+    return this.#memory.range(start, end, options);
+  }
+
+  put(key: Key, value: Uint8Array): void {
+    this.#refuseWrites();
+    const before = this.#memory.get(key);
+    this.#memory.put(key, value);
+    this.#note(key, before, value.length);
+  }
+
+  delete(key: Key): void {
+    this.#refuseWrites();
+    const before = this.#memory.get(key);
+    if (before === undefined) return;
+    this.#memory.delete(key);
+    this.#note(key, before, 0);
+  }
+
+  #note(key: Key, before: Uint8Array | undefined, bytes: number): void {
+    if (!this.#open.before.has(key)) this.#open.before.set(key, before);
+    this.#open.bytes += key.length + bytes;
+  }
+
+  /** See `DatabaseOptions`. */
+  get birth(): Birth | undefined {
+    return this.#database.birth;
+  }
+
+  /** The number of the last frame created. */
+  get last(): number {
+    return this.#log.next - 1;
+  }
+
+  /** Metadata stored beside the data. Changes become durable with the next commit. */
+  get marks(): Marks {
+    return this.#log.marks;
+  }
+
+  async commit(): Promise<void> {
+    this.#refuseWrites();
+    return this.#commit();
+  }
+
+  #commit(): Promise<void> {
+    if (this.#open.before.size === 0 && !this.#log.hasNews) return this.#last;
+    this.committing(this.marks);
+    const batch = this.#open;
+    this.#open = newBatch();
+    const frame = this.#log.append(batch.before, this.#memory);
+    this.#last = new Promise<void>((resolve, reject) => this.#closed.push({ ...batch, frame, resolve, reject }));
+    // The caller of `commit` sees a failure through this promise, and later callers through `#refuseWrites`.
+    this.#last.catch(() => {});
+    void this.#write();
+    return this.#last;
+  }
+
+  /** Drains the queue. Each transaction writes all frames that are queued when it starts. */
+  async #write(): Promise<void> {
+    if (this.#isWriting) return;
+    this.#isWriting = true;
+    // Let other commits from the same synchronous run join this transaction.
+    await Promise.resolve();
+    while (this.#closed.length > 0) {
+      const batches = [...this.#closed];
+      try {
+        await this.#database.append(batches.map(({ frame }) => frame));
+      } catch (error) {
+        this.#fail(this.#database.failureOf(error));
+        break;
+      }
+      this.#closed = this.#closed.slice(batches.length);
+      this.#written?.(batches.map(({ frame }) => frame));
+      for (const { resolve } of batches) resolve();
+    }
+    this.#isWriting = false;
+  }
+
+  #fail(error: HearsayError): void {
+    const lost = this.#closed;
+    this.#closed = [];
+    this.abandon(error);
+    for (const batch of lost.toReversed()) this.#takeBack(batch);
+    for (const { reject } of lost) reject(this.#failure as HearsayError);
+  }
+
+  /** Batches that were already committed may still become durable. */
+  abandon(error: HearsayError): void {
+    this.#failure ??= error;
+    this.#takeBack(this.#open);
+    this.#open = newBatch();
+  }
+
+  #takeBack({ before }: Batch): void {
+    for (const [key, value] of before) {
+      if (value === undefined) this.#memory.delete(key);
+      else this.#memory.put(key, value);
+    }
+  }
+
+  snapshot(): Snapshot {
+    this.#refuseClosed();
+    // The oldest batch that wrote a key holds its durable value.
+    const before = new Map([this.#open, ...this.#closed.toReversed()].flatMap((batch) => [...batch.before]));
+    const snapshot = new MemorySnapshot(this.#memory.range('', '\u0100'), before, (closed) =>
+      this.#snapshots.delete(closed),
+    );
+    this.#snapshots.add(snapshot);
+    return snapshot;
+  }
+
+  close(): Promise<void> {
+    this.#closing ??= this.#close(this.#failure === undefined ? this.#commit() : Promise.resolve());
+    return this.#closing;
+  }
+
+  async #close(committed: Promise<void>): Promise<void> {
+    for (const snapshot of [...this.#snapshots]) snapshot.close();
+    try {
+      await committed;
+    } finally {
+      this.#database.close();
+    }
+  }
+
+  #refuseWrites(): void {
+    this.#refuseClosed();
+    if (this.#failure !== undefined) throw this.#failure;
+  }
+
+  #refuseClosed(): void {
+    if (this.#closing === undefined) return;
+    throw new HearsayError('StorageClosed', 'This store is closed. Open it again.');
+  }
+}
+
+const newBatch = (): Batch => ({ before: new Map(), bytes: 0 });

@@ -1,0 +1,205 @@
+/**
+ * A self-compacting log of commits. It persists an in-memory store where there is no LMDB, as in a browser, and stays
+ * below four times the size of the store. This module does no I/O. indexeddb.ts stores the log.
+ *
+ * Each commit appends one *frame*, which holds the changed entries. Once the log is more than twice the size of the
+ * store, a compaction *pass* starts. During a pass, each new frame also gets a copy of the store's next few entries, in
+ * key order. When the pass has copied the last key, the frames before its start are obsolete:
+ *
+ *     frames   1  2  3  4  5  6  7         4 starts a pass: it holds its changes and the entries from the first key on
+ *                       ╰── a … k … z      7 ends the pass: 4–7 hold every entry, so 1–3 can be deleted
+ *
+ * Each frame records the oldest frame still needed (`from`) and the position of the pass, so a reopened log resumes
+ * where it stopped.
+ *
+ * Invariant: replaying the oldest needed frame and all later ones gives the state of the store at the last commit.
+ */
+import { Reader, refuseUnless, Writer } from '../../../../crdts/bytes.ts';
+import type { Key, OrderedStore } from '../../../../crdts/store.ts';
+
+export interface Frame {
+  readonly number: number;
+  readonly bytes: Uint8Array;
+  /** The oldest frame still needed. Earlier frames may be deleted in the transaction that writes this one. */
+  readonly from: number;
+}
+
+const VERSION = 1;
+/** The version of frames once the store has split a large counter (crdts/large-counters.ts). Older code refuses them. */
+const SPLIT_VERSION = 2;
+
+/** Smaller logs are not compacted, because they load quickly anyway. */
+const LOG_BYTES_MIN = 256 * 1024;
+/** A pass starts when the log exceeds the size of the store by this factor. */
+const LOG_RATIO = 2;
+/** Bytes that a pass copies per byte of changes. A lower ratio lets the log grow more before the pass ends. */
+const PASS_RATIO = 2;
+
+/** Named numbers stored with the log. Keep them few and small, because every frame contains all of them. */
+export class Marks {
+  readonly #marks = new Map<string, number>();
+  isChanged = false;
+
+  get(name: string): number | undefined {
+    return this.#marks.get(name);
+  }
+
+  /** Undefined deletes the mark. */
+  set(name: string, value: number | undefined): void {
+    if (value === undefined) this.#marks.delete(name);
+    else this.#marks.set(name, value);
+    this.isChanged = true;
+  }
+
+  get names(): readonly string[] {
+    return [...this.#marks.keys()];
+  }
+
+  write(writer: Writer): void {
+    writer.varint(this.#marks.size);
+    for (const [name, value] of this.#marks) {
+      writer.byteStringBlob(name);
+      writer.varint(value);
+    }
+    this.isChanged = false;
+  }
+
+  read(reader: Reader): void {
+    this.#marks.clear();
+    for (let count = reader.varint(); count > 0; count--) this.#marks.set(reader.byteStringBlob(), reader.varint());
+  }
+}
+
+export class RollingLog {
+  readonly marks = new Marks();
+  /** The size of each frame, starting at `#from`. */
+  readonly #sizes: number[] = [];
+  #from = 1;
+  #logBytes = 0;
+  /** The total size of all keys and values. */
+  #storeBytes = 0;
+  /** The current pass, if any: the number of its first frame and the next key to copy. */
+  #pass: { readonly since: number; readonly next: Key } | null = null;
+  /** The oldest frame needed, according to the last frame loaded. */
+  #needed = 0;
+  #version = VERSION;
+
+  /** Whether a frame must be written even if no entry has changed. */
+  get hasNews(): boolean {
+    return this.marks.isChanged;
+  }
+
+  get next(): number {
+    return this.#from + this.#sizes.length;
+  }
+
+  /**
+   * Builds the frame for a commit. `changes` maps each key written since the last commit to its previous value. `store`
+   * holds the new values.
+   */
+  append(changes: ReadonlyMap<Key, Uint8Array | undefined>, store: OrderedStore): Frame {
+    const number = this.next;
+    const entries = new Writer();
+    for (const [key, before] of changes) {
+      const value = store.get(key);
+      if (key[0] === 'n') this.#version = SPLIT_VERSION;
+      this.#storeBytes += sizeOf(key, value) - sizeOf(key, before);
+      write(entries, key, value);
+    }
+    if (this.#pass === null && this.#logBytes > LOG_BYTES_MIN + LOG_RATIO * this.#storeBytes)
+      this.#pass = { since: number, next: '' };
+    if (this.#pass !== null) this.#goOn(this.#pass, entries, store);
+    const head = new Writer();
+    head.varint(this.#version);
+    head.varint(this.#from);
+    head.varint(this.#pass?.since ?? 0);
+    head.byteStringBlob(this.#pass?.next ?? '');
+    this.marks.write(head);
+    const bytes = new Uint8Array(head.length + entries.length);
+    bytes.set(head.view());
+    bytes.set(entries.view(), head.length);
+    this.#note(bytes.length);
+    return { number, bytes, from: this.#from };
+  }
+
+  /** Writes the next entries of the pass. */
+  #goOn({ since, next }: { since: number; next: Key }, entries: Writer, store: OrderedStore): void {
+    const end = (1 + PASS_RATIO) * entries.length;
+    for (const [key, value] of store.range(next, PAST_ALL_KEYS)) {
+      if (entries.length >= end) {
+        this.#pass = { since, next: key };
+        return;
+      }
+      write(entries, key, value);
+    }
+    // Every entry is in a frame written since the pass started.
+    this.#forgetBefore(since);
+    this.#pass = null;
+  }
+
+  #note(bytes: number): void {
+    this.#sizes.push(bytes);
+    this.#logBytes += bytes;
+  }
+
+  /**
+   * Replays one frame into `store`. Start with an empty store, call this for every frame, oldest first, and then call
+   * `loaded`. Throws `Malformed` if a frame is missing or corrupt.
+   */
+  load(number: number, bytes: Uint8Array, store: OrderedStore): void {
+    if (this.#sizes.length === 0) this.#from = number;
+    refuseUnless(number === this.next, `frame ${this.next} of the log is missing`);
+    const reader = new Reader(bytes);
+    this.#version = reader.varint();
+    refuseUnless(this.#version === VERSION || this.#version === SPLIT_VERSION, 'the version of the log');
+    this.#needed = reader.varint();
+    const [since, next] = [reader.varint(), reader.byteStringBlob()];
+    this.#pass = since === 0 ? null : { since, next };
+    this.marks.read(reader);
+    while (!reader.done) this.#read(reader, store);
+    this.#note(bytes.length);
+  }
+
+  #read(reader: Reader, store: OrderedStore): void {
+    const key = reader.byteStringBlob();
+    const length = reader.varint();
+    // Copy the value, because a view would keep the whole frame in memory.
+    const value = length === 0 ? undefined : copyOf(reader.bytes(length - 1));
+    this.#storeBytes += sizeOf(key, value) - sizeOf(key, store.get(key));
+    if (value === undefined) store.delete(key);
+    else store.put(key, value);
+  }
+
+  /** Call after the last frame is loaded. New frames, from any writer, continue after it. */
+  loaded(): void {
+    refuseUnless(this.#needed === 0 || this.#needed >= this.#from, `frame ${this.#needed} of the log is missing`);
+    this.#forgetBefore(this.#needed);
+  }
+
+  #forgetBefore(number: number): void {
+    while (this.#from < number) {
+      this.#logBytes -= this.#sizes.shift() as number;
+      this.#from++;
+    }
+  }
+}
+
+const PAST_ALL_KEYS: Key = '\u0100';
+
+const sizeOf = (key: Key, value: Uint8Array | undefined): number =>
+  value === undefined ? 0 : key.length + value.length;
+
+/** Writes the key, the value's length plus one (0 for a deletion), and the value. */
+function write(writer: Writer, key: Key, value: Uint8Array | undefined): void {
+  writer.byteStringBlob(key);
+  writer.varint(value === undefined ? 0 : value.length + 1);
+  if (value !== undefined) writer.bytes(value);
+}
+
+const copies = new Writer();
+
+/** Small copies share a buffer. One buffer each would take a sixth of the time to load a large store. */
+const copyOf = (bytes: Uint8Array): Uint8Array => {
+  copies.reset().bytes(bytes);
+  return copies.finish();
+};

@@ -1,0 +1,158 @@
+/**
+ * Reads a store that has corrupt pages, without using LMDB. It returns all readable entries and throws `PageDamaged` at
+ * each unreadable key range. The error's facts give that range (`start`, `end`), so that the caller can resume after
+ * it.
+ *
+ * The file must not be written meanwhile.
+ */
+import { storageClosed, storageReadOnly } from '../refusals.ts';
+import type { HearsayError } from '../../../../crdts/error.ts';
+import type { Key, RangeOptions } from '../../../../crdts/store.ts';
+import type { Storage } from '../contract.ts';
+import { LmdbFile, LOG_KEY, type Meta } from './lmdb-file.ts';
+import { rangeOver } from '../wal/layers.ts';
+import type { LogFiles } from '../wal/log-files.ts';
+import { decodeNote, type LogNote, readLogged } from '../wal/log-frames.ts';
+import type { Entry } from '../wal/overlay.ts';
+import type { Pending } from '../wal/pending.ts';
+import { latestOf } from './lost-pages.ts';
+import { type Stretch, stretchesOf } from './page-check.ts';
+import { corruptPageError } from '../storage-errors.ts';
+import type { TreeSnapshot } from '../wal/tree.ts';
+
+export class CorruptStorage implements Storage {
+  readonly kind = 'lmdb';
+  readonly pendingBytes = 0;
+  /** The entries of the root database. */
+  readonly beside: ReadonlyMap<Key, Uint8Array | null>;
+  readonly #dir: string;
+  readonly #file: LmdbFile;
+  readonly #meta: Meta;
+  readonly #stretches: readonly Stretch[];
+  #isClosed = false;
+
+  /** Entries that are in the write-ahead log (WAL) but not in the data file. */
+  readonly #newer: readonly Pending[];
+  /** True if part of the WAL is lost. Any record may then be outdated or missing. */
+  readonly isLogCorrupt: boolean;
+
+  /**
+   * Pass the WAL files as `log`, unless the caller overlays them itself. Throws `PageDamaged` if nothing is readable.
+   */
+  constructor(dir: string, path: string, database: string, log?: Pick<LogFiles, 'read'>) {
+    this.#dir = dir;
+    this.#file = new LmdbFile(path);
+    const meta = latestOf(this.#file, database);
+    if (meta === null) {
+      this.#file.close();
+      throw corruptPageError(dir);
+    }
+    this.#meta = meta;
+    this.#stretches = stretchesOf(this.#file, meta, database);
+    this.beside = new Map(besideOf(this.#file));
+    const note = log === undefined ? null : this.note();
+    const logged = note === null ? null : readLogged(note, log?.read() ?? []);
+    this.#newer = logged === null ? [] : [logged.entries];
+    this.isLogCorrupt = (logged?.lost ?? null) !== null;
+  }
+
+  /** Returns the checkpoint position. */
+  note(): LogNote | null {
+    const note = this.beside.get(LOG_KEY);
+    return note === undefined || note === null ? null : decodeNote(note);
+  }
+
+  get(key: Key): Uint8Array | undefined {
+    for (const [, value] of this.range(key, `${key}\0`)) return value;
+    return undefined;
+  }
+
+  range(start: Key, end: Key, options?: RangeOptions): Iterable<Entry> {
+    const file = { range: (...asked: Parameters<CorruptStorage['range']>) => this.#ofFile(...asked) };
+    return rangeOver(file, this.#newer, start, end, options);
+  }
+
+  *#ofFile(start: Key, end: Key, { reverse = false, limit = Infinity }: RangeOptions = {}): Generator<Entry, void> {
+    this.#refuseClosed();
+    if (start >= end) return;
+    let left = limit;
+    const within = this.#stretches.slice(this.#firstBehind(start));
+    const until = within.findIndex((stretch) => stretch.start >= end);
+    const stretches = until < 0 ? within : within.slice(0, until);
+    if (reverse) stretches.reverse();
+    for (const stretch of stretches) {
+      if (left <= 0) return;
+      if (stretch.leaf === null)
+        throw corruptPageError(this.#dir, undefined, { start: stretch.start, end: stretch.end });
+      const entries = this.#file.entries(stretch.leaf, this.#meta);
+      if (reverse) entries.reverse();
+      for (const [key, value] of entries) {
+        if (key < start || key >= end || key < stretch.start || key >= stretch.end || value === null) continue;
+        yield [key, value];
+        if (--left <= 0) return;
+      }
+    }
+  }
+
+  /** Returns the index of the first range that ends after `start`. */
+  #firstBehind(start: Key): number {
+    let [low, high] = [0, this.#stretches.length];
+    while (low < high) {
+      const middle = (low + high) >> 1;
+      if ((this.#stretches[middle] as Stretch).end > start) high = middle;
+      else low = middle + 1;
+    }
+    return low;
+  }
+
+  #refuseClosed(): void {
+    if (this.#isClosed) throw storageClosed(this.#dir);
+  }
+
+  put(): never {
+    throw this.#refusal();
+  }
+
+  delete(): never {
+    throw this.#refusal();
+  }
+
+  commit(): Promise<void> {
+    return Promise.reject(this.#refusal());
+  }
+
+  abandon(): void {}
+
+  readonly refuseDamaged = (): void => {
+    throw corruptPageError(this.#dir);
+  };
+
+  #refusal(): HearsayError {
+    return storageReadOnly(`The store in ${this.#dir}`, { dir: this.#dir });
+  }
+
+  snapshot(): TreeSnapshot {
+    return {
+      note: () => this.note(),
+      refuseClosed: () => this.#refuseClosed(),
+      get: (key) => this.get(key),
+      range: (start, end, options) => this.range(start, end, options),
+      put: () => this.put(),
+      delete: () => this.delete(),
+      refuseDamaged: this.refuseDamaged,
+      close: () => {},
+    };
+  }
+
+  async close(): Promise<void> {
+    if (!this.#isClosed) this.#file.close();
+    this.#isClosed = true;
+  }
+}
+
+/** Returns the entries of the root database. If the latest version is unreadable, falls back to the previous one. */
+function besideOf(file: LmdbFile): ReturnType<LmdbFile['entries']> {
+  for (const meta of file.metas())
+    if (meta.mainRoot !== null && file.nodes(meta.mainRoot, meta) !== null) return file.entries(meta.mainRoot, meta);
+  return [];
+}

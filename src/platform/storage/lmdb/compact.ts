@@ -1,0 +1,180 @@
+/**
+ * Compacts a data file. LMDB reuses free pages but never returns them to the file system. It can, however, copy a
+ * database without its free pages, writing the rest in order. That copy replaces the original:
+ *
+ *     data.mdb ──copy──▶ compacting/data.mdb ──fsync, rename──▶ data.mdb
+ *
+ * Compaction holds the writer lock throughout, so no write can be lost. Existing readers continue to read the old file.
+ *
+ * ⚑ reader-seen: LMDB's table of active readers (`lock.mdb`) is deleted too, so that readers of the old file are not
+ * mistaken for readers of the new one.
+ */
+import { mkdir, rename, rm, stat } from 'node:fs/promises';
+import { join } from 'node:path';
+import { HearsayError } from '../../../../crdts/error.ts';
+import type { Key } from '../../../../crdts/store.ts';
+import { noteLeft } from '../integrity/clean-shutdown.ts';
+import type { Storage } from '../contract.ts';
+import { CorruptStorage } from '../integrity/corrupt-storage.ts';
+import { copyLmdb, DATA_FILE, emptyLog, finishLmdb, openLmdb, RECORDS, SPACES_FORMAT } from './lmdb.ts';
+import { FORMAT_KEY } from '../integrity/lmdb-file.ts';
+import { type DirectoryLock, lockDirectory } from './lock.ts';
+import { LogFilesOfDirectory } from '../wal/log-files.ts';
+import { giveToOwner } from './owner.ts';
+import { LOCK_FILE } from './reader-table.ts';
+import { isSound } from '../integrity/soundness.ts';
+import { isFull, corruptPageError, storageFailed } from '../storage-errors.ts';
+import { syncDirectory, syncFile } from '../fsync.ts';
+
+export const WORKSHOP = 'compacting';
+
+export interface CompactResult {
+  /** The size of the data file. */
+  readonly bytesBefore: number;
+  readonly bytesAfter: number;
+}
+
+/** A key range, from `start` (inclusive) to `end` (exclusive), in which entries may be missing. */
+export interface Gap {
+  readonly start: Key;
+  readonly end: Key;
+}
+
+/** `hadSpaces` is true if the original has the format of a store with keys of spaces. */
+export type Settle = (store: Storage, gaps: readonly Gap[], hadSpaces: boolean) => Promise<void> | void;
+
+/**
+ * Compacts the store in `dir`. If `settle` is null, a corrupt file is rejected. Otherwise the readable data is
+ * salvaged, and `settle` is called with that data and the gaps before the new file replaces the old one. Throws the
+ * same errors as `openLmdb`.
+ */
+export async function compactLmdb(dir: string, settle: Settle | null = null): Promise<CompactResult> {
+  // Check that this is a store before creating a lock file in it.
+  await (await openLmdb({ dir, readOnly: true })).close();
+  const lock = await lockDirectory(dir);
+  const workshop = join(dir, WORKSHOP);
+  try {
+    // A killed compaction may have left this directory behind.
+    await rm(workshop, { recursive: true, force: true });
+    await mkdir(workshop);
+    const [data, copy] = [join(dir, DATA_FILE), join(workshop, DATA_FILE)];
+    if (await isWhole(dir, lock, settle === null)) await copyWhole(dir, workshop);
+    else await salvage(dir, workshop, settle as Settle);
+    const [{ size: bytesBefore }, { size: bytesAfter }] = [await stat(data), await stat(copy)];
+    // ⚑ only-original: the copy must be on disk before it replaces the original.
+    await syncFile(copy);
+    await rename(copy, data);
+    await giveToOwner(dir, [DATA_FILE]);
+    await rm(join(dir, LOCK_FILE), { force: true });
+    await syncDirectory(dir);
+    // Everything readable in the write-ahead log is in the copy.
+    await new LogFilesOfDirectory(dir).remove();
+    await noteLeft(dir, data);
+    return { bytesBefore, bytesAfter };
+  } catch (cause) {
+    if (cause instanceof HearsayError) throw cause;
+    throw isFull(cause) ? noRoom(dir, cause) : storageFailed(dir, cause);
+  } finally {
+    await rm(workshop, { recursive: true, force: true });
+    await lock.release();
+  }
+}
+
+/**
+ * Returns true if the store is intact, after checkpointing and deleting its write-ahead log. For a corrupt store,
+ * throws `PageDamaged` if `isRefused` and returns false otherwise.
+ */
+async function isWhole(dir: string, lock: DirectoryLock, isRefused: boolean): Promise<boolean> {
+  try {
+    // ⚑ damage-first: LMDB silently copies some corruption and crashes on other kinds.
+    if (!isSound(join(dir, DATA_FILE), RECORDS)) throw corruptPageError(dir);
+    await emptyLog(dir, lock);
+    return true;
+  } catch (error) {
+    if (!isRefused && error instanceof HearsayError && error.code === 'PageDamaged') return false;
+    throw error;
+  }
+}
+
+async function copyWhole(dir: string, workshop: string): Promise<void> {
+  await copyLmdb(dir, workshop);
+  const storage = await openLmdb({ dir, readOnly: true });
+  let entryCount: number;
+  try {
+    entryCount = entryCountOf(storage);
+  } finally {
+    await storage.close();
+  }
+  await refuseOtherCopy(workshop, entryCount);
+}
+
+/** Entries per commit. */
+const SALVAGED_AT_ONCE = 5_000;
+
+/** Copies every readable entry. */
+async function salvage(dir: string, workshop: string, settle: Settle): Promise<void> {
+  const from = new CorruptStorage(dir, join(dir, DATA_FILE), RECORDS, new LogFilesOfDirectory(dir));
+  const to = await openLmdb({ dir: workshop, isUnfinished: true });
+  try {
+    const gaps: Gap[] = [];
+    for (let start: Key | undefined = ''; start !== undefined; start = gaps.at(-1)?.end) {
+      const gap = await copyUpToCorruption(from, to, start);
+      if (gap === null) break;
+      gaps.push(gap);
+    }
+    if (from.isLogCorrupt) gaps.push({ start: '', end: KEYS_END });
+    await to.commit();
+    await settle(to, gaps, Buffer.from(from.beside.get(FORMAT_KEY) ?? []).toString('latin1') === SPACES_FORMAT);
+  } finally {
+    await to.close();
+    await from.close();
+  }
+  await finishLmdb(workshop);
+}
+
+/** Returns the gap that stopped the copy, or null if the copy reached the end. */
+async function copyUpToCorruption(from: Storage, to: Storage, start: Key): Promise<Gap | null> {
+  let count = 0;
+  try {
+    for (const [key, value] of from.range(start, KEYS_END)) {
+      to.put(key, value);
+      if (++count % SALVAGED_AT_ONCE === 0) await to.commit();
+    }
+    return null;
+  } catch (error) {
+    if (!(error instanceof HearsayError) || error.code !== 'PageDamaged') throw error;
+    return { start: String(error.facts['start']), end: String(error.facts['end']) };
+  }
+}
+
+function noRoom(dir: string, cause: unknown): HearsayError {
+  const text =
+    `There is not enough disk space for a compacted copy of the store in ${dir}. Nothing was changed. ` +
+    'Free up as much space as its data takes, then compact again.';
+  return new HearsayError('StorageFull', text, { dir }, cause);
+}
+
+/**
+ * ⚑ only-original: LMDB silently copies a corrupt page as an empty one. Reading the entries below that page fails, in
+ * both the original and the copy.
+ */
+async function refuseOtherCopy(workshop: string, entryCount: number): Promise<void> {
+  const copy = await openLmdb({ dir: workshop, readOnly: true });
+  try {
+    const copiedCount = entryCountOf(copy);
+    if (copiedCount === entryCount) return;
+    const text = `the copy has ${copiedCount} of ${entryCount} entries; the data file is corrupt and was left unchanged`;
+    throw storageFailed(workshop, new Error(text));
+  } finally {
+    await copy.close();
+  }
+}
+
+/** Sorts after every key. */
+const KEYS_END = '\u0100';
+
+function entryCountOf(storage: Storage): number {
+  let count = 0;
+  for (const _ of storage.range('', KEYS_END)) count++;
+  return count;
+}

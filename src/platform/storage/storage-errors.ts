@@ -1,0 +1,160 @@
+/** The errors that opening or writing an on-disk store can raise, and how system and LMDB errors map to them. */
+import { statfsSync } from 'node:fs';
+import { constants } from 'node:os';
+import { HearsayError } from '../../../crdts/error.ts';
+import { messageOf } from './refusals.ts';
+
+/**
+ * 112 is Windows' code for a full disk, and -30792 is LMDB's MDB_MAP_FULL. lmdb-js reports numbers where Node reports
+ * names.
+ */
+const FULL_CODES: readonly unknown[] = [
+  'ENOSPC',
+  'EDQUOT',
+  constants.errno.ENOSPC,
+  constants.errno.EDQUOT,
+  ...(process.platform === 'win32' ? [112] : []),
+  -30_792,
+];
+
+/** For a failed copy, lmdb-js reports only the system's message and no code. */
+const FULL_TEXTS = /^(No space left on device|Disk quota exceeded|There is not enough space on the disk)/;
+
+/** Whether `error` means that the disk or LMDB's map is full. */
+export function isFull(error: unknown): boolean {
+  const { code } = (error ?? {}) as { code?: unknown };
+  return code === undefined ? FULL_TEXTS.test(messageOf(error)) : FULL_CODES.includes(code);
+}
+
+/**
+ * Classifies a failure to write `bytes` of entries. LMDB reports a partial write as an I/O error, and that is how a
+ * full disk usually shows. So an I/O error prompts a check of the free space.
+ */
+export function commitFailure(dir: string, cause: unknown, bytes: number): HearsayError {
+  const code = (cause as { code?: unknown } | undefined)?.code;
+  const isShort = (code === constants.errno.EIO || code === 'EIO') && freeBytesOf(dir) < bytes + SHORT_WRITE_BYTES;
+  if (isShort || isFull(cause)) return storageFull(dir, cause);
+  const { message } = readFailure(dir, cause) as Error;
+  return DAMAGES.has(code) ? new HearsayError('StorageFailed', message, { dir }, cause) : storageFailed(dir, cause);
+}
+
+/**
+ * A transaction also rewrites pages other than those of its entries. With less free space than this margin, it may not
+ * have fitted.
+ */
+const SHORT_WRITE_BYTES = 256 * 1024;
+
+function freeBytesOf(dir: string): number {
+  try {
+    const { bavail, bsize } = statfsSync(dir);
+    return bavail * bsize;
+  } catch {
+    // If the disk does not respond at all, lack of space is not the cause.
+    return Infinity;
+  }
+}
+
+export function storageFull(dir: string, cause: unknown, facts: Readonly<Record<string, unknown>> = {}): HearsayError {
+  const text =
+    `The store in ${dir} is out of space. Earlier commits are kept. ` +
+    'Free up disk space or raise the size limit, then reopen the store.';
+  return new HearsayError('StorageFull', text, { dir, ...facts }, cause);
+}
+
+export function storageRemoved(dir: string): HearsayError {
+  const text =
+    `The files of the store in ${dir} were deleted, with all their data. Writes are disabled. While this process runs, ` +
+    '"hearsay export" can save what it can still read. Then restart it: it starts empty and fetches the data from other members.';
+  return new HearsayError('StorageCleared', text, { dir });
+}
+
+export function storageFailed(dir: string, cause: unknown): HearsayError {
+  const text =
+    `The store in ${dir} failed (${messageOf(cause)}). Earlier commits are kept, and pending writes were dropped. ` +
+    'Check the disk, then reopen the store.';
+  return new HearsayError('StorageFailed', text, { dir }, cause);
+}
+
+/** LMDB's codes for corruption: a page is missing, a page has the wrong type, or the tree is too deep. */
+const DAMAGES: ReadonlySet<unknown> = new Set([-30_797, -30_796, -30_787]);
+/** Other LMDB codes that need their own advice. */
+const READERS_FULL = -30_790;
+const OTHER_VERSION = -30_794;
+
+const codeOf = (cause: unknown): unknown => (cause as { code?: unknown } | undefined)?.code;
+
+/**
+ * Converts a read error to `PageDamaged` (a corrupt page) or `Overloaded` (too many readers). Returns other errors
+ * unchanged.
+ */
+export function readFailure(dir: string, cause: unknown): unknown {
+  const code = codeOf(cause);
+  if (DAMAGES.has(code)) return corruptPageError(dir, cause);
+  return code === READERS_FULL ? tooManyReaders(dir, cause) : cause;
+}
+
+/** `facts` holds the unreadable range of storage keys (`start`, `end`), if known. */
+export function corruptPageError(
+  dir: string,
+  cause?: unknown,
+  facts: Readonly<Record<string, unknown>> = {},
+): HearsayError {
+  const why = cause === undefined ? '' : ` (${messageOf(cause)})`;
+  const text =
+    `The data file of the store in ${dir} has corrupt pages${why}, so some records cannot be read. Check the disk, stop the node, and ` +
+    'run "hearsay compact --salvage" to copy the readable records to a new file. Other members then resend the rest.';
+  return new HearsayError('PageDamaged', text, { dir, ...facts }, cause);
+}
+
+/** Classifies an error from opening or writing LMDB. */
+export function lmdbFailure(dir: string, cause: unknown): unknown {
+  const failure = readFailure(dir, cause);
+  if (failure !== cause) return failure;
+  if (codeOf(cause) === OTHER_VERSION) {
+    const text = `The store in ${dir} is in use by a program with a different LMDB version. Stop that program first.`;
+    return new HearsayError('StorageLocked', text, { dir }, cause);
+  }
+  if (codeOf(cause) === 'EACCES' || codeOf(cause) === constants.errno.EACCES) return notOurs(dir, cause);
+  return storageFailed(dir, cause);
+}
+
+function notOurs(dir: string, cause: unknown): HearsayError {
+  const text =
+    `Some files of the store in ${dir} belong to another user and are not writable. Nothing was changed. Give them to the user that runs ` +
+    'the node (chown -R), or start the node as their owner.';
+  return new HearsayError('DirectoryNotWritable', text, { dir }, cause);
+}
+
+function tooManyReaders(dir: string, cause: unknown): HearsayError {
+  const text = `Too many programs are reading the store in ${dir}. Stop some of them and retry.`;
+  return new HearsayError('Overloaded', text, { dir }, cause);
+}
+
+/** A node is writing the store, and this reader cannot register in LMDB's reader table. */
+export function readerUnseen(dir: string): HearsayError {
+  const text =
+    `A node is writing the store in ${dir}, and this user cannot register as a reader because lock.mdb is not writable. ` +
+    'Read the store as the user that runs the node, or query the node (--url on the command line).';
+  return new HearsayError('ReaderUnseen', text, { dir });
+}
+
+export function unreadable(dir: string, cause: unknown): HearsayError {
+  const text = `Only the owner of ${dir} may read it. Read it as the user that runs the node, or query the node (--url on the command line).`;
+  return new HearsayError('FileUnreadable', text, { file: dir }, cause);
+}
+
+/** A synced frame of the write-ahead log is missing or fails its checksum. */
+export function corruptLogError(dir: string): HearsayError {
+  const text =
+    `The write-ahead log of the store in ${dir} is corrupt, so some recent writes cannot be read. Check the disk, then run ` +
+    '"hearsay compact --salvage" to keep the readable data. Other members then resend the rest.';
+  return new HearsayError('PageDamaged', text, { dir });
+}
+
+/** LMDB's checkpoint position refers to a write-ahead log whose files are gone. */
+export function logMissing(dir: string): HearsayError {
+  const text =
+    `The write-ahead log (log.0 and log.1) of the store in ${dir} is missing. It holds the latest writes. Nothing was changed. If this is a copy, copy the ` +
+    'whole directory. Otherwise restore a backup, or move the directory away and let this node fetch its data from its peers.';
+  return new HearsayError('StorageTorn', text, { dir });
+}

@@ -1,0 +1,42 @@
+/**
+ * The interface of the ordered store behind the write-ahead log (WAL). LMDB implements it. Tests substitute a disk that
+ * can lose power.
+ */
+import type { HearsayError } from '../../../../crdts/error.ts';
+import type { OrderedStore } from '../../../../crdts/store.ts';
+import type { Snapshot } from '../contract.ts';
+import type { LogNote } from './log-frames.ts';
+import type { Entry } from './overlay.ts';
+
+export interface Tree extends Pick<OrderedStore, 'get' | 'range'> {
+  /**
+   * Writes the entries atomically, after all earlier writes, and resolves once they are on disk. A `TOMBSTONE` value
+   * deletes its key. `note` is the new checkpoint position, or null if no WAL is needed any more. Rejects with the same
+   * errors as a commit. The values must not change until the promise settles.
+   */
+  write(entries: Iterable<Entry>, note?: LogNote | null): Promise<void>;
+  /**
+   * Announces a key that is about to be written. Returns true if it needs a newer format than the stored one. The next
+   * `write` stores that format, and the key must not be logged before then.
+   */
+  raisesFormat?(key: string): boolean;
+  /** Throws `StorageFull` if this many more bytes do not fit. */
+  refuseFull(bytes: number): void;
+  /** Returns an immutable view of what is on disk. */
+  snapshot(): TreeSnapshot;
+  /** See `Storage.refuseDamaged`. */
+  refuseDamaged(): void;
+  /** See `Storage.withPageChecks`. */
+  withPageChecks?(read: () => void): void;
+  /** Called once, synchronously, by the operation that finds corruption. */
+  whenCorrupt: (error: HearsayError) => void;
+  /** Idempotent. */
+  close(): Promise<void>;
+}
+
+export interface TreeSnapshot extends Snapshot {
+  /** Returns the checkpoint position, or null if no WAL is needed. Throws `Malformed`. */
+  note(): LogNote | null;
+  /** Throws the error that a read would throw if the snapshot is closed or has failed. */
+  refuseClosed(): void;
+}

@@ -1,0 +1,126 @@
+/**
+ * Connects peers behind NATs through `hyperswarm`. Nodes announce themselves under a shared *topic* in a distributed
+ * hash table (DHT), and connect by NAT hole punching. The package is an optional peer dependency and is loaded on
+ * demand. stream.ts turns its streams into connections.
+ *
+ * The topic is derived from a secret shared by the cluster, so outsiders cannot guess it. However, the DHT nodes that
+ * store the topic learn it and can connect, and hyperswarm's encryption does not prove membership. Every peer must
+ * therefore prove that it holds the cluster key, as on any other transport.
+ *
+ * Hyperswarm chooses when to dial, keeps one connection per pair of nodes, and redials by itself. The node's own
+ * dialling code (src/runtime/mesh/mesh.ts) therefore treats every hyperswarm connection as an incoming one.
+ *
+ * Pitfalls: a private DHT needs several bootstrap nodes, created with `{ firewalled: false, ephemeral: false }`. With
+ * fewer than three, or without these options, connecting takes 15 s or never succeeds. In a measurement, two peers
+ * connected in 30 ms with four bootstrap nodes, and not within 8 s with one. An outsider could exhaust hyperswarm's own
+ * peer limit, so connections beyond `connectionsMax` are closed here.
+ */
+import { HearsayError } from '../../../crdts/error.ts';
+import { derive } from '../auth/key.ts';
+import type { Connection } from './contract.ts';
+import { type ByteStream, streamConnection } from './stream.ts';
+
+/** The part of the package that is used here. */
+export interface HyperswarmModule {
+  readonly default: new (options: {
+    readonly bootstrap?: SwarmOptions['bootstrap'];
+    readonly maxPeers: number;
+  }) => Hyperswarm;
+}
+
+export interface Hyperswarm {
+  on(name: 'connection', listener: (stream: NoiseStream, peer: { readonly client: boolean }) => void): unknown;
+  join(topic: Uint8Array, role: SwarmRole): { refresh(role: SwarmRole): Promise<unknown> };
+  destroy(options?: { readonly force: boolean }): Promise<void>;
+}
+
+export interface NoiseStream extends ByteStream {
+  readonly remotePublicKey: Uint8Array;
+}
+
+export interface SwarmRole {
+  readonly server: boolean;
+  readonly client: boolean;
+}
+
+export interface SwarmOptions {
+  /** A secret shared by all nodes of the cluster. The topic is derived from it. */
+  readonly secret: Uint8Array;
+  /** The DHT's bootstrap nodes. Default: hyperswarm's public nodes on the internet. */
+  readonly bootstrap?: readonly { readonly host: string; readonly port: number }[] | undefined;
+  /** Receives a new connection and must set its callbacks immediately. `isDialer` is true if this node dialled. */
+  readonly accept: (connection: Connection, isDialer: boolean) => void;
+  /** The most concurrent connections. Further ones are closed. Default: 64. */
+  readonly connectionsMax?: number | undefined;
+  /** Default `BUFFER_BYTES_MAX`. */
+  readonly bufferBytesMax?: number | undefined;
+  /** Loads the package; default `import('hyperswarm')`. */
+  readonly load?: (() => Promise<HyperswarmModule>) | undefined;
+}
+
+export interface Swarm {
+  readonly connectionCount: number;
+  /** Repeats the announcement and lookup now, after a sleep or an address change. Errors are ignored. */
+  refresh(): void;
+  /** Stops accepting connections, drops the open ones and withdraws the announcement. Never rejects. Idempotent. */
+  close(): Promise<void>;
+}
+
+/** The timeout for withdrawing the announcement, which expires by itself anyway. */
+const WITHDRAW_MS = 2_000;
+
+/** Derives the 32-byte topic from the secret. */
+export const topicOf = (secret: Uint8Array): Uint8Array => derive(secret, 'hearsay hyperswarm 1', 32);
+
+/** Joins the topic and announces this node. Throws `DependencyMissing` if the package cannot be loaded. */
+export async function joinSwarm(options: SwarmOptions): Promise<Swarm> {
+  const { secret, bootstrap, accept, connectionsMax = 64, bufferBytesMax, load = loadPackage } = options;
+  const { default: Hyperswarm } = await load().catch((cause: unknown) => {
+    throw missing(cause);
+  });
+  const hyperswarm = new Hyperswarm({ ...(bootstrap !== undefined && { bootstrap }), maxPeers: connectionsMax });
+  const open = new Set<Connection>();
+  let closing: Promise<void> | undefined;
+  hyperswarm.on('connection', (stream, { client }) => {
+    const remote = `hyperswarm:${Buffer.from(stream.remotePublicKey).toString('hex', 0, 8)}`;
+    const connection = streamConnection(stream, { remote, bufferBytesMax });
+    if (closing !== undefined || open.size >= connectionsMax) {
+      return connection.close('Refused', 'too many connections, or shutting down');
+    }
+    open.add(connection);
+    accept(connection, client);
+    const { onClose } = connection;
+    connection.onClose = (code, reason) => {
+      open.delete(connection);
+      onClose(code, reason);
+    };
+  });
+  const role = { server: true, client: true };
+  const topic = hyperswarm.join(topicOf(secret), role);
+  const close = async (): Promise<void> => {
+    let timer: NodeJS.Timeout | undefined;
+    const late = new Promise<'late'>((resolve) => (timer = setTimeout(resolve, WITHDRAW_MS, 'late')));
+    const withdrawn = hyperswarm.destroy().catch(() => 'late' as const);
+    if ((await Promise.race([withdrawn, late])) === 'late') await hyperswarm.destroy({ force: true }).catch(() => {});
+    clearTimeout(timer);
+  };
+  return {
+    get connectionCount() {
+      return open.size;
+    },
+    refresh() {
+      if (closing === undefined) topic.refresh(role).catch(() => {});
+    },
+    close: () => (closing ??= close()),
+  };
+}
+
+const loadPackage = (): Promise<HyperswarmModule> =>
+  import(/* webpackIgnore: true */ 'hyperswarm') as Promise<HyperswarmModule>;
+
+function missing(cause: unknown): HearsayError {
+  const isAbsent = (cause as NodeJS.ErrnoException | null)?.code === 'ERR_MODULE_NOT_FOUND';
+  const why = isAbsent ? 'is not installed' : 'is installed but cannot be loaded';
+  const text = `Connecting to peers behind NATs needs the package hyperswarm, which ${why}. Run "npm install hyperswarm@4".`;
+  return new HearsayError('DependencyMissing', text, { package: 'hyperswarm' }, cause);
+}

@@ -1,0 +1,76 @@
+/** `compact({ dir })` shrinks a store's data file to the size of its contents. */
+import { NO_BYTES } from '../../../crdts/record.ts';
+import { LEAF_SPACE_KEY, savedIdentity } from '../../core/cluster/identity.ts';
+import { hasSpaces } from '../../core/spaces/keys.ts';
+import type { Storage } from '../../platform/storage/contract.ts';
+import { compactLmdb, type Gap, type Settle } from '../../platform/storage/lmdb/compact.ts';
+import { openLmdb } from '../../platform/storage/lmdb/lmdb.ts';
+import { hasCorrupt, type Lost, settle } from './salvage.ts';
+
+export interface CompactOptions {
+  readonly dir: string;
+  /**
+   * Drops unreadable data: corrupt pages (`PageDamaged`) and corrupt records in intact pages. Default false, which
+   * rejects a file with corrupt pages and keeps corrupt records as they are.
+   */
+  readonly salvage?: boolean | undefined;
+}
+
+export interface Compacted {
+  /** The size of the data file. */
+  readonly bytesBefore: number;
+  readonly bytesAfter: number;
+  /** Describes the unreadable data that `salvage` dropped, if there was any. */
+  readonly lost?: Lost;
+}
+
+/**
+ * Rewrites the store in `dir` without the free space that deletes and overwrites left. The new file replaces the old
+ * one atomically, so a crash leaves one of them intact. Needs enough free disk space for the new file.
+ *
+ * Throws `StorageLocked` if a node has the store open. Also throws `StorageMissing`, `FormatForeign`, `FormatTooNew`,
+ * `StorageTorn`, `StorageFull` or `PageDamaged`.
+ */
+export async function compact({ dir, salvage = false }: CompactOptions): Promise<Compacted> {
+  let lost: Lost | undefined;
+  const settleAll: Settle = async (store, gaps, hadSpaces) => {
+    if (hadSpaces) keepBound(store);
+    lost = await withSpaces(store, gaps, settle(store, gaps));
+  };
+  const compacted = await compactLmdb(dir, salvage ? settleAll : null);
+  if (salvage) lost ??= await leaveOutCorrupt(dir);
+  return { ...compacted, ...(lost !== undefined && { lost }) };
+}
+
+/** A leaf that has lost the name of its space would sync into the default space. With an empty name, `open` refuses it. */
+function keepBound(storage: Storage): void {
+  if (storage.get(LEAF_SPACE_KEY) !== undefined || hasSpaces(storage)) return;
+  if (savedIdentity(storage)?.role !== 'member') storage.put(LEAF_SPACE_KEY, NO_BYTES);
+}
+
+/** Drops corrupt records from a file whose pages are intact. Returns undefined if there are none. */
+async function leaveOutCorrupt(dir: string): Promise<Lost | undefined> {
+  const storage = await openLmdb({ dir });
+  try {
+    const lost = await withSpaces(storage, [], hasCorrupt(storage) ? settle(storage, []) : undefined);
+    await storage.commit();
+    return lost;
+  } finally {
+    await storage.close();
+  }
+}
+
+/** Salvages the spaces, and adds their losses to those of the default space. */
+async function withSpaces(storage: Storage, gaps: readonly Gap[], lost: Lost | undefined): Promise<Lost | undefined> {
+  if (!hasSpaces(storage)) return lost;
+  const more = await (await import('./spaces-salvage.ts')).settleSpaces(storage, gaps);
+  if (more === undefined) return lost;
+  const { records = 0, isAtLeast = false, keys = [], isIdentityLost = false } = lost ?? {};
+  return {
+    records: records + more.records,
+    isAtLeast: isAtLeast || more.isAtLeast,
+    keys,
+    spaces: more.spaces,
+    isIdentityLost,
+  };
+}

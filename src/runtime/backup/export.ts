@@ -1,0 +1,106 @@
+/**
+ * Exports values as JSON Lines (docs/guides/BACKUP.md), to move data between clusters or to other databases. Unlike a
+ * backup, an export omits deletes, losing concurrent values and clocks. import.ts reads the same items.
+ *
+ *     {"key":"user:1","fields":["name"],"type":"register","value":"Ann"}
+ *     {"key":"tags","type":"set","element":"red","expiresMs":1767225600000}
+ *     {"key":"visits","type":"counter","value":12}
+ *
+ * A store loads this file on first use.
+ */
+import { documentsAt } from '../../../crdts/chunk-path.ts';
+import { Engine, PATHS_END } from '../../../crdts/engine.ts';
+import { HearsayError } from '../../../crdts/error.ts';
+import { isPresent } from '../../../crdts/handles.ts';
+import { endOfPrefix, keysPrefix, type Path, parsePath, type ParsedPath } from '../../../crdts/path.ts';
+import { type Entry, expiryOf } from '../../../crdts/record.ts';
+import { counterValue } from '../../../crdts/types/counter.ts';
+import { registerValue } from '../../../crdts/types/register.ts';
+import type { Value } from '../../../crdts/value.ts';
+import type { Snapshot } from '../../platform/storage/contract.ts';
+import { nameOfCorrupt } from '../../core/inspect/names.ts';
+import { readableRows } from '../../core/inspect/readable.ts';
+import { RemovalNotes } from '../../core/replica/removal-notes.ts';
+import { nextTurn } from '../node/turns.ts';
+
+/** One line of an export: a register, a counter, a flag, or one element of a set. */
+export interface ExportedItem {
+  readonly key: string;
+  /** The field names that lead to the value through nested maps. */
+  readonly fields?: readonly string[] | undefined;
+  readonly type: ParsedPath['type'];
+  /** The element, if the type is a set. */
+  readonly element?: Value | undefined;
+  /** The value of a register or a counter. Flags and set elements need none. */
+  readonly value?: Value | undefined;
+  /** When the item expires, in milliseconds since the Unix epoch. */
+  readonly expiresMs?: number | undefined;
+}
+
+/** Records, and bytes of values, read before yielding to the event loop. A step takes about 2 ms. */
+const STEP = 500;
+const STEP_BYTES = 2 ** 20;
+
+/** User keys sort after system keys. */
+const FIRST_KEY: Path = '\x02';
+
+/**
+ * Yields the live items under the keys that start with `prefix`, in key order. If any record is corrupt, throws
+ * `RecordDamaged` after yielding all other items. The error's facts give the number of corrupt records (`damaged`) and
+ * some of their keys.
+ */
+export async function* exportedItems(
+  snapshot: Snapshot,
+  prefix: string,
+  signal: AbortSignal | undefined,
+): AsyncGenerator<ExportedItem, void> {
+  const engine = new Engine(snapshot);
+  const removed = new RemovalNotes(engine);
+  const start = keysPrefix(prefix);
+  const range: [Path, Path] = prefix === '' ? [FIRST_KEY, PATHS_END] : [start, endOfPrefix(start)];
+  const nowMs = Date.now();
+  let count = 0;
+  let bytes = 0;
+  const corrupt: Path[] = [];
+  const rows = readableRows(engine, { start: range[0], end: range[1], corrupt: (path) => corrupt.push(path) });
+  for (const [path, { entries: stored }] of rows) {
+    const entries = removed.seen(path, stored);
+    // Every chunk of a document is exported, even if several share one record.
+    const values = documentsAt(path) === null ? [entries] : entries.map((entry) => [entry]);
+    for (const each of values) if (isPresent(path, each, nowMs)) yield itemAt(path, each, nowMs);
+    for (const { body } of stored) bytes += body.length;
+    if (++count < STEP && bytes < STEP_BYTES) continue;
+    count = bytes = 0;
+    signal?.throwIfAborted();
+    await nextTurn();
+  }
+  if (corrupt.length > 0) throw incomplete(corrupt);
+}
+
+/** The maximum number of keys listed in an error. */
+const KEYS_NAMED = 20;
+
+function incomplete(corrupt: readonly Path[]): HearsayError {
+  const keys = [...new Set(corrupt.slice(0, KEYS_NAMED).map((path) => nameOfCorrupt(path)))];
+  const count = corrupt.length;
+  const text =
+    `The export lacks ${count} corrupt ${count === 1 ? 'record' : 'records'}. ` +
+    'With a member connected, run "hearsay verify --repair" to fetch the missing data.';
+  return new HearsayError('RecordDamaged', text, { damaged: count, keys });
+}
+
+function itemAt(path: Path, entries: readonly Entry[], nowMs: number): ExportedItem {
+  const { key, fields, type, element } = parsePath(path);
+  const expires = expiryOf(entries);
+  return {
+    key,
+    ...(fields.length > 0 && { fields }),
+    type,
+    ...(element !== undefined && { element }),
+    ...(type === 'register' && { value: registerValue(entries, nowMs) ?? null }),
+    ...(type === 'counter' && { value: plain(counterValue(entries)) }),
+    ...(expires !== 0 && { expiresMs: expires }),
+  };
+}
+
+const plain = (exact: bigint): Value => (Number.isSafeInteger(Number(exact)) ? Number(exact) : exact);

@@ -1,0 +1,80 @@
+/**
+ * Keeps a corrupt data directory readable for inspection, so that losing one part of the store does not block the rest.
+ *
+ *     records, the dot index, spaces     corruption is reported to the reader (src/core/inspect/readable.ts)
+ *     clocks, members, other metadata    unreadable entries count as absent, so the records stay accessible
+ *     the node's identity                if it is lost, a placeholder is used
+ */
+import { HearsayError } from '../../../crdts/error.ts';
+import type { Key, OrderedStore } from '../../../crdts/store.ts';
+import { endOfKeys } from '../../../crdts/stored-map.ts';
+import { endOfPrefix, SYSTEM } from '../../../crdts/path.ts';
+import { IDENTITY_KEY, saveIdentity } from '../../core/cluster/identity.ts';
+import type { Snapshot, Storage } from '../../platform/storage/contract.ts';
+import { CorruptStorage } from '../../platform/storage/integrity/corrupt-storage.ts';
+import { memoryStorage } from '../../platform/storage/memory.ts';
+import { SPACES_KINDS } from '../../core/sync/key-spaces.ts';
+import { behindCorruption } from '../../core/inspect/readable.ts';
+
+/** Takes ownership of `storage`. An intact storage is returned unchanged. */
+export function legible(storage: Storage): Storage {
+  if (!(storage instanceof CorruptStorage)) return storage;
+  const { kind, pendingBytes, refuseDamaged } = storage;
+  return {
+    ...{ kind, pendingBytes, refuseDamaged },
+    ...readingOf(storage),
+    commit: () => storage.commit(),
+    abandon: () => storage.abandon(),
+    snapshot: () => ({ ...readingOf(storage), refuseDamaged, close: () => {} }),
+    close: () => storage.close(),
+  };
+}
+
+function readingOf(store: CorruptStorage): OrderedStore {
+  return {
+    get(key) {
+      for (const [, value] of this.range(key, `${key}\0`)) return value;
+      return undefined;
+    },
+    range: (start, end, options) =>
+      isVital(start, end) ? store.range(start, end, options) : behindCorruption(store, start, end, options),
+    put: () => store.put(),
+    delete: () => store.delete(),
+  };
+}
+
+/** Whether the range may contain user records, dot-index entries or spaces. */
+const isVital = (start: Key, end: Key): boolean =>
+  isAnyOf(['d', 'i', ...SPACES_KINDS], start, end) || (start < 's' && end > USERS);
+
+/** Whether the range may contain keys that start with one of the letters. */
+export const isAnyOf = (letters: readonly string[], start: Key, end: Key): boolean =>
+  letters.some((letter) => start < endOfKeys(letter) && end > letter);
+
+/** The start of user records. System records, such as those that describe nodes, sort before it. */
+const USERS: Key = `r\0\0${endOfPrefix(SYSTEM)}`;
+
+/** Adds a placeholder identity to a snapshot that has records but no identity. Returns other snapshots unchanged. */
+export function named(snapshot: Snapshot): Snapshot {
+  if (snapshot.get(IDENTITY_KEY) !== undefined || !hasRecords(snapshot)) return snapshot;
+  const own = memoryStorage();
+  saveIdentity(own, { node: '0'.repeat(32), cluster: null, interests: null, role: 'member' }, false);
+  return {
+    get: (key) => (key === IDENTITY_KEY ? own.get(key) : snapshot.get(key)),
+    range: (start, end, options) => snapshot.range(start, end, options),
+    put: (key, value) => snapshot.put(key, value),
+    delete: (key) => snapshot.delete(key),
+    close: () => snapshot.close(),
+  };
+}
+
+function hasRecords(snapshot: Snapshot): boolean {
+  try {
+    for (const _ of snapshot.range('r', 's', { limit: 1 })) return true;
+    return false;
+  } catch (error) {
+    // Unreadable records still count.
+    if (error instanceof HearsayError && error.code === 'PageDamaged') return true;
+    throw error;
+  }
+}

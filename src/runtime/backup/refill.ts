@@ -1,0 +1,73 @@
+/** Rebuilds one key space, the default space or a copy of a space, from the pieces of a backup. */
+import { Clock } from '../../../crdts/clock.ts';
+import { Engine } from '../../../crdts/engine.ts';
+import { HearsayError } from '../../../crdts/error.ts';
+import type { Path } from '../../../crdts/path.ts';
+import type { Row, SentRecord } from '../../../crdts/record.ts';
+import type { OrderedStore } from '../../../crdts/store.ts';
+import { hex, unhex } from '../../core/protocol/terms.ts';
+import { Fingerprint } from '../../core/repair/fingerprint.ts';
+import { decodeNote, RemovalNotes } from '../../core/replica/removal-notes.ts';
+import { ClockBases } from '../../core/sync/clock-bases.ts';
+import { scopeOf } from './pieces.ts';
+import type { Alive, BackupClocks, BackupEnd } from './format.ts';
+
+export class Refill {
+  dots = 0;
+  /** The fingerprint of the original, according to the last file read. */
+  fingerprint = '';
+  readonly engine: Engine;
+  readonly #sum: Fingerprint;
+
+  /** `store` must be empty. */
+  constructor(store: OrderedStore, hash: (bytes: Uint8Array) => Uint8Array) {
+    this.engine = new Engine(store);
+    this.#sum = new Fingerprint(hash);
+  }
+
+  add(records: readonly SentRecord[]): void {
+    for (const { path, entries, causalContext } of records) this.#put(path, { entries, causalContext });
+  }
+
+  #put(path: Path, row: Row): void {
+    const before = this.engine.read(path);
+    this.engine.restore(path, row);
+    this.#sum.change(path, before, row);
+    this.dots += row.entries.length - before.entries.length;
+  }
+
+  /** Removes the dots in the piece's range that are in the previous backup's `clock` and that were dropped since. */
+  removeDead(alive: Alive, clock: Clock): void {
+    const dead = scopeOf(alive, clock).minus(alive.held);
+    for (const rest = dead.clone(); !rest.isEmpty; ) {
+      for (const path of new Set(this.engine.walk(rest, 256).map((dot) => dot.path))) {
+        const { entries, causalContext } = this.engine.read(path);
+        this.#put(path, { entries: entries.filter(({ actor, n }) => !dead.has(actor, n)), causalContext });
+      }
+    }
+  }
+
+  /** Each piece has passed its checksum. This checks that together they match the original. Throws `BackupBroken`. */
+  check(file: string, { dots, fingerprint }: BackupEnd, isFull: boolean): void {
+    this.fingerprint = fingerprint;
+    if (dots === this.dots && (!isFull || fingerprint === hex(this.#sum.bytes()))) return;
+    const text = `The contents of ${file} do not match the store that was backed up. Make a new full backup and restore that.`;
+    throw new HearsayError('BackupBroken', text, { file, dots, found: this.dots });
+  }
+
+  /** Writes the clocks and the fingerprint. */
+  finish({ clock, floors, bases = '', removals = [] }: BackupClocks): void {
+    const { engine } = this;
+    engine.complete(clock);
+    engine.raiseWatermarks(floors);
+    engine.closeBatch();
+    const adopted = new ClockBases(engine);
+    adopted.adopt(Buffer.from(bases, 'base64url'), new Clock());
+    adopted.save();
+    const notes = new RemovalNotes(engine);
+    for (const note of removals) notes.add(decodeNote(Buffer.from(note, 'base64url')));
+    // ⚑ backup-true: store the original fingerprint, not one computed from these records. If an incremental backup
+    // holds a corrupt value, verify and the consistency guard then detect it in the restored store too.
+    engine.store.put('k\0\0', unhex(this.fingerprint));
+  }
+}

@@ -1,0 +1,219 @@
+/**
+ * Keeps one channel to a member while a leaf needs it, and moves to another member when that one fails. It follows the
+ * store's status: a leaf without a sync link is offline, and dials nobody.
+ */
+import { HearsayError, hasCode } from '../../../../crdts/error.ts';
+import type { Timers } from '../../../platform/system/timers.ts';
+import type { DialOnce } from '../../../platform/transport/contract.ts';
+import { Channel, TICK_MS } from './channel.ts';
+import { Changes } from './waiting.ts';
+
+/** The part of a store's status that a leaf's gateway reads. */
+export interface LeafStanding {
+  readonly state: string;
+  readonly node: string;
+  readonly cluster: string | null;
+  readonly peers: {
+    readonly targets: readonly {
+      readonly node: string | null;
+      readonly state: string;
+      readonly addresses: readonly string[];
+    }[];
+  };
+  readonly signIn?: {
+    readonly isNeeded: boolean;
+    readonly reason: string | null;
+    readonly tokenId: string | null;
+    readonly read: readonly string[];
+  };
+}
+
+interface Route {
+  readonly node: string;
+  readonly url: string;
+  readonly isLinked: boolean;
+}
+
+/** A silent member is given up after 2 s. Repeated timeouts double that, so that a slow network still works. */
+const PATIENCE_MIN = 4;
+const PATIENCE_MAX = 64;
+/** A member that has failed is avoided for this long. The patience returns to its minimum after a channel this old. */
+const BLAME_MS = 10_000;
+/** The pause before a member that has failed is dialled again doubles between these. */
+const PAUSE_MS_MIN = 50;
+const PAUSE_MS_MAX = 2_000;
+/** A member that finds no leader for this long may be cut off from the others. */
+const LEADERLESS_MS = 1_000;
+
+export const isTokenError = (error: unknown): error is HearsayError =>
+  hasCode(error, ['TokenExpired', 'TokenRevoked', 'InvalidToken', 'WrongKey']);
+
+export class Members {
+  /** Notified when the channel or the store's status changes. */
+  readonly changes: Changes;
+  readonly timers: Timers;
+  readonly #status: () => LeafStanding;
+  readonly #dial: (standing: LeafStanding) => Promise<DialOnce>;
+  /** Includes retired channels. */
+  readonly #channels = new Set<Channel>();
+  /** The last failure of each current member. */
+  readonly #failures = new Map<string, { readonly error: HearsayError; readonly ms: number }>();
+  #standing: LeafStanding;
+  #standingMs: number;
+  #current: { readonly channel: Channel; readonly route: Route } | undefined;
+  #lastRoute: Route | undefined;
+  #leaderlessMs: number | undefined;
+  #patience = PATIENCE_MIN;
+  #pauseMs = PAUSE_MS_MIN;
+  #closed: HearsayError | undefined;
+
+  constructor(status: () => LeafStanding, dial: (standing: LeafStanding) => Promise<DialOnce>, timers: Timers) {
+    this.changes = new Changes(timers);
+    this.timers = timers;
+    this.#standingMs = timers.now();
+    this.#status = status;
+    this.#dial = dial;
+    this.#standing = status();
+  }
+
+  get isOnline(): boolean {
+    return this.#current?.channel.scope !== undefined || this.#routes().some(({ isLinked }) => isLinked);
+  }
+
+  /** Why the leaf has no channel. */
+  get reason(): string {
+    const failure = this.isOnline ? this.#failures.get(this.#lastRoute?.node ?? '') : undefined;
+    return failure?.error.message ?? 'This leaf is not connected to a member.';
+  }
+
+  update(standing = this.#status()): void {
+    this.#standing = standing;
+    this.#standingMs = this.timers.now();
+    // A connection keeps the rights and the expiry of the token that opened it.
+    if (this.#current?.channel.tokenId !== standing.signIn?.tokenId) this.#retire();
+    for (const node of this.#failures.keys()) {
+      if (!standing.peers.targets.some((target) => target.node === node)) this.#failures.delete(node);
+    }
+    this.changes.notify();
+  }
+
+  /**
+   * Resolves with a greeted channel, or with null if there is none after `ms`. Throws `StorageClosed`, `AgreementOff`
+   * if the members are too old, or the reason why the token is refused.
+   */
+  async channel(signal: AbortSignal, ms: number): Promise<Channel | null> {
+    const endMs = this.timers.now() + ms;
+    for (;;) {
+      signal.throwIfAborted();
+      if (this.#closed !== undefined) throw this.#closed;
+      // The renewal of a token is not an event.
+      if (this.timers.now() - this.#standingMs > TICK_MS) this.update();
+      const pauseMs = this.#current === undefined ? this.#connect() : Infinity;
+      if (this.#current?.channel.scope !== undefined) return this.#current.channel;
+      const leftMs = endMs - this.timers.now();
+      if (leftMs <= 0) return null;
+      await this.changes.next(signal, Math.min(leftMs, pauseMs));
+    }
+  }
+
+  /** Whether the store's token has been renewed since `channel` was opened. */
+  hasNewerToken(channel: Channel): boolean {
+    const tokenId = this.#status().signIn?.tokenId;
+    return typeof tokenId === 'string' && tokenId !== channel.tokenId;
+  }
+
+  /** Notes whether the member behind `channel` reached a leader, and leaves one that keeps failing to. */
+  answered(channel: Channel, hasLeader: boolean): void {
+    const current = this.#current;
+    if (current?.channel !== channel) return;
+    if (hasLeader) return void (this.#leaderlessMs = undefined);
+    const nowMs = this.timers.now();
+    if (nowMs - (this.#leaderlessMs ??= nowMs) < LEADERLESS_MS || this.#routes().length < 2) return;
+    const error = new HearsayError('NoMajority', 'The member knows no leader.');
+    this.#failures.set(current.route.node, { error, ms: nowMs });
+    this.#retire();
+  }
+
+  close(reason: HearsayError): void {
+    this.#closed = reason;
+    for (const channel of this.#channels) channel.close(reason);
+    this.changes.notify();
+  }
+
+  #retire(): void {
+    const channel = this.#current?.channel;
+    this.#current = undefined;
+    channel?.retire();
+  }
+
+  #routes(): Route[] {
+    return this.#standing.peers.targets.flatMap(({ node, state, addresses: [url] }) =>
+      node !== null && url !== undefined ? [{ node, url, isLinked: state === 'linked' }] : [],
+    );
+  }
+
+  /**
+   * Prefers a linked member that has not failed lately. Otherwise it alternates between all members and the linked
+   * ones: the sync link takes longer to give up a silent member, but the others may be unreachable from here.
+   */
+  #choose(): Route | undefined {
+    const failedMs = ({ node }: Route): number => this.#failures.get(node)?.ms ?? -BLAME_MS;
+    const routes = this.#routes().sort((a, b) => failedMs(a) - failedMs(b));
+    const linked = routes.find(({ isLinked }) => isLinked);
+    if (linked === undefined || failedMs(linked) + BLAME_MS <= this.timers.now()) return linked;
+    return this.#lastRoute?.isLinked === false ? linked : routes[0];
+  }
+
+  /** Dials a member if it can. Returns the time after which to try again, if nothing changes before. */
+  #connect(): number {
+    const { signIn } = this.#standing;
+    if (signIn?.isNeeded === true) {
+      const code =
+        signIn.reason === 'TokenExpired' || signIn.reason === 'TokenRevoked' ? signIn.reason : 'TokenRequired';
+      throw new HearsayError(code, `This leaf has no working token (${signIn.reason}). Sign in again.`);
+    }
+    const route = this.#choose();
+    if (route === undefined) return Infinity;
+    const failure = this.#failures.get(route.node);
+    const isOld = hasCode(failure?.error, ['VersionMismatch']);
+    const leftMs = failure === undefined ? 0 : failure.ms + (isOld ? PAUSE_MS_MAX : this.#pauseMs) - this.timers.now();
+    if (leftMs <= 0) this.#open(route);
+    else if (isOld) {
+      const text = 'The member does not support agreement. Upgrade every member, then run `hearsay agreement init`.';
+      throw new HearsayError('AgreementOff', text);
+    }
+    return leftMs <= 0 ? Infinity : leftMs;
+  }
+
+  #open(route: Route): void {
+    const openedMs = this.timers.now();
+    const channel: Channel = new Channel({
+      ...route,
+      dial: this.#dial(this.#standing),
+      tokenId: this.#standing.signIn?.tokenId,
+      patience: this.#patience,
+      timers: this.timers,
+      greeted: () => this.changes.notify(),
+      closed: (error) => {
+        this.#channels.delete(channel);
+        if (this.#current?.channel === channel) this.#current = undefined;
+        this.#ended(route, error, this.timers.now() - openedMs);
+        this.changes.notify();
+      },
+    });
+    this.#channels.add(channel);
+    this.#current = { channel, route };
+    this.#lastRoute = route;
+    this.#leaderlessMs = undefined;
+  }
+
+  #ended({ node }: Route, error: HearsayError | null, ageMs: number): void {
+    if (ageMs > BLAME_MS + this.#patience * TICK_MS) [this.#patience, this.#pauseMs] = [PATIENCE_MIN, PAUSE_MS_MIN];
+    if (error === null) return;
+    // The first timeout of a member is more likely its death than a slow network.
+    const isSlow = error.code === 'Timeout' && this.#failures.get(node)?.error.code === 'Timeout';
+    if (isSlow) this.#patience = Math.min(2 * this.#patience, PATIENCE_MAX);
+    this.#pauseMs = Math.min(2 * this.#pauseMs, PAUSE_MS_MAX);
+    this.#failures.set(node, { error, ms: this.timers.now() });
+  }
+}

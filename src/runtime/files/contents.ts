@@ -1,0 +1,427 @@
+/**
+ * Carries out file requests on a member, for leaves (files/server.ts) and for the member's own `hearsay/files`.
+ * files/records.ts describes the records.
+ *
+ * The member writes the description, after the last chunk. So no replica sees a file that is not completely stored,
+ * and a member never has to wonder whether a description is still on its way from an offline leaf.
+ */
+import { setTimeout as delay } from 'node:timers/promises';
+import { isDeepStrictEqual } from 'node:util';
+import type { Edit, Engine } from '../../../crdts/engine.ts';
+import { HearsayError, hasCode } from '../../../crdts/error.ts';
+import { endOfPrefix, type Path } from '../../../crdts/path.ts';
+import { type Entry, NO_BYTES } from '../../../crdts/record.ts';
+import { registerValue, removeRecord, setRegister } from '../../../crdts/types/register.ts';
+import type { Grant } from '../../core/cluster/grants.ts';
+import {
+  CHUNK_BYTES,
+  type ContentsId,
+  chunkCountOf,
+  descriptionIn,
+  FILE_BYTES_MAX,
+  type FileAnswer,
+  type FileDescription,
+  type FileRequest,
+  HASH_BYTES,
+  KEEP_MS,
+} from '../../core/protocol/files.ts';
+import { unreachable } from '../../core/protocol/unreachable.ts';
+import { FileAllowance } from './allowance.ts';
+import {
+  chunkPath,
+  copiesOf,
+  descriptionPath,
+  fileIn,
+  type Header,
+  hashListPath,
+  hashOf,
+  headerIn,
+  keptPath,
+  ownerOf,
+} from './records.ts';
+import type { Node } from '../node/node.ts';
+
+/**
+ * Chunks that are written but not yet on the connected members, for all uploads together. An ordinary write queues
+ * behind at most this many on a link between members.
+ */
+const CHUNKS_AHEAD_MAX = 8;
+/** How long a chunk waits for a slow member. Uploads therefore never go slower than about 250 kB/s because of it. */
+const REPLICATION_WAIT_MS = 2_000;
+const POLL_MS = 2;
+/** How long the list of connected members is reused. Computing it visits every link. */
+const MEMBERS_CACHE_MS = 500;
+/** Records removed per batch. Each has to be read, so a larger batch would delay other work. */
+const REMOVAL_RECORDS = 16;
+
+/** The token of the leaf that asks, or null if it has none. Undefined stands for the member's own program. */
+type Asker = Grant | null | undefined;
+
+export class FileContents {
+  readonly #node: Node;
+  readonly #engine: Engine;
+  readonly #allowance = new FileAllowance();
+  #aheadCount = 0;
+  /** Chunk writes that wait for their turn. Each caller has at most `REQUESTS_MAX` of them. */
+  readonly #queue: (() => void)[] = [];
+  #connected: { readonly nodes: readonly string[]; readonly untilMs: number } | undefined;
+
+  constructor(node: Node) {
+    this.#node = node;
+    this.#engine = node.subject().engine;
+  }
+
+  /**
+   * Applies the write rules and the quota, but does not check permissions. Throws `FileUnavailable` if this member lacks
+   * the contents or has discarded the upload, `WriteRefused`, `InvalidRequest`, and the errors of a read or write.
+   */
+  async ask(request: FileRequest, bytes: Uint8Array = NO_BYTES, asker?: Asker): Promise<FileAnswer> {
+    if (this.#node.state !== 'open')
+      throw this.#node.failure ?? new HearsayError('StorageClosed', 'The store is closed. Open it again.');
+    switch (request.type) {
+      case 'begin':
+        return { count: await this.#begin(request, bytes, descriptionIn(request.description), asker) };
+      case 'write':
+        await this.#inTurn(() => this.#write(request, request.index, bytes));
+        return {};
+      case 'commit':
+        await this.#commit(request, descriptionIn(request.description) as FileDescription, asker);
+        return {};
+      case 'keep':
+        if (request.others !== undefined) {
+          // The writes share a commit. A plain `keep` reports why a file was not kept.
+          const keeps = [request, ...request.others].map((id) => this.#keep(id, asker).catch(() => false));
+          return { kept: await Promise.all(keeps) };
+        }
+        // The leaf may delete a description whose contents are gone, so a member that lags behind must not say so.
+        return { isGone: !(await this.#keep(request, asker)) && hasHeardAll(this.#node) };
+      case 'restore': {
+        const description = descriptionIn(request.description) as FileDescription;
+        try {
+          return { isGone: !(await this.#restore(request, description, asker)) };
+        } catch (error) {
+          // If the delete or replacement was refused too, the file is already there.
+          const current = { ...this.#descriptionAt(request.key), storedMs: description.storedMs };
+          if (hasCode(error, ['WriteRefused']) && isDeepStrictEqual(current, description)) return { isGone: false };
+          throw error;
+        }
+      }
+      case 'cancel':
+        await this.#cancel(request, request.deletes, asker);
+        return {};
+      case 'current':
+        return { isCurrent: this.#descriptionAt(request.key)?.file === request.file };
+      case 'hashes':
+        return { bytes: this.#find(request, hashListPath) };
+      case 'read':
+        return { bytes: this.#find(request, (copy) => chunkPath(copy, request.index)) };
+      default:
+        return unreachable(request);
+    }
+  }
+
+  /** Returns the number of chunks that are stored already. */
+  async #begin(
+    id: ContentsId,
+    hashes: Uint8Array,
+    description: FileDescription | undefined,
+    asker: Asker,
+  ): Promise<number> {
+    const { key, file, hash } = id;
+    const count = hashes.length / HASH_BYTES;
+    if (!Number.isInteger(count) || count > chunkCountOf(FILE_BYTES_MAX) || hashOf(hashes).toString('hex') !== hash)
+      throw invalid('The hash list does not match the file.');
+    if (description !== undefined && chunkCountOf(description.size) !== count)
+      throw invalid('The size does not match the contents.');
+    // Refuse an invalid key before storing anything.
+    descriptionPath(key);
+    const copy = this.#ownCopy(id);
+    if (this.#headerOf(copy)?.state === 'removing') await this.remove(copy);
+    const known = this.#headerOf(copy);
+    if (known?.state === 'committed') return this.#storedCount(copy, count);
+    if (description !== undefined && !this.#isOutdated(key, description))
+      this.#judge(setRegister(descriptionPath(key), description, 0), asker);
+    const header: Header = known ?? {
+      key,
+      file,
+      count,
+      ...(description && { size: description.size }),
+      state: 'uploading',
+    };
+    try {
+      if (asker) this.#allowance.admit(copy, key, header.size ?? count * CHUNK_BYTES, asker);
+    } catch (error) {
+      await this.#makeRoom(error, asker, id);
+      return this.#begin(id, hashes, description, asker);
+    }
+    if (known !== undefined) return this.#storedCount(copy, count);
+    try {
+      await this.#node.write([setRegister(copy, header, 0), setRegister(hashListPath(copy), hashes, 0)]);
+    } catch (error) {
+      this.#allowance.freed(copy);
+      throw error;
+    }
+    return 0;
+  }
+
+  /** Gives up the user's oldest contents that only an undo needs. Throws the allowance's `error` if there are none. */
+  async #makeRoom(error: unknown, asker: Asker, except: ContentsId): Promise<void> {
+    const spared = copiesOf(except);
+    const copies = asker && hasCode(error, ['WriteRefused']) ? this.#allowance.committedOf(asker) : [];
+    const oldest = copies.find((copy) => {
+      const header = this.#headerOf(copy);
+      // Its owner, another member, has freed it.
+      if (header === undefined) return true;
+      if (!this.isKept(copy) || copy.startsWith(spared)) return false;
+      return !this.#engine.read(descriptionPath(header.key)).entries.some((entry) => fileIn(entry) === header.file);
+    });
+    if (oldest === undefined) throw error;
+    this.#allowance.freed(oldest);
+    await (ownerOf(oldest) === this.#node.id
+      ? this.remove(oldest)
+      : this.#node.write([removeRecord(keptPath(oldest))]));
+  }
+
+  /** Throws `WriteRefused`. */
+  #judge(edit: Edit, asker: Asker): void {
+    const read = (path: Path): readonly Entry[] => this.#engine.read(path).entries;
+    this.#node.change((replica) => replica.rules?.check([edit], asker, read));
+  }
+
+  /** An upload that waited offline does not replace a file that was stored after it. */
+  #isOutdated(key: string, { storedMs }: FileDescription): boolean {
+    return (this.#descriptionAt(key)?.storedMs ?? 0) > storedMs;
+  }
+
+  #storedCount(copy: Path, count: number): number {
+    let [low, high] = [0, count];
+    while (low < high) {
+      const middle = (low + high) >> 1;
+      if (this.#has(chunkPath(copy, middle))) low = middle + 1;
+      else high = middle;
+    }
+    return low;
+  }
+
+  /** Runs `work` when fewer than `CHUNKS_AHEAD_MAX` others are running, in the order of the calls. */
+  async #inTurn(work: () => Promise<void>): Promise<void> {
+    if (this.#aheadCount < CHUNKS_AHEAD_MAX) this.#aheadCount++;
+    else await new Promise<void>((resolve) => this.#queue.push(resolve));
+    try {
+      await work();
+    } finally {
+      const next = this.#queue.shift();
+      if (next === undefined) this.#aheadCount--;
+      else next();
+    }
+  }
+
+  async #write(id: ContentsId, index: number, chunk: Uint8Array): Promise<void> {
+    const copy = this.#ownCopy(id);
+    const { size = Number.POSITIVE_INFINITY } = this.#uploadAt(copy);
+    if (this.#has(chunkPath(copy, index))) return;
+    const expected = this.#bytesAt(hashListPath(copy))?.subarray(index * HASH_BYTES, (index + 1) * HASH_BYTES);
+    if (chunk.length > CHUNK_BYTES || !hashOf(chunk).equals(expected ?? NO_BYTES))
+      throw new HearsayError('FileCorrupt', 'A chunk does not match its hash. The file changed while it was read.');
+    if (index * CHUNK_BYTES + chunk.length > size) throw invalid('The size does not match the contents.');
+    if (index > 0 && !this.#has(chunkPath(copy, index - 1))) throw unavailable('An earlier chunk is missing.');
+    await this.#store([setRegister(chunkPath(copy, index), chunk, 0)]);
+  }
+
+  /** Writes, and waits for the connected members. A quorum request would report a slow member as a failure. */
+  async #store(edits: readonly Edit[]): Promise<void> {
+    const write = this.#node.write(edits);
+    await write;
+    const untilMs = performance.now() + REPLICATION_WAIT_MS;
+    while (this.#node.state === 'open' && performance.now() < untilMs) {
+      const holders = this.#node.holdersOf(write.dots);
+      if (this.#connectedMembers().every((node) => holders.includes(node))) return;
+      await delay(POLL_MS);
+    }
+  }
+
+  #connectedMembers(): readonly string[] {
+    const nowMs = performance.now();
+    if (this.#connected === undefined || nowMs >= this.#connected.untilMs) {
+      const { members } = this.#node.status();
+      const connected = members.filter(({ peer }) => peer?.state === 'alive' && peer.link !== null);
+      this.#connected = { nodes: connected.map(({ node }) => node), untilMs: nowMs + MEMBERS_CACHE_MS };
+    }
+    return this.#connected.nodes;
+  }
+
+  async #commit(id: ContentsId, description: FileDescription, asker: Asker): Promise<void> {
+    const copy = this.#ownCopy(id);
+    const header = this.#uploadAt(copy);
+    // A retry must not bring back a file that was deleted after the first commit.
+    if (header.state === 'committed') return this.#node.flush();
+    this.#checkSize(copy, header, description);
+    if (this.#isOutdated(id.key, description)) return this.remove(copy);
+    const describe = setRegister(descriptionPath(id.key), description, 0);
+    try {
+      // Other writes may have used up the quota since the upload began.
+      this.#judge(describe, asker);
+    } catch (error) {
+      if (hasCode(error, ['WriteRefused'])) await this.remove(copy);
+      throw error;
+    }
+    await this.#describe(copy, header, description);
+    this.#allowance.committed(copy);
+  }
+
+  #checkSize(copy: Path, { count }: Header, { size }: FileDescription): void {
+    const last = count === 0 ? NO_BYTES : this.#bytesAt(chunkPath(copy, count - 1));
+    if (last === undefined) throw unavailable('The upload is incomplete.');
+    if (size !== Math.max(0, count - 1) * CHUNK_BYTES + last.length)
+      throw invalid('The size does not match the contents.');
+  }
+
+  #describe(copy: Path, header: Header, description: FileDescription): Promise<void> {
+    const committed: Header = { ...header, size: description.size, storedMs: description.storedMs, state: 'committed' };
+    return this.#store([setRegister(descriptionPath(header.key), description, 0), setRegister(copy, committed, 0)]);
+  }
+
+  /**
+   * Returns false if this member knows of no committed copy. The contents count towards the user's allowance, even if
+   * they were uploaded by another user, to another member or before a restart.
+   */
+  async #keep(id: ContentsId, asker: Asker): Promise<boolean> {
+    const copies = this.#committedCopies(id);
+    const counted = copies.find((copy) => ownerOf(copy) === this.#node.id) ?? copies[0];
+    if (counted === undefined) return false;
+    const { size, count } = this.#uploadAt(counted);
+    try {
+      if (asker) this.#allowance.admit(counted, id.key, size ?? count * CHUNK_BYTES, asker);
+    } catch (error) {
+      await this.#makeRoom(error, asker, id);
+      return this.#keep(id, asker);
+    }
+    this.#allowance.committed(counted);
+    // The record expires, because the owner may be removing the copy at this moment and would leave it behind.
+    const untilMs = Date.now() + KEEP_MS;
+    await this.#node.write(copies.map((copy) => setRegister(keptPath(copy), untilMs, untilMs)));
+    return true;
+  }
+
+  /** Whether an undo history may still need the copy. */
+  isKept(copy: Path): boolean {
+    return Number(registerValue(this.#engine.read(keptPath(copy)).entries, 0) ?? 0) > Date.now();
+  }
+
+  /**
+   * Describes earlier contents again. Returns false if they are gone. The copy of another member is copied first, because
+   * its owner may be freeing it at this moment.
+   */
+  async #restore(id: ContentsId, description: FileDescription, asker: Asker): Promise<boolean> {
+    const own = this.#ownCopy(id);
+    const copies = this.#committedCopies(id);
+    if (copies.length === 0) return false;
+    if (!copies.includes(own)) {
+      const stored = await this.#begin(id, this.#find(id, hashListPath), description, asker);
+      for (let index = stored; index < chunkCountOf(description.size); index++)
+        await this.#inTurn(() =>
+          this.#write(
+            id,
+            index,
+            this.#find(id, (copy) => chunkPath(copy, index)),
+          ),
+        );
+      await this.#commit(id, description, asker);
+      return true;
+    }
+    const header = this.#uploadAt(own);
+    this.#checkSize(own, header, description);
+    // A retry must not bring back a file that was deleted after the first restore.
+    if (header.storedMs === description.storedMs || this.#isOutdated(id.key, description)) await this.#node.flush();
+    else {
+      this.#judge(setRegister(descriptionPath(id.key), description, 0), asker);
+      await this.#describe(own, header, description);
+    }
+    return true;
+  }
+
+  #committedCopies(id: ContentsId): Path[] {
+    const start = copiesOf(id);
+    return [...this.#engine.rows(start, endOfPrefix(start))]
+      .filter(([, { entries }]) => headerIn(entries)?.state === 'committed')
+      .map(([copy]) => copy);
+  }
+
+  async #cancel(id: ContentsId, deletes: readonly string[], asker: Asker): Promise<void> {
+    const isDeleted = (entry: Entry): boolean => deletes.some((file) => file === fileIn(entry));
+    if (deletes.length > 0) {
+      const edit = removeEntries(descriptionPath(id.key), isDeleted);
+      this.#judge(edit, asker);
+      await this.#node.write([edit]);
+    }
+    const copy = this.#ownCopy(id);
+    if (this.#headerOf(copy)?.state === 'uploading') await this.remove(copy);
+  }
+
+  /** Removes all records of a copy. After a crash, the state `removing` tells the sweeper to continue. */
+  async remove(copy: Path): Promise<void> {
+    const header = this.#headerOf(copy);
+    if (header === undefined) return;
+    this.#allowance.freed(copy);
+    if (header.state !== 'removing') await this.#node.write([setRegister(copy, { ...header, state: 'removing' }, 0)]);
+    const paths = Array.from({ length: header.count }, (_, index) => chunkPath(copy, index));
+    paths.push(hashListPath(copy), keptPath(copy), copy);
+    // Another call may finish the removal first, after which the upload may begin again.
+    while (paths.length > 0 && this.#headerOf(copy)?.state === 'removing')
+      await this.#node.write(paths.splice(0, REMOVAL_RECORDS).map(removeRecord));
+  }
+
+  #find(id: ContentsId, pathIn: (copy: Path) => Path): Uint8Array {
+    const start = copiesOf(id);
+    for (const [copy] of this.#engine.rows(start, endOfPrefix(start))) {
+      const bytes = this.#bytesAt(pathIn(copy));
+      if (bytes !== undefined) return bytes;
+    }
+    throw unavailable('The member does not have the contents.');
+  }
+
+  #ownCopy(id: ContentsId): Path {
+    return copiesOf(id) + this.#node.id;
+  }
+
+  #uploadAt(copy: Path): Header {
+    const header = this.#headerOf(copy);
+    if (header === undefined || header.state === 'removing') throw unavailable('The member discarded the upload.');
+    return header;
+  }
+
+  #headerOf(copy: Path): Header | undefined {
+    return headerIn(this.#engine.read(copy).entries);
+  }
+
+  #descriptionAt(key: string): FileDescription | undefined {
+    return descriptionIn(registerValue(this.#engine.read(descriptionPath(key)).entries, Date.now()));
+  }
+
+  #has(path: Path): boolean {
+    return this.#engine.read(path).entries.some(({ kind }) => kind === 'live');
+  }
+
+  #bytesAt(path: Path): Uint8Array | undefined {
+    return registerValue(this.#engine.read(path).entries, 0) as Uint8Array | undefined;
+  }
+}
+
+/** Whether this member has all that the others are known to have written. */
+export function hasHeardAll(node: Node): boolean {
+  const { members, isReturning } = node.status();
+  const others = members.filter(({ isCurrent, isSelf }) => isCurrent && !isSelf);
+  return !isReturning && others.every(({ peer }) => peer?.state !== 'down' && peer?.eventsToReceive === 0);
+}
+
+/** Deletes some of a register's concurrent values and leaves the others untouched. */
+export const removeEntries = (path: Path, isRemoved: (entry: Entry) => boolean): Edit => ({
+  path,
+  decide: (seen) => {
+    const keep = seen.filter((entry) => !isRemoved(entry));
+    return keep.length === seen.length ? null : { keep, kind: 'ghost', body: NO_BYTES, expires: 0 };
+  },
+});
+
+const unavailable = (text: string): HearsayError => new HearsayError('FileUnavailable', text);
+const invalid = (text: string): HearsayError => new HearsayError('InvalidRequest', text);

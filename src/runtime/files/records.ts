@@ -1,0 +1,65 @@
+/**
+ * How a member stores the contents of files: as system records. Members replicate, repair and back up those like any
+ * other record, and never send them to a leaf. Older versions do the same without knowing what they are.
+ *
+ *     SYSTEM f <place> <owner>           the header: key, file id, number of chunks, size, state
+ *     SYSTEM F <place> <owner> h         the hash list
+ *     SYSTEM F <place> <owner> <index>   a chunk
+ *     SYSTEM F <place> <owner> k         until when an undo history needs the copy. Any member may write it. It expires
+ *
+ * `place` is a hash of the key, the file id and the contents' hash. `owner` is the id of the member that received the
+ * upload. An upload that moves to another member makes a second *copy*, so two members never write the same contents.
+ *
+ *     uploading ──▶ committed ──▶ removing ──▶ (no records)
+ *         └──────────────────────────▲
+ *
+ * Invariants: the header is written first and removed last. Chunks are written in order, so a copy that has its last
+ * chunk is complete. A copy becomes `committed` in the batch that writes its description, by the very next event.
+ * A restore writes both again in the same way.
+ */
+import { createHash } from 'node:crypto';
+import { keyPrefix, type Path, SYSTEM, typed } from '../../../crdts/path.ts';
+import type { Entry } from '../../../crdts/record.ts';
+import { decodeValue, registerValue } from '../../../crdts/types/register.ts';
+import { type ContentsId, descriptionIn } from '../../core/protocol/files.ts';
+import { FILE_CONTENTS } from '../../core/replica/expiry.ts';
+
+export const HEADERS: Path = `${SYSTEM}f`;
+const CHUNKS: Path = FILE_CONTENTS;
+const PLACE_CHARS = 32;
+
+export type Header = {
+  readonly key: string;
+  readonly file: string;
+  readonly count: number;
+  /** In bytes. Absent if an earlier version wrote the header, or began the upload and has not committed it. */
+  readonly size?: number;
+  /** The `storedMs` of the description that was last written. Absent before the commit, and from earlier versions. */
+  readonly storedMs?: number;
+  readonly state: 'uploading' | 'committed' | 'removing';
+};
+
+export const hashOf = (bytes: Uint8Array | string): Buffer => createHash('sha256').update(bytes).digest();
+
+/** The prefix of the headers of all copies. A copy is named by the path of its header. */
+export const copiesOf = ({ key, file, hash }: ContentsId): Path =>
+  HEADERS + hashOf(`${file}${hash}${key}`).toString('hex').slice(0, PLACE_CHARS);
+
+export const ownerOf = (copy: Path): string => copy.slice(HEADERS.length + PLACE_CHARS);
+
+export const hashListPath = (copy: Path): Path => `${CHUNKS}${copy.slice(HEADERS.length)}h`;
+
+export const keptPath = (copy: Path): Path => `${CHUNKS}${copy.slice(HEADERS.length)}k`;
+
+export const chunkPath = (copy: Path, index: number): Path =>
+  CHUNKS + copy.slice(HEADERS.length) + index.toString(16).padStart(3, '0');
+
+/** Throws `PathTooLong` or `InvalidValue`. */
+export const descriptionPath = (key: string): Path => typed(keyPrefix(key), 'register');
+
+export const headerIn = (entries: readonly Entry[]): Header | undefined =>
+  registerValue(entries, 0) as Header | undefined;
+
+/** The id of the file that a register's entry describes, if any. */
+export const fileIn = ({ kind, body }: Entry): string | undefined =>
+  kind === 'live' ? descriptionIn(decodeValue(body))?.file : undefined;

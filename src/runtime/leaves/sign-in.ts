@@ -1,0 +1,328 @@
+/**
+ * Holds a leaf's token, renews it with the app's token function, and reports when the user must sign in.
+ *
+ * The store saves the token's claims and its user, but never its secret. The claims let it check writes while offline.
+ * A secret on disk would outlive the app's own session.
+ *
+ * Only a member decides that a token has expired, because the device's clock may be wrong. That clock is used only to
+ * renew early.
+ *
+ * Invariants: the function is never called in a loop without backoff. A token of another user is never used.
+ */
+import { writableOf } from '../../core/cluster/grants.ts';
+import { decodeUtf8 } from '../../../crdts/bytes.ts';
+import { HearsayError } from '../../../crdts/error.ts';
+import type { OrderedStore } from '../../../crdts/store.ts';
+import { parseToken, type Token, type TokenClaims } from '../../platform/auth/token.ts';
+import { idle, type Timer } from '../../platform/system/timers.ts';
+import type { Connection, Dial, DialOnce } from '../../platform/transport/contract.ts';
+import { type Node, now } from '../node/node.ts';
+import type { Config, TokenFunction } from '../options/options.ts';
+
+/** In the key space of a leaf's own state (sync/key-spaces.ts). Versions that do not know this key ignore it. */
+const KEY = 'h\0\0t';
+
+/** The pause after a call doubles between these, until a token works. Up to half of it is taken off at random. */
+const PAUSE_MS = { min: 1_000, max: 60_000 } as const;
+/** A call that takes longer counts as failed. Its result is still used if no other call has begun. */
+const CALL_MS_MAX = 30_000;
+/** A token is renewed when a quarter of its remaining time is left, but at most this long before it expires. */
+const EARLY_MS_MAX = 5 * 60_000;
+/** The longest delay that timers support. */
+const TIMER_MS_MAX = 2 ** 31 - 1;
+
+const REFUSALS: readonly unknown[] = ['TokenExpired', 'TokenRevoked', 'InvalidToken', 'WrongKey'];
+
+export interface SignInStatus {
+  /** True if the store cannot get a working token until the user signs in. Reads and writes still work locally. */
+  readonly isNeeded: boolean;
+  /**
+   * The latest problem, or null if there is none:
+   * - `TokenExpired`, `TokenRevoked`, `InvalidToken`, `WrongKey`: a member refused the token.
+   * - `SignedOut`: the token function returned null.
+   * - `UserMismatch`: it returned a token of another user.
+   * - `RenewalFailed`: it threw, timed out or returned something that is not a token.
+   */
+  readonly reason: string | null;
+  /** The user whose data the store holds, or null if none was ever named. */
+  readonly user: string | null;
+  /** The id of the current token, or null while there is none. */
+  readonly tokenId: string | null;
+  /** When the current token expires. Null if it never does or there is none. */
+  readonly expiresMs: number | null;
+  /** The key prefixes that the latest token may read, and those that it may write. They are known offline too. */
+  readonly read: readonly string[];
+  readonly write: readonly string[];
+}
+
+interface Saved {
+  readonly user?: string | undefined;
+  readonly claims?: TokenClaims | undefined;
+}
+
+function savedIn(storage: OrderedStore): Saved {
+  const bytes = storage.get(KEY);
+  return bytes === undefined ? {} : (JSON.parse(decodeUtf8(bytes)) as Saved);
+}
+
+/** Returns the one user that the store and `named` agree on, if any. Throws `UserMismatch`. */
+export function userOf(storage: OrderedStore, ...named: readonly (string | undefined)[]): string | undefined {
+  const [user, other] = new Set([savedIn(storage).user, ...named].filter((each) => each !== undefined));
+  if (other === undefined) return user;
+  const text =
+    'This store belongs to another user. Use one store per user, or open it without token and user and call destroy().';
+  throw new HearsayError('UserMismatch', text, { wanted: other });
+}
+
+export interface SignInEvents {
+  /**
+   * `status` has changed. `needed` is the status if sign-in has just become necessary. `renewed` is the current token if it
+   * came from the function.
+   */
+  readonly changed: (needed: SignInStatus | false, renewed: Token | null) => void;
+  /** There is a new token, so members that refused the old one should be dialled again. */
+  readonly redial: () => void;
+}
+
+export class SignIn {
+  readonly #config: Config;
+  readonly #storage: OrderedStore;
+  readonly #rightsOf: (claims: TokenClaims) => TokenClaims;
+  #node!: Node;
+  #events!: SignInEvents;
+  #token: Token | null;
+  #claims: TokenClaims | undefined;
+  #user: string | undefined;
+  #isNeeded = false;
+  #reason: string | null = null;
+  /** The code with which a member refused the current token. */
+  #refusal: string | null = null;
+  /** `paused` lasts from a null result until `renew`. */
+  #state: 'waiting' | 'calling' | 'paused' | 'stopped' = 'waiting';
+  #timer: Timer | undefined;
+  /** Identifies the latest call. */
+  #callId = 0;
+  /** The calls since a token last worked for a while. */
+  #callCount = 0;
+  /** When the current token arrived, and the earliest time for the next call. Both monotonic. */
+  #takenMs = 0;
+  #soonestMs = 0;
+  /** The dials that wait for the first token. */
+  readonly #waiting = new Set<() => void>();
+  /** The open connections that were made with the current token. */
+  readonly #connections = new Set<Connection>();
+
+  /** `rightsOf` returns what the claims allow in the store's space. Throws `UserMismatch`. */
+  constructor(config: Config, storage: OrderedStore, rightsOf = (claims: TokenClaims): TokenClaims => claims) {
+    const { token, user } = config;
+    this.#config = config;
+    this.#storage = storage;
+    this.#rightsOf = rightsOf;
+    this.#token = token;
+    this.#user = userOf(storage, user, token?.claims.user);
+    this.#claims = token?.claims ?? (config.fetchToken && savedIn(storage).claims);
+  }
+
+  get token(): Token | null {
+    return this.#token;
+  }
+
+  /** The rights of the current token. Until the function has returned one, those of the previous run. */
+  get claims(): TokenClaims | undefined {
+    return this.#claims && this.#rightsOf(this.#claims);
+  }
+
+  get status(): SignInStatus {
+    const claims = this.#token?.claims;
+    const rights = this.claims;
+    return {
+      isNeeded: this.#isNeeded,
+      reason: this.#reason,
+      user: this.#user ?? null,
+      tokenId: claims?.id ?? null,
+      expiresMs: claims?.expiresMs ?? null,
+      read: rights?.prefixes ?? [],
+      write: rights === undefined ? [] : writableOf(rights),
+    };
+  }
+
+  /** Resolves when the user is saved. The first call comes in a later turn, when the app can listen for its result. */
+  async start(node: Node, events: SignInEvents): Promise<void> {
+    this.#node = node;
+    this.#events = events;
+    this.#save();
+    await node.flush();
+    if (this.#token === null || this.#leftMs <= 0) this.#callIn(0);
+    else this.#plan();
+    globalThis.addEventListener?.('online', this.#onOnline);
+  }
+
+  stop(): void {
+    this.#state = 'stopped';
+    clearTimeout(this.#timer);
+    globalThis.removeEventListener?.('online', this.#onOnline);
+  }
+
+  /** Calls the function now, whatever the backoff. A call in progress is ignored, because it may predate the sign-in. */
+  renew(): void {
+    if (this.#state === 'stopped' || this.#config.fetchToken === undefined) return;
+    this.#callId++;
+    this.#callCount = this.#soonestMs = 0;
+    this.#state = 'waiting';
+    this.#callIn(0);
+    this.#report(false, this.#refusal);
+  }
+
+  readonly #onOnline = (): void => {
+    if (this.#reason === 'RenewalFailed') this.renew();
+  };
+
+  #save(): void {
+    const text = JSON.stringify({ user: this.#user, claims: this.#claims } satisfies Saved);
+    if (text !== JSON.stringify(savedIn(this.#storage))) this.#node.keep(KEY, new TextEncoder().encode(text));
+  }
+
+  #report(isNeeded: boolean, reason: string | null): void {
+    const isNews = isNeeded && !this.#isNeeded;
+    this.#isNeeded = isNeeded;
+    this.#reason = reason;
+    this.#events.changed(isNews && this.status, this.#token === this.#config.token ? null : this.#token);
+  }
+
+  // ---------------------------------------------------------------- calling the function
+
+  get #leftMs(): number {
+    return (this.#token?.claims.expiresMs ?? Number.POSITIVE_INFINITY) - now().wallMs;
+  }
+
+  /** Schedules the renewal. A token that looks expired on arrival is used until a member refuses it. */
+  #plan(): void {
+    const leftMs = this.#leftMs;
+    if (leftMs > 0) this.#callIn(leftMs - Math.min(leftMs / 4, EARLY_MS_MAX), true);
+  }
+
+  #callIn(delayMs: number, isPlanned = false): void {
+    const { fetchToken } = this.#config;
+    if (fetchToken === undefined || this.#state !== 'waiting') return;
+    clearTimeout(this.#timer);
+    const call = (): void => {
+      if (isPlanned && this.#leftMs > 0) this.#callCount = 0;
+      void this.#call(fetchToken);
+    };
+    this.#timer = idle(setTimeout(call, Math.min(Math.max(delayMs, this.#soonestMs - now().monoMs), TIMER_MS_MAX)));
+  }
+
+  async #call(fetchToken: TokenFunction): Promise<void> {
+    const id = ++this.#callId;
+    const pauseMs = Math.min(PAUSE_MS.min * 2 ** this.#callCount++, PAUSE_MS.max) * (1 - Math.random() / 2);
+    const end = (act: () => void): void => {
+      if (id !== this.#callId || this.#state === 'stopped') return;
+      clearTimeout(this.#timer);
+      this.#state = 'waiting';
+      this.#soonestMs = now().monoMs + pauseMs;
+      act();
+    };
+    this.#state = 'calling';
+    this.#timer = idle(setTimeout(() => end(() => this.#failed('Timeout')), CALL_MS_MAX));
+    try {
+      const text = await fetchToken();
+      if (text !== null && typeof text !== 'string') throw new TypeError('Expected a token or null.');
+      const token = text === null ? null : parseToken(text);
+      end(() => this.#take(token));
+    } catch (error) {
+      end(() => this.#failed(error));
+    }
+  }
+
+  #failed(error: unknown): void {
+    this.#callIn(0);
+    this.#config.logger.warn({ cause: error }, 'token renewal failed; retrying');
+    this.#report(false, 'RenewalFailed');
+  }
+
+  #take(token: Token | null): void {
+    const user = token?.claims.user ?? this.#user;
+    if (token === null || user !== (this.#user ?? user)) {
+      this.#state = 'paused';
+      return this.#report(true, token === null ? 'SignedOut' : 'UserMismatch');
+    }
+    if (token.text() === this.#token?.text()) {
+      if (this.#refusal !== null || this.#leftMs < EARLY_MS_MAX) this.#callIn(0);
+      else this.#plan();
+      return this.#report(this.#refusal !== null, this.#refusal);
+    }
+    const { claims } = token;
+    // This also closes the links, which keep the rights and the expiry of the token that opened them.
+    this.#node.change((replica, at) => replica.regrant(this.#rightsOf(claims), at));
+    this.#token = token;
+    this.#claims = claims;
+    this.#user = user;
+    this.#refusal = null;
+    this.#connections.clear();
+    this.#takenMs = now().monoMs;
+    this.#save();
+    this.#plan();
+    for (const dial of this.#waiting) dial();
+    this.#events.redial();
+    this.#report(false, null);
+  }
+
+  // ---------------------------------------------------------------- dialling
+
+  /** Returns a function that dials with the current token, or waits for the first one. Undefined if there will be none. */
+  dialling(dialWith: (token: Token) => DialOnce): DialOnce | undefined {
+    if (this.#token === null && this.#config.fetchToken === undefined) return undefined;
+    return (url, opened, failed) => {
+      let dial: Dial | undefined;
+      const begin = (): void => {
+        const token = this.#token;
+        if (token === null) return void this.#waiting.add(begin);
+        this.#waiting.delete(begin);
+        dial = dialWith(token)(
+          url,
+          (connection) => {
+            opened(connection);
+            this.#follow(connection, token);
+          },
+          (error) => {
+            failed(error);
+            this.#ended(token, (error as HearsayError).code);
+          },
+        );
+      };
+      begin();
+      return {
+        cancel: () => {
+          this.#waiting.delete(begin);
+          dial?.cancel();
+        },
+      };
+    };
+  }
+
+  #follow(connection: Connection, token: Token): void {
+    if (token !== this.#token) return connection.close('PrefixesChanged', 'This leaf has a new token.');
+    const { onClose } = connection;
+    this.#connections.add(connection);
+    connection.onClose = (code, reason) => {
+      this.#connections.delete(connection);
+      onClose(code, reason);
+      this.#ended(token, code);
+    };
+    // A revocation is final, although this member has not heard of it yet. Other refusals may be one member's mistake.
+    const refusal = this.#refusal;
+    if (refusal === null || refusal === 'TokenRevoked') return;
+    this.#refusal = null;
+    if (this.#reason === refusal) this.#report(false, null);
+  }
+
+  #ended(token: Token, code: string): void {
+    if (token !== this.#token || this.#refusal !== null || !REFUSALS.includes(code)) return;
+    if (code !== 'TokenRevoked' && this.#connections.size > 0) return;
+    this.#refusal = code;
+    if (this.#state === 'paused' || this.#state === 'stopped') return;
+    if (now().monoMs - this.#takenMs > 2 * PAUSE_MS.max) this.#callCount = 0;
+    this.#callIn(0);
+    this.#report(this.#config.fetchToken === undefined, code);
+  }
+}

@@ -1,0 +1,28 @@
+/**
+ * Records when each open connection arrived, from where, and with which token, for `GET /v1/leaves`. This is not part of
+ * the node's status, because any token may read the status and a web page loads its code.
+ *
+ * There is one entry per open connection, so the limit on connections also limits this table.
+ */
+import type { Grant } from '../../core/cluster/grants.ts';
+import type { Arrival } from '../../api/types/running-node.ts';
+import type { LinkId } from '../../core/protocol/terms.ts';
+import type { Connection } from '../../platform/transport/contract.ts';
+
+export class Arrivals {
+  readonly #byLink = new Map<LinkId, Arrival>();
+
+  /** Call after the node has set the connection's handlers. */
+  add(link: LinkId, connection: Connection, grant: Grant | null): void {
+    this.#byLink.set(link, { sinceMs: Date.now(), address: connection.remote, grant });
+    const { onClose } = connection;
+    connection.onClose = (code, reason) => {
+      this.#byLink.delete(link);
+      onClose(code, reason);
+    };
+  }
+
+  of(link: LinkId): Arrival | undefined {
+    return this.#byLink.get(link);
+  }
+}

@@ -1,0 +1,213 @@
+/**
+ * Decides which nodes this node *wants* a connection to. No other file changes `Target.isWanted`. This file determines
+ * which nodes are eligible, and neighbours.ts selects among them.
+ *
+ * The member list may contain thousands of nodes that never existed (member-list.ts). A member is therefore *doubtful*
+ * if it is known only from that list and has never been linked. In a cluster too large to connect every pair of
+ * members, a doubtful member is *given up* after `DOUBTFUL_ROUNDS` failed dial rounds: it is not eligible for a while.
+ * Others are tried in its place, with increasing delays. This eventually finds the few real members, without delaying
+ * the redial of a member that was connected before.
+ *
+ * Invariants: a node that the user asked to join is always wanted. A leaf wants only a few members and dials no others.
+ */
+import type { Timers } from '../../platform/system/timers.ts';
+import { type KnownNode, MemberList } from './member-list.ts';
+import { type Candidate, CHOSEN_COUNT, neighboursOf, neighboursOfLeaf } from './neighbours.ts';
+import { isDoubtful, type Target } from './target.ts';
+import type { Targets } from './targets.ts';
+
+/** The same number of failed dials that marks a member *down* (detector.ts). */
+const DOUBTFUL_ROUNDS = 3;
+/**
+ * The delay before replacing members that were given up. It doubles each time, until a new member appears or one
+ * answers.
+ */
+const REPLACE_MS = { first: 1_000, last: 60_000 } as const;
+
+export interface ChoiceParts {
+  readonly self: () => string;
+  readonly role: 'member' | 'leaf';
+  readonly targets: Targets;
+  readonly timers: Timers;
+  readonly random: () => number;
+  readonly isLinked: (target: Target) => boolean;
+  /** Whether the rate limit allows dialling one more new member now. */
+  readonly mayTry: () => boolean;
+  /** Called when a target's `isWanted` or addresses change. */
+  readonly changed: (target: Target) => void;
+  /** Stops dialling the target for now. */
+  readonly rest: (target: Target) => void;
+}
+
+export class Choice {
+  readonly #parts: ChoiceParts;
+  readonly #targets: Targets;
+  readonly #list = new MemberList();
+  #replaceMs: number = REPLACE_MS.first;
+  #replaceTimer: unknown = null;
+  #isStopped = false;
+
+  constructor(parts: ChoiceParts) {
+    this.#parts = parts;
+    this.#targets = parts.targets;
+  }
+
+  /** Recomputes which connections are wanted. */
+  choose(): void {
+    const known = [...this.#targets.nodes()];
+    const hopeful = known.filter(({ node }) => !this.#isGivenUp(node as string));
+    const chosen = this.#neighbours(hopeful);
+    for (const target of known) {
+      const isWanted = target.book.has('join') || chosen.has(target.node as string);
+      if (target.isWanted === isWanted) continue;
+      target.isWanted = isWanted;
+      this.#parts.changed(target);
+    }
+  }
+
+  #neighbours(hopeful: readonly Target[]): ReadonlySet<string> {
+    const { role, self } = this.#parts;
+    if (role === 'leaf') return neighboursOfLeaf(hopeful.map((target) => this.#candidateOf(target)));
+    // The list may hold thousands of bogus nodes, and a selection among all of them would miss the few real ones.
+    const isTrusted = (target: Target): boolean => !this.#list.isDoubted || !isDoubtful(target);
+    const chosen = neighboursOf(
+      self(),
+      hopeful.filter(isTrusted).map((target) => this.#candidateOf(target)),
+    );
+    const tried = hopeful.filter((target) => target.isWanted && !isTrusted(target)).map(({ node }) => node as string);
+    return new Set([...chosen, ...tried]);
+  }
+
+  #candidateOf(target: Target): Candidate {
+    const { node, rank, isMet, redial } = target;
+    return { node: node as string, rank, isLinked: this.#parts.isLinked(target), isMet, failures: redial.failures };
+  }
+
+  // ---------------------------------------------------------------- the member list
+
+  /** See `Mesh.setMembers`. */
+  setMembers(members: readonly KnownNode[]): void {
+    const { news, others } = this.#list.set(members);
+    for (const target of [...this.#targets.nodes()]) {
+      const isNamed = this.#list.get(target.node as string) !== undefined;
+      if (target.book.has('member') && !isNamed) this.#targets.withdraw(target, 'member');
+    }
+    if (news.length > 0) this.#replaceMs = REPLACE_MS.first;
+    // New members go first. They are more likely to exist than those that found no slot earlier.
+    const changed = [...this.#name(news, 1), ...this.#name(others, Number.POSITIVE_INFINITY)];
+    this.choose();
+    if (this.#list.isDoubted) this.#tryMore(this.#targetsOf(news));
+    for (const { node } of changed) {
+      const target = this.#targets.of(node);
+      if (target !== undefined) this.#parts.changed(target);
+    }
+  }
+
+  /** Yields the targets of new members, under the same rate limit as announcements. */
+  *#targetsOf(news: readonly KnownNode[]): Generator<Target> {
+    for (const { node } of news) {
+      const target = this.#targets.of(node);
+      if (target === undefined) continue;
+      if (!this.#parts.mayTry()) return;
+      yield target;
+    }
+  }
+
+  /**
+   * Creates or updates targets, and returns the members that have one. If the table is full, evicts doubtful targets
+   * that have failed at least `failuresMin` times.
+   */
+  #name(members: readonly KnownNode[], failuresMin: number): KnownNode[] {
+    let isFull = false;
+    return members.filter(({ node, addresses }) => {
+      if (this.#targets.of(node) === undefined) {
+        if (this.#isGivenUp(node)) return false;
+        isFull ||= this.#targets.isFull && !this.#targets.makeRoom(failuresMin);
+        if (isFull) {
+          this.#targets.refusedCount++;
+          return false;
+        }
+      }
+      return this.#targets.name(node, 'member', addresses) !== undefined;
+    });
+  }
+
+  /** Returns the target of a node that has connected. Creates it if the node is a member that had no slot. */
+  met(node: string): Target | undefined {
+    const member = this.#list.get(node);
+    this.#list.forgive(node);
+    if (member !== undefined) this.#name([member], 0);
+    return this.#targets.of(node);
+  }
+
+  /** Called on the first link with the node, which proves that it exists. */
+  trust(target: Target): void {
+    target.isMet = true;
+    this.#list.forgive(target.node as string);
+    this.#replaceMs = REPLACE_MS.first;
+    this.choose();
+  }
+
+  // ---------------------------------------------------------------- giving up
+
+  #isGivenUp(node: string): boolean {
+    return this.#list.isGivenUp(node, this.#parts.timers.now());
+  }
+
+  /** Called when another dial round has failed at every address of the target. */
+  failed(target: Target): void {
+    const isHopeless = isDoubtful(target) && target.redial.failures >= DOUBTFUL_ROUNDS && this.#targets.has(target);
+    if (!isHopeless || !this.#list.giveUp(target.node as string, this.#parts.timers.now())) return;
+    target.isWanted = false;
+    this.#parts.rest(target);
+    if (this.#list.size > this.#targets.nodeCount) this.#targets.withdraw(target, 'member');
+    this.#replaceSoon();
+  }
+
+  #replaceSoon(): void {
+    if (this.#replaceTimer !== null || this.#isStopped) return;
+    const { timers, random } = this.#parts;
+    const delayMs = this.#replaceMs * (0.5 + random() / 2);
+    this.#replaceMs = Math.min(REPLACE_MS.last, 2 * this.#replaceMs);
+    this.#replaceTimer = timers.setTimeout(() => this.#replace(), delayMs);
+  }
+
+  /** Tries other members in place of those that were given up. */
+  #replace(): void {
+    this.#replaceTimer = null;
+    while (!this.#targets.isFull) {
+      const member = this.#list.next();
+      if (member === undefined) break;
+      if (this.#targets.of(member.node) === undefined) this.#name([member], Number.POSITIVE_INFINITY);
+    }
+    this.choose();
+    this.#tryMore(this.#targets.nodes());
+    if (this.#list.isDoubted) this.#replaceSoon();
+  }
+
+  /** Marks more targets as wanted, up to `CHOSEN_COUNT` in total. */
+  #tryMore(targets: Iterable<Target>): void {
+    if (this.#parts.role === 'leaf') return;
+    let count = 0;
+    for (const { isWanted } of this.#targets.nodes()) if (isWanted) count++;
+    for (const target of targets) {
+      if (count >= CHOSEN_COUNT) return;
+      if (target.isWanted || this.#isGivenUp(target.node as string)) continue;
+      count++;
+      target.isWanted = true;
+      this.#parts.changed(target);
+    }
+  }
+
+  /** Makes all members eligible again. Call it after the machine wakes up or changes network. */
+  forgiveAll(): void {
+    this.#list.forgiveAll();
+    this.#replaceMs = REPLACE_MS.first;
+    this.choose();
+  }
+
+  stop(): void {
+    this.#isStopped = true;
+    this.#parts.timers.clearTimeout(this.#replaceTimer);
+  }
+}

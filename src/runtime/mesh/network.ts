@@ -1,0 +1,59 @@
+/** The interface that keeps a store connected. peers.ts implements it for Node, and the browser build for web pages. */
+import type { HearsayError } from '../../../crdts/error.ts';
+import type { Sighting } from '../../platform/discovery/contract.ts';
+import type { DialOnce } from '../../platform/transport/contract.ts';
+import type { MeshStatus } from './mesh.ts';
+import type { DiscoveryStatus } from '../../platform/discovery/contract.ts';
+import type { Node } from '../node/node.ts';
+import type { Config } from '../options/options.ts';
+import type { SignIn } from '../leaves/sign-in.ts';
+
+export interface PeersStatus extends MeshStatus {
+  /** Failed authentication handshakes, by reason. Null without a cluster key. */
+  readonly refusedProofs: Readonly<Record<string, number>> | null;
+  /** Null if LAN discovery is off. */
+  readonly discovery: DiscoveryStatus | null;
+  /** The number of hyperswarm connections. Null if hyperswarm is off. */
+  readonly swarmConnections: number | null;
+}
+
+export interface NetworkOptions {
+  readonly config: Config;
+  readonly node: Node;
+  /** Undefined without the options `token` and `user`. */
+  readonly signIn?: SignIn | undefined;
+  /** Called when a node of another cluster is seen on the LAN. */
+  readonly stranger: (sighting: Sighting) => void;
+  /** Reports a change of `Platform.status`. With `error`, the store will never sync again. */
+  readonly changed: (error?: HearsayError) => void;
+  /** Wraps the function that opens authenticated connections. */
+  readonly wrapDial?: ((dial: DialOnce) => DialOnce) | undefined;
+}
+
+export interface Listening {
+  readonly host: string;
+  readonly port: number;
+  readonly isTls: boolean;
+}
+
+export interface Network {
+  /** Starts dialling the members and the `join` URLs. Throws `InvalidUrl`, `TooManyPeers`. */
+  start(): void;
+  /** Stays connected to whichever node answers at `url`. Throws `InvalidUrl`, `TooManyPeers`. */
+  join(url: string): void;
+  /** Dials every missing node without waiting for its backoff. */
+  redial(): void;
+  /** Call when the membership table changes. */
+  membersChanged(): void;
+  /** Call when a peer's liveness state changes. */
+  suspected(peer: string, isSuspected: boolean): void;
+  /**
+   * Call once the node is listening. Advertises its addresses to members and on the LAN. Throws `DependencyMissing`.
+   */
+  listening(listening: Listening): Promise<void>;
+  /** Also finds peers through hyperswarm. Throws `DependencyMissing`. */
+  joinSwarm(): Promise<void>;
+  status(): PeersStatus;
+  /** Stops dialling and withdraws announcements. Existing links stay open. Idempotent. */
+  stop(): Promise<void>;
+}

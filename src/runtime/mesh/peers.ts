@@ -1,0 +1,290 @@
+/**
+ * Networking for a node on Node.js. It combines the mesh (mesh.ts: which nodes to dial, and when), the seal
+ * (authentication and encryption), discovery (nodes on the LAN) and hyperswarm (nodes behind a NAT).
+ *
+ *     join URLs, the member list, announcements ──▶ mesh ──dial──▶ (seal) ──▶ node.connect
+ *     the port, hyperswarm ──────────────────────────────accept──▶ (seal) ──▶ node.connect
+ *     node id from the hello ──▶ mesh;   failed dials ──▶ failure detector;   suspects ──▶ mesh
+ *
+ * With a cluster key, every connection is encrypted. Without one, connections are unencrypted and the node listens only
+ * on loopback (config.ts).
+ */
+import { isRevoked } from '../../core/cluster/revocations.ts';
+import { unhex } from '../../core/protocol/terms.ts';
+import { networkInterfaces } from 'node:os';
+import type { Config } from '../options/options.ts';
+import { ownUrls } from '../../platform/discovery/addresses.ts';
+import type { Discovery, Sighting } from '../../platform/discovery/contract.ts';
+import { type Machine, watchMachine } from '../../platform/discovery/machine.ts';
+import { Seeker } from '../../platform/discovery/seeker.ts';
+import type { Connection, DialOnce } from '../../platform/transport/contract.ts';
+import type { joinSwarm } from '../../platform/transport/hyperswarm.ts';
+import { REDIAL_CAP_MS } from '../../platform/transport/redial.ts';
+import { SealListener, type SealSelf, sealAsDialer, sealedDial, unsealed } from '../../platform/transport/seal.ts';
+import type { dialWebSocket } from '../../platform/transport/ws.ts';
+import type { Lanes } from './lanes.ts';
+import { Arrivals } from './arrivals.ts';
+import { LATE_DIAL_MS } from './dialler.ts';
+import type { Logger } from '../node/logger.ts';
+import { Mesh, type MeshLink } from './mesh.ts';
+import type { Listening, Network, NetworkOptions, PeersStatus } from './network.ts';
+import type { Node } from '../node/node.ts';
+import { provenOf } from '../leaves/proven.ts';
+import { isCurrent } from '../../core/cluster/membership.ts';
+
+/** The time allowed to establish one connection. */
+const DIAL_TIMEOUT_MS = { lan: 3_000, wan: 10_000 } as const;
+
+/** The dialler ends a dial before this limit does. */
+const SOCKET_OPTIONS = { handshakeTimeoutMs: DIAL_TIMEOUT_MS.wan + LATE_DIAL_MS };
+
+/** What else runs on a member's links. */
+export interface LinkUsers {
+  readonly lanes: readonly Lanes[];
+  readonly spaces?: Pick<Network, 'membersChanged' | 'suspected' | 'stop'> | undefined;
+}
+
+export class Peers implements Network {
+  readonly arrivals = new Arrivals();
+  readonly #config: Config;
+  readonly #node: Node;
+  readonly #logger: Logger;
+  readonly #mesh: Mesh;
+  readonly #listener: SealListener | null;
+  readonly #options: NetworkOptions;
+  readonly #users: LinkUsers;
+  #listening: Listening | null = null;
+  #discovery: Discovery | null = null;
+  #swarm: Awaited<ReturnType<typeof joinSwarm>> | null = null;
+  #machine: Machine | null = null;
+  #seeker: Seeker | null = null;
+  #isStopped = false;
+
+  constructor(options: NetworkOptions, dialSocket: typeof dialWebSocket, users: LinkUsers) {
+    const { config, node } = options;
+    const { key, role, isWan, logger } = config;
+    this.#options = options;
+    this.#users = users;
+    this.#config = config;
+    this.#node = node;
+    this.#logger = logger;
+    const pace = isWan ? 'wan' : 'lan';
+    const dial = this.#sealed((url, opened, failed) => dialSocket(url, opened, failed, SOCKET_OPTIONS));
+    this.#mesh = new Mesh({
+      self: () => node.id,
+      role,
+      dial: options.wrapDial?.(dial) ?? dial,
+      accept: (connection, link) => this.#connect(connection, true, link),
+      dialFailed: (peer) => node.dialFailed(peer),
+      attemptFailed: (attempt) => {
+        node.meter.failedDials++;
+        logger.debug(attempt, 'peer unreachable');
+      },
+      refused: (refusal) => logger.warn({ ...refusal }, 'peer refuses this node; operator action needed'),
+      redialCapMs: REDIAL_CAP_MS[pace],
+      dialTimeoutMs: DIAL_TIMEOUT_MS[pace],
+      lateDialMs: LATE_DIAL_MS,
+    });
+    const { engine } = node.subject();
+    this.#listener =
+      key === null
+        ? null
+        : new SealListener({
+            key,
+            self: () => this.#self(),
+            isRevoked: (_, token) => isRevoked(engine, token),
+            nowMs: Date.now,
+            opened: (connection) => this.#accepted(connection),
+            refused: (error) => logger.warn({ code: error.code, ...error.facts }, error.message),
+          });
+  }
+
+  start(): void {
+    for (const url of this.#config.join) this.#mesh.join(url);
+    this.membersChanged();
+    this.#machine = watchMachine({ changed: () => this.#addressesChanged() });
+  }
+
+  #self(): SealSelf {
+    return { node: unhex(this.#node.id), cluster: unhex(this.#node.cluster ?? '') };
+  }
+
+  #sealed(dialSocket: DialOnce): DialOnce {
+    const { key } = this.#config;
+    const self = (): SealSelf => this.#self();
+    if (key !== null) return sealedDial(dialSocket, { credentials: { kind: 'member', key }, self });
+    return (
+      this.#options.signIn?.dialling((token) =>
+        sealedDial(dialSocket, { credentials: { kind: 'leaf', token }, self }),
+      ) ?? ((url, opened, failed) => dialSocket(url, (connection) => opened(unsealed(connection)), failed))
+    );
+  }
+
+  // ---------------------------------------------------------------- connections
+
+  /** Handles an incoming connection. */
+  accept(connection: Connection): void {
+    if (this.#listener === null) this.#accepted(unsealed(connection));
+    else this.#listener.accept(connection);
+  }
+
+  #accepted(connection: Connection): void {
+    this.#connect(connection, false, null);
+  }
+
+  /** `link` is the mesh's link if the mesh dialled this connection. */
+  #connect(connection: Connection, isDialer: boolean, link: MeshLink | null): void {
+    let meshLink = link;
+    const proven = provenOf(connection);
+    const id = this.#node.connect(connection, {
+      isDialer,
+      proven,
+      expected: link?.expected,
+      identified: (node, greeting) => {
+        meshLink?.identified(node);
+        for (const lanes of this.#users.lanes) lanes.identified(greeting.link, greeting);
+      },
+    });
+    if (id !== undefined && proven?.role !== 'leaf') for (const lanes of this.#users.lanes) lanes.add(id, connection);
+    if (id !== undefined) this.arrivals.add(id, connection, proven?.grant ?? null);
+    meshLink ??= this.#mesh.accepted(connection);
+  }
+
+  // ---------------------------------------------------------------- notifications
+
+  join(url: string): void {
+    this.#mesh.join(url);
+  }
+
+  redial(): void {
+    this.#mesh.kickAll();
+  }
+
+  membersChanged(): void {
+    for (const lanes of this.#users.lanes) lanes.membersChanged();
+    this.#users.spaces?.membersChanged();
+    // Every member would refuse a removed node, and it can get a new id only by restarting.
+    if (this.#node.isRemoved) return this.#mesh.stop();
+    const others = this.#node.members().filter((member) => member.node !== this.#node.id && isCurrent(member));
+    this.#mesh.setMembers(others);
+  }
+
+  suspected(peer: string, isSuspected: boolean): void {
+    this.#mesh.setSuspected(peer, isSuspected);
+    this.#users.spaces?.suspected(peer, isSuspected);
+  }
+
+  async listening(listening: Listening): Promise<void> {
+    this.#listening = listening;
+    if (this.#config.discovery !== null) await this.#discover();
+    this.#announce();
+  }
+
+  async #discover(): Promise<void> {
+    const { key, discovery } = this.#config;
+    if (key === null) return;
+    // Load on demand: apps that embed a leaf do not need multicast.
+    const { openMdns } = await import('../../platform/discovery/mdns.ts');
+    this.#discovery = openMdns({
+      port: discovery?.port,
+      tag: tagOf(key.discoveryTag),
+      events: {
+        seen: (sighting, isOurs) => this.#seen(sighting, isOurs),
+        gone: (node) => this.#mesh.unsighted(node),
+        changed: () => this.#machine?.look(),
+        warned: (error) => {
+          if (error === null) this.#logger.info({}, 'LAN discovery recovered');
+          else this.#logger.warn({ code: error.code }, error.message);
+        },
+      },
+    });
+    this.#seek();
+  }
+
+  #seen(sighting: Sighting, isOurs: boolean): void {
+    if (!isOurs) return this.#options.stranger(sighting);
+    const { node, urls } = sighting;
+    const isRemoved = this.#node.members().some((member) => member.node === node && member.status === 'removed');
+    if (!isRemoved && node !== this.#node.id) this.#mesh.sighted({ node, addresses: urls });
+  }
+
+  /** The machine has woken up or its addresses have changed, so look for all missing nodes now. */
+  #addressesChanged(): void {
+    this.#announce();
+    this.#mesh.kickAll();
+    this.#seeker?.again();
+  }
+
+  /** Starts the periodic search when the first discovery method is enabled. */
+  #seek(): void {
+    if (this.#isStopped) return;
+    this.#seeker ??= new Seeker({
+      look: () => {
+        this.#discovery?.look();
+        this.#swarm?.refresh();
+      },
+      missingCount: () => this.#mesh.missingCount,
+    });
+  }
+
+  /** Advertises this node's addresses to the mesh, the members and the LAN. */
+  #announce(): void {
+    const { role, addresses, key, name } = this.#config;
+    const listening = this.#listening;
+    if (listening === null || this.#isStopped) return;
+    const { host, port, isTls } = listening;
+    const urls = addresses ?? ownUrls(host, port, isTls, networkInterfaces());
+    this.#mesh.setOwnAddresses(urls);
+    if (role === 'member') this.#node.announce(urls);
+    if (key !== null) {
+      const tag = tagOf(key.discoveryTag);
+      this.#discovery?.announce({ port, isTls, tag, node: this.#node.id, name, version: 1 });
+    }
+  }
+
+  async joinSwarm(): Promise<void> {
+    const { swarm, key } = this.#config;
+    if (swarm === null || key === null) return;
+    const { joinSwarm: join } = await import('../../platform/transport/hyperswarm.ts');
+    this.#swarm = await join({
+      secret: key.sealPsk,
+      ...(swarm.bootstrap !== undefined && { bootstrap: swarm.bootstrap }),
+      accept: (connection, isDialer) => (isDialer ? this.#proveTo(connection) : this.accept(connection)),
+    });
+    this.#seek();
+  }
+
+  #proveTo(connection: Connection): void {
+    const { key } = this.#config;
+    if (key === null) return;
+    sealAsDialer(
+      connection,
+      { credentials: { kind: 'member', key }, self: () => this.#self() },
+      (sealed) => this.#connect(sealed, true, null),
+      (error) => this.#logger.debug({ code: error.code }, error.message),
+    );
+  }
+
+  // ---------------------------------------------------------------- status and shutdown
+
+  status(): PeersStatus {
+    return {
+      ...this.#mesh.status(),
+      refusedProofs: this.#listener === null ? null : Object.fromEntries(this.#listener.refusedCounts),
+      discovery: this.#discovery?.status ?? null,
+      swarmConnections: this.#swarm?.connectionCount ?? null,
+    };
+  }
+
+  async stop(): Promise<void> {
+    if (this.#isStopped) return;
+    this.#isStopped = true;
+    this.#machine?.stop();
+    this.#seeker?.stop();
+    this.#mesh.stop();
+    this.#listener?.close();
+    await Promise.all([this.#users.spaces?.stop(), this.#discovery?.stop(), this.#swarm?.close()]);
+  }
+}
+
+const tagOf = (tag: Uint8Array): string => Buffer.from(tag).toString('hex');

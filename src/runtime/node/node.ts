@@ -1,0 +1,751 @@
+/**
+ * The node runs a replica against a real disk, real connections and real time. (The simulator is the replica's other
+ * driver.)
+ *
+ *     write ─▶ replica.write ─┐
+ *     message ─▶ .receive ────┼─▶ dirty ─▶ group commit (group-commit.ts) ─▶ durable ─▶ send messages, resolve writes
+ *     time ─▶ .tick ──────────┘
+ *
+ * If a commit fails, the node fails permanently, because its memory is ahead of the disk. Pending writes fail, all
+ * links close, new writes are refused, and reads return what is on disk. No peer has seen the lost writes, because only
+ * durable data is sent. Reopening the store resumes from the state on disk.
+ *
+ * Invariants: the replica's effects run in order. The state only moves forward: open, closing, failed, closed.
+ */
+import type { Effect, LinkId, Now, PeerState, PresenceWord } from '../../core/protocol/terms.ts';
+import type { Dot } from '../../../crdts/dot.ts';
+import type { Edit } from '../../../crdts/engine.ts';
+import { HearsayError, hasCode } from '../../../crdts/error.ts';
+import type { ErrorCode } from '../../../crdts/error-code.ts';
+import type { Path } from '../../../crdts/path.ts';
+import type { Clock } from '../../../crdts/clock.ts';
+import { Write } from './write.ts';
+import { GOODBYE_MS, PENDING_BYTES_MAX } from './limits.ts';
+import { type Commit, DURABLE, GroupCommit } from './group-commit.ts';
+import { Meter } from '../../platform/telemetry/meter.ts';
+import { BatchSpan } from '../../platform/telemetry/batch-span.ts';
+import type { Spans } from '../../platform/telemetry/spans.ts';
+import type { Storage } from '../../platform/storage/contract.ts';
+import type { Connection } from '../../platform/transport/contract.ts';
+import { idle, soon, type Timer } from '../../platform/system/timers.ts';
+import type { Logger } from './logger.ts';
+import { unreachable } from '../../core/protocol/unreachable.ts';
+import type { Subject } from '../../core/inspect/subject.ts';
+import type { Proven } from '../../core/cluster/grants.ts';
+import type { MemberEntry } from '../../core/cluster/membership.ts';
+import type { ListedToken } from '../../core/cluster/tokens.ts';
+import { type PendingWrites, pendingWritesOf } from './pending-writes.ts';
+import { Quorum } from './quorum.ts';
+import { RemovalWaiters, type Removing } from './removing.ts';
+import { UnsentWrites } from '../leaves/unsent-writes.ts';
+import { type WaitOptions, Waiters } from './waiters.ts';
+import type { Expected } from '../../core/replica/meeting.ts';
+import type { ReplicaCore, ReplicaMeasures, ReplicaStatus } from '../../core/replica/contract.ts';
+
+export interface NodeEvents {
+  /**
+   * A batch has closed. `changed` lists its paths, or is null if there were too many. The clock contains this batch and
+   * nothing later.
+   */
+  readonly batchClosed: (changed: readonly Path[] | null) => void;
+  /** Something was sent, received or made durable. Called at most once per turn of the event loop. */
+  readonly moved: () => void;
+  /** The membership table has changed. */
+  readonly members?: (() => void) | undefined;
+  /** A member's liveness state has changed. */
+  readonly livenessState?: ((node: string, state: PeerState) => void) | undefined;
+  /** A presence update has arrived from a peer. */
+  readonly presence?: ((word: PresenceWord) => void) | undefined;
+  /**
+   * The storage or the replica has failed. Called once. `lostCount` is the number of pending writes that were not
+   * awaited.
+   */
+  readonly failed: (error: HearsayError, lostCount: number) => void;
+}
+
+export interface NodeOptions {
+  readonly storage: Storage;
+  readonly replica: ReplicaCore;
+  readonly logger: Logger;
+  readonly events: NodeEvents;
+  /** Absent if tracing is off. */
+  readonly spans?: Spans | null | undefined;
+}
+
+type Identified = Extract<Effect, { type: 'identified' }>;
+
+export interface ConnectOptions {
+  readonly isDialer: boolean;
+  /** The peer's authenticated identity, if any. The hello must match it. */
+  readonly proven?: Proven | undefined;
+  /** The nodes known to have the dialled address. If absent, any node may answer. */
+  readonly expected?: Expected | undefined;
+  /** Receives the peer's node id once its hello is accepted. */
+  readonly identified?: ((node: string, effect: Identified) => void) | undefined;
+}
+
+export type NodeState = 'open' | 'failed' | 'closing' | 'closed';
+
+export const now = (): Now => ({ monoMs: performance.now(), wallMs: Date.now() });
+
+/** The longest delay that timers support. A longer one fires immediately. */
+const TIMER_MS_MAX = 2 ** 31 - 1;
+
+export class Node {
+  /** The node's counters and histograms. */
+  readonly meter = new Meter();
+  /** Null if tracing is off. */
+  readonly spans: Spans | null;
+  /** Requests that wait for other members. */
+  readonly quorum: Quorum;
+  /** Called before each write. It refuses the write by throwing. */
+  guard: (() => void) | undefined;
+  readonly #storage: Storage;
+  readonly #replica: ReplicaCore;
+  readonly #logger: Logger;
+  readonly #events: NodeEvents;
+  #isLastTurn = false;
+  #state: NodeState = 'open';
+  #failure: HearsayError | undefined;
+  #closing: Promise<void> | undefined;
+  /** The final status, saved before the storage closes. */
+  #lastStatus: ReplicaStatus | undefined;
+
+  readonly #commits: GroupCommit;
+  readonly #pendingWrites: PendingWrites;
+  readonly #removals = new RemovalWaiters();
+  /** Null if this node is a member. */
+  readonly #unsent: UnsentWrites | null;
+  readonly #leaving = new Waiters<'leave'>();
+
+  readonly #links = new Map<LinkId, Connection>();
+  readonly #identified = new Map<LinkId, ConnectOptions['identified']>();
+  /** All open connections, including closing ones that have been removed from `#links`. */
+  readonly #connections = new Set<Connection>();
+  #linkCount = 0;
+  #isReceiving = true;
+  #partedMs: number | undefined;
+  /** When the current message arrived. Recorded only if tracing is on. */
+  #arrivedMs = 0;
+
+  #timer: Timer | undefined;
+  #timerMs = Number.POSITIVE_INFINITY;
+  #isMoved = false;
+
+  constructor({ storage, replica, logger, events, spans }: NodeOptions) {
+    this.spans = spans ?? null;
+    this.#storage = storage;
+    this.#pendingWrites = pendingWritesOf(storage);
+    this.#replica = replica;
+    this.#logger = logger;
+    this.#events = events;
+    const { identity } = this.subject();
+    this.#unsent =
+      identity.self.role === 'leaf' ? new UnsentWrites(replica.engine, (actor) => identity.isOwn(actor)) : null;
+    this.#commits = new GroupCommit({
+      storage,
+      replica,
+      meter: this.meter,
+      now,
+      run: (action) => this.#run(action),
+      committing: () => this.#unsent?.save(storage),
+      batchClosed: (changed) => events.batchClosed(changed),
+      failed: (cause) => this.#fail(cause),
+    });
+    this.quorum = new Quorum({
+      replica,
+      meter: this.meter,
+      spans: this.spans,
+      logger,
+      now,
+      checkOpen: () => this.#checkOpen(),
+      asked: () => this.#run(() => {}),
+    });
+    void storage.damage?.then((failure) => this.#fail(failure));
+    this.#carryOn();
+  }
+
+  get state(): NodeState {
+    return this.#state;
+  }
+
+  get failure(): HearsayError | undefined {
+    return this.#failure;
+  }
+
+  /**
+   * The wall-clock time at which the last connection ended. Undefined while connected and before the first connection.
+   */
+  get partedMs(): number | undefined {
+    return this.#links.size === 0 ? this.#partedMs : undefined;
+  }
+
+  /** Whether clocks have been compared with a connected member. */
+  get hasMember(): boolean {
+    return this.#replica.hasMember;
+  }
+
+  get linkCount(): number {
+    return this.#links.size;
+  }
+
+  /** False as soon as either side has closed the link. */
+  hasLink(link: LinkId): boolean {
+    return this.#links.has(link);
+  }
+
+  // ---------------------------------------------------------------- writing
+
+  /**
+   * Applies the edits in one batch. Throws `Overloaded`, `StorageClosed`, or the node's failure, and then writes
+   * nothing. Pass `write` to settle an existing `Write`. `user` is the HTTP client whose share the write uses.
+   */
+  write(edits: readonly Edit[], write = new Write(this.quorum.replicate), follower?: BatchSpan, user?: string): Write {
+    this.#admitWrite(user);
+    const begin = now();
+    const bytesBefore = user === undefined ? 0 : this.#storage.pendingBytes;
+    const dots = this.#apply(edits, begin, follower?.span.context);
+    if (user !== undefined) this.#pendingWrites.add(user, this.#storage.pendingBytes - bytesBefore, this.#commits.open);
+    this.meter.writes++;
+    this.#unsent?.written(dots);
+    if (follower !== undefined) this.#commits.open.follow(follower);
+    this.#commits.schedule();
+    write.settle(this.#commits.open, dots);
+    this.#commits.wrote(begin.monoMs);
+    return write;
+  }
+
+  /**
+   * Removes everything under a prefix in slices, yielding between them. Readers that consult `removals.notes` see the
+   * removal immediately. After a crash or close, it resumes at the next start. Throws the same errors as `write`.
+   */
+  removeUnder(prefix: Path, user?: string): Removing {
+    this.#admitWrite(user);
+    const removal = this.#replica.removeUnder(prefix, now(), user);
+    this.meter.writes++;
+    const removing = this.#removals.begun(removal, this.quorum.replicate);
+    // Commit the removal's note like any other write.
+    this.#commits.begin();
+    this.#commits.schedule();
+    this.#run(() => {});
+    return removing;
+  }
+
+  /** Returns a `Write` for a retried operation id. The earlier `dots` are durable once the open commit is. */
+  repeated(dots: readonly Dot[], write = new Write(this.quorum.replicate), follower?: BatchSpan, user?: string): Write {
+    this.#admitWrite(user);
+    this.#commits.begin();
+    if (follower !== undefined) this.#commits.open.follow(follower);
+    this.#commits.schedule();
+    return write.settle(this.#commits.open, dots);
+  }
+
+  /** Exempts this final turn's writes from the `Overloaded` limit. */
+  takeLast(): void {
+    this.#isLastTurn = true;
+  }
+
+  #admitWrite(user: string | undefined): void {
+    try {
+      this.#admit(user);
+      this.guard?.();
+    } catch (error) {
+      this.#refused(error);
+      throw error;
+    }
+  }
+
+  #refused(error: unknown): void {
+    this.meter.refusedWrites.add(error instanceof HearsayError ? error.code : 'Internal');
+  }
+
+  #checkOpen(): void {
+    if (this.#failure !== undefined) throw this.#failure;
+    if (this.#state !== 'open') throw closedError();
+  }
+
+  #admit(user?: string): void {
+    this.#checkOpen();
+    if (this.#leaving.size > 0)
+      throw new HearsayError('Leaving', 'This node is leaving its cluster. Write to another node.');
+    const { pendingBytes } = this.#storage;
+    if (this.#pendingWrites.admits(pendingBytes, user) || this.#isLastTurn) return;
+    throw new HearsayError(
+      'Overloaded',
+      `${pendingBytes} bytes of writes are not durable yet. Await some before writing more.`,
+      { pendingBytes, limit: PENDING_BYTES_MAX },
+    );
+  }
+
+  #apply(edits: readonly Edit[], at: Now, trace: Uint8Array | undefined): Dot[] {
+    this.#commits.begin();
+    try {
+      return this.#replica.write(edits, at, trace);
+    } catch (error) {
+      const isStorageError = hasCode(error, STORAGE_ERRORS);
+      // A single edit is validated before anything is written.
+      const isWhole = edits.length === 1 ? error instanceof HearsayError : hasCode(error, EARLY_REFUSALS);
+      // Otherwise the batch is partly applied and must never be committed.
+      if (isStorageError || !isWhole) this.#fail(error);
+      this.#refused(error);
+      throw error;
+    }
+  }
+
+  /** Resolves when all earlier writes are durable. Rejects with the same errors as an awaited write. */
+  async flush(): Promise<void> {
+    if (this.#failure !== undefined) throw this.#failure;
+    return this.#commits.flush();
+  }
+
+  /**
+   * Calls back as soon as no batch is open, with the commit that makes all readable data durable. Never calls back once
+   * the node has failed or closed.
+   */
+  atBatchClose(callback: (commit: Commit) => void): void {
+    if (this.#state !== 'failed' && this.#state !== 'closed') this.#commits.atBatchClose(callback);
+  }
+
+  // ---------------------------------------------------------------- local and remote state
+
+  /** Ids of the current members. */
+  memberIds(): ReadonlySet<string> {
+    return this.#replica.memberIds();
+  }
+
+  /** See `ReplicaCore.markSync`. */
+  markSync(): ReturnType<ReplicaCore['markSync']> {
+    return this.#replica.markSync();
+  }
+
+  /** Resolves with the events that this node has seen, once they are durable. See `ReplicaCore.seenHere`. */
+  seenHere(): Promise<Clock> {
+    return this.batchClosed(() => this.#replica.seenHere());
+  }
+
+  /**
+   * Runs `read` when no batch is open. Resolves once the data it read is durable, so that callers never see data that
+   * could be lost. Rejects if `read` throws or the node closes or fails.
+   */
+  batchClosed<Value>(read: () => Value): Promise<Value> {
+    if (this.#failure !== undefined) return Promise.reject(this.#failure);
+    if (this.#state === 'closed') return Promise.reject(closedError());
+    return this.#commits.read(read);
+  }
+
+  /** On a leaf: the number of the user's writes that no member is known to have. */
+  unsentCount(): number {
+    this.#updateUnsent();
+    return (this.#unsent?.count ?? 0) + this.#replica.removals.notes.size;
+  }
+
+  /** On a leaf: whether this member lacks one of the user's writes, including those that the token does not allow it to send. */
+  isLacking(member: string): boolean {
+    if (this.#state !== 'open') return false;
+    const behind = this.subject().told?.clockOf(member)?.behind;
+    return behind === undefined || this.#unsent?.writtenAmong(behind).isEmpty === false;
+  }
+
+  #updateUnsent(): void {
+    const unsent = this.#unsent;
+    if (unsent === null || this.#state === 'failed' || this.#state === 'closed') return;
+    // The writes of a large removal are counted when it ends.
+    if (!this.#replica.removals.isIdle) return;
+    const { members, told } = this.subject();
+    // The clock of a member also has the writes that it has refused.
+    const lacking = members.flatMap((member) =>
+      this.#replica.awaitsRefusal(member) ? [] : (told?.clockOf(member)?.behind ?? []),
+    );
+    if (lacking.length === 0) return;
+    const before = unsent.count;
+    try {
+      unsent.update(lacking.reduce((all, each) => all.intersect(each)));
+    } catch (error) {
+      return this.#fail(error);
+    }
+    // Other changes go with the next commit. After the last acknowledgement there may be none before the process ends.
+    if (before > 0 && unsent.count === 0) this.#commits.begin();
+    this.#commits.schedule();
+  }
+
+  /** The replica's state for the queries in src/core/inspect. */
+  subject(): Subject {
+    return this.#replica.subject(now());
+  }
+
+  /** True if some local value is known to be corrupt and no peer has supplied the correct one yet. */
+  get isDoubtful(): boolean {
+    return this.#replica.isDoubtful;
+  }
+
+  /** Ids of the members that have stored these dots durably. */
+  holdersOf(dots: readonly Dot[]): string[] {
+    return this.#replica.holdersOf(dots);
+  }
+
+  /** See `ReplicaCore`. */
+  get isOneOfAll(): boolean {
+    return this.#replica.isOneOfAll;
+  }
+
+  /** See `ReplicaCore.isLone`. */
+  get isLone(): boolean {
+    return this.#replica.isLone;
+  }
+
+  // ---------------------------------------------------------------- membership
+
+  /** This node's id, which changes only when a copy of its store is found running. */
+  get id(): string {
+    return this.#replica.node;
+  }
+
+  get cluster(): string | null {
+    return this.#replica.cluster;
+  }
+
+  get isRemoved(): boolean {
+    return this.#replica.isRemoved;
+  }
+
+  members(): readonly MemberEntry[] {
+    return this.#replica.members();
+  }
+
+  /** Reports that a peer could not be reached at any of its addresses. */
+  dialFailed(peer: string): void {
+    this.#run(() => this.#replica.admin.dialFailed(peer, now()));
+  }
+
+  /** The tokens that were created, oldest first. */
+  tokens(): ListedToken[] {
+    return this.#replica.admin.tokens();
+  }
+
+  /**
+   * Advertises the node's addresses. Skips the `Overloaded` check, because the write is tiny and no caller would retry
+   * it.
+   */
+  announce(urls: readonly string[]): void {
+    if (this.#state === 'open' && this.#leaving.size === 0) this.#run(() => this.#replica.admin.announce(urls, now()));
+  }
+
+  /**
+   * Runs an action that changes the replica's metadata, such as membership or tokens. Rethrows the replica's errors.
+   */
+  change(act: (replica: ReplicaCore, now: Now) => void): void {
+    this.#admit();
+    act(this.#replica, now());
+    this.#run(() => {});
+  }
+
+  /** Stores a key of the node's own state with the next commit. */
+  keep(key: string, value: Uint8Array): void {
+    this.keepAll(() => this.#storage.put(key, value));
+  }
+
+  /** Like `keep`, for a function that changes such keys in the storage. If it throws, the node fails. */
+  keepAll(write: () => void): void {
+    this.#run(() => {
+      this.#commits.begin();
+      write();
+    });
+  }
+
+  /** Runs an action on the replica, then its effects. If it throws, the node fails. Does nothing once the node is over. */
+  run(action: () => void): void {
+    this.#run(action);
+  }
+
+  /** See `ReplicaCore.setAway`. */
+  setAway(isAway: boolean): void {
+    this.#run(() => this.#replica.setAway(isAway, now()));
+  }
+
+  /** See `ReplicaCore.share`. Does nothing once the node has failed or closed. */
+  share(word: PresenceWord): void {
+    this.#run(() => this.#replica.share(word, now()));
+  }
+
+  /**
+   * Refuses new writes, and resolves once other members have all local data and know that this node has left. If it
+   * rejects, the caller must call `stay`. If it throws synchronously, nothing has changed.
+   */
+  leave(options: WaitOptions, tooLate: () => Error): Promise<void> {
+    this.#admit();
+    const left = this.#leaving.wait('leave', options, tooLate);
+    this.#run(() => this.#replica.admin.leave(now()));
+    return left;
+  }
+
+  get isLeaving(): boolean {
+    return this.#leaving.size > 0;
+  }
+
+  /** Cancels `leave`. */
+  stay(): void {
+    this.#run(() => this.#replica.admin.stay(now()));
+  }
+
+  // ---------------------------------------------------------------- connections
+
+  /** Takes ownership of an open connection. Returns the id of its link, or nothing if the node is closing. */
+  connect(connection: Connection, { isDialer, proven, expected, identified }: ConnectOptions): LinkId | void {
+    if (this.#state !== 'open') return connection.close('Closing', 'this node is shutting down');
+    const link = ++this.#linkCount;
+    this.#links.set(link, connection);
+    if (identified !== undefined) this.#identified.set(link, identified);
+    this.#connections.add(connection);
+    this.meter.connections++;
+    this.#logger.info({ remote: connection.remote, link }, 'connected');
+    connection.onMessage = (bytes) => {
+      this.meter.bytesReceived += bytes.length;
+      if (this.spans !== null) this.#arrivedMs = performance.now();
+      if (!this.#isReceiving || !this.#links.has(link)) return;
+      let hasChanged = true;
+      this.#run(
+        () => (hasChanged = this.#replica.receive(link, bytes, now())),
+        () => hasChanged,
+      );
+    };
+    connection.onProgress = () => this.#run(() => this.#replica.receiving(link, now()));
+    connection.onClose = (code, reason) => {
+      this.#connections.delete(connection);
+      this.#identified.delete(link);
+      this.#logger.info({ remote: connection.remote, link, code, reason }, 'disconnected');
+      this.#partedMs = Date.now();
+      if (this.#links.delete(link)) this.#run(() => this.#replica.disconnect(link, now()));
+    };
+    this.#run(() => this.#replica.connect(link, now(), isDialer, proven, expected));
+    return link;
+  }
+
+  // ---------------------------------------------------------------- the loop
+
+  /** Runs an action on the replica, then its effects. */
+  #run(action: () => void, hasChanged?: () => boolean): void {
+    if (this.#state === 'failed' || this.#state === 'closed') return;
+    try {
+      action();
+      if (hasChanged?.() ?? true) this.#carryOn();
+    } catch (error) {
+      this.#fail(error);
+    }
+  }
+
+  #carryOn(): void {
+    for (const effect of this.#replica.takeEffects()) this.#carryOut(effect);
+    this.#commits.schedule();
+    this.#setTimer();
+    this.#announce();
+  }
+
+  #carryOut(effect: Effect): void {
+    switch (effect.type) {
+      case 'send':
+        this.meter.bytesSent += effect.bytes.length;
+        return this.#links.get(effect.link)?.send(effect.bytes);
+      case 'close':
+        return this.#disconnect(effect.link, effect.code, effect.reason);
+      case 'identified':
+        return this.#identified.get(effect.link)?.(effect.node, effect);
+      case 'members':
+        return this.#events.members?.();
+      case 'outcome':
+        return this.quorum.answered(effect.outcome);
+      case 'removed':
+        this.#unsent?.add(effect.removed.events);
+        return this.#removals.over(effect.removed, this.#commits.open);
+      case 'traced':
+        return this.#followReceived(effect.node, effect.context);
+      case 'presence':
+        return this.#events.presence?.(effect.word);
+      case 'verdict':
+        return this.#events.livenessState?.(effect.node, effect.state);
+      case 'left':
+        return this.#leaving.resolve('leave');
+      case 'log':
+        return this.#logger[effect.level](effect.fields, effect.message);
+      default:
+        return unreachable(effect);
+    }
+  }
+
+  /** Traces a write that arrived with a peer's trace context, until the commit that contains it is durable. */
+  #followReceived(node: string, context: Uint8Array): void {
+    const attributes = { 'hearsay.node': this.id, 'hearsay.from': node };
+    const span = this.spans?.received(context, { attributes, beginMs: this.#arrivedMs });
+    if (span === undefined || span === null) return;
+    this.#commits.current.follow(new BatchSpan(span));
+  }
+
+  #disconnect(link: LinkId, code: string, reason: string): void {
+    const connection = this.#links.get(link);
+    this.#links.delete(link);
+    connection?.close(code, reason);
+  }
+
+  #setTimer(): void {
+    const nextMs = this.#replica.nextTickMs();
+    // An early tick is harmless: the replica checks the time and requests the next one.
+    if (nextMs >= this.#timerMs) return;
+    this.#timerMs = nextMs;
+    clearTimeout(this.#timer);
+    const delayMs = Math.min(Math.max(0, nextMs - performance.now()), TIMER_MS_MAX);
+    // Tick after the messages that have already arrived. After a process pause, they show that peers are alive.
+    this.#timer = setTimeout(() => soon(() => this.#tick()), delayMs);
+    // An idle store must not keep the process alive.
+    if (this.#removals.isIdle) idle(this.#timer);
+  }
+
+  #tick(): void {
+    this.#timerMs = Number.POSITIVE_INFINITY;
+    this.#run(() => this.#replica.tick(now()));
+  }
+
+  #announce(): void {
+    if (this.#isMoved) return;
+    this.#isMoved = true;
+    soon(() => {
+      this.#isMoved = false;
+      this.#updateUnsent();
+      this.#events.moved();
+    });
+  }
+
+  // ---------------------------------------------------------------- closing and failure
+
+  /** Stops at once, like a failure, without another commit. Callers get `error`. */
+  end(error: HearsayError): void {
+    this.#fail(error, error);
+  }
+
+  #fail(cause: unknown, failure = failureOf(cause)): void {
+    // The storage rolls back uncommitted data without notifying the engine.
+    this.#replica.engine.lists.forget('');
+    if (this.#state === 'failed' || this.#state === 'closed') return;
+    const isClosing = this.#state === 'closing';
+    this.#state = 'failed';
+    this.#failure = failure;
+    clearTimeout(this.#timer);
+    this.#logger.error(
+      { code: failure.code, reason: failure.message, cause: failure.cause },
+      'store failed; writes are refused until it is reopened',
+    );
+    // The pending data may include a partial batch.
+    this.#storage.abandon(failure);
+    const lostCount = this.#commits.fail(failure);
+    this.#rejectWaiters(failure);
+    this.#removals.fail(failure);
+    for (const link of [...this.#links.keys()]) {
+      if (failure.code === 'SpaceDeleted') this.#disconnect(link, failure.code, failure.message);
+      else this.#disconnect(link, 'StorageFailed', "this node's store has failed");
+    }
+    if (!isClosing || lostCount > 0) this.#events.failed(failure, lostCount);
+  }
+
+  #rejectWaiters(error: HearsayError): void {
+    this.quorum.end(error);
+    this.#leaving.rejectAll(error);
+  }
+
+  /** Refuses new writes. This is the first step of closing, for callers that have other work to do before `close`. */
+  stopWriting(): void {
+    if (this.#state === 'open') this.#state = 'closing';
+  }
+
+  /**
+   * Commits pending writes, says goodbye to peers and closes the storage. Rejects if the last commit fails, but still
+   * releases everything. Idempotent.
+   */
+  close(): Promise<void> {
+    this.#closing ??= this.#close();
+    return this.#closing;
+  }
+
+  async #close(): Promise<void> {
+    try {
+      this.stopWriting();
+      this.#rejectWaiters(closedError());
+      if (this.#state === 'closing') {
+        await this.flush();
+        // The replica sends its last messages only if all its data is durable, so nothing more may arrive.
+        this.#isReceiving = false;
+        this.#updateUnsent();
+        if (this.#unsent?.isChanged === true) this.#commits.begin();
+        await this.flush();
+        this.#run(() => this.#replica.close(now()));
+        await this.flush();
+        this.#removals.postpone(DURABLE, closedError());
+      }
+    } finally {
+      if (this.#state !== 'failed') this.#state = 'closed';
+      this.#commits.rejectReaders(closedError());
+      clearTimeout(this.#timer);
+      await this.#allDisconnected();
+      this.#lastStatus = this.#replica.status(now());
+      await this.#storage.close();
+      this.#state = 'closed';
+    }
+  }
+
+  /**
+   * Closes all connections and waits up to `GOODBYE_MS` for them to end. The transport cleans up any that take longer.
+   */
+  async #allDisconnected(): Promise<void> {
+    for (const connection of this.#connections) connection.close('Closing', 'this node is shutting down');
+    if (this.#connections.size === 0) return;
+    let timer: Timer | undefined;
+    const tooLate = new Promise<void>((resolve) => {
+      timer = setTimeout(resolve, GOODBYE_MS);
+    });
+    const ended = [...this.#connections].map(
+      (connection) =>
+        new Promise<void>((resolve) => {
+          const { onClose } = connection;
+          connection.onClose = (code, reason) => {
+            onClose(code, reason);
+            resolve();
+          };
+        }),
+    );
+    await Promise.race([Promise.all(ended), tooLate]);
+    clearTimeout(timer);
+  }
+
+  // ---------------------------------------------------------------- inspection
+
+  status(): ReplicaStatus {
+    return this.#lastStatus ?? this.#replica.status(now());
+  }
+
+  measures(): ReplicaMeasures {
+    return this.#replica.measures();
+  }
+}
+
+/** Errors that are detected before any edit of a batch is applied: a leaf's permissions and corrupt records. */
+const EARLY_REFUSALS: readonly ErrorCode[] = ['OutsideInterests', 'NotPermitted', 'RecordDamaged'];
+
+const closedError = (): HearsayError => new HearsayError('StorageClosed', 'The store is closed. Open it again.');
+
+/** The errors that a storage raises. A failed store reports them unchanged. */
+const STORAGE_ERRORS: readonly ErrorCode[] = [
+  'FormatTooNew',
+  'PageDamaged',
+  'StorageCleared',
+  'StorageClosed',
+  'StorageFailed',
+  'StorageFull',
+  'StorageLocked',
+  'StorageMissing',
+  'StorageReadOnly',
+  'StorageTorn',
+  'StorageUnavailable',
+];
+
+function failureOf(cause: unknown): HearsayError {
+  if (hasCode(cause, STORAGE_ERRORS)) return cause;
+  const text = 'The store has failed and refuses writes. Committed data is kept. Open the store again.';
+  return new HearsayError('StorageFailed', text, {}, cause);
+}

@@ -1,0 +1,202 @@
+/**
+ * Requests that wait for other members: quorum writes, quorum reads and session catch-up.
+ *
+ * The replica sends the requests and counts the answers (quorum/requests.ts). This file gives each request a promise, a
+ * deadline and an error that names the members that did not answer.
+ *
+ * Invariant: an error never undoes a write. A write that misses its quorum stays and continues to replicate.
+ */
+import { Clock } from '../../../crdts/clock.ts';
+import type { Dot } from '../../../crdts/dot.ts';
+import { HearsayError } from '../../../crdts/error.ts';
+import { namesOf } from '../../core/cluster/membership.ts';
+import type { Meter, WaitEnd, WaitKind } from '../../platform/telemetry/meter.ts';
+import type { Spans } from '../../platform/telemetry/spans.ts';
+import { logFieldsOf } from '../../platform/telemetry/trace-context.ts';
+import type { Now, Outcome, PathRange, RequestId } from '../../core/protocol/terms.ts';
+import { type Level, requiredCount } from '../../core/quorum/levels.ts';
+import type { SessionToken } from '../../core/quorum/session.ts';
+import type { ReplicaQuorums, ReplicaReports } from '../../core/replica/contract.ts';
+import { QUORUM_TIMEOUT_MS } from './limits.ts';
+import type { Logger } from './logger.ts';
+import type { Scope } from './scope.ts';
+import { type WaitOptions, Waiters } from './waiters.ts';
+import type { Replicate, ReplicatedOptions, Replication } from './write.ts';
+
+/** Starts a request on the replica. */
+type Ask = (deadlineMs: number, now: Now) => RequestId;
+
+export interface QuorumParts {
+  readonly replica: ReplicaQuorums & ReplicaReports;
+  readonly meter: Meter;
+  readonly spans: Spans | null;
+  readonly logger: Logger;
+  readonly now: () => Now;
+  /** Throws when the node is not open. */
+  readonly checkOpen: () => void;
+  /** Called after a request starts, to run the replica's effects. */
+  readonly asked: () => void;
+}
+
+export class Quorum {
+  readonly #parts: QuorumParts;
+  readonly #replica: ReplicaQuorums & ReplicaReports;
+  readonly #requests: Waiters<RequestId, Outcome>;
+
+  constructor(parts: QuorumParts) {
+    this.#parts = parts;
+    this.#replica = parts.replica;
+    this.#requests = new Waiters((request) => this.#replica.cancel(request));
+  }
+
+  /** A write that requires no more copies than this needs only the local commit. */
+  ownCopies(level: Level = 'one'): number {
+    return this.#replica.holders.ownCopies(level);
+  }
+
+  /**
+   * Returns the copies that `level` requires, or a lower bound while the members are unknown. Throws `InvalidOption`,
+   * `QuorumImpossible`.
+   */
+  requiredCopies(level: Level, option: string): number {
+    return requiredCount(level, this.memberCount, option);
+  }
+
+  /** N, the most copies that a level can ask for. Null while the members are unknown. */
+  get memberCount(): number | null {
+    return this.#replica.holders.copies();
+  }
+
+  // ---------------------------------------------------------------- writes and reads
+
+  /** An arrow function, because every `Write` holds a reference to it. */
+  readonly replicate: Replicate = async (
+    dots,
+    { copies = 'quorum', timeoutMs = QUORUM_TIMEOUT_MS, signal, scope, sloppy },
+  ) => {
+    this.requiredCopies(copies, 'copies');
+    const ask: Ask = (deadlineMs, at) => this.#replica.awaitCopies(dots, copies, deadlineMs, at, sloppy);
+    const outcome = await this.#request('write', ask, { timeoutMs, signal, copies });
+    if (!outcome.isReached) this.requiredCopies(copies, 'copies');
+    return this.#reached(outcome, 'The write is kept and will replicate.', scope);
+  };
+
+  /** Resolves once this replica has the data that `copies` members hold in `range`. */
+  async pull(range: PathRange, options: ReplicatedOptions): Promise<Replication> {
+    const { copies = 'quorum', scope } = options;
+    const attributes = { 'hearsay.node': this.#replica.node, 'hearsay.copies': copies };
+    const span = this.#parts.spans?.begin('hearsay.read', scope?.traceparent, attributes);
+    try {
+      const replication = await this.#pull(range, { ...options, copies });
+      span?.end();
+      return replication;
+    } catch (error) {
+      span?.end(error);
+      throw error;
+    }
+  }
+
+  async #pull(
+    range: PathRange,
+    { copies, timeoutMs = QUORUM_TIMEOUT_MS, signal, scope }: ReplicatedOptions & { readonly copies: Level },
+  ): Promise<Replication> {
+    this.requiredCopies(copies, 'r');
+    const ask: Ask = (deadlineMs, at) => this.#replica.read(range, copies, deadlineMs, at);
+    const outcome = await this.#request('read', ask, { timeoutMs, signal, copies });
+    if (!outcome.isReached) this.requiredCopies(copies, 'r');
+    return this.#reached(outcome, 'Local data may be stale.', scope);
+  }
+
+  #reached(outcome: Outcome, meanwhile: string, scope: Scope | undefined): Replication {
+    const { isReached, required, acknowledged, missing, isSloppy } = outcome;
+    if (isReached) return { acknowledged, missing, ...(isSloppy && { isSloppy }) };
+    const facts = { required, acknowledged, missing };
+    this.#parts.logger.info({ ...logFieldsOf(scope ?? {}), ...facts }, 'quorum not reached');
+    if (required === null) {
+      const text = `This node has not reached its cluster yet, so the number of members is unknown. ${meanwhile}`;
+      throw new HearsayError('QuorumNotReached', text, facts);
+    }
+    const names = namesOf(this.#replica.members());
+    const linked = new Set([
+      this.#replica.node,
+      ...this.#replica.status(this.#parts.now()).links.map(({ node }) => node),
+    ]);
+    const who = missing
+      .map((node) => `${names.get(node) ?? node}${linked.has(node) ? '' : ', not connected'}`)
+      .join('; ');
+    const text = `Only ${acknowledged.length} of ${required} required members answered in time (missing: ${who}). ${meanwhile}`;
+    throw new HearsayError('QuorumNotReached', text, facts);
+  }
+
+  // ---------------------------------------------------------------- waiting for events
+
+  /** Resolves once this replica durably has everything that the token stands for. Throws `Timeout`. */
+  async catchUp(
+    { clock, isWhole }: SessionToken,
+    { timeoutMs = QUORUM_TIMEOUT_MS, signal, scope }: WaitOptions & { readonly scope?: Scope | undefined },
+  ): Promise<void> {
+    if (await this.#hasCaughtUp('session', clock, isWhole, { timeoutMs, signal })) return;
+    this.#parts.logger.info({ ...logFieldsOf(scope ?? {}), timeoutMs }, 'session catch-up timed out');
+    const text = `This node did not catch up with the session in ${timeoutMs} ms. Retry, or use another node.`;
+    throw new HearsayError('Timeout', text, { timeoutMs });
+  }
+
+  /**
+   * Resolves once the events of an earlier attempt, whose operation id has arrived, are durable locally. Throws
+   * `OperationPending`.
+   */
+  async arrival(dots: readonly Dot[], { timeoutMs = QUORUM_TIMEOUT_MS, signal }: WaitOptions): Promise<Replication> {
+    const clock = new Clock();
+    for (const { actor, n } of dots) clock.add(actor, n);
+    if (await this.#hasCaughtUp('write', clock, true, { timeoutMs, signal })) return { acknowledged: [], missing: [] };
+    const text =
+      `Another node already ran this operation, but its data did not arrive in ${timeoutMs} ms. Nothing was written. ` +
+      'Retry later with the same id.';
+    throw new HearsayError('OperationPending', text, { timeoutMs });
+  }
+
+  async #hasCaughtUp(kind: WaitKind, clock: Clock, isWhole: boolean, options: WaitOptions): Promise<boolean> {
+    const ask: Ask = (deadlineMs, at) => this.#replica.awaitClock(clock, isWhole, deadlineMs, at);
+    const { isReached } = await this.#request(kind, ask, options);
+    return isReached;
+  }
+
+  // ---------------------------------------------------------------- requests
+
+  /**
+   * Resolves with the request's outcome, after `timeoutMs` at the latest. Throws the signal's reason, any error from
+   * `ask`, or the error with which the node closes or fails.
+   */
+  async #request(
+    kind: WaitKind,
+    ask: Ask,
+    { timeoutMs, signal, copies = null }: WaitOptions & { readonly copies?: Level | null },
+  ): Promise<Outcome> {
+    const { meter, now, checkOpen, asked } = this.#parts;
+    const beginMs = performance.now();
+    let end: WaitEnd = 'ended';
+    try {
+      checkOpen();
+      signal?.throwIfAborted();
+      const at = now();
+      const request = ask(timeoutMs === undefined ? Number.POSITIVE_INFINITY : at.monoMs + timeoutMs, at);
+      const answer = this.#requests.wait(request, { signal });
+      asked();
+      const outcome = await answer;
+      end = outcome.isReached ? 'reached' : 'late';
+      return outcome;
+    } finally {
+      meter.waited(kind, end, (performance.now() - beginMs) / 1_000, copies);
+    }
+  }
+
+  /** Receives a request's outcome from the replica. */
+  answered(outcome: Outcome): void {
+    this.#requests.resolve(outcome.request, outcome);
+  }
+
+  /** Rejects all pending requests when the node closes or fails. */
+  end(error: HearsayError): void {
+    this.#requests.rejectAll(error);
+  }
+}

@@ -1,0 +1,200 @@
+/**
+ * Validates the options of `open` on Node.
+ *
+ * An invalid option throws `InvalidOption`, with its name in `facts.option`, before anything is opened or written.
+ * Unknown names are refused too, because ignoring a misspelling such as `durabilty` could lose data.
+ */
+import { readdirSync } from 'node:fs';
+import { hostname } from 'node:os';
+import { HearsayError } from '../../../crdts/error.ts';
+import { checkHeld } from '../../core/cluster/grants.ts';
+import { ADDRESSES_MAX } from '../../core/cluster/membership.ts';
+import { checkSpaceName } from '../../core/cluster/space-name.ts';
+import { ClusterKey, parseKey } from '../../platform/auth/key.ts';
+import { parseToken } from '../../platform/auth/token.ts';
+import { NAME_CHARS_MAX } from '../../core/protocol/messages.ts';
+import type { Role } from '../../core/protocol/terms.ts';
+import { check, hasMethods, invalid, isCount, isList, isText } from './checks.ts';
+import {
+  checkName,
+  checkOptionNames,
+  checkShared,
+  checkUrl,
+  type Config,
+  type ListenConfig,
+  type ListenOptions,
+  type OpenOptions,
+  type SwarmOptions,
+} from './options.ts';
+
+/** Throws `InvalidOption`, `InvalidKey`, `InvalidToken`, `KeyRequired`, `NotPermitted`. */
+export function checkOptions(options: OpenOptions): Config {
+  checkOptionNames(options);
+  const { dir, storage, durability, name = defaultName(), role = 'member' } = options;
+  if ((dir === undefined) === (storage === undefined)) {
+    throw invalid('dir', dir, "a directory path, or omitted if storage is set ('memory' or a Storage object)");
+  }
+  if (dir !== undefined) check('dir', dir, typeof dir === 'string' && dir !== '', 'a directory path');
+  if (storage !== undefined) check('storage', storage, isStorage(storage), "'memory' or a Storage object");
+  if (durability !== undefined) {
+    check('durability', durability, durability === 'strict' || durability === 'relaxed', "'strict' or 'relaxed'");
+    check(
+      'durability',
+      durability,
+      dir !== undefined,
+      'omitted unless dir is set: a storage controls its own durability',
+    );
+  }
+  check('role', role, role === 'member' || role === 'leaf', "'member' or 'leaf'");
+  const shared = checkShared(options, role);
+  const network = checkNetwork(options, role);
+  if (shared.space !== undefined) {
+    checkSpaceName(shared.space);
+    check('space', shared.space, role === 'leaf', "omitted unless role is 'leaf': members use store.space()");
+    check('listen', options.listen, network.listen === null, 'omitted for a leaf with a space');
+  } else checkHeld(network.token?.claims, shared.interests ?? []);
+  return {
+    dir: dir ?? null,
+    storage: storage ?? null,
+    durability: durability ?? 'strict',
+    name: checkName(name),
+    isNameGiven: options.name !== undefined,
+    role,
+    ...shared,
+    ...network,
+  };
+}
+
+/** Validates the listening, discovery and authentication options, which depend on each other. */
+function checkNetwork(
+  options: OpenOptions,
+  role: Role,
+): Pick<Config, 'listen' | 'key' | 'token' | 'discovery' | 'swarm' | 'addresses'> {
+  const { key, token, swarm, addresses } = options;
+  const discovery = checkDiscovery(options.discovery ?? 'none');
+  check('key', '(hidden)', key === undefined || typeof key === 'string' || key instanceof ClusterKey, 'a cluster key');
+  check('token', '(hidden)', ['undefined', 'string', 'function'].includes(typeof token), 'a token or a function');
+  check(
+    'key',
+    '(hidden)',
+    key === undefined || role === 'member',
+    'omitted for a leaf, which authenticates with a token',
+  );
+  check(
+    'token',
+    '(hidden)',
+    token === undefined || role === 'leaf',
+    "omitted unless role is 'leaf': members use the cluster key",
+  );
+  check('addresses', addresses, addresses === undefined || isAddresses(addresses), 'a list of 1–16 URLs');
+  const listen = options.listen === undefined ? null : checkListen(options.listen, key !== undefined);
+  if (listen !== null && key === undefined && !isLoopback(listen.host))
+    throw new HearsayError(
+      'KeyRequired',
+      `Listening on ${listen.host} requires a cluster key, because other machines can reach that address. Set the option key, or listen on 127.0.0.1.`,
+      { host: listen.host },
+    );
+  if (discovery !== null) {
+    check(
+      'discovery',
+      options.discovery,
+      key !== undefined,
+      "'none' unless key is set: the key identifies the cluster's nodes on the network",
+    );
+    check('discovery', options.discovery, listen !== null, "'none' unless listen is set: there is no port to announce");
+  }
+  if (swarm !== undefined)
+    check('swarm', swarm, key !== undefined, 'omitted unless key is set: peers use the key to find each other');
+  return {
+    listen,
+    key: typeof key === 'string' ? parseKey(key) : (key ?? null),
+    token: typeof token === 'string' ? parseToken(token) : null,
+    discovery,
+    swarm: swarm === undefined ? null : checkSwarm(swarm),
+    addresses: addresses?.map((address) => checkUrl('addresses', address)) ?? null,
+  };
+}
+
+function checkDiscovery(discovery: NonNullable<OpenOptions['discovery']>): Config['discovery'] {
+  if (discovery === 'none') return null;
+  if (discovery === 'lan') return {};
+  const port = typeof discovery === 'object' && discovery !== null ? discovery.port : undefined;
+  check('discovery', discovery, isCount(port, 1, 65_535), "'none', 'lan' or { port } with a port from 1 to 65,535");
+  return { port };
+}
+
+function checkSwarm(swarm: SwarmOptions | true): SwarmOptions {
+  if (swarm === true) return {};
+  check('swarm', swarm, typeof swarm === 'object' && swarm !== null, 'true or an object such as { bootstrap: [] }');
+  const { bootstrap } = swarm;
+  const isPossible = bootstrap === undefined || (isList(bootstrap) && bootstrap.every(isHostAndPort));
+  check('swarm.bootstrap', bootstrap, isPossible, 'a list of { host, port }');
+  return { bootstrap };
+}
+
+const isHostAndPort = (value: unknown): boolean =>
+  typeof value === 'object' &&
+  value !== null &&
+  isText((value as { host?: unknown }).host) &&
+  isCount((value as { port?: unknown }).port, 1, 65_535);
+
+const isAddresses = (value: unknown): boolean => isList(value) && value.length <= ADDRESSES_MAX;
+
+const isLoopback = (host: string): boolean => host === 'localhost' || host === '::1' || host.startsWith('127.');
+
+function checkListen(listen: ListenOptions, hasKey: boolean): ListenConfig {
+  check('listen', listen, typeof listen === 'object' && listen !== null, 'an object such as { port: 7717 }');
+  const { port, host = '127.0.0.1', connectionsMax = 10_000, tls, cors, serve } = listen;
+  check('listen.port', port, isCount(port, 0, 65_535), 'an integer from 0 (any free port) to 65,535');
+  check('listen.host', host, isText(host) && host !== '', 'an address of this machine');
+  check('listen.connectionsMax', connectionsMax, isCount(connectionsMax, 1, 10_000), 'an integer from 1 to 10,000');
+  if (tls !== undefined) {
+    const isPair = typeof tls === 'object' && tls !== null && isText(tls.cert) && isText(tls.key);
+    check('listen.tls', tls, isPair, 'an object with two file paths: { cert, key }');
+  }
+  if (cors !== undefined) {
+    const expected = 'a list of 1–100 origins, such as https://app.example';
+    check('listen.cors', cors, isList(cors) && cors.every(isOrigin), expected);
+    check(
+      'listen.cors',
+      cors,
+      hasKey,
+      'omitted unless key is set: other origins need tokens, which are created from the key',
+    );
+  }
+  check('listen.serve', serve, serve === undefined || isDirectory(serve), 'an existing, readable directory');
+  return {
+    port,
+    host,
+    connectionsMax,
+    tls: tls ?? null,
+    cors: cors ?? [],
+    serve: serve ?? null,
+    console: checkConsole(listen),
+  };
+}
+
+function checkConsole({ console: given = true, port, serve }: ListenOptions): boolean | number {
+  if (typeof given === 'boolean') return given && serve !== undefined ? 0 : given;
+  const isPort = typeof given === 'object' && given !== null && isCount(given.port, 0, 65_535);
+  check('listen.console', given, isPort, 'true, false or an object such as { port: 7727 }');
+  check('listen.console.port', given.port, given.port === 0 || given.port !== port, 'different from listen.port');
+  return given.port;
+}
+
+function isDirectory(path: unknown): boolean {
+  try {
+    return typeof path === 'string' && path !== '' && readdirSync(path) !== undefined;
+  } catch {
+    return false;
+  }
+}
+
+/** True for an origin as browsers send it: lower case, without a path or a default port. */
+const isOrigin = (value: unknown): boolean =>
+  typeof value === 'string' && URL.canParse(value) && new URL(value).origin === value;
+
+const isStorage = (value: unknown): boolean =>
+  value === 'memory' || hasMethods(value, ['get', 'put', 'delete', 'range', 'commit', 'close']);
+
+const defaultName = (): string => hostname().split('.')[0]?.slice(0, NAME_CHARS_MAX) || 'node';

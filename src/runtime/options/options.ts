@@ -1,0 +1,413 @@
+/**
+ * The options of `open`, and the validation that all platforms share. config.ts validates the remaining options for
+ * Node, and browser/config.ts for browsers.
+ */
+import { PATH_BYTES_MAX } from '../../../crdts/path.ts';
+import { type DETECTOR_PRESETS, type DetectorOptions, detectorOptions } from '../../core/cluster/detector.ts';
+import type { Durability, Storage } from '../../platform/storage/contract.ts';
+import { syncUrl } from '../../platform/transport/sync-url.ts';
+import type { ClusterKey } from '../../platform/auth/key.ts';
+import type { Token } from '../../platform/auth/token.ts';
+import type { JournalBounds } from '../../core/inspect/journal.ts';
+import type { AnyRule } from '../../core/replica/rules/rule.ts';
+import { NAME_CHARS_MAX } from '../../core/protocol/messages.ts';
+import type { Pace, Role } from '../../core/protocol/terms.ts';
+import { type Level, requiredCount } from '../../core/quorum/levels.ts';
+import { check, checkNames, hasMethods, invalid, isCount, isList, isText, LIST_MAX, unknownOption } from './checks.ts';
+import { guarded, type Logger, silent } from '../node/logger.ts';
+
+export interface OpenOptions {
+  /** The data directory. It is created if missing. Exactly one of `dir` and `storage` is required. */
+  readonly dir?: string | undefined;
+  /**
+   * `'memory'` for a store that persists nothing, or your own `Storage`. The store closes the storage when it closes.
+   */
+  readonly storage?: 'memory' | Storage | undefined;
+  /**
+   * When a write counts as durable. Requires `dir`.
+   * - `strict` (default): after fsync.
+   * - `relaxed`: once the operating system has the data. Writes are faster, but a power failure can corrupt the file,
+   *   and the data must then be fetched from peers again.
+   */
+  readonly durability?: Durability | undefined;
+  /**
+   * A display name for this node, 1–64 characters. It need not be unique. Default: the name last given to this store,
+   * else the host name.
+   */
+  readonly name?: string | undefined;
+  /**
+   * The node's role. It is fixed when the store is created; opening the store with the other role throws `RoleChanged`.
+   * - `member` (default): a full replica. Tombstones are kept until every member has them.
+   * - `leaf`: a replica that syncs with members, and that no other node waits for. Use it for apps and laptops that are
+   *   often offline.
+   */
+  readonly role?: Role | undefined;
+  /**
+   * Leaves only: the key prefixes to hold, at most 100. The token must cover all of them. Default: the store's previous
+   * prefixes; for a new store, those of its token, else all keys. Use `store.hold` to change them.
+   */
+  readonly interests?: readonly string[] | undefined;
+  /**
+   * Leaves only: the named space to hold, in place of the default space (docs/guides/SPACES.md). The token must cover
+   * it. A directory belongs to the space that it was created with, and throws `SpaceMismatch` for any other. In a
+   * browser, each space has its own store.
+   */
+  readonly space?: string | undefined;
+  /**
+   * The cluster id, 32 hexadecimal digits. Stores of different clusters never sync. Default: the store's existing id; a
+   * new store adopts the id of the first peer it meets. Throws `ClusterMismatch` if the store belongs to another
+   * cluster.
+   */
+  readonly cluster?: string | undefined;
+  /**
+   * Nodes to sync with, as `http://host:port` or `ws://host:port`; at most 100. Each is redialled indefinitely.
+   * Default: none.
+   */
+  readonly join?: readonly string[] | undefined;
+  /** Accepts connections from peers and serves the HTTP API. Default: the store does not listen. */
+  readonly listen?: ListenOptions | undefined;
+  /**
+   * Members only: the cluster key, as an `hk1_…` string or the result of `parseKey`. With a key, every link is
+   * encrypted and peers must authenticate. Required to listen on an address that other machines can reach. Default:
+   * none; links are unencrypted.
+   */
+  readonly key?: string | ClusterKey | undefined;
+  /**
+   * Leaves only: the token with which this leaf authenticates to members that have a cluster key, or a function that
+   * fetches one. `open` does not wait for the function.
+   */
+  readonly token?: string | TokenFunction | undefined;
+  /**
+   * Leaves only: the user who is signed in, as in the token's claim `user`. A store belongs to the first user that this
+   * option or a token names, and throws `UserMismatch` for any other. Pass it with a token function: `open` has no
+   * token to check then.
+   */
+  readonly user?: string | undefined;
+  /**
+   * Peer discovery on the local network, by multicast DNS. Requires `key` and `listen`.
+   * - `none` (default): no discovery.
+   * - `lan`: announces this node and finds the other nodes of its cluster.
+   * - `{ port }`: like `lan`, on a UDP port other than 5353. Nodes on different ports do not find each other.
+   */
+  readonly discovery?: 'none' | 'lan' | { readonly port: number } | undefined;
+  /** Also finds peers behind NAT, through hyperswarm. Requires `key` and the package hyperswarm. Default: off. */
+  readonly swarm?: SwarmOptions | true | undefined;
+  /**
+   * The URLs at which other nodes reach this one, at most 16. Default: derived from `listen` and the network
+   * interfaces.
+   */
+  readonly addresses?: readonly string[] | undefined;
+  /**
+   * Treats this node as the whole cluster: it becomes ready, or becomes a member again, without waiting for a peer.
+   * Default: true if the store knows no other member and either is a member itself or has nothing to join or discover.
+   */
+  readonly alone?: boolean | undefined;
+  /** Lets a removed node return to its cluster under a new id. Throws `NotRemoved` if the node was not removed. */
+  readonly rejoin?: boolean | undefined;
+  /**
+   * The default number of members that a write waits for (`w`) and that `refresh` reads from (`r`). See
+   * `WriteOptions.w`.
+   */
+  readonly w?: Level | undefined;
+  readonly r?: Level | undefined;
+  /** Receives the store's log messages. Default: no logging. */
+  readonly logger?: Logger | undefined;
+  /**
+   * Sync timing: a preset (`lan`, the default, `fast` or `wan`), or individual values that override `lan`. Shorter
+   * intervals detect lost messages and dead peers sooner. Longer ones reduce idle traffic and tolerate slow links.
+   */
+  readonly pace?: PaceName | Partial<Pace> | undefined;
+  /**
+   * Keeps values that were overwritten or deleted, so that `store.inspect().explain()` can show them. The journal holds
+   * the last `entries` values (1–100,000), up to `bytes` in total (1 KiB–1 GiB, default 16 MiB). It is not replicated,
+   * and each entry costs a write of its size. Opening the store without this option erases the journal. Default: no
+   * journal.
+   */
+  readonly journal?: JournalOptions | undefined;
+  /**
+   * Members only: write rules. Each write from a leaf or over HTTP must be allowed by all of them, or its whole batch is
+   * refused. The writes of members' own programs are not checked. Give every member the same rules.
+   */
+  readonly validate?: AnyRule | readonly AnyRule[] | undefined;
+  /**
+   * Failure detector settings: the heartbeat interval, and when a member becomes suspect or down
+   * (docs/internals/FAILURE-DETECTION.md). A preset (`lan`, `fast` or `wan`), or individual values that override `lan`.
+   * Use the same settings on every member. Default: the preset named by `pace`, else `lan`.
+   */
+  readonly detector?: PaceName | Partial<DetectorOptions> | undefined;
+  /**
+   * Members only: `loadedMax` is the most spaces that are open at once, 1–1,000,000. Replication may load an eighth
+   * more. Each takes about 50 kB. Default: 2,000.
+   */
+  readonly spaces?: { readonly loadedMax?: number | undefined } | undefined;
+}
+
+/**
+ * Returns a new token, or null if the user must sign in. It is called after `open`, before the token expires, and when
+ * a member refuses the token. If it throws or takes over 30 s, it is called again with backoff. After null, it is not
+ * called until `store.renewToken()`.
+ */
+export type TokenFunction = () => string | null | PromiseLike<string | null>;
+
+export interface JournalOptions {
+  readonly entries: number;
+  readonly bytes?: number | undefined;
+}
+
+export type PaceName = keyof typeof DETECTOR_PRESETS;
+
+export interface SwarmOptions {
+  /** Bootstrap nodes of the distributed hash table. Default: hyperswarm's public nodes. */
+  readonly bootstrap?: readonly { readonly host: string; readonly port: number }[] | undefined;
+}
+
+export interface ListenOptions {
+  /** The TCP port. 0 picks a free port, which `Store.address` reports. */
+  readonly port: number;
+  /**
+   * The address to bind. Default: `127.0.0.1`. A non-loopback address requires `key`, or `open` throws `KeyRequired`.
+   */
+  readonly host?: string | undefined;
+  /**
+   * The maximum number of peer connections, 1–10,000. On Linux, they also get at most three quarters of the limit of
+   * open files. A slow one uses up to 1 MiB of buffers. With a key, members do not count. Default: 10,000.
+   */
+  readonly connectionsMax?: number | undefined;
+  /**
+   * Web origins that may call the HTTP API with a token, such as `https://app.example`; at most 100. Requires `key`.
+   * Default: only this node's own origin.
+   */
+  readonly cors?: readonly string[] | undefined;
+  /**
+   * A directory of static files to serve at every path outside the API. The files are public to anyone who can reach
+   * the port. See docs/reference/HTTP.md. Default: none.
+   */
+  readonly serve?: string | undefined;
+  /**
+   * Serves the web console at `/ui/` (docs/guides/CONSOLE.md). `{ port }` gives it a port of its own. With `serve` it
+   * always has one, by default a free one, which `Store.consolePort` reports. Default: true.
+   */
+  readonly console?: boolean | { readonly port: number } | undefined;
+  /** Paths of a PEM certificate and its private key. The port then accepts only https and wss. */
+  readonly tls?: { readonly cert: string; readonly key: string } | undefined;
+}
+
+/** Validated options, with defaults applied. */
+export interface Config {
+  readonly dir: string | null;
+  readonly storage: 'memory' | Storage | null;
+  readonly durability: Durability;
+  readonly name: string;
+  /** True if the user supplied `name`. */
+  readonly isNameGiven?: boolean;
+  readonly role: Role;
+  readonly interests: readonly string[] | undefined;
+  readonly space?: string | undefined;
+  readonly cluster: string | undefined;
+  readonly join: readonly string[];
+  readonly listen: ListenConfig | null;
+  readonly key: ClusterKey | null;
+  readonly token: Token | null;
+  readonly fetchToken: TokenFunction | undefined;
+  readonly user: string | undefined;
+  /** Null if discovery is off. `port` defaults to the multicast DNS port. */
+  readonly discovery: { readonly port?: number | undefined } | null;
+  readonly swarm: SwarmOptions | null;
+  readonly addresses: readonly string[] | null;
+  readonly alone: boolean | undefined;
+  readonly rejoin: boolean;
+  readonly consistency: { readonly w?: Level | undefined; readonly r?: Level | undefined };
+  readonly logger: Logger;
+  readonly pace: Partial<Pace>;
+  readonly detector: DetectorOptions;
+  readonly journal: JournalBounds | null;
+  readonly isWan: boolean;
+}
+
+export interface ListenConfig {
+  readonly port: number;
+  readonly host: string;
+  readonly connectionsMax: number;
+  readonly tls: { readonly cert: string; readonly key: string } | null;
+  readonly cors: readonly string[];
+  readonly serve: string | null;
+  /** True serves the console on `port`, and a number on that port instead. */
+  readonly console: boolean | number;
+}
+
+const OPTION_NAMES: readonly string[] = [
+  'dir',
+  'storage',
+  'durability',
+  'name',
+  'role',
+  'interests',
+  'space',
+  'cluster',
+  'join',
+  'listen',
+  'key',
+  'token',
+  'user',
+  'discovery',
+  'swarm',
+  'addresses',
+  'alone',
+  'rejoin',
+  'w',
+  'r',
+  'logger',
+  'pace',
+  'detector',
+  'journal',
+] satisfies (keyof OpenOptions)[];
+
+type Shared =
+  | 'fetchToken'
+  | 'user'
+  | 'interests'
+  | 'space'
+  | 'cluster'
+  | 'join'
+  | 'alone'
+  | 'rejoin'
+  | 'consistency'
+  | 'logger'
+  | 'pace'
+  | 'detector'
+  | 'journal'
+  | 'isWan';
+
+/** Throws `InvalidOption` if `options` is not an object or contains an unknown name. */
+export function checkOptionNames(options: OpenOptions): void {
+  if (typeof options !== 'object' || options === null) throw invalid('options', options, 'an object');
+  checkNames(options, OPTION_NAMES);
+}
+
+/** Validates the options that all platforms share. Throws `InvalidOption`. */
+export function checkShared(options: OpenOptions, role: Role): Pick<Config, Shared> {
+  const { interests, cluster, logger, alone, rejoin = false, w, r, journal, token, user } = options;
+  check('user', user, user === undefined || (isText(user) && role === 'leaf'), "a leaf's user id");
+  if (interests !== undefined) {
+    checkPrefixes('interests', interests, role);
+  }
+  if (cluster !== undefined) check('cluster', cluster, isHex32(cluster), '32 hexadecimal digits');
+  if (logger !== undefined)
+    check('logger', logger, isLogger(logger), 'an object with debug, info, warn and error methods');
+  check('alone', alone, alone === undefined || typeof alone === 'boolean', 'true or false');
+  check('rejoin', rejoin, typeof rejoin === 'boolean', 'true or false');
+  // Check only that these are valid levels. The number of members can change later.
+  if (w !== undefined) requiredCount(w, Number.MAX_SAFE_INTEGER, 'w');
+  if (r !== undefined) requiredCount(r, Number.MAX_SAFE_INTEGER, 'r');
+  const pace = checkPace(options.pace ?? 'lan');
+  const detector = detectorOptions(options.detector ?? (typeof options.pace === 'string' ? options.pace : 'lan'));
+  checkSilence(pace, detector);
+  return {
+    fetchToken: typeof token === 'function' ? token : undefined,
+    user,
+    interests,
+    space: options.space,
+    cluster,
+    join: checkJoin(options.join ?? []),
+    alone,
+    rejoin,
+    consistency: { w, r },
+    logger: logger === undefined ? silent : guarded(logger),
+    pace,
+    detector,
+    journal: journal === undefined ? null : checkJournal(journal),
+    isWan: options.pace === 'wan',
+  };
+}
+
+/** Validates the key prefixes that a leaf should hold. */
+export function checkPrefixes(name: string, prefixes: readonly string[], role: Role): void {
+  const isPrefix = (each: unknown): boolean => isText(each) && each.length <= PATH_BYTES_MAX;
+  check(
+    name,
+    prefixes,
+    isList(prefixes) && prefixes.every(isPrefix),
+    'a list of 1–100 key prefixes of up to 1,024 characters',
+  );
+  check(name, prefixes, role === 'leaf', "omitted unless role is 'leaf': members hold all keys");
+}
+
+export function checkName(name: string): string {
+  check('name', name, isText(name) && name.length > 0 && name.length <= NAME_CHARS_MAX, 'a string of 1–64 characters');
+  return name;
+}
+
+/** Erasing this many entries takes up to half a minute when the store is opened without a journal. */
+const JOURNAL_ENTRIES_MAX = 100_000;
+const JOURNAL_BYTES_DEFAULT = 16 * 2 ** 20;
+const JOURNAL_BYTES_MAX = 2 ** 30;
+
+function checkJournal(journal: JournalOptions): JournalBounds {
+  const isObject = typeof journal === 'object' && journal !== null;
+  check('journal', journal, isObject && isCount(journal.entries, 1, JOURNAL_ENTRIES_MAX), '{ entries: 1–100,000 }');
+  const { entries, bytes = JOURNAL_BYTES_DEFAULT } = journal;
+  check('journal', journal, isCount(bytes, 1_024, JOURNAL_BYTES_MAX), '{ entries, bytes: 1,024–1,073,741,824 }');
+  return { entries, bytes };
+}
+
+function checkJoin(join: readonly string[]): string[] {
+  check('join', join, Array.isArray(join) && join.length <= LIST_MAX, 'a list of at most 100 URLs');
+  return join.map((text) => {
+    checkUrl('join', text);
+    return text;
+  });
+}
+
+export function checkUrl(option: string, text: string): string {
+  try {
+    syncUrl(text);
+    return text;
+  } catch {
+    throw invalid(option, text, 'a URL such as http://192.168.1.7:7717');
+  }
+}
+
+const PACES: Readonly<Record<PaceName, Partial<Pace>>> = {
+  lan: {},
+  fast: { silenceMs: 7_000 },
+  wan: { roundDelayMs: 500, checkMs: 15_000, silenceMs: 45_000 },
+};
+
+/** The minimum of each value; the maximum is one day. The minimum of `checkMs` keeps an idle link quiet. */
+const PACE_MIN: Readonly<Record<keyof Pace, number>> = {
+  roundDelayMs: 0,
+  checkMs: 10,
+  silenceMs: 50,
+  sweepMs: 10,
+  expiryGraceMs: 0,
+  scrubMs: 10,
+};
+const SILENCE_MS = 15_000;
+/** A link must survive one lost heartbeat. */
+const SILENCE_HEARTBEATS_MIN = 2.5;
+const PACE_MS_MAX = 24 * 60 * 60 * 1_000;
+
+function checkPace(pace: PaceName | Partial<Pace>): Partial<Pace> {
+  const expected = "'lan', 'fast', 'wan' or an object of durations in ms";
+  if (typeof pace === 'string') {
+    check('pace', pace, Object.hasOwn(PACES, pace), expected);
+    return PACES[pace];
+  }
+  check('pace', pace, typeof pace === 'object' && pace !== null, expected);
+  for (const [name, ms] of Object.entries(pace)) {
+    const least = PACE_MIN[name as keyof Pace];
+    if (least === undefined) throw unknownOption(`pace.${name}`, Object.keys(PACE_MIN));
+    const isPossible = typeof ms === 'number' && ms >= least && ms <= PACE_MS_MAX;
+    check(`pace.${name}`, ms, isPossible, `from ${least} to ${PACE_MS_MAX} ms`);
+  }
+  return pace;
+}
+
+function checkSilence({ silenceMs = SILENCE_MS }: Partial<Pace>, { heartbeatS }: DetectorOptions): void {
+  const least = SILENCE_HEARTBEATS_MIN * 1_000 * heartbeatS;
+  check('pace.silenceMs', silenceMs, silenceMs >= least, `at least ${least} with a heartbeat every ${heartbeatS} s`);
+}
+
+const isHex32 = (value: unknown): boolean => typeof value === 'string' && /^[0-9a-f]{32}$/.test(value);
+
+const isLogger = (value: unknown): boolean => hasMethods(value, ['debug', 'info', 'warn', 'error']);

@@ -1,0 +1,274 @@
+/**
+ * Serves the leaves that were opened with `space`.
+ *
+ *     the port ─▶ handshake ─▶ request ─▶ rights in the space ─┬─▶ a serving holder: attach it to the space's replica
+ *                                                              └─▶ any other member: relay.ts ─┐
+ *     a tunnel from a relay ◀──────────────────────────────────────────────────────────────────┘
+ *       └─▶ the token is checked again ─▶ attach
+ *
+ * ⚑ leaf-serving: a leaf syncs only with a serving holder. A pending one may lack data, and may never become ready.
+ *
+ * Limits: the port limits the connections that it accepts. A holder also takes up to `connectionsMax` relayed leaves.
+ */
+import { HearsayError } from '../../../../crdts/error.ts';
+import { FairShare, userOf } from '../../../core/cluster/fair-share.ts';
+import { grantIn, spaceNotCovered } from '../../../core/cluster/space-grants.ts';
+import { checkSpaceName } from '../../../core/cluster/space-name.ts';
+import type { ListedLeaf } from '../../../api/types/running-node.ts';
+import { FRAME_BYTES_MAX } from '../../../core/protocol/messages.ts';
+import {
+  decodeRequest,
+  encodeAnswer,
+  type Holder,
+  NO_KEY,
+  SPACE_QUERY,
+  type SpaceRequest,
+} from '../../../core/protocol/space-preamble.ts';
+import type { LinkId, LinkStatus } from '../../../core/protocol/terms.ts';
+import type { Channel } from '../../../core/spaces/contract.ts';
+import type { Connection } from '../../../platform/transport/contract.ts';
+import { unsealed } from '../../../platform/transport/seal.ts';
+import { LeafAdmission } from '../../leaves/leaf-admission.ts';
+import type { Node } from '../../node/node.ts';
+import type { Config } from '../../options/options.ts';
+import { provenOf } from '../../leaves/proven.ts';
+import type { AttachedLeaf } from '../contract.ts';
+import type { MemberSpaces } from '../member-spaces.ts';
+import { decodeVisitor, encodeVisitor, relay, type Visitor } from './relay.ts';
+
+/** The time allowed between the handshake and the request. */
+const REQUEST_MS = 15_000;
+/** Leaves return at once when a holder list changes, often before it is durable. They wait this long for it. */
+const SETTLING = { pauseMs: 20, triesMax: 50 } as const;
+const CONNECTIONS_DEFAULT = 10_000;
+/** The characters of addresses in one answer. A leaf needs only a few holders. */
+const ADDRESS_CHARS_MAX = 8_192;
+
+/** Spaces number their links separately. The listing numbers their leaves from here, after those of the default space. */
+const FIRST_NUMBER = 10 ** 12;
+
+interface Visit extends Visitor {
+  readonly number: number;
+  readonly sinceMs: number;
+  /** Undefined while the space is loading. */
+  attached?: AttachedLeaf;
+}
+
+/** Whether the URL of a WebSocket request asks for a space. */
+export const asksForSpace = (url = ''): boolean => url.split('?', 2)[1]?.split('&').includes(SPACE_QUERY) ?? false;
+
+export class SpaceLeafServer {
+  /** The leaves that sync with this member, oldest first. */
+  readonly #visits = new Set<Visit>();
+  #visitCount = 0;
+  #relayedCount = 0;
+  readonly #node: Node;
+  readonly #spaces: MemberSpaces;
+  readonly #config: Config;
+  readonly #admission: LeafAdmission;
+  /** The leaves that other members relay to this one. */
+  readonly #tunnels: FairShare;
+  /** The connections that are waiting or relayed. The others belong to the replicas of their spaces. */
+  readonly #own = new Set<Connection>();
+
+  constructor(node: Node, spaces: MemberSpaces, config: Config) {
+    this.#node = node;
+    this.#spaces = spaces;
+    this.#config = config;
+    this.#tunnels = new FairShare(config.listen?.connectionsMax ?? CONNECTIONS_DEFAULT);
+    this.#admission = new LeafAdmission(node, config.key, config.logger, (connection) => this.#admitted(connection));
+    spaces.onTunnel('leaf', (tunnel, header) => this.#tunnelled(tunnel, header));
+  }
+
+  /** Takes ownership of a connection from the port. */
+  accept(connection: Connection): void {
+    if (this.#config.key !== null) return this.#admission.accept(connection);
+    connection.send(Uint8Array.of(NO_KEY));
+    this.#admitted(unsealed(connection));
+  }
+
+  #admitted(connection: Connection): void {
+    const timer = setTimeout(() => connection.close('Silence', 'The leaf named no space.'), REQUEST_MS).unref();
+    this.#hold(connection, () => clearTimeout(timer));
+    connection.onMessage = (bytes) => {
+      clearTimeout(timer);
+      expectSilence(connection);
+      void this.#serve(connection, () => {
+        const request = decodeRequest(bytes);
+        return [this.#visitorOf(connection, request), request.linked];
+      });
+    };
+  }
+
+  #tunnelled(tunnel: Channel, header: Uint8Array): void {
+    const visitor = decodeVisitor(header);
+    if (visitor === null) return tunnel.close('Malformed', 'The relay sent an invalid description of a leaf.');
+    const text = `The holder of the space has reached its limit of ${this.#tunnels.limit} leaves.`;
+    const refuse = (): void => tunnel.close('Overloaded', text);
+    const claim = this.#tunnels.claim(userOf(visitor.proof?.grant), refuse);
+    if (!claim.take()) return refuse();
+    this.#hold(tunnel, () => claim.release());
+    expectSilence(tunnel);
+    void this.#serve(tunnel, () => [visitor, null]);
+  }
+
+  #hold(connection: Connection, closed?: () => void): void {
+    this.#own.add(connection);
+    connection.onClose = () => {
+      this.#own.delete(connection);
+      closed?.();
+    };
+  }
+
+  /** The rights come first, so that a leaf learns nothing about a space that its token does not cover. */
+  #visitorOf(connection: Connection, { name: space, cluster }: SpaceRequest): Visitor {
+    checkSpaceName(space);
+    const own = this.#node.cluster;
+    // A leaf that met a member before it had a cluster has that member's id instead.
+    if (cluster !== null && own !== null && cluster !== own && !this.#node.memberIds().has(cluster))
+      throw new HearsayError('ClusterMismatch', `This node is in cluster ${own}, yours in ${cluster}.`);
+    const address = connection.remote;
+    const proven = provenOf(connection);
+    if (proven === undefined) return { space, address };
+    const rights = proven.grant && grantIn(proven.grant, space);
+    if (!rights) throw spaceNotCovered(space);
+    const { spaces: _, ...grant } = rights;
+    return { space, address, proof: { node: proven.node, grant } };
+  }
+
+  /** `read` returns the leaf and the members that it is linked to, or null if it may not be relayed. Never rejects. */
+  async #serve(connection: Connection, read: () => [Visitor, readonly string[] | null]): Promise<void> {
+    try {
+      const [visitor, linked] = read();
+      // A tunnel opens within a call to `Spaces`, which must return before it is called again.
+      await Promise.resolve();
+      for (let tries = 0; this.#own.has(connection); tries++) {
+        const refusal = visitor.proof && this.#admission.refusalOf(visitor.proof.grant);
+        if (refusal !== undefined) throw refusal;
+        const { isHere, nodes } = this.#spaces.route(visitor.space);
+        if (isHere && this.#spaces.quorumsOf(visitor.space) !== null) return await this.#attach(connection, visitor);
+        const holder = isHere || linked === null ? undefined : this.#choose(nodes, linked);
+        if (holder !== undefined && this.#relay(connection, visitor, holder)) return;
+        if (tries >= SETTLING.triesMax)
+          return connection.close('HoldersDiffer', 'No holder of the space is reachable.');
+        await new Promise((resolve) => setTimeout(resolve, SETTLING.pauseMs).unref());
+      }
+    } catch (error) {
+      if (error instanceof HearsayError) return connection.close(error.code, error.message);
+      this.#config.logger.error({ cause: error }, 'cannot serve a leaf of a space');
+      connection.close('Refused', 'The member cannot serve the space. See its log.');
+    }
+  }
+
+  /** Prefers a holder that responds, then one to which the leaf has no link. A random choice spreads the load. */
+  #choose(nodes: readonly string[], linked: readonly string[]): string | undefined {
+    const rankOf = (node: string): number =>
+      2 * Number(this.#spaces.running.isSuspected(node)) + Number(linked.includes(node));
+    const least = Math.min(...nodes.map(rankOf));
+    const best = nodes.filter((node) => rankOf(node) === least);
+    return best[Math.floor(Math.random() * best.length)];
+  }
+
+  #relay(connection: Connection, visitor: Visitor, holder: string): boolean {
+    const tunnel = this.#spaces.tunnel(holder, 'leaf', encodeVisitor(visitor));
+    if (tunnel === undefined) return false;
+    this.#relayedCount++;
+    relay(connection, tunnel, () => {
+      this.#relayedCount--;
+      this.#own.delete(connection);
+    });
+    return true;
+  }
+
+  async #attach(inner: Connection, visitor: Visitor): Promise<void> {
+    const { space, address, proof } = visitor;
+    const visit: Visit = { ...visitor, number: FIRST_NUMBER + this.#visitCount++, sinceMs: Date.now() };
+    let isAnswered = false;
+    let missed: [code: string, reason: string] | undefined;
+    const outer: Connection = {
+      remote: address,
+      get bufferedBytes() {
+        return inner.bufferedBytes;
+      },
+      onMessage: () => {},
+      onClose: (...values) => void (missed = values),
+      close: (code, reason) => inner.close(code, reason),
+      // The answer is made just before the hello. The link closes when the list changes, so it has this list.
+      send: (bytes) => {
+        if (!isAnswered) isAnswered = this.#answer(inner, space);
+        if (isAnswered) inner.send(bytes);
+      },
+    };
+    this.#visits.add(visit);
+    inner.onProgress = () => outer.onProgress?.();
+    inner.onMessage = (bytes) => (isAnswered ? outer.onMessage(bytes) : inner.close(...TOO_EARLY));
+    const { onClose } = inner;
+    inner.onClose = (...values) => {
+      this.#visits.delete(visit);
+      onClose(...values);
+      outer.onClose(...values);
+    };
+    visit.attached = await this.#spaces.attachLeaf(space, outer, proof && { ...proof, role: 'leaf' });
+    this.#own.delete(inner);
+    // The leaf went away while the space was loading.
+    if (missed !== undefined) outer.onClose(...missed);
+  }
+
+  /** Returns false, and closes the connection, if there is no list to send. */
+  #answer(connection: Connection, space: string): boolean {
+    const quorums = this.#spaces.quorumsOf(space);
+    const { copies } = this.#spaces;
+    const node = this.#node.id;
+    const bytes =
+      quorums && copies && encodeAnswer({ node, copies, list: quorums.list, holders: this.#holders(quorums.listed) });
+    if (bytes && bytes.length <= FRAME_BYTES_MAX) {
+      connection.send(bytes);
+      return true;
+    }
+    if (bytes) connection.close('Refused', 'The holder list of the space does not fit a message.');
+    else connection.close('HoldersChanged', 'The holders of the space have changed.');
+    return false;
+  }
+
+  #holders(listed: ReadonlySet<string>): Holder[] {
+    let charCount = 0;
+    const members = this.#node.members().filter(({ node }) => listed.has(node));
+    return members.map(({ node, name, addresses }) => {
+      charCount += addresses.join().length;
+      return { node, name, addresses: charCount <= ADDRESS_CHARS_MAX ? addresses : [] };
+    });
+  }
+
+  status(): { readonly spaceLeaves?: { readonly attached: number; readonly relayed: number } } {
+    if (this.#spaces.copies === null) return {};
+    return { spaceLeaves: { attached: this.#visits.size, relayed: this.#relayedCount } };
+  }
+
+  /** The leaves that sync with this member, oldest first. */
+  attached(): ListedLeaf[] {
+    const linksOf = new Map<Node, ReadonlyMap<LinkId | void, LinkStatus>>();
+    return [...this.#visits].flatMap(({ space, address, proof, number, sinceMs, attached }) => {
+      if (attached === undefined) return [];
+      const { node, link } = attached;
+      if (!linksOf.has(node)) linksOf.set(node, new Map(node.status().links.map((each) => [each.link, each])));
+      const status = linksOf.get(node)?.get(link);
+      if (status?.role !== 'leaf') return [];
+      return [
+        { status: { ...status, link: number }, arrival: { address, sinceMs, grant: proof?.grant ?? null }, space },
+      ];
+    });
+  }
+
+  /** Closes the connections that no space owns. */
+  close(): void {
+    this.#admission.close();
+    for (const connection of [...this.#own]) connection.close('Closing', 'this node is shutting down');
+    this.#own.clear();
+  }
+}
+
+const TOO_EARLY = ['Malformed', 'The leaf sent a message before the answer to its request.'] as const;
+
+function expectSilence(connection: Connection): void {
+  connection.onMessage = () => connection.close(...TOO_EARLY);
+}

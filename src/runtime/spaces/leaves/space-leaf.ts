@@ -1,0 +1,159 @@
+/**
+ * What a leaf that was opened with `space` knows about its space: the holder list, the holders' addresses, and why
+ * members refuse it. It learns all of that from the preamble of each connection (dial.ts).
+ *
+ * ⚑ same-list: every open link was opened under the leaf's current list. An answer with a newer list closes the other
+ * links. An answer whose list lacks an entry of the current one is refused while any link is open.
+ *
+ * A leaf without links adopts whichever list it is given, like a new leaf. If it insisted on the newest entries that it
+ * has ever seen, a member that lost its disk or a restored cluster could lock it out for good.
+ */
+
+import type { OrderedStore } from '../../../../crdts/store.ts';
+import type { MemberEntry } from '../../../core/cluster/membership.ts';
+import { spaceDeleted } from '../../../core/cluster/space-name.ts';
+import { decodeAnswer, LINKED_MAX, type SpaceAnswer } from '../../../core/protocol/space-preamble.ts';
+import type { Replica } from '../../../core/replica/replica.ts';
+import { isSameList, mergeLists, Quorums } from '../../../core/spaces/holder-list.ts';
+import { SpaceReplica, spaceOptions } from '../../../core/spaces/space-replica.ts';
+import type { DialOnce } from '../../../platform/transport/contract.ts';
+import { isRefusal } from '../../../platform/transport/redial.ts';
+import type { Network, NetworkOptions } from '../../mesh/network.ts';
+import { now } from '../../node/node.ts';
+import { type Ending, type Preamble, spaceDial } from './dial.ts';
+
+/** The latest answer, so that the leaf knows the holders when it starts. */
+const ANSWER_KEY = 'h\0\0l';
+
+const BEHIND: Ending = ['HoldersDiffer', "The member has not learned of the space's latest holders yet."];
+const NEW_TOKEN: Ending = ['PrefixesChanged', 'This leaf has a new token.'];
+
+export interface SpaceStatus {
+  readonly name: string;
+  /**
+   * - `connecting`: no holder is connected, and none has refused.
+   * - `connected`: a holder is connected, directly or through a relay.
+   * - `refused`: see `refusal`. The leaf keeps dialling.
+   * - `deleted`: the space was deleted. The leaf has stopped dialling, and can still read and export its data.
+   */
+  readonly state: 'connecting' | 'connected' | 'refused' | 'deleted';
+  /** The latest refusal, such as `SpacesOff`, `NotPermitted` or `VersionMismatch`. Null while connected. */
+  readonly refusal: { readonly code: string; readonly message: string } | null;
+}
+
+export class SpaceLeaf {
+  /** For `ReplicaOptions.space`. */
+  readonly options: ReturnType<typeof spaceOptions>;
+  readonly #name: string;
+  /** The holder of each open link. */
+  readonly #links = new Map<Preamble, string>();
+  #answer: SpaceAnswer | null = null;
+  #quorums: Quorums | null = null;
+  #refusal: SpaceStatus['refusal'] = null;
+  #parts!: NetworkOptions;
+  #network!: Network;
+  #replica!: SpaceReplica;
+
+  constructor(name: string, storage: OrderedStore) {
+    this.#name = name;
+    this.#load(storage.get(ANSWER_KEY));
+    this.options = spaceOptions({
+      name,
+      slot: { quorums: () => this.#quorums, isVerified: () => true },
+      actor: null,
+      host: {
+        node: () => null,
+        cluster: () => null,
+        memberOf: (node) => this.#memberOf(node),
+        isRevoked: () => false,
+        isTrusted: () => true,
+      },
+    });
+  }
+
+  #load(bytes: Uint8Array | undefined): void {
+    try {
+      const answer = bytes && decodeAnswer(bytes);
+      if (answer) this.#adopt(answer);
+    } catch {
+      // The next connection replaces a corrupt answer.
+    }
+  }
+
+  #adopt(answer: SpaceAnswer): void {
+    this.#answer = answer;
+    this.#quorums = new Quorums(answer.list, answer.copies);
+  }
+
+  #memberOf(node: string): MemberEntry | undefined {
+    const holder = this.#answer?.holders.find((each) => each.node === node);
+    return holder && { ...holder, role: 'member', incarnation: 0, status: 'up' };
+  }
+
+  /** Creates the leaf's network with `create`, so that all its connections are for the space. */
+  network(parts: NetworkOptions, create: (parts: NetworkOptions) => Network): Network {
+    this.#parts = parts;
+    parts.node.change((replica) => (this.#replica = new SpaceReplica(replica as Replica)));
+    const wrapDial = (dial: DialOnce): DialOnce =>
+      spaceDial(dial, { begin: () => this.#begin(), ended: (...values) => this.#ended(...values) });
+    return (this.#network = create({ ...parts, wrapDial }));
+  }
+
+  get status(): SpaceStatus {
+    const name = this.#name;
+    const refusal = this.#refusal;
+    if (refusal?.code === 'SpaceDeleted') return { name, state: 'deleted', refusal };
+    if (this.#links.size > 0) return { name, state: 'connected', refusal: null };
+    return { name, state: refusal === null ? 'connecting' : 'refused', refusal };
+  }
+
+  #begin(): Preamble {
+    const { node, signIn } = this.#parts;
+    const token = signIn?.token;
+    const preamble: Preamble = {
+      request: { name: this.#name, cluster: node.cluster, linked: [...this.#links.values()].slice(0, LINKED_MAX) },
+      answered: (answer, bytes) => (token === signIn?.token ? this.#answered(answer, bytes) : NEW_TOKEN),
+      opened: (holder) => {
+        this.#links.set(preamble, holder);
+        this.#refusal = null;
+        this.#parts.changed();
+      },
+    };
+    return preamble;
+  }
+
+  #answered(answer: SpaceAnswer, bytes: Uint8Array): Ending | null {
+    const { node } = this.#parts;
+    const before = this.#answer;
+    if (JSON.stringify({ ...before, node: answer.node }) === JSON.stringify(answer)) return null;
+    const list = before?.list ?? [];
+    if (this.#links.size > 0 && !isSameList(mergeLists(list, answer.list), answer.list)) return BEHIND;
+    const isChanged = !isSameList(list, answer.list) || before?.copies !== answer.copies;
+    node.keepAll(() => {
+      this.#adopt(answer);
+      if (!isChanged) return;
+      this.#links.clear();
+      this.#replica.holdersChanged(now());
+    });
+    node.keep(ANSWER_KEY, Uint8Array.from(bytes));
+    this.#network.membersChanged();
+    return null;
+  }
+
+  #ended([code, message]: Ending, preamble?: Preamble): void {
+    const before = JSON.stringify(this.status);
+    const { config, changed } = this.#parts;
+    if (preamble !== undefined) this.#links.delete(preamble);
+    if (this.#refusal?.code === 'SpaceDeleted') return;
+    if (code === 'SpaceDeleted') {
+      const error = spaceDeleted(this.#name);
+      this.#refusal = { code, message: error.message };
+      config.logger.warn({ space: this.#name }, 'the space was deleted; this leaf no longer syncs');
+      void this.#network.stop();
+      this.#parts.node.keepAll(() => this.#replica.holdersChanged(now()));
+      return changed(error);
+    }
+    if (isRefusal(code)) this.#refusal = { code, message };
+    if (JSON.stringify(this.status) !== before) changed();
+  }
+}

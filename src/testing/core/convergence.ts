@@ -1,0 +1,299 @@
+/**
+ * For app authors: tests that an app's use of the store converges despite network, disk and wall-clock faults.
+ *
+ *     testConvergence({
+ *       actions: {
+ *         join: (store, random) => store.set('players').add(random.pick(['ann', 'bob'])),
+ *         leave: (store, random) => store.set('players').remove(random.pick(['ann', 'bob'])),
+ *         score: (store) => store.counter('score').add(1),
+ *       },
+ *       read: (store) => ({ players: [...store.set('players')], score: store.counter('score').get() }),
+ *       invariant: ({ score }) => score >= 0 || 'a score is never negative',
+ *     });
+ *
+ * Each run creates a few simulated replicas and runs the actions on them in random order, while connections break,
+ * messages are delayed, nodes crash and wall clocks jump. It then heals all faults and checks that all replicas read
+ * the same value and that the invariant holds. The store is real; only time, the network and disks are simulated. A
+ * failing run is shrunk to as few steps as possible, and the error lists them.
+ *
+ * Replicas can converge on a state that is wrong for the app, such as two valid writes that conflict. Only the
+ * invariant can detect that.
+ */
+import { isCorruptionError } from '../../../crdts/engine.ts';
+import { HearsayError } from '../../../crdts/error.ts';
+import { type Path, parsePath } from '../../../crdts/path.ts';
+import type { Storable, Value } from '../../../crdts/value.ts';
+import { encodeValue } from '../../../crdts/types/register.ts';
+import type { AppStore } from '../../api/store/app-store.ts';
+import { toJson } from '../../api/http/json.ts';
+import type { Cluster } from './cluster.ts';
+import { failure, SimulationFailure } from '../kit/failure.ts';
+import { type ProfileName, PROFILES } from './profiles.ts';
+import { randomSchedule } from './random-schedule.ts';
+import { Random } from '../kit/random.ts';
+import { runSchedule, takeStep } from './run.ts';
+import type { Schedule, Step } from './schedule.ts';
+import { shrink } from './shrink.ts';
+import type { SimulatedNode } from './simulated-node.ts';
+import { SimulatedStore } from './simulated-store.ts';
+
+/**
+ * The store that an action receives: one simulated replica with handles and batches. Writes are synchronous. Declare an
+ * app's own functions with `AppStore`, which fits both this store and the one from `open`.
+ */
+export type TestStore = AppStore<void>;
+
+/**
+ * One synchronous operation of your app. Take all randomness from `random`, or failures cannot be reproduced. The
+ * return value is ignored.
+ */
+export type Action = (store: TestStore, random: Random) => unknown;
+
+export interface ConvergenceOptions<T extends Storable<T>> {
+  /** The actions by name. The names appear in the trace of a failure. */
+  readonly actions: Readonly<Record<string, Action>>;
+  /** Reads your app's state. Results are compared by their canonical encoding, so they must be storable values. */
+  readonly read: (store: TestStore) => T;
+  /** Checks the converged value. If the invariant is violated, return false or, better, a message. */
+  readonly invariant?: ((value: T) => boolean | string | undefined) | undefined;
+  /** The number of replicas, from 1 to 8. Default: 3. */
+  readonly replicas?: number | undefined;
+  /** The number of random histories to try. Default: 200, which takes a few seconds. */
+  readonly runs?: number | undefined;
+  /** Pass the seed of a failure to reproduce it. Default: random. */
+  readonly seed?: number | undefined;
+  /** Selects the kinds of faults. Default: `mixed`. */
+  readonly profile?: ProfileName | undefined;
+}
+
+const RUNS = 200;
+
+/** The maximum number of runs spent on shrinking, which take about a second. */
+const TRIES_MAX = 500;
+
+const OPTIONS: ReadonlySet<string> = new Set<keyof ConvergenceOptions<Value>>([
+  'actions',
+  'read',
+  'invariant',
+  'replicas',
+  'runs',
+  'seed',
+  'profile',
+]);
+
+const refuse = (isWrong: boolean, text: string): void => {
+  if (isWrong) throw new HearsayError('InvalidOption', text);
+};
+
+/** Rejects invalid options, so that a test cannot pass without testing anything. */
+function checkOptions<T extends Storable<T>>(
+  options: ConvergenceOptions<T>,
+  { runs, seed, replicas, profile }: Drawn,
+): void {
+  const { actions, read, invariant } = options;
+  const unknown = Object.keys(options).find((name) => !OPTIONS.has(name));
+  refuse(
+    unknown !== undefined,
+    `testConvergence has no option ${unknown}. Its options are ${[...OPTIONS].join(', ')}.`,
+  );
+  refuse(!Number.isInteger(runs) || runs < 1, `testConvergence needs at least one run, not ${runs}.`);
+  refuse(
+    !Number.isInteger(replicas) || replicas < 1 || replicas > 8,
+    `testConvergence needs 1 to 8 replicas, not ${replicas}.`,
+  );
+  refuse(!Number.isSafeInteger(seed), `The seed must be an integer, not the ${typeof seed} ${String(seed)}.`);
+  refuse(
+    !Object.hasOwn(PROFILES, profile),
+    `Unknown profile ${profile}. Choose one of ${Object.keys(PROFILES).join(', ')}.`,
+  );
+  refuse(Object.keys(actions ?? {}).length === 0, 'testConvergence needs at least one action.');
+  for (const [name, given] of Object.entries({ ...actions, read, invariant: invariant ?? read }))
+    refuse(typeof given !== 'function', `\`${name}\` must be a function.`);
+}
+
+/** The options for all runs, with defaults applied. */
+interface Drawn {
+  readonly runs: number;
+  readonly seed: number;
+  readonly replicas: number;
+  readonly profile: ProfileName;
+}
+
+/**
+ * Runs the test and returns the number of runs and the first seed. Throws `NotConverged` with the seed and the trace of
+ * the first failing run. An error from an action, `read` or the invariant is rethrown, with the seed and the trace
+ * added to its message.
+ */
+export function testConvergence<T extends Storable<T>>(options: ConvergenceOptions<T>): { runs: number; seed: number } {
+  const { runs = RUNS, seed = Math.floor(Math.random() * 2 ** 31), replicas = 3, profile = 'mixed' } = options;
+  checkOptions(options, { runs, seed, replicas, profile });
+  const names = Object.keys(options.actions);
+  for (let i = 0; i < runs; i++) {
+    const schedule = scheduleFor(seed + i, replicas, profile, names);
+    const found = runOnce(schedule, options);
+    if (found === null) continue;
+    const text = storyOf(schedule, found, options);
+    throw found.code === THROWN
+      ? withMessage(found.cause, text)
+      : new HearsayError('NotConverged', text, { seed: seed + i });
+  }
+  return { runs, seed };
+}
+
+/** The failure code for errors thrown by the app's functions. */
+const THROWN = 'Thrown';
+
+/** Calls a function of the app. */
+function ofApp<Result>(call: () => Result): Result {
+  try {
+    return call();
+  } catch (error) {
+    throw new SimulationFailure(THROWN, error instanceof Error ? error.message : String(error), error);
+  }
+}
+
+/** Replaces the error's message in place, so that callers can still catch it by its class. */
+function withMessage(error: unknown, text: string): unknown {
+  if (!(error instanceof Error)) return error;
+  const { message, stack } = error;
+  Object.defineProperty(error, 'message', { value: text, configurable: true, writable: true });
+  // The stack starts with the old message.
+  if (stack !== undefined) error.stack = stack.replace(message, () => text);
+  return error;
+}
+
+function storyOf<T extends Storable<T>>(
+  schedule: Schedule,
+  found: SimulationFailure,
+  options: ConvergenceOptions<T>,
+): string {
+  const stillFails = (candidate: Schedule): boolean => {
+    const failed = runOnce(candidate, options);
+    // With fewer steps, an action may reach an unexpected state and throw a different error.
+    return failed?.code === found.code && (found.code !== THROWN || isAlike(failed.cause, found.cause));
+  };
+  const isRepeatable = stillFails(schedule);
+  const shrunk = isRepeatable ? shrink(schedule, stillFails, TRIES_MAX) : schedule;
+  const story: string[] = [];
+  // Indented lines describe internal events, which mean nothing to an app.
+  const tell = (line: string): unknown => line.startsWith(' ') || story.push(`  ${line}`);
+  const last = runOnce(shrunk, options, tell) ?? found;
+  const { seed } = schedule;
+  const text = [
+    `${last.message} (seed ${seed})`,
+    ...story,
+    isRepeatable
+      ? `To reproduce: testConvergence({ seed: ${seed}, runs: 1, … })`
+      : 'It did not fail again with the same seed. Take all randomness from `random`, and keep no state between runs.',
+  ];
+  return text.join('\n');
+}
+
+/** Whether two errors have the same first line, ignoring numbers. */
+function isAlike(one: unknown, other: unknown): boolean {
+  const [a, b] = [one, other].map((error) => String(error).replace(/\d+/g, '').split('\n')[0]);
+  return a === b;
+}
+
+/**
+ * Generates a random schedule in which every write stands for an app action. The write's operation holds the action's
+ * name and its own seed, so the action gets the same random numbers when other steps are removed. There are no leaves,
+ * because the app does not expect partial replicas.
+ */
+function scheduleFor(seed: number, replicas: number, profile: ProfileName, names: readonly string[]): Schedule {
+  const { steps, ...rest } = randomSchedule(seed, profile, replicas);
+  const random = Random.of(seed, 7);
+  const actions = steps.flatMap((step): Step[] => {
+    switch (step.do) {
+      case 'write':
+      case 'quorum-write': {
+        const { node } = step;
+        return [{ do: 'write', node, ops: [{ op: 'insert', at: random.pick(names), element: random.int(2 ** 31) }] }];
+      }
+      case 'age':
+        return [
+          { do: 'stop', node: step.node },
+          { do: 'start', node: step.node },
+        ];
+      default:
+        return [step];
+    }
+  });
+  return { ...rest, steps: actions };
+}
+
+/** Returns the failure, or null if the run passed. */
+function runOnce<T extends Storable<T>>(
+  schedule: Schedule,
+  options: ConvergenceOptions<T>,
+  tell?: (line: string) => unknown,
+): SimulationFailure | null {
+  const play = (cluster: Cluster): void => {
+    schedule.steps.forEach((step, i) => {
+      if (step.do === 'write') act(cluster, step, i, options);
+      else takeStep(cluster, step, i);
+    });
+  };
+  const check = (cluster: Cluster): void => checkAgreement(cluster, options);
+  return runSchedule(schedule, { play, check, tell }).failure;
+}
+
+function act<T extends Storable<T>>(
+  cluster: Cluster,
+  { node: index, ops: [action] }: Extract<Step, { do: 'write' }>,
+  at: number,
+  { actions }: ConvergenceOptions<T>,
+): void {
+  const node = cluster.nodes[index % cluster.nodes.length] as SimulatedNode;
+  if (action?.op !== 'insert' || node.core === null || node.isLeaving || node.isClone) return;
+  if (cluster.processes.isPaused(node)) return;
+  const store = new SimulatedStore(cluster.writes.hostOf(node));
+  try {
+    ofApp(() => (actions[action.at] as Action)(store, new Random(Number(action.element))));
+  } catch (error) {
+    // Reading or writing a corrupt record is expected to throw. An app would retry later.
+    if (!cluster.disasters.hasRotted || !isCorruptionError((error as SimulationFailure).cause)) throw error;
+  } finally {
+    const written = [...store.end()].map(placeText).join(', ') || 'nothing';
+    cluster.tell?.(`${at + 1}. ${node.name} does "${action.at}", which writes ${written}`);
+  }
+}
+
+/** Names a record in the app's terms: `set seats "ann"`, `register user:1.name`. */
+function placeText(path: Path): string {
+  const { key, fields, type, element } = parsePath(path);
+  const place = `${type} ${[key, ...fields].join('.')}`;
+  return element === undefined ? place : `${place} ${textOf(element)}`;
+}
+
+function encoded(value: Value): string {
+  if (value === undefined)
+    throw new HearsayError('InvalidOption', '`read` returned undefined. Return null if there is no value.');
+  return encodeValue(value).join();
+}
+
+/** Ignores nodes that left the cluster or were removed. */
+function checkAgreement<T extends Storable<T>>(cluster: Cluster, { read, invariant }: ConvergenceOptions<T>): void {
+  const readAll = cluster.nodes
+    .filter((node) => !cluster.membership.isOut(node))
+    .map((node) => {
+      const value = ofApp(() => read(new SimulatedStore(cluster.writes.hostOf(node))));
+      return { name: node.name, value, encoded: encoded(value) };
+    });
+  const [first, ...others] = readAll;
+  if (first === undefined) return;
+  const other = others.find(({ encoded }) => encoded !== first.encoded);
+  if (other !== undefined) {
+    const [one, two] = [first, other].map(({ name, value }) => `${name} reads ${textOf(value)}`);
+    failure('NotConverged', `${one}, ${two}`);
+  }
+  const result: unknown = ofApp(() => invariant?.(first.value));
+  refuse(result instanceof Promise, '`invariant` must be synchronous, but it returned a promise.');
+  if (result === false || typeof result === 'string') {
+    const what = result === false ? 'The invariant does not hold' : result;
+    failure('InvariantBroken', `${what}: all replicas read ${textOf(first.value)}`);
+  }
+}
+
+/** Formats a value as JSON, with tags for the types that JSON lacks. */
+const textOf = (value: Value): string => JSON.stringify(toJson(value));
