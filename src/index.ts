@@ -134,22 +134,13 @@ export { type OpenReadOnlyOptions, openReadOnly, type ReadOnlyStore } from './ap
 export type { MemberReport, ReplicaStatus } from './core/replica/contract.ts';
 export type { ClockTrouble } from './core/replica/wall-clock.ts';
 export type { Scope } from './runtime/node/scope.ts';
-export {
-  type Copies,
-  type ExportOptions,
-  type RefreshOptions,
-  type SessionOptions,
-  type Space,
-  type SpaceEvents,
-  type Store,
-  type StoreEvents,
-  type StoreStatus,
-  type SyncedOptions,
-  type TokenOptions,
-} from './api/store/store.ts';
+export type { Copies, ExportOptions, RefreshOptions, SessionOptions, SyncedOptions } from './api/store/space/calls.ts';
+export type { Space, Store, TokenOptions } from './api/store/store.ts';
+export type { SpaceEvents, StoreEvents } from './api/store/events.ts';
+export type { StoreStatus } from './api/store/status.ts';
 export { open } from './api/store/open.ts';
 export type { ListSpacesOptions, Placement, SpaceChange, SpacesOperator, SpacesWait } from './api/types/api-spaces.ts';
-export type { LeafStatus } from './api/store/space/readiness.ts';
+export type { LeafStatus } from './api/store/status.ts';
 export type { Session, View, WriteOptions } from './api/store/space/view.ts';
 export type {
   ListingBegins,

@@ -6,7 +6,8 @@ import { answered, denied } from '../platform/storage/indexeddb/indexeddb-frames
 import { checkSent, type DestroyOptions, eraseOnce, refuseClosed } from '../api/store/destroying.ts';
 import type { Emitter } from '../api/store/emitter.ts';
 import type { ObserverSlot } from '../api/store/space/context.ts';
-import type { StoreEvents, StoreStatus } from '../api/store/store.ts';
+import type { StoreEvents } from '../api/store/events.ts';
+import type { StoreStatus } from '../api/store/status.ts';
 import { placeOf } from './kept-token.ts';
 import type { MovingHost } from './moving-host.ts';
 

@@ -13,7 +13,7 @@ import { generateKey } from '../../src/platform/auth/key.ts';
 import { createToken } from '../../src/platform/auth/issuer.ts';
 import { silent } from '../../src/runtime/node/logger.ts';
 import { Operations } from '../../src/core/quorum/operations.ts';
-import { Standing } from '../../src/api/store/space/readiness.ts';
+import { Readiness } from '../../src/api/store/space/readiness.ts';
 import { World, type WireNode } from '../support/wire.ts';
 
 const opened: Store[] = [];
@@ -519,18 +519,18 @@ describe('status', () => {
     await closing;
   });
 
-  test.each<[string, (standing: Standing) => unknown]>([
-    ['nobody watched', (standing) => standing.moved(false)],
-    ['only a reader of the status saw', (standing) => standing.status()],
+  test.each<[string, (readiness: Readiness) => unknown]>([
+    ['nobody watched', (readiness) => readiness.moved(false)],
+    ['only a reader of the status saw', (readiness) => readiness.status()],
   ])('a watcher is told of the return to a reported state after a change that %s', (_, notice) => {
     const link = { link: 1, role: 'member', state: 'equal' };
     const node = { status: () => ({ role: 'member', links: [link], members: [] }) };
-    const standing = new Standing({ alone: true } as never, node as never);
-    expect(standing.moved(true)).toBe(true);
+    const readiness = new Readiness({ alone: true } as never, node as never);
+    expect(readiness.moved(true)).toBe(true);
     link.state = 'syncing';
-    notice(standing);
+    notice(readiness);
     link.state = 'equal';
-    expect([standing.moved(true), standing.moved(true)]).toEqual([true, false]);
+    expect([readiness.moved(true), readiness.moved(true)]).toEqual([true, false]);
   });
 
   test('says who is suspect, and why', async () => {

@@ -102,7 +102,7 @@ export async function openIn(environment: Environment, options: OpenOptions): Pr
       });
       if (spaces !== null) answerForwarded(spaces.member, () => slot.store as Store, { logger: config.logger, spans });
     },
-    standing: () => spaces?.standing,
+    readiness: () => spaces?.readiness,
     leaving: async (given, leave) => {
       // A member that cannot leave keeps its vote.
       spaces?.member.running.driver?.machine.checkDrain();

@@ -16,12 +16,12 @@ import type { ReplicaOptions } from '../../core/replica/contract.ts';
 import type { RoleMaker } from '../../core/replica/role.ts';
 import type { Config } from '../../runtime/options/options.ts';
 import type { SignIn } from '../../runtime/leaves/sign-in.ts';
-import type { SpaceStatus } from '../../runtime/spaces/leaves/space-leaf.ts';
 import type { WaitOptions } from '../../runtime/node/waiters.ts';
 import type { DestroyOptions, DestroyParts } from './destroying.ts';
 import type { Inspector, InspectorHost } from './space/inspector.ts';
 import type { Observable } from './observation.ts';
-import type { LeafMemory, Standing } from './space/readiness.ts';
+import type { LeafMemory, Readiness } from './space/readiness.ts';
+import type { PortRefusal, SpacesStatus } from './status.ts';
 import type { StoreHost } from './space/store-host.ts';
 
 // A user's compiler reads every type that this file imports, and may not have Node's types.
@@ -50,16 +50,6 @@ export interface Served {
   readonly invitations: { create(): Invitation } | undefined;
   /** Stops the HTTP API. Peer connections stay open. */
   readonly close: () => Promise<void>;
-}
-
-/** Why a connection was refused at the port, as counted by transport/ws.ts. */
-export type PortRefusal = 'garbage' | 'handshake' | 'subprotocol' | 'origin' | 'tooMany' | 'badMessage';
-
-export interface SpacesStatus {
-  /** Only with the option `space`: whether the leaf reaches its space, and why not. */
-  readonly space?: SpaceStatus;
-  /** Members only, while spaces are enabled: the connected leaves of spaces. They are not among `links`. */
-  readonly spaceLeaves?: { readonly attached: number; readonly relayed: number };
 }
 
 export interface Platform {
@@ -101,7 +91,7 @@ export interface Platform {
   /** Receives the host that the store's handles write to, and its node. */
   readonly hosted?: ((host: StoreHost, node: Node) => void) | undefined;
   /** Decides when the store is ready and in sync, if the default does not apply. */
-  readonly standing?: (node: Node) => Standing | undefined;
+  readonly readiness?: (node: Node) => Readiness | undefined;
   /** Members only: passes on this node's vote and its spaces, and then calls `leave` with the time that remains. */
   readonly leaving?: (options: WaitOptions, leave: (options: WaitOptions) => Promise<void>) => Promise<void>;
   /** Throws if the node may not be removed. */

@@ -37,7 +37,8 @@ import { savedIdentity } from '../../core/cluster/identity.ts';
 import { roleInNode } from '../../core/replica/roles.ts';
 import type { RemovalNotes } from '../../core/replica/removal-notes.ts';
 import { Replica } from '../../core/replica/replica.ts';
-import type { ExportOptions, StoreStatus } from './store.ts';
+import type { ExportOptions } from './space/calls.ts';
+import type { StoreStatus } from './status.ts';
 
 export interface OpenReadOnlyOptions {
   /** The store's data directory. */

@@ -6,7 +6,7 @@
  *
  * Invariant: once the store has closed or failed, no new operation starts and every waiting caller has been notified.
  */
-import type { PresenceWord, SyncState } from '../../core/protocol/terms.ts';
+import type { PresenceWord } from '../../core/protocol/terms.ts';
 import type { BackupOptions } from '../../runtime/backup/backup.ts';
 import { type Engine, PATHS_END } from '../../../crdts/engine.ts';
 import { HearsayError } from '../../../crdts/error.ts';
@@ -21,121 +21,33 @@ import type { Coordinating } from '../../runtime/coordination/coordination.ts';
 import type { Snapshot, Storage } from '../../platform/storage/contract.ts';
 import type { AgreementOperator } from '../../runtime/coordination/operator.ts';
 import type { SpacesOperator, SpacesWait } from '../types/api-spaces.ts';
-import type { Sighting } from '../../platform/discovery/contract.ts';
 import type { DestroyOptions } from './destroying.ts';
 import { Emitter } from './emitter.ts';
 import type { Inspector } from './space/inspector.ts';
-import type { Network, PeersStatus } from '../../runtime/mesh/network.ts';
-import { Node, type NodeState, now } from '../../runtime/node/node.ts';
+import type { Network } from '../../runtime/mesh/network.ts';
+import { Node, now } from '../../runtime/node/node.ts';
 import type { Observable } from './observation.ts';
-import type { ReplicaCore, ReplicaStatus } from '../../core/replica/contract.ts';
+import type { ReplicaCore } from '../../core/replica/contract.ts';
 import { Replica } from '../../core/replica/replica.ts';
-import type { Level } from '../../core/quorum/levels.ts';
 import type { Prefixes } from '../../core/cluster/prefixes.ts';
 import type { IssueOptions } from '../../platform/auth/issuer.ts';
 import type { ListedToken } from '../../core/cluster/tokens.ts';
 import type { Invitation } from '../../platform/auth/invitation.ts';
-import { checkScope, type Scope } from '../../runtime/node/scope.ts';
-import type { SignIn, SignInStatus } from '../../runtime/leaves/sign-in.ts';
+import { checkScope } from '../../runtime/node/scope.ts';
+import type { SignIn } from '../../runtime/leaves/sign-in.ts';
 import { latest } from './space/latest.ts';
 import { spaceTagOf } from '../../core/quorum/space-tag.ts';
 import { Sessions } from './space/sessions.ts';
-import { type LeafStatus, Standing } from './space/readiness.ts';
-import type { PortRefusal, Served, Platform, SpacesStatus } from './platform.ts';
+import { Readiness } from './space/readiness.ts';
+import type { Served, Platform } from './platform.ts';
 import { type Demand, StoreHost } from './space/store-host.ts';
 import { checkWait, checkWriteOptions, Session, View, type WriteOptions } from './space/view.ts';
 import type { Watch, WatchOptions } from './space/watch.ts';
 import { UndoLog } from './space/undo-log.ts';
+import type { Copies, ExportOptions, RefreshOptions, SessionOptions, SyncedOptions } from './space/calls.ts';
+import type { SpaceEvents, StoreEvents } from './events.ts';
+import type { StoreStatus } from './status.ts';
 import { Watches } from './space/watches.ts';
-
-/** A listener that throws or rejects is logged with `console.error`, and affects neither the store nor other listeners. */
-export interface StoreEvents {
-  /**
-   * The store has failed (`StorageFailed`, `StorageFull`, or in a browser `StorageCleared`). Every write that was not
-   * yet durable is lost; `facts.lost` counts those that were not awaited. Without a listener, the error becomes a
-   * process warning.
-   */
-  error: [error: HearsayError];
-  /** A node of another cluster announced itself on the local network. */
-  stranger: [sighting: Sighting];
-  /** This node has left its cluster at the request of an HTTP API client and is closing. */
-  left: [];
-  /** The store is about to close. This is the last chance to write. */
-  closing: [];
-  /** `status().signIn.isNeeded` has become true. Emitted in every tab. */
-  signInNeeded: [status: SignInStatus];
-  /** `destroy()` has removed the data. Emitted in every tab. The store is closed and reads as empty. */
-  destroyed: [];
-  /** `flush()`, `synced()`, a backup or an export begins. Open documents write their buffered changes, so that the call covers them. */
-  flushing: [];
-  /** `synced()`, `refresh()` or `session()` is about to resolve. Open documents apply the changes that have arrived. */
-  caughtUp: [];
-  /** A presence update for a key that this store holds. Used by `hearsay/presence`. */
-  presence: [word: PresenceWord];
-  /**
-   * A link or member was added, was removed or changed state, or `StoreStatus.sync` changed. Emitted at most once per
-   * turn of the event loop.
-   */
-  status: [status: StoreStatus];
-}
-
-export interface StoreStatus extends Omit<ReplicaStatus, 'sync'>, SpacesStatus {
-  /**
-   * The overall sync state. It is also `cut off` if the node has a cluster to join and has not reached a member yet.
-   * Null for a read-only store.
-   */
-  readonly sync: SyncState | null;
-  /** The node's lifecycle state, or `read-only` for a store opened with `openReadOnly`. */
-  readonly state: NodeState | 'read-only';
-  /** The reason for the failure, or null if the store has not failed. */
-  readonly failure: { readonly code: string; readonly message: string } | null;
-  readonly storage: { readonly kind: string; readonly dir: string | null; readonly pendingBytes: number };
-  readonly listening: { readonly host: string; readonly port: number } | null;
-  /** True if the node is standalone or has compared clocks with a member since it started. See `Store.isReady`. */
-  readonly isReady: boolean;
-  /** The nodes that this node connects to, and the state of discovery. */
-  readonly peers: PeersStatus;
-  /** Leaves only: how much of the local data is on members, and when the leaf went offline. */
-  readonly leaf?: LeafStatus;
-  /** Only with the option `token` or `user`: the current token, and whether the user must sign in. */
-  readonly signIn?: SignInStatus;
-  /** The number of connections refused at the port, by reason. */
-  readonly refused: Readonly<Partial<Record<PortRefusal, number>>>;
-}
-
-export interface SyncedOptions {
-  /**
-   * Maximum wait in milliseconds, at least 1. The call then throws `Timeout` (`leave` throws `LeaveFailed`). Default:
-   * no limit (30,000 for `leave`).
-   */
-  readonly timeoutMs?: number | undefined;
-  readonly signal?: AbortSignal | undefined;
-}
-
-export interface RefreshOptions {
-  /**
-   * How many members to read from. Takes the same values as `WriteOptions.w`. Default: the store's `r`, else `quorum`.
-   */
-  readonly r?: Level | undefined;
-  /** Maximum wait in milliseconds, at least 1. Default: 5,000. */
-  readonly timeoutMs?: number | undefined;
-  readonly signal?: AbortSignal | undefined;
-  /** Refreshes all keys that start with `key` instead of that one key. Default: false. */
-  readonly isPrefix?: boolean | undefined;
-  /** The request id and trace context to use in logs and spans. */
-  readonly scope?: Scope | undefined;
-}
-
-export interface ExportOptions {
-  /** Exports only keys that start with this prefix. Default: all keys. */
-  readonly prefix?: string | undefined;
-  readonly signal?: AbortSignal | undefined;
-}
-
-export interface SessionOptions extends Omit<WriteOptions, 'operationId'> {
-  /** A token from `Session.token`, issued by this store or another member. Resumes that session. */
-  readonly token?: string | undefined;
-}
 
 export interface TokenOptions {
   /** A display name of at most 64 characters. */
@@ -147,18 +59,6 @@ export interface TokenOptions {
   /** The expiry time in milliseconds since the epoch. Default: null, which never expires. */
   readonly expiresMs?: number | null | undefined;
 }
-
-export interface Copies {
-  /** The number of values and tombstones under the key. */
-  readonly events: number;
-  /** Ids of the members that have stored all of them durably. */
-  readonly holders: readonly string[];
-  /** Ids of the remaining members. */
-  readonly missing: readonly string[];
-}
-
-/** As for a store. `error` also reports `SpaceDeleted`, and `closing` the closing of the handle. */
-export type SpaceEvents = Pick<StoreEvents, 'error' | 'closing' | 'flushing' | 'caughtUp' | 'presence' | 'status'>;
 
 type ReadMethods = 'watch' | 'refresh' | 'copies' | 'inspect' | 'export' | 'backup' | 'status' | 'watchStatus';
 type WriteMethods = 'with' | 'session' | 'flush' | 'import' | 'share';
@@ -208,7 +108,7 @@ export class Store extends Handles<Write> {
   readonly #inspector: Inspector;
   readonly #sessions: Sessions;
   readonly #peers: Network;
-  readonly #standing: Standing;
+  readonly #readiness: Readiness;
   readonly #undoLog: UndoLog;
   readonly #signIn: SignIn | undefined;
   readonly #export: () => Promise<string>;
@@ -333,11 +233,11 @@ export class Store extends Handles<Write> {
       signIn,
       stranger: (sighting) => this.#emitter.emitSafely('stranger', sighting),
       changed: (error) => {
-        if (error) this.#standing.end(error);
+        if (error) this.#readiness.end(error);
         this.#emitter.emitSafely('status', this.status());
       },
     });
-    this.#standing = platform.standing?.(node) ?? new Standing(config, node, platform.memory);
+    this.#readiness = platform.readiness?.(node) ?? new Readiness(config, node, platform.memory);
     this.#export = platform.exporter(() => this.#observe());
   }
 
@@ -346,7 +246,7 @@ export class Store extends Handles<Write> {
     const { listen: where, swarm, rejoin, journal } = this.#config;
     if (journal === null) this.#node.change((replica) => replica.clearJournal());
     if (rejoin) this.#node.change((replica, at) => replica.admin.rejoin(at));
-    if (this.#standing.isAlone) this.#node.change((replica, at) => replica.admin.standAlone(at));
+    if (this.#readiness.isAlone) this.#node.change((replica, at) => replica.admin.standAlone(at));
     this.#node.change((replica, at) => replica.nameClock(at));
     const signingIn = this.#signIn?.start(this.#node, {
       changed: (needed, renewed) => {
@@ -643,7 +543,7 @@ export class Store extends Handles<Write> {
     this.#refuseWhenOver();
     this.#emitter.emitSafely('flushing');
     const judged = this.#undoLog.waitBegins();
-    const synced = this.#standing.synced(options);
+    const synced = this.#readiness.synced(options);
     this.#moved();
     await synced;
     judged();
@@ -652,7 +552,7 @@ export class Store extends Handles<Write> {
 
   /** True if the node is standalone or has compared clocks with a member since it started. Once true, it stays true. */
   get isReady(): boolean {
-    return this.#standing.isReady;
+    return this.#readiness.isReady;
   }
 
   /**
@@ -662,7 +562,7 @@ export class Store extends Handles<Write> {
   async ready(options: SyncedOptions = {}): Promise<void> {
     checkWait(options);
     this.#refuseWhenOver();
-    await this.#standing.ready(options);
+    await this.#readiness.ready(options);
   }
 
   /**
@@ -677,7 +577,7 @@ export class Store extends Handles<Write> {
 
   /** Called after each turn of the event loop in which something happened. */
   #moved(): void {
-    const isNews = this.#standing.moved(this.#emitter.count('status') > 0);
+    const isNews = this.#readiness.moved(this.#emitter.count('status') > 0);
     if (isNews) this.#emitter.emitSafely('status', this.status());
   }
 
@@ -698,7 +598,7 @@ export class Store extends Handles<Write> {
   async #depart(options: SyncedOptions): Promise<void> {
     checkWait(options);
     this.#refuseWhenOver();
-    const leave = (given: SyncedOptions): Promise<void> => this.#standing.leave(given);
+    const leave = (given: SyncedOptions): Promise<void> => this.#readiness.leave(given);
     await (this.#platform.leaving?.(options, leave) ?? leave(options));
   }
 
@@ -783,8 +683,8 @@ export class Store extends Handles<Write> {
     const { kind, pendingBytes } = this.#storage;
     const served = this.#served;
     return {
-      ...this.#standing.status(),
-      ...(this.#config.role === 'leaf' && { leaf: this.#standing.leaf() }),
+      ...this.#readiness.status(),
+      ...(this.#config.role === 'leaf' && { leaf: this.#readiness.leaf() }),
       ...(this.#signIn && { signIn: this.#signIn.status }),
       ...this.#platform.status?.(),
       state,
@@ -813,7 +713,7 @@ export class Store extends Handles<Write> {
   #observe(): Observable {
     return {
       node: this.#node,
-      status: this.#standing.status(),
+      status: this.#readiness.status(),
       storage: this.#storage,
       peers: this.#peers.status(),
       isReady: this.isReady,
@@ -899,7 +799,7 @@ export class Store extends Handles<Write> {
     this.#signIn?.stop();
     for (const wake of [...this.#statusWatchers]) wake();
     this.#watches.end(error);
-    this.#standing.end(error ?? closed());
+    this.#readiness.end(error ?? closed());
   }
 
   /**

@@ -17,14 +17,14 @@ import { LEAF_OPERATOR, rejectOnLeaf } from './leaf-spaces.ts';
 import { isComposing } from '../space/drafting.ts';
 import type { Platform } from '../platform.ts';
 import type { CopySetting, runtimeOf, SpaceCopy } from './space-copy.ts';
-import { Standing } from '../space/readiness.ts';
+import { Readiness } from '../space/readiness.ts';
 import type { Store } from '../store.ts';
 import type { StoreHost } from '../space/store-host.ts';
 
 export interface StoreSpaces {
   readonly member: MemberSpaces;
   readonly leaves: SpaceLeafServer;
-  readonly standing: Standing;
+  readonly readiness: Readiness;
   /** Returns what the metrics read. Undefined until spaces are enabled, and once the node has failed. */
   observe(): ObservedSpaces | undefined;
 }
@@ -111,13 +111,13 @@ export function startSpaces(host: StoreHost, node: Node, parts: SpacesParts): St
   return {
     member,
     leaves: new SpaceLeafServer(node, member, config),
-    standing: new MemberStanding(config, node, member),
+    readiness: new MemberReadiness(config, node, member),
     observe,
   };
 }
 
 /** A member is ready only once it also knows whether spaces are enabled. */
-class MemberStanding extends Standing {
+class MemberReadiness extends Readiness {
   readonly #spaces: MemberSpaces;
   #isReady = false;
 

@@ -27,7 +27,7 @@ import { KeptWriterIds } from './kept-writer-ids.ts';
 import { opened } from '../space/context.ts';
 import type { Platform } from '../platform.ts';
 import { closedError, type SharedCopy, SpaceHandle } from './space-handle.ts';
-import { SpaceStanding } from './space-readiness.ts';
+import { SpaceReadiness } from './space-readiness.ts';
 import { Store } from '../store.ts';
 import type { StoreHost } from '../space/store-host.ts';
 
@@ -57,7 +57,7 @@ interface Started {
   readonly node: Node;
   readonly replica: Replica;
   readonly space: SpaceReplica;
-  readonly standing: SpaceStanding;
+  readonly readiness: SpaceReadiness;
 }
 
 export class SpaceCopy implements NodeCopy, SharedCopy {
@@ -112,9 +112,9 @@ export class SpaceCopy implements NodeCopy, SharedCopy {
       space: spaceOptions({ name, slot, actor, host: setting.host, demand }),
       hosted: (host, node) => {
         const replica = host.slot.observed as Replica;
-        const standing = new SpaceStanding(config, node, { slot, demand, isConnected });
+        const readiness = new SpaceReadiness(config, node, { slot, demand, isConnected });
         const store = host.slot.store as Store;
-        this.#started = { store, host, node, replica, space: new SpaceReplica(replica), standing };
+        this.#started = { store, host, node, replica, space: new SpaceReplica(replica), readiness };
         node.guard = () => guard(host);
       },
       backup: ({ since, signal }) => {
@@ -129,7 +129,7 @@ export class SpaceCopy implements NodeCopy, SharedCopy {
           }
         };
       },
-      standing: () => this.#started.standing,
+      readiness: () => this.#started.readiness,
       network: () => ({ ...NO_NETWORK, status: setting.peers }),
       warn: ({ message, code }) => {
         // A member's own failure is reported once, by the default space.
@@ -188,7 +188,7 @@ export class SpaceCopy implements NodeCopy, SharedCopy {
   }
 
   get isWaiting(): boolean {
-    return this.#started.space.isWaiting || this.#started.standing.isWaiting;
+    return this.#started.space.isWaiting || this.#started.readiness.isWaiting;
   }
 
   scrub(): boolean {

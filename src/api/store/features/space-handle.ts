@@ -19,17 +19,10 @@ import type { Inspector } from '../space/inspector.ts';
 import { latest } from '../space/latest.ts';
 import type { ObserverSlot } from '../space/context.ts';
 import { positions } from '../space/positions.ts';
-import type {
-  Copies,
-  ExportOptions,
-  RefreshOptions,
-  SessionOptions,
-  Space,
-  SpaceEvents,
-  Store,
-  StoreStatus,
-  SyncedOptions,
-} from '../store.ts';
+import type { Copies, ExportOptions, RefreshOptions, SessionOptions, SyncedOptions } from '../space/calls.ts';
+import type { Space, Store } from '../store.ts';
+import type { SpaceEvents } from '../events.ts';
+import type { StoreStatus } from '../status.ts';
 import type { Demand, WritingHost } from '../space/store-host.ts';
 import { checkWait, checkWriteOptions, Session, View, type WriteOptions } from '../space/view.ts';
 import type { Watch, WatchOptions } from '../space/watch.ts';

@@ -7,24 +7,24 @@ import type { Config } from '../../../runtime/options/options.ts';
 import type { WaitOptions } from '../../../runtime/node/waiters.ts';
 import type { ReplicaStatus } from '../../../core/replica/contract.ts';
 import type { CopyParts } from '../../../core/spaces/contract.ts';
-import { Standing } from '../space/readiness.ts';
+import { Readiness } from '../space/readiness.ts';
 
 /** While a caller waits, its condition is also checked at this interval, because holders change without a message. */
 const POLL_MS = 50;
 
-export interface SpaceStandingParts extends Pick<CopyParts, 'slot' | 'demand'> {
+export interface SpaceReadinessParts extends Pick<CopyParts, 'slot' | 'demand'> {
   /** Whether a member is connected to this one. */
   readonly isConnected: (node: string) => boolean;
 }
 
-export class SpaceStanding extends Standing {
+export class SpaceReadiness extends Readiness {
   readonly #node: Node;
-  readonly #parts: SpaceStandingParts;
+  readonly #parts: SpaceReadinessParts;
   #wasVerified = false;
   #waitCount = 0;
   #poll: ReturnType<typeof setInterval> | undefined;
 
-  constructor(config: Config, node: Node, parts: SpaceStandingParts) {
+  constructor(config: Config, node: Node, parts: SpaceReadinessParts) {
     super(config, node);
     this.#node = node;
     this.#parts = parts;

@@ -14,28 +14,17 @@ import type { Node } from '../../../runtime/node/node.ts';
 import { type WaitOptions, Waiters } from '../../../runtime/node/waiters.ts';
 import type { LinkStatus } from '../../../core/protocol/terms.ts';
 import type { ReplicaStatus } from '../../../core/replica/contract.ts';
+import type { LeafStatus } from '../status.ts';
 
 export interface LeafMemory {
   /** The wall-clock time at which a member was last connected. */
   readonly metMs: number | undefined;
 }
 
-export interface LeafStatus {
-  /** The user's writes that no member is known to have, including those of earlier runs. A batch counts as one. */
-  readonly onlyHere: number;
-  /** The number of members known to have all local data. */
-  readonly savedOn: number;
-  /**
-   * The wall-clock time since which no member has been connected, or the time of `open` if the last contact of an earlier
-   * run was not recorded. Null if one is connected or none has ever been.
-   */
-  readonly offlineSinceMs: number | null;
-}
-
 /** Long enough for a laptop's Wi-Fi to reconnect and for a busy disk. */
 const LEAVE_TIMEOUT_MS = 30_000;
 
-export class Standing {
+export class Readiness {
   readonly #node: Node;
   readonly #memory: LeafMemory | undefined;
   /** True if there was no other node to wait for when the store started. */

@@ -1,0 +1,40 @@
+/** The events of a store and of a space. */
+import type { HearsayError } from '../../../crdts/error.ts';
+import type { PresenceWord } from '../../core/protocol/terms.ts';
+import type { Sighting } from '../../platform/discovery/contract.ts';
+import type { SignInStatus } from '../../runtime/leaves/sign-in.ts';
+import type { StoreStatus } from './status.ts';
+
+/** A listener that throws or rejects is logged with `console.error`, and affects neither the store nor other listeners. */
+export interface StoreEvents {
+  /**
+   * The store has failed (`StorageFailed`, `StorageFull`, or in a browser `StorageCleared`). Every write that was not
+   * yet durable is lost; `facts.lost` counts those that were not awaited. Without a listener, the error becomes a
+   * process warning.
+   */
+  error: [error: HearsayError];
+  /** A node of another cluster announced itself on the local network. */
+  stranger: [sighting: Sighting];
+  /** This node has left its cluster at the request of an HTTP API client and is closing. */
+  left: [];
+  /** The store is about to close. This is the last chance to write. */
+  closing: [];
+  /** `status().signIn.isNeeded` has become true. Emitted in every tab. */
+  signInNeeded: [status: SignInStatus];
+  /** `destroy()` has removed the data. Emitted in every tab. The store is closed and reads as empty. */
+  destroyed: [];
+  /** `flush()`, `synced()`, a backup or an export begins. Open documents write their buffered changes, so that the call covers them. */
+  flushing: [];
+  /** `synced()`, `refresh()` or `session()` is about to resolve. Open documents apply the changes that have arrived. */
+  caughtUp: [];
+  /** A presence update for a key that this store holds. Used by `hearsay/presence`. */
+  presence: [word: PresenceWord];
+  /**
+   * A link or member was added, was removed or changed state, or `StoreStatus.sync` changed. Emitted at most once per
+   * turn of the event loop.
+   */
+  status: [status: StoreStatus];
+}
+
+/** As for a store. `error` also reports `SpaceDeleted`, and `closing` the closing of the handle. */
+export type SpaceEvents = Pick<StoreEvents, 'error' | 'closing' | 'flushing' | 'caughtUp' | 'presence' | 'status'>;

@@ -1,0 +1,53 @@
+/** What `status()` returns, for a store and for a space. */
+import type { SyncState } from '../../core/protocol/terms.ts';
+import type { ReplicaStatus } from '../../core/replica/contract.ts';
+import type { SignInStatus } from '../../runtime/leaves/sign-in.ts';
+import type { PeersStatus } from '../../runtime/mesh/network.ts';
+import type { NodeState } from '../../runtime/node/node.ts';
+import type { SpaceStatus } from '../../runtime/spaces/leaves/space-leaf.ts';
+
+export interface StoreStatus extends Omit<ReplicaStatus, 'sync'>, SpacesStatus {
+  /**
+   * The overall sync state. It is also `cut off` if the node has a cluster to join and has not reached a member yet.
+   * Null for a read-only store.
+   */
+  readonly sync: SyncState | null;
+  /** The node's lifecycle state, or `read-only` for a store opened with `openReadOnly`. */
+  readonly state: NodeState | 'read-only';
+  /** The reason for the failure, or null if the store has not failed. */
+  readonly failure: { readonly code: string; readonly message: string } | null;
+  readonly storage: { readonly kind: string; readonly dir: string | null; readonly pendingBytes: number };
+  readonly listening: { readonly host: string; readonly port: number } | null;
+  /** True if the node is standalone or has compared clocks with a member since it started. See `Store.isReady`. */
+  readonly isReady: boolean;
+  /** The nodes that this node connects to, and the state of discovery. */
+  readonly peers: PeersStatus;
+  /** Leaves only: how much of the local data is on members, and when the leaf went offline. */
+  readonly leaf?: LeafStatus;
+  /** Only with the option `token` or `user`: the current token, and whether the user must sign in. */
+  readonly signIn?: SignInStatus;
+  /** The number of connections refused at the port, by reason. */
+  readonly refused: Readonly<Partial<Record<PortRefusal, number>>>;
+}
+
+export interface LeafStatus {
+  /** The user's writes that no member is known to have, including those of earlier runs. A batch counts as one. */
+  readonly onlyHere: number;
+  /** The number of members known to have all local data. */
+  readonly savedOn: number;
+  /**
+   * The wall-clock time since which no member has been connected, or the time of `open` if the last contact of an earlier
+   * run was not recorded. Null if one is connected or none has ever been.
+   */
+  readonly offlineSinceMs: number | null;
+}
+
+/** Why a connection was refused at the port, as counted by transport/ws.ts. */
+export type PortRefusal = 'garbage' | 'handshake' | 'subprotocol' | 'origin' | 'tooMany' | 'badMessage';
+
+export interface SpacesStatus {
+  /** Only with the option `space`: whether the leaf reaches its space, and why not. */
+  readonly space?: SpaceStatus;
+  /** Members only, while spaces are enabled: the connected leaves of spaces. They are not among `links`. */
+  readonly spaceLeaves?: { readonly attached: number; readonly relayed: number };
+}
