@@ -67,7 +67,7 @@ test.each([
   );
 });
 
-test('users who arrive in turn and never give back hold at most (2 + ln n) times the limit', () => {
+test('users who arrive in turn and never release hold at most (2 + ln n) times the limit', () => {
   const room = new FairShare(1_024);
   for (let user = 0; user < 2_000; user++) for (const claim = room.claim(`${user}`); claim.take(); );
   expect(room.used).toBeLessThan(1_024 * (2 + Math.log(1_024)));

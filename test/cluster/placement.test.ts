@@ -20,7 +20,7 @@ const owners = (shard: number, members: readonly Placed[], count: number): strin
   ownersOf(shard, members, count, sha256);
 
 describe('owners of a shard', () => {
-  test('[placement] are distinct members with a weight, as many as asked for or all there are', () => {
+  test('[placement] are distinct members with a weight: the requested number, or all if there are fewer', () => {
     fc.assert(
       fc.property(shards, clusters, counts, (shard, members, count) => {
         const able = members.filter(({ weight }) => weight > 0).map(({ id }) => id);
@@ -65,7 +65,7 @@ describe('owners of a shard', () => {
     );
   });
 
-  test('[placement] one member more takes at most one place, and nobody else moves', () => {
+  test('[placement] a new member replaces at most one owner, and the others stay', () => {
     fc.assert(
       fc.property(shards, clusters, placed, counts, (shard, members, joining, count) => {
         fc.pre(members.every(({ id }) => id !== joining.id));
@@ -80,7 +80,7 @@ describe('owners of a shard', () => {
     );
   });
 
-  test('[placement] a member that owns nothing may go unnoticed', () => {
+  test('[placement] do not change when a member that is not an owner is removed', () => {
     fc.assert(
       fc.property(shards, clusters, counts, (shard, members, count) => {
         const chosen = owners(shard, members, count);
@@ -98,7 +98,7 @@ describe('owners of a shard', () => {
     );
   });
 
-  test('[placement] odd weights are no crash: what is no positive number owns nothing', () => {
+  test('[placement] a member whose weight is not a positive number owns nothing', () => {
     const members = [
       member('a', Number.NaN),
       member('b', -1),
@@ -119,7 +119,7 @@ describe('shares', () => {
     expect(Math.abs(observed - share * of)).toBeLessThan(5 * Math.sqrt(of * share * (1 - share)));
   };
 
-  test('[placement] one member more takes about 1 / M of the shards', () => {
+  test('[placement] a new member takes about 1 / M of the shards', () => {
     for (const m of [2, 3, 5, 8, 20]) {
       const members = Array.from({ length: m }, (_, i) => member(`node-${i}`));
       const moved = all.filter(
@@ -137,7 +137,7 @@ describe('shares', () => {
     }
   });
 
-  test('[placement] keys fall on all shards alike, and a key always on the same', () => {
+  test('[placement] keys spread evenly over the shards, and a key always maps to the same shard', () => {
     const perShard = new Array<number>(16).fill(0);
     for (let i = 0; i < 8_000; i++) {
       const shard = shardOf(`user:${i}`, 16, sha256);

@@ -160,7 +160,7 @@ function valueByOutcomes({ type, dots }: ExplainedRecord): unknown {
 }
 
 describe('explain', () => {
-  test('[EXPLAIN] what the outcomes of all dots come to is the value that is read, in every history of every type', () => {
+  test('[EXPLAIN] the outcomes of all dots add up to the value that is read, for every history and type', () => {
     let contested = 0;
     fc.assert(
       fc.property(steps, (history) => {
@@ -187,7 +187,7 @@ describe('explain', () => {
     expect(contested).toBeGreaterThan(0);
   });
 
-  test('[EXPLAIN] tells every dot of every record once, and who of the members has it', () => {
+  test('[EXPLAIN] lists every dot of every record once, with the members that have it', () => {
     fc.assert(
       fc.property(steps, (history) => {
         const world = play(history, () => {});
@@ -233,7 +233,7 @@ function readConflicts({ data }: WireNode, { key, fields = [] }: ExplainedRecord
 // ---------------------------------------------------------------- pending
 
 describe('pending', () => {
-  test('[PENDING] a delete goes with the next look exactly when nothing is named that it waits for', () => {
+  test('[PENDING] a tombstone is dropped at the next collection exactly if it is reported as waiting for nothing', () => {
     let [dropped, kept] = [0, 0];
     fc.assert(
       fc.property(steps, (history) => {
@@ -263,7 +263,7 @@ describe('pending', () => {
     expect(Math.min(dropped, kept)).toBeGreaterThan(0);
   });
 
-  test('[PENDING] names the member that was not met, by its name', () => {
+  test('[PENDING] names the member that has not been contacted', () => {
     const world = new World();
     const [a, b] = [world.node('kitchen'), world.node('cellar')];
     const link = world.connect(a, b);
@@ -282,7 +282,7 @@ describe('pending', () => {
   });
 });
 
-test('[INSPECT] looking changes nothing: what is sent is the same, byte for byte', () => {
+test('[INSPECT] inspecting does not change the bytes that are sent', () => {
   fc.assert(
     fc.property(steps, (history) => {
       const sentOf = (look: (world: World) => void): string[] =>
@@ -318,7 +318,7 @@ function luck(): (count: number) => Uint8Array {
 // ---------------------------------------------------------------- clock, differences, digests
 
 describe('differences', () => {
-  test('[DIFF] are the dots held here that the clock lacks, each once, on pages of any size', () => {
+  test('[DIFF] are the local dots that the other clock lacks, each once, for any page size', () => {
     fc.assert(
       fc.property(steps, fc.integer({ min: 1, max: 7 }), (history, limit) => {
         const world = play(history, () => {});
@@ -340,7 +340,7 @@ describe('differences', () => {
     );
   });
 
-  test('[DIFF] tells a delete that the other has not seen, and what it was deleted by', () => {
+  test('[DIFF] include a delete that the other side has not seen, with its event', () => {
     const world = new World();
     const [a, b] = [world.node('kitchen'), world.node('cellar')];
     const link = world.connect(a, b);
@@ -357,7 +357,7 @@ describe('differences', () => {
     expect(differences(subjectOf(world, b), a.replica.engine.clock.clone()).items).toEqual([]);
   });
 
-  test('[DIFF] says so where a delete that the other has not seen may be forgotten', () => {
+  test('[DIFF] report that a delete which the other side has not seen may have been pruned', () => {
     const world = new World();
     const a = world.node('kitchen');
     a.data.register('x').set('tea');
@@ -369,7 +369,7 @@ describe('differences', () => {
     expect({ items, mayMissDeletes }).toEqual({ items: [], mayMissDeletes: true });
   });
 
-  test('[DIFF] reads a bounded number of ranges a page, and goes on behind them', () => {
+  test('[DIFF] read a bounded number of ranges per page, and continue after them', () => {
     const world = new World();
     const a = world.node('kitchen');
     const theirs = new Clock();
@@ -431,7 +431,7 @@ describe('find', () => {
   const found = (world: World, each: WireNode, options: FindOptions): Found =>
     finished(find(subjectOf(world, each), options));
 
-  test('[FIND] conflicts, the winner first, and nothing else', () => {
+  test('[FIND] finds exactly the conflicts, with the winner first', () => {
     fc.assert(
       fc.property(steps, (history) => {
         const world = play(history, () => {});
@@ -460,7 +460,7 @@ describe('find', () => {
     expect(told[0]?.bytes).toBeGreaterThan(2_000);
   });
 
-  test('[FIND] what expires soon, the soonest first, of one moment too', () => {
+  test('[FIND] finds records that expire soon, soonest first, including those with equal times', () => {
     const world = new World();
     const a = world.node('kitchen');
     for (const [key, ttlMs] of [
@@ -476,7 +476,7 @@ describe('find', () => {
     expect(told[0]?.expiresMs).toBe(world.now().wallMs + 5_000);
   });
 
-  test('[FIND] what expires under a prefix names no other keys in its cursors, counts none, and misses nothing', () => {
+  test('[FIND] a search for expiring records under a prefix misses none, and neither counts nor reveals other keys', () => {
     const world = new World();
     const a = world.node('kitchen');
     const others = 21_000;
@@ -501,7 +501,7 @@ describe('find', () => {
     expect(pageCount).toBeGreaterThan(0);
   });
 
-  test('[FIND] a request reads a bounded number of records, and goes on although it found nothing', () => {
+  test('[FIND] a request reads a bounded number of records, and can be continued even if it found nothing', () => {
     const world = new World();
     const a = world.node('kitchen');
     for (let i = 0; i < 20_500; i++) a.data.set('big').add(i);
@@ -527,7 +527,7 @@ test('[CONTENTS] are counted up to the limit', () => {
 // ---------------------------------------------------------------- journal
 
 describe('the journal', () => {
-  test('[JOURNAL] keeps what was replaced, newest first, also of a key that is gone', () => {
+  test('[JOURNAL] keeps replaced values, newest first, also for a deleted key', () => {
     const world = new World();
     const a = world.node('kitchen', { journal: { entries: 10, bytes: 10_000 } });
     a.data.register('x').set('tea');
@@ -544,7 +544,7 @@ describe('the journal', () => {
     expect(items[0]?.replaced.map(({ atMs }) => atMs - world.beginMs)).toEqual([20, 10]);
   });
 
-  test('[JOURNAL] notes no value that is written again, no addition, and nothing of the store itself', () => {
+  test('[JOURNAL] does not record rewrites of the same value, additions or system records', () => {
     const world = new World();
     const a = world.node('kitchen', { journal: { entries: 10, bytes: 10_000 } });
     a.data.register('x').set('tea');
@@ -559,7 +559,7 @@ describe('the journal', () => {
     expect(explain(subjectOf(world, a), 'n').items[0]?.replaced).toMatchObject([{ value: 5 }]);
   });
 
-  test('[JOURNAL] stays within its bounds, also when they are smaller than before, and finds its place again', () => {
+  test('[JOURNAL] stays within its limits, even after they were lowered, and finds its position after a restart', () => {
     const sizes = fc.array(fc.tuple(fc.nat({ max: 5 }), fc.nat({ max: 200 })), { maxLength: 60 });
     const bounds = fc.record({ entries: fc.integer({ min: 1, max: 12 }), bytes: fc.integer({ min: 100, max: 2_000 }) });
     fc.assert(
@@ -597,7 +597,7 @@ describe('the journal', () => {
     );
   });
 
-  test('[JOURNAL] that the disk has damaged begins anew, and takes nothing else down', () => {
+  test('[JOURNAL] that is corrupt starts afresh, and affects nothing else', () => {
     const world = new World();
     const store = new MemoryStore();
     const a = world.node('kitchen', { journal: { entries: 10, bytes: 10_000 }, store });
@@ -611,7 +611,7 @@ describe('the journal', () => {
     expect([again.entryCount, again.byteCount]).toEqual([0, 0]);
   });
 
-  test('[JOURNAL] costs no key where it is off', () => {
+  test('[JOURNAL] stores nothing when it is off', () => {
     const world = new World();
     const store = new MemoryStore();
     const a = world.node('kitchen', { store });
@@ -622,7 +622,7 @@ describe('the journal', () => {
   });
 });
 
-test('durations are told to two units', () => {
+test('durations are printed with two units', () => {
   const texts = [0, 999, 1_000, 59_999, 60_000, 250_000, 3_600_000, 86_399_000, 86_400_000, 90_061_000].map(duration);
   expect(texts).toEqual([
     '0 ms',

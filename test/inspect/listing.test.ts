@@ -57,7 +57,7 @@ function listed(subject: Subject, store: StrictStore, options: ListOptions): Lis
 }
 
 describe('listing', () => {
-  test('[LIST] says what the handles say, on pages of any size, in either direction', () => {
+  test('[LIST] matches the handles, for any page size and either direction', () => {
     const names = fc.constantFrom('a', 'a\0', 'ab', 'b', 'c', 'é');
     const operation = fc.record({
       key: names,
@@ -115,7 +115,7 @@ describe('listing', () => {
     expect(most).toBeLessThanOrEqual(512);
   });
 
-  test('[LIST] others have their turn while a pass crosses what was deleted', () => {
+  test('[LIST] yields to other work while it skips deleted records', () => {
     const { store, handles, subject } = made();
     for (let i = 0; i < 5_000; i++) handles.set('gone').add(i);
     handles.set('gone').clear();
@@ -154,7 +154,7 @@ describe('listing', () => {
     expect(run(wholeOf(subject, 'large', { type: 'set' }), store).result).toBeUndefined();
   });
 
-  test('[LIST] elements come in pages, behind one or before it', () => {
+  test('[LIST] elements are paged after or before a given one', () => {
     const { store, handles, subject } = made();
     for (let i = 0; i < 10; i++) handles.set('s').add(i);
     const page = (options: { after?: Value; limit?: number; reverse?: boolean }): unknown =>
@@ -165,8 +165,8 @@ describe('listing', () => {
   });
 });
 
-describe('turns', () => {
-  test('[TURN] what others have to do is done between two steps', async () => {
+describe('yielding', () => {
+  test('[TURN] other work runs between two steps', async () => {
     const seen: string[] = [];
     const work = (function* () {
       for (let i = 0; i < 3; i++) {
@@ -180,7 +180,7 @@ describe('turns', () => {
     expect(seen).toEqual(['step 0', 'other', 'step 1', 'other', 'step 2', 'other']);
   });
 
-  test('[TURN] it ends with the signal', async () => {
+  test('[TURN] stops when the signal aborts', async () => {
     const controller = new AbortController();
     const work = (function* (): Generator<void, void> {
       for (let i = 0; ; i++) {

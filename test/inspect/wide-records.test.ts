@@ -67,7 +67,7 @@ describe('[LIMITS] explain', () => {
     ]);
   });
 
-  it('cuts the name that a writer gave itself', () => {
+  it('truncates the name of a writer', () => {
     const runs = encodeRuns([{ actor: actorOf(0), sinceMs: 0, ended: 0 }]);
     const node = live(0, 1, encodeValue(['n'.repeat(100_000), 'leaf', runs, 1, 1, []]));
     const subject = subjectWith([pathOfNode('e'.repeat(32)), [node]], [REGISTER, [live(0, 2)]]);

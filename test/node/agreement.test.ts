@@ -103,14 +103,14 @@ describe('while agreement is off', () => {
     });
   });
 
-  test('a leaf has no operator', async () => {
+  test("a leaf cannot run the operator's commands", async () => {
     const leaf = await openStore({ storage: 'memory', role: 'leaf', interests: [''] });
     await expect(leaf.agreement.init()).rejects.toMatchObject({ code: 'NotPermitted' });
   });
 });
 
-describe('members that agree', () => {
-  test('give a name to one of them, report leases and queues, and tell a newcomer at once', async () => {
+describe('members with agreement on', () => {
+  test('grant a name to exactly one member, report leases and queues, and inform a new member at once', async () => {
     const [a, b, c] = await cluster(3, { dir: undefined, storage: 'memory' });
     await a.agreement.init();
     await expect(b.agreement.init()).rejects.toMatchObject({ code: 'AgreementRefused' });

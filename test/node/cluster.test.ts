@@ -51,7 +51,7 @@ async function until(condition: () => boolean): Promise<void> {
 const codeOf = (error: unknown): string => (error as { code?: string }).code ?? String(error);
 
 describe('membership', () => {
-  test('three members find each other through one, and each is connected with each', async () => {
+  test('three members discover each other through one, and form a full mesh', async () => {
     const stores = await cluster(3);
     await until(() =>
       stores.every((store) => store.status().members.filter(({ status }) => status === 'up').length === 3),
@@ -65,7 +65,7 @@ describe('membership', () => {
     expect(stores.every((store) => store.isReady)).toBe(true);
   });
 
-  test('two that join each other find out that they have one link, and dial no more', async () => {
+  test('two members that join each other keep one link, and stop dialling', async () => {
     const ann = await openStore({ name: 'ann', listen: { port: 0 } });
     const bob = await openStore({ name: 'bob', listen: { port: 0 }, join: [ann.address as string] });
     ann.join(bob.address as string);
@@ -80,7 +80,7 @@ describe('membership', () => {
     expect(ann.status().links[0]?.node).toBe(bob.status().node);
   });
 
-  test('one that leaves has handed over all it had, and does not count any more', async () => {
+  test('a member that leaves has handed over all its writes, and no longer counts', async () => {
     const [a, b, c] = (await cluster(3)) as [Store, Store, Store];
     void c.register('late').set('but not lost');
     await c.leave();
@@ -98,13 +98,13 @@ describe('membership', () => {
     ).toBe(2);
   });
 
-  test('alone nobody can leave: it says so, and stays', async () => {
+  test('the only member cannot leave: the call fails, and it stays', async () => {
     const a = await openStore({});
     await expect(a.leave({ timeoutMs: 50 }).catch(codeOf)).resolves.toBe('LeaveFailed');
     await a.register('x').set(1);
   });
 
-  test('who is leaving is not made to leave again: the second call is refused, and the first goes on', async () => {
+  test('a second call of leave is refused, and the first continues', async () => {
     const a = await openStore({});
     const first = a.leave({ timeoutMs: 100 }).catch(codeOf);
     expect(await a.leave({ timeoutMs: 50 }).catch(codeOf)).toBe('Leaving');
@@ -112,7 +112,7 @@ describe('membership', () => {
     await a.register('x').set(1);
   });
 
-  test('one that is removed is turned away, on all sides, until it rejoins under a new id', async () => {
+  test('a removed member is refused by all others until it rejoins under a new id', async () => {
     const [a, b, c] = (await cluster(3)) as [Store, Store, Store];
     const { node } = c.status();
     expect(await a.remove(node).catch(codeOf)).toBe('MemberAlive');
@@ -125,7 +125,7 @@ describe('membership', () => {
     expect(c.status().peers.targets).toEqual([]);
   });
 
-  test('one that was removed says so at each start, once, with what to do, and dials nobody', async () => {
+  test('a removed member warns once per start, with the remedy, and does not dial', async () => {
     const dir = mkdtempSync(join(tmpdir(), 'hearsay-removed-'));
     try {
       const [a] = (await cluster(2)) as [Store, Store];
@@ -153,7 +153,7 @@ describe('membership', () => {
 });
 
 describe('quorums', () => {
-  test('a write waits for as many members as it asks for, and says who they are', async () => {
+  test('a write waits for the requested number of members, and names them', async () => {
     const [a, b, c] = (await cluster(3)) as [Store, Store, Store];
     const receipt = await a.with({ w: 'quorum' }).register('x').set(1);
     expect(receipt.acknowledged.length).toBeGreaterThanOrEqual(2);
@@ -190,7 +190,7 @@ describe('quorums', () => {
     ).toThrow(expect.objectContaining({ code: 'InvalidOption' }));
   });
 
-  test('[QUORUM] who has not met its cluster knows no quorum: it waits for one, and then says to try again', async () => {
+  test('[QUORUM] a node that has not met its cluster waits for a quorum, and then fails with a retryable error', async () => {
     const key = generateKey();
     const nobody = 'http://127.0.0.1:1';
     const late = await openStore({ name: 'late', key, listen: { port: 0 }, join: [nobody] });
@@ -214,7 +214,7 @@ describe('quorums', () => {
     expect(b.register('x').get()).toBe(4);
   });
 
-  test('a refresh brings what others have, also deletes', async () => {
+  test('a refresh fetches the writes of other members, including deletes', async () => {
     const [a, b, c] = (await cluster(3)) as [Store, Store, Store];
     await a.with({ w: 'all' }).set('tags').add('milk');
     await b.with({ w: 'quorum' }).set('tags').remove('milk');
@@ -224,7 +224,7 @@ describe('quorums', () => {
     await c.refresh('', { r: 'all', isPrefix: true });
   });
 
-  test('a write that is tried again under its operation id happens once', async () => {
+  test('a write that is retried with its operation id is applied once', async () => {
     const [a, b] = (await cluster(2)) as [Store, Store];
     const first = await a.with({ w: 'all', operationId: 'order 1' }).counter('orders').add(5);
     const again = await a.with({ w: 'all', operationId: 'order 1' }).counter('orders').add(5);
@@ -241,7 +241,7 @@ describe('quorums', () => {
     expect([...b.keys()]).toEqual(['log', 'orders']);
   });
 
-  test('[ONCE] a write that is tried again where only its operation id has arrived waits for the rest', async () => {
+  test('[ONCE] a retry on a member that has only the operation id waits for the rest of the write', async () => {
     const world = new World();
     world.beginMs = Date.now();
     const storages = [memoryStorage(), memoryStorage()] as const;
@@ -282,7 +282,7 @@ describe('quorums', () => {
 });
 
 describe('sessions', () => {
-  test('what was written is read at another member', async () => {
+  test('a session reads its writes at another member', async () => {
     const [a, b] = (await cluster(2)) as [Store, Store];
     for (let i = 0; i < 20; i++) {
       const here = await a.session();
@@ -292,7 +292,7 @@ describe('sessions', () => {
     }
   });
 
-  test('a token of what everybody has is small; nonsense and other clusters are refused', async () => {
+  test('a token is small if all members have its writes; malformed tokens and those of other clusters are refused', async () => {
     const [a, b] = (await cluster(2)) as [Store, Store];
     for (let i = 0; i < 100; i++) void a.register(`k${i}`).set(i);
     await a.synced();
@@ -307,7 +307,7 @@ describe('sessions', () => {
     expect(await stranger.session({ token }).catch(codeOf)).toBe('InvalidSession');
   });
 
-  test('[SESSION] a member that was put back to an older copy takes none before it has caught up', async () => {
+  test('[SESSION] a member that was restored from an older copy accepts no session until it has caught up', async () => {
     const [a, b] = (await cluster(2)) as [Store, Store];
     const storage = memoryStorage();
     const copy = memoryStorage();
@@ -346,7 +346,7 @@ describe('sessions', () => {
     expect(await again.session({ token: later, timeoutMs: 50 }).catch(codeOf)).toBe('Timeout');
   });
 
-  test('a leaf that has not heard of it yet takes one once it has what the members have', async () => {
+  test('a leaf that lacks the writes of a session accepts it after catching up with the members', async () => {
     const [a, b] = (await cluster(2)) as [Store, Store];
     const leaf = await openStore({ name: 'leaf', role: 'leaf', join: [b.address as string] });
     for (let i = 0; i < 20; i++) {
@@ -356,7 +356,7 @@ describe('sessions', () => {
     }
   });
 
-  test('a good one is good at a member that has not met the cluster yet: it is a matter of waiting', async () => {
+  test('a member that has not met the cluster yet waits, and does not reject a valid token', async () => {
     const [a] = (await cluster(2)) as [Store, Store];
     const session = await a.session();
     await session.register('cart').set('tea');
@@ -368,7 +368,7 @@ describe('sessions', () => {
     expect((await there).register('cart').get()).toBe('tea');
   });
 
-  test('one that was begun before there was a cluster goes on where it was begun', async () => {
+  test('a session that began before its node joined a cluster continues on that node', async () => {
     const alone = await openStore({ name: 'alone' });
     const session = await alone.session();
     await session.register('cart').set('tea');
@@ -379,7 +379,7 @@ describe('sessions', () => {
     expect((await alone.session({ token })).register('cart').get()).toBe('tea');
   });
 
-  test('one that cannot be caught up with in time says so', async () => {
+  test('a session fails if the member cannot catch up in time', async () => {
     const [a, b] = (await cluster(2)) as [Store, Store];
     await b.close();
     await until(() => linkedMembers(a) === 0);
@@ -391,7 +391,7 @@ describe('sessions', () => {
 });
 
 describe('a cluster key', () => {
-  test('seals every link, and turns away who has none, or another', async () => {
+  test('encrypts every link, and refuses a node with no key or another key', async () => {
     const key = generateKey();
     const [a, b] = (await cluster(2, { key })) as [Store, Store];
     await a.with({ w: 'all' }).register('x').set('sealed');
@@ -410,14 +410,14 @@ describe('a cluster key', () => {
     ]);
   });
 
-  test('is needed to listen to other machines', async () => {
+  test('is required to listen on a non-loopback address', async () => {
     expect(await open({ storage: 'memory', listen: { port: 0, host: '0.0.0.0' } }).catch(codeOf)).toBe('KeyRequired');
     expect(await open({ storage: 'memory', key: 'hk1_short' }).catch(codeOf)).toBe('InvalidKey');
     expect(await open({ storage: 'memory', role: 'leaf', key: generateKey() }).catch(codeOf)).toBe('InvalidOption');
     expect(await open({ storage: 'memory', discovery: 'lan' }).catch(codeOf)).toBe('InvalidOption');
   });
 
-  test('lets a leaf in with a token', async () => {
+  test('admits a leaf with a token', async () => {
     const key = generateKey();
     const [a] = (await cluster(1, { key })) as [Store];
     await a.register('app:x').set(1);
@@ -435,7 +435,7 @@ describe('a cluster key', () => {
     expect(await leaf.refresh('other').catch(codeOf)).toBe('OutsideInterests');
   });
 
-  test('a leaf refuses writes that its token is not for, and keeps to itself those of before', async () => {
+  test('a leaf refuses writes that its token does not allow, and withholds earlier ones', async () => {
     const key = generateKey();
     const [a] = (await cluster(1, { key })) as [Store];
     const dir = mkdtempSync(join(tmpdir(), 'hearsay-grant-'));
@@ -454,7 +454,7 @@ describe('a cluster key', () => {
 });
 
 describe('the defaults of a store', () => {
-  test('a default w holds for plain writes and batches, and a write may ask for less', async () => {
+  test('a default w applies to plain writes and batches, and a write may ask for less', async () => {
     const [a, b] = (await cluster(2, { w: 'all' })) as [Store, Store];
     expect((await a.register('x').set(1)).acknowledged).toHaveLength(2);
     expect((await a.batch(() => void a.register('y').set(1))).acknowledged).toHaveLength(2);
@@ -462,7 +462,7 @@ describe('the defaults of a store', () => {
     expect(b.register('y').get()).toBe(1);
   });
 
-  test('stores with one key are of one cluster before they meet', async () => {
+  test('stores with the same key have the same cluster id before they meet', async () => {
     const key = generateKey();
     const stores = [await openStore({ key, listen: { port: 0 } }), await openStore({ key, listen: { port: 0 } })];
     const [a, b] = stores as [Store, Store];
@@ -473,7 +473,7 @@ describe('the defaults of a store', () => {
     expect(a.status().cluster).not.toBe(a.status().node);
   });
 
-  test('tokens are made, listed and revoked; a leaf whose token is revoked is turned away', async () => {
+  test('tokens are created, listed and revoked; a leaf with a revoked token is refused', async () => {
     const key = generateKey();
     const [a] = (await cluster(1, { key })) as [Store];
     const token = await a.createToken({ name: 'phone', mode: 'write', prefixes: ['app:'] });
@@ -489,7 +489,7 @@ describe('the defaults of a store', () => {
 });
 
 describe('status', () => {
-  test('one that has somebody to join is cut off until it meets them', async () => {
+  test('a node with an address to join is cut off until it connects', async () => {
     const [a] = (await cluster(1)) as [Store];
     const b = await openStore({ join: [a.address as string] });
     expect(b.status().sync).toBe('cut off');
@@ -498,7 +498,7 @@ describe('status', () => {
     expect((await openStore({})).status().sync).toBe('in sync');
   });
 
-  test('watchStatus tells what changes, and ends with the store or its signal', async () => {
+  test('watchStatus reports changes, and ends with the store or its signal', async () => {
     const [a, b] = (await cluster(2)) as [Store, Store];
     const abort = new AbortController();
     const seen: string[] = [];
@@ -533,7 +533,7 @@ describe('status', () => {
     expect([readiness.moved(true), readiness.moved(true)]).toEqual([true, false]);
   });
 
-  test('says who is suspect, and why', async () => {
+  test('names a suspected member, with the reason', async () => {
     const [a, b] = (await cluster(2)) as [Store, Store];
     const { node } = b.status();
     await b.close();
@@ -544,7 +544,7 @@ describe('status', () => {
     expect(a.status().sync).toBe('cut off');
   });
 
-  test('an app that does not listen is down some time after it was closed, and the rest is in sync', async () => {
+  test('a member without a port is marked down after it closes, and the others are in sync', async () => {
     const detector = { ...DETECTOR_PRESETS.fast, downAfterS: 1 };
     const [a] = (await cluster(2, { detector })) as [Store, Store];
     const app = await openStore({ name: 'app', join: [a.address as string], detector });

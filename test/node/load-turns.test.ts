@@ -17,7 +17,7 @@ function waitFor(turns: LoadTurns, user: string, count: number, served: string[]
   return served;
 }
 
-test('a turn loads a few spaces, and takes users in rotation', async () => {
+test('a turn loads a few spaces, and serves users round-robin', async () => {
   const turns = new LoadTurns();
   const served = waitFor(turns, 'bob', 2, waitFor(turns, 'eve', 100));
   while (served.length < 102) {

@@ -153,7 +153,7 @@ const member = (node: string, ...addresses: string[]) => ({ node, addresses });
 describe('late dials', () => {
   const lateDialMs = 45_000;
 
-  test('a dead address delays the next one no longer, and nothing stays open', () => {
+  test('a dead address does not delay the next one, and no connection stays open', () => {
     const world = new World({ lateDialMs });
     world.places.set('fake:dead', 'swallows').set('fake:9', { node: '9' });
     world.mesh.setMembers([member('9', 'fake:dead', 'fake:9')]);
@@ -192,7 +192,7 @@ describe('late dials', () => {
 });
 
 describe('who dials', () => {
-  test('the lesser node id dials at once, the greater only after the grace', () => {
+  test('the node with the lower id dials at once, the other only after the grace period', () => {
     const world = new World();
     world.places.set('fake:9', { node: '9' }).set('fake:1', { node: '1' });
     world.mesh.setMembers([member('9', 'fake:9'), member('1', 'fake:1')]);
@@ -205,7 +205,7 @@ describe('who dials', () => {
     expect(world.target('1')?.state).toBe('linked');
   });
 
-  test('the greater does not dial when the lesser did within the grace, nor when it is told of the node later', () => {
+  test('the node with the higher id does not dial a peer that connected within the grace period, or before it was known', () => {
     const world = new World();
     world.mesh.setMembers([member('1', 'fake:1')]);
     world.timers.advance(1_000);
@@ -217,7 +217,7 @@ describe('who dials', () => {
     expect(world.dialled()).toEqual([]);
   });
 
-  test('after a link is lost both dial again, the greater with the grace on top', () => {
+  test('after a link is lost both redial, and the node with the higher id adds the grace period', () => {
     const world = new World();
     world.mesh.setMembers([member('1', 'fake:1'), member('9', 'fake:9')]);
     const one = world.incoming('1');
@@ -229,7 +229,7 @@ describe('who dials', () => {
     expect([world.target('1')?.nextAttemptMs, world.target('9')?.nextAttemptMs]).toEqual([2_000, 125]);
   });
 
-  test('a URL to join is dialled at once, whoever is behind it', () => {
+  test('a join URL is dialled at once, regardless of node ids', () => {
     const world = new World();
     world.mesh.join('fake:seed');
     world.timers.advance(0);
@@ -237,7 +237,7 @@ describe('who dials', () => {
     expect(() => world.mesh.join('what?')).toThrow('no known address');
   });
 
-  test('a leaf dials members at once, three of them, and another when one fails twice', () => {
+  test('a leaf dials three members at once, and replaces one that fails twice', () => {
     const nodes = Array.from({ length: 10 }, (_, i) => `1${i}`);
     const world = new World({ role: 'leaf', self: () => '99' });
     const ranked = nodes.toSorted((one, other) => pairRank('99', one) - pairRank('99', other));
@@ -250,7 +250,7 @@ describe('who dials', () => {
     expect(world.dials.filter(({ url }) => url === `fake:${ranked[0]}`)).toHaveLength(2);
   });
 
-  test('nobody dials a leaf: a link with a node that nobody named makes no target', () => {
+  test('a leaf is never dialled: an incoming link from an unlisted node creates no target', () => {
     const world = new World();
     const { connection } = world.incoming('leaf');
     expect(world.mesh.status().targets).toEqual([]);
@@ -259,7 +259,7 @@ describe('who dials', () => {
     expect([world.dialled(), world.timers.size]).toEqual([[], 0]);
   });
 
-  test('this node itself is no target, by no source', () => {
+  test('the node itself never becomes a target, from any source', () => {
     const world = new World();
     world.mesh.setMembers([member(SELF, 'fake:me')]);
     world.mesh.sighted(member(SELF, 'fake:me'));
@@ -268,69 +268,72 @@ describe('who dials', () => {
   });
 });
 
-describe.each(['member', 'leaf'] as const)('a URL to join at which a known node is dialled too, by a %s', (role) => {
-  /** One that knows 9 from an earlier run, and joins `fake:seed`. */
-  function returning(seed: Place, ...addresses: string[]): World {
-    const world = new World({ role });
-    world.places.set('fake:seed', seed).set('fake:9', { node: '9' });
-    world.mesh.join('fake:seed');
-    world.mesh.setMembers([member('9', ...addresses)]);
-    return world;
-  }
-
-  test('is dialled once when that node answers, and is its address from then on', () => {
-    const world = returning({ node: '9' }, 'fake:seed', 'fake:9');
-    world.timers.advance(60_000);
-    expect(world.dialled()).toEqual(['fake:seed']);
-    expect(world.mesh.status().targets).toMatchObject([{ node: '9', state: 'linked', sources: ['member', 'join'] }]);
-  });
-
-  test('leads to whoever is there now, and the known node is looked for at its next address at once', () => {
-    const world = returning({ node: '7' }, 'fake:seed', 'fake:9');
-    world.timers.advance(4);
-    expect(world.dialled()).toEqual(['fake:seed', 'fake:9']);
-    expect([world.target('7')?.state, world.target('9')?.state]).toEqual(['linked', 'linked']);
-    expect([world.target('7')?.addresses, world.target('9')?.addresses]).toEqual([['fake:seed'], ['fake:9']]);
-  });
-
-  test('holds up nobody when it leads nowhere: the next address has its turn as soon as ever', () => {
-    const refusing = returning('refuses', 'fake:seed', 'fake:9');
-    refusing.timers.advance(3);
-    const swallowing = returning('swallows', 'fake:seed', 'fake:9');
-    swallowing.timers.advance(3_002);
-    for (const world of [refusing, swallowing]) expect(world.target('9')?.state).toBe('linked');
-    const other = returning('swallows', 'fake:9', 'fake:seed');
-    other.timers.advance(2);
-    expect(other.target('9')?.state).toBe('linked');
-  });
-
-  test('is dialled on when the node is named no more, or has come by itself', () => {
-    const forgotten = returning('swallows', 'fake:seed');
-    const met = returning('swallows', 'fake:seed');
-    for (const world of [forgotten, met]) world.timers.advance(10);
-    forgotten.mesh.setMembers([]);
-    met.incoming('9');
-    for (const world of [forgotten, met]) {
-      expect([world.open, world.mesh.status().dialling, world.target(null)?.state]).toEqual([1, 1, 'dialling']);
-      world.mesh.stop();
-      expect([world.open, world.timers.size]).toEqual([0, 0]);
+describe.each(['member', 'leaf'] as const)(
+  'a join URL that is also the address of a known node, dialled by a %s',
+  (role) => {
+    /** One that knows 9 from an earlier run, and joins `fake:seed`. */
+    function returning(seed: Place, ...addresses: string[]): World {
+      const world = new World({ role });
+      world.places.set('fake:seed', seed).set('fake:9', { node: '9' });
+      world.mesh.join('fake:seed');
+      world.mesh.setMembers([member('9', ...addresses)]);
+      return world;
     }
-  });
 
-  test('is dialled once more for the node when the first attempt may have been lost on the way', () => {
-    const world = new World({ role });
-    world.places.set('fake:seed', 'swallows');
-    world.mesh.join('fake:seed');
-    world.timers.advance(SHARED_MS + 1);
-    world.places.set('fake:seed', { node: '9' });
-    world.mesh.setMembers([member('9', 'fake:seed')]);
-    world.timers.advance(2);
-    expect(world.target('9')?.state).toBe('linked');
-  });
-});
+    test('is dialled once if that node answers, and becomes its address', () => {
+      const world = returning({ node: '9' }, 'fake:seed', 'fake:9');
+      world.timers.advance(60_000);
+      expect(world.dialled()).toEqual(['fake:seed']);
+      expect(world.mesh.status().targets).toMatchObject([{ node: '9', state: 'linked', sources: ['member', 'join'] }]);
+    });
+
+    test("connects to another node that answers there, and the known node's next address is tried at once", () => {
+      const world = returning({ node: '7' }, 'fake:seed', 'fake:9');
+      world.timers.advance(4);
+      expect(world.dialled()).toEqual(['fake:seed', 'fake:9']);
+      expect([world.target('7')?.state, world.target('9')?.state]).toEqual(['linked', 'linked']);
+      expect([world.target('7')?.addresses, world.target('9')?.addresses]).toEqual([['fake:seed'], ['fake:9']]);
+    });
+
+    test('does not delay the next address if it is unreachable', () => {
+      const refusing = returning('refuses', 'fake:seed', 'fake:9');
+      refusing.timers.advance(3);
+      const swallowing = returning('swallows', 'fake:seed', 'fake:9');
+      swallowing.timers.advance(3_002);
+      for (const world of [refusing, swallowing]) expect(world.target('9')?.state).toBe('linked');
+      const other = returning('swallows', 'fake:9', 'fake:seed');
+      other.timers.advance(2);
+      expect(other.target('9')?.state).toBe('linked');
+    });
+
+    test('keeps being dialled if the node is no longer listed, or has connected by itself', () => {
+      const forgotten = returning('swallows', 'fake:seed');
+      const met = returning('swallows', 'fake:seed');
+      for (const world of [forgotten, met]) world.timers.advance(10);
+      forgotten.mesh.setMembers([]);
+      met.incoming('9');
+      for (const world of [forgotten, met]) {
+        expect([world.open, world.mesh.status().dialling, world.target(null)?.state]).toEqual([1, 1, 'dialling']);
+        world.mesh.stop();
+        expect([world.open, world.timers.size]).toEqual([0, 0]);
+      }
+    });
+
+    test('is dialled again for the node if the first attempt may have been lost', () => {
+      const world = new World({ role });
+      world.places.set('fake:seed', 'swallows');
+      world.mesh.join('fake:seed');
+      world.timers.advance(SHARED_MS + 1);
+      world.places.set('fake:seed', { node: '9' });
+      world.mesh.setMembers([member('9', 'fake:seed')]);
+      world.timers.advance(2);
+      expect(world.target('9')?.state).toBe('linked');
+    });
+  },
+);
 
 describe('addresses', () => {
-  test('all are tried in turn without a pause between them, the one that worked last first', () => {
+  test('are tried in turn without a pause, starting with the last one that worked', () => {
     const world = new World();
     const addresses = ['fake:a', 'fake:b', 'fake:c'];
     world.places.set('fake:c', { node: '9' });
@@ -345,7 +348,7 @@ describe('addresses', () => {
     expect(world.failedNodes).toEqual(['9']);
   });
 
-  test('an address that swallows packets costs the time of one attempt', () => {
+  test('an address that drops packets costs one attempt timeout', () => {
     const world = new World();
     world.places.set('fake:a', 'swallows').set('fake:b', { node: '9' });
     world.mesh.setMembers([member('9', 'fake:a', 'fake:b')]);
@@ -356,7 +359,7 @@ describe('addresses', () => {
     expect(world.open).toBe(0);
   });
 
-  test('a port that takes the connection and never says hello is left after a while', () => {
+  test('a connection that is accepted but sends no hello times out', () => {
     const world = new World();
     world.places.set('fake:a', 'silent').set('fake:b', { node: '9' });
     world.mesh.setMembers([member('9', 'fake:a', 'fake:b')]);
@@ -366,7 +369,7 @@ describe('addresses', () => {
     expect(world.target('9')?.state).toBe('linked');
   });
 
-  test('a connection without a hello is ended also when the peer has come in meanwhile', () => {
+  test('a connection without a hello is closed even if the peer has connected meanwhile', () => {
     const world = new World();
     world.places.set('fake:a', 'silent');
     world.mesh.setMembers([member('9', 'fake:a')]);
@@ -377,7 +380,7 @@ describe('addresses', () => {
     expect([world.target('9')?.state, world.timers.size, world.mesh.status().dialling]).toEqual(['linked', 0, 0]);
   });
 
-  test('a node that nobody names any more is not dialled to the end, nor beside itself when it is named again', () => {
+  test('the dial of a node that is no longer listed is cancelled, and listing it again starts only one', () => {
     const world = new World();
     world.places.set('fake:a', 'silent');
     world.mesh.setMembers([member('9', 'fake:a')]);
@@ -389,7 +392,7 @@ describe('addresses', () => {
     expect([world.closes, world.mesh.status().dialling]).toEqual([['Refused'], 1]);
   });
 
-  test('an address behind which another node answers is left out for this one, and the link counts for the other', () => {
+  test('an address where another node answers is dropped for the target, and the link counts for the other node', () => {
     const world = new World();
     world.places.set('fake:a', { node: '8' }).set('fake:b', { node: '9' });
     world.mesh.setMembers([member('9', 'fake:a', 'fake:b'), member('8')]);
@@ -404,7 +407,7 @@ describe('addresses', () => {
     expect(world.target('9')?.addresses).toEqual(['fake:b', 'fake:a']);
   });
 
-  test('after some time the address of another node is tried again', () => {
+  test('an address where another node answered is retried after some time', () => {
     const world = new World();
     world.places.set('fake:a', { node: '8' });
     world.mesh.setMembers([member('9', 'fake:a')]);
@@ -416,7 +419,7 @@ describe('addresses', () => {
     expect(world.target('9')?.state).toBe('linked');
   });
 
-  test('after a change of networks the address of another node is tried again', () => {
+  test('an address where another node answered is retried after a network change', () => {
     const world = new World();
     world.places.set('fake:a', { node: '8' });
     world.mesh.setMembers([member('9', 'fake:a')]);
@@ -427,7 +430,7 @@ describe('addresses', () => {
     expect(world.target('9')?.state).toBe('linked');
   });
 
-  test('own addresses are not dialled: those that are told, and those found out by dialling, for a while', () => {
+  test('own addresses are not dialled: configured ones never, detected ones for a while', () => {
     const world = new World();
     world.mesh.setOwnAddresses(['fake:mine']);
     world.places.set('fake:me', { node: SELF }).set('fake:mine', { node: SELF });
@@ -446,7 +449,7 @@ describe('addresses', () => {
     expect(world.target('9')).toMatchObject({ state: 'linked', sources: ['member', 'join'] });
   });
 
-  test('a name that led to this node itself is soon dialled again: it may stand for others, too', () => {
+  test('a host name that resolved to this node is retried soon, because it may resolve to others too', () => {
     for (const [url, count] of [
       ['ws://hearsay.example:7717/v1/sync', 3],
       ['ws://10.0.0.1:7717/v1/sync', 1],
@@ -463,7 +466,7 @@ describe('addresses', () => {
     }
   });
 
-  test('a URL to join becomes an address of the node behind it, and follows when another answers there', () => {
+  test('a join URL becomes an address of the node that answers, and moves if another node answers', () => {
     const world = new World();
     world.places.set('fake:seed', { node: '9' });
     world.mesh.join('fake:seed');
@@ -478,7 +481,7 @@ describe('addresses', () => {
     expect(world.dialled()).toEqual(['fake:seed', 'fake:seed']);
   });
 
-  test('two URLs to join that lead to one node are one target, dialled at either', () => {
+  test('two join URLs of one node form one target with both addresses', () => {
     const world = new World();
     world.places.set('fake:x', { node: '9' }).set('fake:y', { node: '9' });
     world.mesh.join('fake:x');
@@ -493,7 +496,7 @@ describe('addresses', () => {
     expect(world.dialled()).toContain('fake:y');
   });
 
-  test('what is no address is passed over and counted; too many are cut off', () => {
+  test('invalid addresses are skipped and counted, and long lists are truncated', () => {
     const world = new World();
     world.mesh.setMembers([member('9', 'http://', 'fake:a')]);
     expect(world.target('9')?.addresses).toEqual(['fake:a']);
@@ -502,7 +505,7 @@ describe('addresses', () => {
     expect(world.target('9')?.addresses).toHaveLength(ADDRESSES_MAX);
   });
 
-  test('[book] a long list of one source leaves room for the others', () => {
+  test('[book] many addresses from one source do not displace those from other sources', () => {
     const book = new AddressBook();
     book.set(
       'member',
@@ -521,7 +524,7 @@ describe('addresses', () => {
 });
 
 describe('redialling', () => {
-  test('for ever, with pauses up to the cap, and every failed round is told', () => {
+  test('continues forever, with capped backoff, and every failed round is reported', () => {
     const world = new World();
     world.luck = 0.999;
     world.mesh.setMembers([member('9', 'fake:9')]);
@@ -533,7 +536,7 @@ describe('redialling', () => {
     expect(world.failedNodes).toHaveLength(starts.length);
   });
 
-  test('a node without an address counts as one that cannot be reached, for as long as it is not here', () => {
+  test('a node without an address is reported as unreachable until it connects', () => {
     const world = new World();
     world.mesh.setMembers([member('9')]);
     world.timers.advance(10_000);
@@ -545,7 +548,7 @@ describe('redialling', () => {
     expect(world.failedNodes).toHaveLength(failedCount);
   });
 
-  test('a failed join, behind which nobody is known, is no failed node', () => {
+  test('a failed dial of a join URL whose node is unknown reports no failed node', () => {
     const world = new World();
     world.mesh.join('fake:seed');
     world.timers.advance(10_000);
@@ -553,7 +556,7 @@ describe('redialling', () => {
     expect(world.failedNodes).toEqual([]);
   });
 
-  test('an answer that says the same every time is asked for rarely', () => {
+  test('an address that refuses permanently is retried rarely', () => {
     const world = new World();
     world.places.set('fake:other', { closes: 'ClusterMismatch' });
     world.mesh.join('fake:other');
@@ -573,7 +576,7 @@ describe('redialling', () => {
     expect(world.target('9')).toMatchObject({ lastError: reason, refusal: null });
   });
 
-  test('a refusal that stays is told of once, until there was a link', () => {
+  test('a persistent refusal is reported once, and again only after a successful link', () => {
     const refusals: Refusal[] = [];
     const world = new World({ refused: (refusal) => refusals.push(refusal) });
     world.places.set('fake:other', { closes: 'ClusterMismatch' });
@@ -593,7 +596,7 @@ describe('redialling', () => {
     expect(refusals.map(({ node }) => node)).toEqual([null, '9']);
   });
 
-  test('a wrong key is tried rarely, too', () => {
+  test('an address that refuses the key is retried rarely', () => {
     const refuses: DialOnce = (_url, _opened, failed) => {
       const timer = world.timers.setTimeout(() => failed(new HearsayError('WrongKey', 'another key')), 1);
       return { cancel: () => world.timers.clearTimeout(timer) };
@@ -604,7 +607,7 @@ describe('redialling', () => {
     expect(world.target('9')).toMatchObject({ failures: 8, lastError: 'another key' });
   });
 
-  test('an announcement, a kick, and waking up end the pause', () => {
+  test('an announcement, a kick and waking from sleep end the backoff', () => {
     for (const news of ['sighted', 'kick', 'kickAll'] as const) {
       const world = new World();
       world.luck = 0.999;
@@ -621,7 +624,7 @@ describe('redialling', () => {
     }
   });
 
-  test('a peer with a new address is dialled there, wherever the news comes from', () => {
+  test('a peer is dialled at its new address, whichever source reports it', () => {
     for (const source of ['sighted', 'setMembers'] as const) {
       const world = new World();
       world.luck = 0.999;
@@ -635,7 +638,7 @@ describe('redialling', () => {
     }
   });
 
-  test('[redial] a kick comes at once, never later than planned, and not too soon after the last attempt', () => {
+  test('[redial] a kick dials at once, never later than scheduled, and not too soon after the last attempt', () => {
     expect(kicked(9_000, null, 500)).toBe(500);
     expect(kicked(9_000, 400, 500)).toBe(400 + KICK_PAUSE_MS);
     expect(kicked(600, 400, 500)).toBe(600);
@@ -644,7 +647,7 @@ describe('redialling', () => {
 });
 
 describe('suspicion', () => {
-  test('a suspected peer is dialled beside its link, until it answers on a new one', () => {
+  test('a suspected peer is dialled although it has a link, until a new link opens', () => {
     const world = new World();
     world.mesh.setMembers([member('9', 'fake:9')]);
     world.incoming('9');
@@ -661,7 +664,7 @@ describe('suspicion', () => {
     expect([count > 1, world.dialled()]).toEqual([true, []]);
   });
 
-  test('three rounds fail within the time in which a peer should be down', () => {
+  test('three dial rounds fail within 10 s, in time to mark the peer down', () => {
     const world = new World();
     world.luck = 0.999;
     world.places.set('fake:9', 'swallows');
@@ -670,7 +673,7 @@ describe('suspicion', () => {
     expect(world.failedNodes.length).toBeGreaterThanOrEqual(3);
   });
 
-  test('a verdict that is taken back ends the dialling, and the link stays', () => {
+  test('a withdrawn suspicion stops the dialling, and the link stays', () => {
     const world = new World();
     world.mesh.setMembers([member('9', 'fake:9')]);
     world.incoming('9');
@@ -683,7 +686,7 @@ describe('suspicion', () => {
     expect([world.target('9')?.state, world.open, world.timers.size]).toEqual(['linked', 0, 0]);
   });
 
-  test('the close of one of two links with a node is no loss', () => {
+  test('closing one of two links to a node does not count as a lost connection', () => {
     const world = new World();
     world.mesh.setMembers([member('9', 'fake:9')]);
     const one = world.incoming('9');
@@ -695,7 +698,7 @@ describe('suspicion', () => {
 });
 
 describe('limits', () => {
-  test('no more attempts at once than the limit, and everybody has a turn', () => {
+  test('concurrent attempts stay within the limit, and every target is tried', () => {
     const world = new World();
     const nodes = Array.from({ length: 45 }, (_, i) => `9${i}`);
     for (const node of nodes) world.places.set(`fake:${node}`, 'swallows');
@@ -712,7 +715,7 @@ describe('limits', () => {
   });
 
   describe.each(['refuses', 'swallows'] as const)(
-    '20,000 members that never were, at addresses where everything %s',
+    '20,000 invented members, at addresses where everything %s',
     (place) => {
       const invented = Array.from({ length: 20_000 }, (_, i) => member(`x${i}`, `fake:x${i}`));
       const real = Array.from({ length: 9 }, (_, i) => member(`y${i}`, `fake:y${i}`));
@@ -729,7 +732,7 @@ describe('limits', () => {
         return world;
       }
 
-      test('are dialled ever more rarely, a few at a time', () => {
+      test('are dialled with growing backoff, a few at a time', () => {
         const world = flooded();
         const counts = [1, 9, 50].map((minutes) => {
           world.timers.advance(minutes * 60_000);
@@ -742,7 +745,7 @@ describe('limits', () => {
         expect(world.openMax).toBeLessThanOrEqual(DOUBTFUL_DIALS_MAX);
       });
 
-      test('keep nobody who was there from being dialled again as soon as ever', () => {
+      test('do not delay redialling a member that was connected before', () => {
         const world = flooded();
         world.timers.advance(5 * 60_000);
         const lost = world.links.filter(({ node }) => node < 'y5');
@@ -756,7 +759,7 @@ describe('limits', () => {
         expect(real.map(({ node }) => world.target(node)?.state)).toEqual(real.map(() => 'linked'));
       });
 
-      test('keep no newcomer from being dialled at once, nor one that comes by itself from being kept', () => {
+      test('do not delay dialling a new member, or redialling one that connected by itself', () => {
         const world = flooded();
         world.timers.advance(60_000);
         world.places.set('fake:z', { node: 'z' }).set('fake:x7777', { node: 'x7777' });
@@ -769,7 +772,7 @@ describe('limits', () => {
         expect(world.target('x7777')?.state).toBe('linked');
       });
 
-      test('are all tried in the end, and so is one among them that was away', () => {
+      test('are all tried eventually, including a real member among them that was offline', () => {
         const world = flooded();
         world.places.set('fake:x300', { node: 'x300' });
         world.timers.advance(3_600_000);
@@ -778,7 +781,7 @@ describe('limits', () => {
     },
   );
 
-  test('targets have a limit; members displace what was only announced, and not the other way round', () => {
+  test('targets have a limit; members displace announced nodes, but not the reverse', () => {
     const world = new World();
     const nodes = Array.from({ length: 1_000 }, (_, i) => `a${i}`);
     for (const node of nodes) {
@@ -815,7 +818,7 @@ describe('limits', () => {
     expect(world.target('9')?.state).toBe('linked');
   });
 
-  test('announcements without end of one node that does not answer begin one round a second', () => {
+  test('repeated announcements of an unreachable node start one round per second', () => {
     const world = new World();
     for (let i = 0; i < 10_000; i++) {
       world.mesh.sighted(member('9', `fake:${i}`));
@@ -827,7 +830,7 @@ describe('limits', () => {
     expect(world.failedNodes.length).toBeGreaterThan(5);
   });
 
-  test('addresses that change all the time do not keep a round from ending', () => {
+  test('a round ends even if the addresses keep changing', () => {
     const world = new World();
     for (let i = 0; i < 1_000; i++) {
       world.mesh.setMembers([member('9', `fake:${i}`, `fake:${i + 1}`)]);
@@ -837,7 +840,7 @@ describe('limits', () => {
     expect(world.failedNodes.length).toBeGreaterThan(2);
   });
 
-  test('who is missing is counted: nobody once all are linked, and a crowd that never was as one', () => {
+  test('missingCount is 0 once all members are linked, and counts all that never connected as one', () => {
     const world = new World();
     expect(world.mesh.missingCount).toBe(1);
     world.mesh.setMembers([member('8', 'fake:8'), member('9', 'fake:9')]);
@@ -853,7 +856,7 @@ describe('limits', () => {
     expect(world.mesh.missingCount).toBe(0);
   });
 
-  test('stopping leaves no timer and no attempt, and what comes after it does nothing', () => {
+  test('stopping leaves no timer and no attempt, and later calls do nothing', () => {
     const world = new World();
     world.places.set('fake:a', 'swallows').set('fake:b', 'silent').set('fake:c', { node: '93' });
     world.mesh.join('fake:seed');
@@ -886,7 +889,7 @@ describe('neighbours', () => {
   const named = (count: number): string[] =>
     Array.from({ length: count }, (_, i) => pairRank(`${i}`, 'x').toString(36));
 
-  test('up to the limit everybody, beyond it a fixed number', () => {
+  test('are all members up to the limit, and a fixed number beyond it', () => {
     for (const count of [1, 2, FULL_MESH_MAX]) {
       const [self = '', ...others] = named(count);
       expect(neighboursOf(self, candidates(self, others)).size).toBe(count - 1);
@@ -895,7 +898,7 @@ describe('neighbours', () => {
     expect(neighboursOf(self, candidates(self, others)).size).toBe(CHOSEN_COUNT);
   });
 
-  test('a large cluster is connected, also with a third of it gone, and a member more changes few choices', () => {
+  test('a large cluster stays connected with a third of it down, and a new member changes few choices', () => {
     const nodes = named(300);
     const chosen = new Map(nodes.map((self) => [self, neighboursOf(self, candidates(self, nodes))]));
     const islands = (gone: ReadonlySet<string>): number => {
@@ -929,7 +932,7 @@ describe('neighbours', () => {
     expect(changed).toEqual([]);
   });
 
-  test('a leaf that nobody answers asks all in turn', () => {
+  test('a leaf whose dials fail tries all members in turn', () => {
     const list = candidates('leaf', named(10)).map((each) => ({ ...each }));
     const asked = new Set<string>();
     for (let i = 0; i < 10; i++) {
@@ -944,7 +947,7 @@ describe('neighbours', () => {
   });
 });
 
-describe('whatever happens', () => {
+describe('under random events', () => {
   const node = fc.constantFrom('1', '3', '7', '8', '9');
   const url = fc.constantFrom('fake:a', 'fake:b', 'fake:c', 'fake:d', 'fake:e', 'fake:f');
   const urls = fc.uniqueArray(url, { maxLength: 6 });
@@ -984,7 +987,7 @@ describe('whatever happens', () => {
     if (action.type === 'lose') world.links[action.luck % (world.links.length || 1)]?.connection.close('Lost', 'gone');
   };
 
-  test('one attempt a target at a time, nothing leaks, and every member that can be reached is reached in the end', () => {
+  test('each target has one attempt at a time, nothing leaks, and every reachable member is connected eventually', () => {
     const property = fc.property(
       fc.array(step, { maxLength: 40 }),
       fc.double({ min: 0.1, max: 0.99, noNaN: true }),
@@ -1097,14 +1100,14 @@ class Cluster {
 describe('several meshes', () => {
   const named = (count: number): string[] => Array.from({ length: count }, (_, i) => String.fromCharCode(97 + i));
 
-  test('come together with one connection and one attempt for each pair', () => {
+  test('connect with one connection and one attempt per pair', () => {
     const cluster = new Cluster(named(12));
     for (const mesh of cluster.meshes.values()) mesh.setMembers(cluster.members);
     cluster.timers.advance(60_000);
     expect([cluster.missing, cluster.dialCount]).toEqual([[], 66]);
   });
 
-  test('come together by way of one seed that all of them join, itself included', () => {
+  test('connect through one seed that all of them join, including the seed', () => {
     const cluster = new Cluster(named(8));
     for (const mesh of cluster.meshes.values()) mesh.join('fake:d');
     cluster.timers.advance(5_000);
@@ -1128,7 +1131,7 @@ describe('several meshes', () => {
     expect(cluster.missing).toEqual(['a f']);
   });
 
-  test('[property] whoever can be reached from one side is connected in the end, once, and then there is silence', () => {
+  test('[property] every pair that is reachable in one direction gets one connection, and then dialling stops', () => {
     const run = fc.property(
       fc.integer({ min: 2, max: 7 }),
       fc.array(fc.tuple(fc.nat(), fc.integer({ min: 0, max: 2 })), { maxLength: 20 }),
@@ -1233,7 +1236,7 @@ class TinyNode {
   }
 }
 
-test('over real sockets: nodes that know no address find each other, and one that comes back at another port', async () => {
+test('over real sockets: nodes without addresses discover each other, also after one moves to another port', async () => {
   const lan = memoryLan();
   let changed = (): void => {};
   const nodes = new Map<string, TinyNode>();

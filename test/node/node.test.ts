@@ -53,7 +53,7 @@ async function bothSynced(...stores: Store[]): Promise<void> {
 
 const fingerprints = (...stores: Store[]): Set<string> => new Set(stores.map((store) => store.status().fingerprint));
 
-test('a node tells where it can be reached however far its disk is behind', async () => {
+test('a node announces its addresses even while its storage is overloaded', async () => {
   const storage = new FaultStorage();
   let node: Node | undefined;
   const unused = (): never => {
@@ -93,7 +93,7 @@ test('a node tells where it can be reached however far its disk is behind', asyn
 });
 
 describe('two nodes', () => {
-  test('hold the same after writing on both sides, and tell it to their watchers', async () => {
+  test('converge after writes on both sides, and notify their watchers', async () => {
     const { a, b } = await cabled();
     const items = b.watch('from a');
     await a.register('from a').set({ text: 'hello' });
@@ -112,7 +112,7 @@ describe('two nodes', () => {
     expect(fingerprints(a, b).size).toBe(1);
   });
 
-  test('that are cut off from each other go on, and hold the same after the cut, deletes included', async () => {
+  test('keep working during a partition, and converge afterwards, including deletes', async () => {
     const { a, b, cable } = await cabled();
     for (let i = 0; i < 50; i++) void a.register(`k${i}`).set(i);
     await a.flush();
@@ -140,7 +140,7 @@ describe('two nodes', () => {
     expect(fingerprints(a, b).size).toBe(1);
   });
 
-  test('under many cuts in the middle of everything lose nothing that was acknowledged', async () => {
+  test('lose no acknowledged write when the link is cut repeatedly', async () => {
     const { a, b, cable } = await cabled();
     let isOver = false;
     const writer = async (store: Store, name: string): Promise<number> => {
@@ -167,7 +167,7 @@ describe('two nodes', () => {
     expect(contents(b)).toEqual(contents(a));
   });
 
-  test('a link on which nothing passes any more is given up, and another one found', async () => {
+  test('a stalled link is closed and replaced', async () => {
     const { a, b, cable } = await cabled();
     const before = cable.connectionCount;
     cable.freeze();
@@ -177,7 +177,7 @@ describe('two nodes', () => {
     expect(Object.keys({ ...a.status().counts, ...b.status().counts })).toContain('link: closed, Silence');
   });
 
-  test('a node that comes back elsewhere, with its data, catches up', async () => {
+  test('a node that restarts at another address with its data catches up', async () => {
     const dir = temporaryDir();
     const a = await listening({ dir });
     const cable = await proxyTo(a);
@@ -210,7 +210,7 @@ describe('two nodes', () => {
     expect(a.status().peers.targets.filter(({ sources }) => sources.includes('join'))).toHaveLength(1);
   });
 
-  test('a value of the greatest size, and a batch of thousands, arrive whole', async () => {
+  test('a value of the maximum size and a batch of thousands of writes arrive intact', async () => {
     const { a, b } = await cabled();
     const value = new Uint8Array(500_000).map((_, i) => (i * 31) % 256);
     void a.register('large').set(value);
@@ -226,7 +226,7 @@ describe('two nodes', () => {
 });
 
 describe('more nodes', () => {
-  test('in a line pass on what they heard', async () => {
+  test("in a line forward each other's writes", async () => {
     const a = await listening();
     const b = await listening({ storage: 'memory', join: [a.address as string] });
     const c = await openStore({ storage: 'memory', join: [b.address as string] });
@@ -238,7 +238,7 @@ describe('more nodes', () => {
     expect(fingerprints(a, b, c).size).toBe(1);
   });
 
-  test('a leaf holds its interests alone, writes to them, and gets nothing else', async () => {
+  test('a leaf holds and writes only its prefixes, and receives nothing else', async () => {
     const a = await listening();
     const leaf = await openStore({
       storage: 'memory',
@@ -262,7 +262,7 @@ describe('more nodes', () => {
     expect(a.status().members).toHaveLength(1);
   });
 
-  test('who follows the changes of a leaf is told of what it comes to hold, also when he was away', async () => {
+  test('a watch that resumes on a leaf reports the keys of a newly held prefix', async () => {
     const a = await listening();
     for (const key of ['a', 'b1', 'b2']) await a.register(key).set(1);
     const leaf = await openStore({ storage: 'memory', role: 'leaf', interests: ['a'], join: [a.address as string] });
@@ -278,7 +278,7 @@ describe('more nodes', () => {
     expect(told).toEqual(['a', 'b1', 'b2']);
   });
 
-  test('a leaf comes to hold other keys while it runs: what is new comes, what is not wanted goes', async () => {
+  test('a running leaf changes its prefixes: it fetches the new keys and drops the others', async () => {
     const a = await listening();
     const leaf = await openStore({ storage: 'memory', role: 'leaf', interests: ['home'], join: [a.address as string] });
     for (const list of ['home', 'work', 'garden']) await a.set(list).add('milk');
@@ -302,7 +302,7 @@ describe('more nodes', () => {
     expect(told.toSorted()).toEqual(['garden', 'work', 'work']);
   });
 
-  test('of different clusters do not mix, and both say so', async () => {
+  test('of different clusters do not merge, and both report the mismatch', async () => {
     const a = await listening({ storage: 'memory', cluster: 'a'.repeat(32) });
     const warnings: unknown[] = [];
     const logger = { ...silent, warn: (fields: object) => void warnings.push(fields) };
@@ -315,7 +315,7 @@ describe('more nodes', () => {
     await expect(b.synced({ timeoutMs: 20 })).rejects.toMatchObject({ code: 'Timeout' });
   });
 
-  test('a node that is told to join itself notices', async () => {
+  test('a node detects that it is joining itself', async () => {
     const a = await listening();
     // Its own address it knows; of this name it finds out.
     a.join(`http://localhost:${a.port}`);
@@ -326,7 +326,7 @@ describe('more nodes', () => {
 });
 
 describe('synced', () => {
-  test('waits for a first peer, until its time is over or its signal says stop', async () => {
+  test('waits for a first peer, until it times out or is aborted', async () => {
     const a = await openStore();
     await expect(a.synced({ timeoutMs: 10 })).rejects.toMatchObject({ code: 'Timeout', facts: { timeoutMs: 10 } });
     const abort = new AbortController();
@@ -340,8 +340,8 @@ describe('synced', () => {
   });
 });
 
-describe('strangers at the port', () => {
-  test('are refused and counted, while peers go on', async () => {
+describe('connections that are not from a peer', () => {
+  test('are refused and counted, while peers keep syncing', async () => {
     const { a, b } = await cabled();
     const url = `ws://127.0.0.1:${a.port}/v1/sync`;
     const ended: Promise<unknown>[] = [];
@@ -382,7 +382,7 @@ describe('strangers at the port', () => {
 });
 
 describe('a failing disk', () => {
-  test('closes the links, keeps what was lost from the peers, and the node comes back from what it has', async () => {
+  test('closes the links, sends no lost write to peers, and the node reopens with its durable data', async () => {
     const dir = temporaryDir();
     const a = await listening();
     const storage = new FaultStorage(await openLmdb({ dir }));
@@ -408,20 +408,20 @@ describe('a failing disk', () => {
 });
 
 describe('closing', () => {
-  test('says goodbye: the peer is told, and does not wait for silence', async () => {
+  test('sends a goodbye, so that the peer need not wait for a timeout', async () => {
     const { a, b } = await cabled();
     await b.close();
     await until(() => a.status().links.length === 0);
     expect(a.status().counts).toMatchObject({ 'link: closed by the peer, Closing': 1 });
   });
 
-  test('ends also when a peer takes nothing any more', async () => {
+  test('finishes even if a peer has stopped reading', async () => {
     const { b, cable } = await cabled();
     cable.freeze();
     await b.close();
   });
 
-  test('raises `status` for what comes and goes', async () => {
+  test('emits `status` when a link opens or closes', async () => {
     const a = await listening();
     const seen: number[] = [];
     a.on('status', ({ links }) => seen.push(links.length));

@@ -50,7 +50,7 @@ async function unreachable(): Promise<string[]> {
 const idOf = (store: Store): string => store.status().node;
 const NAMES = Array.from({ length: 200 }, (_, i) => `team:${i}`);
 
-test('with a space per user, a new device receives as many bytes as the third, and the default space does not grow', async () => {
+test('with a space per user, a later device receives as many bytes as the third one, and the default space does not grow', async () => {
   const [member] = await cluster();
   await member.register('shared').set('default');
   const clock = async (): Promise<unknown> => (await member.session()).token();
@@ -301,7 +301,7 @@ test('a member closes a connection with an invalid request', async () => {
   expect(member.spaces.placement().local.loaded).toBe(0);
 });
 
-test('a space that was only looked at stops counting against spacesMax when its leaf has gone', async () => {
+test('a space that was only read stops counting against spacesMax when its leaf disconnects', async () => {
   const [member] = await cluster();
   const token = issueToken(key, { user: 'ann', spaces: [{ prefix: 'ann/', mode: 'write' }], spacesMax: 1 });
   const leaf = await openLeaf(member, 'ann/typo', { token });

@@ -122,7 +122,7 @@ describe.each([
   });
 });
 
-test('a reader keeps its earlier write for the app when its node is replaced by an empty one', async () => {
+test('a read-only leaf keeps its earlier write for the app when its node is replaced by an empty one', async () => {
   const [key, device] = [generateKey(), inNode()];
   const as = async (node: Store, mode: 'read' | 'write'): Promise<Store> =>
     device({ join: [node.address as string], token: await node.createToken({ name: mode, mode }) });
@@ -144,7 +144,7 @@ test('a store without the record of unsent writes, as earlier versions left it, 
   expect(standing(await kept(open({ storage: second, role: 'leaf' })))).toEqual([2, 0, 'cut off']);
 });
 
-test('a tab that follows counts its write from the call until a node has it', async () => {
+test('a follower tab counts its write from the call until a node has it', async () => {
   const [node, device] = [await newNode(), inPage()];
   await (await device({ join: [node.address as string] })).synced();
   const follower = await device();

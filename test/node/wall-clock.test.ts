@@ -25,7 +25,7 @@ const troubleText = async (store: Store): Promise<string> =>
   clockTroubleOf(await new Client(urlOf(store)).status()).join();
 
 describe('a clock in 1970', () => {
-  test('refuses every write with a time to live until it is set, and takes other writes', async () => {
+  test('refuses writes with a time to live until it is set, and accepts other writes', async () => {
     shiftClock(60_000 - realNow());
     const store = await openStore({ storage: 'memory', listen: { port: 0 } });
     const ttl = { ttlMs: HOUR_MS };
@@ -78,7 +78,7 @@ describe('a clock that is behind', () => {
     expect(codeThrown(() => clockWith(...skewsMs).clock.checkTtl(ttlMs, at(0)))).toBe(code);
   });
 
-  test('of two members that agreed, only the one whose own clock has jumped refuses', () => {
+  test('of two members whose clocks agreed, only the one whose clock has jumped refuses', () => {
     const { clock, links } = clockWith(0);
     clock.sweep(at(0));
     expect(codeThrown(() => clock.checkTtl(HOUR_MS, at(1_000, -24 * HOUR_MS)))).toBe('ClockWrong');

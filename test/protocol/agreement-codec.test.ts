@@ -14,7 +14,7 @@ import { operations, requestId } from '../support/agreement-arbitraries.ts';
 import { runs, SEED } from '../support/effort.ts';
 import { codeThrown } from '../support/stores.ts';
 
-test('requests and answers survive encoding, and damaged ones throw only Malformed', () => {
+test('requests and answers survive encoding, and corrupt ones throw only Malformed', () => {
   const table = new Table();
   let id = 0;
   fc.assert(

@@ -139,7 +139,7 @@ const outcome = (frame: Uint8Array): string => {
 };
 
 describe('the codec of messages', () => {
-  it.each(Object.keys(messages))('[PROTOCOL] reads back what it wrote: %s', (name) => {
+  it.each(Object.keys(messages))('[PROTOCOL] round-trips: %s', (name) => {
     const arbitrary = messages[name as Message['type']] as fc.Arbitrary<Message>;
     fc.assert(
       fc.property(arbitrary, (message) => {
@@ -149,14 +149,14 @@ describe('the codec of messages', () => {
     );
   });
 
-  it('[LIMITS] answers any bytes with a message, with nothing, or with Malformed', () => {
+  it('[LIMITS] decodes arbitrary bytes to a message or to nothing, or throws Malformed', () => {
     fc.assert(
       fc.property(fc.uint8Array({ maxLength: 400 }), (frame) => void outcome(frame)),
       { numRuns: 20_000 },
     );
   });
 
-  it('[LIMITS] survives any change to a good message', () => {
+  it('[LIMITS] survives any mutation of a valid message', () => {
     const damage = fc.array(fc.tuple(fc.nat(1_000), fc.nat(255)), { minLength: 1, maxLength: 4 });
     fc.assert(
       fc.property(anyMessage, damage, fc.nat(50), (message, changes, cut) => {
@@ -169,7 +169,7 @@ describe('the codec of messages', () => {
     );
   });
 
-  it('[LIMITS] reads no length that the frame does not have', () => {
+  it('[LIMITS] refuses a length that exceeds the frame', () => {
     for (const tag of [0xc6, 0xdb, 0xdd, 0xdf, 0xc9]) {
       expect(outcome(Uint8Array.of(0x93, 4, 1, tag, 0xff, 0xff, 0xff, 0xff))).toBe('Malformed');
     }
@@ -186,7 +186,7 @@ describe('the codec of messages', () => {
     }
   });
 
-  it('[CHANGE] ignores a type of message that it does not know, and items at the end that it does not know', () => {
+  it('[CHANGE] ignores unknown message types and unknown trailing items', () => {
     expect(outcome(Uint8Array.of(0x93, 99, 1, 7))).toBe('ignored');
     expect(outcome(Uint8Array.of(0x94, 19, 0, 5, 0xc3))).toBe('part-ack');
   });

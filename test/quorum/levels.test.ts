@@ -24,7 +24,7 @@ describe('levels', () => {
     [4, { one: 1, two: 2, three: 3, quorum: 3, all: 4 }],
     [5, { one: 1, two: 2, three: 3, quorum: 3, all: 5 }],
     [7, { one: 1, two: 2, three: 3, quorum: 4, all: 7 }],
-  ])('[quorum] among %i members they stand for %o', (members, counts) => {
+  ])('[quorum] among %i members resolve to %o', (members, counts) => {
     for (const [level, required] of Object.entries(counts)) {
       if (required === null) {
         expect(() => requiredCount(level as Level, members, 'w')).toThrow(
@@ -36,7 +36,7 @@ describe('levels', () => {
     }
   });
 
-  test('[quorum] a number is that many copies, or impossible', () => {
+  test('[quorum] a number means that many copies, and is impossible above the member count', () => {
     fc.assert(
       fc.property(sizes, sizes, (members, copies) => {
         if (copies <= members) {
@@ -51,7 +51,7 @@ describe('levels', () => {
   });
 
   test.each([0, -1, 1.5, Number.NaN, Infinity, 2 ** 60, '2', '', 'QUORUM', 'toString', null, undefined, {}, [2]])(
-    '[quorum] %j is no level',
+    '[quorum] %j is not a valid level',
     (level) => {
       expect(() => requiredCount(level as Level, 3, 'w')).toThrow(
         expect.objectContaining({ code: 'InvalidOption', facts: { option: 'w' } }),
@@ -74,7 +74,7 @@ describe('levels', () => {
     }
   });
 
-  test('[quorum] two quorums meet, one less than a quorum each do not, and all meets one', () => {
+  test('[quorum] two quorums overlap, two smaller sets need not, and `all` overlaps `one`', () => {
     fc.assert(
       fc.property(sizes, (members) => {
         const quorum = requiredCount('quorum', members, 'w');
@@ -94,7 +94,7 @@ describe('a circuit breaker', () => {
     return breaker;
   };
 
-  test('[breaker] opens after so many failures in a row, and a success between them starts the count again', () => {
+  test('[breaker] opens after the configured number of consecutive failures, and a success resets the count', () => {
     let breaker: Breaker = CLOSED;
     for (let i = 1; i < BREAKER_FAILURES; i++) breaker = failed(breaker, 0, 0);
     expect(admit(breaker, 0).isAdmitted).toBe(true);
@@ -102,7 +102,7 @@ describe('a circuit breaker', () => {
     expect(admit(failed(succeeded(breaker), 0, 0), 0).isAdmitted).toBe(true);
   });
 
-  test('[breaker] after the pause one trial at a time, whose result decides', () => {
+  test('[breaker] allows one trial at a time after the pause, and its result decides', () => {
     const first = admit(open(), BREAKER_PAUSE_MIN_MS / 2);
     expect(first).toMatchObject({ isAdmitted: true, breaker: { state: 'half-open' } });
     expect(admit(first.breaker, BREAKER_PAUSE_MIN_MS).isAdmitted).toBe(false);
@@ -125,7 +125,7 @@ describe('a circuit breaker', () => {
   });
 
   /** A caller under any luck, in any order: what is always true of the breaker. */
-  test('[breaker] never shuts anyone out for longer than its longest pause, nor lets many through while it is open', () => {
+  test('[breaker] never blocks for longer than its longest pause, and lets few requests through while open', () => {
     const steps = fc.record({
       type: fc.constantFrom('ask', 'ask', 'fail', 'fail', 'succeed'),
       afterMs: fc.nat(40_000),

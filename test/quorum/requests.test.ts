@@ -22,7 +22,7 @@ const outcomeOf = ({ outcomes }: WireNode, request: RequestId): Outcome | undefi
   outcomes.find((outcome) => outcome.request === request);
 
 describe('an operation', () => {
-  it('[ONCE] that came with a later event of the same record counts as done, also without a round', () => {
+  it('[ONCE] that arrived with a later event of the same record counts as done, even before a round', () => {
     const { world, nodes } = mesh(2);
     const [a, b] = nodes as [WireNode, WireNode];
     const add = addToCounter(typed(keyPrefix('orders'), 'counter'), 1);
@@ -40,7 +40,7 @@ describe('an operation', () => {
     expect([isHereAt(b, '1'), isHereAt(b, '2'), isHereAt(b, '3')]).toEqual([true, true, undefined]);
   });
 
-  it('is refused where too many have a name, until the first of them is forgotten', () => {
+  it('is refused at the limit of operation ids, until the oldest id expires', () => {
     const { replica } = new World().node('a');
     const operations = new Operations(replica.engine, replica.identity);
     for (let i = 0; i < OPERATIONS_MAX; i++) operations.remembered(`${i}`, [], i);
@@ -53,7 +53,7 @@ describe('an operation', () => {
 });
 
 describe('a read', () => {
-  it('in sync costs one small message each way, however much there is', () => {
+  it('between replicas in sync costs one small message each way, whatever the data size', () => {
     const { world, nodes } = mesh(2);
     const [a] = nodes as [WireNode, WireNode];
     for (let i = 0; i < 200; i++) a.data.set('x').add(i);
@@ -86,7 +86,7 @@ describe('a read', () => {
     expect(asked.length).toBeLessThanOrEqual(3);
   });
 
-  it('stops asking first whom it asked in vain', () => {
+  it('opens the circuit breaker of members that do not answer', () => {
     const { world, nodes } = mesh(3);
     const [a] = nodes as [WireNode, ...WireNode[]];
     const asked: string[] = [];
@@ -103,7 +103,7 @@ describe('a read', () => {
     expect(a.replica.status(world.now()).counts['quorum: not reached in time']).toBe(6);
   });
 
-  it('of thousands at once is refused', () => {
+  it('is refused when thousands are in progress', () => {
     const { world, nodes } = mesh(1);
     const [a] = nodes as [WireNode];
     for (let i = 0; i < 10_000; i++) a.replica.awaitCopies([], 2, Infinity, world.now());

@@ -80,8 +80,8 @@ async function allOf<Item>(items: AsyncIterable<Item>): Promise<{ all: Item[]; e
 
 const codeRejected = (promise: Promise<unknown>): Promise<unknown> => promise.then(() => undefined, codeOf);
 
-describe('a value that the disk has damaged', () => {
-  test('is RecordDamaged to whoever reads it alone, and the others are read', async () => {
+describe('a corrupt value', () => {
+  test('throws RecordDamaged when it is read, and other values stay readable', async () => {
     const { store } = await damagedStore();
     const reads: Record<string, () => unknown> = {
       register: () => store.register('b').get(),
@@ -102,7 +102,7 @@ describe('a value that the disk has damaged', () => {
     expect(store.list('f').get(1)).toBe('whole');
   });
 
-  test('is named by listings, which go on; alone, it is RecordDamaged there too', async () => {
+  test('is flagged in listings, which continue, and throws RecordDamaged when requested alone', async () => {
     const { store } = await damagedStore();
     const inspector = store.inspect();
     for (const reverse of [false, true]) {
@@ -137,7 +137,7 @@ describe('a value that the disk has damaged', () => {
     expect((await inspector.explain('a')).items).toHaveLength(1);
   });
 
-  test('keeps nobody from finding what else needs somebody', async () => {
+  test('does not stop `find` from reporting other records', async () => {
     const { store } = await damagedStore();
     await store.register('soon').set(1, { ttlMs: 60_000 });
     expect((await store.inspect().find({ what: 'expiring' })).items.map(({ key }) => key)).toEqual(['soon']);
@@ -154,7 +154,7 @@ describe('a value that the disk has damaged', () => {
     expect(error).toMatchObject({ code: 'RecordDamaged', facts: { damaged: 5, keys: DAMAGED } });
   });
 
-  test('is told to who watches without its value, and what comes behind it as well', async () => {
+  test('is reported to a watch without its value, and later changes still arrive', async () => {
     const { store } = await damagedStore();
     const seen: WatchChange[] = [];
     for await (const item of store.watch('', { since: 'start' })) {
@@ -178,7 +178,7 @@ describe('a value that the disk has damaged', () => {
     expect(await store.import([{ key: 'b', type: 'register', value: 'imported' }])).toMatchObject({ written: 1 });
   });
 
-  test('of a counter refuses what has to know it, and a batch as a whole', async () => {
+  test('in a counter fails the writes that must read it, and their whole batch', async () => {
     const { store } = await damagedStore();
     const before = store.register('a').get();
     const writes: Record<string, () => unknown> = {
@@ -196,12 +196,12 @@ describe('a value that the disk has damaged', () => {
     expect(store.counter('other').get()).toBe(1);
   });
 
-  test('is in no backup: there is none', async () => {
+  test('makes a backup fail', async () => {
     const { store } = await damagedStore();
     expect((await allOf(store.backup())).error).toMatchObject({ code: 'RecordDamaged' });
   });
 
-  test('comes back from a member that has it', async () => {
+  test('is repaired from a member that has it', async () => {
     const storage = new FaultStorage();
     const other = await openStore({ listen: { port: 0 }, storage: 'memory' });
     const store = await openStore({ storage, join: [other.address as string] });
@@ -218,7 +218,7 @@ describe('a value that the disk has damaged', () => {
   }, 30_000);
 });
 
-describe('a directory with values that the disk has damaged', () => {
+describe('a directory with corrupt values', () => {
   async function damagedDir(): Promise<string> {
     const dir = join(temporaryDir(), 'data');
     const store = await open({ dir });
@@ -231,14 +231,14 @@ describe('a directory with values that the disk has damaged', () => {
     return dir;
   }
 
-  test('is read as a node reads it', async () => {
+  test('gives the same results as a node', async () => {
     await using looked = await openReadOnly({ dir: await damagedDir() });
     expect(codeThrown(() => looked.register('b').get())).toBe('RecordDamaged');
     expect((await looked.inspect().list({ hasValues: true })).items).toHaveLength(7);
     expect((await allOf(looked.export())).error).toMatchObject({ facts: { damaged: 5 } });
   });
 
-  test('loses them by a salvage, which names them', async () => {
+  test('loses them in a salvage, which lists them', async () => {
     const dir = await damagedDir();
     const { lost } = await compact({ dir, salvage: true });
     expect(lost).toMatchObject({ records: 5, keys: expect.arrayContaining(DAMAGED), isAtLeast: false });

@@ -170,8 +170,8 @@ const DAMAGES: readonly (readonly [name: string, finds: readonly string[], damag
   ['another fingerprint', [], ({ store }) => store.put('k\0\0', new Uint8Array(16).fill(7))],
 ];
 
-describe('[VERIFY] on a store that is well', () => {
-  it('finds nothing, counts what is there, and changes nothing', () => {
+describe('[VERIFY] on a healthy store', () => {
+  it('finds nothing, counts the contents, and changes nothing', () => {
     const { b } = prepared();
     const before = [...b.store.range('', '\u0100')];
     const { findings, counts, records, dots, ghosts, fingerprint, storedFingerprint } = verified(b.store);
@@ -181,7 +181,7 @@ describe('[VERIFY] on a store that is well', () => {
     expect([...b.store.range('', '\u0100')]).toEqual(before);
   });
 
-  it('finds nothing either while residue is left of a push', () => {
+  it('finds nothing while a push has left causal context', () => {
     const world = new World();
     const [a, b] = [world.node('a'), world.node('b')];
     for (let i = 0; i < 300; i++) a.data.register(`k${i % 40}`).set(i);
@@ -196,7 +196,7 @@ describe('[VERIFY] on a store that is well', () => {
     }
   });
 
-  it('tells how far it is, and remembers a bounded number of findings', () => {
+  it('reports progress, and keeps a bounded number of findings', () => {
     const { world, b } = prepared();
     for (let i = 0; i < FINDINGS_MAX + 500; i++) b.data.register(`more${i}`).set(i);
     world.run(10);
@@ -210,9 +210,9 @@ describe('[VERIFY] on a store that is well', () => {
   });
 });
 
-describe('[VERIFY] of a damaged disk', () => {
+describe('[VERIFY] on a corrupt store', () => {
   for (const [name, finds, damage] of DAMAGES) {
-    it(`${name}: it is found, healed from a peer, and nothing else changes anywhere`, () => {
+    it(`${name}: it is found and repaired from a peer, and nothing else changes`, () => {
       const { world, a, b } = prepared();
       const [atA, atB, rawA, rawB] = [rowsOf(a), rowsOf(b), bytesOf(a), bytesOf(b)];
       expect(atB).toEqual(atA);
@@ -243,7 +243,7 @@ describe('[VERIFY] of a damaged disk', () => {
     });
   }
 
-  it('what a disk lost that no peer has any more is the only thing that is gone', () => {
+  it('only the lost records that no peer has stay lost', () => {
     const { world, a, b } = prepared();
     b.data.register('only here').set('precious');
     world.run(10);
@@ -259,7 +259,7 @@ describe('[VERIFY] of a damaged disk', () => {
     expect(a.data.register('only here').get()).toBe('precious');
   });
 
-  it('a value changed into another shows in the fingerprint alone', () => {
+  it('a value that was corrupted into another valid value shows only in the fingerprint', () => {
     const { b } = prepared();
     b.store.put(
       row(register('k7')),
@@ -288,7 +288,7 @@ describe('[VERIFY] of a damaged disk', () => {
     world.run(60_000);
   }
 
-  it('values changed into others: each is proven by the sum that was kept, and taken from a peer', () => {
+  it('silently changed values are identified by the stored checksum, and fetched from a peer', () => {
     for (const keys of [['k7'], ['k7', 'k8', 'k9']]) {
       const parts = prepared();
       const { world, a, b } = parts;
@@ -306,7 +306,7 @@ describe('[VERIFY] of a damaged disk', () => {
     }
   });
 
-  it('values changed into others are mended also when the node was started anew meanwhile', () => {
+  it('silently changed values are repaired even after a restart', () => {
     const { world, a, b } = prepared();
     forge(b, 'k7');
     const link = world.connect(a, b);
@@ -325,7 +325,7 @@ describe('[VERIFY] of a damaged disk', () => {
     expect(found(again.store)).toEqual([]);
   });
 
-  it('values changed at both: each takes back what is its own damage, and nothing of the other', () => {
+  it('with silently changed values on both nodes, each repairs its own and copies no corruption', () => {
     const parts = prepared();
     const { world, a, b } = parts;
     forge(a, 'k5');
@@ -343,7 +343,7 @@ describe('[VERIFY] of a damaged disk', () => {
     expect([a, b].map((node) => node.count('guard: values mended'))).toEqual([1, 1]);
   });
 
-  it('values changed into others prove nothing about what is in no sum, such as what has a time to live', () => {
+  it('repairing silently changed values leaves alone records without a checksum, such as expiring ones', () => {
     const parts = prepared();
     const { world, a, b } = parts;
     const bucket = bucketOf(register('k7'), hash);
@@ -363,7 +363,7 @@ describe('[VERIFY] of a damaged disk', () => {
     expect(b.data.register(expiring).get()).toBe('as it was written');
   });
 
-  it('a fingerprint that was damaged itself leaves no doubt once a member has compared', () => {
+  it('a corrupt fingerprint is repaired after a comparison with a member', () => {
     const parts = prepared();
     const { a, b, world } = parts;
     const [atA, atB] = [rowsOf(a), rowsOf(b)];
@@ -377,7 +377,7 @@ describe('[VERIFY] of a damaged disk', () => {
     expect(found(b.store)).toEqual([]);
   });
 
-  it('an entry of nobody is told', () => {
+  it('an unknown storage key is reported', () => {
     const { b } = prepared();
     (b.store as MemoryStore).put('zebra', NO_BYTES);
     b.store.put('0', NO_BYTES);
@@ -387,7 +387,7 @@ describe('[VERIFY] of a damaged disk', () => {
     ]);
   });
 
-  it('a file that cannot be read below the records is told, with what was found before; other errors are thrown', () => {
+  it('an unreadable file is reported with the earlier findings, and other errors are thrown', () => {
     const { b } = prepared();
     const run = (code: string, from: number): Verified => {
       // To open it reads little, and is none of this.
@@ -417,7 +417,7 @@ describe('[VERIFY] of a damaged disk', () => {
     expect(codeThrown(() => run('StorageClosed', 3))).toBe('StorageClosed');
   });
 
-  it('of a record that is well nothing is said', () => {
+  it('a healthy record has no finding', () => {
     const { b } = prepared();
     for (const [path, each] of b.replica.engine.storedRows('', '\xff'))
       expect(corruptionOf(b.replica.engine, path, each)).toBe(null);

@@ -184,7 +184,7 @@ class Reader {
 }
 
 describe('a feed', () => {
-  test('tells each changed path once, in the order of the first change, as it is when it is read', () => {
+  test('reports each changed path once, in order of first change, with its current state', () => {
     const source = new Source(1);
     source.set('before', 0);
     const reader = new Reader(source, 'now');
@@ -200,7 +200,7 @@ describe('a feed', () => {
     expect(reader.readAll().takeTold()).toBe('');
   });
 
-  test('keeps to its range', () => {
+  test('reports only paths in its range', () => {
     const source = new Source(1);
     const reader = new Reader(source, 'start', keyRange('user:'));
     for (const key of ['user', 'user:', 'user:1', 'user:\u{10ffff}', 'user;', 'zebra']) source.set(key, 1);
@@ -226,7 +226,7 @@ describe('a feed', () => {
     expect(reader.copy).toEqual(source.contents());
   });
 
-  test('from a position below a floor, lists everything between two marks', () => {
+  test('from a position below the GC watermark, lists everything between a start and an end marker', () => {
     const source = new Source(1);
     const reader = new Reader(source, 'now');
     for (const key of ['a', 'b', 'c']) source.set(key, 1);
@@ -242,7 +242,7 @@ describe('a feed', () => {
     expect(reader.readAll().takeTold()).toBe('a=2');
   });
 
-  test('a listing tells what changed behind it afterwards, and lists what changes ahead of it as it is then', () => {
+  test('a listing shows the current state of later keys, and reports changes to earlier keys afterwards', () => {
     const source = new Source(1);
     for (const key of ['a', 'b', 'c', 'd']) source.set(key, 1);
     const reader = new Reader(source, 'start');
@@ -254,7 +254,7 @@ describe('a feed', () => {
     expect(reader.copy).toEqual(source.contents());
   });
 
-  test('a full buffer is a resume from the last position: the newest states, no listing', () => {
+  test('a full buffer resumes from the last position with the newest states, without a listing', () => {
     const source = new Source(1);
     const reader = new Reader(source, 'now', { bufferMax: 3 });
     source.set('z', 1);
@@ -264,7 +264,7 @@ describe('a feed', () => {
     expect(reader.readAll(2).takeTold()).toBe('a=9 b=9 c=9 d=9 e=9 z gone');
   });
 
-  test('a buffer that overflows while it lists is made up for by a walk after the listing', () => {
+  test('a buffer overflow during a listing is recovered by an index walk afterwards', () => {
     const source = new Source(1);
     const keys = ['a', 'b', 'c', 'd', 'e', 'f'];
     for (const key of keys) source.set(key, 1);
@@ -276,7 +276,7 @@ describe('a feed', () => {
     expect(reader.takeTold().match(/\[/g)).toHaveLength(1);
   });
 
-  test('changes that were too many to note are found in the index', () => {
+  test('changes that overflowed the buffer are found in the index', () => {
     const source = new Source(1);
     const reader = new Reader(source, 'now');
     source.feed = undefined;
@@ -292,7 +292,7 @@ describe('a feed', () => {
     expect(feed.read(10)).toBeNull();
   });
 
-  test('the items of a page but the last carry the position before it: stopping in the middle repeats, and loses nothing', () => {
+  test('all items of a page but the last carry the previous position, so stopping midway repeats items and loses none', () => {
     const source = new Source(1);
     const reader = new Reader(source, 'now');
     for (const key of ['a', 'b', 'c']) source.set(key, 1);
@@ -304,7 +304,7 @@ describe('a feed', () => {
     expect(reader.readAll().takeTold()).toBe('');
   });
 
-  test('a long walk moves the position on with each page', () => {
+  test('a long walk advances the position with each page', () => {
     const source = new Source(1);
     const reader = new Reader(source, source.engine.clock.clone());
     for (let i = 0; i < 10; i++) source.set(`k${i}`, i);
@@ -315,7 +315,7 @@ describe('a feed', () => {
     expect(reader.readAll(4).takeTold()).toBe('k4=4 k5=5 k6=6 k7=7 k8=8 k9=9');
   });
 
-  test('while nothing changes in the range, the position moves on all the same', () => {
+  test('the position advances even if nothing changes in the range', () => {
     const source = new Source(1);
     const reader = new Reader(source, 'now', { ...keyRange('quiet'), bufferMax: 1 });
     for (let i = 0; i < 600; i++) source.set(`busy${i % 50}`, i);
@@ -328,7 +328,7 @@ describe('a feed', () => {
     expect(pages).toBeLessThan(10);
   });
 
-  test('a value lost to an event that is not in the clock yet is told to whoever resumes right then', () => {
+  test('a reader that resumes learns of a value that was removed by an event not yet in the clock', () => {
     const [a, b] = [new Source(2), new Source(1)];
     b.set('x', 1);
     a.set('x', 2);
@@ -348,7 +348,7 @@ describe('a feed', () => {
     expect(reader.readAll().takeTold()).toBe('[ x=1 ]');
   });
 
-  test('a page ends with the record that takes it beyond its bytes, however it is read', () => {
+  test('a page ends with the record that exceeds its byte limit, in every read mode', () => {
     const source = new Source(1);
     for (let i = 0; i < 10; i++) source.set(`${i}`, 'x'.repeat(1_000));
     const pages = (feed: Feed): number[] => {
@@ -365,7 +365,7 @@ describe('a feed', () => {
     expect(pages(live)).toEqual([3, 3, 3, 1]);
   });
 
-  test('whatever happens, and wherever the reader stops, its copy becomes the contents', () => {
+  test("a reader's copy converges to the contents, for any history and any stopping point", () => {
     const key = fc.constantFrom('a', 'b', 'c', 'd');
     const side = fc.boolean();
     const step = fc.oneof(

@@ -24,8 +24,8 @@ function pair(letters: string, held: string[], count = 3) {
   return { world, member, leaf, store, meet, link };
 }
 
-describe('a leaf that is to hold more', () => {
-  it('gets what is new, and keeps what it has', () => {
+describe('a leaf that adds prefixes', () => {
+  it('fetches the new keys, and keeps the old ones', () => {
     const { world, member, leaf, meet } = pair('abc', ['a']);
     expect(keysOf(leaf)).toEqual(['a0', 'a1', 'a2']);
     leaf.replica.hold(['a', 'b'], world.now());
@@ -42,7 +42,7 @@ describe('a leaf that is to hold more', () => {
     expect(leaf.replica.status(world.now()).hasResidue).toBe(false);
   });
 
-  it('is not sent again what it has', () => {
+  it('does not receive its existing records again', () => {
     const { world, leaf, meet } = pair('ab', ['a'], 1_000);
     leaf.replica.hold(['a', 'b0'], world.now());
     const before = world.bytes;
@@ -52,7 +52,7 @@ describe('a leaf that is to hold more', () => {
     expect(world.bytes - before).toBeLessThan(8_000);
   });
 
-  it('⚑ earlier-clock: what it has removed or replaced meanwhile does not come back', () => {
+  it('⚑ earlier-clock: values that it removed or replaced meanwhile do not return', () => {
     const { world, member, leaf, meet, link } = pair('ab', ['a']);
     world.cut(link);
     leaf.data.delete('a0');
@@ -69,7 +69,7 @@ describe('a leaf that is to hold more', () => {
     expect(keysOf(leaf)).toEqual(keysOf(member));
   });
 
-  it('⚑ forget-lost: gets a record again that the disk lost meanwhile, and removes it nowhere', () => {
+  it('⚑ forget-lost: refetches a record that its disk lost meanwhile, and removes it on no replica', () => {
     const world = new World();
     const member = world.node('m');
     const store = new MemoryStore();
@@ -94,7 +94,7 @@ describe('a leaf that is to hold more', () => {
     expect(member.data.counter('a9').get()).toBe(11);
   });
 
-  it('goes on where it was after a restart', () => {
+  it('resumes after a restart', () => {
     const { world, leaf, store, link } = pair('ab', ['a']);
     const member = world.nodes[0] as WireNode;
     world.cut(link);
@@ -111,8 +111,8 @@ describe('a leaf that is to hold more', () => {
   });
 });
 
-describe('a leaf that is to hold less', () => {
-  it('lets go of the rest once a member has it, and the member keeps it', () => {
+describe('a leaf that drops prefixes', () => {
+  it('evicts the other keys once a member has them, and the member keeps them', () => {
     const { world, member, leaf, meet, link } = pair('ab', ['a', 'b']);
     world.cut(link);
     leaf.data.register('b3').set('only here');
@@ -131,7 +131,7 @@ describe('a leaf that is to hold less', () => {
     expect(keysOf(member)).toEqual(['a0', 'a1', 'a2', 'b0', 'b1', 'b2', 'b3']);
   });
 
-  it('⚑ narrow-actor: makes no member believe that it has what the leaf has let go', () => {
+  it('⚑ narrow-actor: makes no member believe that it has the records that the leaf evicted', () => {
     const { world, member, leaf, meet } = pair('ab', ['a', 'b']);
     leaf.data.register('b3').set('by the leaf');
     world.run(1_000);
@@ -152,7 +152,7 @@ describe('a leaf that is to hold less', () => {
     expect(member.data.register('a3').get()).toBe('by the leaf');
   });
 
-  it('⚑ narrow-safe: keeps for the app what it has written and may not send', () => {
+  it('⚑ narrow-safe: keeps for the app the writes that it may not send', () => {
     const world = new World();
     const member = world.node('m');
     const store = new MemoryStore();
@@ -170,7 +170,7 @@ describe('a leaf that is to hold less', () => {
     expect([...withheldIn(store)]).toMatchObject([{ key: 'b0', value: 'only here' }]);
   });
 
-  it('keeps all of a prefix that begins with another one, named or not', () => {
+  it('keeps all keys of a prefix that extends another prefix, whether or not that one is listed', () => {
     const { world, leaf, meet } = pair('ab', ['']);
     leaf.replica.hold(['a', 'a1'], world.now());
     world.run(1_000);
@@ -179,7 +179,7 @@ describe('a leaf that is to hold less', () => {
     expect(keysOf(leaf)).toEqual(['a0', 'a1', 'a2']);
   });
 
-  it('gets all again when it is to hold it again', () => {
+  it('refetches everything when it adds the prefix again', () => {
     const { world, member, leaf, meet } = pair('ab', ['a', 'b']);
     leaf.data.register('b3').set('by the leaf');
     world.run(1_000);
@@ -198,8 +198,8 @@ describe('a leaf that is to hold less', () => {
   });
 });
 
-describe('a leaf that holds many of many records', () => {
-  it('gets all of them, also those that change on the way', () => {
+describe('a leaf that holds a large part of a large store', () => {
+  it('receives all its records, including those that change during the sync', () => {
     const world = new World();
     const member = world.node('m');
     const keyOf = (i: number): string => `${'ab'[i % 2]}${(i * 7919) % 100_003}`;

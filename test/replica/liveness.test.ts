@@ -47,7 +47,7 @@ describe('a member that falls silent', () => {
     expect(a.closed).toEqual(['Down']);
   });
 
-  it('[DETECT] is not down while others hear it, nor alone for its silence', () => {
+  it('[DETECT] is not marked down while others hear it, or for silence alone', () => {
     const { world, nodes } = mesh(3);
     const [a, b] = nodes as [WireNode, WireNode, WireNode];
     world.tap = ({ from, to, bytes }) => (from === 'c' && to === 'a' ? null : bytes);
@@ -60,7 +60,7 @@ describe('a member that falls silent', () => {
     expect(a.count('verdict: down')).toBe(0);
   });
 
-  it('[DETECT] of two is down once three rounds of dials have failed', () => {
+  it('[DETECT] in a cluster of two is down once three rounds of dials have failed', () => {
     const { world, nodes } = mesh(2);
     const [a, b] = nodes as [WireNode, WireNode];
     mute(world, 'b');
@@ -84,7 +84,7 @@ describe('a member that falls silent', () => {
     expect(reportOf(world, a, d).peer).toMatchObject({ state: 'alive', link: 'equal', secondsSinceEqual: 0 });
   });
 
-  it('[DETECT] is forgotten when it is removed, and watched anew under its new id', () => {
+  it('[DETECT] is forgotten when it is removed, and monitored again under its new id', () => {
     const { world, nodes } = mesh(3);
     const [a, b, c] = nodes as [WireNode, WireNode, WireNode];
     mute(world, 'c');
@@ -121,7 +121,7 @@ describe('heartbeats', () => {
 });
 
 describe('status', () => {
-  it('[STATUS] says in one word whether all is well', () => {
+  it('[STATUS] summarises the sync state in one word', () => {
     const world = new World();
     const [a, b] = [world.node('a'), world.node('b')];
     a.data.register('x').set(1);
@@ -151,7 +151,7 @@ describe('status', () => {
     expect(statusOf(world, a).members.filter(({ peer: report }) => report === null)).toHaveLength(1);
   });
 
-  it('[STATUS] a member that is not connected and not down yet is to be caught up with; one that is down is not', () => {
+  it('[STATUS] a disconnected member counts as not caught up until it is marked down', () => {
     const { world, nodes } = mesh(4);
     const [a, , , d] = nodes as [WireNode, WireNode, WireNode, WireNode];
     for (const link of [...d.links.keys()]) world.cut(link);
@@ -164,7 +164,7 @@ describe('status', () => {
 });
 
 describe('two links between the same processes', () => {
-  it('[LINK] the newer one stays when the old one may be dead, whoever dialled', () => {
+  it('[LINK] the newer link stays if the older one may be dead, whichever side dialled', () => {
     for (const isLesserDialling of [true, false]) {
       const { world, nodes } = mesh(2);
       const [lesser, greater] = nodes.toSorted((a, b) => (a.replica.node < b.replica.node ? -1 : 1)) as [

@@ -29,13 +29,13 @@ const cutAll = (world: World, node: WireNode): void => {
 
 const statusOf = (world: World, { replica }: WireNode) => replica.status(world.now());
 
-it('[MEMBER] nodes of one name are told apart by the beginning of their ids', () => {
+it('[MEMBER] nodes with the same name are distinguished by a prefix of their ids', () => {
   const members = ['vm', 'nas', 'vm'].map((name, i) => ({ node: String(i).repeat(32), name }));
   expect([...namesOf(members).values()]).toEqual(['vm 00000000', 'nas', 'vm 22222222']);
 });
 
 describe('a member that left', () => {
-  it('[MEMBER] and returns sends nothing before it has caught up with one that was waited for', () => {
+  it('[MEMBER] and returns sends nothing until it has caught up with an established member', () => {
     const world = new World();
     const [a, , c] = mesh(world, 'a', 'b', 'c') as [WireNode, WireNode, WireNode];
     c.data.register('x').set(1);
@@ -71,7 +71,7 @@ describe('a session', () => {
     return () => node.outcomes.some((outcome) => outcome.request === request && outcome.isReached);
   };
 
-  it('[SESSION] goes on at a new member only when that has caught up, and not with another new one', () => {
+  it('[SESSION] continues at a new member only once it has caught up, and syncing with another new member is not enough', () => {
     const world = new World();
     const [a, b] = mesh(world, 'a', 'b') as [WireNode, WireNode];
     a.data.register('cart').set('tea');
@@ -100,7 +100,7 @@ describe('a session', () => {
     expect(c.data.register('cart').get()).toBe('tea');
   });
 
-  it('[SESSION] goes on at a member that was away only when that has caught up', () => {
+  it('[SESSION] continues at a member that was offline only once it has caught up', () => {
     const world = new World();
     const [a, , c] = mesh(world, 'a', 'b', 'c') as [WireNode, WireNode, WireNode];
     c.replica.admin.leave(world.now());
@@ -120,7 +120,7 @@ describe('a session', () => {
 });
 
 describe('under constant writing', () => {
-  it('[MEMBER] a member leaves all the same, and what leaves brought it meanwhile is with those who stay', () => {
+  it('[MEMBER] a member can leave, and the remaining members have the writes that leaves sent it meanwhile', () => {
     const world = new World();
     const [a, b, c] = mesh(world, 'a', 'b', 'c') as [WireNode, WireNode, WireNode];
     const leaf = world.node('leaf', { ...OPTIONS, role: 'leaf' });
@@ -141,7 +141,7 @@ describe('under constant writing', () => {
     expect([b, c].map(({ data }) => data.register('of the leaf').get())).toEqual([last, last]);
   });
 
-  it('[SYNC] all that was here when a sync was asked for comes to be there, and the other way round', () => {
+  it('[SYNC] a sync finishes once both sides have all writes from before the request', () => {
     const world = new World();
     const [a, b] = [world.node('a', OPTIONS), world.node('b', OPTIONS)];
     const isMet = (node: WireNode): boolean => statusOf(world, node).links.every(({ state }) => state === 'equal');
@@ -161,7 +161,7 @@ describe('under constant writing', () => {
 });
 
 describe('a leaf that moves', () => {
-  it('[SYNC] to a member that has not heard of another is in sync once that has all that the leaf may give', () => {
+  it('[SYNC] to a member that does not know another member is in sync once it has sent all that it may', () => {
     const world = new World();
     const [a, b, c] = ['a', 'b', 'c'].map((name) => world.node(name, OPTIONS)) as [WireNode, WireNode, WireNode];
     const leaf = world.node('leaf', { ...OPTIONS, role: 'leaf' });
@@ -183,7 +183,7 @@ describe('a leaf that moves', () => {
 });
 
 describe('a read', () => {
-  it('[QUORUM] is answered with residue, where that is all that tells of a delete', () => {
+  it('[QUORUM] learns of a delete that exists only as causal context', () => {
     const world = new World();
     const [a, b, c, d] = mesh(world, 'a', 'b', 'c', 'd') as [WireNode, WireNode, WireNode, WireNode];
     a.data.register('x').set(1);

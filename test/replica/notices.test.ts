@@ -115,7 +115,7 @@ test('a full device keeps the latest refusals, and counts the others', () => {
   expect(summary).toMatchObject({ isDropped: true, missingCount: 39 - kept.length, batchCount: 40 - kept.length });
 });
 
-test('corruption on the device is reported, and costs no other refusal', () => {
+test('corruption on the device is reported, and the other refusals are kept', () => {
   const member = new Member(1_000);
   const { store } = member.engine;
   const inbox = new RefusalInbox({ engine: member.engine, batch: () => 0 });

@@ -28,7 +28,7 @@ async function exported(store: Pick<Store, 'export'>): Promise<string[]> {
 }
 
 describe('[REMOVALS] clearing a large set', () => {
-  test('takes it away at once, and nothing that is added meanwhile', async () => {
+  test('empties it at once, and keeps elements that are added meanwhile', async () => {
     const store = await openStore();
     await fill(store);
     const cleared = store.set('big').clear();
@@ -51,7 +51,7 @@ describe('[REMOVALS] clearing a large set', () => {
     expect(store.register('other').get()).toBe('stays');
   });
 
-  test('leaves others their turns', async () => {
+  test('yields to other work', async () => {
     const store = await openStore();
     await fill(store);
     let isOver = false;
@@ -65,7 +65,7 @@ describe('[REMOVALS] clearing a large set', () => {
     expect(turns).toBeGreaterThan(COUNT / 500);
   });
 
-  test('is one batch inside a batch, and under an operation id', async () => {
+  test('is a single batch inside a batch or with an operation id', async () => {
     const store = await openStore();
     await fill(store);
     await store.batch(() => {
@@ -81,7 +81,7 @@ describe('[REMOVALS] clearing a large set', () => {
     expect([...store.set('big')]).toEqual(['again']);
   });
 
-  test('reaches other members whole, where what one of them has added stays', async () => {
+  test('reaches other members completely, and keeps their concurrent additions', async () => {
     const b = await openStore({ storage: 'memory', listen: { port: 0 } });
     const a = await openStore({ storage: 'memory', join: [b.address as string] });
     await fill(a);
@@ -93,8 +93,8 @@ describe('[REMOVALS] clearing a large set', () => {
   });
 });
 
-describe('[REMOVALS] what is cut short goes on', () => {
-  test('at the next start; whoever looks into the directory meanwhile, backs it up or exports it sees none of it', async () => {
+describe('[REMOVALS] an interrupted removal', () => {
+  test('resumes at the next start, and read-only views, backups and exports already show none of its records', async () => {
     const dir = join(temporaryDir(), 'store');
     const first = await openStore({ dir });
     await fill(first);
@@ -123,7 +123,7 @@ describe('[REMOVALS] what is cut short goes on', () => {
     }
   });
 
-  test('and a disk that fails is said to who waits', async () => {
+  test('rejects its caller if the disk fails', async () => {
     const storage = new FaultStorage();
     const store = await openStore({ storage });
     store.on('error', () => {});

@@ -36,7 +36,7 @@ function loseRecord({ replica: { engine } }: WireNode, key: string): void {
 }
 
 describe('two replicas', () => {
-  it('[SYNC] come to hold the same, whoever wrote what before they met', () => {
+  it('[SYNC] converge, whatever each wrote before they met', () => {
     const world = new World();
     const [a, b] = [world.node('a'), world.node('b')];
     a.data.register('x').set('from a');
@@ -63,7 +63,7 @@ describe('two replicas', () => {
     expect(areEqual(world)).toBe(true);
   });
 
-  it('[DURABLE] nothing is told before it is durable', () => {
+  it('[DURABLE] send nothing before it is durable', () => {
     const world = new World();
     const [a, b] = [world.node('a'), world.node('b')];
     world.connect(a, b);
@@ -78,7 +78,7 @@ describe('two replicas', () => {
     expect(b.data.register('x').get()).toBe(1);
   });
 
-  it('[AE6] an idle pair exchanges at most 64 bytes a check, a reconnect in sync at most 300', () => {
+  it('[AE6] an idle pair exchanges at most 64 bytes per check, and at most 300 to reconnect in sync', () => {
     const world = new World();
     const [a, b] = [world.node('anna'), world.node('berta')];
     a.data.register('x').set(1);
@@ -95,7 +95,7 @@ describe('two replicas', () => {
     expect(areEqual(world)).toBe(true);
   });
 
-  it('[AE6] one changed record of many costs one record', () => {
+  it('[AE6] one changed record among many transfers only that record', () => {
     const world = new World();
     const [a, b] = [world.node('a'), world.node('b')];
     for (let i = 0; i < 2_000; i++) a.data.register(`key ${i}`).set(i);
@@ -110,7 +110,7 @@ describe('two replicas', () => {
     expect(world.bytes - before).toBeLessThan(500);
   });
 
-  it('[LIMITS] a record far over a frame travels in parts, within the window, and its link stays alive', () => {
+  it('[LIMITS] a record much larger than a frame is sent in parts, within the window, and its link stays alive', () => {
     const world = new World();
     const [a, b] = [world.node('a'), world.node('b')];
     world.connect(a, b);
@@ -123,7 +123,7 @@ describe('two replicas', () => {
     expect(areEqual(world)).toBe(true);
   });
 
-  it('[LIMITS] a record with more than fits into one message comes to a new member in several', () => {
+  it('[LIMITS] a record that exceeds one message reaches a new member in several', () => {
     const world = new World();
     const [a, b] = [world.node('a'), world.node('b')];
     const body = encodeValue(new Uint8Array(1_000_000).fill(7));
@@ -151,7 +151,7 @@ describe('two replicas', () => {
     expect(areEqual(world)).toBe(true);
   });
 
-  it('[LIMITS] what has arrived makes room for more before it is durable, up to a limit', () => {
+  it('[LIMITS] received data frees the window before it is durable, up to a limit', () => {
     const world = new World();
     const [a, b] = [world.node('a'), world.node('b')];
     const link = world.connect(a, b);
@@ -178,7 +178,7 @@ describe('two replicas', () => {
   });
 
   it.each(['pushed', 'in a round', 'changed ahead of a round'])(
-    '[LIMITS] records that do not fit into one frame together travel in frames of their own, within the window: %s',
+    '[LIMITS] records that do not fit one frame together are sent in separate frames, within the window: %s',
     (how) => {
       const world = new World();
       const [a, b] = [world.node('a'), world.node('b')];
@@ -213,7 +213,7 @@ describe('two replicas', () => {
     },
   );
 
-  it('[LIMITS] records about as long as a frame, and small ones among them, arrive, and travel once', () => {
+  it('[LIMITS] records of about one frame, mixed with small ones, arrive and are sent once', () => {
     const world = new World();
     const [a, b] = [world.node('a'), world.node('b')];
     const lengths = Array.from({ length: 30 }, (_, i) => FRAME_BYTES_MAX - 4_800 + 200 * i);
@@ -245,7 +245,7 @@ describe('two replicas', () => {
     expect(rows()).toBe(0);
   });
 
-  it('[DELETE] a replica that missed a delete whose ghost is gone learns of it, and brings nothing back', () => {
+  it('[DELETE] a replica that missed a delete whose tombstone was dropped learns of it, and restores nothing', () => {
     const world = new World();
     const [a, b] = [world.node('a'), world.node('b')];
     a.data.register('x').set(1);
@@ -271,7 +271,7 @@ describe('two replicas', () => {
   it.each([
     ['of a release that reads no list of what is gone', false],
     ['of today', true],
-  ])('[DELETE] a member tells a peer %s of a delete in a way that it reads', (_, isOfToday) => {
+  ])('[DELETE] a member sends a delete to a peer %s in a format that the peer reads', (_, isOfToday) => {
     const world = new World();
     const [a, b] = [world.node('a'), world.node('b')];
     const away = world.node('away', { role: 'leaf' });
@@ -295,7 +295,7 @@ describe('two replicas', () => {
     expect([...away.data.keys()]).toEqual(['y']);
   });
 
-  it('[CLUSTER] of different clusters never mix', () => {
+  it('[CLUSTER] of different clusters never merge', () => {
     const world = new World();
     const [a, b] = [world.node('a', { cluster: '11'.repeat(16) }), world.node('b', { cluster: '22'.repeat(16) })];
     a.data.register('x').set(1);
@@ -305,7 +305,7 @@ describe('two replicas', () => {
     expect(b.data.has('x')).toBe(false);
   });
 
-  it('[CLUSTER] of no cluster found one, whoever meets whom first', () => {
+  it('[CLUSTER] without a cluster found one, in any order of meeting', () => {
     // A and B meet, and before B has heard of it, C: what B then says to C must not found another.
     for (const meets of [
       [0, 1, 0, 2, 1, 2],
@@ -340,7 +340,7 @@ describe('two replicas', () => {
     expect(b.data.register('x').get()).toBe(1);
   });
 
-  it('[LINK] close a link on which nothing is heard', () => {
+  it('[LINK] close a silent link', () => {
     const world = new World();
     const [a, b] = [world.node('a'), world.node('b')];
     world.connect(a, b);
@@ -352,7 +352,7 @@ describe('two replicas', () => {
 });
 
 describe('a replica', () => {
-  it('[LIMITS] survives any bytes from a peer, at any point of a conversation, and does not change by them', () => {
+  it('[LIMITS] survives arbitrary bytes from a peer at any point of the protocol, with its state unchanged', () => {
     fc.assert(
       fc.property(
         fc.array(fc.tuple(fc.nat(40), fc.uint8Array({ maxLength: 200 })), { minLength: 1, maxLength: 5 }),
@@ -376,7 +376,7 @@ describe('a replica', () => {
     );
   });
 
-  it('[LIMITS] survives any damage to a message, and is equal to its peer after a new link', () => {
+  it('[LIMITS] survives any corruption of a message, and converges after reconnecting', () => {
     fc.assert(
       fc.property(fc.nat(30), fc.nat(400), fc.nat(255), (which, at, byte) => {
         const world = new World();
@@ -403,7 +403,7 @@ describe('a replica', () => {
     );
   });
 
-  it('[LIMITS] counts what peers say under a bounded number of names', () => {
+  it('[LIMITS] keeps a bounded number of counters for the codes that peers send', () => {
     const world = new World();
     const a = world.node('a');
     for (let i = 0; i < 1_000; i++) {
@@ -416,7 +416,7 @@ describe('a replica', () => {
     expect(counts.reduce((sum, [, count]) => sum + count, 0)).toBe(1_000);
   });
 
-  it('[LIMITS] refuses a record that its type cannot read, and takes the others of the frame', () => {
+  it('[LIMITS] refuses a record that is invalid for its type, and accepts the others in the frame', () => {
     const world = new World();
     const [a, b] = [world.node('a'), world.node('b')];
     world.connect(a, b);
@@ -440,7 +440,7 @@ describe('a replica', () => {
     expect(areEqual(world)).toBe(true);
   });
 
-  it('[READ] takes no word of what is alive when any of the records before it was refused', () => {
+  it('[READ] ignores a list of live dots if it refused any record before it', () => {
     const world = new World();
     const a = world.node('a');
     a.data.register('x').set(1);
@@ -478,7 +478,7 @@ describe('a replica', () => {
     expect(a.data.has('x')).toBe(false);
   });
 
-  it('[ROUND] tries a peer that cannot take its records after twice as long each time, however many they are', () => {
+  it('[ROUND] doubles the retry delay for a peer that refuses its records, whatever their number', () => {
     const world = new World();
     const [a, b] = [world.node('a'), world.node('b')];
     world.connect(a, b);
@@ -498,7 +498,7 @@ describe('a replica', () => {
     expect(areEqual(world)).toBe(true);
   });
 
-  it('[ACTOR] takes a new actor at its first write after every start, and says whose the earlier ones were', () => {
+  it('[ACTOR] takes a new actor at its first write after every start, and attributes the earlier ones to its node', () => {
     const world = new World();
     const store = new MemoryStore();
     const first = world.node('a', { store });
@@ -516,7 +516,7 @@ describe('a replica', () => {
     expect(runs.map(({ ended }) => ended)).toEqual([2, 0]);
   });
 
-  it('[CLONE] copies of one directory that meet go on under two ids', () => {
+  it('[CLONE] two copies of one directory that meet continue under different ids', () => {
     const world = new World();
     const a = world.node('a');
     a.data.register('x').set(1);
@@ -534,7 +534,7 @@ describe('a replica', () => {
     expect(areEqual(world)).toBe(true);
   });
 
-  it('[AMNESIA] a restored store fetches what it lost, and says that it went back in time', () => {
+  it('[AMNESIA] a restored store fetches what it lost, and reports the rollback', () => {
     const world = new World();
     const [a, b] = [world.node('a'), world.node('b')];
     a.data.register('x').set(1);
@@ -553,7 +553,7 @@ describe('a replica', () => {
     expect(restored.replica.status(world.now()).wentBack).toBe(true);
   });
 
-  it('[BACKUP] says that it went back in time, also when it lost a whole run', () => {
+  it('[BACKUP] reports a rollback even if it lost a whole run', () => {
     const world = new World();
     const [a, b] = [world.node('a'), world.node('b')];
     a.data.register('x').set(1);
@@ -577,7 +577,7 @@ describe('a replica', () => {
     expect(restored.replica.status(world.now()).wentBack).toBe(true);
   });
 
-  it('[LEAF] keeps the role that its store was made with, and the prefixes where nobody names others', () => {
+  it('[LEAF] keeps the role of its store, and its prefixes unless others are given', () => {
     const world = new World();
     const store = new MemoryStore();
     world.node('l', { store, role: 'leaf', interests: ['a'] });
@@ -647,7 +647,7 @@ describe('a leaf that holds few keys of many', () => {
     return member;
   }
 
-  it('[LEAF] costs a member what lies under its prefixes', () => {
+  it('[LEAF] costs a member work only for the keys under its prefixes', () => {
     const world = new World();
     const store = new CountingStore();
     const member = filled(store, world);
@@ -659,7 +659,7 @@ describe('a leaf that holds few keys of many', () => {
     expect(store.readCount - before).toBeLessThan(5_000);
   });
 
-  it('[LEAF] leaves others their turns where a member has to look through all that it missed', () => {
+  it('[LEAF] does not block other work while a member scans all that the leaf missed', () => {
     const world = new World();
     const store = new CountingStore();
     const member = filled(store, world);
@@ -679,8 +679,8 @@ describe('a leaf that holds few keys of many', () => {
   });
 });
 
-describe('a leaf that has forgotten its ghosts, at a member that never heard of them', () => {
-  it('tries now and then, and is heard once nobody else can bring more', () => {
+describe('a leaf that has dropped its tombstones, at a member that never received them', () => {
+  it('retries periodically, and its writes are accepted once no other peer can supply more', () => {
     const world = new World();
     const lost = world.node('lost');
     lost.replica.admin.standAlone(world.now());
@@ -717,7 +717,7 @@ describe('a leaf that has forgotten its ghosts, at a member that never heard of 
   });
 });
 
-describe('a leaf that is never seen again', () => {
+describe('a leaf that never returns', () => {
   /** It has counted faster than its pushes went out: of the addition between two of them, members know from that record alone. */
   function afterwards(): { world: World; members: [WireNode, WireNode] } {
     const world = new World();
@@ -743,7 +743,7 @@ describe('a leaf that is never seen again', () => {
     return { world, members };
   }
 
-  it('[RESIDUE] has taken along what no session waits for, at no member', () => {
+  it('[RESIDUE] blocks no session on any member with the events that it never sent', () => {
     const { world, members } = afterwards();
     expect(members.map(({ data }) => data.counter('likes').get())).toEqual([3, 3]);
     expect(members.map((_, i) => status(world, i).hasResidue)).toEqual([true, true]);
@@ -753,7 +753,7 @@ describe('a leaf that is never seen again', () => {
     expect(members.map(({ outcomes }) => outcomes.at(-1)?.isReached)).toEqual([true, true]);
   });
 
-  it('[RESIDUE] keeps no row of what is deleted later', () => {
+  it('[RESIDUE] does not keep the rows of later deletes from being removed', () => {
     const { world, members } = afterwards();
     const [a, b] = members;
     for (let i = 0; i < 300; i++) a.data.register(`k${i}`).set(i);
@@ -779,8 +779,8 @@ describe('a leaf that is never seen again', () => {
   });
 });
 
-describe('a counter that is reset again and again while somebody is away', () => {
-  it('[MARKS] leaves room for the marks of others', () => {
+describe('a counter that is reset repeatedly while a replica is offline', () => {
+  it('[MARKS] does not block the collection of other reset tombstones', () => {
     const world = new World();
     const [a, b] = [world.node('a'), world.node('b')];
     world.connect(a, b);
@@ -806,8 +806,8 @@ describe('a counter that is reset again and again while somebody is away', () =>
   });
 });
 
-describe('two who both have what a third lacks', () => {
-  it('[AE6] each sends what is its own, and leaves the rest to the other for as long as that one delivers', () => {
+describe('two replicas that both have what a third lacks', () => {
+  it('[AE6] each sends its own writes, and leaves the rest to the other while that one delivers', () => {
     const world = new World();
     const [a, b, c] = [world.node('a'), world.node('b'), world.node('c')];
     const value = new Uint8Array(100);
@@ -843,7 +843,7 @@ describe('two who both have what a third lacks', () => {
     expect(again).toBeLessThan(10);
   });
 
-  it('[AE6] when the other falls silent, one sends all the same', () => {
+  it('[AE6] one sends everything if the other falls silent', () => {
     const world = new World();
     const [a, b, c] = [world.node('a'), world.node('b'), world.node('c')];
     for (const node of [a, b]) for (let i = 0; i < 300; i++) node.data.register(`${node.name} ${i}`).set(i);
@@ -858,7 +858,7 @@ describe('two who both have what a third lacks', () => {
   });
 });
 
-describe('the guard', () => {
+describe('the consistency guard', () => {
   const damaged = (): World => {
     const world = new World();
     const [a, b] = [world.node('a'), world.node('b')];
@@ -887,7 +887,7 @@ describe('the guard', () => {
     expect(areEqual(world)).toBe(true);
   });
 
-  it('[GUARD] a record that vanished alone, with no alarm, is found by the scrub', () => {
+  it('[GUARD] the scrub finds a record that vanished without raising an alarm', () => {
     const world = damaged();
     const [a, b] = world.nodes;
     if (a === undefined || b === undefined) throw new Error('no nodes');
@@ -901,7 +901,7 @@ describe('the guard', () => {
     expect(areEqual(world)).toBe(true);
   });
 
-  it('[GUARD] a pass of the scrub keeps up with what is written before and behind it', () => {
+  it('[GUARD] a pass of the scrub handles writes before and after its position', () => {
     const world = new World();
     const a = world.node('a');
     for (let i = 0; i < 1_000; i++) a.data.register(`k${i}`).set(i);
@@ -914,7 +914,7 @@ describe('the guard', () => {
     expect(a.count('guard: events lost here')).toBe(0);
   });
 
-  it('[GUARD] a record in the index alone, a ghost say, is missed too', () => {
+  it('[GUARD] a lost record that remains only in the index, such as a tombstone, is detected too', () => {
     const world = damaged();
     const [a, b] = world.nodes;
     if (a === undefined || b === undefined) throw new Error('no nodes');
@@ -936,7 +936,7 @@ describe('the guard', () => {
     expect(areEqual(world)).toBe(true);
   });
 
-  it('[GUARD] a record that is garbage is refused to readers and writers until a peer has brought it', () => {
+  it('[GUARD] a corrupt record refuses reads and writes until it is fetched from a peer', () => {
     const world = new World();
     const [a, b] = [world.node('a'), world.node('b')];
     for (let i = 0; i < 20; i++) a.data.register(`k${i}`).set(i);
@@ -964,7 +964,7 @@ describe('the guard', () => {
     expect(areEqual(world)).toBe(true);
   });
 
-  it('[GUARD] a store whose record of itself is garbage opens, writes and syncs', () => {
+  it('[GUARD] a store whose identity record is corrupt opens, writes and syncs', () => {
     const world = new World();
     const a = world.node('a');
     a.data.register('x').set(1);
@@ -981,7 +981,7 @@ describe('the guard', () => {
     expect(status(world, 1).members).toHaveLength(2);
   });
 
-  it('[GUARD] with both sides consistent, what one lacks is copied and nothing is removed', () => {
+  it('[GUARD] if both sides are internally consistent, missing records are copied and nothing is removed', () => {
     const world = damaged();
     const [a, b] = world.nodes;
     if (a === undefined || b === undefined) throw new Error('no nodes');
@@ -1078,7 +1078,7 @@ describe('records with a time to live', () => {
   const isLive = ({ replica }: WireNode, key: string): boolean =>
     replica.engine.read(registerPath(key)).entries.some(({ kind }) => kind === 'live');
 
-  it('[TTL] are removed also behind as many that nobody may remove', () => {
+  it('[TTL] are removed even behind many expired records that must stay', () => {
     const world = new World();
     const node = world.node('a', { pace });
     const own = Array.from({ length: 1_200 }, (_, i) => setRegister(`${SYSTEM}n${i}`, 'node', 1 + i));
@@ -1090,7 +1090,7 @@ describe('records with a time to live', () => {
     expect(isLive(node, 'kept')).toBe(true);
   });
 
-  it('[TTL] are removed also while the disk has damaged another, and no peer is there', () => {
+  it('[TTL] are removed even while another record is corrupt and no peer is connected', () => {
     const world = new World();
     const node = world.node('a', { pace });
     node.data.register('damaged').set(1, { ttlMs: 1_000 });

@@ -36,8 +36,8 @@ function cluster() {
 
 const actorOf = ({ replica }: WireNode): unknown => replica.engine.actor;
 
-describe('a leaf whose store ends with it', () => {
-  it('leaves one actor and one chain, however often it comes', () => {
+describe('an ephemeral leaf', () => {
+  it('leaves one actor and one counter chain, however often it connects', () => {
     const { member, come, go, actors } = cluster();
     for (let i = 1; i <= 30; i++) {
       const leaf = come();
@@ -49,7 +49,7 @@ describe('a leaf whose store ends with it', () => {
     expect([...member.replica.engine.rows('0', '1')].map(([, { entries }]) => entries.length)).toEqual([1, 1]);
   });
 
-  it('takes the seat of another whose token and prefixes are the same, and no other', () => {
+  it('reuses the writer id of another leaf only if the token and prefixes are the same', () => {
     const { come, go } = cluster();
     const first = come();
     first.data.counter('visits').add(1);
@@ -83,7 +83,7 @@ describe('a leaf whose store ends with it', () => {
     expect(actorOf(visit('4'))).toBe(actor);
   });
 
-  it('has a seat for itself while it is there, and hands on one that it has not used', () => {
+  it('holds its writer id exclusively while connected, and passes on an unused one', () => {
     const { member, come, go } = cluster();
     const first = come();
     first.data.counter('visits').add(1);
@@ -102,7 +102,7 @@ describe('a leaf whose store ends with it', () => {
     expect(member.data.counter('visits').get()).toBe(3);
   });
 
-  it('begins an actor of its own where it writes before it has what there is', () => {
+  it('starts a new actor if it writes before its first sync', () => {
     const { world, member, come, go, actors } = cluster();
     go(come());
     const first = come();
@@ -117,8 +117,8 @@ describe('a leaf whose store ends with it', () => {
   });
 });
 
-describe('a leaf whose store is kept', () => {
-  it('goes on under its actor when it comes back, and when its user does', () => {
+describe('a persistent leaf', () => {
+  it('continues under its actor when it reconnects, and when its user returns', () => {
     const { world, member, come, go, actors } = cluster();
     const store = new MemoryStore();
     for (let i = 0; i < 10; i++) {
@@ -136,7 +136,7 @@ describe('a leaf whose store is kept', () => {
     expect([actors(), member.data.counter('visits').get()]).toEqual([2, 20]);
   });
 
-  it('takes a new one after it has written elsewhere', () => {
+  it('takes a new actor after it has written elsewhere', () => {
     const { world, member, come, go, actors } = cluster();
     const other = world.node('o');
     world.connect(other, member);
@@ -157,7 +157,7 @@ describe('a leaf whose store is kept', () => {
     expect([member, other, back].map(({ data }) => data.counter('visits').get())).toEqual([3, 3, 3]);
   });
 
-  it('is not taken for two when its old profile is put back', () => {
+  it('loses no addition when an old copy of its store is restored', () => {
     const { world, member, come, go } = cluster();
     const store = new MemoryStore();
     const leaf = come({ store, isEphemeral: false });
@@ -175,8 +175,8 @@ describe('a leaf whose store is kept', () => {
   });
 });
 
-describe('a seat', () => {
-  it('is not given by a member that has lost events since', () => {
+describe('a writer id', () => {
+  it('is not handed out by a member that has lost events since', () => {
     const { member, come, go } = cluster();
     const first = come();
     first.data.counter('visits').add(1);
@@ -188,7 +188,7 @@ describe('a seat', () => {
     expect(actorOf(next)).not.toBe(actor);
   });
 
-  it('is of no use to a leaf that is to hold other keys', () => {
+  it('is not reused by a leaf with other prefixes', () => {
     const { world, member, come, go } = cluster();
     const first = come({ interests: ['v'] });
     first.data.counter('visits').add(1);
@@ -206,7 +206,7 @@ describe('a seat', () => {
     expect([member, next].map(({ data }) => data.counter('visits').get())).toEqual([3, 3]);
   });
 
-  it('that comes in the middle of a round waits for what its member had learned since the round began', () => {
+  it('that arrives during a round is not used until the leaf has what its member learned since the round began', () => {
     const world = new World();
     const [theirs, left] = [9, 7].map((byte) => actorFrom(new Uint8Array(8).fill(byte))) as [Actor, Actor];
     const clockOf = (from: number, to: number): Uint8Array => {

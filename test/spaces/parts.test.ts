@@ -108,7 +108,7 @@ describe('messages', () => {
     );
   });
 
-  test('a member survives any of them, whole or corrupt, and its store opens afterwards', () => {
+  test('a member survives any message, intact or corrupt, and its store opens afterwards', () => {
     const store = new MemoryStore();
     const spaces = new Spaces(optionsOf(store));
     const members = NODES.map((node) => ({ node, status: node === E ? 'removed' : 'up' }) as const);
@@ -263,7 +263,7 @@ describe('holder lists', () => {
     );
   });
 
-  test('[removal-noted] list a removed holder until all the others have noted it', () => {
+  test('[removal-noted] list a removed holder until all the others have noted the removal', () => {
     const listed = (...list: HolderEntry[]): string[] => listedOf(list).map(({ node }) => node);
     expect(listed(entry(A, 'ready'), entry(B, 'ready', [A]), entry(C, 'pending'))).toEqual([A, B, C]);
     expect(listed(entry(A, 'ready'), entry(B, 'ready', [A]), entry(C, 'released'))).toEqual([B]);

@@ -225,7 +225,7 @@ describe('tombstones', () => {
     expect([a.tombstoneCount, a.summary.dueMs]).toEqual([0, null]);
   });
 
-  test('[floors-travel] make the states equal, although only one holder has dropped one', () => {
+  test('[floors-travel] converge, although only one holder has dropped a tombstone', () => {
     const { all, a, b, c } = setUp();
     a.write(setRegister(X, 1, 0), removeRecord(X));
     all.connect(a, b);
@@ -266,7 +266,7 @@ describe('tombstones', () => {
     expect([a, b, c].map(({ tombstoneCount }) => tombstoneCount)).toEqual([0, 0, 0]);
   });
 
-  test('[guest-heard] of a reset do not take the word of a recreated copy', () => {
+  test('[guest-heard] of a reset do not trust the report of a recreated copy', () => {
     const { all, a, b, c, d, e } = setUp({ ...AT_REST, d: 'pending' });
     all.mesh(a, b, c, d, e);
     e.write(addToCounter(N, 5));

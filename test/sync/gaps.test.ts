@@ -42,8 +42,8 @@ function almostFetched(count: number, seed = 1): { world: World } & Record<'full
 const valuesOf = ({ data }: WireNode, count: number): unknown[] =>
   Array.from({ length: count }, (_, i) => data.register(`key${i}`).get());
 
-describe('a fetch with many gaps', () => {
-  test('keeps, and would hand on, no more residue for each record the more records there are', () => {
+describe('a first sync with many gaps in the clock', () => {
+  test('stores and forwards causal context whose size per record does not grow with the number of records', () => {
     const costOf = (count: number): { keptBytes: number; intervalsMax: number } => {
       const { store, replica } = almostFetched(count).fresh;
       let bytes = 0;
@@ -57,7 +57,7 @@ describe('a fetch with many gaps', () => {
     expect(many.intervalsMax).toBeLessThan(2 * few.intervalsMax);
   });
 
-  test('[residue] that is broken off brings nothing back that was replaced, takes what is new, and leaves no residue in the end', () => {
+  test('[residue] that is interrupted restores no replaced value, accepts new ones, and leaves no causal context in the end', () => {
     const count = 2_000;
     for (let seed = 1; seed <= runs(1); seed++) {
       const { world, full, stale, fresh: before } = almostFetched(count, seed);
@@ -84,7 +84,7 @@ describe('a fetch with many gaps', () => {
 test.each([
   ['gaps', (i: number) => [actorOf(1), 2 * i + 1] as const],
   ['actors', (i: number) => [actorOf(i + 1), 1] as const],
-])('who has just learned of very many %s acknowledges in frames that a connection takes', (_, dotAt) => {
+])('a replica that has just learned of very many %s acknowledges within the frame limit', (_, dotAt) => {
   const world = new World();
   const [a, b] = [world.node('a'), world.node('b')];
   world.connect(a, b);
@@ -101,7 +101,7 @@ test.each([
   expect([a.data.register('key').get(), b.replica.engine.clock.contains(learned), a.closed]).toEqual([1, true, []]);
 });
 
-test('[omitted] residue that is handed on names no dot of its own record, however many gaps the clock has', () => {
+test('[omitted] forwarded causal context names no dot of its own record, however many gaps the clock has', () => {
   const { data, replica } = new World().node('a');
   const { engine } = replica;
   for (let i = 0; i < 200; i++) data.register(`key${i >> 1}`).set(i);

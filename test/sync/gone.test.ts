@@ -33,8 +33,8 @@ const clocks = fc
   .tuple(runs, runs, runs)
   .map(([a, b, c]) => clockOf([[A, a] as const, [B, b] as const, [C, c] as const]));
 
-describe('what is gone', () => {
-  test('is read as it was written', () => {
+describe('the encoding of removed dots', () => {
+  test('round-trips', () => {
     fc.assert(
       fc.property(clocks, clocks, (seen, held) => {
         const packed = packGone(seen, held) as Uint8Array;
@@ -52,7 +52,7 @@ describe('what is gone', () => {
     [101_000, 2_000, 0.91],
     [55_000, 5_500, 0.6],
     [1_000_000, 1_000, 1.45],
-  ])('of %d events, %d that are scattered take at most %d bytes each', (all, count, bytesEach) => {
+  ])('of %d events, %d scattered ones take at most %d bytes each', (all, count, bytesEach) => {
     const random = new Random(1);
     const seen = clockOf([[A, [[0, all]]]]);
     const held = seen.clone();
@@ -60,20 +60,20 @@ describe('what is gone', () => {
     expect((packGone(seen, held) as Uint8Array).length / count).toBeLessThan(bytesEach);
   });
 
-  test('takes next to nothing when it is all, nothing, or a pattern', () => {
+  test('is tiny for all dots, no dots or a regular pattern', () => {
     const seen = clockOf([[A, [[0, 100_000]]]]);
     const everySecond = clockOf([[A, Array.from({ length: 50_000 }, () => [1, 1] as const)]]);
     for (const held of [seen, new Clock(), everySecond])
       expect((packGone(seen, held) as Uint8Array).length).toBeLessThan(300);
   });
 
-  test('is not said in one message when it is very much', () => {
+  test('is not produced if it is too large for one message', () => {
     const count = GONE_RUNS_MAX + 1;
     const everySecond = clockOf([[A, Array.from({ length: count }, () => [1, 1] as const)]]);
     expect(packGone(clockOf([[A, [[0, 2 * count]]]]), everySecond)).toBeNull();
   });
 
-  test('is malformed, or something that was seen, whatever the bytes', () => {
+  test('decodes arbitrary bytes to a subset of the seen dots, or throws Malformed', () => {
     fc.assert(
       fc.property(clocks, fc.uint8Array({ maxLength: 40 }), (seen, bytes) => {
         try {

@@ -190,7 +190,7 @@ function addOnce(world: World, { replica }: WireNode, key: string, id: string): 
 const actorOf = ({ replica }: WireNode): Actor => replica.engine.actor as Actor;
 
 describe('a hello', () => {
-  it('[PROOF] that names another node or role than was proven ends the link', () => {
+  it('[PROOF] with another node id or role than the authenticated one closes the link', () => {
     const { world, member, other, last } = cluster();
     const before = member.replica.node;
     new Liar(world, member, WRITE, { node: unhex('dd'.repeat(16)) });
@@ -207,7 +207,7 @@ describe('a hello', () => {
     expect(member.replica.node).toBe(before);
   });
 
-  it('[PROOF] of a member is taken where a leaf has called itself by its id, and the leaf is sent away', () => {
+  it('[PROOF] of a member is accepted although a leaf has claimed its id, and the leaf is disconnected', () => {
     const { world, member, other } = cluster();
     const joining = world.node('joining', { cluster: CLUSTER });
     joining.data.register('new').set(1);
@@ -240,15 +240,15 @@ describe('a hello', () => {
     expect(member.closed).toHaveLength(4);
   });
 
-  it('[PROOF] that was accepted is told with who it is', () => {
+  it("[PROOF] that is accepted is reported with the peer's identity", () => {
     const { world, member } = cluster();
     new Liar(world, member, READ);
     expect(member.identified.at(-1)).toMatchObject({ node: LEAF, role: 'leaf' });
   });
 });
 
-describe('what a leaf sends', () => {
-  it('[GRANT] under its prefixes is taken, with its node record', () => {
+describe('input from a leaf', () => {
+  it('[GRANT] under its prefixes is accepted, with its node record', () => {
     const { world, member } = cluster();
     const liar = new Liar(world, member, WRITE).compare();
     liar.send(ownRecord(), recordOf(registerPath('app/mine'), live(OWN, 2, 1)));
@@ -310,7 +310,7 @@ describe('what a leaf sends', () => {
   it.each([
     ['with a token for writing', WRITE, 2],
     ['with a token for reading', READ, 1],
-  ] as const)('[GRANT] it neither claims nor forgets operation ids of others: %s', (_what, grant, entryCount) => {
+  ] as const)('[GRANT] can neither claim nor delete the operation ids of others: %s', (_what, grant, entryCount) => {
     const { world, member, other } = cluster();
     const once = (node: WireNode, id: string): string => addOnce(world, node, 'balance', id);
     const pathOf = (id: string): string => OPERATIONS + id;
@@ -335,7 +335,7 @@ describe('what a leaf sends', () => {
     expect(member.data.counter('balance').get()).toBe(200);
   });
 
-  it('[LIMITS] does not make a record too large to be read, but may resolve one that is large', () => {
+  it('[LIMITS] cannot make a record too large to read, but may resolve a large one', () => {
     const world = new World();
     const member = world.node('member', { cluster: CLUSTER });
     const path = registerPath('app/large');
@@ -356,7 +356,7 @@ describe('what a leaf sends', () => {
     expect(member.closed).toEqual([]);
   });
 
-  it('[GRANT] it completes rounds for its own actors alone', () => {
+  it('[GRANT] completes rounds only for its own actors', () => {
     const { world, member, other, last } = cluster();
     const foreign = actorFrom(new Uint8Array(8).fill(7));
     for (const actor of [actorOf(other), foreign]) {
@@ -370,7 +370,7 @@ describe('what a leaf sends', () => {
     expect(member.closed).toEqual(['NotPermitted', 'NotPermitted', 'NotPermitted']);
   });
 
-  it('[GRANT] floors of others are not raised by it', () => {
+  it('[GRANT] does not raise the GC watermarks of other actors', () => {
     const { world, member, other } = cluster();
     const high = clockOf([actorOf(other), 1, 1_000_000], [OWN, 1, 5]);
     const liar = new Liar(world, member, WRITE).compare(new Clock(), high);
@@ -386,7 +386,7 @@ describe('what a leaf sends', () => {
     ['with a token for writing', WRITE, [undefined, 'out']],
     ['with a token for reading', READ, ['in', 'out']],
   ] as const)(
-    '[GRANT] it removes only what it may write, by leaving it out of what is alive: %s',
+    '[GRANT] removes only writable records by omitting them from the list of live dots: %s',
     (_what, grant, left) => {
       const { world, member } = cluster();
       const all = member.replica.engine.clock.clone();
@@ -415,7 +415,7 @@ describe('what a leaf sends', () => {
     { type: 'alive', shard: 0, scope: NONE, held: NONE, gone: NONE },
   ];
   it.each(membersOnly.map((message) => [message.type, message] as const))(
-    '[GRANT] what only members say to each other ends the link: %s',
+    '[GRANT] closes the link if it is a member-only message: %s',
     (_type, message) => {
       const { world, member, last } = cluster();
       new Liar(world, member, WRITE).compare().say(message);
@@ -427,13 +427,13 @@ describe('what a leaf sends', () => {
   it.each<Message>([
     { type: 'seat', ...seat },
     { type: 'seat-left', ...seat, isFree: true },
-  ])('[GRANT] it disposes of no seat but its own: $type', (message) => {
+  ])('[GRANT] cannot use the writer id of another leaf: $type', (message) => {
     const { world, member, last } = cluster();
     new Liar(world, member, WRITE).compare().say(message);
     expect(last()).toBe('NotPermitted');
   });
 
-  it('[GRANT] its goodbye takes nothing from a member, neither its id nor its place', () => {
+  it('[GRANT] cannot change the id or the membership of a member with a goodbye', () => {
     const { world, member } = cluster();
     const before = member.replica.node;
     for (const code of ['CloneSeen', 'Removed'])
@@ -442,7 +442,7 @@ describe('what a leaf sends', () => {
     expect(member.replica.status(world.now()).isRemoved).toBe(false);
   });
 
-  it("[GRANT] a claim to have a member's newest events does not make that member take another actor", () => {
+  it("[GRANT] that claims a member's newest events does not make that member change its actor", () => {
     const { world, member, last } = cluster();
     const actor = actorOf(member);
     new Liar(world, member, WRITE)
@@ -455,21 +455,24 @@ describe('what a leaf sends', () => {
   it.each([
     ['the one it is attached to', 0],
     ['one that hears of it from another', 1],
-  ])('[GRANT] the last event that there can be of a member does not end its writing: %s', (_which, victim) => {
-    const { world, member, other, last } = cluster();
-    const forged = live(actorOf([member, other][victim] as WireNode), NUMBERS_END - 1, 'lie');
-    new Liar(world, member, WRITE).compare().send(recordOf(registerPath('app/lie'), forged));
-    world.run(1_000);
-    expect(last()).toBe(victim === 0 ? 'NotPermitted' : undefined);
-    for (const { data } of [member, other]) data.register('app/x').set('still');
-    world.run(1_000);
-    expect(other.replica.engine.clock.equals(member.replica.engine.clock)).toBe(true);
-    expect(other.count('actor: used by another')).toBe(victim);
-  });
+  ])(
+    "[GRANT] that forges a member's highest possible dot does not stop that member from writing: %s",
+    (_which, victim) => {
+      const { world, member, other, last } = cluster();
+      const forged = live(actorOf([member, other][victim] as WireNode), NUMBERS_END - 1, 'lie');
+      new Liar(world, member, WRITE).compare().send(recordOf(registerPath('app/lie'), forged));
+      world.run(1_000);
+      expect(last()).toBe(victim === 0 ? 'NotPermitted' : undefined);
+      for (const { data } of [member, other]) data.register('app/x').set('still');
+      world.run(1_000);
+      expect(other.replica.engine.clock.equals(member.replica.engine.clock)).toBe(true);
+      expect(other.count('actor: used by another')).toBe(victim);
+    },
+  );
 });
 
-describe('a leaf that has an event and does not bring it', () => {
-  it('[MARKS] takes no more of a member for as long as it stays', () => {
+describe('a leaf that has an event and does not send it', () => {
+  it('[MARKS] costs a member no more resources while it stays connected', () => {
     const world = new World();
     const [member, other] = [world.node('member', { cluster: CLUSTER }), world.node('other', { cluster: CLUSTER })];
     world.connect(member, other);
@@ -511,8 +514,8 @@ function invented(count: number, isOne = false, first = 1): Clock {
   return clock;
 }
 
-describe('what a leaf claims to have seen', () => {
-  it('[LIMITS] ends the link where it is more than a member can take in at once', () => {
+describe('the clock that a leaf claims', () => {
+  it('[LIMITS] closes the link if it is too large to process at once', () => {
     const { world, member, last } = cluster();
     for (const clock of [invented(50_000), invented(50_000, true)]) {
       new Liar(world, member, READ).compare(clock);
@@ -523,14 +526,14 @@ describe('what a leaf claims to have seen', () => {
     expect(member.closed).toHaveLength(4);
   });
 
-  it('[LIMITS] may have as many gaps as a first sync leaves that broke off, among what the member has seen', () => {
+  it("[LIMITS] may have as many gaps as an interrupted first sync leaves, within the member's clock", () => {
     const { world, member } = cluster();
     member.replica.engine.complete(clockOf([OWN, 1, 1_000_000]));
     new Liar(world, member, READ).compare(invented(200_000, true)).send(ownRecord(1));
     expect(member.closed).toEqual([]);
   });
 
-  it('[LIMITS] adds up to no more than a member keeps of one', () => {
+  it('[LIMITS] closes the link once its increments exceed the limit per leaf', () => {
     const { world, member, last } = cluster();
     const liar = new Liar(world, member, READ).compare();
     for (const first of [1, 3]) {
@@ -540,7 +543,7 @@ describe('what a leaf claims to have seen', () => {
     expect(last()).toBe('ClockTooLarge');
   });
 
-  it('[LIMITS] stays as residue within bounds, however often it comes, and keeps no honest leaf away', () => {
+  it('[LIMITS] leaves bounded causal context however often it is sent, and blocks no honest leaf', () => {
     const { world, member, other } = cluster();
     for (let i = 0; i < 5; i++) {
       const liar = new Liar(world, member, READ).compare(invented(4_000, false, 2 * i + 1));
@@ -556,7 +559,7 @@ describe('what a leaf claims to have seen', () => {
     expect(other.data.register('app/mine').get()).toBe(1);
   });
 
-  it('[LIMITS] does not grow without end while it tells what is alive', () => {
+  it('[LIMITS] stays bounded while the leaf lists its live dots', () => {
     const { world, member, last } = cluster();
     member.replica.engine.complete(clockOf([OWN, 1, 1_000_000]));
     const liar = new Liar(world, member, READ).compare();
@@ -569,7 +572,7 @@ describe('what a leaf claims to have seen', () => {
     expect(last()).toBe('ClockTooLarge');
   });
 
-  it('[LIMITS] a leaf of more prefixes than any has is refused', () => {
+  it('[LIMITS] a leaf with too many prefixes is refused', () => {
     const { world, member, last } = cluster();
     const prefixes = Array.from({ length: 102 }, (_, i) => keyPrefix(`app/${i}`));
     new Liar(world, member, READ, { interests: packed(prefixes) });
@@ -577,8 +580,8 @@ describe('what a leaf claims to have seen', () => {
   });
 });
 
-describe('what a leaf is sent', () => {
-  it('[GRANT] in answer to a read names no keys outside its prefixes, also where only what is alive is told', () => {
+describe('the data sent to a leaf', () => {
+  it('[GRANT] in answer to a read names no key outside its prefixes, even in a list of live dots', () => {
     const { world, member } = cluster();
     // More than are read at a time, so that an answer about them all would end at one of them.
     for (let i = 0; i < 1_200; i++) member.data.register(`patients/${i}`).set(i);
@@ -599,7 +602,7 @@ describe('what a leaf is sent', () => {
     expect(liar.heard).toContainEqual(expect.objectContaining({ type: 'fetched', request: 1 }));
   });
 
-  it('[GRANT] is what lies under its prefixes, and who is who', () => {
+  it('[GRANT] is the records under its prefixes and the membership records', () => {
     const { world, member, other } = cluster();
     const gone = world.node('gone', { cluster: CLUSTER });
     world.connect(member, gone);
@@ -622,7 +625,7 @@ describe('what a leaf is sent', () => {
     expect(leaf.closed).toEqual([]);
   });
 
-  it('[GRANT] is nothing of the leaves that were there before it, however many', () => {
+  it('[GRANT] includes nothing about earlier leaves, however many there were', () => {
     const { world, member, other } = cluster();
     const visit = (): WireNode => {
       const leaf = world.node('visitor', { cluster: CLUSTER, role: 'leaf', interests: ['app/'], grant: WRITE });
@@ -645,7 +648,7 @@ describe('what a leaf is sent', () => {
     }
   });
 
-  it('[GRANT] is no more when it asks for everything, or says that it lacks it', () => {
+  it('[GRANT] stays within its prefixes even if it requests everything or claims to lack it', () => {
     const { world, member } = cluster();
     const liar = new Liar(world, member, READ).compare();
     const end = Uint8Array.of(255);
@@ -663,7 +666,7 @@ describe('what a leaf is sent', () => {
 describe('a token', () => {
   const tokenOf = (id: string, expiresMs: number | null): Grant => ({ ...WRITE, id, expiresMs });
 
-  it('[GRANT] that expires ends the link of its leaf, which is told why', () => {
+  it('[GRANT] that expires closes the link of its leaf, with the reason', () => {
     const { world, member } = cluster();
     const liar = new Liar(world, member, tokenOf('00'.repeat(8), world.now().wallMs + 5_000)).compare();
     world.run(4_000);
@@ -673,7 +676,7 @@ describe('a token', () => {
     expect(liar.heard.at(-1)).toMatchObject({ type: 'bye', code: 'TokenExpired' });
   });
 
-  it('[GRANT] that is revoked anywhere ends the link of its leaf, and no other', () => {
+  it('[GRANT] that is revoked on any member closes the link of its leaf, and no other', () => {
     const { world, member, other } = cluster();
     new Liar(
       world,
@@ -699,7 +702,7 @@ describe('a token', () => {
     );
   });
 
-  it('[GRANT] that was made is on the list of every member, until a month after its end', () => {
+  it('[GRANT] is listed on every member until a month after it expires', () => {
     const { world, member, other } = cluster();
     const { wallMs } = world.now();
     member.replica.admin.noteToken({ ...tokenOf('aa'.repeat(8), 1), name: 'old', createdMs: 0 }, world.now());

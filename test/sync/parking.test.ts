@@ -39,7 +39,7 @@ function asOldBuilds(world: World): void {
 }
 
 describe('a parked link', () => {
-  test('takes no work and no bytes for writes to other keys, and both sides report it as in sync', () => {
+  test('costs no work and no bytes for writes to other keys, and both sides report it as in sync', () => {
     const { world, member, leaves } = audience(Array.from({ length: 30 }, (_, i) => `${i}/`));
     const [writer, ...others] = leaves as [WireNode, ...WireNode[]];
     const learned = vi.spyOn(PeerClock.prototype, 'learned');
@@ -155,7 +155,7 @@ describe('heartbeats on a link with a leaf', () => {
     expect([beatsOf(world), member.closed]).toEqual([8, []]);
   });
 
-  test('are sent every second if the peer does not know of rests', () => {
+  test('are sent every second if the peer does not support idle heartbeats', () => {
     const world = new World();
     asOldBuilds(world);
     const member = world.node('member');

@@ -26,7 +26,7 @@ function fill(peer: ScriptedPeer, bytesMax: number): number {
 }
 
 describe('a message in parts', () => {
-  it('[LIMITS] has no parts in it, however often they are wrapped', () => {
+  it('[LIMITS] cannot contain nested parts', () => {
     const { world, node } = member();
     const peer = new ScriptedPeer(world, node).ready();
     let message = encodeMessage({ type: 'told', shard: 0, told: new Uint8Array(0) }, 4);
@@ -37,13 +37,13 @@ describe('a message in parts', () => {
     expect(peer.count('part-ack')).toBe(1);
   });
 
-  it('[LIMITS] has no empty parts', () => {
+  it('[LIMITS] cannot have empty parts', () => {
     const { world, node } = member();
     new ScriptedPeer(world, node).ready().say(part(new Uint8Array(0)));
     expect(node.closed).toEqual(['Malformed']);
   });
 
-  it('[LIMITS] is no longer than a hello before there was one, and than the longest message afterwards', () => {
+  it('[LIMITS] is limited to the size of a hello before the hello, and to the maximum message size afterwards', () => {
     const { world, node } = member();
     expect(fill(new ScriptedPeer(world, node, 'leaf', 1), MESSAGE_BYTES_MAX)).toBeLessThan(10);
     expect(node.closed).toEqual(['MessageTooLarge']);
@@ -52,7 +52,7 @@ describe('a message in parts', () => {
     expect(node.closed).toEqual(['MessageTooLarge', 'MessageTooLarge']);
   });
 
-  it('[LIMITS] of many peers at once arrives one after the other, members first, and none is turned away', () => {
+  it('[LIMITS] from each of many peers is received in turn, members first, and none is refused', () => {
     const { world, node } = member();
     const [first, second] = [1, 2].map((number) => new ScriptedPeer(world, node, 'leaf', number).ready());
     const other = new ScriptedPeer(world, node, 'member', 3).ready();
@@ -72,7 +72,7 @@ describe('a message in parts', () => {
     expect(node.closed).toEqual([]);
   });
 
-  it('[LIMITS] that does not come to an end while others wait loses its link', () => {
+  it('[LIMITS] that stalls while others wait closes its link', () => {
     const { world, node } = member();
     const peers = [1, 2].map((number) => new ScriptedPeer(world, node, 'leaf', number).ready());
     for (const peer of peers) fill(peer, PARTS_BYTES_MAX / 2 + PART_BYTES);
@@ -87,7 +87,7 @@ describe('a message in parts', () => {
     expect(fill(waiting, PART_BYTES)).toBe(1);
   });
 
-  it('[LIMITS] is broken off where a peer sends on without being told that parts have arrived', () => {
+  it('[LIMITS] is aborted if the peer keeps sending without waiting for acknowledgements', () => {
     const { world, node } = member();
     const peers = [1, 2].map((number) => new ScriptedPeer(world, node, 'leaf', number).ready());
     for (const peer of peers) fill(peer, PARTS_BYTES_MAX / 2 + PART_BYTES);
@@ -96,7 +96,7 @@ describe('a message in parts', () => {
     expect(node.closed).toEqual(['Malformed']);
   });
 
-  it('[LIMITS] leaves room for the next, whatever the peer counts of its parts', () => {
+  it('[LIMITS] frees the window for the next, even if the peer counts its bytes differently', () => {
     const world = new World();
     const [a, b] = [world.node('a'), world.node('b')];
     // Another release counts what is in a part, and not the frame.

@@ -86,7 +86,7 @@ describe('[LIMITS] a leaf that changes a large record with small messages', () =
     expect(trickle(flood, (n) => add(0, 5_000 + n))).toBeLessThan(25);
   });
 
-  it('is charged for the values that wait for a verdict, which also count towards the size of the record', () => {
+  it("is charged for the values that wait for a rule's decision, which also count towards the size of the record", () => {
     const flood = alone({ makeRole: roleInNodeWith([() => true]) });
     // An event that never arrives keeps the others waiting.
     flood.send([record(REGISTER, values(15_000))], clockOf([live(3, 1)]));

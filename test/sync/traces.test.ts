@@ -29,8 +29,8 @@ const typesFrom = (world: World, name: string): (string | undefined)[] =>
     .filter(({ from, message }) => from === name && message?.type !== 'beat')
     .map(({ message }) => message?.type);
 
-describe('a write that is traced', () => {
-  test('is told as such right before its records, once it is durable', () => {
+describe('a traced write', () => {
+  test('sends its trace context right before its records, once it is durable', () => {
     const { world, a, b } = pair();
     world.isDiskStalled = true;
     write(world, a, 'x', CONTEXT);
@@ -42,7 +42,7 @@ describe('a write that is traced', () => {
     expect(b.traced.map(({ node, context }) => [node, [...context]])).toEqual([[a.replica.node, [...CONTEXT]]]);
   });
 
-  test('costs nothing when it is not', () => {
+  test('an untraced write costs no extra bytes', () => {
     const { world, a, b } = pair();
     write(world, a, 'x');
     world.settle();
@@ -50,7 +50,7 @@ describe('a write that is traced', () => {
     expect(b.traced).toEqual([]);
   });
 
-  test('is told of once, however often its record comes', () => {
+  test('sends its trace context once, however often its record is sent', () => {
     const { world, a, b } = pair();
     write(world, a, 'x', CONTEXT);
     world.settle();
@@ -59,7 +59,7 @@ describe('a write that is traced', () => {
     expect(b.traced.length).toBe(1);
   });
 
-  test('is not handed on, and a leaf neither tells nor hears of it', () => {
+  test('does not forward its trace context, and leaves neither send nor receive one', () => {
     const world = new World();
     const [a, b] = [world.node('a'), world.node('b')];
     const leaf = world.node('leaf', { role: 'leaf' });
@@ -76,7 +76,7 @@ describe('a write that is traced', () => {
     expect(b.links.has(link)).toBe(true);
   });
 
-  test('is told of no more than 64 times while the peer acknowledges nothing', () => {
+  test('sends at most 64 trace contexts while the peer acknowledges nothing', () => {
     const { world, a, b } = pair();
     world.tap = ({ bytes, to }) => (to === 'a' ? null : bytes);
     for (let i = 0; i < 1_000; i++) {
@@ -87,7 +87,7 @@ describe('a write that is traced', () => {
     expect(b.links.size).toBe(1);
   });
 
-  test('is forgotten where its records never come, the oldest first', () => {
+  test('is forgotten, oldest first, if its records never arrive', () => {
     const traces = new Traces();
     const actor = actorFrom(Uint8Array.from([1, 2, 3, 4, 5, 6, 7, 8]));
     const recordOf = (n: number): SentRecord => ({

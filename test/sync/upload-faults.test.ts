@@ -48,8 +48,8 @@ describe('a leaf that was restored from an older copy', () => {
   });
 });
 
-describe('an overwritten value stays away after the member has refused the write that replaced it', () => {
-  test('in a round that broke off', () => {
+describe('an overwritten value does not return after the member has refused the write that replaced it', () => {
+  test('in an interrupted round', () => {
     const world = new World();
     const [member, leaf] = [world.node('member', { makeRole }), world.node('leaf', { role: 'leaf' })];
     leaf.data.register('other').set(0);

@@ -88,7 +88,7 @@ test('a device that is lost during its upload leaves whole batches, with the tot
   expect(member.replica.engine.hasCausalContext).toBe(false);
 });
 
-test('a member that judges gets at most 500 keystrokes before it has acknowledged them', () => {
+test('a member with rules receives at most 500 unacknowledged keystrokes', () => {
   const { world, member, leaf, seen } = offline(() => true);
   for (let at = 0; at < 1_200; at++) leaf.data.register('k').set(at);
   world.tap = ({ bytes, message }) => {
@@ -219,7 +219,7 @@ describe('the history', () => {
     expect(seen).toEqual(texts);
   });
 
-  test('that is corrupt costs no write', () => {
+  test('that is corrupt loses no write', () => {
     const { world, member, leaf, upload } = offline(() => true);
     const texts = type(leaf, 5);
     world.settle();
@@ -391,7 +391,7 @@ describe('a member', () => {
     expect(member.count('refused: too many causal contexts')).toBeGreaterThan(0);
   });
 
-  test('takes no upload from another member', () => {
+  test('accepts no upload from another member', () => {
     const world = new World();
     const [a, b] = [world.node('a'), world.node('b')];
     world.connect(a, b);
@@ -413,7 +413,7 @@ describe('the format', () => {
   const bytes = fc.uint8Array({ maxLength: 12, max: 2 });
   const actor = actorFrom(new Uint8Array(8).fill(1));
 
-  test('a difference gives the payload back', () => {
+  test('a payload is restored from its difference', () => {
     fc.assert(
       fc.property(bytes, bytes, (base, payload) => {
         expect(patch(base, diff(base, payload))).toEqual(payload);
@@ -422,7 +422,7 @@ describe('the format', () => {
     );
   });
 
-  test('batches are read as they were written', () => {
+  test('batches round-trip', () => {
     const written = fc.array(fc.tuple(fc.constantFrom('a', 'b', 'c'), bytes), { maxLength: 30 });
     const check = (writes: [string, Uint8Array][]): void => {
       const batches = writes.map(([key, body], at) => batchOf(actor, 2 * at + 1, pathOf(key), body));

@@ -30,7 +30,7 @@ const record: fc.Arbitrary<SentRecord> = fc.record({
   causalContext: fc.option(residue),
 });
 
-it('[LIMITS] a message over a frame is walked over to its end, whatever is in it, and its contents are counted', () => {
+it('[LIMITS] a message larger than a frame is scanned to its end, and its records, dots and actors are counted', () => {
   const large: SentRecord = {
     path: 'large',
     entries: [
