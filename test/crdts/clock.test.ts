@@ -65,7 +65,7 @@ const long = fc.array(fc.tuple(fc.integer({ min: 1, max: 1_000 }), fc.nat(400)),
 const mixed = fc.oneof(gappy, long);
 
 describe('clocks with many gaps', () => {
-  test('[clock] are added and removed at once as one interval after the other', () => {
+  test('[clock] adding and removing in bulk equals doing so interval by interval', () => {
     const property = fc.property(mixed, mixed, fc.constantFrom('add', 'remove'), (first, second, how) => {
       const [atOnce, singly] = [new HashedClock(), first.clone()];
       atOnce.addAll(first);
@@ -77,7 +77,7 @@ describe('clocks with many gaps', () => {
     fc.assert(property, { numRuns: runs(100), seed: 13 });
   });
 
-  test('[clock] are taken roughly from another: all that they lack is left, in few pieces, and nothing is added', () => {
+  test('[clock] an approximate difference contains the exact one, stays within the first clock, and has few intervals', () => {
     const property = fc.property(mixed, mixed, (all, known) => {
       const [rough, exact] = [roughlyMinus(all, known), all.minus(known)];
       expect([all.contains(rough), rough.contains(exact), rough.isEmpty]).toEqual([true, true, exact.isEmpty]);
@@ -88,7 +88,7 @@ describe('clocks with many gaps', () => {
 });
 
 describe("a peer's clock", () => {
-  test('[clock] covers all that is ahead and nothing that the peer lacks, whoever learns what', () => {
+  test('[clock] its cover includes all dots that the peer is ahead by and none that it lacks, in any order of updates', () => {
     const property = fc.property(fc.array(fc.tuple(fc.boolean(), mixed)), (changes) => {
       const [mine, theirs] = [new Clock(), new Clock()];
       const peer = new PeerClock(mine);
@@ -105,8 +105,8 @@ describe("a peer's clock", () => {
   });
 });
 
-describe('a clock and the set of its dots', () => {
-  test('[clock] every change does to the intervals what it does to the set', () => {
+describe('a clock, compared with a set of dots', () => {
+  test('[clock] every change has the same effect on both', () => {
     fc.assert(
       fc.property(fc.array(steps, { maxLength: 40 }), others, (history, other) => {
         const clock = new HashedClock();
@@ -158,7 +158,7 @@ describe('a clock and the set of its dots', () => {
     );
   });
 
-  test('[clock] minus, intersect, contains and equals are those of sets', () => {
+  test('[clock] minus, intersect, contains and equals match the set operations', () => {
     fc.assert(
       fc.property(clocks, clocks, (a, b) => {
         const [setA, setB] = [modelOf(a), modelOf(b)];
@@ -175,7 +175,7 @@ describe('a clock and the set of its dots', () => {
     );
   });
 
-  test('[clock] a clock may be its own argument', () => {
+  test('[clock] an operation may take the clock itself as its argument', () => {
     fc.assert(
       fc.property(clocks, (clock) => {
         const before = modelOf(clock);
@@ -215,7 +215,7 @@ describe('a clock and the set of its dots', () => {
     );
   });
 
-  test('[clock] the first run reaches over gaps of at most so many dots', () => {
+  test('[clock] firstRun bridges gaps up to the given size', () => {
     fc.assert(
       fc.property(clocks, actors, fc.integer({ min: 0, max: 5 }), (clock, actor, gapMax) => {
         const numbers = [...dotsOf(clock)].filter((dot) => dot.actor === actor).map(({ n }) => n);
@@ -229,7 +229,7 @@ describe('a clock and the set of its dots', () => {
     );
   });
 
-  test('[clock] equal clocks have equal hashes, other clocks have others', () => {
+  test('[clock] equal clocks have equal hashes, and different clocks have different ones', () => {
     fc.assert(
       fc.property(clocks, clocks, (a, b) => {
         expect(String(hashOf(a)) === String(hashOf(b))).toBe(a.equals(b));
@@ -245,7 +245,7 @@ describe('a clock and the set of its dots', () => {
   });
 });
 
-describe('a clock as bytes', () => {
+describe('the encoding of a clock', () => {
   test('[clock] ten thousand ended actors cost at most 14 bytes each', () => {
     const clock = new Clock();
     const eventCountMax = 1_000_000;
@@ -255,7 +255,7 @@ describe('a clock as bytes', () => {
     expect(decode(bytes).equals(clock)).toBe(true);
   });
 
-  test('[clock] the gaps in a range are what the clock lacks of it', () => {
+  test('[clock] the gaps in a range are the dots that the clock lacks there', () => {
     fc.assert(
       fc.property(clocks, ranges, (clock, { actor, from, to }) => {
         const expected = new Clock();
@@ -266,7 +266,7 @@ describe('a clock as bytes', () => {
     );
   });
 
-  test('[clock] hostile bytes are refused as Malformed, or are a clock', () => {
+  test('[clock] arbitrary bytes decode to a clock, or throw Malformed', () => {
     fc.assert(
       fc.property(damaged(others.map(encode)), (bytes) => {
         const clock = readOrRefuse(() => decode(bytes));
@@ -284,7 +284,7 @@ describe('a clock as bytes', () => {
     );
   });
 
-  test('[clock] a promise of more than there are bytes is refused before anything is set aside for it', () => {
+  test('[clock] a count that exceeds the input is refused before memory is allocated', () => {
     const huge = encoded((writer) => writer.varint(Number.MAX_SAFE_INTEGER));
     expect(codeOf(() => decode(huge))).toBe('Malformed');
     const hugeEntry = encoded((writer) => {
@@ -295,7 +295,7 @@ describe('a clock as bytes', () => {
     expect(codeOf(() => decode(hugeEntry))).toBe('Malformed');
   });
 
-  test('[bytes] integers come back: up to 2^53, and of either sign below 2^52', () => {
+  test('[bytes] integers round-trip: unsigned up to 2^53, and signed below 2^52', () => {
     const max = NUMBERS_END - 1;
     const integers = fc.oneof(
       fc.integer({ min: -max, max }),
@@ -318,7 +318,7 @@ describe('a clock as bytes', () => {
 });
 
 describe('an actor', () => {
-  test('[actor] prints as 16 hexadecimal digits, in its own order, and back', () => {
+  test('[actor] prints as 16 hexadecimal digits that keep its sort order, and parses back', () => {
     fc.assert(
       fc.property(
         fc.uint8Array({ minLength: 8, maxLength: 8 }),

@@ -19,7 +19,7 @@ const exchange = (a: Replica, b: Replica): void => {
 };
 
 describe('the log of a document', () => {
-  test('has what was added, at every replica, whoever added it at the same time', () => {
+  test('has every added chunk on every replica, including concurrent ones', () => {
     const [a, b] = [replica(), replica()];
     logOf(a).append(text('tea'));
     logOf(b).append(text('milk'));
@@ -28,7 +28,7 @@ describe('the log of a document', () => {
     expect(words(logOf(b))).toEqual(['milk', 'tea']);
   });
 
-  test('puts one chunk in the place of those that were read, and of no other', () => {
+  test('replaces exactly the chunks that were read with one chunk', () => {
     const [a, b] = [replica(), replica()];
     const log = logOf(a);
     log.append(text('a'));
@@ -42,7 +42,7 @@ describe('the log of a document', () => {
     expect(words(logOf(b))).toEqual(['ab', 'c', 'd']);
   });
 
-  test('lives under a key with other things, and with documents of another kind', () => {
+  test('shares its key with other values, and with documents of another kind', () => {
     const store = replica();
     store.map('note').set('title', 'Tea');
     logOf(store).append(text('a'));
@@ -51,7 +51,7 @@ describe('the log of a document', () => {
     expect(store.map('note').get('title')).toBe('Tea');
   });
 
-  test('uses its slots again: a long life leaves no more behind than a short one', () => {
+  test('reuses its slots, so a long history leaves no more records than a short one', () => {
     const store = replica();
     const log = logOf(store);
     for (let i = 0; i < 1_000; i++) {
@@ -78,7 +78,7 @@ describe('the log of a document', () => {
     expect(words(log)).toEqual(['short']);
   });
 
-  test('leaves out what is not as it was written, and says so', () => {
+  test('skips and reports corrupt chunks', () => {
     const store = replica();
     const log = logOf(store);
     log.append(text('good'));
@@ -99,12 +99,12 @@ describe('the log of a document', () => {
     expect(words(log)).toEqual(['good']);
   });
 
-  test('is of a kind with a short name', () => {
+  test('requires a short name for its kind', () => {
     for (const kind of ['', 'Yjs', 'a:b', 'x'.repeat(33)])
       expect(() => new DocumentLog(replica().key('note'), kind)).toThrow('kind');
   });
 
-  test('loses nothing, whoever adds, reads, replaces later, and meets whom', () => {
+  test('loses nothing under any order of adds, reads, compactions and merges', () => {
     const who = fc.nat(2);
     const step = fc.oneof(
       { weight: 4, arbitrary: fc.record({ do: fc.constant('add' as const), who }) },

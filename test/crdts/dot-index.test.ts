@@ -39,7 +39,7 @@ const steps: fc.Arbitrary<Step[]> = fc.array(
 const first = keyOfDot(ACTORS[0] as Actor, 1);
 
 describe('the dot index', () => {
-  test('is the map that it stands for, also where an earlier version has begun it', () => {
+  test('behaves like a map, also on entries that an earlier version wrote', () => {
     fc.assert(
       fc.property(fc.array(fc.tuple(keys, paths), { maxLength: 30 }), steps, (earlier, history) => {
         const store = new StrictStore();
@@ -74,7 +74,7 @@ describe('the dot index', () => {
     );
   });
 
-  test('has one entry for sixteen dots that were written together, and for a long path one of its own', () => {
+  test('stores sixteen dots that were written together in one entry, and a long path in its own', () => {
     const store = new StrictStore();
     changeDots(store, (index) => {
       for (let n = 16; n < 48; n++)
@@ -83,7 +83,7 @@ describe('the dot index', () => {
     expect(Array.from(store.range('', KEYS_END), ([key]) => key[0])).toEqual(['d', 'i', 'i']);
   });
 
-  test('of which an entry was damaged gives no error: whoever reads it finds out', () => {
+  test('does not throw on a truncated entry, and does not return its path', () => {
     const store = new StrictStore();
     changeDots(store, (index) => index.put(first, 'a path'));
     const [[key, bytes]] = [...store.range('i', 'j')] as [[string, Uint8Array]];

@@ -9,14 +9,14 @@ function expectSameEnd(trace: Trace): void {
   for (const text of texts) expect(text).toBe(trace.endContent);
 }
 
-test('a text that several people write at once ends as it did for them', () => {
+test('replaying a generated trace of concurrent edits gives the expected text', () => {
   for (const seed of [1, 2, 3]) expectSameEnd(madeUpTrace(seed, 1 + seed, 1_500));
 });
 
 const real = realTrace('two-people');
 
 test.skipIf(real === null || !isThorough)(
-  'so does what two people wrote for an afternoon',
+  'replaying a recorded editing session of two people gives the expected text',
   { timeout: 120_000 },
   () => {
     expectSameEnd(real as Trace);

@@ -296,7 +296,7 @@ class Cluster {
 }
 
 describe('engines that push, sync and restart', { timeout: LONG_MS }, () => {
-  test('[engine] hold what the events known to them say, with every index true to the rows', () => {
+  test('[engine] hold the state that their known events imply, and every index matches the rows', () => {
     fc.assert(
       fc.property(steps, (history) => {
         const cluster = new Cluster();
@@ -321,7 +321,7 @@ describe('engines that push, sync and restart', { timeout: LONG_MS }, () => {
     );
   });
 
-  test('[engine] residue that melted before a restart is never taken for the residue of another frame', () => {
+  test('[engine] causal context that was pruned before a restart is never confused with that of another frame', () => {
     const [a, b] = [new Engine(new StrictStore()), new Engine(new StrictStore())];
     a.begin(ACTORS[0] as Actor);
     const send = (to: Engine, paths: readonly string[]): void => {
@@ -345,7 +345,7 @@ describe('engines that push, sync and restart', { timeout: LONG_MS }, () => {
     expect(liveNames(again.read(PATHS[0] as string))).toEqual([nameOf(news)]);
   });
 
-  test('[engine] what covers a record at its sender covers it here, on and on', () => {
+  test('[engine] the coverage of a record is passed on with it, over several hops', () => {
     const [a, b, c, d] = ACTORS.map((actor) => {
       const engine = new Engine(new StrictStore());
       engine.begin(actor);
@@ -371,7 +371,7 @@ describe('engines that push, sync and restart', { timeout: LONG_MS }, () => {
     expect(liveNames(c.read(path)), 'what was replaced does not come back').toEqual([nameOf(last)]);
   });
 
-  test('[engine] an omitted dot that is not here stays unknown, so that it can still come', () => {
+  test('[engine] an omitted dot that the receiver lacks stays unknown, so that it can still arrive', () => {
     const [a, b] = [new Engine(new StrictStore()), new Engine(new StrictStore())];
     a.begin(ACTORS[0] as Actor);
     const path = PATHS[0] as string;
@@ -384,7 +384,7 @@ describe('engines that push, sync and restart', { timeout: LONG_MS }, () => {
     expect(liveNames(b.read(path))).toHaveLength(1);
   });
 
-  test('[engine] tells its observer each change of a record and each growth of the clock, once', () => {
+  test('[engine] notify the observer once of each record change and each growth of the clock', () => {
     const told: string[] = [];
     const engine = new Engine(new StrictStore(), {
       changed: (path, before, after) =>
@@ -403,7 +403,7 @@ describe('engines that push, sync and restart', { timeout: LONG_MS }, () => {
   });
 });
 
-describe('an engine, part by part', { timeout: LONG_MS }, () => {
+describe('the methods of an engine', { timeout: LONG_MS }, () => {
   const fresh = (actor = ACTORS[0] as Actor): Engine => {
     const engine = new Engine(new StrictStore());
     engine.begin(actor);
@@ -412,7 +412,7 @@ describe('an engine, part by part', { timeout: LONG_MS }, () => {
   const sent = (engine: Engine, ...paths: string[]): SentRecord[] =>
     paths.map((at) => ({ path: at, entries: engine.read(at).entries, causalContext: null }));
 
-  test('[engine] an actor that has written before is refused, and nothing is written without one', () => {
+  test('[engine] an actor that has written before is refused, and a write needs an actor', () => {
     const engine = new Engine(new StrictStore());
     expect(codeOf(() => engine.apply(edit(path(0), 'put'), 1))).toBe('NoActor');
     engine.begin(ACTORS[0] as Actor);
@@ -420,7 +420,7 @@ describe('an engine, part by part', { timeout: LONG_MS }, () => {
     expect(codeOf(() => engine.begin(ACTORS[0] as Actor))).toBe('ActorInUse');
   });
 
-  test('[walk] yields, in short reads, the dots that are wanted and held', () => {
+  test('[walk] yields the requested dots that it holds, in short reads', () => {
     const engine = fresh();
     for (let i = 0; i < 300; i++) engine.apply(edit(path(i % 90), 'put'), i + 1);
     fc.assert(
@@ -448,7 +448,7 @@ describe('an engine, part by part', { timeout: LONG_MS }, () => {
     );
   });
 
-  test('[walk] reads about as much as it is asked for, however much there is', () => {
+  test('[walk] reads about as many entries as requested, whatever the size of the store', () => {
     const store = new StrictStore();
     const engine = new Engine(store);
     engine.begin(ACTORS[0] as Actor);
@@ -485,7 +485,7 @@ describe('an engine, part by part', { timeout: LONG_MS }, () => {
     }
   });
 
-  test('[rows] leaving early costs a small page', () => {
+  test('[rows] stopping early reads only a small page', () => {
     const store = new StrictStore();
     const engine = new Engine(store);
     engine.begin(ACTORS[0] as Actor);
@@ -495,7 +495,7 @@ describe('an engine, part by part', { timeout: LONG_MS }, () => {
     expect(store.readCount).toBeLessThanOrEqual(8);
   });
 
-  test('[expired] lists what has expired, the longest first', () => {
+  test('[expired] lists expired records, earliest expiry first', () => {
     const engine = fresh();
     for (const [i, expires] of [
       [1, 300],
@@ -513,7 +513,7 @@ describe('an engine, part by part', { timeout: LONG_MS }, () => {
     expect(engine.expired(1e15, 10)).toEqual([path(1), path(2), path(3)]);
   });
 
-  test('[ghosts] are listed after a dot, in order', () => {
+  test('[ghosts] tombstones are listed after a given dot, in order', () => {
     const engine = fresh();
     for (let i = 0; i < 600; i++) engine.apply(edit(path(i % 20), i % 3 === 0 ? 'delete' : 'put'), 1);
     const all = engine.tombstones(Infinity);
@@ -524,7 +524,7 @@ describe('an engine, part by part', { timeout: LONG_MS }, () => {
     checkIndexes(engine);
   });
 
-  test('[ghosts] dropping one raises its floor; a live dot, or one not here, is never dropped', () => {
+  test('[ghosts] dropping a tombstone raises its GC watermark; a live or absent dot is never dropped', () => {
     const engine = fresh();
     engine.apply(edit(path(0), 'put'), 1);
     engine.apply(edit(path(0), 'delete'), 2);
@@ -543,7 +543,7 @@ describe('an engine, part by part', { timeout: LONG_MS }, () => {
     expect(new Engine(engine.store).watermarks.max(ACTORS[1] as Actor)).toBe(3);
   });
 
-  test('[alive] removes live dots inside the scope that are not held there, no ghosts, nothing outside', () => {
+  test('[alive] removes the live dots in the scope that the peer does not hold, but no tombstones and nothing outside the scope', () => {
     fc.assert(
       fc.property(
         clocks,
@@ -570,7 +570,7 @@ describe('an engine, part by part', { timeout: LONG_MS }, () => {
     );
   });
 
-  test('[heal] copies live dots that are not held, whatever the clock says, and removes nothing', () => {
+  test('[heal] copies missing live dots regardless of the clock, and removes nothing', () => {
     const [whole, broken] = [fresh(), new Engine(new StrictStore())];
     for (let i = 0; i < 4; i++) whole.apply(edit(path(i), i === 3 ? 'delete' : 'put'), 1);
     broken.complete(whole.clock);
@@ -585,7 +585,7 @@ describe('an engine, part by part', { timeout: LONG_MS }, () => {
     checkIndexes(broken);
   });
 
-  test('[heal] the clock shrinks to what is held, and stays so; what comes again is news', () => {
+  test('[heal] the clock shrinks durably to the dots that are held, so lost dots are accepted again', () => {
     fc.assert(
       fc.property(steps, (history) => {
         const cluster = new Cluster();
@@ -605,7 +605,7 @@ describe('an engine, part by part', { timeout: LONG_MS }, () => {
     );
   });
 
-  test('[melt] rows that were kept for their residue alone go with it', () => {
+  test('[melt] rows that hold only causal context are removed when it is pruned', () => {
     const [a, b] = [fresh(), new Engine(new StrictStore())];
     a.apply(edit(path(0), 'put'), 1);
     a.apply(edit(path(1), 'put'), 1);
@@ -621,7 +621,7 @@ describe('an engine, part by part', { timeout: LONG_MS }, () => {
   });
 });
 
-describe('what several members send at once', () => {
+describe('records that arrive from several members at once', () => {
   /** All that `from` holds, in frames of 500 records. */
   function* framesOf(from: Engine): Generator<SentRecord[]> {
     const remaining = from.clock.clone();
@@ -631,7 +631,7 @@ describe('what several members send at once', () => {
     }
   }
 
-  test('[residue] costs a record a few bytes, however much of a clock is missing besides', () => {
+  test('[residue] causal context costs a few bytes per record, however many gaps the clock has', () => {
     const from = new Engine(new StrictStore());
     from.begin(ACTORS[0] as Actor);
     for (let i = 0; i < 5_000; i++) from.apply(edit(path(i), 'put'), i + 1);
@@ -680,7 +680,7 @@ describe('the clock in the store', () => {
     expect(new Engine(store).clock.equals(engine.clock)).toBe(true);
   });
 
-  test('[stored clock] news of every actor in turn is folded in now and then, at little cost each', () => {
+  test('updates for every actor are compacted periodically, at a small cost each', () => {
     const store = new StrictStore();
     const engine = crowded(store);
     store.bytesPut = 0;
@@ -695,7 +695,7 @@ describe('the clock in the store', () => {
     expect(new Engine(store).clock.equals(engine.clock)).toBe(true);
   });
 
-  test('[stored clock] nothing new is nothing written', () => {
+  test('an unchanged clock writes nothing', () => {
     const store = new StrictStore();
     const engine = crowded(store);
     store.bytesPut = 0;
@@ -707,7 +707,7 @@ describe('the clock in the store', () => {
 });
 
 describe('large records', () => {
-  test('[record] one of thousands of concurrent values costs its size, not the square of it', () => {
+  test('[record] a record with thousands of concurrent values has linear cost, not quadratic', () => {
     const count = 3_000;
     let lookCount = 0;
     const told = new Clock();
@@ -733,7 +733,7 @@ describe('large records', () => {
 });
 
 describe('keys', () => {
-  test('[key] the end of a prefix lies behind all that begins with it, also behind 0xff', () => {
+  test('[key] the end of a prefix sorts after every key with that prefix, even one with 0xff', () => {
     const byteStrings = fc
       .array(fc.constantFrom('\0', 'a', '\xfe', '\xff'), { maxLength: 4 })
       .map((chars) => chars.join(''));
@@ -748,7 +748,7 @@ describe('keys', () => {
     );
   });
 
-  test('[key] numbers in them sort like the numbers, come back, and end themselves', () => {
+  test('[key] encoded numbers sort numerically, round-trip, and are self-delimiting', () => {
     const numbers = fc.oneof(fc.nat(), fc.nat(600), fc.integer({ min: 0, max: Number.MAX_SAFE_INTEGER }));
     fc.assert(
       fc.property(numbers, numbers, (a, b) => {

@@ -6,7 +6,7 @@ import { MethodNotAllowed } from '../../src/api/http/routes.ts';
 /** The query makes it a second copy, even if the imports above are resolved to dist/ too (vitest.config.ts). */
 const BUILT = new URL('../../dist/crdts/error.js?copy', import.meta.url).href;
 
-test('instanceof knows an error of another copy', async () => {
+test('instanceof recognises an error from another copy of the package', async () => {
   const copy = (await import(/* @vite-ignore */ BUILT)) as { readonly HearsayError: typeof HearsayError };
   expect(copy.HearsayError).not.toBe(HearsayError);
   const other: unknown = new copy.HearsayError('InvalidValue', 'of another copy');

@@ -39,7 +39,7 @@ function counted() {
 }
 
 describe('keys and scan', () => {
-  test('[keys] are those where anything lives, in UTF-8 order, each once', () => {
+  test('[keys] lists each key with a live value once, in UTF-8 order', () => {
     for (const key of ['b', 'a', '😀', '\uffff', '', 'a\0', 'gone', 'ab']) replica.register(key).set(1);
     replica.counter('a').add(1);
     replica.set('a').add('x');
@@ -47,7 +47,7 @@ describe('keys and scan', () => {
     expect([...replica.keys()]).toEqual(['', 'a', 'a\0', 'ab', 'b', '\uffff', '😀']);
   });
 
-  test('[keys] a prefix, a place to go on from, a limit, and either direction', () => {
+  test('[keys] accepts a prefix, a start key, a limit and either direction', () => {
     for (const key of ['a', 'b', 'ba', 'bb', 'bc', 'c']) replica.flag(key).enable();
     expect([...replica.keys('b')]).toEqual(['b', 'ba', 'bb', 'bc']);
     expect([...replica.keys('b', { after: 'ba' })]).toEqual(['bb', 'bc']);
@@ -63,7 +63,7 @@ describe('keys and scan', () => {
     expect([...replica.keys('nothing')]).toEqual([]);
   });
 
-  test('[keys] agree with a sorted list of texts, whatever is in them', () => {
+  test('[keys] matches a sorted list of arbitrary strings', () => {
     const texts = fc.array(valuesByType.texts, { maxLength: 8 });
     const byCodePoint = (a: string, b: string): number => Buffer.compare(Buffer.from(a), Buffer.from(b));
     fc.assert(
@@ -97,7 +97,7 @@ describe('keys and scan', () => {
     expect([...replica.keys()]).toEqual([]);
   });
 
-  test('[keys] a key that is removed, or changed, while they are read is seen as it is then', () => {
+  test('[keys] a key that is removed or changed during iteration is seen in its current state', () => {
     for (let i = 0; i < 50; i++) replica.register(`key ${String(i).padStart(2, '0')}`).set(i);
     const seen: string[] = [];
     for (const key of replica.keys()) {
@@ -107,7 +107,7 @@ describe('keys and scan', () => {
     expect(seen).toHaveLength(10);
   });
 
-  test('[keys] of many small ones cost one scan, not one each', () => {
+  test('[keys] many small keys are read in one scan', () => {
     const { store, handles } = counted();
     for (let i = 0; i < 2_000; i++) handles.map(`user ${i}`).set('name', i);
     for (const reverse of [false, true]) {
@@ -173,7 +173,7 @@ describe('keys and scan', () => {
     expect(store.readCount, 'and the types under a key').toBeLessThanOrEqual(100);
   });
 
-  test('[keys] leave out what has expired', () => {
+  test('[keys] omits expired keys', () => {
     replica.register('a').set(1, { ttlMs: 10 });
     replica.map('b').field('f').flag().enable({ ttlMs: 20 });
     nowMs += 10;
@@ -196,7 +196,7 @@ describe('pages of a container', () => {
     }
   }
 
-  test('[set] its pages, one after the other, are the set: any elements, either direction', () => {
+  test('[set] its pages add up to the set, for any elements and either direction', () => {
     const run = fc.property(
       fc.array(values, { maxLength: 12 }),
       fc.array(values, { maxLength: 4 }),
@@ -216,7 +216,7 @@ describe('pages of a container', () => {
     fc.assert(run, { numRuns: 300 });
   });
 
-  test('[map] its pages, one after the other, are its fields: any names, either direction', () => {
+  test('[map] its pages add up to its fields, for any names and either direction', () => {
     const run = fc.property(
       fc.array(valuesByType.texts, { maxLength: 12 }),
       fc.integer({ min: 1, max: 5 }),
@@ -238,7 +238,7 @@ describe('pages of a container', () => {
     fc.assert(run, { numRuns: 300 });
   });
 
-  test('[set] a page begins behind what need not be there, and ends where the set ends', () => {
+  test('[set] a page may start after an absent element, and ends with the set', () => {
     const set = replica.set('k');
     for (const element of [0, 10, 255, 256, 'a', 'b']) set.add(element);
     set.add('gone', { ttlMs: 1 });
@@ -253,7 +253,7 @@ describe('pages of a container', () => {
     expect(codeOf(() => [...set.values({ after: 'x'.repeat(PATH_BYTES_MAX) })])).toBe('PathTooLong');
   });
 
-  test('[set] [map] a page reads what is on it, not what is before or behind', () => {
+  test('[set] [map] a page reads only its own records', () => {
     const { store, handles } = counted();
     for (let i = 0; i < 3_000; i++) {
       handles.set('large').add(i);
@@ -269,7 +269,7 @@ describe('pages of a container', () => {
 });
 
 describe('maps', () => {
-  test('[map] is a plain object of all that is in it', () => {
+  test('[map] reads as a plain object with all its fields', () => {
     const map = replica.map('m');
     map.set('text', 'a');
     map.set('removed', 1);
@@ -289,7 +289,7 @@ describe('maps', () => {
     ]);
   });
 
-  test('[map] several types under one name: each is there, and says which', () => {
+  test('[map] a field name may hold several types, and each is listed with its type', () => {
     const map = replica.map('m');
     map.set('f', 'text');
     map.field('f').counter().add(1);
@@ -317,7 +317,7 @@ describe('maps', () => {
     expect([...replica.keys()]).toEqual(['__proto__']);
   });
 
-  test('[map] names that begin with other names, with NUL behind, are others', () => {
+  test('[map] a name that extends another with NUL is a different name', () => {
     const map = replica.map('m');
     map.set('a', 1);
     map.set('a\0b', 2);
@@ -327,7 +327,7 @@ describe('maps', () => {
     expect(map.toObject()).toEqual({ 'a\0': { x: 3 }, 'a\0b': 2 });
   });
 
-  test('[map] clear removes what was seen under every field, and nothing beside', () => {
+  test('[map] clear removes the observed values of every field, and nothing outside the map', () => {
     replica.map('m').set('f', 1);
     replica.map('m').field('s').set().add(1);
     replica.register('m').set('beside');
@@ -357,20 +357,23 @@ describe('has and delete', () => {
     ['counter in a map, by its key', (h) => h.map('k').field('f').counter().add(1), (h) => h.delete('k')],
   ];
 
-  test.each(writes)('[delete] %s: there when written, gone when removed, and not removed twice', (_, write, remove) => {
-    const { handles, engine } = counted();
-    expect(handles.has('k')).toBe(false);
-    expect(remove(handles), 'what was never there makes no event').toBe(0);
-    write(handles);
-    expect(handles.has('k')).toBe(true);
-    expect(remove(handles)).toBe(1);
-    expect(handles.has('k')).toBe(false);
-    expect(remove(handles), 'what is removed makes no event').toBe(0);
-    expect(handles.delete('k')).toBe(0);
-    expect(dotCountOf(engine.clock)).toBe(2);
-  });
+  test.each(writes)(
+    '[delete] %s: exists after a write and not after a delete, and a second delete does nothing',
+    (_, write, remove) => {
+      const { handles, engine } = counted();
+      expect(handles.has('k')).toBe(false);
+      expect(remove(handles), 'what was never there makes no event').toBe(0);
+      write(handles);
+      expect(handles.has('k')).toBe(true);
+      expect(remove(handles)).toBe(1);
+      expect(handles.has('k')).toBe(false);
+      expect(remove(handles), 'what is removed makes no event').toBe(0);
+      expect(handles.delete('k')).toBe(0);
+      expect(dotCountOf(engine.clock)).toBe(2);
+    },
+  );
 
-  test('[delete] an off of an off-wins flag is an event, also where nothing is known: a concurrent on must lose', () => {
+  test('[delete] disabling an absent off-wins flag writes an event, so that a concurrent enable loses', () => {
     const { handles } = counted();
     expect(handles.flag('k', { wins: 'off' }).disable()).toBe(1);
     expect(handles.set('k', { wins: 'off' }).remove('x')).toBe(1);
@@ -378,7 +381,7 @@ describe('has and delete', () => {
     expect(handles.delete('k')).toBe(0);
   });
 
-  test('[delete] takes all types under a key, and no other key', () => {
+  test('[delete] removes all types under a key, and no other key', () => {
     const { handles } = counted();
     for (const [, write] of writes) write(handles);
     for (const other of ['', 'j', 'k\0', 'k\0\0', 'k\x01', 'kk', 'l']) handles.register(other).set(1);
@@ -398,7 +401,7 @@ describe('has and delete', () => {
   });
 });
 
-describe('refused at the write, with nothing written', () => {
+describe('invalid writes are refused and write nothing', () => {
   const longest = 'x'.repeat(PATH_BYTES_MAX - 3);
   const cases: [string, string, (replica: Replica) => unknown][] = [
     ['a value that is none', 'InvalidValue', (r) => r.register('k').set(undefined as unknown as Value)],
@@ -446,14 +449,14 @@ describe('refused at the write, with nothing written', () => {
     expect(replica.changesSince()).toEqual(before);
   });
 
-  test('[error] its facts are JSON, also of a bigint', () => {
+  test('[error] the facts of the error are JSON, even for a bigint', () => {
     const facts = '{"amount":"1"}';
     expect(() => replica.counter('k').add(1n as unknown as number)).toThrow(
       expect.toSatisfy((error: { facts: unknown }) => JSON.stringify(error.facts) === facts),
     );
   });
 
-  test('[limits] the longest key and the largest value are taken', () => {
+  test('[limits] the longest key and the largest value are accepted', () => {
     replica.register(longest).set('x'.repeat(VALUE_BYTES_MAX - 2));
     expect(replica.register(longest).get()).toHaveLength(VALUE_BYTES_MAX - 2);
     expect([...replica.keys()]).toEqual([longest]);

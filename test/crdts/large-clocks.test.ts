@@ -31,7 +31,7 @@ function reread(clock: Clock): Clock {
   return Clock.read(new Reader(writer.finish()));
 }
 
-test('copies of a large clock behave like independent sets, whatever is done to them', () => {
+test('copies of a large clock behave like independent sets under any operations', () => {
   for (let run = 0; run < runs(2); run++) {
     const random = new Random(nextSeed());
     const actors = actorsOf(random, 700);

@@ -45,7 +45,7 @@ const step = fc.oneof(
 );
 
 describe('a split counter', () => {
-  it('has the dots and the value of a plain one after every step', () => {
+  it('has the dots and the value of an unsplit one after every step', () => {
     fc.assert(
       fc.property(fc.array(step, { maxLength: 40, size: 'max' }), fc.integer({ min: 1, max: 3 }), (steps, splitMin) => {
         const worlds = [splitMin, Infinity].map((min) => [0, 1, 2].map(() => engineWith(min)));

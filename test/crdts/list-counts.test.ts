@@ -125,8 +125,8 @@ afterEach(() => {
   vi.restoreAllMocks();
 });
 
-describe('what is known of a list is right', () => {
-  test('after edits, merges, and times to live that end, also where a clock is put back', () => {
+describe('the cached counts of a list are correct', () => {
+  test('after edits, merges and expiry, even if the wall clock is set back', () => {
     fc.assert(
       fc.property(fc.array(step, { maxLength: 40 }), (steps) => {
         const all = [1, 2, 3].map(
@@ -148,7 +148,7 @@ describe('what is known of a list is right', () => {
     );
   });
 
-  test('in a store, within batches, after those that failed, and while much is being removed', async () => {
+  test('in a store: within batches, after failed batches, and during a large removal', async () => {
     await fc.assert(
       fc.asyncProperty(changes, async (steps) => {
         await using store = await open({ storage: 'memory' });
@@ -159,7 +159,7 @@ describe('what is known of a list is right', () => {
     );
   });
 
-  test('in each tab of a page, whoever leads', async () => {
+  test('in each tab of a page, whichever tab is the leader', async () => {
     await fc.assert(
       fc.asyncProperty(changes, async (steps) => {
         const name = `counts ${++count}`;

@@ -178,7 +178,7 @@ describe('a moved item that is deleted here and edited there', () => {
   });
 });
 
-test('items that arrive or come back where much was deleted are found', () => {
+test('items that arrive or return in a range with many deletes are found', () => {
   let nowMs = 1_000;
   const [a, b] = [new Replica({ actor: actorFrom(bytesOf(1)), nowMs: () => nowMs }), replica(2)];
   for (let i = 0; i < 3_000; i++) listOf(a).push(i, i === 2_500 ? { ttlMs: 100 } : {});
@@ -202,7 +202,7 @@ test('items that arrive or come back where much was deleted are found', () => {
   expectItems(0, 'edited', 2_999);
 });
 
-test('an insert after a large delete searches as few stretches as one before it', () => {
+test('an insert after a large delete searches as few ranges as one before it', () => {
   const list = listOf(replica(1));
   for (let i = 0; i < 10_000; i++) list.push(i);
   const searches = vi.spyOn(ListCounts.prototype, 'indexOf');

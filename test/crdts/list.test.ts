@@ -31,7 +31,7 @@ function trio(...items: string[]) {
 }
 
 describe('a list', () => {
-  test('does what an array does', () => {
+  test('behaves like an array', () => {
     const step = fc.record({
       do: fc.constantFrom('push', 'insert', 'insert', 'insert', 'set', 'delete', 'move', 'move'),
       at: fc.nat(30),
@@ -77,7 +77,7 @@ describe('a list', () => {
     );
   });
 
-  test('is the same everywhere, each item once, whoever did what at the same time', () => {
+  test('converges with each item once, under any concurrent operations', () => {
     const step = fc.record({
       by: fc.nat(2),
       do: fc.constantFrom('push', 'insert', 'set', 'delete', 'move', 'move', 'sync'),
@@ -109,7 +109,7 @@ describe('a list', () => {
     );
   });
 
-  test('what two people write at one place stays together', () => {
+  test('concurrent runs of inserts at one position do not interleave', () => {
     const [a, b] = trio('first', 'last');
     for (const word of ['milk', 'tea', 'rice']) listOf(a).insert(listOf(a).length - 1, word);
     for (const word of ['nails', 'screws', 'glue']) listOf(b).insert(listOf(b).length - 1, word);
@@ -118,7 +118,7 @@ describe('a list', () => {
     expect([`first,${food},${tools},last`, `first,${tools},${food},last`]).toContain([...listOf(a)].join());
   });
 
-  test('of two moves of one item one wins, and it is there once', () => {
+  test('of two concurrent moves of an item one wins, and the item appears once', () => {
     const [a, b] = trio('1', '2', '3', '4');
     listOf(a).move(0, 3);
     listOf(b).move(0, 1);
@@ -137,7 +137,7 @@ describe('a list', () => {
     expect([...listOf(b)]).toEqual(['two', '3']);
   });
 
-  test('what somebody writes stays together, also where he takes some of it back', () => {
+  test("a writer's run of inserts stays together, even after it deletes some of them", () => {
     const [a, b] = trio('first');
     for (const word of ['milk', 'tea', 'rice']) {
       listOf(a).push(word);
@@ -150,7 +150,7 @@ describe('a list', () => {
     expect([`first,${food},${tools}`, `first,${tools},${food}`]).toContain([...listOf(a)].join());
   });
 
-  test('an item that is moved is there at each moment, also when the records of the move come one by one', () => {
+  test('a moved item is always present, even if the records of the move arrive one by one', () => {
     const edits: Edit[] = [];
     const a = replica();
     const list = listOf(a);
@@ -166,7 +166,7 @@ describe('a list', () => {
     }
   });
 
-  test('an item is there also where somebody has deleted half of its move', () => {
+  test('an item stays present if another replica has deleted half of its move', () => {
     const [a, b, c] = trio('1', '2');
     const { host } = a as unknown as { host: Host<void> };
     const edits: Edit[] = [];
@@ -198,7 +198,7 @@ describe('a list', () => {
     expect(a.list('todo').at(-1)?.id).toBe(item.id);
   });
 
-  test('takes as many as one likes at one spot, and stays quick to read', () => {
+  test('accepts any number of inserts at one position, and reads stay fast', () => {
     const data = replica();
     const list = listOf(data);
     const array: string[] = [];
@@ -221,7 +221,7 @@ describe('a list', () => {
     expect(Math.max(...Array.from(list.items(), ({ id }) => id.length))).toBeLessThan(200);
   });
 
-  test('leaves nothing under its key when the last item has gone, however that went', () => {
+  test('leaves nothing under its key after the last item is removed in any way', () => {
     const [a, b] = trio('1', '2', '3');
     listOf(a).move(0, 2);
     while (listOf(a).length > 0) listOf(a).at(0)?.delete();
@@ -234,7 +234,7 @@ describe('a list', () => {
     expect(a.has('todo')).toBe(false);
   });
 
-  test('is told from other maps, and found beside other fields', () => {
+  test('is distinguished from other maps, and found among other fields', () => {
     const data = replica();
     data.map('prefs').set('accountAlias', 'ann');
     data.map('prefs').set('a1abcdefgha1', 1);
@@ -245,7 +245,7 @@ describe('a list', () => {
     expect([...data.scan('both')][0]?.value()).toMatchObject({ title: 'T' });
   });
 
-  test('refuses what is not there by name', () => {
+  test('refuses an unknown item with a specific error', () => {
     const list = listOf(replica());
     list.push('only');
     expect(() => list.set(1, 'x')).toThrow(expect.objectContaining({ code: 'ItemUnknown' }));

@@ -6,7 +6,7 @@ import { runs } from '../support/effort.ts';
 
 const writer = (n: number): Positions => new Positions(Uint8Array.from({ length: 8 }, (_, i) => n + 7 * i));
 
-test('there is room between any two, whoever wrote them', () => {
+test('a new position fits between any two positions of any writers', () => {
   fc.assert(
     fc.property(
       fc.array(fc.record({ by: fc.nat(2), at: fc.double({ min: 0, max: 1, noNaN: true }), gone: fc.boolean() }), {
@@ -37,7 +37,7 @@ test('there is room between any two, whoever wrote them', () => {
   );
 });
 
-test('what two write at one place at the same time does not interleave, forwards or backwards', () => {
+test('concurrent runs at one position do not interleave, forwards or backwards', () => {
   const direction = fc.constantFrom('forwards', 'backwards');
   fc.assert(
     fc.property(fc.nat(6), fc.nat(20), direction, direction, fc.integer({ min: 1, max: 8 }), (count, place, ...how) => {
@@ -68,7 +68,7 @@ test('what two write at one place at the same time does not interleave, forwards
   );
 });
 
-test('taking turns at either end makes no name longer', () => {
+test('alternating inserts at both ends do not lengthen the position names', () => {
   const writers = [writer(1), writer(2), writer(3)] as const;
   let [first, last] = [writers[0].between(null, null), ''];
   last = first;
@@ -79,7 +79,7 @@ test('taking turns at either end makes no name longer', () => {
   expect([first.length, last.length]).toEqual([14, 14]);
 });
 
-test('many who do not see each other never make the same name, and each lies where it belongs', () => {
+test('concurrent writers never create the same position, and each position sorts correctly', () => {
   const step = fc.record({
     by: fc.nat(3),
     do: fc.constantFrom('write', 'write', 'write', 'delete', 'hear', 'restart'),

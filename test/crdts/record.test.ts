@@ -124,7 +124,7 @@ describe('the join, on live dots', () => {
     );
   });
 
-  test('[join] is idempotent, and says so by returning the record it was given', () => {
+  test('[join] is idempotent, and returns the same record object', () => {
     fc.assert(
       fc.property(histories, ([a, b]) => {
         const once = joined(a, b);
@@ -136,7 +136,7 @@ describe('the join, on live dots', () => {
     );
   });
 
-  test('[join] leaves no dot twice, and no ghost of mine behind', () => {
+  test('[join] leaves no duplicate dot, and keeps every local tombstone', () => {
     fc.assert(
       fc.property(histories, ([a, b]) => {
         const { entries } = joined(a, b);
@@ -177,13 +177,13 @@ describe('the join, case by case', () => {
     expect(result.map(({ kind, n }) => `${kind} ${n}`)).toEqual(expected);
   });
 
-  test('[join] dots of different actors with one number are different dots', () => {
+  test('[join] dots of different actors with the same number are different dots', () => {
     const theirs = [{ ...dot(1), actor: other }];
     expect(join([dot(1)], theirs, clock(1), clock(1), none)).toHaveLength(2);
   });
 });
 
-describe('time to live, of a record', () => {
+describe('the time to live of a record', () => {
   const entry = (expires: number, kind: EntryKind = 'live'): Entry => ({
     actor: ACTORS[0] as Actor,
     n: expires + 1,
@@ -193,14 +193,14 @@ describe('time to live, of a record', () => {
     expires,
   });
 
-  test('[ttl] the longest of its live dots counts; one without makes it last for ever', () => {
+  test('[ttl] is the longest among its live dots, and unlimited if one dot has none', () => {
     expect(expiryOf([])).toBe(0);
     expect(expiryOf([entry(5), entry(9), entry(7)])).toBe(9);
     expect(expiryOf([entry(5), entry(0)])).toBe(0);
     expect(expiryOf([entry(5), entry(9, 'ghost'), entry(0, 'ghost')])).toBe(5);
   });
 
-  test('[ttl] from its end on, all of it is hidden at once', () => {
+  test('[ttl] hides the whole record when it ends', () => {
     const entries = [entry(5), entry(9), entry(3, 'ghost')];
     expect(liveEntries(entries, 8)).toHaveLength(2);
     expect(isExpired(entries, 8)).toBe(false);
@@ -251,8 +251,8 @@ const asSent = (record: SentRecord): SentRecord => ({
   ),
 });
 
-describe('rows and records, as bytes', () => {
-  test('[record] a stored row comes back', () => {
+describe('the encoding of rows and records', () => {
+  test('[record] a stored row round-trips', () => {
     fc.assert(
       fc.property(rows, (row) => {
         const bytes = encoded((writer) => writeRow(writer, row));
@@ -262,7 +262,7 @@ describe('rows and records, as bytes', () => {
     );
   });
 
-  test('[record] records come back from the wire, their payloads as copies', () => {
+  test('[record] records round-trip on the wire, and their payloads are copies', () => {
     fc.assert(
       fc.property(fc.array(sentRecords, { maxLength: 5 }), (records) => {
         const bytes = encoded((writer) => writeRecords(writer, records));
@@ -274,7 +274,7 @@ describe('rows and records, as bytes', () => {
     );
   });
 
-  test('[record] a record of one dot costs about 10 bytes beside its path and payload', () => {
+  test('[record] a record of one dot costs about 10 bytes plus its path and payload', () => {
     const records = Array.from(
       { length: 1_000 },
       (_, i): SentRecord => ({
@@ -297,7 +297,7 @@ describe('rows and records, as bytes', () => {
     expect(readRecords(new Reader(bytes), 11)).toHaveLength(1);
   });
 
-  test('[record] hostile rows are refused as Malformed, or can be written again', () => {
+  test('[record] an arbitrary row throws Malformed, or can be encoded again', () => {
     const honest = rows.map((row) => encoded((writer) => writeRow(writer, row)));
     fc.assert(
       fc.property(damaged(honest), (bytes) => {
@@ -310,7 +310,7 @@ describe('rows and records, as bytes', () => {
     );
   });
 
-  test('[record] a residue of 2^53 events comes back as the one interval that it is', () => {
+  test('[record] a causal context of 2^53 events round-trips as one interval', () => {
     const residue = new Clock();
     residue.add(ACTORS[0] as Actor, 1, Number.MAX_SAFE_INTEGER);
     const record: SentRecord = { path: 'x', entries: [], causalContext: residue };
@@ -319,7 +319,7 @@ describe('rows and records, as bytes', () => {
     expect(readRecords(new Reader(bytes), PATH_BYTES_MAX).map(plainRecord)).toEqual([plainRecord(record)]);
   });
 
-  test('[record] hostile records are refused as Malformed, or can be sent on', () => {
+  test('[record] arbitrary records throw Malformed, or can be encoded again', () => {
     const honest = fc
       .array(sentRecords, { maxLength: 3 })
       .map((records) => encoded((writer) => writeRecords(writer, records)));
@@ -339,7 +339,7 @@ describe('rows and records, as bytes', () => {
   });
 });
 
-describe('what a stranger sent', () => {
+describe('validation of received records', () => {
   const entry = (more: Partial<Entry> = {}): Entry => ({
     actor: ACTORS[0] as Actor,
     n: 1,
@@ -370,7 +370,7 @@ describe('what a stranger sent', () => {
       'a record of the store itself',
       { ...record('flag'), path: '\x01actor', entries: [entry({ body: encodeValue('a') })] },
     ],
-  ])('[check] is taken: %s', (_, sent) => {
+  ])('[check] accepts: %s', (_, sent) => {
     expect(codeOf(() => checkRecord(sent))).toBeUndefined();
   });
 
@@ -389,14 +389,14 @@ describe('what a stranger sent', () => {
     ['a flag with a payload', record('flag', entry({ body: Uint8Array.of(0, 0) }))],
     ['a removed flag with a payload', record('flag', ghost(Uint8Array.of(0)))],
     ['a dot twice', record('flag', entry(), entry({ kind: 'ghost' }))],
-  ])('[check] is refused: %s', (_, sent) => {
+  ])('[check] refuses: %s', (_, sent) => {
     expect(codeOf(() => checkRecord(sent))).toBe('Malformed');
   });
 
   test.each([
     ['text', 0x30],
     ['bytes', 0x31],
-  ])('[check] of %s exactly what can be read is taken', (_, tag) => {
+  ])('[check] accepts a payload of %s exactly if it can be decoded', (_, tag) => {
     const few = fc.array(fc.constantFrom(0, 1, 2, 3, 0x7f, 0x80, 0xa9, 0xc3), { maxLength: 6 });
     fc.assert(
       fc.property(few, (bytes) => {
@@ -410,7 +410,7 @@ describe('what a stranger sent', () => {
     );
   });
 
-  test('[check] of paths exactly those are taken that can be read', () => {
+  test('[check] accepts a path exactly if it can be decoded', () => {
     const few = fc.array(fc.constantFrom(0, 1, 2, 3, 0x30, 0x6d, 0x72, 0x7f, 0xc3, 0xa9), { maxLength: 6 });
     fc.assert(
       fc.property(few, (bytes) => {

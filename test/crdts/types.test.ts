@@ -19,8 +19,8 @@ import { type Act, type Leaf, World } from '../support/model.ts';
 /** Histories take seconds; on a machine that does much else, many. */
 const LONG_MS = 60_000;
 
-describe('each type, by its example', () => {
-  test('[register] concurrent writes are all kept until somebody who saw them writes', () => {
+describe('an example for each type', () => {
+  test('[register] concurrent writes are all kept until a write that has seen them', () => {
     const { a, b, sync, wait } = pair();
     a.register('drink').set('tea');
     wait(1);
@@ -44,7 +44,7 @@ describe('each type, by its example', () => {
     for (const replica of [a, b]) expect(replica.counter('n').get()).toBe(-5);
   });
 
-  test('[counter] a reset that takes over the mark of another one names what that one named', () => {
+  test("[counter] a reset that replaces another reset's tombstone keeps the totals that it recorded", () => {
     const { a, b, c, tell } = three();
     a.counter('n').add(5);
     tell(a, b);
@@ -72,7 +72,7 @@ describe('each type, by its example', () => {
     for (const replica of [a, b]) expect(replica.counter('n').exact()).toBe(BigInt(Number.MAX_SAFE_INTEGER));
   });
 
-  test('[counter] a thousand resets leave a mark no longer than the actors that may still add', () => {
+  test('[counter] after a thousand resets the reset tombstone lists only the actors that may still add', () => {
     const { a, b, sync } = pair();
     for (let i = 0; i < 1_000; i++) {
       a.counter('n').add(1);
@@ -85,7 +85,7 @@ describe('each type, by its example', () => {
     for (const replica of [a, b]) expect(replica.counter('n').get()).toBe(0);
   });
 
-  test('[flag] a concurrent enable and disable: who wins is the kind of the flag', () => {
+  test('[flag] the kind of the flag decides between a concurrent enable and disable', () => {
     const { a, b, sync } = pair();
     for (const wins of ['on', 'off'] as const) a.flag('f', { wins }).enable();
     sync();
@@ -103,7 +103,7 @@ describe('each type, by its example', () => {
     for (const replica of [a, b]) expect(replica.flag('f', { wins: 'off' }).get(), 'who saw both decides').toBe(true);
   });
 
-  test('[set] elements are the same when their encodings are', () => {
+  test('[set] elements are equal if their encodings are equal', () => {
     const { a } = pair();
     a.set('s').add({ x: 1, y: 2 });
     a.set('s').add(1);
@@ -113,7 +113,7 @@ describe('each type, by its example', () => {
     expect(a.set('s').size).toBe(2);
   });
 
-  test('[map] a concurrent update survives the removal of all around it', () => {
+  test('[map] a concurrent update survives the removal of the enclosing map', () => {
     const { a, b, sync } = pair();
     a.map('m').field('in').map().set('old', 1);
     a.map('m').field('n').counter().add(5);
@@ -125,7 +125,7 @@ describe('each type, by its example', () => {
     for (const replica of [a, b]) expect(replica.map('m').toObject()).toEqual({ in: { new: 2 }, n: 2 });
   });
 
-  test('[ttl] a record ends everywhere at once, at the end of its longest; a concurrent extension survives the removal', () => {
+  test('[ttl] a record expires everywhere at its latest expiry time; a concurrent extension survives the removal', () => {
     const { a, b, sync, wait } = pair();
     a.register('r').set(1, { ttlMs: 100 });
     sync();
@@ -145,7 +145,7 @@ describe('each type, by its example', () => {
     for (const replica of [a, b]) expect([...replica.keys()]).toEqual([]);
   });
 
-  test('[ttl] one without an end, concurrently, makes the record last', () => {
+  test('[ttl] a concurrent write without a time to live keeps the record', () => {
     const { a, b, sync, wait } = pair();
     a.set('s').add('x', { ttlMs: 10 });
     b.set('s').add('x');
@@ -156,7 +156,7 @@ describe('each type, by its example', () => {
 });
 
 describe('changes', { timeout: LONG_MS }, () => {
-  test('[changes] hold what the other lacks, and no more', () => {
+  test('[changes] contain exactly what the other replica lacks', () => {
     const { a, b, sync } = pair();
     for (let i = 0; i < 1_000; i++) a.set('s').add(i);
     sync();
@@ -165,7 +165,7 @@ describe('changes', { timeout: LONG_MS }, () => {
     expect(a.changesSince(a.clock).length).toBeLessThan(100);
   });
 
-  test('[changes] made for a clock that was not reached are refused, and change nothing', () => {
+  test('[changes] made for a clock that the receiver has not reached are refused, and change nothing', () => {
     const { a, b, sync } = pair();
     a.register('x').set(1);
     sync();
@@ -175,7 +175,7 @@ describe('changes', { timeout: LONG_MS }, () => {
     expect([...stranger.keys()]).toEqual([]);
   });
 
-  test('[changes] a deletion whose ghost was forgotten still reaches who was left out', () => {
+  test('[changes] a delete whose tombstone was dropped still reaches a replica that missed it', () => {
     const { a, b, sync } = pair();
     a.register('gone').set(1);
     a.register('kept').set(1);
@@ -187,7 +187,7 @@ describe('changes', { timeout: LONG_MS }, () => {
     for (const replica of [a, b]) expect([...replica.keys()]).toEqual(['kept', 'mine']);
   });
 
-  test('[changes] a deletion whose ghost was forgotten is passed on by who never had the ghost', () => {
+  test('[changes] a delete whose tombstone was dropped is forwarded by a replica that never had the tombstone', () => {
     const { a, b, c, tell } = three();
     a.register('x').set(1);
     tell(a, c);
@@ -198,7 +198,7 @@ describe('changes', { timeout: LONG_MS }, () => {
     expect([...c.keys()]).toEqual([]);
   });
 
-  test('[changes] without its ghost, a deletion never leaves behind what was heard of meanwhile', () => {
+  test('[changes] a delete without its tombstone never leaves behind a value that arrived meanwhile', () => {
     const { a, b, c, tell } = three();
     a.register('x').set(1);
     tell(a, c);
@@ -211,7 +211,7 @@ describe('changes', { timeout: LONG_MS }, () => {
     expect([...b.keys()]).toEqual([]);
   });
 
-  test('[changes] forgotten ghosts cost nothing any more', () => {
+  test('[changes] dropped tombstones take no space', () => {
     const { a, b, sync } = pair();
     for (let i = 0; i < 500; i++) a.set('s').add(i);
     a.set('s').clear();
@@ -224,7 +224,7 @@ describe('changes', { timeout: LONG_MS }, () => {
     expect(a.set('s').size).toBe(0);
   });
 
-  test('[changes] hostile bytes are refused as Malformed or ChangesOutOfOrder, and change nothing', () => {
+  test('[changes] arbitrary bytes are refused as Malformed or ChangesOutOfOrder, and change nothing', () => {
     const { a, b, sync } = pair();
     a.register('r').set({ a: [1, 'x'] }, { ttlMs: 50 });
     a.counter('c').add(3);
@@ -260,7 +260,7 @@ describe('changes', { timeout: LONG_MS }, () => {
     expect(refusedCount).toBeGreaterThan(0);
   });
 
-  test('[changes] who claims events of mine cannot make me name an event that has no name', () => {
+  test("[changes] a forged claim to all of an actor's dots makes its next write throw ActorInUse", () => {
     const { a } = pair();
     const thief = new Replica({ actor: actorOf(2), nowMs: () => 0 });
     thief.register('x').set(1);
@@ -276,7 +276,7 @@ describe('changes', { timeout: LONG_MS }, () => {
 });
 
 describe('all types, over random histories', { timeout: LONG_MS }, () => {
-  test('[types] each replica answers what the operations it has seen say, and in the end all answer alike', () => {
+  test('[types] each replica reads what its observed operations imply, and all converge', () => {
     fc.assert(
       fc.property(counts, steps, (count, history) => {
         const { peers } = live(count, history);
@@ -301,7 +301,7 @@ describe('all types, over random histories', { timeout: LONG_MS }, () => {
     );
   };
 
-  test('[types] the same, with messages late, repeated and out of order all the time', () => {
+  test('[types] the same holds with constantly delayed, duplicated and reordered messages', () => {
     const isAboutMessages = (step: Step): boolean => step.type !== 'merge' && step.type !== 'wait';
     const histories = about('a register', 'a.f set x').map((history) => history.filter(isAboutMessages));
     let retryCount = 0;
@@ -314,7 +314,7 @@ describe('all types, over random histories', { timeout: LONG_MS }, () => {
     expect(retryCount, 'changes did come out of order').toBeGreaterThan(0);
   });
 
-  test('[counter] is exact over additions, subtractions, resets and removals around it', () => {
+  test('[counter] is exact under additions, subtractions, resets and removals of the enclosing map', () => {
     const histories = about('a.f counter', 'b counter').map((history) =>
       history.filter(({ type }) => type !== 'send' && type !== 'deliver' && type !== 'wait'),
     );
@@ -326,7 +326,7 @@ describe('all types, over random histories', { timeout: LONG_MS }, () => {
     );
   });
 
-  test('[types] a replica that was never heard of learns all, whoever it asks and whatever was forgotten', () => {
+  test('[types] a new replica learns everything from any peer, whichever tombstones were dropped', () => {
     fc.assert(
       fc.property(counts, steps, who, (count, history, asked) => {
         const group = live(count, history);
@@ -349,7 +349,7 @@ describe('all types, over random histories', { timeout: LONG_MS }, () => {
 });
 
 describe('timestamps', { timeout: LONG_MS }, () => {
-  test('[register] a later write is the greater one, whatever the wall clocks say; a concurrent one is judged by time', () => {
+  test('[register] a causally later write wins regardless of wall clocks; concurrent writes are ordered by timestamp', () => {
     // Clocks apart by less than what is believed: then timestamps follow from who had seen what.
     const offsets = fc.array(fc.integer({ min: 0, max: AHEAD_MAX_MS - 1_000 }), { minLength: 4, maxLength: 4 });
     fc.assert(
@@ -398,7 +398,7 @@ describe('timestamps', { timeout: LONG_MS }, () => {
     );
   });
 
-  test('[time] runs backwards only when far ahead of the wall clock, and never falls behind what it has seen and believes', () => {
+  test('[time] goes backwards only when far ahead of the wall clock, and exceeds every accepted timestamp', () => {
     fc.assert(
       fc.property(
         fc.array(fc.record({ wallMs: fc.integer({ min: -10, max: 2e12 }), seen: fc.integer({ min: 0, max: 3e15 }) })),
@@ -422,7 +422,7 @@ describe('timestamps', { timeout: LONG_MS }, () => {
     expect(wallMsOf(new HybridTime().next(1_234))).toBe(1_234);
   });
 
-  test('[time] a timestamp too far ahead does not drag ours along, and its event is kept', () => {
+  test('[time] a timestamp far in the future does not advance the local time, and its event is kept', () => {
     let nowMs = 1_000_000;
     const wrong = new Replica({ actor: actorOf(1), nowMs: () => nowMs + 10 * AHEAD_MAX_MS });
     const right = new Replica({ actor: actorOf(2), nowMs: () => nowMs });
@@ -441,7 +441,7 @@ describe('timestamps', { timeout: LONG_MS }, () => {
     ]);
   });
 
-  test('[time] a wall clock beyond reason cannot make records that nobody can read', () => {
+  test('[time] an absurd wall clock cannot produce unreadable records', () => {
     const broken = new Replica({ actor: actorOf(1), nowMs: () => 1e18 });
     const other = new Replica({ actor: actorOf(2), nowMs: () => 1_000_000 });
     broken.register('a').set(1);

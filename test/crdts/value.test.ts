@@ -31,8 +31,8 @@ function normal(value: unknown): unknown {
   return Object.fromEntries(fields.map(([key, field]) => [key, normal(field)]));
 }
 
-describe('a value and its bytes', () => {
-  test('[value] what is written comes back', () => {
+describe('the encoding of values', () => {
+  test('[value] round-trips', () => {
     fc.assert(
       fc.property(values, (value) => {
         const back = decode(encode(value));
@@ -43,7 +43,7 @@ describe('a value and its bytes', () => {
     );
   });
 
-  test('[value] long bytes are escaped one by one, wherever they lie', () => {
+  test('[value] long byte arrays are escaped correctly at every position', () => {
     const manyPlain = fc.uint8Array({ minLength: 240, maxLength: 2_000 });
     const manyEscaped = fc.array(fc.constantFrom(0, 1, 2, 0x7f, 0x80, 0xff), { minLength: 240, maxLength: 600 });
     fc.assert(
@@ -57,7 +57,7 @@ describe('a value and its bytes', () => {
     );
   });
 
-  test('what a writer gave out stays as it was, whatever is written next', () => {
+  test('bytes that a writer has returned are not changed by later writes', () => {
     fc.assert(
       fc.property(fc.array(fc.constantFrom(1, 900, 1_100, 5_000, 9_000, 300_000), { maxLength: 30 }), (lengths) => {
         const writer = new Writer();
@@ -74,7 +74,7 @@ describe('a value and its bytes', () => {
     );
   });
 
-  test('[value] equal values have equal bytes, other values have other bytes', () => {
+  test('[value] equal values have equal encodings, and different values have different ones', () => {
     // A small universe, so that equal pairs are common.
     const small = fc.letrec<{ value: unknown }>((tie) => ({
       value: fc.oneof(
@@ -94,7 +94,7 @@ describe('a value and its bytes', () => {
     );
   });
 
-  test('[value] no encoding is the beginning of another', () => {
+  test('[value] no encoding is a prefix of another', () => {
     fc.assert(
       fc.property(fc.oneof(values, valuesByType.texts, valuesByType.bytes), values, (a, more) => {
         const longer = typeof a === 'string' && typeof more === 'string' ? a + more : more;
@@ -128,7 +128,7 @@ describe('a value and its bytes', () => {
     );
   }
 
-  test('[value] texts sort by code points', () =>
+  test('[value] strings sort by code points', () =>
     keepsOrder(valuesByType.texts, (a, b) => compareLists(codePoints(a), codePoints(b))));
   test('[value] bytes sort as bytes', () => keepsOrder(valuesByType.bytes, compareLists));
   test('[value] bigints sort by size, negatives too', () => keepsOrder(valuesByType.bigints, compareOrdered));
@@ -149,7 +149,7 @@ describe('a value and its bytes', () => {
   });
 });
 
-describe('odd values', () => {
+describe('unusual values', () => {
   const nested = (depth: number): Value => (depth === 0 ? 'core' : [nested(depth - 1)]);
   const nestedObject = (depth: number): Value => (depth === 0 ? 'core' : { in: nestedObject(depth - 1) });
   class Point {
@@ -227,15 +227,15 @@ describe('odd values', () => {
     expect(encodeText({ b: 1, a: 2, '😀': 3, '\uffff': 4 })).toBe(encodeText({ '\uffff': 4, '😀': 3, a: 2, b: 1 }));
   });
 
-  test('[value] bytes that come back are a copy: the stored ones cannot be changed through them', () => {
+  test('[value] decoded bytes are a copy, so changing them does not change the stored ones', () => {
     const bytes = encode(Uint8Array.of(5, 6));
     (decode(bytes) as Uint8Array).fill(9);
     expect(decode(bytes)).toEqual(Uint8Array.of(5, 6));
   });
 });
 
-describe('hostile bytes', () => {
-  test('[value] are refused as Malformed, or are exactly what is written for some value', () => {
+describe('arbitrary bytes', () => {
+  test('[value] throw Malformed, or are the canonical encoding of a value', () => {
     fc.assert(
       fc.property(damaged(values.map(encode)), (bytes) => {
         const reader = new Reader(bytes);
@@ -282,7 +282,7 @@ describe('hostile bytes', () => {
     expect(codeOf(() => readValue(new Reader(Uint8Array.from(bytes))))).toBe('Malformed');
   });
 
-  test('[value] a megabyte of anything is read or refused in a moment', () => {
+  test('[value] any megabyte of input is decoded or refused quickly', () => {
     for (const tag of [0x23, 0x30, 0x31, 0x40]) {
       for (const fill of [0, 1, 0x40, 0x61, 255]) {
         const bytes = new Uint8Array(1_000_000).fill(fill);
@@ -299,7 +299,7 @@ describe('paths', () => {
   const place = (key: string, path: readonly string[]): string =>
     path.reduce((prefix, field) => fieldPrefix(typed(prefix, 'map'), field), keyPrefix(key));
 
-  test('[path] says where it leads', () => {
+  test('[path] a path decodes to its key, type and fields', () => {
     const types = fc.constantFrom('register', 'counter', 'flag', 'flag-disable-wins');
     fc.assert(
       fc.property(names, fields, types, values, (key, way, type, element) => {
@@ -314,7 +314,7 @@ describe('paths', () => {
     );
   });
 
-  test('[path] a place is a range: all that lies under it, and nothing else', () => {
+  test('[path] the range of a path contains exactly the paths below it', () => {
     fc.assert(
       fc.property(names, fields, names, fields, (key, way, otherKey, otherWay) => {
         const prefix = place(key, way);
@@ -326,7 +326,7 @@ describe('paths', () => {
     );
   });
 
-  test('[path] the keys that begin with a text are a range', () => {
+  test('[path] the keys with a given prefix form a range', () => {
     fc.assert(
       fc.property(names, names, (text, key) => {
         const { start, end } = keyRange(text);
@@ -337,7 +337,7 @@ describe('paths', () => {
     );
   });
 
-  test('[path] hostile bytes are refused as Malformed, or name one record in the one way there is', () => {
+  test('[path] arbitrary bytes throw Malformed, or are the canonical path of one record', () => {
     const honest = fc
       .tuple(names, fields, values)
       .map(([key, way, element]) => elementPath(typed(place(key, way), 'set'), element));

@@ -73,7 +73,7 @@ export function discoveryContract(name: string, openLan: () => Promise<OpenOnLan
       };
     };
 
-    test('nodes see each other, with all that was announced, and not themselves', async () => {
+    test('nodes discover each other with all announced fields, and not themselves', async () => {
       const join = await lan();
       const [a, b] = [join(), join()];
       a.discovery.announce(announcement('a', { name: 'Küche ☕', port: 1234 }));
@@ -87,7 +87,7 @@ export function discoveryContract(name: string, openLan: () => Promise<OpenOnLan
       expect(a.discovery.status.sightings.map(({ node }) => node)).toEqual(['b'.repeat(32)]);
     });
 
-    test('who comes late sees those that are there, and needs not announce itself', async () => {
+    test('a late node discovers the existing ones without announcing itself', async () => {
       const join = await lan();
       const a = join();
       a.discovery.announce(announcement('a'));
@@ -97,7 +97,7 @@ export function discoveryContract(name: string, openLan: () => Promise<OpenOnLan
       expect(a.seen).toEqual([]);
     });
 
-    test('a node of another cluster is seen as such, also by one that has no cluster', async () => {
+    test('a node of another cluster is reported as foreign, also to a node without a cluster', async () => {
       const join = await lan();
       const [a, b, stranger] = [join(), join(OTHER_TAG), join(null)];
       a.discovery.announce(announcement('a'));
@@ -107,7 +107,7 @@ export function discoveryContract(name: string, openLan: () => Promise<OpenOnLan
       }
     });
 
-    test('what is announced anew replaces what was', async () => {
+    test('a new announcement replaces the previous one', async () => {
       const join = await lan();
       const [a, b] = [join(), join()];
       a.discovery.announce(announcement('a'));
@@ -119,7 +119,7 @@ export function discoveryContract(name: string, openLan: () => Promise<OpenOnLan
       expect(b.gone).toEqual([]);
     });
 
-    test('a node that takes another id, stops announcing, or stops, is gone', async () => {
+    test('a node disappears when it changes its id, stops announcing, or stops', async () => {
       const join = await lan();
       const [a, b, c] = [join(), join(), join()];
       a.discovery.announce(announcement('a'));
@@ -136,7 +136,7 @@ export function discoveryContract(name: string, openLan: () => Promise<OpenOnLan
       expect(b.discovery.status.sightings).toEqual([]);
     });
 
-    test('after stopping nothing is told and nothing is announced; stopping twice is fine', async () => {
+    test('after stopping nothing is reported or announced, and stopping twice is safe', async () => {
       const join = await lan();
       const [a, b, c] = [join(), join(), join()];
       await a.discovery.stop();

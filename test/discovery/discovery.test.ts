@@ -79,7 +79,7 @@ function packetOf(changes: { txt?: Record<string, string>; port?: unknown; addre
 }
 
 describe('a packet', () => {
-  test('is read, the address it came from before those in it', () => {
+  test('is parsed, and its source address comes before the addresses in it', () => {
     expect(readPacket(packetOf({ addresses: ['10.0.0.1', '192.168.1.7', 'fd00::7'] }), '192.168.1.7')).toEqual({
       sightings: [
         {
@@ -95,14 +95,14 @@ describe('a packet', () => {
     });
   });
 
-  test('names have no case, and records of other services are passed over', () => {
+  test('names are case-insensitive, and records of other services are skipped', () => {
     const packet = packetOf();
     for (const record of packet.answers) record.name = '_HEARSAY._TCP.Local';
     packet.answers.push({ name: '_ipp._tcp.local', type: 'PTR', ttl: 120, data: 'printer._ipp._tcp.local' });
     expect(readPacket(packet, '10.0.0.9')).toMatchObject({ sightings: [{ node: NODE }], refused: 0 });
   });
 
-  test('addresses that no other machine has, or that no URL can name, are left out; so are too many', () => {
+  test('addresses that are local or invalid in a URL are omitted, and so are those beyond the limit', () => {
     const useless = [
       '127.0.0.1',
       '0.0.0.0',
@@ -122,7 +122,7 @@ describe('a packet', () => {
     expect(readPacket(packetOf({ addresses: many }), '10.0.0.9').sightings[0]?.urls).toHaveLength(8);
   });
 
-  test('a goodbye is one only for our service and a node id', () => {
+  test('a record with a TTL of 0 is read as the goodbye of its node', () => {
     expect(readPacket(packetOf({ ttl: 0 }), '10.0.0.9')).toEqual({ sightings: [], goodbyes: [NODE], refused: 0 });
   });
 
@@ -140,7 +140,7 @@ describe('a packet', () => {
     expect(readPacket(packet, '10.0.0.9')).toEqual({ sightings: [], goodbyes: [], refused: 1 });
   });
 
-  test('a name is cut off, and what would write to a terminal is taken out of it', () => {
+  test('a name is truncated, and terminal control characters are removed', () => {
     const seen = (name: string): string | undefined =>
       readPacket(packetOf({ txt: { ...textOf(announcement('a')), m: name } }), '10.0.0.9').sightings[0]?.name;
     expect(seen('\u001b[31mred\u0007\u202egnp.exe')).toBe('[31mredgnp.exe');
@@ -148,7 +148,7 @@ describe('a packet', () => {
     expect(Buffer.byteLength(textOf(announcement('a', { name: '☕'.repeat(64) })).m ?? '')).toBeLessThan(210);
   });
 
-  test('[property] whatever is in it: nothing is thrown, and what comes out is bounded and well-formed', () => {
+  test('[property] any content gives a bounded, well-formed result, and never throws', () => {
     const record = fc.record({
       name: fc.constantFrom(SERVICE_NAME, INSTANCE, HOST, '', 'x'),
       type: fc.constantFrom('PTR', 'SRV', 'TXT', 'A', 'AAAA', 'UNKNOWN_9'),
@@ -182,7 +182,7 @@ describe('a packet', () => {
     );
   });
 
-  test('with thousands of nodes tells of a few', () => {
+  test('with thousands of nodes yields only a few', () => {
     const answers = Array.from({ length: 5_000 }, (_, i) => ({
       name: SERVICE_NAME,
       type: 'PTR',
@@ -197,7 +197,7 @@ describe('a packet', () => {
 describe('the table of sightings', () => {
   const sighting = (i: number, tag = TAG) => ({ node: `${i}`, name: '', tag, version: 1, urls: [] });
 
-  test('reports what is new, what has changed, and the same again only after a while', () => {
+  test('reports new and changed nodes, and unchanged ones only after a while', () => {
     const table = new Sightings();
     expect(table.hear(sighting(1), TAG, 0)).toBe('report');
     expect(table.hear(sighting(1), TAG, SEEN_AGAIN_MS - 1)).toBe('pass');
@@ -206,7 +206,7 @@ describe('the table of sightings', () => {
     expect(table.hear({ ...sighting(1), urls: ['http://x'] }, TAG, 2 * SEEN_AGAIN_MS)).toBe('report');
   });
 
-  test('has a limit: ours push out others, and others nobody', () => {
+  test('has a limit: nodes of this cluster displace foreign ones, and foreign ones displace none', () => {
     const table = new Sightings();
     for (let i = 0; i < SIGHTINGS_MAX; i++) expect(table.hear(sighting(i, OTHER_TAG), TAG, i)).toBe('report');
     expect(table.hear(sighting(1_000, OTHER_TAG), TAG, 0)).toBe('refuse');
@@ -217,7 +217,7 @@ describe('the table of sightings', () => {
     expect(table.hear(sighting(2_000), TAG, SIGHTING_LASTS_MS)).toBe('report');
   });
 
-  test('forgets those that are silent for long', () => {
+  test('forgets nodes that have been silent for a long time', () => {
     const table = new Sightings();
     table.hear(sighting(1), TAG, 0);
     table.hear(sighting(2), TAG, 1_000);
@@ -289,7 +289,7 @@ describe('mDNS', () => {
     expect(machine.ear.discovery.status.interfaces).toHaveLength(16);
   });
 
-  test('an interface that comes is announced on, and one that goes is not; each is told, and no goodbye is said', () => {
+  test('announces on a new interface and not on a removed one, reports both, and sends no goodbye', () => {
     const machine = new Machine();
     machine.ear.discovery.announce(announcement('a'));
     machine.logged();
@@ -308,7 +308,7 @@ describe('mDNS', () => {
     expect(machine.ear.changes).toBe(2);
   });
 
-  test('asks again, ever more rarely, and every minute for ever', () => {
+  test('repeats its query with backoff, and then every minute', () => {
     const machine = new Machine();
     machine.timers.advance(39_999);
     expect(machine.logged().filter((line) => line === 'ask 10.0.0.1')).toHaveLength(4);
@@ -316,7 +316,7 @@ describe('mDNS', () => {
     expect(machine.logged().filter((line) => line === 'ask 10.0.0.1')).toHaveLength(10);
   });
 
-  test('asks at once when somebody is missed, until it is stopped', async () => {
+  test('queries at once when a node is missing, until it is stopped', async () => {
     const machine = new Machine();
     machine.timers.advance(10 * ASK_MAX_MS);
     machine.logged();
@@ -330,7 +330,7 @@ describe('mDNS', () => {
     expect([machine.logged(), machine.timers.size]).toEqual([[], 0]);
   });
 
-  test('a socket that fails is a warning with what to do, told once; others go on, and it is tried again', () => {
+  test('a failing socket gives one warning with the remedy and is retried, while the others continue', () => {
     const machine = new Machine();
     machine.interfaces = { eth0: [address('10.0.0.1')], wlan0: [address('10.0.0.2')] };
     machine.failures.set('10.0.0.1', failure('EADDRINUSE'));
@@ -351,7 +351,7 @@ describe('mDNS', () => {
     expect(machine.ear.warnings).toHaveLength(3);
   });
 
-  test('a node that is silent for minutes is gone; garbage and floods are counted and bounded', () => {
+  test('a node that is silent for minutes is dropped; garbage and floods are counted and bounded', () => {
     const machine = new Machine();
     const events = machine.ears.get('10.0.0.1') as ResponderEvents;
     events.heard(packetOf(), '10.0.0.7');
@@ -379,7 +379,7 @@ describe('mDNS', () => {
     expect(machine.ear.gone).toContain(NODE);
   });
 
-  test('stopping says goodbye, and leaves no timer; a goodbye that gets stuck is not waited for', async () => {
+  test('stopping sends a goodbye and leaves no timer, and does not wait for a stuck goodbye', async () => {
     const machine = new Machine();
     machine.ear.discovery.announce(announcement('a'));
     const stopped = machine.ear.discovery.stop();
@@ -395,7 +395,7 @@ describe('mDNS', () => {
     expect([stuck.timers.size, stuck.logged().at(-1)]).toEqual([0, 'drop 10.0.0.1']);
   });
 
-  test('on real sockets: an address that is not there, and a port that is taken, are warnings', async () => {
+  test('on real sockets: an unavailable address and a port in use give warnings', async () => {
     const taken = createSocket('udp4');
     await new Promise<void>((resolve) => taken.bind(0, '0.0.0.0', resolve));
     undo.push(() => taken.close());
@@ -462,13 +462,13 @@ describe('own addresses', () => {
     expect(ownUrls('0.0.0.0', 1, false, { many })).toHaveLength(OWN_URLS_MAX);
   });
 
-  test('a change is one of addresses that others can reach', () => {
+  test('only a change of externally reachable addresses counts as a change', () => {
     const before = fingerprintOf(interfaces);
     expect(fingerprintOf({ eth0: interfaces['eth0'], lo: [], wlan0: interfaces['wlan0'] })).toBe(before);
     expect(fingerprintOf({ ...interfaces, eth0: [address('192.168.1.8')] })).not.toBe(before);
   });
 
-  test('an IPv4 address within an IPv6 one is not announced', () => {
+  test('an IPv4-mapped IPv6 address is not announced', () => {
     expect(['::ffff:10.0.0.1', '::ffff:a00:1', 'fd00::1', '2001:db8::1'].map(isAnnouncable)).toEqual([
       false,
       false,

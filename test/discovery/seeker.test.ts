@@ -29,20 +29,20 @@ class Search {
   }
 }
 
-describe('who is missing', () => {
-  test('is looked for for ever, with pauses that grow up to a limit', () => {
+describe('the search for missing members', () => {
+  test('continues forever, with capped backoff', () => {
     const search = new Search(0.9999999);
     expect(search.after(64_000)).toEqual([1_000, 3_000, 7_000, 15_000, 31_000, 63_000]);
     const looks = search.after(20 * PAUSE_MAX_MS).slice(2);
     expect(new Set(looks.slice(1).map((atMs, i) => atMs - (looks[i] as number)))).toEqual(new Set([PAUSE_MAX_MS]));
   });
 
-  test('is not looked for by all at one moment', () => {
+  test('is jittered, so that nodes do not search at the same moment', () => {
     expect(new Search(0).after(4_000)).toEqual([500, 1_500, 3_500]);
     expect(new Search(0.5).after(4_000)).toEqual([750, 2_250]);
   });
 
-  test('is not looked for once all are here, and soon when one is lost', () => {
+  test('stops when all members are connected, and resumes soon after one is lost', () => {
     const search = new Search(0.9999999);
     search.after(60_000);
     search.missingCount = 0;
@@ -53,7 +53,7 @@ describe('who is missing', () => {
     expect((second as number) - (first as number)).toBeLessThanOrEqual(1_000);
   });
 
-  test('is looked for soon when it is one more, however long another has been gone', () => {
+  test('resets its backoff when another member goes missing', () => {
     const search = new Search(0.5);
     search.after(60 * 60_000);
     search.missingCount = 2;
@@ -61,7 +61,7 @@ describe('who is missing', () => {
     expect([second - first, third - second]).toEqual([750, 1_500]);
   });
 
-  test('is looked for at once when the network is another, but not with each of a hundred changes', () => {
+  test('runs at once after a network change, but is rate-limited during many changes', () => {
     const search = new Search(0.5);
     search.after(60 * 60_000);
     const count = search.looks.length;
@@ -73,7 +73,7 @@ describe('who is missing', () => {
     expect(search.looks.at(-1)).toBe(search.timers.now());
   });
 
-  test('is not looked for after the end', () => {
+  test('does not run after stopping', () => {
     const search = new Search(0.5);
     search.seeker.stop();
     search.seeker.again();
@@ -81,12 +81,12 @@ describe('who is missing', () => {
   });
 });
 
-describe('this machine', () => {
+describe('monitoring the local machine', () => {
   const at = (address: string): Record<string, NetworkInterfaceInfo[]> => ({
     eth0: [{ address, family: 'IPv4', internal: false, netmask: '', mac: '', cidr: null }],
   });
 
-  test('is noticed to have other addresses, and to have slept, once each time', () => {
+  test('reports each address change and each sleep once', () => {
     const timers = new FakeTimers();
     let changes = 0;
     let interfaces = at('10.0.0.1');
@@ -114,7 +114,7 @@ describe('this machine', () => {
     expect(timers.size).toBe(0);
   });
 
-  test('that lets no program look at its addresses never has others', () => {
+  test('reports no change if the addresses cannot be read', () => {
     const timers = new FakeTimers();
     let changes = 0;
     const refuse = (): never => {

@@ -37,7 +37,7 @@ async function until(condition: () => boolean): Promise<void> {
 }
 
 describe('an Automerge document', () => {
-  test('is there when it is opened again, with its history', async () => {
+  test('keeps its content and history when it is reopened', async () => {
     const store = await openStore();
     const note = noteIn(store);
     expect(note.value).toEqual({});
@@ -56,7 +56,7 @@ describe('an Automerge document', () => {
     expect(Automerge.getHistory(again).map(({ change }) => change.message)).toEqual([null, 'tags']);
   });
 
-  test('is the same at two nodes that write at the same time, and tells both of it', async () => {
+  test('converges on two nodes that write concurrently, and notifies both', async () => {
     const a = await openStore({ listen: { port: 0 } });
     const b = await openStore({ join: [a.address as string] });
     const [ann, bob] = [noteIn(a), noteIn(b)];
@@ -76,7 +76,7 @@ describe('an Automerge document', () => {
     expect(seen).toEqual([1, 2]);
   });
 
-  test('takes what Automerge can do to it besides', async () => {
+  test('stores the result of other Automerge operations, such as a merge', async () => {
     const store = await openStore();
     const note = noteIn(store);
     note.change((draft) => {
@@ -90,7 +90,7 @@ describe('an Automerge document', () => {
     expect(noteIn(store).value.text).toBe('hot tea');
   });
 
-  test('goes on where another document was made of its value, and not handed back', async () => {
+  test('keeps working after the app changes its value with Automerge and discards the result', async () => {
     const [a, b] = [await openStore({ listen: { port: 0 } }), await openStore()];
     b.join(a.address as string);
     const [ann, bob] = [noteIn(a), noteIn(b)];
@@ -114,7 +114,7 @@ describe('an Automerge document', () => {
     await until(() => ann.value.tags !== undefined);
   });
 
-  test('tells all listeners of the newest value last, and takes no change once it is closed', async () => {
+  test('gives all listeners the newest value last, and refuses changes once it is closed', async () => {
     const note = noteIn(await openStore());
     const seen: (string | undefined)[] = [];
     note.subscribe(({ title }) => {
@@ -127,7 +127,7 @@ describe('an Automerge document', () => {
     expect(() => note.change((draft) => void (draft.title = 'c'))).toThrow('closed');
   });
 
-  test('that is deleted at the moment in which somebody writes is there again, whole', async () => {
+  test('is restored completely if a write is concurrent with its delete', async () => {
     const a = await openStore({ listen: { port: 0 } });
     const b = await openStore({ join: [a.address as string] });
     await b.synced();
@@ -159,7 +159,7 @@ describe('an Automerge document', () => {
     expect(noteIn(store).value.text).toHaveLength(500);
   });
 
-  test('does not take a change for another where the disk has flipped a bit', async () => {
+  test('ignores a chunk with any flipped bit', async () => {
     const store = await openStore();
     const note = noteIn(store);
     note.change((draft) => {
@@ -178,37 +178,34 @@ describe('an Automerge document', () => {
   });
 });
 
-test.skipIf(TWO_PEOPLE === null)(
-  'two people write one text at two nodes, each having seen of the other what he had',
-  async () => {
-    const a = await openStore({ listen: { port: 0 } });
-    const b = await openStore({ join: [a.address as string] });
-    const notes = [noteIn(a), noteIn(b)] as const;
-    const begun = Automerge.change(Automerge.init<Note>(), (draft) => {
-      draft.text = '';
-    });
-    // What each has on the screen, and in what he has typed.
-    const screens = ['01', '02'].map((actor) => Automerge.clone(begun, { actor }));
-    notes[0].update((doc) => Automerge.merge(doc, Automerge.clone(begun)));
-    const typed: Automerge.Change[][] = [[], []];
-    const taken = [0, 0];
-    for (const { agent, seen, patches } of scenes(250 * (1 + EFFORT))) {
-      const other = typed[1 - agent] as Automerge.Change[];
-      let screen = screens[agent] as Automerge.Doc<Note>;
-      if (seen > (taken[agent] as number)) {
-        [screen] = Automerge.applyChanges(screen, other.slice(taken[agent], seen));
-        taken[agent] = seen;
-      }
-      screens[agent] = Automerge.change(screen, (draft) => {
-        for (const [at, deleted, inserted] of patches) Automerge.splice(draft, ['text'], at, deleted, inserted);
-      });
-      const change = Automerge.getLastLocalChange(screens[agent]) as Automerge.Change;
-      (typed[agent] as Automerge.Change[]).push(change);
-      (notes[agent] as AutomergeDocument<Note>).update((doc) => Automerge.applyChanges(doc, [change])[0]);
-      if (typed.flat().length % 50 === 0) await new Promise(setImmediate);
+test.skipIf(TWO_PEOPLE === null)('converges when two people edit one text on two nodes with delayed sync', async () => {
+  const a = await openStore({ listen: { port: 0 } });
+  const b = await openStore({ join: [a.address as string] });
+  const notes = [noteIn(a), noteIn(b)] as const;
+  const begun = Automerge.change(Automerge.init<Note>(), (draft) => {
+    draft.text = '';
+  });
+  // What each has on the screen, and in what he has typed.
+  const screens = ['01', '02'].map((actor) => Automerge.clone(begun, { actor }));
+  notes[0].update((doc) => Automerge.merge(doc, Automerge.clone(begun)));
+  const typed: Automerge.Change[][] = [[], []];
+  const taken = [0, 0];
+  for (const { agent, seen, patches } of scenes(250 * (1 + EFFORT))) {
+    const other = typed[1 - agent] as Automerge.Change[];
+    let screen = screens[agent] as Automerge.Doc<Note>;
+    if (seen > (taken[agent] as number)) {
+      [screen] = Automerge.applyChanges(screen, other.slice(taken[agent], seen));
+      taken[agent] = seen;
     }
-    const [alone] = Automerge.applyChanges(Automerge.clone(begun), typed.flat());
-    await until(() => notes.every((note) => note.value.text === alone.text));
-    expect(alone.text?.length).toBeGreaterThan(200);
-  },
-);
+    screens[agent] = Automerge.change(screen, (draft) => {
+      for (const [at, deleted, inserted] of patches) Automerge.splice(draft, ['text'], at, deleted, inserted);
+    });
+    const change = Automerge.getLastLocalChange(screens[agent]) as Automerge.Change;
+    (typed[agent] as Automerge.Change[]).push(change);
+    (notes[agent] as AutomergeDocument<Note>).update((doc) => Automerge.applyChanges(doc, [change])[0]);
+    if (typed.flat().length % 50 === 0) await new Promise(setImmediate);
+  }
+  const [alone] = Automerge.applyChanges(Automerge.clone(begun), typed.flat());
+  await until(() => notes.every((note) => note.value.text === alone.text));
+  expect(alone.text?.length).toBeGreaterThan(200);
+});

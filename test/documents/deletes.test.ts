@@ -150,7 +150,7 @@ describe('a delete that has seen every edit stays', () => {
     },
   );
 
-  test('and a compaction is not taken for a delete', async () => {
+  test('and a compaction is not mistaken for a delete', async () => {
     const { hub, cable, openLeaf } = await house();
     const leaf = await openLeaf();
     await type(hub, 'a');

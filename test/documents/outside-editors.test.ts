@@ -52,8 +52,8 @@ async function library(): Promise<Store> {
   return store;
 }
 
-describe('a document of another library', () => {
-  test('has its last changes where the store is closed while its disk is far behind', async () => {
+describe('a Yjs or Automerge document', () => {
+  test('keeps its last changes if the store closes while its disk is far behind', async () => {
     const dir = temporaryDir();
     const store = await openStore({ dir });
     const doc = new Y.Doc();
@@ -73,7 +73,7 @@ describe('a document of another library', () => {
     expect(read.getText('text').toJSON()).toBe('the end');
   });
 
-  test('is legible over HTTP', async () => {
+  test('is readable over HTTP', async () => {
     const store = await library();
     const client = new Client(store.address as string);
     expect(await client.key('note').documents()).toEqual([
@@ -100,7 +100,7 @@ describe('a document of another library', () => {
     expect(await client.key('none').documents()).toEqual([]);
   });
 
-  test('is legible on the command line, beside what else is under its key', async () => {
+  test('is readable on the command line, with the other values under its key', async () => {
     const store = await library();
     const at = (...args: string[]) => run(args, { env: { HEARSAY_URL: store.address as string } });
     expect((await at('get', 'note')).out).toBe('{"author":"Ann"}\nTea,\nhot\n');
@@ -119,7 +119,7 @@ describe('a document of another library', () => {
     );
   });
 
-  test('goes into another cluster by export and import, and keeps what it had there', async () => {
+  test('is copied to another cluster by export and import, and merges with the content there', async () => {
     const store = await openStore();
     const other = await openStore();
     await write(store, 'note', (doc) => doc.getText('text').insert(0, 'Tea'));

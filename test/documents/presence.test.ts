@@ -36,7 +36,7 @@ async function house() {
 }
 
 describe('presence', () => {
-  test('is seen by all who hold the key, and stored by nobody', async () => {
+  test('is seen by all who hold the key, and is never stored', async () => {
     const { node, ann, bob } = await house();
     const before = node.status().clock;
     const [annHere, bobHere, elsewhere] = [
@@ -58,7 +58,7 @@ describe('presence', () => {
     for (const each of [annHere, bobHere, elsewhere]) each.close();
   });
 
-  test('of much that is said at once only the last is told', async () => {
+  test('sends only the last of many rapid updates', async () => {
     const { ann, bob } = await house();
     const [annHere, bobHere] = [presence<number>(ann, 'note'), presence<number>(bob, 'note')];
     const seen: number[] = [];
@@ -69,7 +69,7 @@ describe('presence', () => {
     for (const each of [annHere, bobHere]) each.close();
   });
 
-  test('is seen at once by who comes later', async () => {
+  test('is seen at once by a late joiner', async () => {
     const store = await openStore();
     vi.useFakeTimers();
     const ann = presence<string>(store, 'note');
@@ -80,7 +80,7 @@ describe('presence', () => {
     for (const each of [ann, late]) each.close();
   });
 
-  test('ends with the page, and is there again when somebody goes back to it', async () => {
+  test('ends when the page is left, and returns when the user navigates back', async () => {
     const store = await openStore();
     const page = new EventTarget();
     vi.stubGlobal('addEventListener', page.addEventListener.bind(page));
@@ -96,7 +96,7 @@ describe('presence', () => {
     vi.unstubAllGlobals();
   });
 
-  test('ends where nothing is said any more, as when a machine has lost its power', async () => {
+  test('expires without updates, as after a power loss', async () => {
     const store = await openStore();
     vi.useFakeTimers();
     const [here, other] = [presence<string>(store, 'note'), presence<string>(store, 'note')];
@@ -147,7 +147,7 @@ describe('presence', () => {
     expect(sizes).toEqual([1, 2]);
   });
 
-  test('takes no more than a few kilobytes, and nothing that is no value', async () => {
+  test('refuses states over a few kilobytes, and invalid values', async () => {
     const store = await openStore();
     const [here, other] = [presence<string>(store, 'note'), presence<string>(store, 'note')];
     expect(() => other.set('x'.repeat(5_000))).toThrow('4096');
@@ -164,7 +164,7 @@ describe('presence', () => {
     for (const each of [here, other]) each.close();
   });
 
-  test('harms nobody with what a listener throws, or others make up', async () => {
+  test('survives a listener that throws, and unexpected states from others', async () => {
     const { node, ann, bob } = await house();
     const said = vi.spyOn(console, 'error').mockImplementation(() => {});
     const [annHere, bobHere] = [presence<{ name?: string }>(ann, 'note'), presence<{ name?: string }>(bob, 'note')];
@@ -183,7 +183,7 @@ describe('presence', () => {
     said.mockRestore();
   });
 
-  test('ends with the store, and says nothing after it was closed', async () => {
+  test('ends with the store, and sends nothing after it is closed', async () => {
     const { ann, bob } = await house();
     const [annHere, bobHere, other] = [
       presence<string>(ann, 'note'),
@@ -201,7 +201,7 @@ describe('presence', () => {
     bobHere.close();
   });
 
-  test('is the awareness of a Yjs document also for who opens it again', async () => {
+  test('works as the awareness of a Yjs document that is reopened', async () => {
     const { ann, bob } = await house();
     const doc = new Y.Doc();
     const other = new HearsayProvider(bob, 'note', new Y.Doc());
@@ -216,7 +216,7 @@ describe('presence', () => {
     for (const each of [second, other]) each.destroy();
   });
 
-  test('is the awareness of a Yjs document', async () => {
+  test('works as the awareness of a Yjs document', async () => {
     const { ann, bob } = await house();
     const [a, b] = [ann, bob].map((store) => new HearsayProvider(store, 'note', new Y.Doc())) as [
       HearsayProvider,

@@ -161,7 +161,7 @@ describe.each(Object.entries(LIBRARIES))('%s', (name, library) => {
     },
   );
 
-  test('offline edits come back when the user may only read any more', async () => {
+  test('offline edits are handed back when the user has become read-only', async () => {
     const key = generateKey();
     const dir = temporaryDir();
     const writer = await openStore({ dir, role: 'leaf', token: issueToken(key, { user: 'ann', write: [''] }) });

@@ -95,7 +95,7 @@ describe('status and events', () => {
     expect(provide(store).text.toJSON()).toBe('<a>!');
   });
 
-  test("an observer's error is reported, and is no delete", async () => {
+  test("an observer's error is reported, and is not treated as a delete", async () => {
     const store = await openStore();
     const [ann, bob] = [provide(store), provide(store)];
     bob.text.observe(() => {

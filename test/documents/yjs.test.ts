@@ -48,7 +48,7 @@ async function until(condition: () => boolean): Promise<void> {
 const chunkCount = (store: Store, key = 'note'): number => [...store.map(key).keys()].length;
 
 describe('a Yjs document', () => {
-  test('is there when it is opened again', async () => {
+  test('keeps its content when it is reopened', async () => {
     const dir = mkdtempSync(join(tmpdir(), 'hearsay-yjs-'));
     try {
       const store = await openStore({ storage: undefined, dir });
@@ -64,7 +64,7 @@ describe('a Yjs document', () => {
     }
   });
 
-  test('is the same at two nodes that write at the same time', async () => {
+  test('converges on two nodes that write concurrently', async () => {
     const [a, b] = await pair();
     const [ann, bob] = [provide(a), provide(b)];
     ann.text.insert(0, 'tea ');
@@ -74,7 +74,7 @@ describe('a Yjs document', () => {
     expect(ann.text.toJSON()).toBe(bob.text.toJSON());
   });
 
-  test('tells what comes from elsewhere apart from what is typed here', async () => {
+  test('distinguishes remote changes from local ones', async () => {
     const [a, b] = await pair();
     const [ann, bob] = [provide(a), provide(b)];
     const undo = new Y.UndoManager(ann.text);
@@ -87,7 +87,7 @@ describe('a Yjs document', () => {
     expect(ann.text.toJSON()).toBe('bob');
   });
 
-  test('may be kept by several providers at once, and writes nothing when nothing has changed', async () => {
+  test('may have several providers at once, and writes nothing when nothing has changed', async () => {
     const store = await openStore();
     const [one, two] = [provide(store), provide(store)];
     one.text.insert(0, 'x');
@@ -100,7 +100,7 @@ describe('a Yjs document', () => {
     expect(store.copies('note').events).toBe(events);
   });
 
-  test('stores what it had before, once', async () => {
+  test('stores its earlier content once', async () => {
     const store = await openStore();
     const doc = new Y.Doc();
     doc.getText('text').insert(0, 'from elsewhere');
@@ -113,7 +113,7 @@ describe('a Yjs document', () => {
     expect(chunkCount(store)).toBe(count);
   });
 
-  test('has few chunks after many changes, each in a turn of its own', async () => {
+  test('has few chunks after many changes in separate turns', async () => {
     const store = await openStore();
     const { text, provider, doc } = provide(store);
     for (let i = 0; i < 2_000; i++) {
@@ -130,7 +130,7 @@ describe('a Yjs document', () => {
     expect(provide(store).text.toJSON()).toBe(text.toJSON());
   });
 
-  test('that is deleted while somebody writes on is there again, whole', async () => {
+  test('is restored completely if somebody keeps writing after its delete', async () => {
     const [a, b] = await pair();
     const [ann, bob] = [provide(a), provide(b)];
     ann.text.insert(0, 'tea');
@@ -143,7 +143,7 @@ describe('a Yjs document', () => {
     expect(provide(b).text.toJSON()).toBe('tea or milk');
   });
 
-  test('that is deleted at the moment in which somebody writes is there again, whole', async () => {
+  test('is restored completely if a write is concurrent with its delete', async () => {
     const [a, b] = await pair();
     const bob = provide(b);
     bob.text.insert(0, 'tea');
@@ -154,7 +154,7 @@ describe('a Yjs document', () => {
     expect(provide(b).text.toJSON()).toBe('tea or milk');
   });
 
-  test('that is deleted and begun anew is not mixed with what it was, unless somebody writes on', async () => {
+  test('that is deleted and recreated does not merge with its old content, unless an old editor keeps writing', async () => {
     const [a, b] = await pair();
     const bob = provide(b);
     bob.text.insert(0, 'old');
@@ -173,7 +173,7 @@ describe('a Yjs document', () => {
     expect(provide(b).text.toJSON()).toBe(bob.text.toJSON());
   });
 
-  test('is the same everywhere when all have written on, whenever it was deleted', async () => {
+  test('converges once all editors have written again, whenever it was deleted', async () => {
     const steps = fc.array(fc.tuple(fc.nat(1), fc.constantFrom('type', 'type', 'type', 'delete', 'meet')), {
       maxLength: 12,
     });
@@ -202,7 +202,7 @@ describe('a Yjs document', () => {
     );
   }, 300_000);
 
-  test('stores what came by another way, and had to wait for what is stored', async () => {
+  test('stores an external update that was waiting for a stored one', async () => {
     const store = await openStore();
     const elsewhere = new Y.Doc();
     const updates: Uint8Array[] = [];
@@ -217,7 +217,7 @@ describe('a Yjs document', () => {
     expect(provide(store).text.toJSON()).toBe('tea or milk');
   });
 
-  test('has what was typed in the turn in which the store was closed', async () => {
+  test('keeps changes made in the turn in which the store closes', async () => {
     const dir = mkdtempSync(join(tmpdir(), 'hearsay-yjs-'));
     const store = await openStore({ storage: undefined, dir });
     provide(store).text.insert(0, 'the last word');
@@ -228,7 +228,7 @@ describe('a Yjs document', () => {
     rmSync(dir, { recursive: true });
   });
 
-  test('is stored once the reason is gone for which it was refused', async () => {
+  test('is stored once the cause of its refusal is gone', async () => {
     const node = await openStore({ listen: { port: 0 } });
     const app = await openStore({ role: 'leaf', join: [node.address as string], interests: ['other'] });
     const { text, provider } = provide(app);
@@ -241,7 +241,7 @@ describe('a Yjs document', () => {
     expect(provide(node).text.toJSON()).toBe('tea');
   });
 
-  test('leaves alone what another program has written there', async () => {
+  test('leaves alone the data that another program has written under its key', async () => {
     const store = await openStore();
     const { text, provider } = provide(store);
     text.insert(0, 'x');
@@ -251,7 +251,7 @@ describe('a Yjs document', () => {
     expect(provide(store).text.toJSON()).toBe('x');
   });
 
-  test('is the same everywhere in the end, whoever writes what, is away, and comes back', async () => {
+  test('converges under any edits, disconnections and reconnections', async () => {
     const change = fc.record({ who: fc.nat(2), at: fc.nat(100), remove: fc.nat(3), text: fc.string({ maxLength: 4 }) });
     const step = fc.oneof(
       { weight: 8, arbitrary: change },
@@ -294,45 +294,42 @@ describe('a Yjs document', () => {
   });
 });
 
-test.skipIf(TWO_PEOPLE === null)(
-  'two people write one text at two nodes, each having seen of the other what he had',
-  async () => {
-    const stores = await pair();
-    // What each has on the screen, and in what he has typed.
-    const screens = [1, 2].map((clientID) => Object.assign(new Y.Doc(), { clientID }));
-    const typed: Uint8Array[][] = [[], []];
-    screens.forEach((screen, agent) => {
-      screen.on('update', (update: Uint8Array, origin: unknown) => {
-        if (origin === 'typed') (typed[agent] as Uint8Array[]).push(update);
-      });
+test.skipIf(TWO_PEOPLE === null)('converges when two people edit one text on two nodes with delayed sync', async () => {
+  const stores = await pair();
+  // What each has on the screen, and in what he has typed.
+  const screens = [1, 2].map((clientID) => Object.assign(new Y.Doc(), { clientID }));
+  const typed: Uint8Array[][] = [[], []];
+  screens.forEach((screen, agent) => {
+    screen.on('update', (update: Uint8Array, origin: unknown) => {
+      if (origin === 'typed') (typed[agent] as Uint8Array[]).push(update);
     });
-    const seenBy = [0, 0];
-    const provided = stores.map((store) => provide(store));
-    for (const { agent, seen, patches } of scenes(SCENES)) {
-      const [screen, other] = [screens[agent] as Y.Doc, typed[1 - agent] as Uint8Array[]];
-      if (seen > (seenBy[agent] as number)) {
-        const vector = (doc: Y.Doc): number => Y.decodeStateVector(Y.encodeStateVector(doc)).get(2 - agent) ?? 0;
-        for (const update of other.slice(seenBy[agent], seen)) Y.applyUpdate(screen, update);
-        seenBy[agent] = seen;
-        // It has come over the network, too.
-        await until(() => vector((provided[agent] as ReturnType<typeof provide>).doc) >= vector(screen));
-      }
-      const text = screen.getText('text');
-      const { length } = typed[agent] as Uint8Array[];
-      screen.transact(() => {
-        for (const [at, deleted, inserted] of patches) {
-          text.delete(at, deleted);
-          text.insert(at, inserted);
-        }
-      }, 'typed');
-      for (const update of (typed[agent] as Uint8Array[]).slice(length))
-        Y.applyUpdate((provided[agent] as ReturnType<typeof provide>).doc, update);
+  });
+  const seenBy = [0, 0];
+  const provided = stores.map((store) => provide(store));
+  for (const { agent, seen, patches } of scenes(SCENES)) {
+    const [screen, other] = [screens[agent] as Y.Doc, typed[1 - agent] as Uint8Array[]];
+    if (seen > (seenBy[agent] as number)) {
+      const vector = (doc: Y.Doc): number => Y.decodeStateVector(Y.encodeStateVector(doc)).get(2 - agent) ?? 0;
+      for (const update of other.slice(seenBy[agent], seen)) Y.applyUpdate(screen, update);
+      seenBy[agent] = seen;
+      // It has come over the network, too.
+      await until(() => vector((provided[agent] as ReturnType<typeof provide>).doc) >= vector(screen));
     }
-    const [a, b] = provided.map(({ text }) => text) as [Y.Text, Y.Text];
-    const alone = new Y.Doc();
-    for (const update of typed.flat()) Y.applyUpdate(alone, update);
-    await until(() => a.toJSON() === b.toJSON() && a.length === alone.getText('text').length);
-    expect(a.toJSON()).toBe(alone.getText('text').toJSON());
-    if (SCENES === Infinity) expect(a.toJSON()).toBe(TWO_PEOPLE?.endContent);
-  },
-);
+    const text = screen.getText('text');
+    const { length } = typed[agent] as Uint8Array[];
+    screen.transact(() => {
+      for (const [at, deleted, inserted] of patches) {
+        text.delete(at, deleted);
+        text.insert(at, inserted);
+      }
+    }, 'typed');
+    for (const update of (typed[agent] as Uint8Array[]).slice(length))
+      Y.applyUpdate((provided[agent] as ReturnType<typeof provide>).doc, update);
+  }
+  const [a, b] = provided.map(({ text }) => text) as [Y.Text, Y.Text];
+  const alone = new Y.Doc();
+  for (const update of typed.flat()) Y.applyUpdate(alone, update);
+  await until(() => a.toJSON() === b.toJSON() && a.length === alone.getText('text').length);
+  expect(a.toJSON()).toBe(alone.getText('text').toJSON());
+  if (SCENES === Infinity) expect(a.toJSON()).toBe(TWO_PEOPLE?.endContent);
+});
