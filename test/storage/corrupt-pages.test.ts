@@ -93,8 +93,8 @@ function overwrite(dir: string, page: number, fill: number | Buffer): void {
 
 const SEED = 47;
 
-describe('a page that the disk has damaged', () => {
-  test('costs what is on it, and nothing else; a file that may be written is as it was', async () => {
+describe('a corrupt page', () => {
+  test('loses only its own entries, and a writable file stays unchanged', async () => {
     const home = temporaryDir();
     await fill(home);
     const whole = readFileSync(join(home, 'data.mdb'));
@@ -153,7 +153,7 @@ describe('a page that the disk has damaged', () => {
     expect(Math.min(...Object.values(outcomes)), JSON.stringify(outcomes)).toBeGreaterThan(3);
   });
 
-  test('comes to light in what was closed well, too: at the first read that it concerns, and before anything is written', async () => {
+  test('is detected after a clean close too: at the first read of it, and before any write', async () => {
     const home = temporaryDir();
     await fill(home);
     const whole = readFileSync(join(home, 'data.mdb'));
@@ -196,7 +196,7 @@ describe('a page that the disk has damaged', () => {
     expect(Math.min(...Object.values(outcomes)), JSON.stringify(outcomes)).toBeGreaterThan(1);
   });
 
-  test('is found while the store is open: before anybody takes for lost what cannot be read, or by looking through a large file', async () => {
+  test('is found in an open store before its entries count as lost, or by the scan of a large file', async () => {
     for (const checkedFirstBytes of [undefined, 0]) {
       const dir = temporaryDir();
       await fill(dir);
@@ -275,8 +275,8 @@ async function fillStore(dir: string): Promise<void> {
   await store.close();
 }
 
-describe('a node whose disk has damaged its file', () => {
-  test('does not start, is read where it lies, and loses by a salvage what cannot be read, which that names', async () => {
+describe('a node with a corrupt file', () => {
+  test('does not start, can be read in place, and a salvage drops and lists the unreadable records', async () => {
     const home = temporaryDir();
     await fillStore(home);
     const whole = readFileSync(join(home, 'data.mdb'));
@@ -311,7 +311,7 @@ describe('a node whose disk has damaged its file', () => {
     expect(lostCount).toBeGreaterThan(10);
   });
 
-  test('lists lost records in their places, also where a page of the index is lost besides', async () => {
+  test('lists lost records in key order, even if a page of the index is lost too', async () => {
     const dir = temporaryDir();
     await fillStore(dir);
     const file = join(dir, 'data.mdb');
@@ -334,7 +334,7 @@ describe('a node whose disk has damaged its file', () => {
     { finder: 'a lookup', byte: 0 },
     { finder: 'the scrub', byte: 0 },
     { finder: 'the scrub', byte: 0xff },
-  ])('takes nothing for lost when $finder finds a page of byte $byte: it fails, and goes on reading', async (how) => {
+  ])('treats no record as lost when $finder finds a page of byte $byte: it fails, and stays readable', async (how) => {
     const dir = temporaryDir();
     await fillStore(dir);
     const store = await openStore({ dir, pace: { ...QUICK, scrubMs: 10 } });

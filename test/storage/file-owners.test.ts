@@ -10,7 +10,7 @@ afterEachTidy();
 const NOBODY = 65_534;
 
 test.runIf(process.getuid?.() === 0)(
-  'what root makes in the directory of another user belongs to that user',
+  "files that root creates in another user's directory belong to that user",
   async () => {
     const dir = temporaryDir();
     const store = await open({ dir });
@@ -31,7 +31,7 @@ test.runIf(process.getuid?.() === 0)(
 );
 
 test.skipIf(process.platform === 'win32').each([1, 20])(
-  'a store whose files were removed after %i writes confirms no more, and can still be read',
+  'a store whose files were removed after %i writes acknowledges no more, and can still be read',
   async (count) => {
     const dir = join(temporaryDir(), 'store');
     const store = await openStore({ dir });

@@ -38,7 +38,7 @@ async function makeWithoutBirth(name: string): Promise<void> {
 }
 
 describe('the log of a store', () => {
-  test('makes the same store again wherever it is left, and stays below four times its size', () => {
+  test('rebuilds the same store after any commit, and stays below four times its size', () => {
     fc.assert(
       fc.property(commits, fc.nat(60), (history, reopenAt) => {
         let [log, store] = [new RollingLog(), new MemoryStore()];
@@ -69,7 +69,7 @@ describe('the log of a store', () => {
     );
   });
 
-  test('is not read when a frame is missing', () => {
+  test('is refused if a frame is missing', () => {
     const [log, store] = [new RollingLog(), new MemoryStore()];
     const frames = Array.from({ length: 3 }, (_, i) => {
       store.put('a', bytes(String(i)));
@@ -105,7 +105,7 @@ describe('a store in a browser', () => {
       };
     });
 
-  test('is there again when it is opened again, with all that was committed', async () => {
+  test('has all committed data when it is reopened', async () => {
     const name = newName();
     const first = await opened(name);
     for (let i = 0; i < 200; i++) void write(first, `key${i}`, `value ${i}`);
@@ -136,7 +136,7 @@ describe('a store in a browser', () => {
     await second.close();
   });
 
-  test('of a later version is refused, and stays as it is', async () => {
+  test('of a later version is refused, and stays unchanged', async () => {
     const name = newName();
     const first = await opened(name);
     await write(first, 'a', '1');
@@ -151,7 +151,7 @@ describe('a store in a browser', () => {
     expect(await valuesIn(name)).toHaveLength(kept.result);
   });
 
-  test('is written by one tab at a time: who opens it takes it over, and the other one has failed', async () => {
+  test('has one writer: a tab that opens it takes over, and the previous tab fails', async () => {
     const name = newName();
     const first = await opened(name);
     await write(first, 'a', 'first');
@@ -170,7 +170,7 @@ describe('a store in a browser', () => {
     await third.close();
   });
 
-  test('goes on when its connection was closed behind its back', async () => {
+  test('keeps working after its connection was closed externally', async () => {
     const name = newName();
     const storage = await opened(name);
     vi.spyOn(IDBDatabase.prototype, 'transaction').mockImplementationOnce(() => {
@@ -183,7 +183,7 @@ describe('a store in a browser', () => {
     await again.close();
   });
 
-  test('says so when the browser has removed its data, and does not go on as if nothing was', async () => {
+  test('fails with an error when the browser has removed its data', async () => {
     const name = newName();
     const storage = await opened(name);
     await write(storage, 'a', '1');
@@ -196,7 +196,7 @@ describe('a store in a browser', () => {
   });
 
   test.each(['of today', 'from before there were births'])(
-    'whose data is removed tells so unasked, and what comes next is not taken for it: one %s',
+    'reports by itself that its data was removed, and is not confused with its successor: a store %s',
     async (age) => {
       const name = newName();
       if (age !== 'of today') await makeWithoutBirth(name);
@@ -215,7 +215,7 @@ describe('a store in a browser', () => {
     },
   );
 
-  test('is as it was after the last durable commit when there is no room', async () => {
+  test('returns to the last durable commit when the quota is exceeded', async () => {
     const storage = await opened(newName());
     await write(storage, 'a', '1');
     vi.spyOn(IDBObjectStore.prototype, 'put').mockImplementation(() => {

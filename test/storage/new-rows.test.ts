@@ -6,7 +6,7 @@ import { runs } from '../support/effort.ts';
 
 const keys = fc.uniqueArray(fc.string({ maxLength: 40 }).map((text) => `r\0\0${text}`));
 
-test('a key that was written is never said to be new, whatever else was', () => {
+test('a key that was written is never reported as new', () => {
   fc.assert(
     fc.property(keys, keys, (written, asked) => {
       const rows = new NewRows();
@@ -21,7 +21,7 @@ test('a key that was written is never said to be new, whatever else was', () => 
   );
 });
 
-test('of 200,000 records in a store of as many, one in a hundred at most is looked for in vain', () => {
+test('the false-positive rate is at most 1 % for 200,000 new records in a store of that size', () => {
   const rows = new NewRows();
   const keyOf = (i: number): string => `r\0\0${(i * 7919).toString(36)}\0r`;
   for (let i = 0; i < 200_000; i++) rows.add(keyOf(i));
@@ -31,6 +31,6 @@ test('of 200,000 records in a store of as many, one in a hundred at most is look
   expect(rows.isOver).toBe(false);
 });
 
-test('of anything but records and groups nothing is said', () => {
+test('a key that is not a record or a group is never reported as new', () => {
   expect(new NewRows().has('d\0\0abc')).toBe(false);
 });

@@ -40,7 +40,7 @@ function filled(count: number): Pending {
 }
 
 describe('a layer', () => {
-  test('is the map that it stands for', () => {
+  test('behaves like a map', () => {
     for (let seed = 1; seed <= runs(20); seed++) {
       const random = new Random(seed);
       const [layer, newer] = [new Pending(), new Pending()];
@@ -85,7 +85,7 @@ describe('a layer', () => {
     }
   });
 
-  test('tells two keys with one hash apart', () => {
+  test('distinguishes two keys with the same hash', () => {
     const seen = new Map<number, string>();
     let key = 'key';
     for (let i = 0; !seen.has(hashOfKey(key)); key = `${i++} key`) seen.set(hashOfKey(key), key);
@@ -107,7 +107,7 @@ describe('a layer', () => {
     expect(reverse ? keys.reverse() : keys).toEqual(Array.from({ length: 3_000 }, (_, i) => `${i}`).sort());
   });
 
-  test('is not cleared under a range, also one that has not begun', () => {
+  test('is not cleared while a range is open, even one that has not been read yet', () => {
     const layer = filled(100);
     const range = layer.range('', KEYS_END);
     expect(layer.tryClear()).toBe(false);
@@ -115,7 +115,7 @@ describe('a layer', () => {
     expect(layer.tryClear()).toBe(true);
   });
 
-  test('does not grow with a large value that is written again and again', () => {
+  test('does not grow when a large value is overwritten repeatedly', () => {
     const layer = filled(10);
     const value = new Uint8Array(2 ** 20);
     for (let i = 1; i <= 200; i++) layer.put('large', value.fill(i));
@@ -128,7 +128,7 @@ test.each([
   ['rising', (i: number) => i],
   ['falling', (i: number) => -i],
   ['mixed', (i: number) => (i * 7919) % 50_000],
-])('to keep %s keys in order, with ranges in between, costs about one sort', (_, rankOf) => {
+])('keeping %s keys sorted, with range reads in between, costs about one sort', (_, rankOf) => {
   let lookCount = 0;
   const counted = (difference: number): number => {
     lookCount++;
@@ -148,7 +148,7 @@ test.each([
   expect(lookCount).toBeLessThan(3 * keys.size * Math.log2(keys.size));
 });
 
-test('what was read, and a snapshot, stay as they are while the memory of layers is used again', async () => {
+test('values that were read, and snapshots, stay unchanged when the memory of layers is reused', async () => {
   const logPace = { directCommits: 0, moveBytes: 200, fileBytesMax: 600 };
   const storage = await openLmdb({ dir: temporaryDir() }, { logPace });
   later(() => storage.close());

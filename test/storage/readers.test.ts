@@ -70,13 +70,13 @@ function stateOf(lines: string): string[] {
   return [...new Set(values)];
 }
 
-describe('beside a node that writes without pause', () => {
-  test('commands of its own user read one state', async () => {
+describe('readers of a node that writes constantly', () => {
+  test('commands of the same user read a consistent state', async () => {
     for (let i = 0; i < 3; i++) expect(stateOf((await run(command('export'))).out)).toHaveLength(1);
     expect(await run(command('verify'))).toMatchObject({ code: 0, out: expect.stringContaining('No problems found') });
   });
 
-  test('a slow reader reads one state, and so does one in the process of the node', async () => {
+  test("a slow reader reads a consistent state, and so does one in the node's process", async () => {
     const looked = await openReadOnly({ dir });
     const values = new Set<unknown>();
     for (const key of looked.keys()) {
@@ -87,7 +87,7 @@ describe('beside a node that writes without pause', () => {
     await looked.close();
   });
 
-  test('a hundred and more readers at once stop nobody, and who is one too many is told', async () => {
+  test('over a hundred concurrent readers block nothing, and one beyond the limit gets an error', async () => {
     const looked = await openReadOnly({ dir });
     const exports = Array.from({ length: 501 }, () => looked.export());
     const codes = await Promise.all(exports.map((items) => items.next().then(() => 'read', codeOf)));
@@ -102,7 +102,7 @@ describe('beside a node that writes without pause', () => {
   });
 
   test.runIf(process.getuid?.() === 0)(
-    'another user is refused, or reads one state',
+    'another user is refused, or reads a consistent state',
     async () => {
       expect(statSync(dir).mode & 0o777).toBe(0o700);
       const nobody = { uid: 65_534, gid: 65_534, cwd: '/' };
@@ -127,7 +127,7 @@ describe('beside a node that writes without pause', () => {
   );
 
   test.runIf(spawnSync('unshare', ['--pid', '--fork', 'true']).status === 0)(
-    'a process of another container that has the same id is refused, at once, with what to do',
+    'a process with the same pid in another container is refused at once, with the remedy',
     async () => {
       const home = join(dir, '..', 'other');
       mkdirSync(home);

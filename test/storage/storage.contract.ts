@@ -107,7 +107,7 @@ export function storageContract(name: string, open: () => Promise<OpenedStorage>
       });
     }
 
-    test('the last write of a batch to a key stands', async () => {
+    test('the last write to a key in a batch wins', async () => {
       const storage = await openStorage();
       storage.put('a', bytes('1'));
       storage.delete('a');
@@ -117,7 +117,7 @@ export function storageContract(name: string, open: () => Promise<OpenedStorage>
       expect(listed(storage)).toEqual(['b=2']);
     });
 
-    test('values of no bytes and of a megabyte come back as they were', async () => {
+    test('empty values and values of a megabyte round-trip', async () => {
       const storage = await openStorage();
       const large = new Uint8Array(1_000_000).map((_, index) => index % 251);
       storage.put('empty', new Uint8Array(0));
@@ -129,7 +129,7 @@ export function storageContract(name: string, open: () => Promise<OpenedStorage>
       expect(Array.from(storage.range('', HIGHEST), ([, value]) => value.length)).toEqual([0, 1_000_000]);
     });
 
-    test('a value that was read stays as it was, whatever is read or written later', async () => {
+    test('a value that was read is not changed by later reads or writes', async () => {
       const storage = await openStorage();
       for (let i = 0; i < 50; i++) storage.put(`key${i}`, bytes(`value ${i}`));
       await storage.commit();
@@ -142,7 +142,7 @@ export function storageContract(name: string, open: () => Promise<OpenedStorage>
       expect([text(first), text(ranged)]).toEqual(['value 0', 'value 0']);
     });
 
-    test('leaving a range early is fine, again and again, and writing goes on', async () => {
+    test('ranges can be abandoned repeatedly, and writes still work', async () => {
       const storage = await openStorage();
       for (let i = 0; i < 300; i++) storage.put(`key${i}`, bytes('x'));
       await storage.commit();
@@ -157,7 +157,7 @@ export function storageContract(name: string, open: () => Promise<OpenedStorage>
       expect(listed(storage).length).toBe(301);
     });
 
-    test(`keys of 1 to ${KEY_BYTES_MAX} bytes are taken, others are refused by put and unknown to the rest`, async () => {
+    test(`keys of 1 to ${KEY_BYTES_MAX} bytes are accepted; put refuses others, and reads treat them as absent`, async () => {
       const storage = await openStorage();
       const longest = '\xff'.repeat(KEY_BYTES_MAX);
       storage.put(longest, bytes('longest'));
@@ -174,7 +174,7 @@ export function storageContract(name: string, open: () => Promise<OpenedStorage>
       expect(listed(storage, `${longest}\x00`, HIGHEST)).toEqual([]);
     });
 
-    test('commits resolve in their order, each with everything before it', async () => {
+    test('commits resolve in order, and each includes all earlier writes', async () => {
       const storage = await openStorage();
       const order: number[] = [];
       const commits: Promise<unknown>[] = [];
@@ -188,7 +188,7 @@ export function storageContract(name: string, open: () => Promise<OpenedStorage>
       expect(storage.pendingBytes).toBe(0);
     });
 
-    test('a commit with nothing written resolves no earlier than the one before', async () => {
+    test('an empty commit resolves no earlier than the previous one', async () => {
       const storage = await openStorage();
       await storage.commit();
       storage.put('a', bytes('1'));
@@ -227,7 +227,7 @@ export function storageContract(name: string, open: () => Promise<OpenedStorage>
       expect(storage.pendingBytes).toBe(0);
     });
 
-    test('an abandoned storage takes nothing more, says why, and can be closed', async () => {
+    test('an abandoned storage refuses writes with the reason, and can be closed', async () => {
       const storage = await openStorage();
       storage.put('a', bytes('1'));
       await storage.commit();
@@ -244,7 +244,7 @@ export function storageContract(name: string, open: () => Promise<OpenedStorage>
       expect(codeOf(() => storage.put('c', bytes('3')))).toBe('StorageClosed');
     });
 
-    test('a snapshot stays as it was, whatever is written, deleted and committed later', async () => {
+    test('a snapshot is not changed by later writes, deletes and commits', async () => {
       const storage = await openStorage();
       for (const key of ['b', 'd', 'a', 'c']) storage.put(key, bytes('old'));
       await storage.commit();
@@ -274,7 +274,7 @@ export function storageContract(name: string, open: () => Promise<OpenedStorage>
       second.close();
     });
 
-    test('a snapshot has all that was committed in the same turn, also when it was read from in between', async () => {
+    test('a snapshot has all commits of the same turn, even if there were reads in between', async () => {
       const storage = await openStorage();
       for (let i = 0; i < 20; i++) {
         storage.put('a', bytes(String(i)));
@@ -286,7 +286,7 @@ export function storageContract(name: string, open: () => Promise<OpenedStorage>
       }
     });
 
-    test('a range of a snapshot may be left standing, while others write', async () => {
+    test('a range of a snapshot may stay open during writes', async () => {
       const storage = await openStorage();
       const keys = Array.from({ length: 700 }, (_, i) => `key${String(i).padStart(4, '0')}`);
       for (const key of keys) storage.put(key, bytes('old'));
@@ -308,7 +308,7 @@ export function storageContract(name: string, open: () => Promise<OpenedStorage>
       snapshot.close();
     });
 
-    test('a snapshot takes no writes, and is closed once, or with its storage', async () => {
+    test('a snapshot refuses writes, and is closed once, by itself or with its storage', async () => {
       const storage = await openStorage();
       for (let i = 0; i < 600; i++) storage.put(`key${i}`, bytes('x'));
       await storage.commit();
@@ -329,7 +329,7 @@ export function storageContract(name: string, open: () => Promise<OpenedStorage>
       expect(codeOf(() => storage.snapshot())).toBe('StorageClosed');
     });
 
-    test('whatever is written, read and committed, it reads like a sorted map', async () => {
+    test('behaves like a sorted map under any writes, reads and commits', async () => {
       await fc.assert(
         fc.asyncProperty(fc.array(anyStep, { maxLength: 60 }), async (steps) => {
           const { storage, cleanUp } = await open();

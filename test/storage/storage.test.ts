@@ -77,7 +77,7 @@ storageContract(
 storageContract('lmdb, pages of 16 KiB', contractOver({ pageBytes: 16_384 }, {}));
 
 describe('MemoryStore', () => {
-  test('thousands of keys in any order read like a sorted map, while they come and while they go', () => {
+  test('behaves like a sorted map while thousands of keys are added and removed in any order', () => {
     fc.assert(
       fc.property(fc.array(fc.integer({ min: 0, max: 9_999 }), { minLength: 3_000, maxLength: 4_000 }), (numbers) => {
         const store = new MemoryStore();
@@ -117,7 +117,7 @@ describe('MemoryStore', () => {
 
 describe('lmdb: opening', () => {
   for (const durability of ['strict', 'relaxed'] as const) {
-    test(`what was committed ${durability}ly is there after closing and opening again, what close found pending too`, async () => {
+    test(`data that was committed ${durability}ly, or pending at close, is present after reopening`, async () => {
       const dir = join(temporaryDir(), 'made', 'on demand');
       const first = await openStore({ dir, durability });
       first.put('a', bytes('1'));
@@ -131,7 +131,7 @@ describe('lmdb: opening', () => {
     });
   }
 
-  test('a file of pages of 16 KiB opens on a machine of 4 KiB', async () => {
+  test('a file with 16 KiB pages opens on a machine with 4 KiB pages', async () => {
     const dir = temporaryDir();
     const first = await openStore({ dir }, { pageBytes: 16_384 });
     first.put('a', bytes('1'));
@@ -139,7 +139,7 @@ describe('lmdb: opening', () => {
     expect(listed(await openStore({ dir }))).toEqual(['a=1']);
   });
 
-  test('without a binary of lmdb: StorageUnavailable, and nothing is made', async () => {
+  test('without the lmdb binary: StorageUnavailable, and nothing is created', async () => {
     const dir = join(temporaryDir(), 'store');
     const load = () => Promise.reject(new Error('No native build was found'));
     await expect(openStore({ dir }, { load, os: 'aix' })).rejects.toMatchObject({
@@ -157,7 +157,7 @@ describe('lmdb: opening', () => {
     expect(readFileSync(file, 'latin1')).toBe('mine');
   });
 
-  test('a directory that is made with those above it, by two at once', async () => {
+  test('two concurrent opens create a directory and its parents', async () => {
     const dir = join(temporaryDir(), 'a', 'b', 'c');
     const opened = await Promise.allSettled([openStore({ dir }), openStore({ dir })]);
     expect(existsSync(dir)).toBe(true);
@@ -167,7 +167,7 @@ describe('lmdb: opening', () => {
     }
   });
 
-  test('a place where no directory can be made, though its parent is there: DirectoryNotWritable, at once', async () => {
+  test('a directory that cannot be created although its parent exists: DirectoryNotWritable, at once', async () => {
     if (!existsSync('/proc/self')) return leftOut('this system has no /proc');
     for (const dir of ['/proc/hearsay', '/proc/hearsay/below', '/proc/self/hearsay']) {
       await expect(openStore({ dir })).rejects.toMatchObject({ code: 'DirectoryNotWritable', facts: { dir } });
@@ -184,7 +184,7 @@ describe('lmdb: opening', () => {
     expect(listed(await openStore({ dir, readOnly: true }))).toEqual(['a=1']);
   });
 
-  test('opened with readOnly: nothing to read is StorageMissing, and writes are refused', async () => {
+  test('with readOnly: a missing store is StorageMissing, and writes are refused', async () => {
     const dir = join(temporaryDir(), 'store');
     await expect(openStore({ dir, readOnly: true })).rejects.toMatchObject({ code: 'StorageMissing' });
     expect(existsSync(dir)).toBe(false);
@@ -196,7 +196,7 @@ describe('lmdb: opening', () => {
     await reader.close();
   });
 
-  test('a database of someone else: FormatForeign, byte for byte untouched', async () => {
+  test('a database of another program: FormatForeign, byte for byte untouched', async () => {
     const dir = temporaryDir();
     const other = openRaw({ path: dir, noSubdir: false });
     await other.put('theirs', { precious: true });
@@ -204,7 +204,7 @@ describe('lmdb: opening', () => {
     await expectUntouched(dir, 'FormatForeign');
   });
 
-  test('a file that is not of LMDB at all: FormatForeign, byte for byte untouched', async () => {
+  test('a file that is not an LMDB file: FormatForeign, byte for byte untouched', async () => {
     for (const content of ['a few words', 'x'.repeat(10_000)]) {
       const dir = temporaryDir();
       writeFileSync(join(dir, 'data.mdb'), content);
@@ -218,7 +218,7 @@ describe('lmdb: opening', () => {
     ['hearsay x', 'FormatForeign'],
     ['somebody 1', 'FormatForeign'],
   ] as const) {
-    test(`a store that says "${format}": ${code}, byte for byte untouched`, async () => {
+    test(`a store with the format "${format}": ${code}, byte for byte untouched`, async () => {
       const dir = temporaryDir();
       const store = await openStore({ dir });
       store.put('a', bytes('1'));
@@ -230,7 +230,7 @@ describe('lmdb: opening', () => {
     });
   }
 
-  test('a store left by a relaxed writer of an earlier build on a machine that has restarted: StorageTorn; in the same run it opens', async () => {
+  test('a store left by a relaxed writer of an earlier build: StorageTorn after a reboot, and it opens without one', async () => {
     const dir = temporaryDir();
     await (await openStore({ dir })).close();
     writeFileSync(join(dir, 'relaxed'), 'this one');
@@ -240,7 +240,7 @@ describe('lmdb: opening', () => {
     await openStore({ dir }, { bootId: async () => 'another' });
   });
 
-  test('where boots have no name, a start within two minutes of the last is the same one', async () => {
+  test('without a boot id, boot times within two minutes count as the same boot', async () => {
     const dir = temporaryDir();
     writeFileSync(join(dir, 'relaxed'), 'second 1000');
     await expect(openStore({ dir }, { bootId: async () => 'second 1121' })).rejects.toMatchObject({
@@ -251,8 +251,8 @@ describe('lmdb: opening', () => {
   });
 });
 
-describe('lmdb: a file that was cut off', () => {
-  test('opens where all that is needed is there, and else is StorageTorn, byte for byte untouched', async () => {
+describe('lmdb: a truncated file', () => {
+  test('opens if all needed pages are present, and otherwise is StorageTorn, byte for byte untouched', async () => {
     const dir = temporaryDir();
     const storage = await openStore({ dir, durability: 'relaxed' });
     for (let i = 0; i < 200; i++) {
@@ -285,8 +285,8 @@ describe('lmdb: a file that was cut off', () => {
   });
 });
 
-describe('lmdb: a page that the disk has damaged', () => {
-  test('is looked for where a writer has died: PageDamaged, byte for byte untouched, and the rest can be read', async () => {
+describe('lmdb: a corrupt page', () => {
+  test('is checked for after a writer has crashed: PageDamaged, byte for byte untouched, and the rest can be read', async () => {
     const dir = temporaryDir();
     const storage = await openStore({ dir, durability: 'relaxed' });
     for (let i = 0; i < 3_000; i++) storage.put(`key ${String(i).padStart(4, '0')}`, bytes(`value ${i}`));
@@ -323,8 +323,8 @@ describe('lmdb: a page that the disk has damaged', () => {
   });
 });
 
-describe('lmdb: one way in for a process', () => {
-  test('a directory that is looked into opens once that is over', async () => {
+describe('lmdb: a reader and a writer in one process', () => {
+  test('a directory that is open read-only opens for writing once the reader closes', async () => {
     const dir = temporaryDir();
     await (await openStore({ dir })).close();
     const reader = await openStore({ dir, readOnly: true });
@@ -370,7 +370,7 @@ describe('lmdb: one writer', () => {
     await reader.close();
   });
 
-  test('a process that was killed while it looked in does not keep room from being used again', async () => {
+  test('a killed reader does not prevent the reuse of free pages', async () => {
     const dir = temporaryDir();
     const logPace = { directCommits: 0, moveBytes: 1, fileBytesMax: 1, sliceEntries: 1_000, turnMs: 0 };
     const storage = await openStore({ dir, durability: 'relaxed' }, { logPace });
@@ -412,7 +412,7 @@ describe('lmdb: one writer', () => {
     }
   });
 
-  test('what dead holders left behind is removed; one that is about to hold is left alone; one that holds refuses', async () => {
+  test('lock files of dead holders are removed, one that is being acquired is kept, and a live holder refuses the open', async () => {
     const dir = temporaryDir();
     const dead = ['writer-1-00112233445566ff.lock', 'writer-1-00112233445566ff.lock.new'];
     const die = `require('node:net').createServer().listen(process.argv[1], () => process.kill(process.pid, 'SIGKILL'))`;
@@ -429,7 +429,7 @@ describe('lmdb: one writer', () => {
     await expect(lockDirectory(dir)).rejects.toMatchObject({ code: 'StorageLocked', facts: { pid: 3 } });
   });
 
-  test('the lock is kept in a directory whose path is too long for a socket', async () => {
+  test('the lock works in a directory whose path is too long for a socket', async () => {
     const dir = join(temporaryDir(), 'd'.repeat(100), 'e'.repeat(100));
     mkdirSync(dir, { recursive: true });
     const lock = await lockDirectory(dir);
@@ -456,7 +456,7 @@ describe('lmdb: one writer', () => {
 });
 
 describe('lmdb: failure', () => {
-  test('what LMDB cannot read is damage, and told with what to do; other errors stay what they are', () => {
+  test("LMDB's read errors are reported as corruption, with the remedy; other errors pass unchanged", () => {
     const errorOf = (code: number): Error => Object.assign(new Error('MDB_SOMETHING: a page'), { code });
     for (const code of [-30_797, -30_796, -30_787]) {
       const cause = errorOf(code);
@@ -497,7 +497,7 @@ describe('lmdb: failure', () => {
     expect(listed(await openStore({ dir }))).toEqual(['a=durable']);
   });
 
-  test('the last commit of close may fail: it rejects, and everything is released all the same', async () => {
+  test('if the last commit fails, close rejects and still releases everything', async () => {
     const dir = temporaryDir();
     const faulty = failingLmdb(Object.assign(new Error('No space left on device'), { code: 28 }));
     const storage = await openStore({ dir }, { load: faulty.load });
@@ -507,7 +507,7 @@ describe('lmdb: failure', () => {
     expect(listed(await openStore({ dir }))).toEqual([]);
   });
 
-  test('the limit of the file: StorageFull, and what was committed is kept; deletes make room', async () => {
+  test('at the file size limit: StorageFull, and committed data is kept; deletes make room', async () => {
     const dir = temporaryDir();
     const first = await openStore({ dir, mapSizeMax: 1_000_000 });
     let written = 0;
@@ -577,7 +577,7 @@ describe('lmdb: failure', () => {
     await reader.close();
   });
 
-  test('no room to compact or to restore: StorageFull, of the directory that was named, and nothing is left', async () => {
+  test('no room to compact or to restore: StorageFull names the given directory, and nothing is left behind', async () => {
     const dir = temporaryDir();
     if (!mount(['-t', 'tmpfs', '-o', 'size=2500k', 'tmpfs', dir], dir)) {
       return leftOut('only root on Linux can mount a small file system');

@@ -120,9 +120,9 @@ async function recovered(platter: Platter): Promise<{ contents: Contents; platte
   };
 }
 
-describe('[log-first] a log before the tree', () => {
+describe('[log-first] the write-ahead log', () => {
   for (const isRelaxed of [false, true]) {
-    test(`${isRelaxed ? 'relaxed' : 'strict'}: whenever a run ends, what is there are the first commits, whole, and all that may not be lost`, async () => {
+    test(`${isRelaxed ? 'relaxed' : 'strict'}: a crash at any point leaves a prefix of whole commits that includes all durable ones`, async () => {
       const ended = new Map<string, number>();
       for (let seed = 1; seed <= runs(400); seed++) {
         const random = Random.of(seed, isRelaxed ? 1 : 0);
@@ -159,7 +159,7 @@ describe('[log-first] a log before the tree', () => {
   }
 });
 
-describe('a tree that cannot follow', () => {
+describe('checkpoints that fall behind', () => {
   const nextTurn = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
 
   /** Commits a key at a time, while no move ends, until one has to wait. Then it is killed. */
@@ -184,12 +184,12 @@ describe('a tree that cannot follow', () => {
     return { platter: disk.platter(), found, written };
   }
 
-  test('holds writers up after so many entries, however small they are', async () => {
+  test('block writers at the entry limit, however small the entries are', async () => {
     // The one with which the log begins, half a file that is being moved, and a full one.
     expect((await fillLog(EMPTY, { fileEntriesMax: 100 })).written).toBe(1 + 50 + 100);
   });
 
-  test('keeps nobody from reading and writing after a kill with a full log, which stays bounded through further ones', async () => {
+  test('allow reads and writes after a kill with a full log, which stays bounded through further kills', async () => {
     const pace = { fileBytesMax: 3_000 };
     const first = await fillLog(EMPTY, pace);
     const second = await fillLog(first.platter, pace);
@@ -204,8 +204,8 @@ describe('a tree that cannot follow', () => {
 const readAcross = (earlier: Buffer, later: Buffer, at: number): Buffer =>
   Buffer.concat([earlier.subarray(0, at), later.subarray(Math.min(at, earlier.length))]);
 
-describe('[half-moved] who reads log and tree from outside', () => {
-  test('has one state, with all that was durable when he came, however much is written and moved while he reads', async () => {
+describe('[half-moved] an external reader of the log and LMDB', () => {
+  test('sees one consistent state with all earlier durable writes, despite concurrent writes and checkpoints', async () => {
     let read = 0;
     let again = 0;
     for (let seed = 1; seed <= runs(150); seed++) {
@@ -295,7 +295,7 @@ describe('a directory with a log', () => {
     }
   }
 
-  test('is read whole, stays as it is, and has no log once a writer has opened and closed it', async () => {
+  test('is read completely and unchanged, and has no log once a writer has opened and closed it', async () => {
     const dir = await left();
     const before = readFileSync(join(dir, 'data.mdb'));
     expect(await look(dir)).toEqual(all);
@@ -307,14 +307,14 @@ describe('a directory with a log', () => {
     expect(await look(dir)).toEqual(all);
   });
 
-  test('is compacted with all that is in the log', async () => {
+  test('is compacted including the contents of the log', async () => {
     const dir = await left();
     await compactLmdb(dir);
     expect(await look(dir)).toEqual(all);
     expect(readdirSync(dir)).not.toContain('log.0');
   });
 
-  test('whose last frame is cut anywhere has all before it', async () => {
+  test('whose last frame is truncated at any point keeps all earlier frames', async () => {
     const dir = await left();
     const log = readFileSync(join(dir, 'log.0'));
     const end = log.indexOf('value 19') + 'value 19'.length;
@@ -329,7 +329,7 @@ describe('a directory with a log', () => {
     }
   });
 
-  test('[log-first] has nothing of a torn frame once a writer goes on with it', async () => {
+  test('[log-first] keeps nothing of a truncated frame once a writer continues', async () => {
     const dir = await left();
     const file = join(dir, 'log.0');
     const log = readFileSync(file);
@@ -342,7 +342,7 @@ describe('a directory with a log', () => {
     expect(readFileSync(file).includes('value 19')).toBe(false);
   });
 
-  test('whose log is damaged before its end is refused, byte for byte untouched, and a salvage keeps the rest', async () => {
+  test('whose log is corrupt before its end is refused, byte for byte untouched, and a salvage keeps the rest', async () => {
     const dir = await left();
     const file = join(dir, 'log.0');
     const log = readFileSync(file);
@@ -370,7 +370,7 @@ describe('a directory with a log', () => {
     expect(readFileSync(join(dir, 'data.mdb')).equals(data)).toBe(true);
   });
 
-  test('does not have many large values besides: they are written once, and what was logged before them stays before them', async () => {
+  test('writes a commit of many large values directly to LMDB, and keeps its order with logged commits', async () => {
     const dir = temporaryDir();
     const storage = await openLmdb({ dir }, { logPace: { directCommits: 0 } });
     const put = async (count: number, length: number, byte: number): Promise<void> => {
@@ -405,7 +405,7 @@ describe('a directory with a log', () => {
     await storage.close();
   });
 
-  test('[old-builds] of format 2, left by a build before this one that was killed, opens whole', async () => {
+  test('[old-builds] of format 2, left by an earlier build that was killed, opens with all its data', async () => {
     const dir = await left();
     await putFormat(dir, 'hearsay 2');
     expect(await look(dir)).toEqual(all);

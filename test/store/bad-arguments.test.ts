@@ -90,14 +90,14 @@ async function tryAll(store: Store, others: readonly Store[]): Promise<void> {
   for (const other of others) await expect.poll(() => other.register('after').get()).toBe(count);
 }
 
-test('a node goes on after any call with any arguments', async () => {
+test('a node survives any call with any arguments', async () => {
   const peer = await openStore({ storage: 'memory', alone: true, listen: { port: 0 } });
   const store = await openStore({ storage: 'memory', join: [peer.address as string] });
   await store.synced();
   await tryAll(store, [peer]);
 });
 
-test.each(['leads', 'follows'])('a tab that %s does, too', async (role) => {
+test.each(['leads', 'follows'])('a tab that %s survives any call with any arguments', async (role) => {
   const tabs = [await openPage({ name: role }), await openPage({ name: role })] as const;
   for (const tab of tabs) later(() => tab.close());
   const [store, other] = role === 'leads' ? tabs : ([tabs[1], tabs[0]] as const);

@@ -44,7 +44,7 @@ async function theRecord(store: Store, key: string): Promise<ExplainedRecord> {
 }
 
 describe('explain', () => {
-  test('[EXPLAIN] concurrent writes: who won, and by how much', async () => {
+  test('[EXPLAIN] concurrent writes: names the winner and its margin', async () => {
     const cellar = await named('cellar');
     await cellar.register('colour').set('blue');
     const written = Date.now();
@@ -79,7 +79,7 @@ describe('explain', () => {
     });
   });
 
-  test('[EXPLAIN] a node whose clock is a day ahead wins, and it is said why', async () => {
+  test('[EXPLAIN] a node whose clock is a day ahead wins, and the reason is given', async () => {
     const cellar = await named('cellar');
     const dayAhead = vi.spyOn(Date, 'now').mockReturnValue(Date.now() + DAY_MS);
     cellar.register('colour').set('blue');
@@ -100,7 +100,7 @@ describe('explain', () => {
     expect(await theRecord(kitchen, 'colour')).toMatchObject({ value: 'green', dots: [{ value: 'green' }] });
   });
 
-  test('[EXPLAIN] a reset concurrent with additions: what it had seen, and what counts', async () => {
+  test('[EXPLAIN] a reset concurrent with additions: shows what the reset had seen and what still counts', async () => {
     const [kitchen, cellar] = (await cluster('kitchen', 'cellar')) as [Store, Store];
     await cellar.counter('visits').add(5);
     await allEqual([kitchen, cellar]);
@@ -129,7 +129,7 @@ describe('explain', () => {
     );
   });
 
-  test('[EXPLAIN] remove-wins and add-wins: what a removal comes to when somebody adds at the same time', async () => {
+  test('[EXPLAIN] remove-wins and add-wins: shows the outcome of a removal that is concurrent with an add', async () => {
     const [kitchen, cellar, attic] = (await cluster('kitchen', 'cellar', 'attic')) as [Store, Store, Store];
     for (const wins of ['on', 'off'] as const) kitchen.set('guests', { wins }).add('ann');
     await allEqual([kitchen, cellar, attic]);
@@ -173,7 +173,7 @@ describe('explain', () => {
     ]);
   });
 
-  test('[EXPLAIN] fields of maps within maps, of one type, a page at a time', async () => {
+  test('[EXPLAIN] fields of nested maps, filtered by type and paged', async () => {
     const store = await openStore();
     const user = store.map('user:1');
     user.set('name', 'Ann');
@@ -217,7 +217,7 @@ describe('explain', () => {
     ]);
   });
 
-  test('[EXPLAIN] nothing is told before it is durable', async () => {
+  test('[EXPLAIN] nothing is reported before it is durable', async () => {
     const storage = memoryStorage();
     let release = (): void => {};
     const commit = storage.commit.bind(storage);
@@ -243,7 +243,7 @@ describe('explain', () => {
 });
 
 describe('pending', () => {
-  test('[PENDING] a delete waits for a member that is down, by name, and no longer once it was there', async () => {
+  test('[PENDING] a delete names the down member that it waits for, until that member has synced', async () => {
     const dir = temporaryDir();
     const kitchen = await named('kitchen');
     const cellar = await named('cellar', { dir, join: [kitchen.address as string] });
@@ -273,7 +273,7 @@ describe('pending', () => {
     expect(await kitchen.inspect().pending()).toEqual({ items: [], next: null, count: 0, isMore: false });
   });
 
-  test('[PENDING] after a restart, a member that was not met yet is told apart from one that lacks it', async () => {
+  test('[PENDING] after a restart, a member that was not contacted yet is distinguished from one that lacks the delete', async () => {
     const dir = temporaryDir();
     const cellar = await named('cellar');
     const kitchen = await named('kitchen', { dir, join: [cellar.address as string] });
@@ -353,8 +353,8 @@ describe('differences', () => {
   });
 });
 
-describe('a directory that is looked into', () => {
-  test('[EXPLAIN] tells all but what only a running node knows', async () => {
+describe('a directory that is opened read-only', () => {
+  test('[EXPLAIN] reports everything except what only a running node knows', async () => {
     const dir = temporaryDir();
     // It forgets no delete meanwhile.
     const pace = { sweepMs: 60_000 };
@@ -377,7 +377,7 @@ describe('a directory that is looked into', () => {
     expect((await store.inspect().differences(clock)).events).toBe(0);
   });
 
-  test('[JOURNAL] is forgotten by a store that is opened without one', async () => {
+  test('[JOURNAL] is erased when the store is opened without a journal', async () => {
     const dir = temporaryDir();
     const store = await openStore({ dir, journal: { entries: 10 } });
     store.register('x').set('tea');
@@ -392,7 +392,7 @@ describe('a directory that is looked into', () => {
   });
 });
 
-test('[INSPECT] a store that is closed, or has failed, says so', async () => {
+test('[INSPECT] a closed or failed store throws an error', async () => {
   const store = await openStore();
   await store.close();
   await expect(store.inspect().explain('x')).rejects.toMatchObject({ code: 'StorageClosed' });

@@ -56,7 +56,7 @@ test.each([undefined, 'team:7'])('a leaf that is reopened offline is offline sin
   expect(offline.status().leaf?.offlineSinceMs).toBe(leaf?.offlineSinceMs);
 });
 
-test('is offline since now when a connection is lost and has not ended yet, and not since the run before', () => {
+test('the offline time starts when a connection is lost, even before it closes, and not in the previous run', () => {
   const member = { link: 1, role: 'member', state: 'equal', node: 'a' };
   let links: unknown[] = [];
   const node = {

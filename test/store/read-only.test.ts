@@ -34,7 +34,7 @@ async function prepared(dir: string) {
 }
 
 describe('[read-only] a directory', () => {
-  test('at rest is read with the handles of a store, and stays as it is byte for byte', async () => {
+  test('of a stopped node is read with the handles of a store, and stays unchanged byte for byte', async () => {
     const dir = temporaryDir();
     const before = await prepared(dir);
     const { node, fingerprint, clock, cluster } = before.status();
@@ -63,7 +63,7 @@ describe('[read-only] a directory', () => {
     expect(filesOf(dir)).toEqual(files);
   });
 
-  test('that a node has open is read as it was at one instant, while the node goes on', async () => {
+  test('of a running node is read as a snapshot, while the node continues', async () => {
     const dir = temporaryDir();
     const node = await prepared(dir);
     const store = await look(dir);
@@ -79,7 +79,7 @@ describe('[read-only] a directory', () => {
     expect(node.counter('visits').get()).toBe(8);
   });
 
-  test('takes no writes, and asks nobody: StorageReadOnly', async () => {
+  test('refuses writes and requests to peers: StorageReadOnly', async () => {
     const dir = temporaryDir();
     await (await prepared(dir)).close();
     const files = filesOf(dir);
@@ -99,7 +99,7 @@ describe('[read-only] a directory', () => {
     expect(filesOf(dir)).toEqual(files);
   });
 
-  test('without a store: StorageMissing; of somebody else: FormatForeign; nothing is made', async () => {
+  test('without a store: StorageMissing; of another program: FormatForeign; nothing is created', async () => {
     const dir = temporaryDir();
     await expect(openReadOnly({ dir })).rejects.toMatchObject({ code: 'StorageMissing' });
     await expect(openReadOnly({ dir: join(dir, 'none') })).rejects.toMatchObject({ code: 'StorageMissing' });
@@ -119,7 +119,7 @@ describe('[read-only] a directory', () => {
     expect(store.status().role).toBe('leaf');
   });
 
-  test('answers what the HTTP API asks of a store', async () => {
+  test('supports the calls that the HTTP API makes on a store', async () => {
     const dir = temporaryDir();
     await (await prepared(dir)).close();
     const store: ApiStore = await look(dir);

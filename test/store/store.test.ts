@@ -73,7 +73,7 @@ describe('options', () => {
     ['pace.checkMs', { storage: 'memory', pace: { checkMs: 0 } }],
     ['pace.roundMs', { storage: 'memory', pace: { roundMs: 5 } }],
   ];
-  test.each(wrong)('a wrong %s is refused by its name: %j', async (option, options) => {
+  test.each(wrong)('an invalid %s is refused, and the error names it: %j', async (option, options) => {
     const error = await open(options as OpenOptions).catch((refusal: unknown) => refusal);
     expect(error).toMatchObject({ code: 'InvalidOption', facts: { option } });
   });
@@ -81,7 +81,7 @@ describe('options', () => {
   test.each([
     ['Node', open],
     ['a page', openInPage],
-  ])('prefixes that the token of a leaf is not for are refused by name, in %s', async (_, openThere) => {
+  ])("prefixes that a leaf's token does not cover are refused and named, in %s", async (_, openThere) => {
     const claims = { mode: 'read', expiresMs: null, prefixes: ['list:', 'note:'] } as const;
     const token = createToken(generateKey(), claims).text();
     const opened = (interests?: readonly string[]): Promise<Store> =>
@@ -96,7 +96,7 @@ describe('options', () => {
     for (const interests of [undefined, ['list:home', 'note:']]) await (await opened(interests)).close();
   });
 
-  test('explicitly undefined options are absent ones', async () => {
+  test('options that are explicitly undefined count as absent', async () => {
     const store = await openStore({
       storage: 'memory',
       dir: undefined,
@@ -113,7 +113,7 @@ describe('options', () => {
     expect([store.port, store.address]).toEqual([null, null]);
   });
 
-  test('a port that is taken is refused, and nothing is held', async () => {
+  test('a port in use fails the open, and all resources are released', async () => {
     const dir = temporaryDir();
     const first = await openStore({ storage: 'memory', listen: { port: 0 } });
     const second = open({ dir, listen: { port: first.port as number } });
@@ -121,7 +121,7 @@ describe('options', () => {
     await openStore({ dir });
   });
 
-  test('a store keeps its cluster and its role, and the prefixes of a leaf until others are named', async () => {
+  test('a store keeps its cluster and its role, and a leaf keeps its prefixes until others are given', async () => {
     const dir = temporaryDir();
     const cluster = 'c'.repeat(32);
     await (await openStore({ dir, cluster, role: 'leaf', interests: ['a'] })).close();
@@ -157,7 +157,7 @@ describe('the options of a call', () => {
     ['ww', { ww: 2 }, (store, options) => store.with(options)],
   ];
 
-  test.each(wrong)('%s in %j is refused, not passed over', async (option, options, call) => {
+  test.each(wrong)('%s in %j is refused, not ignored', async (option, options, call) => {
     const store = await openStore();
     const refusal = expect.objectContaining({ code: 'InvalidOption', facts: { option } });
     expect(() => call(store, options as never)).toThrow(refusal);
@@ -179,7 +179,7 @@ describe('a write', () => {
     expect((await openStore({ dir })).map('user:1').get('name')).toBe('Ann');
   });
 
-  test.each([10, 1_000, 10_000, 300_000])('of %i bytes keeps what they were when it was made', async (length) => {
+  test.each([10, 1_000, 10_000, 300_000])('of %i bytes copies them at the call', async (length) => {
     const dir = temporaryDir();
     const kept = Buffer.alloc(length, 7);
     const isKept = (store: Store): boolean[] => keys.map((key) => kept.equals(store.register(key).get() as Uint8Array));
@@ -198,7 +198,7 @@ describe('a write', () => {
     expect(isKept(await openStore({ dir }))).not.toContain(false);
   });
 
-  test('that changes nothing has no dots, and is durable when what it saw is', async () => {
+  test('that changes nothing has no dots, and resolves when the state that it read is durable', async () => {
     const storage = new FaultStorage();
     const store = await openStore({ storage });
     storage.hold();
@@ -216,7 +216,7 @@ describe('a write', () => {
     expect(order).toEqual(['released', 'nothing 0']);
   });
 
-  test('shares its commit with the others of its turn; at most two commits are under way, and the next one grows', async () => {
+  test('shares a commit with the other writes of its turn; at most two commits are in flight, and the next one grows', async () => {
     const storage = new FaultStorage();
     const store = await openStore({ storage });
     const before = storage.commitCount;
@@ -236,7 +236,7 @@ describe('a write', () => {
     expect(storage.commitCount - before).toBeLessThanOrEqual(3);
   });
 
-  test('goes with all that came in meanwhile, when the disk takes long', async () => {
+  test('shares a commit with all writes that arrive while a slow commit is in flight', async () => {
     const storage = new FaultStorage();
     const store = await openStore({ storage });
     // The first write of all takes longer than any other.
@@ -260,7 +260,7 @@ describe('a write', () => {
     expect(storage.commitCount - before).toBe(2);
   });
 
-  test('goes to an idle disk before the end of a long turn', async () => {
+  test('is committed before the end of a long turn if the disk is idle', async () => {
     const storage = new FaultStorage();
     const store = await openStore({ storage });
     // So that it is known how long a commit takes: hardly any time.
@@ -287,7 +287,7 @@ describe('a write', () => {
     expect(early).toEqual(early.toSorted((a, b) => a - b));
   });
 
-  test('is a full citizen among promises: then, catch, finally, all, and after it is durable', async () => {
+  test('works as a promise: then, catch, finally and all, also after it is durable', async () => {
     const store = await openStore();
     const write = store.flag('f').enable();
     const calls: string[] = [];
@@ -298,7 +298,7 @@ describe('a write', () => {
     expect(calls).toEqual(['finally']);
   });
 
-  test('makes no promise until it is awaited', () => {
+  test('allocates no promise until it is awaited', () => {
     const commit = new Commit();
     const write = new Write(() => Promise.reject(new Error('not asked'))).settle(commit, []);
     expect(commit.unawaitedCount).toBe(1);
@@ -314,7 +314,7 @@ describe('a write', () => {
     ['PathTooLong', (store: Store) => store.register('x'.repeat(1_100)).set(1)],
     ['InvalidAmount', (store: Store) => store.counter('a').add(0.5)],
     ['InvalidTtl', (store: Store) => store.register('a').set(1, { ttlMs: 0 })],
-  ])('that cannot be made throws %s where it is called, and writes nothing', async (code, write) => {
+  ])('that is invalid throws %s synchronously, and writes nothing', async (code, write) => {
     const storage = new FaultStorage();
     const store = await openStore({ storage });
     const before = storage.commitCount;
@@ -323,7 +323,7 @@ describe('a write', () => {
     expect(storage.commitCount).toBe(before);
   });
 
-  test('is refused while too much is pending, and taken again when that is durable', async () => {
+  test('is refused while too much is pending, and accepted again once that is durable', async () => {
     const storage = new FaultStorage();
     const store = await openStore({ storage });
     storage.hold();
@@ -344,7 +344,7 @@ describe('a write', () => {
     await store.register('again').set(value);
   });
 
-  test('with a time to live is gone for every reader when that has passed', async () => {
+  test('with a time to live disappears for every reader when it expires', async () => {
     const store = await openStore();
     // Long enough for a machine with other work to read it in time.
     void store.register('a').set(1, { ttlMs: 500 });
@@ -384,7 +384,7 @@ describe('a batch', () => {
     expect(storage.commitCount - before).toBe(1);
   });
 
-  test('reads inside see old and new records in one order, both ways', async () => {
+  test('reads inside it see old and new records in key order, in both directions', async () => {
     const store = await openStore();
     for (const key of ['b', 'd', 'f']) await store.register(key).set('old');
     store.batch(() => {
@@ -398,7 +398,7 @@ describe('a batch', () => {
     });
   });
 
-  test('that throws writes nothing, also what was caught inside, and passes the error on', async () => {
+  test('that throws writes nothing, even if an error was caught inside, and rethrows the error', async () => {
     const store = await openStore();
     const boom = new Error('boom');
     const action = (): unknown =>
@@ -436,7 +436,7 @@ describe('a batch', () => {
     expect(store.register('b').get()).toBe(1);
   });
 
-  test('gives its writes what it gives itself: durable together, or an error together', async () => {
+  test('settles its writes with its own result: all are durable together, or all fail', async () => {
     const store = await openStore();
     let inner: PromiseLike<unknown> | undefined;
     const write = store.batch(() => {
@@ -490,7 +490,7 @@ describe('a batch', () => {
     expect([...store.keys()]).toEqual([]);
   });
 
-  test('of the greatest size is taken', async () => {
+  test('of the maximum size is accepted', async () => {
     const store = await openStore();
     const { dots } = await store.batch(() => {
       for (let i = 0; i < 10_000; i++) store.set('s').add(i);
@@ -505,7 +505,7 @@ describe('a batch', () => {
       'a batch with an operation id',
       (store: Store, write: () => void) => store.with({ operationId: 'one' }).batch(write),
     ],
-  ])('%s over a record that the disk has damaged is refused whole, and the store goes on', async (_, batch) => {
+  ])('%s over a corrupt record is refused whole, and the store keeps working', async (_, batch) => {
     const storage = new FaultStorage();
     const store = await openStore({ storage });
     await store.register('damaged').set(1);
@@ -521,7 +521,7 @@ describe('a batch', () => {
     expect(store.register('sound').get()).toBe(4);
   });
 
-  test('with nothing in it is fine', async () => {
+  test('may be empty', async () => {
     const store = await openStore();
     expect(await store.batch(() => {})).toMatchObject({ dots: [], durable: true });
   });
@@ -551,7 +551,7 @@ describe('removing a key', () => {
 });
 
 describe('a failure of the storage', () => {
-  test('fails every pending write, tells of those that nobody awaits once, and refuses writes from then on', async () => {
+  test('rejects every pending write, reports the unawaited ones once, and refuses further writes', async () => {
     const storage = new FaultStorage(await openLmdb({ dir: temporaryDir() }));
     const store = await openStore({ storage });
     await store.register('kept').set(1);
@@ -594,7 +594,7 @@ describe('a failure of the storage', () => {
     expect(warnings).toEqual([expect.objectContaining({ code: 'StorageFull' })]);
   });
 
-  test('is told to every watch, and opening the store again goes on from what is durable', async () => {
+  test('is reported to every watch, and the store reopens with its durable data', async () => {
     const dir = temporaryDir();
     const storage = new FaultStorage(await openLmdb({ dir }));
     const store = await openStore({ storage });
@@ -616,7 +616,7 @@ describe('a failure of the storage', () => {
     await again.register('a').set(3);
   });
 
-  test('while closing is what close rejects with, and everything is released all the same', async () => {
+  test('during close rejects the close, and everything is still released', async () => {
     const dir = temporaryDir();
     const storage = new FaultStorage(await openLmdb({ dir }));
     const store = await openStore({ storage });
@@ -631,7 +631,7 @@ describe('a failure of the storage', () => {
 });
 
 describe('closing', () => {
-  test('makes what is pending durable, refuses what comes later, and is idempotent', async () => {
+  test('makes pending writes durable, refuses later ones, and is idempotent', async () => {
     const dir = temporaryDir();
     const store = await openStore({ dir });
     const writes = Array.from({ length: 500 }, (_, i) => store.register(`k${i}`).set(i));
@@ -650,7 +650,7 @@ describe('closing', () => {
     expect([...again.keys()]).toHaveLength(500);
   });
 
-  test('while writers go on ends them with StorageClosed, and nothing acknowledged is lost', async () => {
+  test('rejects ongoing writers with StorageClosed, and nothing acknowledged is lost', async () => {
     const dir = temporaryDir();
     const store = await openStore({ dir });
     const acknowledged: string[] = [];
@@ -685,7 +685,7 @@ describe('closing', () => {
 });
 
 describe('a watch', () => {
-  test('tells the newest state of everything that changes, of every type, deletes included', async () => {
+  test('reports the newest state of every change, for every type, including deletes', async () => {
     const store = await openStore();
     const items = store.watch();
     const told = async (count: number): Promise<string[]> => (await take(items, count)).map(shown);
@@ -718,7 +718,7 @@ describe('a watch', () => {
     ]);
   });
 
-  test('tells changes that console.log shows with their value', async () => {
+  test('yields changes whose value console.log shows', async () => {
     const store = await openStore();
     const items = store.watch('user:');
     void store.register('user:1').set('tea');
@@ -726,7 +726,7 @@ describe('a watch', () => {
     expect(inspect(change)).toMatch(/key: 'user:1',[^]*clock: '[\w-]+',[^]*value: 'tea'/);
   });
 
-  test('keeps to its prefix and to what comes after it began', async () => {
+  test('reports only changes under its prefix and after its start', async () => {
     const store = await openStore();
     void store.register('user:0').set(0);
     const items = store.watch('user:');
@@ -742,7 +742,7 @@ describe('a watch', () => {
     expect(told.at(-1)).toMatch(/^register user:[12] /);
   });
 
-  test('has a clock before its first item: another watch begins there, and misses nothing in between', async () => {
+  test('has a clock before its first item, from which another watch misses nothing', async () => {
     const store = await openStore();
     await store.register('before').set(0);
     const first = store.watch();
@@ -755,7 +755,7 @@ describe('a watch', () => {
     expect(store.watch('', { since: 'start' }).clock).toBe('start');
   });
 
-  test('that is resumed tells of a time to live that ended meanwhile', async () => {
+  test('that is resumed reports a value that expired meanwhile', async () => {
     const store = await openStore();
     const before = store.watch('user:');
     void store.flag('beside').enable({ ttlMs: 50 });
@@ -767,7 +767,7 @@ describe('a watch', () => {
     expect(change).toMatchObject({ key: 'user:a', isPresent: false });
   });
 
-  test('tells of a time to live as it ends, and not a minute later with its removal', async () => {
+  test('reports an expiry when it happens, not when the record is removed a minute later', async () => {
     const store = await openStore();
     const items = store.watch('user:');
     const until = async (...texts: string[]): Promise<void> => {
@@ -788,7 +788,7 @@ describe('a watch', () => {
     expect(store.status().counts['expiry: records removed']).toBeUndefined();
   });
 
-  test('tells nothing before it is durable, and then its newest state', async () => {
+  test('reports a change only once it is durable, with its newest state', async () => {
     const storage = new FaultStorage();
     const store = await openStore({ storage });
     const items = store.watch();
@@ -819,7 +819,7 @@ describe('a watch', () => {
     expect((await take(items, 1)).map(shown)).toEqual(['register last 1']);
   });
 
-  test('resumes from the clock of any item, also after the store was closed, and tells deletes', async () => {
+  test('resumes from the clock of any item, even after a restart, and reports deletes', async () => {
     const dir = temporaryDir();
     const store = await openStore({ dir, listen: { port: 0 } });
     // A member that is away: until it has heard of a delete, that is not forgotten.
@@ -845,7 +845,7 @@ describe('a watch', () => {
     expect((await take(nothing, 1)).map(shown)).toEqual(['register f 1']);
   });
 
-  test('from before what was forgotten gets everything, between two marks', async () => {
+  test('from a clock older than the dropped tombstones lists everything, between a start and an end marker', async () => {
     const store = await openStore();
     const items = store.watch();
     for (const key of ['a', 'b', 'c']) await store.register(key).set(1);
@@ -887,7 +887,7 @@ describe('a watch', () => {
     expect(copy.size).toBe(3_000);
   });
 
-  test('ends with its loop, its signal, `return` and the store; then it costs nothing', async () => {
+  test('ends with its loop, its signal, `return` or the store, and then costs nothing', async () => {
     const store = await openStore();
     const abort = new AbortController();
     const bySignal = store.watch('', { signal: abort.signal }).next();
@@ -914,7 +914,7 @@ describe('a watch', () => {
     expect(await last).toEqual({ done: true, value: undefined });
   });
 
-  test('several at once, and several `next` at once, each get theirs in order', async () => {
+  test('concurrent watches and concurrent `next` calls each get their items in order', async () => {
     const store = await openStore();
     const [one, other] = [store.watch(), store.watch('a')];
     const asked = [one.next(), one.next(), one.next()];

@@ -37,8 +37,8 @@ function samplesOf(text: string): Map<string, number> {
   return samples;
 }
 
-describe('the list', () => {
-  test('names say what is measured, in base units, and which only grow', () => {
+describe('the list of metrics', () => {
+  test('names state the quantity in base units, and mark counters', () => {
     for (const { name, type, unit, labels, help } of METRICS) {
       expect(name).toMatch(/^hearsay(_[a-z0-9]+)+$/);
       expect(name.endsWith('_total'), name).toBe(type === 'counter');
@@ -50,12 +50,12 @@ describe('the list', () => {
     }
   });
 
-  test('no name is there twice', () => {
+  test('names are unique', () => {
     const names = METRICS.map(({ name }) => name);
     expect(new Set(names).size).toBe(names.length);
   });
 
-  test('docs/reference/METRICS.md says of each what the list says, and of nothing else', () => {
+  test('docs/reference/METRICS.md describes exactly the listed metrics', () => {
     const text = readFileSync(DOCUMENT, 'utf8');
     const tables = tablesOf(METRICS_BY_PART);
     if (process.env['HEARSAY_WRITE_DOCS'] === '1') writeFileSync(DOCUMENT, withTables(text, tables));
@@ -90,7 +90,7 @@ function withTables(text: string, tables: string): string {
 }
 
 describe('a histogram', () => {
-  test('counts what is at most each bound, and all of it in the end', () => {
+  test('has cumulative buckets, and the last one counts everything', () => {
     const histogram = new Histogram([1, 2]);
     for (const value of [0.5, 1, 1.5, 3]) histogram.observe(value);
     histogram.observe(2, 3);
@@ -99,7 +99,7 @@ describe('a histogram', () => {
     expect(histogram.sum).toBe(12);
   });
 
-  test('by name, there are never more than it was made for', () => {
+  test('names beyond the limit are merged into "others"', () => {
     const histograms = new Histograms(3);
     for (let i = 0; i < 10; i++) histograms.of(`route${i}`).observe(1);
     const all = [...histograms.entries()];
@@ -124,7 +124,7 @@ describe('a scrape', () => {
     expect(error).toMatchObject({ facts: { package: 'prom-client' } });
   });
 
-  test('tells what was written, read and committed', async () => {
+  test('reports writes, reads and commits', async () => {
     const store = await openStore({ dir: temporaryDir() });
     const before = samplesOf(await store.metrics());
     for (let i = 0; i < 10; i++) await store.register(`key${i}`).set(i);
@@ -151,7 +151,7 @@ describe('a scrape', () => {
     expect([...after.keys()].some((name) => name.startsWith('nodejs_eventloop_lag_'))).toBe(true);
   });
 
-  test('tells of members, quorums and refused writes', async () => {
+  test('reports members, quorums and refused writes', async () => {
     const key = generateKey();
     const listen = { port: 0, host: '127.0.0.1' };
     const one = await openStore({ storage: 'memory', key, listen, alone: true, discovery: 'none', name: 'one' });
@@ -198,7 +198,7 @@ describe('a scrape', () => {
     expect(later.get('hearsay_links_closed_total{by="peer",code="Closing"}')).toBe(1);
   });
 
-  test('tells how many deletes are remembered, and that they wait for a member that is away', async () => {
+  test('reports the number of tombstones, and that they wait for an offline member', async () => {
     const key = generateKey();
     const listen = { port: 0, host: '127.0.0.1' };
     const one = await openStore({ storage: 'memory', key, listen, alone: true, discovery: 'none', name: 'one' });
@@ -224,7 +224,7 @@ describe('a scrape', () => {
     expect(samples.get('hearsay_ghosts_blocking_members')).toBe(1);
   });
 
-  test('over HTTP, where it tells of the requests too', async () => {
+  test('over HTTP also reports the requests', async () => {
     const store = await openStore({ storage: 'memory', listen: { port: 0, host: '127.0.0.1' } });
     const ask = (path: string): Promise<Response> => fetch(`${store.address}${path}`);
     expect((await ask('/v1/keys/x?type=counter')).status).toBe(200);
@@ -245,7 +245,7 @@ describe('a scrape', () => {
     expect(samples.get('hearsay_writes_refused_total{code="Overloaded"}')).toBe(0);
   });
 
-  test('reads nothing that is stored, so it costs the same however much that is', async () => {
+  test("reads no stored data, so its cost is independent of the store's size", async () => {
     const inner = memoryStorage();
     let reads = 0;
     const storage = new Proxy(inner, {
@@ -265,7 +265,7 @@ describe('a scrape', () => {
     expect(reads).toBe(before);
   });
 
-  test('of a store whose disk has failed says so', async () => {
+  test('reports a failed disk', async () => {
     const storage = new FaultStorage();
     const store = await openStore({ storage });
     store.on('error', () => {});
@@ -277,7 +277,7 @@ describe('a scrape', () => {
     expect(samples.get('hearsay_writes_refused_total{code="StorageFull"}')).toBe(1);
   });
 
-  test('of two stores in one process, each has its own, and the process is told in both', async () => {
+  test('of two stores in one process gives each its own metrics, and both the process metrics', async () => {
     const [one, two] = [await openStore(), await openStore()];
     await one.register('x').set(1);
     const [first, second] = [samplesOf(await one.metrics()), samplesOf(await two.metrics())];
@@ -286,14 +286,14 @@ describe('a scrape', () => {
     for (const samples of [first, second]) expect(samples.get('process_resident_memory_bytes')).toBeGreaterThan(0);
   });
 
-  test('that runs beside another does not mix with it', async () => {
+  test('is not affected by a concurrent scrape', async () => {
     const store = await openStore();
     const texts = await Promise.all([store.metrics(), store.metrics(), store.metrics()]);
     for (const text of texts) expect(samplesOf(text).get('hearsay_writes_total')).toBe(0);
   });
 
   test.skipIf(!hasTool('promtool'))(
-    'is well formed, by the judgement of promtool (skipped where it is not installed)',
+    'is well formed according to promtool (skipped where it is not installed)',
     async () => {
       const store = await openStore({ storage: 'memory', listen: { port: 0, host: '127.0.0.1' } });
       await store.register('x').set(1);
@@ -388,7 +388,7 @@ describe('labels', () => {
     refused: {},
   });
 
-  test('are those that the list names, also where others choose what happens', () => {
+  test('are only the listed ones, even for input that others control', () => {
     const counts = { 'link: closed, Silence': 1, 'link: closed by the peer, x': 2 };
     const observed = observedWith({ members: [member(1)], counts });
     observed.meter.waited('write', 'late', 1, 'quorum');
@@ -400,7 +400,7 @@ describe('labels', () => {
     }
   });
 
-  test('do not grow with a cluster of a thousand, a peer that invents codes, or more routes than there are', async () => {
+  test('stay bounded with a thousand members, a peer that invents codes, or unknown routes', async () => {
     const members = Array.from({ length: 1_000 }, (_, i) => member(i));
     const counts = Object.fromEntries(
       Array.from({ length: 1_000 }, (_, i) => [`link: closed by the peer, C${i}`, 1] as const),

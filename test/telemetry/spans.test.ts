@@ -147,7 +147,7 @@ describe('with an SDK', () => {
       expect(JSON.stringify([name, attributes])).not.toContain('"x"');
   });
 
-  test('a write of the library goes under the span that is active, or the one that it names', async () => {
+  test('a library write is a child of the active span, or of the span that it names', async () => {
     const store = await openStore({ storage: 'memory', listen: { port: 0, host: '127.0.0.1' } });
     const active = trace.getTracer('app').startSpan('checkout');
     const own = active.spanContext().traceId;
@@ -178,7 +178,7 @@ describe('with an SDK', () => {
     expect(named('hearsay.write').map(({ attributes }) => attributes['hearsay.operations'])).toEqual([1, 2]);
   });
 
-  test('what fails says so, and ends', async () => {
+  test('a failed operation marks its span as an error, and ends it', async () => {
     const [ann, bob, cem] = await cluster();
     await Promise.all([bob.close(), cem.close()]);
     exporter.reset();
@@ -205,7 +205,7 @@ describe('with an SDK', () => {
     expect(treeOf(TRACE_ID)).toEqual(['GET /v1/keys/{key}', '  hearsay.read']);
   });
 
-  test('what its caller does not record, is recorded nowhere and told to nobody', async () => {
+  test('a trace that the caller does not sample is neither recorded nor propagated', async () => {
     trace.disable();
     install({ sampler: new ParentBasedSampler({ root: new AlwaysOffSampler() }) });
     const [ann, bob] = await cluster();
@@ -219,13 +219,13 @@ describe('with an SDK', () => {
 });
 
 describe('without an SDK', () => {
-  test('there are no spans to make, also where the package has been loaded', async () => {
+  test('no spans are created, even if the package has been loaded', async () => {
     expect(await openSpans()).toBeNull();
   });
 });
 
 describe('the log lines of a request', () => {
-  test('carry its id and its trace, also those of what it waits for below', async () => {
+  test('carry its id and its trace, including the lines of operations that it awaits', async () => {
     const lines: Line[] = [];
     const [ann, bob, cem] = await cluster({ logger: recorder(lines) });
     await Promise.all([bob.close(), cem.close()]);
@@ -252,7 +252,7 @@ describe('trace context', () => {
       .map((digits) => digits.map((digit) => digit.toString(16)).join(''))
       .filter((text) => !/^0+$/.test(text));
 
-  test('survives both of its forms', () => {
+  test('round-trips in both of its encodings', () => {
     fc.assert(
       fc.property(hex(32), hex(16), fc.nat(255), (traceId, spanId, traceFlags) => {
         const context = { traceId, spanId, traceFlags };
@@ -274,15 +274,15 @@ describe('trace context', () => {
     `${TRACEPARENT}-more`,
     `00-${'0'.repeat(32)}-00f067aa0ba902b7-01`,
     `00-${TRACE_ID}-${'0'.repeat(16)}-01`,
-  ])('is none: %s', (text) => {
+  ])('is rejected: %s', (text) => {
     expect(parseTraceparent(text)).toBeUndefined();
   });
 
-  test('of a later version is read as far as it is known', () => {
+  test('of a later version is parsed as far as its fields are known', () => {
     expect(parseTraceparent(`01${TRACEPARENT.slice(2)}-more`)?.traceId).toBe(TRACE_ID);
   });
 
-  test('no bytes of a peer are more than none', () => {
+  test('arbitrary bytes from a peer give a valid context or none', () => {
     fc.assert(
       fc.property(fc.uint8Array({ maxLength: 64 }), (bytes) => {
         const read = readTraceContext(bytes);

@@ -41,7 +41,7 @@ describe.each([
   ['a page', browserPrimitives],
 ])('with the primitives of %s', (_, primitives) => {
   describe('NNpsk0', () => {
-    test('says byte for byte what the published vectors say', () => {
+    test('matches the published test vectors byte for byte', () => {
       const initiator = new Initiator(
         primitives,
         hex(VECTOR.psk),
@@ -65,7 +65,7 @@ describe.each([
       }
     });
 
-    test('a key that gives the same secret with every other is refused by both sides', () => {
+    test('a low-order public key is refused by both sides', () => {
       const [psk, nothing, zeroPoint] = [new Uint8Array(32).fill(7), new Uint8Array(0), new Uint8Array(32)];
       const initiator = new Initiator(primitives, psk, nothing);
       initiator.write(nothing);
@@ -77,11 +77,11 @@ describe.each([
     });
   });
 
-  describe('the frames of a direction', () => {
+  describe('the frames of one direction', () => {
     const key = new Uint8Array(32).fill(9);
     const text = (value: string): Uint8Array => new Uint8Array(Buffer.from(value));
 
-    test('open in their order only, and a frame that does not open changes nothing', () => {
+    test('decrypt only in order, and a frame that fails to decrypt changes no state', () => {
       const sealer = new Sealer(primitives, key);
       const frames = ['a', 'b', 'c'].map((each) => sealer.seal([text(each)]));
       const opener = new Opener(primitives, key);
@@ -93,13 +93,13 @@ describe.each([
       expect(hexOf(opener.open(frames[1]!))).toBe('62');
     });
 
-    test('are the same whatever pieces their content came in', () => {
+    test('are the same however their content was split', () => {
       const seal = (...pieces: string[]): string => hexOf(new Sealer(primitives, key).seal(pieces.map(text)));
       expect(seal('he', '', 'arsay')).toBe(seal('hearsay'));
       expect(seal()).toBe(seal(''));
     });
 
-    test('the last one opens as the last one, and no other does', () => {
+    test('only the final frame decrypts as final', () => {
       const sealer = new Sealer(primitives, key);
       const [first, last] = [sealer.seal([text('a')]), sealer.seal([text('b')], true)];
       const opener = new Opener(primitives, key);
@@ -109,7 +109,7 @@ describe.each([
       expect(hexOf(opener.open(last, true))).toBe('62');
     });
 
-    test('numbers beyond 32 bits are told apart, and after 2^48 frames the key is spent', () => {
+    test('frame numbers beyond 32 bits are distinct, and the key is exhausted after 2^48 frames', () => {
       const sealer = new Sealer(primitives, key, FRAMES_MAX - 1);
       expect(sealer.isSpent).toBe(false);
       const frame = sealer.seal([text('a')]);

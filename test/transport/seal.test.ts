@@ -257,22 +257,22 @@ transportContract('sealed ws', overSealedWs);
 
 // ---------------------------------------------------------------- who is who
 
-describe('[seal] the proof', () => {
-  test('makes two members known to each other, each by its node id', () => {
+describe('[seal] authentication', () => {
+  test('identifies two members to each other by node id', () => {
     const { dialer, listener, server } = meet();
     expect(dialer.connection?.proven).toEqual({ kind: 'member', node: nodeOf(2) });
     expect(listener.connection?.proven).toEqual({ kind: 'member', node: nodeOf(1) });
     expect([server.halfOpenCount, server.openedCount, [...server.refusedCounts]]).toEqual([0, 1, []]);
   });
 
-  test('makes a leaf known as a leaf, with what its token allows', () => {
+  test('identifies a leaf as a leaf, with the rights of its token', () => {
     const token = tokenOf({ mode: 'write', prefixes: ['a', 'b'], expiresMs: 2_000_000 });
     const { dialer, listener } = meet({ credentials: asLeaf(token) });
     expect(listener.connection?.proven).toEqual({ kind: 'leaf', node: nodeOf(1), claims: token.claims });
     expect(dialer.connection?.proven).toEqual({ kind: 'member', node: nodeOf(2) });
   });
 
-  test('takes a token with the longest claims there are', () => {
+  test('accepts a token with the longest possible claims', () => {
     const token = tokenOf({ prefixes: Array.from({ length: 100 }, (_, i) => `${100 + i}`.padEnd(39, 'x')) });
     expect(token.claimBytes.length).toBeGreaterThan(4_000);
     expect(meet({ credentials: asLeaf(token) }).listener.connection?.proven.kind).toBe('leaf');
@@ -306,14 +306,17 @@ describe('[seal] the proof', () => {
   test.each([
     ['TokenExpired', { expiresMs: 1_000_000 }, () => false],
     ['TokenRevoked', { id: 'ab'.repeat(8) }, (id: string) => id === 'ab'.repeat(8)],
-  ] as const)('tells who has proven the token, and only under seal, %s', (code, claims, isRevoked) => {
-    const meeting = meet({ credentials: asLeaf(tokenOf(claims)), isRevoked });
-    expectNothing(meeting);
-    expect([meeting.dialer.refusal, meeting.listener.refusal]).toEqual([code, code]);
-    for (const { bytes } of meeting.wire.sent) expect(Buffer.from(bytes).toString('latin1')).not.toContain(code);
-  });
+  ] as const)(
+    'gives the reason for a refusal only encrypted, to a peer that has proven the token: %s',
+    (code, claims, isRevoked) => {
+      const meeting = meet({ credentials: asLeaf(tokenOf(claims)), isRevoked });
+      expectNothing(meeting);
+      expect([meeting.dialer.refusal, meeting.listener.refusal]).toEqual([code, code]);
+      for (const { bytes } of meeting.wire.sent) expect(Buffer.from(bytes).toString('latin1')).not.toContain(code);
+    },
+  );
 
-  test('tells nobody else whether an id exists, was revoked or has expired', () => {
+  test('does not reveal to others whether a token id exists, was revoked or has expired', () => {
     const forged = (claims: Partial<TokenClaims>): Credentials => {
       const token = tokenOf(claims);
       const secret = generateKey().sealPsk;
@@ -331,7 +334,7 @@ describe('[seal] the proof', () => {
     expect(stories).toEqual(stories.map(() => ({ heard: [54], codes: ['WrongKey', 'WrongKey'] })));
   });
 
-  test('of one secret is good for one kind: a token never makes a member, whatever is said around it', () => {
+  test('binds a secret to its role: a token never authenticates a member, whatever it claims', () => {
     const token = tokenOf({ mode: 'write', prefixes: [''] });
     const isLet = (kind: number, claims: Uint8Array, psk: Uint8Array): boolean => {
       const [wire, listener] = [new Wire(), new End()];
@@ -373,7 +376,7 @@ describe('[seal] the proof', () => {
     expect(isLet(1, tokenOf({ ...token.claims, prefixes: ['', 'more'] }).claimBytes, secret)).toBe(false);
   });
 
-  test('of the listener is asked for as well: without the key it can play a member towards nobody', () => {
+  test('is mutual: a listener without the key cannot pose as a member', () => {
     for (const [credentials, psk] of [
       [asMember(), generateKey().sealPsk],
       [asMember(), tokenOf().sealPsk(nodePrimitives)],
@@ -401,7 +404,7 @@ describe('[seal] the proof', () => {
 describe('[seal] a leaf in a web page', () => {
   const primitives = browserPrimitives;
 
-  test('is known by its token, and speaks with a member both ways', async () => {
+  test('is authenticated by its token, and exchanges messages with a member', async () => {
     const token = tokenOf({ mode: 'write', prefixes: ['é', '漢'], expiresMs: 2_000_000 });
     const read = parseToken(token.text());
     const { wire, dialer, listener } = meet({ primitives, credentials: asLeaf(read) });
@@ -430,7 +433,7 @@ describe('[seal] a leaf in a web page', () => {
     expect([meeting.dialer.refusal, meeting.listener.refusal]).toEqual([code, code]);
   });
 
-  test('notices what was changed on the way, in the handshake and after it', async () => {
+  test('detects tampering during and after the handshake', async () => {
     for (const changed of [0, 1, 2]) {
       const tamper: Tamper = (bytes, from, number) => [
         from === 'listener' && number === changed ? flip(bytes, 300) : bytes,
@@ -448,7 +451,7 @@ describe('[seal] a leaf in a web page', () => {
 describe('[seal] a node without a key', () => {
   const HELLO = Uint8Array.of(0x9f, 1, 0, 1, 1);
 
-  test('that dials one with a key learns that it needs it, and so does the other that it has none', () => {
+  test('that dials a node with a key is refused, and both sides learn why', () => {
     const [wire, listener, closes] = [new Wire(), new End(), [] as string[]];
     listenerOf({ opened: listener.opened, refused: listener.refused }).accept(wire.listener);
     const plain = unsealed(wire.dialer);
@@ -459,7 +462,7 @@ describe('[seal] a node without a key', () => {
     expect([closes, listener.refusal]).toEqual([['KeyRequired'], 'KeyUnexpected']);
   });
 
-  test('that is dialled by one with a key learns the same', () => {
+  test('that is dialled by a node with a key learns that it needs one', () => {
     const [wire, dialer, closes] = [new Wire(), new End(), [] as string[]];
     sealAsDialer(wire.dialer, { credentials: asMember(), self: selfOf(1) }, dialer.opened, dialer.refused);
     const plain = unsealed(wire.listener);
@@ -469,7 +472,7 @@ describe('[seal] a node without a key', () => {
     expect([closes, dialer.refusal]).toEqual([['KeyRequired'], 'KeyUnexpected']);
   });
 
-  test('speaks with its like as if there were no keys', () => {
+  test('talks unencrypted to another node without a key', () => {
     const [wire, heard, closes] = [new Wire(), [] as number[], [] as string[]];
     const [here, there] = [unsealed(wire.dialer), unsealed(wire.listener)];
     there.onMessage = (bytes) => heard.push(bytes.length);
@@ -482,7 +485,7 @@ describe('[seal] a node without a key', () => {
     expect([heard, closes, there.bufferedBytes]).toEqual([[5, 18], ['Bye'], 0]);
   });
 
-  test.each(['over ws, from here', 'over ws, from there'])('%s: nobody hangs', async (direction) => {
+  test.each(['over ws, from here', 'over ws, from there'])('%s: neither side hangs', async (direction) => {
     const isKeyHere = direction.endsWith('there');
     const ended: string[] = [];
     let done = (): void => {};
@@ -517,7 +520,7 @@ describe('[seal] on the wire', () => {
     ['any bit', 'a member', asMember(), 1],
     // Coprime to 8: every byte, and every place in one.
     ['a bit of any byte', 'a leaf', asLeaf(), 7],
-  ])('%s changed in the handshake of %s, and the listener lets nobody in', (_, __, credentials, step) => {
+  ])('with %s changed in the handshake of %s, the listener refuses the connection', (_, __, credentials, step) => {
     const lengths = meet({ credentials }).wire.sent.map(({ bytes }) => bytes.length);
     expect(lengths).toHaveLength(4);
     for (const [place, length] of lengths.entries()) {
@@ -534,7 +537,7 @@ describe('[seal] on the wire', () => {
     }
   });
 
-  test('a message of the handshake that is cut, longer, doubled or left out lets nobody in', () => {
+  test('a truncated, extended, duplicated or dropped handshake message fails the handshake', () => {
     for (let place = 0; place < 4; place++) {
       const [side, number] = [place % 2 === 0 ? 'listener' : 'dialer', place >> 1];
       const changes: ((bytes: Uint8Array) => Uint8Array[])[] = [
@@ -554,7 +557,7 @@ describe('[seal] on the wire', () => {
     expect([doubled.listener.messages, doubled.listener.closes]).toEqual([[], ['SealBroken']]);
   });
 
-  test('a talk about versions that was changed lets nobody in', () => {
+  test('a tampered version negotiation fails the handshake', () => {
     for (const [side, at] of [
       ['listener', 4],
       ['listener', 5],
@@ -576,7 +579,7 @@ describe('[seal] on the wire', () => {
     }
   });
 
-  test('ranges of versions that do not meet are told as that', () => {
+  test('version ranges that do not overlap are reported as a version mismatch', () => {
     const tamper: Tamper = (bytes, _, number) => {
       if (number !== 0) return [bytes];
       // As a build says it that speaks 7 to 9, whose handshake may look different otherwise.
@@ -586,7 +589,7 @@ describe('[seal] on the wire', () => {
     expect([meeting.dialer.refusal, meeting.listener.refusal]).toEqual(['VersionMismatch', 'VersionMismatch']);
   });
 
-  test('a recorded session, played to the same listener again, is nobody', async () => {
+  test('a session that is replayed to the same listener is not authenticated', async () => {
     const first = meet();
     await first.dialer.say('buy one');
     first.wire.settle();
@@ -600,7 +603,7 @@ describe('[seal] on the wire', () => {
     expect(wire.sent.filter(({ from }) => from === 'listener')).toHaveLength(1);
   });
 
-  test('a recorded listener is nobody to another dialer, and its frames are none', async () => {
+  test('a replayed listener is not authenticated by another dialer, and its frames are rejected', async () => {
     const first = meet();
     await first.listener.say('the secret');
     first.wire.settle();
@@ -611,7 +614,7 @@ describe('[seal] on the wire', () => {
     expect([dialer.connection, dialer.refusal]).toEqual([undefined, 'WrongKey']);
   });
 
-  test('frames of one connection are none on another, between the same nodes', async () => {
+  test('frames of one connection are rejected on another between the same nodes', async () => {
     const [first, second] = [meet(), meet()];
     await first.dialer.say('a');
     second.wire.dialer.send(first.wire.sent.at(-1)!.bytes);
@@ -620,7 +623,7 @@ describe('[seal] on the wire', () => {
     expect(second.dialer.closes).toEqual(['SealBroken']);
   });
 
-  test("a side's own words, sent back to it, are not the other's", async () => {
+  test('frames that are reflected to their sender are rejected', async () => {
     const echo = new Wire();
     const [end, listener] = [new End(), new End()];
     // The dialer gets its own proof as an answer, with and without the head of one.
@@ -662,7 +665,7 @@ describe('[seal] on the wire', () => {
     expect([meeting.dialer.messages, meeting.dialer.closes]).toEqual([[], ['SealBroken']]);
   });
 
-  test('what arrives is a beginning of what was sent, whatever is done to the frames, and then the end', async () => {
+  test('under any tampering, a prefix of the sent messages arrives, and then the connection closes', async () => {
     const harm = fc.oneof(
       fc.record({ type: fc.constant('flip' as const), bit: fc.nat() }),
       fc.record({ type: fc.constantFrom('drop' as const, 'double' as const, 'cut' as const, 'longer' as const) }),
@@ -721,7 +724,7 @@ describe('[seal] on the wire', () => {
     );
   });
 
-  test('nothing that was said can be read, and the same words never look the same', async () => {
+  test('no plaintext is visible, and equal messages have different ciphertexts', async () => {
     const word = 'a word that nobody should see';
     const frames: string[] = [];
     for (const { wire, dialer, listener } of [meet(), meet()]) {
@@ -737,7 +740,7 @@ describe('[seal] on the wire', () => {
     expect(handshake).not.toContain(Buffer.from(KEY.discoveryTag).toString('latin1'));
   });
 
-  test('a reason is believed under seal only; an end without one is a lost connection', async () => {
+  test('a close reason is trusted only if encrypted; any other close counts as a lost connection', async () => {
     const honest = meet();
     honest.dialer.connection?.close('Renamed', 'because');
     honest.wire.settle();
@@ -759,7 +762,7 @@ describe('[seal] on the wire', () => {
     expect([cut.listener.messages, cut.listener.closes]).toEqual([[], ['SealBroken']]);
   });
 
-  test('what is sent in one turn shares frames, in order, whatever the sizes; a close comes after it', () => {
+  test('messages of one turn share frames, in order and at any size, and a close follows them', () => {
     const sizes = [0, 1, 127, 128, 16_383, 16_384, 40_000, SEALED_MESSAGE_BYTES_MAX, 3, 0, 60_000, 60_000, 5];
     const { wire, dialer, listener } = meet();
     const begin = wire.sent.length;
@@ -777,7 +780,7 @@ describe('[seal] on the wire', () => {
     for (const { bytes } of frames) expect(bytes.length).toBeLessThanOrEqual(MESSAGE_BYTES_MAX);
   });
 
-  test('who closes in the middle of a frame hears nothing more of it', () => {
+  test('a side that closes in the middle of a frame receives no more of its messages', () => {
     const { wire, dialer, listener } = meet();
     const heard: string[] = [];
     listener.connection!.onMessage = (bytes) => {
@@ -789,7 +792,7 @@ describe('[seal] on the wire', () => {
     return Promise.resolve().then(() => expect([heard, listener.closes]).toEqual([['a'], ['Bye']]));
   });
 
-  test('nonsense that was sealed by who has the key ends the link, and harms nothing', () => {
+  test('correctly encrypted garbage closes the link, and harms nothing else', () => {
     fc.assert(
       fc.property(fc.uint8Array({ minLength: 1, maxLength: 20 }), (content) => {
         const [wire, listener] = [new Wire(), new End()];
@@ -813,7 +816,7 @@ describe('[seal] on the wire', () => {
     );
   });
 
-  test('a reason of any length and any characters is told as far as it fits', () => {
+  test('a close reason of any length and characters is delivered, truncated to fit', () => {
     for (const reason of ['', '✓'.repeat(2_000), 'a\nb: c', '\ud800']) {
       const { wire, dialer, listener } = meet();
       const reasons: string[] = [];
@@ -827,8 +830,8 @@ describe('[seal] on the wire', () => {
 
 // ---------------------------------------------------------------- strangers
 
-describe('[seal] a stranger', () => {
-  test('who says nothing is dismissed after a while', () => {
+describe('[seal] an unauthenticated peer', () => {
+  test('that sends nothing is disconnected after a timeout', () => {
     vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] });
     const [wire, listener] = [new Wire(), new End()];
     const server = listenerOf({ opened: listener.opened, refused: listener.refused, handshakeTimeoutMs: 3_000 });
@@ -846,7 +849,7 @@ describe('[seal] a stranger', () => {
     expect(vi.getTimerCount()).toBe(0);
   });
 
-  test('who sends anything but a proof is refused, counted, and told nothing', () => {
+  test('that sends anything but a proof is refused and counted, and gets no information', () => {
     fc.assert(
       fc.property(fc.uint8Array({ maxLength: 300 }), fc.boolean(), (bytes, isHeaded) => {
         const [wire, listener] = [new Wire(), new End()];
@@ -862,7 +865,7 @@ describe('[seal] a stranger', () => {
     );
   });
 
-  test('who pretends to listen, and says anything, is refused by the dialer', () => {
+  test('that listens and sends arbitrary data is refused by the dialer', () => {
     const { wire } = meet();
     const challenge = wire.sent[0]!.bytes;
     fc.assert(
@@ -879,7 +882,7 @@ describe('[seal] a stranger', () => {
     );
   });
 
-  test('is thrown out first when there are too many, and whoever has the key comes in all the while', () => {
+  test('is evicted first at the limit, and peers with the key can still connect', () => {
     const refusals: string[] = [];
     const ends = new Set<End>();
     const server = listenerOf({
@@ -918,7 +921,7 @@ describe('[seal] a stranger', () => {
     expect(server.halfOpenCount).toBe(0);
   });
 
-  test('over ws: a flood, garbage and floods of garbage leave a sealed link and new ones unharmed', async () => {
+  test('over ws: floods of connections and garbage harm neither an encrypted link nor new ones', async () => {
     const probes: Probe[] = [];
     let accepted = (): void => {};
     const server = listenerOf({
@@ -963,7 +966,7 @@ describe('[seal] a stranger', () => {
     expect(server.openedCount).toBe(2);
   });
 
-  test('with garbage on a sealed link over ws ends that link, and no other', async () => {
+  test('that injects garbage into an encrypted link over ws ends only that link', async () => {
     const opened: Probe[] = [];
     let raw: Connection | undefined;
     let accepted = (): void => {};
@@ -997,7 +1000,7 @@ describe('[seal] a stranger', () => {
 });
 
 describe('[seal] dialling', () => {
-  test('a cancelled handshake says nothing more, and its connection is closed', () => {
+  test('a cancelled handshake makes no more callbacks, and its connection is closed', () => {
     for (const steps of [0, 1]) {
       const [wire, dialer, listener] = [new Wire(), new End(), new End()];
       const server = listenerOf({ opened: listener.opened, refused: listener.refused });

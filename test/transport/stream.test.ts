@@ -74,7 +74,7 @@ const frame = (bytes: Uint8Array, flag = 0): Buffer => {
 const CLOSE = 0x8000_0000;
 
 describe('over a stream', () => {
-  test('[property] frames arrive however their bytes are cut', async () => {
+  test('[property] frames arrive however their bytes are split', async () => {
     const messages = fc.array(fc.uint8Array({ maxLength: 300 }), { maxLength: 20 });
     const property = fc.asyncProperty(
       messages,
@@ -108,7 +108,7 @@ describe('over a stream', () => {
     expect(heard().toString()).toContain('BadMessage: ');
   });
 
-  test('an end without a word, a broken stream, and a close that says nothing are losses', async () => {
+  test('an abrupt end, a broken stream and a close without a reason count as lost connections', async () => {
     const ended = withStranger();
     ended.stranger.write(frame(Buffer.from('half')).subarray(0, 6));
     ended.stranger.end();
@@ -136,7 +136,7 @@ describe('over a stream', () => {
     expect(['Bye', 'Lost']).toContain(broken.probe.closes[0]?.code);
   });
 
-  test('an end that never answers a close is broken after a while', async () => {
+  test('a connection whose peer never answers a close is destroyed after a timeout', async () => {
     const { probe, stranger } = withStranger();
     stranger.pause();
     probe.close('Bye', 'enough');
@@ -144,7 +144,7 @@ describe('over a stream', () => {
     expect(probe.closes).toEqual([{ code: 'Bye', reason: 'enough' }]);
   });
 
-  test('a reason that does not fit is cut off between characters', async () => {
+  test('a reason that is too long is truncated at a character boundary', async () => {
     const { here, there } = await pair(overPair);
     here.close('Long', '☕'.repeat(1_000));
     await there.closed();
@@ -171,7 +171,7 @@ describe('hyperswarm', () => {
     }
   });
 
-  test('the topic depends on the secret, and does not show it', () => {
+  test('the topic depends on the secret, and does not reveal it', () => {
     const [one, other] = [topicOf(new Uint8Array(32)), topicOf(new Uint8Array(32).fill(1))];
     expect([one.length, Buffer.from(one).equals(other), Buffer.from(one).equals(Buffer.alloc(32))]).toEqual([
       32,
@@ -180,7 +180,7 @@ describe('hyperswarm', () => {
     ]);
   });
 
-  test('connections beyond the limit, and those after the close, are refused; a withdrawal that gets stuck is not waited for', async () => {
+  test('connections beyond the limit or after close are refused, and close does not wait for a stuck unannounce', async () => {
     const listeners: ((stream: unknown, peer: { client: boolean }) => void)[] = [];
     const destroyed: unknown[] = [];
     class Fake {
@@ -264,7 +264,7 @@ if (HyperDht !== undefined) {
   };
 
   describe('hyperswarm on 127.0.0.1', () => {
-    test('two stores that know of nobody, and look at the same moment, meet', async () => {
+    test('two stores without known peers that search at the same moment connect', async () => {
       const options = { storage: 'memory', key: generateKey(), swarm: { bootstrap: await openTable() } } as const;
       const [one, other] = await Promise.all([open(options), open(options)]);
       undo.push(() => Promise.all([one.close(), other.close()]));

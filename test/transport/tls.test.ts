@@ -58,7 +58,7 @@ describe.skipIf(!hasTool('openssl'))('a certificate', () => {
     ['whose key is a certificate', 'one.pem', 'one.pem', 'one.pem', 'no private key'],
     ['whose key is locked', 'one.pem', 'locked.key', 'locked.key', 'encrypted'],
     ["whose key is another's", 'one.pem', 'two.key', 'two.key', 'does not match the certificate'],
-  ])('%s is refused, by the name of the file', (_, cert, key, named, why) => {
+  ])('%s is refused, and the error names the file', (_, cert, key, named, why) => {
     const refusal = expect.objectContaining({ code: 'InvalidCertificate', message: expect.stringContaining(why) });
     let thrown: unknown;
     try {
@@ -70,7 +70,7 @@ describe.skipIf(!hasTool('openssl'))('a certificate', () => {
     expect((thrown as { facts: { file: string } }).facts.file).toBe(file(named));
   });
 
-  test('tells until when it lasts', () => {
+  test('reports its expiry date', () => {
     const { expiresMs } = readCertificate(file('one.pem'), file('one.key'));
     expect(expiresMs - Date.now()).toBeGreaterThan(86_400_000);
     expect(expiresMs - Date.now()).toBeLessThan(3 * 86_400_000);
@@ -87,7 +87,7 @@ describe.skipIf(!hasTool('openssl'))('a certificate', () => {
     return { server, port: (await listen(server, { host: '127.0.0.1', port: 0 })).port };
   }
 
-  test('makes the API speak https, and plain http is no way in', async () => {
+  test('makes the API use https, and plain http is refused', async () => {
     const { port } = await start(() => {});
     const status = await new Promise<number | undefined>((resolve, reject) => {
       const ca = readFileSync(file('one.pem'));
@@ -102,7 +102,7 @@ describe.skipIf(!hasTool('openssl'))('a certificate', () => {
     await expect(fetch(`http://127.0.0.1:${port}/v1/status`)).rejects.toThrow();
   });
 
-  test('is what wss is dialled with, and the seal holds inside; without trusting it there is no connection', async () => {
+  test('enables wss with the seal inside it, and a node that does not trust it cannot connect', async () => {
     const key = generateKey();
     const self = () => ({ node: new Uint8Array(16), cluster: new Uint8Array(0) });
     let accepted!: (probe: Probe) => void;

@@ -119,7 +119,7 @@ export function transportContract(name: string, open: OpenTransport): void {
       expect((await here.received(texts.length)).texts).toEqual(texts);
     });
 
-    test('an empty message and one of the greatest size arrive as they are', async () => {
+    test('an empty message and one of the maximum size arrive unchanged', async () => {
       const { here, there, transport } = await connect();
       const largest = new Uint8Array(transport.messageBytesMax ?? MESSAGE_BYTES_MAX).map((_, i) => i % 251);
       here.send('');
@@ -130,14 +130,14 @@ export function transportContract(name: string, open: OpenTransport): void {
       expect(there.messages[1]?.every((byte, i) => byte === largest[i])).toBe(true);
     });
 
-    test('sending a message that is too long is a bug, and thrown at whoever sends it', async () => {
+    test('sending a message that is too long throws to the sender', async () => {
       const { here, there, transport } = await connect();
       expect(() => here.send(new Uint8Array((transport.messageBytesMax ?? MESSAGE_BYTES_MAX) + 1))).toThrow(/bug/);
       here.send('still here');
       expect((await there.received(1)).texts).toEqual(['still here']);
     });
 
-    test('what was sent before a close arrives, then its code and reason; the closing end is told its own', async () => {
+    test('messages sent before a close arrive before its code and reason, and the closing end gets its own code', async () => {
       const { here, there } = await connect();
       for (let i = 0; i < 50; i++) here.send(`${i}`);
       here.close('Goodbye', 'closing for today: ✓');
@@ -177,7 +177,7 @@ export function transportContract(name: string, open: OpenTransport): void {
       expect(here.closes[0]?.code).toBe('First');
     });
 
-    test('callbacks are never called inside a call', async () => {
+    test('callbacks are never called synchronously', async () => {
       const { here, there } = await connect();
       here.send('a');
       there.send('b');
@@ -197,7 +197,7 @@ export function transportContract(name: string, open: OpenTransport): void {
       expect([...there.messages[0]!]).toEqual([1, 2, 3]);
     });
 
-    test('what waits for the other end is counted, and beyond a limit the connection ends', async () => {
+    test('queued bytes are counted, and the connection ends beyond a limit', async () => {
       const { here, transport } = await connect();
       transport.stall(here.connection);
       const kilobytes64 = new Uint8Array(64 * 1024);
@@ -213,7 +213,7 @@ export function transportContract(name: string, open: OpenTransport): void {
       expect(most).toBeLessThan(BUFFER_BYTES_MAX + 2 * MESSAGE_BYTES_MAX);
     });
 
-    test('dialling where nobody listens fails, later', async () => {
+    test('dialling an address without a listener fails asynchronously', async () => {
       const { transport } = await connect();
       let isInside = true;
       const error = await new Promise<Error>((resolve, reject) => {
@@ -223,7 +223,7 @@ export function transportContract(name: string, open: OpenTransport): void {
       expect(error).toMatchObject({ code: 'DialFailed' });
     });
 
-    test('a cancelled dial says nothing more', async () => {
+    test('a cancelled dial makes no more callbacks', async () => {
       const { transport, here, there } = await connect();
       const said: string[] = [];
       const dial = transport.dial(

@@ -127,7 +127,7 @@ describe('a sync server', () => {
     expect(accepted).toEqual([]);
   });
 
-  test('refuses what the check of the origin refuses, with its words', async () => {
+  test("refuses a connection that fails the origin check, with the check's message", async () => {
     const refusalOf = ({ headers }: IncomingMessage) =>
       headers['sec-fetch-site'] === undefined ? undefined : `not from ${headers['sec-fetch-site']}`;
     const { port, sync, url } = await tracked({ refusalOf });
@@ -170,7 +170,7 @@ describe('a sync server', () => {
     expect(sync.refused).toMatchObject({ origin: 1, handshake: 0 });
   });
 
-  test('a page that was refused and stays is not waited for when the server closes', async () => {
+  test('does not wait at close for a refused page that stays connected', async () => {
     const { port, sync } = await tracked({ refusalOf: () => 'no' });
     const socket = connectTcp(port, '127.0.0.1');
     socket.write(upgradeRequest(`${OURS}Origin: http://x\r\n`));
@@ -179,7 +179,7 @@ describe('a sync server', () => {
     await new Promise((resolve) => socket.on('error', () => {}).once('close', resolve));
   });
 
-  test('takes the offer of our sub-protocol among others, and serves plain requests beside it', async () => {
+  test('selects its sub-protocol among several, and also serves plain requests', async () => {
     const { port, url, sync } = await tracked();
     const socket = new WebSocket(url, ['other', 'hearsay.1']);
     await new Promise((resolve) => socket.once('open', resolve));
@@ -215,7 +215,7 @@ describe('a sync server', () => {
         (socket as unknown as { _socket: Socket })._socket.write(Uint8Array.of(0xff, 0xff, 0xff, 0xff));
       },
     ],
-  ])('ends a connection on %s, counts it, and goes on', async (_, misbehave) => {
+  ])('ends a connection on %s, counts it, and keeps serving', async (_, misbehave) => {
     const { url, sync, accepted } = await tracked();
     const socket = new WebSocket(url, 'hearsay.1');
     await new Promise((resolve) => socket.once('open', resolve));
@@ -239,7 +239,7 @@ describe('a sync server', () => {
     expect(there.closes[0]?.code).toBe('Lost');
   });
 
-  test('a close frame of somebody else is a lost connection with its status', async () => {
+  test('a close frame in a foreign format counts as a lost connection, with its status', async () => {
     const { url, accepted } = await tracked();
     const socket = new WebSocket(url, 'hearsay.1');
     await new Promise((resolve) => socket.once('open', resolve));
@@ -249,7 +249,7 @@ describe('a sync server', () => {
     expect(there.closes).toEqual([{ code: 'Lost', reason: 'closed with status 1000: Goodbye: not ours' }]);
   });
 
-  test('a reason that does not fit is cut off between characters', async () => {
+  test('a reason that is too long is truncated at a character boundary', async () => {
     const { url, accepted } = await tracked();
     const here = await dialled(url);
     const there = new Probe(accepted[0]!);
@@ -258,7 +258,7 @@ describe('a sync server', () => {
     expect(there.closes[0]).toEqual({ code: 'Long', reason: '🦉'.repeat(Math.floor((123 - 6) / 4)) });
   });
 
-  test('when it closes, connections that are left break and upgrades are over', async () => {
+  test('closing it ends the remaining connections and refuses upgrades', async () => {
     const { url, sync } = await tracked();
     const here = await dialled(url);
     sync.close();
@@ -269,7 +269,7 @@ describe('a sync server', () => {
   });
 });
 
-test('a socket that is gone by the time it is taken has no address, and says so', async () => {
+test('a socket that closed before it was accepted reports that it has no address', async () => {
   const { server, accepted } = await tracked();
   const socket = new Duplex({ read() {}, write: (_chunk, _encoding, done) => done() });
   const headers = {
@@ -310,7 +310,7 @@ describe('dialling', () => {
     expect(failure.message).toMatch(/subprotocol/);
   });
 
-  test('a peer that takes the connection and says nothing, or drips, is given up', async () => {
+  test('a dial times out if the peer accepts and then sends nothing, or trickles bytes', async () => {
     const sockets: Socket[] = [];
     const silent = createTcpServer((socket) => {
       sockets.push(socket);
@@ -344,17 +344,17 @@ describe('dialling', () => {
     ['ws://host/kv', ['ws://host/kv', 'ws://host/kv/v1/sync']],
     ['http://host/kv/v1/sync', ['ws://host/kv/v1/sync']],
     ['http://host', ['ws://host/v1/sync']],
-  ])('%s stands for %j', (text, urls) => {
+  ])('%s expands to %j', (text, urls) => {
     expect(syncUrls(text)).toEqual(urls);
   });
 
-  test.each(['', 'host:7717', 'localhost', 'ftp://host', 'http://'])('%j is no address', (text) => {
+  test.each(['', 'host:7717', 'localhost', 'ftp://host', 'http://'])('%j is not a valid address', (text) => {
     expect(() => syncUrl(text)).toThrow(expect.objectContaining({ code: 'InvalidUrl' }));
   });
 });
 
 describe('redialling', () => {
-  test('ceilings double from 250 ms to 30 s, and luck draws from the whole range below', () => {
+  test('the backoff ceiling doubles from 250 ms to 30 s, with full jitter', () => {
     let redial = NEVER_DIALLED;
     const ceilings: number[] = [];
     for (let i = 0; i < 10; i++) {
@@ -367,14 +367,14 @@ describe('redialling', () => {
     expect([REDIAL_MIN_MS, REDIAL_MAX_MS]).toEqual([250, 30_000]);
   });
 
-  test('on a LAN the last ceiling is lower, also for what is pointless', () => {
+  test('on a LAN the backoff cap is lower, also after a permanent refusal', () => {
     const cap = REDIAL_CAP_MS.lan;
     expect(ended({ failures: 4, openedMs: null }, 0, 1, '', cap).delayMs).toBe(4_000);
     expect(ended({ failures: 5, openedMs: null }, 0, 1, '', cap).delayMs).toBe(5_000);
     expect(ended(NEVER_DIALLED, 0, 1, 'ClusterMismatch', cap).delayMs).toBe(5_000);
   });
 
-  test('only a connection that has lasted makes up for the failures before it', () => {
+  test('only a long-lived connection resets the backoff', () => {
     const afterFive = { failures: 5, openedMs: null };
     const short = ended(opened(afterFive, 1_000), 1_000 + LASTING_MS - 1, 1);
     expect(short).toEqual({ redial: { failures: 6, openedMs: null }, delayMs: 8_000 });
@@ -382,7 +382,7 @@ describe('redialling', () => {
     expect(lasting).toEqual({ redial: { failures: 1, openedMs: null }, delayMs: 250 });
   });
 
-  test('a leaf that goes from keys to keys is back soon, each time', () => {
+  test('a leaf that changes its prefixes repeatedly reconnects without backoff', () => {
     let redial = NEVER_DIALLED;
     for (let i = 0; i < 20; i++) {
       const next = ended(opened(redial, 1_000), 1_100, 1, 'PrefixesChanged');
@@ -392,7 +392,7 @@ describe('redialling', () => {
     expect(ended(opened(redial, 1_000), 2_000, 1, 'PrefixesChanged').delayMs).toBe(0);
   });
 
-  test('for ever: the thousandth pause is as long as the tenth', () => {
+  test('retries never stop: the thousandth pause is as long as the tenth', () => {
     expect(ended({ failures: 100_000, openedMs: null }, 0, 1).delayMs).toBe(REDIAL_MAX_MS);
   });
 });
