@@ -63,7 +63,7 @@ describe('waiters for a lease', () => {
     expect(woken()).toEqual([true, true]);
   });
 
-  it('do not keep a deferred request from its answer when the leader resigns', () => {
+  it('do not keep a deferred request from being answered when the leader resigns', () => {
     const { cluster, newcomer } = line(1);
     const { leader, followers } = cluster;
     const call = newcomer();

@@ -101,7 +101,7 @@ describe('steps', () => {
     expect(cluster.answerOf(ticket)).toMatchObject(DONE);
   });
 
-  it('answers lost for the step in flight and unavailable for the rest when the quorum goes', () => {
+  it('answers `lost` for the step in flight and `unavailable` for the rest when the quorum is lost', () => {
     const cluster = new Cluster('abc').init();
     const { leader, followers } = cluster;
     for (const follower of followers) follower.isPaused = true;
@@ -155,7 +155,7 @@ describe('elections', () => {
     for (const process of cluster.processes) expect(cluster.ask(process, read('x'))).toMatchObject(DONE);
   });
 
-  it('elects a leader whose disk is slower than its voters are quiet', () => {
+  it("elects a leader whose disk is slower than the voters' election timeout", () => {
     const cluster = new Cluster('abc');
     const founder = cluster.at('a');
     founder.isDiskStuck = true;
@@ -297,7 +297,7 @@ describe('voters', () => {
   it.each([
     [false, 'unavailable'],
     [true, 'outcome'],
-  ])('with trustDisks %s, a restart beside an absent voter gives %s', (trustDisks, type) => {
+  ])('with trustDisks %s, a restart while another voter is absent gives %s', (trustDisks, type) => {
     const cluster = new Cluster('abc').init(trustDisks);
     const absent = cluster.kill(cluster.at('c'));
     cluster.restart(cluster.at('b'));

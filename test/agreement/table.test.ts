@@ -194,7 +194,7 @@ test('a repeated claim gets its job only while it holds it, and only from its ow
   expect([run(claim('q')).row, run(claim('q'), 9).row]).toMatchObject([{ job: 'z', attempts: 2 }, null]);
 });
 
-test('a full table refuses new data for good, but renews, claims and deletes without growing', () => {
+test('a full table refuses new data permanently, but renews, claims and deletes without growing', () => {
   const table = new Table({ tableBytes: 400 });
   const run = callerOf(table);
   const token = run(acquire).revision;
@@ -235,7 +235,7 @@ test('a queue at its limit leaves room for smaller queues, for keys and for leas
   expect(fill((name) => ({ ...acquire, name }))).toBe(0.5);
 });
 
-test('a table that an earlier release filled with one queue is accepted whole, and can be worked off', () => {
+test('a table that an earlier release filled with one queue is accepted whole, and can be drained', () => {
   const source = new Table({ tableBytes: 2 ** 30 });
   const add = callerOf(source);
   add(put('k', 100));

@@ -41,7 +41,7 @@ function errorOf(call: () => unknown): HearsayError {
 const hexOf = (bytes: Uint8Array): string => Buffer.from(bytes).toString('hex');
 
 describe('a cluster key', () => {
-  test('is the same after it was written and read, also with white space around it', () => {
+  test('round-trips through its text, even with surrounding white space', () => {
     fc.assert(
       fc.property(fc.uint8Array({ minLength: 32, maxLength: 32 }), (bytes) => {
         const key = new ClusterKey(bytes);
@@ -52,7 +52,7 @@ describe('a cluster key', () => {
     expect(generateKey().text()).not.toBe(generateKey().text());
   });
 
-  test('derives things that are fixed for ever, and none of which is another', () => {
+  test('derives fixed and distinct subkeys', () => {
     const key = new ClusterKey(Uint8Array.from({ length: 32 }, (_, i) => i));
     // RFC 5869 with these labels, computed by openssl: changing one cuts every cluster in two.
     expect([key.sealPsk, key.tokenKey, key.discoveryTag].map(hexOf)).toEqual([
@@ -62,7 +62,7 @@ describe('a cluster key', () => {
     ]);
   });
 
-  test('HKDF is that of RFC 5869 (test case 3: no salt, no info)', () => {
+  test('HKDF matches RFC 5869 (test case 3: no salt, no info)', () => {
     expect(hexOf(derive(new Uint8Array(22).fill(0x0b), '', 42))).toBe(
       '8da4e775a563c18f715f802a063c5a31b8a11f5c5ee1879ec3454e5f3c738d2d9d201395faa4b61a96c8',
     );
@@ -77,14 +77,14 @@ describe('a cluster key', () => {
     [`hk1_${'A'.repeat(44)}`, '44 characters'],
     [`hk1_${'A'.repeat(42)}+`, 'characters other than'],
     [`hk1_${'A'.repeat(42)}B`, 'last character'],
-  ])('is refused, and not quoted, when it is %j', (text, why) => {
+  ])('is refused, and not echoed, when it is %j', (text, why) => {
     const error = errorOf(() => parseKey(text));
     expect(error.code).toBe('InvalidKey');
     expect(error.message).toContain(why);
     if (text.trim().length > 8) expect(`${inspect(error)}${JSON.stringify(error)}`).not.toContain(text.trim().slice(4));
   });
 
-  test('is not shown by whatever prints it', () => {
+  test('is hidden when it is printed or serialised', () => {
     const key = generateKey();
     const token = createToken(key, { mode: 'read', expiresMs: null, prefixes: ['a'] });
     const secrets = [key.text().slice(4), hexOf(key.sealPsk), hexOf(key.tokenKey), token.text().slice(-40)];
@@ -96,10 +96,10 @@ describe('a cluster key', () => {
   });
 });
 
-describe('the file of a key', () => {
+describe('a key file', () => {
   const isPosix = process.platform !== 'win32';
 
-  test('is written for its user alone, whole or not at all, and read again', () => {
+  test('is written atomically, readable only by its owner, and read back', () => {
     const [file, key] = [newFile(), generateKey()];
     saveKey(file, key);
     expect(loadKeyFile(file).text()).toBe(key.text());
@@ -108,7 +108,7 @@ describe('the file of a key', () => {
     expect(readdirSync(dir).filter((name) => name.endsWith('.tmp'))).toEqual([]);
   });
 
-  test('is not written over, unless that is asked for', () => {
+  test('is not overwritten unless that is requested', () => {
     const [file, old, key] = [newFile(), generateKey(), generateKey()];
     saveKey(file, old);
     expect(errorOf(() => saveKey(file, key))).toMatchObject({ code: 'KeyFileExists', facts: { file } });
@@ -119,7 +119,7 @@ describe('the file of a key', () => {
     expect(readdirSync(dir).filter((name) => name.endsWith('.tmp'))).toEqual([]);
   });
 
-  test.each([0o640, 0o604, 0o660, 0o610, 0o602])('is refused when others may use it: mode %o', (mode) => {
+  test.each([0o640, 0o604, 0o660, 0o610, 0o602])('is refused if others have access: mode %o', (mode) => {
     if (!isPosix) return void process.stdout.write('skipped: files have no POSIX modes on Windows\n');
     const file = newFile();
     saveKey(file, generateKey());
@@ -129,7 +129,7 @@ describe('the file of a key', () => {
     expect(error.message).toContain('chmod 600');
   });
 
-  test('may be a link to one, without a newline, and of mode 400', () => {
+  test('may be a symlink, lack a newline, and have mode 400', () => {
     const [file, key] = [newFile(), generateKey()];
     writeFileSync(file, key.text(), { mode: 0o400 });
     symlinkSync(file, `${file}-link`);
@@ -145,7 +145,7 @@ describe('the file of a key', () => {
     }
   });
 
-  test('is refused when it is missing, no file, too long, or has no key in it', () => {
+  test('is refused if it is missing, not a file, too long, or contains no key', () => {
     const [long, wrong, folder] = [newFile(), newFile(), newFile()];
     writeFileSync(long, 'x'.repeat(2000), { mode: 0o600 });
     writeFileSync(wrong, 'secret stuff', { mode: 0o600 });
@@ -155,7 +155,7 @@ describe('the file of a key', () => {
     expect(errorOf(() => loadKeyFile(wrong)).message).not.toContain('secret stuff');
   });
 
-  test('goes before the environment, from which the key is taken away', () => {
+  test('takes precedence over the environment, and the variable is removed', () => {
     const [file, inFile, inEnv] = [newFile(), generateKey(), generateKey()];
     saveKey(file, inFile);
     const env = { [KEY_VARIABLE]: inEnv.text(), OTHER: 'x' };
@@ -180,7 +180,7 @@ const claims: fc.Arbitrary<Omit<TokenClaims, 'id'>> = fc.record({
 const valid = { isRevoked: () => false, nowMs: 0 };
 
 describe('a token', () => {
-  test('says the same after it was written and read, and a member knows its secret from its claims', () => {
+  test('round-trips through its text, and a member derives its secret from its claims', () => {
     const key = generateKey();
     fc.assert(
       fc.property(claims, (wanted) => {
@@ -193,7 +193,7 @@ describe('a token', () => {
     );
   });
 
-  test('is of one cluster, and changing any bit of it makes it none', () => {
+  test('is valid in only one cluster, and changing any bit invalidates it', () => {
     const key = generateKey();
     const token = createToken(key, { mode: 'read', expiresMs: 9_000, prefixes: ['a', 'b'] });
     expect(errorOf(() => verifyToken(token.text(), generateKey(), valid)).code).toBe('InvalidToken');
@@ -205,7 +205,7 @@ describe('a token', () => {
     }
   });
 
-  test('ends when it expires, to the second, or is revoked by its id', () => {
+  test('becomes invalid at the second of its expiry, or when its id is revoked', () => {
     const key = generateKey();
     const token = createToken(key, { mode: 'write', expiresMs: 1_500, prefixes: [''] }, '00000000000000ff');
     expect(token.claims.expiresMs).toBe(2_000);
@@ -226,12 +226,12 @@ describe('a token', () => {
     ['an expiry that is no number', { expiresMs: Number.NaN }],
     ['an expiry beyond all years', { expiresMs: Number.MAX_SAFE_INTEGER }],
     ['another mode', { mode: 'all' as 'read' }],
-  ])('cannot be made with %s', (_, wrong) => {
+  ])('cannot be created with %s', (_, wrong) => {
     const good = { mode: 'read', expiresMs: null, prefixes: ['a'] } as const;
     expect(errorOf(() => createToken(generateKey(), { ...good, ...wrong })).code).toBe('InvalidToken');
   });
 
-  test('the same prefix twice, and out of order, is the same token', () => {
+  test('duplicate or reordered prefixes give the same token', () => {
     const key = generateKey();
     const make = (prefixes: string[]) =>
       createToken(key, { mode: 'read', expiresMs: null, prefixes }, 'ab'.repeat(8)).text();
@@ -247,13 +247,13 @@ describe('a token', () => {
     generateKey().text(),
     'ht1_AQ==',
     'ht1_!!',
-  ])('is refused and not quoted: %j', (text) => {
+  ])('is refused and not echoed: %j', (text) => {
     const error = errorOf(() => parseToken(text));
     expect(error.code).toBe('InvalidToken');
     if (text.length > 12) expect(error.message).not.toContain(text.slice(4, 20));
   });
 
-  test('claims are read from any bytes without harm, and have one encoding only', () => {
+  test('claims are parsed safely from arbitrary bytes, and have one canonical encoding', () => {
     fc.assert(
       fc.property(fc.uint8Array({ maxLength: 60 }), (bytes) => {
         expect(errorOf(() => decodeClaims(bytes)).code).toBe('InvalidToken');

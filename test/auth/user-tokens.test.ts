@@ -69,7 +69,7 @@ test('the cluster key is enough to issue a token, also as text', () => {
   expect(codeThrown(() => issueToken(undefined as unknown as string, ANN))).toBe('InvalidKey');
 });
 
-test('a token is dated after the cutoff of its user, and keeps its life', () => {
+test('a token is dated after the cutoff of its user, and keeps its lifetime', () => {
   expect(issueUserToken(key, ANN, 1_000, 9_000).claims).toMatchObject({ issuedMs: 9_001, expiresMs: 3_601_000 });
   expect(issueUserToken(key, ANN, 10_000, 9_000).claims.issuedMs).toBe(10_000);
 });

@@ -72,7 +72,7 @@ function backedUp(store: OrderedStore, since: BackupSince | null): { pieces: Bac
   return { pieces, next: { ...first.header, clock: first.header.clock.clone() } };
 }
 
-describe('[BACKUP] a full backup and those that follow', () => {
+describe('[BACKUP] a full backup and its incremental backups', () => {
   type Step = {
     readonly do: 'write' | 'delete' | 'backup' | 'cut' | 'run';
     readonly at: number;
@@ -93,7 +93,7 @@ describe('[BACKUP] a full backup and those that follow', () => {
     else data.map('map').field(`f${at}`).flag().enable();
   }
 
-  test('make the very same store again, whatever happened between them', () => {
+  test('restore an identical store, for any writes between them', () => {
     let withResidue = 0;
     fc.assert(
       fc.property(fc.array(anyStep, { minLength: 5, maxLength: 60 }), (steps) => {
@@ -141,7 +141,7 @@ describe('[BACKUP] a full backup and those that follow', () => {
     expect(withResidue).toBeGreaterThan(0);
   });
 
-  test('travel through bytes as they are, in chunks of any length', async () => {
+  test('round-trip through bytes, in chunks of any length', async () => {
     const world = new World();
     const a = world.node('a');
     for (let i = 0; i < 2_000; i++) a.data.register(`k${i}`).set(`value ${i}`);
@@ -162,8 +162,8 @@ describe('[BACKUP] a full backup and those that follow', () => {
   });
 });
 
-describe('[BACKUP] of a store that is written to', () => {
-  test('is of one instant, and the store goes on', async () => {
+describe('[BACKUP] of a store that is being written to', () => {
+  test('is a snapshot, and the store keeps working', async () => {
     const dir = temporaryDir();
     const store = await openStore({ dir: join(dir, 'a') });
     for (let i = 0; i < 5_000; i++) void store.register(`fill ${i}`).set('x'.repeat(50));
@@ -203,7 +203,7 @@ describe('[BACKUP] of a store that is written to', () => {
     expect(readFileSync(files[1] as string).length).toBeLessThan(readFileSync(files[0] as string).length);
   });
 
-  test('works in memory and from a directory, and ends when it is left, aborted or its store closes', async () => {
+  test('works in memory and from a directory, and ends when it is abandoned or aborted, or its store closes', async () => {
     const dir = temporaryDir();
     const store = await openStore();
     for (let i = 0; i < 3_000; i++) void store.register(`k${i}`).set('x'.repeat(50));
@@ -234,7 +234,7 @@ describe('[BACKUP] of a store that is written to', () => {
     expect(await codeRejected(store.backup().next())).toBe('StorageClosed');
   });
 
-  test('refuses to leave out a record that the disk has damaged', async () => {
+  test('fails rather than omit a corrupt record', async () => {
     const dir = temporaryDir();
     const store = await openStore({ dir });
     await store.register('good').set(1);
@@ -260,7 +260,7 @@ describe('[BACKUP] of a store that is written to', () => {
     await storage.close();
   }
 
-  test('refuses to pass on a value that the disk has changed into another', async () => {
+  test('fails rather than copy a silently changed value', async () => {
     const dir = temporaryDir();
     const store = await openStore({ dir });
     await store.register('bad').set('x');
@@ -271,7 +271,7 @@ describe('[BACKUP] of a store that is written to', () => {
     expect(await codeRejected(save(looked, join(dir, 'file')))).toBe('RecordDamaged');
   });
 
-  test('an incremental one does not make a changed value a good one: the restored store is known to be damaged', async () => {
+  test('an incremental backup does not hide a silently changed value: the restored store is marked corrupt', async () => {
     const home = temporaryDir();
     const dir = join(home, 'a');
     const store = await openStore({ dir });
@@ -322,7 +322,7 @@ describe('[BACKUP] files', () => {
   }
   const remains = (to: string): string[] => readdirSync(dirname(to)).filter((name) => name.includes(basename(to)));
 
-  test('in their order make the store; in any other, BackupOrder, and nothing is left', async () => {
+  test('restore the store in the right order; any other order is BackupOrder, and leaves nothing behind', async () => {
     const { full, second, third, to } = await prepared();
     for (const files of [[second], [full, third], [second, full], [full, second, second], [full, full]]) {
       expect([files, await codeRejected(restore({ dir: to, files }))]).toEqual([files, 'BackupOrder']);
@@ -334,7 +334,7 @@ describe('[BACKUP] files', () => {
     expect([...copy.keys()]).toHaveLength(98);
   });
 
-  test('damaged anywhere, cut off anywhere, or of something else: BackupBroken or BackupForeign, and nothing is left', async () => {
+  test('that are corrupt, truncated or foreign are BackupBroken or BackupForeign, and leave nothing behind', async () => {
     const { dir, full, to } = await prepared();
     const bytes = readFileSync(full);
     const file = join(dir, 'damaged');
@@ -361,7 +361,7 @@ describe('[BACKUP] files', () => {
     expect(await codeRejected(backupSince(file))).toBe('BackupBroken');
   });
 
-  test('of two nodes do not mix, and a store that went back in time makes no incremental one', async () => {
+  test('of two nodes cannot be combined, and a store that was rolled back makes no incremental backup', async () => {
     const { dir, full, second, to } = await prepared();
     const other = await openStore();
     await other.register('x').set(1);
@@ -376,7 +376,7 @@ describe('[BACKUP] files', () => {
     expect(await codeRejected(other.backup({ since: 'nonsense' }).next())).toBe('InvalidClock');
   });
 
-  test('go only into a directory of their own', async () => {
+  test('are restored only into an empty directory', async () => {
     const { dir, full, to } = await prepared();
     expect(await codeRejected(restore({ dir: join(dir, 'a'), files: [full] }))).toBe('DirectoryInUse');
     expect(await codeRejected(restore({ dir: full, files: [full] }))).toBe('DirectoryInUse');
@@ -386,7 +386,7 @@ describe('[BACKUP] files', () => {
     expect(remains(to)).toEqual([basename(to)]);
   });
 
-  test('of which half was restored when the process was killed make nothing that opens', async () => {
+  test('leave no store that opens if the restore is killed halfway', async () => {
     const { dir } = await prepared();
     const half = join(dir, 'half');
     const storage = await openLmdb({ dir: half, isUnfinished: true });
@@ -397,7 +397,7 @@ describe('[BACKUP] files', () => {
     expect(existsSync(join(half, 'data.mdb'))).toBe(true);
   });
 
-  test('are told as they are read', async () => {
+  test('are restored with progress reports, and the restore can be aborted', async () => {
     const { full, second, to } = await prepared();
     const seen: number[] = [];
     const { of, node, cluster } = await restore({
@@ -415,7 +415,7 @@ describe('[BACKUP] files', () => {
   });
 });
 
-describe('[BACKUP] back in the cluster', () => {
+describe('[BACKUP] a restored node in its cluster', () => {
   const listen = { port: 0 };
   const inSync = (...stores: Store[]): boolean => {
     const all = stores.map((store) => store.status());
@@ -435,7 +435,7 @@ describe('[BACKUP] back in the cluster', () => {
   }
 
   for (const keepId of [false, true]) {
-    test(`${keepId ? 'as the node that is gone' : 'beside the node it is of'}: it takes before it gives, digests are equal, and no dot is used twice`, async () => {
+    test(`${keepId ? 'as the node that is gone' : 'beside the node it is of'}: it catches up before it sends, digests are equal, and no dot is used twice`, async () => {
       const dir = temporaryDir();
       const { a, b } = await pair(dir);
       const full = await save(b, join(dir, 'full'));
@@ -468,7 +468,7 @@ describe('[BACKUP] back in the cluster', () => {
     });
   }
 
-  test('with nobody left it is what there is, once it is told so', async () => {
+  test('with no other member left, it serves its data once it is told to stand alone', async () => {
     const dir = temporaryDir();
     const { a, b } = await pair(dir);
     const full = await save(a, join(dir, 'full'));

@@ -41,7 +41,7 @@ async function rowsOn(dir: string): Promise<Map<string, string>> {
 }
 
 describe('[VERIFY] a store', () => {
-  test('that is well: all is read in slices while others have their turn, also in memory and from a directory', async () => {
+  test('that is healthy is read in slices that yield to other work, also in memory and from a directory', async () => {
     const dir = temporaryDir();
     const store = await openStore({ dir });
     for (let i = 0; i < 20_000; i++) void store.register(`k${i}`).set(i);
@@ -68,7 +68,7 @@ describe('[VERIFY] a store', () => {
     await expect(collect(store.inspect().verify({ signal: abort }))).rejects.toThrow('enough');
   });
 
-  test('whose disk has spoilt records: it names them; a member sends them again, and nothing else changes', async () => {
+  test('with corrupt records lists them; a member resends them, and nothing else changes', async () => {
     const [dirA, dirB] = [temporaryDir(), temporaryDir()];
     const listen = { port: 0 };
     let a = await openStore({ dir: dirA, listen, name: 'a', alone: true });
@@ -139,7 +139,7 @@ describe('[VERIFY] a store', () => {
   });
 });
 
-describe('[EXPORT] what is exported and imported', () => {
+describe('[EXPORT] export and import', () => {
   async function filled(): Promise<Store> {
     const store = await openStore();
     const expiresMs = Date.now() + 3_600_000;
@@ -166,7 +166,7 @@ describe('[EXPORT] what is exported and imported', () => {
     return store;
   }
 
-  test('is the same, for every type; and importing it again writes nothing', async () => {
+  test('round-trip every type, and a second import writes nothing', async () => {
     const store = await filled();
     const items = await collect(store.export());
     const copy = await openStore();
@@ -183,7 +183,7 @@ describe('[EXPORT] what is exported and imported', () => {
     expect((await collect(store.export({ prefix: 'user' }))).map(({ key }) => key)).toEqual(['user', 'user']);
   });
 
-  test('a counter that stands at 0 is there after an import, also in a list', async () => {
+  test('a counter with the value 0 exists after an import, also in a list', async () => {
     const [store, copy] = [await openStore(), await openStore()];
     for (const votes of [2, 1, 0]) {
       const counter = store.list('polls').add().counter();
@@ -201,12 +201,12 @@ describe('[EXPORT] what is exported and imported', () => {
     { key: 'a', type: 'map', value: 1 },
     { key: 'a', type: 'flag', value: 1 },
     { key: 'a', type: 'set', element: 1, value: 'x' },
-  ])('%j is no item', async (item) => {
+  ])('%j is not a valid item', async (item) => {
     const store = await openStore();
     expect(await codeRejected(store.import([item as never]))).toBe('InvalidItem');
   });
 
-  test('brings a counter to its value, whatever it was, and sees what came before in the same batch', async () => {
+  test('an import sets a counter to its value from any state, and sees earlier items of the same batch', async () => {
     const store = await openStore();
     await store.counter('c').add(100);
     const item = (value: number): ExportedItem => ({ key: 'c', type: 'counter', value });
@@ -215,7 +215,7 @@ describe('[EXPORT] what is exported and imported', () => {
     expect(await store.import([{ key: 'r', type: 'register', value: 1, expiresMs: 5 }])).toMatchObject({ expired: 1 });
   });
 
-  test('brings a counter to its exact value, also beyond what one addition adds', async () => {
+  test('an import sets a counter exactly, even beyond the range of one addition', async () => {
     const store = await openStore();
     const max = BigInt(Number.MAX_SAFE_INTEGER);
     for (const value of [max + 1n, max + 2n, -max - 2n, 3n * max, -(2n ** 57n) - 1n, 2n ** 57n + 1n, 5n]) {
@@ -232,7 +232,7 @@ describe('[EXPORT] what is exported and imported', () => {
     expect(store.counter('c').exact()).toBe(-(2n ** 57n));
   });
 
-  test('is refused as a whole where one item is none', async () => {
+  test('an import is refused as a whole if one item is invalid', async () => {
     const store = await openStore();
     const good: ExportedItem = { key: 'good', type: 'register', value: 1 };
     const wrong: readonly object[] = [
@@ -248,7 +248,7 @@ describe('[EXPORT] what is exported and imported', () => {
     expect(store.has('good')).toBe(false);
   });
 
-  test('of any values is the same again over HTTP', async () => {
+  test('round-trip arbitrary values over HTTP', async () => {
     const from = await openStore({ storage: 'memory', listen: { port: 0 } });
     const to = await openStore({ storage: 'memory', listen: { port: 0 } });
     const values = fc.sample(anyValue, { numRuns: 60, seed: 7 });
@@ -284,7 +284,7 @@ describe('[COMPACT] a directory', () => {
     return dir;
   }
 
-  test('becomes as small as what is in it, which stays; also where an earlier try was killed', async () => {
+  test('shrinks to the size of its data and keeps that data, even after an earlier attempt was killed', async () => {
     const dir = await bloated();
     mkdirSync(join(dir, 'compacting'));
     writeFileSync(join(dir, 'compacting', 'data.mdb'), 'half');
@@ -300,7 +300,7 @@ describe('[COMPACT] a directory', () => {
     expect(lastReport(await eventsOf(store.inspect())).isGood).toBe(true);
   });
 
-  test('that is in use, or no store: StorageLocked, StorageMissing, and it stays as it is', async () => {
+  test('that is in use or has no store: StorageLocked or StorageMissing, and it stays unchanged', async () => {
     const dir = await bloated();
     const lock = await lockDirectory(dir);
     expect(await codeRejected(compact({ dir }))).toBe('StorageLocked');
@@ -314,7 +314,7 @@ describe('[COMPACT] a directory', () => {
     expect(readdirSync(empty)).toEqual([]);
   });
 
-  test('is compacted while somebody looks into it, who goes on seeing what was there', async () => {
+  test('is compacted while a reader has it open, and the reader keeps its snapshot', async () => {
     const dir = await bloated();
     await using looked = await openReadOnly({ dir });
     await compact({ dir });

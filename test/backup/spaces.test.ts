@@ -226,7 +226,7 @@ describe('[STORAGE] corrupt spaces', () => {
   }
   const ALL = { a: { k: 'a' }, b: { k: 'b' }, c: { k: 'c' } };
 
-  test('a corrupt row or holder list is no deletion and no crash, and verify repairs it', async () => {
+  test('a corrupt row or holder list causes neither a deletion nor a crash, and verify repairs it', async () => {
     const dir = await corrupted(({ slotOf }, flip) => {
       for (const key of [keyOfRow('a'), keyOfSlotRow(slotOf('b'), 'b'), keyOfRow('c'), keyOfSlotRow(slotOf('c'), 'c')])
         flip(key);

@@ -22,7 +22,7 @@ const texts = fc.string({
   ),
 });
 
-test('JSON is the same value without them', () => {
+test('JSON output escapes control characters and keeps its value', () => {
   fc.assert(
     fc.property(texts, (text) => {
       for (const json of [jsonText({ [text]: text }), harmlessJson(JSON.stringify({ [text]: text }))]) {
@@ -77,7 +77,7 @@ test('a line break in a name starts no line in listings, errors or hints', async
   }
 });
 
-test('values, names and errors that are printed have none', async () => {
+test('printed values, names and errors contain no control characters', async () => {
   const store = await openStore({ storage: 'memory', listen: { port: 0 }, name: EVIL });
   const env = { HEARSAY_URL: `http://127.0.0.1:${store.port}` };
   await store.register(`k${EVIL}`).set({ [EVIL]: EVIL });

@@ -185,7 +185,7 @@ describe('CSV', () => {
     ['PK\u0003\u0004\u0014\0', /\.xlsx.*Save As/],
     [Buffer.of(0x89, 0x50, 0x4e, 0x47, 0x0d, 0x0a, 0x1a, 0x0a, 0, 0, 0, 0x0d), /binary/],
     ['~key,n (counter)\na,1.5\n', /Line 2.*must be an integer/],
-  ])('refusal %# names the cause, and its flag settles it', (content, message, settling) => {
+  ])('refusal %# names the cause, and its flag resolves it', (content, message, settling) => {
     expect(refusalOf(content)).toMatch(message);
     if (settling !== undefined) expect(refusalOf(content, settling)).toBe('accepted');
   });
@@ -219,7 +219,7 @@ describe('JSON', () => {
     ['[{"id":1},\n{"id"', /Line 2: the JSON is truncated/],
     ['[{"id":"\\ud800"}]', /surrogate/],
     ['['.repeat(100_000), /nested more than 32/],
-  ])('refusal %# names the cause, and its flag settles it', (text, message, settling) => {
+  ])('refusal %# names the cause, and its flag resolves it', (text, message, settling) => {
     expect(refusalOf(text)).toMatch(message);
     if (settling !== undefined) expect(refusalOf(text, settling)).toBe('accepted');
   });

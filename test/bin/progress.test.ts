@@ -23,7 +23,7 @@ class FakeScreen implements Screen {
 }
 
 describe('progress', () => {
-  test('is a bar where the total is known, else a count, and is gone at the end', () => {
+  test('is a bar if the total is known and a count otherwise, and is erased at the end', () => {
     const screen = new FakeScreen();
     let now = 0;
     const progress = new Progress('verify', 'records', { screen, now: () => now });
@@ -50,13 +50,13 @@ describe('progress', () => {
     expect(screen.text.split('\r').length - 1).toBe(10);
   });
 
-  test('never wraps, whatever it counts', () => {
+  test('never wraps, for any count', () => {
     const screen = new FakeScreen();
     new Progress('a long label that goes on', 'bytes', { screen }).show(10 ** 15, 10 ** 16);
     expect(screen.line.length).toBeLessThan(screen.columns);
   });
 
-  test('is nothing where nobody looks', () => {
+  test('prints nothing without a terminal', () => {
     const screen = new FakeScreen(false);
     const progress = new Progress('x', '', { screen });
     progress.show(1, 2);

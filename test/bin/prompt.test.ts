@@ -38,7 +38,7 @@ test.each([
   [['all wrong', '\u0015', 'right\r'], 'right'],
   [['a\tb\u0007c\r'], 'abc'],
   [['\r'], ''],
-])('what is typed as %j is %j, and nothing of it is shown', async (chunks, expected) => {
+])('the input %j is read as %j, and is not echoed', async (chunks, expected) => {
   const terminal = new FakeTerminal();
   const answer = terminal.ask();
   expect(terminal.isRaw).toBe(true);
@@ -48,7 +48,7 @@ test.each([
   expect([terminal.isRaw, terminal.listenerCount('data'), terminal.listenerCount('end')]).toEqual([false, 0, 0]);
 });
 
-test.each(['\u0003', '\u0004', 'end'])('%j leaves the prompt, and the terminal as it was', async (key) => {
+test.each(['\u0003', '\u0004', 'end'])('%j cancels the prompt, and restores the terminal', async (key) => {
   const terminal = new FakeTerminal();
   const answer = terminal.ask();
   terminal.type('half');
@@ -58,13 +58,13 @@ test.each(['\u0003', '\u0004', 'end'])('%j leaves the prompt, and the terminal a
   expect([terminal.isRaw, terminal.listenerCount('data')]).toEqual([false, 0]);
 });
 
-test('without a terminal nobody is asked', async () => {
+test('there is no prompt without a terminal', async () => {
   const piped = Object.assign(new FakeTerminal(), { isTTY: false });
   await expect(piped.ask()).rejects.toMatchObject({ code: 'NoTerminal', hint: expect.stringContaining('HEARSAY_KEY') });
   expect(piped.said).toEqual([]);
 });
 
-test('a real terminal shows the question and nothing of the answer', async () => {
+test('a real terminal shows the question and hides the answer', async () => {
   try {
     execFileSync('script', ['--version'], { stdio: 'pipe' });
   } catch {

@@ -31,7 +31,7 @@ async function linesOf(bytes: Uint8Array, size: number): Promise<string[]> {
   return lines;
 }
 
-test.each(Object.entries(SAVED))('%s is read as what it was', async (_, save) => {
+test.each(Object.entries(SAVED))('%s is decoded correctly', async (_, save) => {
   const line = fc.string({ unit: fc.constantFrom('a', 'ü', '€', '\u2028', '🙂', '"', ' ', '\u0a0d') });
   await fc.assert(
     fc.asyncProperty(
@@ -49,7 +49,7 @@ test.each(Object.entries(SAVED))('%s is read as what it was', async (_, save) =>
   );
 });
 
-test('Windows-1252 is refused, with its line, in whatever pieces it comes', async () => {
+test('Windows-1252 is refused with its line number, however the input is split', async () => {
   const bytes = Buffer.from('first\r\nsecond\r\nZürich\r\n', 'latin1');
   expect(encodingOf(bytes)).toBe('utf-8');
   expect(() => decodeText(bytes)).toThrow('Line 3 is not valid UTF-8.');
@@ -60,12 +60,12 @@ test('Windows-1252 is refused, with its line, in whatever pieces it comes', asyn
     });
 });
 
-test('half a character is no text', async () => {
+test('a truncated character is refused', async () => {
   for (const bytes of [Buffer.from('a\n€').subarray(0, -1), Buffer.from('a\nb', 'utf16le').subarray(0, -1)])
     await expect(linesOf(bytes, 2)).rejects.toMatchObject({ message: expect.stringContaining('Line 2 ') });
 });
 
-test('a line without end is refused before it fills the memory', async () => {
+test('an endless line is refused before it fills the memory', async () => {
   let sent = 0;
   async function* endless(): AsyncGenerator<Uint8Array> {
     for (;;) yield Buffer.alloc(2 ** 20, `${sent++}`);
@@ -74,12 +74,12 @@ test('a line without end is refused before it fills the memory', async () => {
   expect(sent).toBeLessThan(20);
 });
 
-test('keys and certificates are read however they were saved, and beside whatever', () => {
+test('keys and certificates are read in any encoding, and with surrounding text', () => {
   for (const save of Object.values(SAVED)) expect(asciiOf(save('hk1_x\r\n'))).toBe('hk1_x\r\n');
   expect(asciiOf(Buffer.from('Zürich\n-----BEGIN', 'latin1'))).toContain('\n-----BEGIN');
 });
 
-test('a token, a session or a schedule is read from its file likewise', () => {
+test('files with a token, a session or a schedule are decoded the same way', () => {
   const file = join(temporaryDir(), 'saved');
   for (const save of Object.values(SAVED)) {
     writeFileSync(file, save('ht1_x\n'));

@@ -44,25 +44,28 @@ test.each([
   await store.close();
 });
 
-test('open rejects in a tab that follows where IndexedDB is denied', async () => {
+test('open rejects in a follower tab if IndexedDB is denied', async () => {
   const leader = await open({ name: 'second tab' });
   vi.stubGlobal('indexedDB', { open: refuse });
   await expect(open({ name: 'second tab' })).rejects.toMatchObject({ facts: { denied: 'IndexedDB' } });
   await leader.close();
 });
 
-test.each(['leads', 'follows'])('a list does not count a push that found no room, in the tab that %s', async (name) => {
-  const [leader, follower] = [await open({ name }), await open({ name })];
-  for (const tab of [leader, follower]) tab.on('error', () => {});
-  const list = (name === 'leads' ? leader : follower).list('l');
-  await list.push('one');
-  expect(list.length).toBe(1);
-  vi.spyOn(IDBObjectStore.prototype, 'put').mockImplementation(() => {
-    throw refusal('QuotaExceededError');
-  });
-  const push = list.push('two');
-  expect(list.length).toBe(2);
-  await expect(push).rejects.toMatchObject({ code: 'StorageFull' });
-  expect([list.length, [...list].length]).toEqual([1, 1]);
-  await Promise.allSettled([leader.close(), follower.close()]);
-});
+test.each(['leads', 'follows'])(
+  'a list does not count a push that exceeded the quota, in the tab that %s',
+  async (name) => {
+    const [leader, follower] = [await open({ name }), await open({ name })];
+    for (const tab of [leader, follower]) tab.on('error', () => {});
+    const list = (name === 'leads' ? leader : follower).list('l');
+    await list.push('one');
+    expect(list.length).toBe(1);
+    vi.spyOn(IDBObjectStore.prototype, 'put').mockImplementation(() => {
+      throw refusal('QuotaExceededError');
+    });
+    const push = list.push('two');
+    expect(list.length).toBe(2);
+    await expect(push).rejects.toMatchObject({ code: 'StorageFull' });
+    expect([list.length, [...list].length]).toEqual([1, 1]);
+    await Promise.allSettled([leader.close(), follower.close()]);
+  },
+);

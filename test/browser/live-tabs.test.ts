@@ -62,22 +62,25 @@ test.each([undefined, 1])('every tab shows a batch in one step (counters split a
   expect(steps).toEqual([[['new', 'new', 15]], [['new', 'new', 15]]]);
 });
 
-test.each([0, 1])('tab %i shows its own writes at once and once, while a batch is held back', async (index) => {
-  const { tabs, valve } = await heldBack();
-  const tab = tabs[index] as Store;
-  const steps = stepsOf(tab, (view) => [...all(view), view.register('c').get()]);
-  const write = tab.batch(() => {
-    tab.register('a').set('mine');
-    tab.register('c').set('mine');
-    tab.counter('n').add(1);
-  });
-  expect(steps).toHaveLength(1);
-  await write;
-  expect([steps, viewOf(tab).register('c').get()]).toEqual([[['mine', 'old', 11, 'mine']], 'mine']);
-  valve.open();
-  await until(() => sourceOf(tab).isSettled);
-  expect(steps.slice(1)).toEqual([['mine', 'new', 16, 'mine']]);
-});
+test.each([0, 1])(
+  'tab %i shows its own writes immediately and only once, while a batch is held back',
+  async (index) => {
+    const { tabs, valve } = await heldBack();
+    const tab = tabs[index] as Store;
+    const steps = stepsOf(tab, (view) => [...all(view), view.register('c').get()]);
+    const write = tab.batch(() => {
+      tab.register('a').set('mine');
+      tab.register('c').set('mine');
+      tab.counter('n').add(1);
+    });
+    expect(steps).toHaveLength(1);
+    await write;
+    expect([steps, viewOf(tab).register('c').get()]).toEqual([[['mine', 'old', 11, 'mine']], 'mine']);
+    valve.open();
+    await until(() => sourceOf(tab).isSettled);
+    expect(steps.slice(1)).toEqual([['mine', 'new', 16, 'mine']]);
+  },
+);
 
 test('each write is one step in its own tab and one in the other', async () => {
   const tabs = await twoTabs();
@@ -114,7 +117,7 @@ test('a write that the leader rejects disappears in a step', async () => {
   expect(steps).toEqual([1, undefined]);
 });
 
-test('the view goes on when its tab becomes the leader', async () => {
+test('the view keeps working when its tab becomes the leader', async () => {
   const { tabs, valve } = await heldBack();
   const [leader, follower] = tabs;
   const source = sourceOf(follower);

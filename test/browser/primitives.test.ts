@@ -12,7 +12,7 @@ const hexOf = (all: Uint8Array | undefined): string | undefined => all && Buffer
 const content = fc.oneof(bytes(0, 200), bytes(4_000, 4_200));
 
 describe('both implementations', () => {
-  test('hash and derive the same', () => {
+  test('give the same hashes and derived keys', () => {
     fc.assert(
       fc.property(fc.array(bytes(0, 100), { maxLength: 3 }), bytes(0, 100), fc.string(), (parts, secret, label) => {
         expect(hexOf(page.sha256(...parts))).toBe(hexOf(node.sha256(...parts)));
@@ -23,7 +23,7 @@ describe('both implementations', () => {
     );
   });
 
-  test('HKDF is that of RFC 5869 (test case 3: no salt, no info)', () => {
+  test('HKDF matches RFC 5869 (test case 3: no salt, no info)', () => {
     const [secret, none] = [new Uint8Array(22).fill(0x0b), new Uint8Array(0)];
     for (const { hkdf } of [page, node]) {
       expect(hexOf(hkdf(secret, none, '', 42))).toBe(
@@ -32,7 +32,7 @@ describe('both implementations', () => {
     }
   });
 
-  test('have the same public key for a private one, and share the same secret', () => {
+  test('derive the same public key and the same shared secret', () => {
     fc.assert(
       fc.property(bytes(32), bytes(32), bytes(32), (ours, theirs, anything) => {
         const [here, there] = [page.keyPair(ours), node.keyPair(theirs)];
@@ -45,7 +45,7 @@ describe('both implementations', () => {
     );
   });
 
-  test('refuse keys that give the same secret with every other, and what is no key', () => {
+  test('refuse low-order and malformed public keys', () => {
     const P = 2n ** 255n - 19n;
     const little = (value: bigint): Uint8Array => Buffer.from(value.toString(16).padStart(64, '0'), 'hex').reverse();
     const zeros = [0n, 1n, P - 1n, P, P + 1n].map(little);
@@ -54,7 +54,7 @@ describe('both implementations', () => {
     }
   });
 
-  test('seal the same, in whatever parts it comes, and open it', () => {
+  test('encrypt identically however the input is split, and decrypt the result', () => {
     fc.assert(
       fc.property(
         bytes(32),
@@ -71,7 +71,7 @@ describe('both implementations', () => {
     );
   });
 
-  test('open nothing that was changed, cut, or sealed with something else', () => {
+  test('refuse to decrypt data that is modified, truncated or encrypted with other parameters', () => {
     fc.assert(
       fc.property(bytes(32), bytes(12), bytes(0, 100), fc.nat(), (key, nonce, text, at) => {
         const sealed = node.seal(key, nonce, [text], key);
@@ -87,7 +87,7 @@ describe('both implementations', () => {
     );
   });
 
-  test('compare, and have luck', () => {
+  test('compare bytes correctly, and generate random bytes and keys', () => {
     fc.assert(
       fc.property(bytes(0, 4), bytes(0, 4), (a, b) => {
         for (const { isEqual } of [page, node]) expect(isEqual(a, b)).toBe(hexOf(a) === hexOf(b));

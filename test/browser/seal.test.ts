@@ -31,7 +31,7 @@ beforeAll(async () => {
   bundle = outputFiles[0]?.contents ?? new Uint8Array(0);
 });
 
-describe('what a leaf in a page needs to prove a token and to seal', () => {
+describe('the code for token authentication and encryption in a page', () => {
   test(`is at most ${gzipBytesMax} bytes when minified and gzipped`, () => {
     const gzipBytes = gzipSync(bundle, { level: 9 }).length;
     console.log(`the seal in a page: ${bundle.length} bytes minified, ${gzipBytes} gzipped (at most ${gzipBytesMax})`);

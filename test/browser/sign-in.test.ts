@@ -90,7 +90,7 @@ test.each(['calls renewToken', 'opens'])('after a sign-in, the function of the t
   expect(signedOut).toHaveBeenCalledTimes(1);
 });
 
-test("another user's tab is refused, and the open tabs go on", async () => {
+test("another user's tab is refused, and the open tabs keep working", async () => {
   const { member, newTab } = await setUp();
   const tab = await newTab({ token: tokenOf('a') });
   const others = [{ token: tokenOf('b') }, { token: () => tokenOf('b'), user: 'b' }];

@@ -43,7 +43,7 @@ async function close(tab: Store): Promise<void> {
   await tab.close();
 }
 
-test('what a write means is the same in another tab', () => {
+test('an edit has the same effect after it is sent to another tab', () => {
   const edits: Edit[] = [];
   const host: Host<void> = {
     entries: () => [],
@@ -96,7 +96,7 @@ test('every tab sees its own writes at once, and those of the others when they a
   expect(b.status()).toMatchObject({ name, role: 'leaf', node: a.status().node });
 });
 
-test('what is refused is refused in every tab', async () => {
+test('an invalid write is refused in every tab', async () => {
   const name = newName();
   for (const tab of [await newTab(name), await newTab(name)]) {
     expect(() => tab.counter('n').add(0.5)).toThrow(expect.objectContaining({ code: 'InvalidAmount' }));
@@ -115,7 +115,7 @@ test('what is refused is refused in every tab', async () => {
   }
 });
 
-test('a tab that is closed reads nothing more, whether it led or not', async () => {
+test('a closed tab refuses reads, as leader or follower', async () => {
   const name = newName();
   const closed = expect.objectContaining({ code: 'StorageClosed' });
   const [leads, follows] = [await newTab(name), await newTab(name)];
@@ -132,7 +132,7 @@ test('a tab that is closed reads nothing more, whether it led or not', async () 
   }
 });
 
-test('what is held is one choice for all tabs, and outlasts whoever leads', async () => {
+test('the held prefixes are shared by all tabs, and survive a change of leader', async () => {
   const name = newName();
   const [a, b] = [await newTab(name, { interests: ['a'] }), await newTab(name, { interests: ['a'] })];
   await expect(b.register('b').set(1)).rejects.toMatchObject({ code: 'OutsideInterests' });
@@ -151,7 +151,7 @@ test('what is held is one choice for all tabs, and outlasts whoever leads', asyn
 test.each([
   ['with locks', new FakeLocks()],
   ['without locks', undefined],
-])('what an open names last is joined by all tabs, and the store moves for news alone, %s', async (_, locks) => {
+])('all tabs join the URLs of the latest open, and the leader changes only if they differ, %s', async (_, locks) => {
   vi.stubGlobal('WebSocket', WebSocket);
   vi.stubGlobal('navigator', { locks });
   const nodes: Store[] = [];
@@ -192,7 +192,7 @@ test.each([
   }
 });
 
-test('what is let go is told as deleted in no tab', async () => {
+test('evicted keys are not reported as deleted in any tab', async () => {
   vi.stubGlobal('WebSocket', WebSocket);
   const node = await openNode({ storage: 'memory', alone: true, listen: { port: 0 } });
   try {
@@ -215,7 +215,7 @@ test('what is let go is told as deleted in no tab', async () => {
   }
 });
 
-test('how many copies a write waits for by default is the same in every tab', async () => {
+test('the default write quorum is the same in every tab', async () => {
   const name = newName();
   for (const tab of [await newTab(name, { w: 3 }), await newTab(name, { w: 3 })]) {
     expect(() => tab.counter('n').add(1)).toThrow(expect.objectContaining({ code: 'QuorumImpossible' }));
@@ -223,7 +223,7 @@ test('how many copies a write waits for by default is the same in every tab', as
   }
 });
 
-test('watches, sessions and questions go on when another tab leads', async () => {
+test('watches, sessions and requests continue after a change of leader', async () => {
   const name = newName();
   const [a, b] = [await newTab(name), await newTab(name)];
   const seen: unknown[] = [];
@@ -247,7 +247,7 @@ test('watches, sessions and questions go on when another tab leads', async () =>
   expect(items).toEqual(['w1', 'w2', 'w3']);
 });
 
-test('a tab that follows answers like the one that leads', async () => {
+test('a follower tab gives the same answers as the leader', async () => {
   const name = newName();
   const tabs = [await newTab(name), await newTab(name)] as const;
   await tabs[0].register('k').set(1);
@@ -276,7 +276,7 @@ test('a tab that follows answers like the one that leads', async () => {
   expect(await outcomes(tabs[1])).toEqual(leads);
 });
 
-test('what cannot be handed to another tab is refused, and does no harm when the store moves', async () => {
+test('an argument that cannot be sent to another tab is refused, and does not break a change of leader', async () => {
   const name = newName();
   const [a, b] = [await newTab(name), await newTab(name)];
   await a.register('x').set(1);
@@ -289,7 +289,7 @@ test('what cannot be handed to another tab is refused, and does no harm when the
   expect(b.register('x').get()).toBe(2);
 });
 
-test('a listing is whole also when the store moves while it is read', async () => {
+test('a listing is complete even if the leader changes while it is read', async () => {
   const name = newName();
   const [a, b] = [await newTab(name), await newTab(name)];
   for (let i = 0; i < 5; i++) await b.register(`user:${i}`).set(i);
@@ -314,7 +314,7 @@ test.each<[string, (store: Store) => Promise<unknown>, unknown]>([
   ['synced', (store) => store.synced({ timeoutMs: 500 }).catch(({ code }) => code), 'Timeout'],
   ['ready', (store) => store.ready({ timeoutMs: 500 }).catch(({ code }) => code), 'Timeout'],
   ['the token of a session', async (store) => (await store.session()).token(), expect.stringMatching(/^[\w-]+$/)],
-])('%s can be asked for while another tab is closed', async (_, ask, answer) => {
+])('%s can be called while another tab closes', async (_, ask, answer) => {
   const name = newName();
   const node = await openNode({ storage: 'memory', alone: true, listen: { port: 0 } });
   await node.close();
@@ -326,7 +326,7 @@ test.each<[string, (store: Store) => Promise<unknown>, unknown]>([
   await closing;
 });
 
-test('a tab that follows has what there is once it is in sync, and gives up when its signal says so', async () => {
+test('a follower tab has all data once it is in sync, and stops waiting when its signal aborts', async () => {
   vi.stubGlobal('WebSocket', WebSocket);
   const node = await openNode({ storage: 'memory', alone: true, listen: { port: 0 } });
   await node.register('a').set('milk');
@@ -353,7 +353,7 @@ test('a tab that follows has what there is once it is in sync, and gives up when
   vi.unstubAllGlobals();
 });
 
-test('prefixes that a later tab names are those of all', async () => {
+test('the prefixes that a later tab sets apply to all tabs', async () => {
   const name = newName();
   const home = await newTab(name, { interests: ['home:'] });
   const work = await newTab(name, { interests: ['work:'] });
@@ -361,7 +361,7 @@ test('prefixes that a later tab names are those of all', async () => {
   expect(() => home.register('home:1').set(1)).toThrow(expect.objectContaining({ code: 'OutsideInterests' }));
 });
 
-test('what is ordered several times under one name is seen once', async () => {
+test('a write that is repeated with one operation id is shown once', async () => {
   const name = newName();
   for (const [i, tab] of [await newTab(name), await newTab(name)].entries()) {
     const once = tab.with({ operationId: `pay ${i}` });
@@ -372,7 +372,7 @@ test('what is ordered several times under one name is seen once', async () => {
   }
 });
 
-test('a refused write that nobody awaits is told of in a tab that follows', async () => {
+test('a refused write that is not awaited is reported in a follower tab', async () => {
   const name = newName();
   const warn = vi.spyOn(console, 'warn').mockImplementation(() => {});
   const [, follows] = [await newTab(name, { interests: ['list:'] }), await newTab(name)];
@@ -383,7 +383,7 @@ test('a refused write that nobody awaits is told of in a tab that follows', asyn
   warn.mockRestore();
 });
 
-test('a page without a token says that a node wants one, and how it stands as soon as it changes', async () => {
+test('a page reports that a node requires a token, and reports status changes at once', async () => {
   vi.stubGlobal('WebSocket', WebSocket);
   const closed = await openNode({ storage: 'memory', alone: true, key: generateKey(), listen: { port: 0 } });
   const stranger = await newTab(newName(), { join: [closed.address as string] });
@@ -409,52 +409,48 @@ test('a page without a token says that a node wants one, and how it stands as so
 test.each([
   ['with locks', new FakeLocks()],
   ['without locks', undefined],
-])(
-  'a store without room fails in every tab, and whoever opens it again when there is some can write, %s',
-  async (_, locks) => {
-    vi.stubGlobal('navigator', { locks });
-    try {
-      for (const writes of [0, 1]) {
-        const name = newName();
-        const all = [await newTab(name), await newTab(name), await newTab(name)];
-        const told = all.map((tab) => {
-          const codes: unknown[] = [];
-          tab.on('error', ({ code }) => codes.push(code));
-          void (async () => {
-            for await (const { state, failure } of tab.watchStatus()) {
-              if (state === 'open') continue;
-              codes.push(state, failure?.code);
-              return;
-            }
-          })();
-          return codes;
-        });
-        await all[1]?.counter('n').add(1);
-        const put = vi.spyOn(IDBObjectStore.prototype, 'put').mockImplementation(() => {
-          throw new DOMException('no room', 'QuotaExceededError');
-        });
-        const full = { code: 'StorageFull' };
-        await expect(Promise.resolve(all[writes]?.counter('n').add(10))).rejects.toMatchObject(full);
-        for (const codes of told)
-          await eventually(() => expect(codes).toEqual(['StorageFull', 'failed', 'StorageFull']));
-        await expect(newTab(name)).rejects.toMatchObject(full);
-        put.mockRestore();
-        await close(all[1] as Store);
-        const [again, another] = [await newTab(name), await newTab(name)];
-        for (const tab of [again, another]) await tab.counter('n').add(100);
-        await eventually(() => expect(again.counter('n').get()).toBe(201));
-        for (const tab of [all[0], all[2]]) {
-          expect(() => tab?.counter('n').add(1)).toThrow(expect.objectContaining(full));
-          await expect(tab?.flush()).rejects.toMatchObject(full);
-          expect([tab?.counter('n').get(), tab?.status().state]).toEqual([1, 'failed']);
-        }
+])('a full store fails in every tab, and is writable when it is reopened with free space, %s', async (_, locks) => {
+  vi.stubGlobal('navigator', { locks });
+  try {
+    for (const writes of [0, 1]) {
+      const name = newName();
+      const all = [await newTab(name), await newTab(name), await newTab(name)];
+      const told = all.map((tab) => {
+        const codes: unknown[] = [];
+        tab.on('error', ({ code }) => codes.push(code));
+        void (async () => {
+          for await (const { state, failure } of tab.watchStatus()) {
+            if (state === 'open') continue;
+            codes.push(state, failure?.code);
+            return;
+          }
+        })();
+        return codes;
+      });
+      await all[1]?.counter('n').add(1);
+      const put = vi.spyOn(IDBObjectStore.prototype, 'put').mockImplementation(() => {
+        throw new DOMException('no room', 'QuotaExceededError');
+      });
+      const full = { code: 'StorageFull' };
+      await expect(Promise.resolve(all[writes]?.counter('n').add(10))).rejects.toMatchObject(full);
+      for (const codes of told) await eventually(() => expect(codes).toEqual(['StorageFull', 'failed', 'StorageFull']));
+      await expect(newTab(name)).rejects.toMatchObject(full);
+      put.mockRestore();
+      await close(all[1] as Store);
+      const [again, another] = [await newTab(name), await newTab(name)];
+      for (const tab of [again, another]) await tab.counter('n').add(100);
+      await eventually(() => expect(again.counter('n').get()).toBe(201));
+      for (const tab of [all[0], all[2]]) {
+        expect(() => tab?.counter('n').add(1)).toThrow(expect.objectContaining(full));
+        await expect(tab?.flush()).rejects.toMatchObject(full);
+        expect([tab?.counter('n').get(), tab?.status().state]).toEqual([1, 'failed']);
       }
-    } finally {
-      vi.restoreAllMocks();
-      vi.unstubAllGlobals();
     }
-  },
-);
+  } finally {
+    vi.restoreAllMocks();
+    vi.unstubAllGlobals();
+  }
+});
 
 type Step = { readonly tab: number; readonly does: 'open' | 'close' | 'add' | 'put' | 'reset' };
 
@@ -466,7 +462,7 @@ const steps: fc.Arbitrary<Step[]> = fc.array(
   { maxLength: 40 },
 );
 
-test('tabs that come and go lose nothing and do nothing twice', async () => {
+test('tabs that open and close lose no write and apply none twice', async () => {
   await fc.assert(
     fc.asyncProperty(steps, async (schedule) => {
       const name = newName();
@@ -499,14 +495,14 @@ test('tabs that come and go lose nothing and do nothing twice', async () => {
   );
 }, 120_000);
 
-test('tabs that begin at once come to be one store', async () => {
+test('tabs that open at the same time share one store', async () => {
   const name = newName();
   const all = await Promise.all([newTab(name), newTab(name), newTab(name)]);
   await Promise.all(all.flatMap((tab) => [tab.counter('n').add(1), tab.counter('n').add(10)]));
   for (const tab of all) await eventually(() => expect(tab.counter('n').get()).toBe(33));
 });
 
-test('a write is done once also when the store is taken while it is on its way', async () => {
+test('a write is applied once even if the leader changes while it is in flight', async () => {
   const name = newName();
   const [a, b] = [await newTab(name), await newTab(name)];
   await a.counter('n').add(1);
@@ -519,7 +515,7 @@ test('a write is done once also when the store is taken while it is on its way',
   for (const tab of [a, b]) await eventually(() => expect(tab.counter('n').get()).toBe(2_131));
 });
 
-test('a tab that is about to be frozen hands the store on by itself, in the middle of its writes', async () => {
+test('a tab that is about to be frozen hands over leadership, even during its writes', async () => {
   const locks = new FakeLocks();
   const steals = vi.fn();
   const request = locks.request.bind(locks);
@@ -575,7 +571,7 @@ test.each([
   ['with locks', new FakeLocks()],
   ['without locks', undefined],
 ])(
-  'tabs lose nothing, do nothing twice and can be closed, whatever takes the lead from them, %s',
+  'tabs lose no write, apply none twice and can close, however they lose leadership, %s',
   async (_, locks) => {
     vi.stubGlobal('navigator', { locks });
     const page = new EventTarget();

@@ -67,22 +67,19 @@ describe('values', () => {
     { $date: 'mine', nested: { at: new Date(5) } },
   ];
 
-  test.each(special.map((value) => [inspect(value), value] as const))(
-    '%s is the same value there and back',
-    async (_, value) => {
-      await client.register('v').set(value);
-      expect(store.register('v').get()).toEqual(value);
-      expect(await client.register('v').get()).toEqual(value);
-      await client.set('s').add(value);
-      expect(await client.set('s').has(value)).toBe(true);
-      expect(await client.set('s').get()).toEqual([value]);
-      await client.map('m').set('f', value);
-      expect(await client.map('m').toObject()).toEqual({ f: value });
-      expect(await client.map('m').get('f')).toEqual(value);
-    },
-  );
+  test.each(special.map((value) => [inspect(value), value] as const))('%s round-trips', async (_, value) => {
+    await client.register('v').set(value);
+    expect(store.register('v').get()).toEqual(value);
+    expect(await client.register('v').get()).toEqual(value);
+    await client.set('s').add(value);
+    expect(await client.set('s').has(value)).toBe(true);
+    expect(await client.set('s').get()).toEqual([value]);
+    await client.map('m').set('f', value);
+    expect(await client.map('m').toObject()).toEqual({ f: value });
+    expect(await client.map('m').get('f')).toEqual(value);
+  });
 
-  test('of as many levels as there may be, wherever they stand', async () => {
+  test('of the maximum nesting depth round-trip in every type', async () => {
     const deep = Array.from({ length: 31 }).reduce<Value>((inner) => [inner], [1]);
     await store.batch(() => {
       store.map('k').set('f', deep);
@@ -114,7 +111,7 @@ describe('values', () => {
     ]);
   });
 
-  test('bytes of any length, without Buffer as with it', async () => {
+  test('bytes of any length round-trip, with or without Buffer', async () => {
     const { fromBase64, toBase64 } = await withoutBuffer();
     for (const length of [0, 1, 2, 3, 70_000]) {
       const bytes = Uint8Array.from({ length }, (_, i) => (i * 7) % 256);
@@ -197,7 +194,7 @@ describe('every type', () => {
     expect(await client.key('list').things()).toEqual([]);
   });
 
-  test('a map, its fields and maps within', async () => {
+  test('a map, its fields and nested maps', async () => {
     const map = client.map('m');
     await map.field('tags').set().add(1);
     await map.field('inner').map().field('n').counter().add(2);
@@ -229,8 +226,8 @@ describe('every type', () => {
   });
 });
 
-describe('asking for more', () => {
-  test('w and r, and how long to wait', async () => {
+describe('request options', () => {
+  test('w, r and the timeout', async () => {
     for (const w of ['one', 'all', 1] as const)
       expect((await client.register('x').set(1, { w })).acknowledged).toEqual([store.status().node]);
     expect((await client.register('nothing').delete({ w: 'all' })).acknowledged).toEqual([]);
@@ -241,14 +238,14 @@ describe('asking for more', () => {
     });
   });
 
-  test('a write that is repeated under one name is done once', async () => {
+  test('a write that is repeated with one idempotency key is applied once', async () => {
     const first = await client.counter('n').add(5, { idempotencyKey: 'order 17' });
     const second = await client.counter('n').add(5, { idempotencyKey: 'order 17' });
     expect(second.dots).toEqual(first.dots);
     expect(await client.counter('n').get()).toBe(5);
   });
 
-  test('a repeated write is that of before, whatever has become of what it was about', async () => {
+  test('a repeated write returns its first result, even if its target has changed since', async () => {
     const list = client.list<string>('l');
     const once = { idempotencyKey: 'op-1' };
     for (const value of ['x', 'y']) await list.push(value);
@@ -265,7 +262,7 @@ describe('asking for more', () => {
     expect(await list.get()).toEqual(['y', 'x']);
   });
 
-  test('what cannot be stored is refused, also where no types say so', async () => {
+  test('a value that cannot be stored is refused at run time too', async () => {
     const values: unknown[] = [
       new Map([['a', 1]]),
       new Set([1]),
@@ -305,11 +302,11 @@ describe('asking for more', () => {
     ['a wait of NaN', 'InvalidRequest', (c) => c.register('x').get({ timeoutMs: Number.NaN })],
     ['a wait that was over long ago', 'InvalidRequest', (c) => c.register('x').get({ timeoutMs: -1e6 })],
   ];
-  test.each(wrong)('%s is %s, and no sign that the node is gone', async (_, code, call) => {
+  test.each(wrong)('%s is %s, and is not reported as an unreachable node', async (_, code, call) => {
     await expect(Promise.resolve(client).then(call)).rejects.toMatchObject({ name: 'HearsayError', code });
   });
 
-  test('a session keeps its token, one request after another', async () => {
+  test('a session carries its token from one request to the next', async () => {
     const session = client.session();
     expect(session.token).toBeUndefined();
     await Promise.all([1, 2, 3].map((n) => session.register('x').set(n)));
@@ -321,7 +318,7 @@ describe('asking for more', () => {
     expect(session.token).not.toBe('new');
   });
 
-  test('a session goes on after a request that failed', async () => {
+  test('a session continues after a failed request', async () => {
     const session = client.session();
     await expect(session.counter('x').add(0.5)).rejects.toMatchObject({ code: 'InvalidAmount' });
     await session.counter('x').add(1);
@@ -336,7 +333,7 @@ describe('listing', () => {
     });
   });
 
-  test('goes through all pages, or as many items as are wanted, and on from a cursor', async () => {
+  test('iterates over all pages or up to a limit, and continues from a cursor', async () => {
     const keys = await all(client.keys('k'));
     expect(keys.map(({ key }) => key)).toEqual([...store.keys('k')]);
     expect(keys[0]).toEqual({ key: 'k0000', type: 'register' });
@@ -362,7 +359,7 @@ describe('listing', () => {
 });
 
 describe('the node', () => {
-  test('tells how it is, with the types that are promised', async () => {
+  test('reports its status with the declared types', async () => {
     expect(await client.health()).toEqual({ status: 'ok' });
     const status: Status = await client.status();
     // Held by the compiler: what the store tells is what the client's types say, in JSON.
@@ -373,7 +370,7 @@ describe('the node', () => {
     ]);
   });
 
-  test('makes tokens, lists and revokes them', async () => {
+  test('creates, lists and revokes tokens', async () => {
     const made = await client.createToken({ name: 'phone', mode: 'write', prefixes: ['user:'] });
     expect(made).toMatchObject({ name: 'phone', mode: 'write', prefixes: ['user:'], expiresMs: null });
     expect(made.token).toMatch(/^ht1_/);
@@ -383,7 +380,7 @@ describe('the node', () => {
     expect(await client.revokeToken(made.id)).toEqual({ id: made.id, isRevoked: true });
   });
 
-  test('is taken care of: verified, backed up, exported and imported', async () => {
+  test('can be verified, backed up, exported and imported', async () => {
     await client.set('care:tags').add(12n);
     const events = await all(client.verify());
     expect(events.at(-1)).toMatchObject({ event: 'report', data: { isGood: true, findings: [] } });
@@ -407,7 +404,7 @@ describe('the node', () => {
     expect(await client.register('care:at').get()).toEqual(new Date(5));
   });
 
-  test('what it refuses has its code, status and facts', async () => {
+  test('a refusal has its code, status and facts', async () => {
     await expect(client.removeMember('f'.repeat(32))).rejects.toMatchObject({ code: 'MemberUnknown', status: 404 });
     await expect(client.removeMember('../status')).rejects.toBeInstanceOf(ClientError);
     const status = await client.status();
@@ -440,7 +437,7 @@ describe('the node', () => {
 
 // ---------------------------------------------------------------- what goes wrong
 
-describe('a node that is none', () => {
+describe('a server that is not a working node', () => {
   let servers: Server[] = [];
   afterEach(() => {
     for (const server of servers) server.close().closeAllConnections();
@@ -460,7 +457,7 @@ describe('a node that is none', () => {
       }),
     );
 
-  test('nobody there', async () => {
+  test('nothing listens at the address', async () => {
     await expect(new Client('http://127.0.0.1:1').status()).rejects.toMatchObject({
       code: 'Unreachable',
       status: null,
@@ -474,28 +471,28 @@ describe('a node that is none', () => {
     [200, '[]'],
     [404, '<h1>not found</h1>'],
     [500, '{"error": true}'],
-  ])('somebody else, who answers %i %s', async (status, text) => {
+  ])('another server answers %i %s', async (status, text) => {
     const url = await answering((respond) => respond(status, text));
     await expect(new Client(url).status()).rejects.toMatchObject({ code: 'AnswerInvalid' });
   });
 
-  test('somebody else, who answers in JSON', async () => {
+  test('another server answers in JSON', async () => {
     const url = await answering((respond) => respond(200, '{}'));
     await expect(new Client(url).counter('x').get()).rejects.toMatchObject({ code: 'AnswerInvalid' });
   });
 
-  test('a redirect is not followed: the token is for this node', async () => {
+  test('a redirect is not followed, so the token is not sent elsewhere', async () => {
     const url = await answering((respond) => respond(307, ''));
     await expect(new Client(url, { token: 'ht1_x' }).status()).rejects.toMatchObject({ code: 'Unreachable' });
   });
 
-  test('an answer without end is given up at the limit', async () => {
+  test('an endless response is aborted at the size limit', async () => {
     const url = await answering((respond) => respond(200, `{"x": "${'x'.repeat(5_000)}"}`));
     const small = new Client(url, { answerBytesMax: 4_096 });
     await expect(small.status()).rejects.toMatchObject({ code: 'AnswerTooLarge', facts: { limit: 4_096 } });
   });
 
-  test('silence is given up, before an answer and within one', async () => {
+  test('a request times out before and during a response', async () => {
     const url = await answering(() => {});
     await expect(new Client(url, { silenceMs: 50 }).status()).rejects.toMatchObject({
       code: 'Unreachable',
@@ -506,11 +503,11 @@ describe('a node that is none', () => {
     await expect(slow.status()).rejects.toMatchObject({ code: 'Unreachable' });
   });
 
-  test('silence that is borne for ever', async () => {
+  test('a request without a timeout keeps waiting', async () => {
     expect(await new Client(store.address ?? '', { silenceMs: Infinity }).health()).toEqual({ status: 'ok' });
   });
 
-  test('an answer that breaks off is told from nobody there; of a store in this process with its own error', async () => {
+  test('a truncated response is distinguished from an unreachable node, and an in-process store keeps its own error', async () => {
     const url = await listening(
       createServer((_, response) => {
         response.writeHead(200);
@@ -533,11 +530,11 @@ describe('a node that is none', () => {
     expect(() => new Client(url)).toThrow(expect.objectContaining({ code: 'InvalidUrl' }));
   });
 
-  test('a token that could not be a header', () => {
+  test('a token that is not a valid header value', () => {
     expect(() => new Client('http://x', { token: 'a\nb' })).toThrow(expect.objectContaining({ code: 'InvalidToken' }));
   });
 
-  test('the port that a URL leaves out is that of a node', () => {
+  test('a URL without a port gets the default port of a node', () => {
     expect(CLIENT_PORT).toBe(PORT_DEFAULT);
     expect(nodeUrl('nas.lan').href).toBe('http://nas.lan:7717/');
     expect(nodeUrl('https://nas.lan/hearsay').href).toBe('https://nas.lan/hearsay');
@@ -630,13 +627,13 @@ describe('the routes', () => {
   });
   const allCalls = [...Object.entries(calls), ...inSpace];
 
-  test('have each a call of the client', () => {
+  test('each have a client method', () => {
     expect(allCalls.map(([name]) => name).toSorted()).toEqual(
       ROUTES.map(({ method, path }) => `${method} ${path}`).toSorted(),
     );
   });
 
-  test.each(allCalls)('%s is asked as the node wants to be', async (name, call) => {
+  test.each(allCalls)('%s sends the request that the node expects', async (name, call) => {
     const [method = '', path = ''] = name.split(' ');
     const asked: Parameters<Fetch>[] = [];
     const fetch: Fetch = async (...each) => {
@@ -669,13 +666,13 @@ describe('requests', () => {
     return sent;
   };
 
-  test('bring the token, and go below the path that is given', async () => {
+  test('carry the token, and use the path prefix of the URL', async () => {
     const [call] = await recorded({ token: 'ht1_secret' }, (c) => c.tokens());
     expect(call?.[0]).toBe('http://nas.lan:7717/behind/a/proxy/v1/tokens');
     expect(call?.[1]).toMatchObject({ headers: { authorization: 'Bearer ht1_secret' }, redirect: 'error' });
   });
 
-  test('of a session say so wherever a node heeds it', async () => {
+  test('of a session carry its token on every route that supports sessions', async () => {
     const sent = await recorded({}, async (c) => {
       const place = c.session('the token').key('k');
       await place.things();
@@ -689,13 +686,13 @@ describe('requests', () => {
     ]);
   });
 
-  test('leave out what is not said', async () => {
+  test('omit unset options', async () => {
     const [call] = await recorded({}, (c) => all(c.keys()));
     expect(call?.[0]).toBe('http://nas.lan:7717/behind/a/proxy/v1/keys?limit=1000');
     expect(call?.[1].headers).toEqual({});
   });
 
-  test('are given up when their signal, or that of the client, is aborted', async () => {
+  test("are cancelled when their signal or the client's signal aborts", async () => {
     const never: Fetch = (_, { signal }) =>
       new Promise((_resolve, reject) => signal.addEventListener('abort', () => reject(new Error('fetch was aborted'))));
     for (const own of [true, false]) {
@@ -708,7 +705,7 @@ describe('requests', () => {
     }
   });
 
-  test('are given up in the middle of an answer, also where `fetch` has forgotten its signal', async () => {
+  test('are cancelled during a response, even if `fetch` has dropped its signal', async () => {
     const half = (text: string): Fetch => {
       const begin = (controller: ReadableStreamDefaultController): void =>
         controller.enqueue(new TextEncoder().encode(text));
@@ -741,7 +738,7 @@ describe.each(['events', 'websocket'] as const)('watching over %s', (transport) 
   });
   afterEach(() => proxy.close());
 
-  test('tells what changes, as values', async () => {
+  test('reports changes as decoded values', async () => {
     await store.register('w:old').set('old');
     const stopping = new AbortController();
     const watching = watchAt(store.address ?? '', { since: 'start', signal: stopping.signal });
@@ -764,7 +761,7 @@ describe.each(['events', 'websocket'] as const)('watching over %s', (transport) 
     expect(await ended).toEqual({ done: true, value: undefined });
   });
 
-  test('goes on where it was after every cut, and misses nothing', async () => {
+  test('resumes after every disconnection, and misses nothing', async () => {
     const count = 300;
     const seen = new Map<string, Value | undefined>();
     const interruptions: Interruption[] = [];
@@ -789,7 +786,7 @@ describe.each(['events', 'websocket'] as const)('watching over %s', (transport) 
     expect([...seen].every(([key, value]) => key === `w:${value as number}`)).toBe(true);
   });
 
-  test('a cut before the first change loses none', async () => {
+  test('a disconnection before the first change loses nothing', async () => {
     let known: string | undefined;
     const watching = watchAt(proxy.url, {
       interrupted: ({ since }) => {
@@ -813,7 +810,7 @@ describe.each(['events', 'websocket'] as const)('watching over %s', (transport) 
     await watching.return();
   });
 
-  test('throws what it is refused for, and where nobody is there at first', async () => {
+  test('throws if it is refused, or if the first connection fails', async () => {
     await expect(watchAt(store.address ?? '', { since: 'nonsense' }).next()).rejects.toMatchObject({
       code: 'InvalidClock',
     });
@@ -822,7 +819,7 @@ describe.each(['events', 'websocket'] as const)('watching over %s', (transport) 
     expect(ended.done).toBe(true);
   });
 
-  test('a token goes with it, and ends it when it is revoked', async () => {
+  test('sends the token, and ends when the token is revoked', async () => {
     const { token, id } = await client.createToken({ name: 'w', mode: 'read', prefixes: ['w:'] });
     const holder = new Client(store.address ?? '', { token, WebSocket });
     await expect(holder.watch('other:', { transport }).next()).rejects.toMatchObject({ code: 'NotPermitted' });
@@ -834,7 +831,7 @@ describe.each(['events', 'websocket'] as const)('watching over %s', (transport) 
     await expect(next).rejects.toMatchObject({ code: 'TokenRevoked' });
   });
 
-  test('a reader that takes its time misses states in between, and none of the last ones', async () => {
+  test('a slow reader skips intermediate states, but gets the final ones', async () => {
     const watching = watchAt(store.address ?? '', { since: 'start' });
     await watching.next();
     await watching.next();
@@ -877,7 +874,7 @@ describe('a WebSocket', () => {
     }
   }
 
-  test('that brings more than is read is given up, and resumed behind what was read', async () => {
+  test('that delivers faster than the app reads is closed, and resumes after the last item read', async () => {
     const stopping = new AbortController();
     const fake = new Client('http://nas.lan', { WebSocket: FakeSocket, signal: stopping.signal });
     const watching = fake.watch('', { transport: 'websocket' });
@@ -913,7 +910,7 @@ describe('an event stream', () => {
   const stream =
     'retry: 1\n\n:\n\nevent: change\ndata: {"key":"é🦉"}\nid: 7\n\nid: 8\r\n\r\ndata: {"a":\ndata: 1}\n\ndata: no\n\nevent: x';
 
-  test.each([1, 2, 3, 7, 1_000])('is read the same in pieces of %i bytes', async (size) => {
+  test.each([1, 2, 3, 7, 1_000])('is parsed the same in chunks of %i bytes', async (size) => {
     expect(await all(eventsOf(chunked(stream, size)))).toEqual([
       { event: 'change', data: { key: 'é🦉' }, id: '7' },
       { event: 'position', data: {}, id: '8' },
@@ -921,7 +918,7 @@ describe('an event stream', () => {
     ]);
   });
 
-  test('ends where one event does not', async () => {
+  test('fails with AnswerTooLarge on an endless event', async () => {
     const endless = async function* (text: string): AsyncGenerator<Uint8Array> {
       for (;;) yield Buffer.from(text.repeat(2 ** 16));
     };
@@ -945,7 +942,7 @@ describe('without Node', () => {
       metafile: true,
     });
 
-  test('it is made of its own files, JSON and the data model, and is small', async () => {
+  test('the bundle has only the client, the JSON code and the data model, and is small', async () => {
     const { metafile, outputFiles } = await bundle();
     const inputs = Object.keys(metafile.inputs);
     expect(
@@ -961,7 +958,7 @@ describe('without Node', () => {
     expect(bytes).toBeLessThanOrEqual(14_700);
   });
 
-  test('it runs where there is nothing but what every platform has', async () => {
+  test('the client runs with only standard web APIs', async () => {
     const { outputFiles } = await bundle();
     const platform = {
       fetch,
@@ -989,7 +986,7 @@ describe('without Node', () => {
     expect(result).toEqual([[1, 2, 3], 5, '12', ['listing-begins', 'change', 'listing-ends']]);
   });
 
-  test('its types need none of Node', async () => {
+  test("its types do not need Node's types", async () => {
     const folder = mkdtempSync(join(tmpdir(), 'hearsay-client-'));
     const configuration = {
       extends: join(repository, 'tsconfig.json'),

@@ -245,7 +245,7 @@ describe('the end marker', () => {
   }
 
   test.each(['backup', 'export'] as const)(
-    'of each %s is missed at every cut, even after a value that imitates it',
+    'of each %s is found missing after any truncation, even after a value that imitates it',
     async (method) => {
       const [store] = (await openCluster(1)) as [Store];
       const client = new Client(store.address ?? '');

@@ -60,8 +60,8 @@ async function halfThere(
 const outcome = (promise: Promise<unknown>): Promise<unknown> =>
   promise.then(() => 'done').catch((error: unknown) => error);
 
-describe('a wait that is longer than one answer may take', () => {
-  test('goes on under the same name until the copies are there, and adds once', async () => {
+describe('a wait that is longer than one request may take', () => {
+  test('is repeated with the same idempotency key until the quorum is reached, and adds once', async () => {
     const { store, back } = await halfThere();
     const { client, asked } = impatient(store.address ?? '', (_, count) => (count === 3 ? back() : undefined));
     const receipt = await client.counter('visits').add(5, { w: 'two', timeoutMs: 60_000 });
@@ -124,7 +124,7 @@ describe('a wait that is longer than one answer may take', () => {
     ]);
   });
 
-  test('ends when its own time is over, with what the node says of the write, which stands once', async () => {
+  test("ends at its own timeout with the node's error, and the write is applied once", async () => {
     const { store } = await halfThere();
     const { client, asked } = impatient(store.address ?? '');
     const error = await outcome(client.counter('visits').add(5, { w: 'two', timeoutMs: 250, idempotencyKey: 'mine' }));
@@ -133,14 +133,14 @@ describe('a wait that is longer than one answer may take', () => {
     expect(store.counter('visits').get()).toBe(5);
   });
 
-  test('tells that the write stands also when the node is gone before the end', async () => {
+  test('reports that the write was applied even if the node stops before the end', async () => {
     const { store } = await halfThere();
     const { client } = impatient(store.address ?? '', (_, count) => (count === 2 ? store.close() : undefined));
     const error = await outcome(client.register('x').set(1, { w: 'two', timeoutMs: 60_000 }));
     expect(error).toMatchObject({ code: 'QuorumNotReached' });
   });
 
-  test('is a read that asks again, a session, or a node that leaves', async () => {
+  test('is also split for a read, a session and a leave', async () => {
     const { store, back } = await halfThere();
     await store.register('x').set(1);
     const address = store.address ?? '';
@@ -156,7 +156,7 @@ describe('a wait that is longer than one answer may take', () => {
     expect(leaving.asked.length).toBeGreaterThanOrEqual(3);
   });
 
-  test('costs a short one nothing, and is not gone on with where something else is refused', async () => {
+  test('is not split if it is short, and is not repeated after another error', async () => {
     const { store } = await halfThere();
     const { client, asked } = impatient(store.address ?? '');
     await client.counter('visits').add(1, { timeoutMs: WAIT_MAX_MS });

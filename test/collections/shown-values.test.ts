@@ -336,7 +336,7 @@ test('an output that the app has changed in place is a new value', async () => {
   expect(rows.get('x')?.due).toEqual(new Date('2030-01-02'));
 });
 
-test('a value that is chosen again does not bring back the input that once showed as it', async () => {
+test('choosing a value again does not restore the earlier input that had the same output', async () => {
   const store = await inMemory();
   const rows = collection(store, defineCollection('c', { state: z.enum(['open', 'done']).catch('open') }));
   void store.batch(() => [store.map('c/x').set('id', 'x'), store.map('c/x').set('state', 'blocked')]);

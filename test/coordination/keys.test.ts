@@ -18,7 +18,7 @@ const refused: Script = () => ({ type: 'refused', code: 'NotPermitted', message:
 const increment = (n = 0): number => n + 1;
 
 describe('a call', () => {
-  test('keeps its id and since through an election, and is executed once', async () => {
+  test('keeps its id and `since` through an election, and is executed once', async () => {
     voters.next.push(executedButLost, ...Array<Script>(12).fill(unavailable));
     const created = observe(key.create(1));
     await voters.clock.run(3000);
@@ -38,7 +38,7 @@ describe('a call', () => {
     expect(voters.clock.timers.size).toBe(0);
   });
 
-  test('waits for the try that is on its way before it reports NoMajority', async () => {
+  test('waits for the attempt in flight before it reports NoMajority', async () => {
     voters.script = async (...given) => voters.clock.sleep(4000).then(() => unavailable(...given));
     const created = observe(key.create(1));
     await voters.clock.run(3999);
@@ -105,7 +105,7 @@ describe('a call', () => {
     expect(read.state).toBe('NoMajority');
   });
 
-  test('takes a newer since if its first try was too old to be executed', async () => {
+  test('takes a newer `since` if its first attempt was too old to be executed', async () => {
     for (let i = 0; i < 6; i++) await key.set(i);
     voters.since = async () => 0;
     const written = observe(key.set(9));

@@ -213,7 +213,7 @@ describe('a holder', () => {
     expect(locked.value).toBe('ran');
   });
 
-  test('gives up if every grant expires on its way', async () => {
+  test('gives up if every grant expires in transit', async () => {
     voters.script = voters.slow(200);
     const locked = observe(store.lock('l', () => 'ran', { ttlMs: 100 }));
     await clock.run(3000);

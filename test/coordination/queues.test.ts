@@ -88,7 +88,7 @@ test('the default backoff doubles, and applies when the callbacks themselves fai
   expect(clock.warnings).toHaveLength(8);
 });
 
-test.each(['stop', 'signal'])('%s lets running jobs and a claim on its way finish', async (how) => {
+test.each(['stop', 'signal'])('%s lets running jobs and a claim in flight finish', async (how) => {
   for (const value of [1, 2, 3]) await queue.add(value);
   voters.next.push((execute) => execute(), voters.slow(500));
   const controller = new AbortController();

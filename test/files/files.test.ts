@@ -117,7 +117,7 @@ describe('storing and reading', () => {
   });
 });
 
-describe('whole or not at all', () => {
+describe('atomic uploads', () => {
   test('an aborted replacement leaves the old file, and frees its chunks', async () => {
     const member = await openMember({ pace: QUICK });
     const leaf = await openLeaf(member.address);

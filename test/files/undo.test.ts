@@ -167,7 +167,7 @@ describe.each(Object.keys(DEVICES) as (keyof typeof DEVICES)[])('on %s', { timeo
     expect([await read(member), await read(store)]).toEqual(['one', 'one']);
   });
 
-  test('a redo stops a file that is on its way back', async () => {
+  test('a redo cancels the restoring of a file', async () => {
     const { member, store, files, history, settle } = await setUp(device);
     await files.delete('a/f');
     await Promise.all([history.undo(), history.redo()]);
@@ -186,7 +186,7 @@ describe.each(Object.keys(DEVICES) as (keyof typeof DEVICES)[])('on %s', { timeo
     expect([history.undo(), await read(store)]).toEqual([undefined, 'two']);
   });
 
-  test('a file that somebody else has deleted meanwhile gives way to a notice', async () => {
+  test('a file that somebody else has deleted meanwhile is not restored, and a notice says so', async () => {
     const { member, proxy, store, files, history, goOffline } = await setUp(device);
     await goOffline();
     await files.delete('a/f');
@@ -198,7 +198,7 @@ describe.each(Object.keys(DEVICES) as (keyof typeof DEVICES)[])('on %s', { timeo
     await eventually(() => expect(noticesOf(store)).toEqual([LOST]));
   });
 
-  test('a refused delete leaves the contents, and is no step', async () => {
+  test('a refused delete keeps the contents, and adds no undo step', async () => {
     const validate: OpenOptions['validate'] = ({ newValue }) => newValue !== undefined || 'Files stay.';
     const { member, proxy, store, files, history, settle, goOffline } = await setUp(device, { validate });
     await files.prefetch('a/f', patient);
@@ -285,7 +285,7 @@ test('an undo that does not fit the quota says so, and can be repeated', async (
   expect(await read(store)).toBe('one');
 });
 
-test("contents that are kept for an undo give way to the user's new files", async () => {
+test("contents that are kept for an undo are freed to make room for the user's new files", async () => {
   const { member, files } = await setUp('a leaf in Node', {}, 70_000);
   for (let i = 1; i <= 6; i++) {
     const { file } = await files.put('a/f', contentsOf(60_000, i), patient);

@@ -56,7 +56,7 @@ describe('values', () => {
     expectProblem(await node.ask('/v1/keys/greeting'), 404, 'NotFound');
   });
 
-  test('a counter adds, tells its sum, and is reset', async () => {
+  test('a counter adds, returns its sum, and is reset', async () => {
     expect((await node.post('/v1/keys/visits?type=counter', { op: 'add', amount: 5 })).json).toMatchObject({
       value: 5,
     });
@@ -68,7 +68,7 @@ describe('values', () => {
     expect((await node.ask('/v1/keys/visits?type=counter')).json.value).toBe(0);
   });
 
-  test('a counter beyond the safe integers is told exactly', async () => {
+  test('a counter beyond the safe integers is returned exactly', async () => {
     const amount = Number.MAX_SAFE_INTEGER;
     await node.post('/v1/keys/n?type=counter', { op: 'add', amount });
     expect((await node.post('/v1/keys/n?type=counter', { op: 'add', amount })).json.value).toEqual({
@@ -76,7 +76,7 @@ describe('values', () => {
     });
   });
 
-  test.each(['flag', 'flag-disable-wins'])('a %s is put on and off', async (type) => {
+  test.each(['flag', 'flag-disable-wins'])('a %s is enabled and disabled', async (type) => {
     expect((await node.ask(`/v1/keys/dark?type=${type}`)).json.value).toBe(false);
     await node.put(`/v1/keys/dark?type=${type}`, { value: true });
     expect((await node.ask(`/v1/keys/dark?type=${type}`)).json.value).toBe(true);
@@ -84,7 +84,7 @@ describe('values', () => {
     expect((await node.ask(`/v1/keys/dark?type=${type}`)).json.value).toBe(false);
   });
 
-  test.each(['set', 'set-remove-wins'])('a %s takes elements, gives them, and knows each', async (type) => {
+  test.each(['set', 'set-remove-wins'])('a %s adds elements, lists them, and tests membership', async (type) => {
     await node.post(`/v1/keys/tags?type=${type}`, { op: 'add', value: 'milk' });
     await node.post(`/v1/keys/tags?type=${type}`, { op: 'add', value: { $bigint: '1' } });
     await node.post(`/v1/keys/tags?type=${type}`, { op: 'add', value: 'tea' });
@@ -98,7 +98,7 @@ describe('values', () => {
     expect((await node.ask(`/v1/keys/tags?type=${type}`)).json.value).toEqual([]);
   });
 
-  test('a list takes items, moves and removes them, and is an array', async () => {
+  test('a list adds, moves and removes items, and reads as an array', async () => {
     const post = (body: object): ReturnType<typeof node.post> => node.post('/v1/keys/todo?type=map', body);
     await post({ op: 'insert', value: 'milk' });
     await post({ op: 'insert', value: 'tea' });
@@ -149,7 +149,7 @@ describe('values', () => {
     expect((await node.ask('/v1/keys/user:1?type=map')).json.value).toEqual({ name: 'Ann' });
   });
 
-  test('several types under one key are told apart', async () => {
+  test('several types under one key are kept separate', async () => {
     await node.put('/v1/keys/x', { value: 1 });
     await node.put('/v1/keys/x?type=flag', { value: true });
     await node.put('/v1/keys/xy', { value: 2 });
@@ -162,7 +162,7 @@ describe('values', () => {
     });
   });
 
-  test('a time to live is taken, and checked', async () => {
+  test('a time to live is accepted and validated', async () => {
     expect((await node.put('/v1/keys/x', { value: 1, ttlMs: 60_000 })).status).toBe(200);
     expectProblem(await node.put('/v1/keys/x', { value: 1, ttlMs: 0 }), 400, 'InvalidTtl');
     expectProblem(await node.put('/v1/keys/x', { value: 1, ttlMs: '5' }), 400, 'InvalidRequest');
@@ -170,7 +170,7 @@ describe('values', () => {
   });
 
   test.each(['.', '..', '', '~', '~x', 'a/b', 'a b', 'a+b', '%', 'é😀', '\0', '?#&='])(
-    'the key %j has a path',
+    'the key %j can be addressed in a URL path',
     async (key) => {
       const path = `/v1/keys/${encodeURIComponent(['', '.', '..'].includes(key) || key.startsWith('~') ? `~${key}` : key)}`;
       expect((await node.put(path, { value: 1 })).json).toMatchObject({ key });
@@ -190,7 +190,7 @@ describe('values', () => {
     expect((await answer).status).toBe(200);
   });
 
-  test('a set that is too large for one answer is refused, not cut', async () => {
+  test('a set that is too large for one response is refused, not truncated', async () => {
     for (let i = 0; i <= 10_000; i++) void node.store.set('big').add(i);
     expectProblem(await node.ask('/v1/keys/big?type=set'), 422, 'AnswerTooLarge');
     expect((await node.ask('/v1/keys/big?type=set&element=77')).json.value).toBe(true);
@@ -200,7 +200,7 @@ describe('values', () => {
 });
 
 describe('JSON', () => {
-  test('gives back every value that was put, and by one form only', () => {
+  test('round-trips every value, with one canonical form', () => {
     fc.assert(
       fc.property(values, (value) => {
         const json = JSON.parse(JSON.stringify(toJson(value))) as unknown;
@@ -246,23 +246,23 @@ describe('JSON', () => {
     expect(() => fromJson(JSON.parse(text))).toThrow(expect.objectContaining({ code: 'InvalidValue' }));
   });
 
-  test('says how a tag is written', () => {
+  test('an error explains the syntax of a tag', () => {
     expect(() => fromJson({ $date: '2026-12-17' })).toThrow('{"$date": "2026-12-17T00:00:00Z"}');
     expect(() => fromJson({ $dat: '2026-12-17' })).toThrow('$bigint, $date, $bytes, $number');
   });
 
-  test('the last day of February is where it is', () => {
+  test('accepts 29 February in leap years', () => {
     for (const text of ['2024-02-29T00:00:00.000Z', '2000-02-29T12:00:00.000Z', '+012000-02-29T00:00:00.000Z'])
       expect(fromJson({ $date: text })).toEqual(new Date(text));
   });
 
-  test('large bigints go in hexadecimal, both ways', () => {
+  test('large bigints are hexadecimal, in both directions', () => {
     const decimal = { $bigint: '9'.repeat(100_001) };
     expect(() => fromJson(decimal)).toThrow(expect.objectContaining({ code: 'InvalidValue' }));
     for (const value of [2n ** 500_000n, -(2n ** 500_000n)]) expect(fromJson(toJson(value))).toBe(value);
   });
 
-  test('refuses what is too deep, however deep', () => {
+  test('refuses excessive nesting at any depth', () => {
     for (const depth of [33, 500_000]) {
       const json = JSON.parse('['.repeat(depth) + ']'.repeat(depth)) as unknown;
       expect(() => fromJson(json)).toThrow(expect.objectContaining({ code: 'ValueTooDeep' }));
@@ -304,7 +304,7 @@ describe('listing', () => {
   test.each([
     ['', ['a', 'b', 'c:1', 'c:2', 'd']],
     ['&reverse', ['d', 'c:2', 'c:1', 'b', 'a']],
-  ])('pages through all of them%s, a key with its types on one page', async (reverse, keys) => {
+  ])('pages through all keys%s, and keeps the types of a key on one page', async (reverse, keys) => {
     const pages = await pagesOf(`/v1/keys?limit=2${reverse}`);
     const seen = pages.flatMap((items) => [...new Set(items.map((item) => (item as { key: string }).key))]);
     expect(seen).toEqual(keys);
@@ -332,7 +332,7 @@ async function pagesOf(path: string): Promise<unknown[][]> {
 }
 
 describe('pages of a set and of a map', () => {
-  test('the pages of a set, one after the other, are the set, whatever is in it', async () => {
+  test('the pages of a set add up to the set, for any elements', async () => {
     const whole = (json: { value: unknown[] }, reverse: boolean) => (reverse ? json.value.toReversed() : json.value);
     const run = fc.asyncProperty(
       fc.array(values, { maxLength: 10 }),
@@ -350,7 +350,7 @@ describe('pages of a set and of a map', () => {
     await fc.assert(run, { numRuns: 60 });
   });
 
-  test('a page of a set says what it is of', async () => {
+  test('a page of a set names its set', async () => {
     for (const element of [null, 'a', { $x: 12n }]) void node.store.set('s', { wins: 'off' }).add(element);
     expect((await node.ask('/v1/keys/s?type=set-remove-wins&limit=1')).json).toEqual({
       key: 's',
@@ -410,7 +410,7 @@ describe('pages of a set and of a map', () => {
 });
 
 describe('watching', () => {
-  test('tells of changes as they come, with deletes, elements and fields', async () => {
+  test('reports changes as they happen, including deletes, elements and fields', async () => {
     const events = new EventReader(node, '/v1/watch?prefix=a');
     expect(await events.status).toBe(200);
     expect(await events.headers).toMatchObject({ 'content-type': 'text/event-stream' });
@@ -462,7 +462,7 @@ describe('watching', () => {
     expect(seen).toEqual(Array.from({ length: 500 }, (_, i) => i));
   });
 
-  test('a listing stands between its marks', async () => {
+  test('a listing has a start and an end marker', async () => {
     void node.store.register('a').set(1);
     const events = new EventReader(node, '/v1/watch?since=start');
     const all = [await events.next(), await events.next(), await events.next()];
@@ -471,11 +471,11 @@ describe('watching', () => {
     events.close();
   });
 
-  test('a clock that is none is refused with a status, as long as there is one', async () => {
+  test('an invalid clock is refused with an HTTP status before the stream starts', async () => {
     expectProblem(await node.ask('/v1/watch?since=tomorrow'), 400, 'InvalidClock');
   });
 
-  test('a slow reader takes nothing from the feed that it cannot send, and gets the newest state later', async () => {
+  test('a slow reader applies backpressure to the feed, and gets the newest state later', async () => {
     const socket = node.raw('GET /v1/watch HTTP/1.1\r\nhost: localhost\r\n\r\n');
     await new Promise((resolve) => void socket.once('data', resolve));
     socket.pause();
@@ -497,7 +497,7 @@ describe('watching', () => {
     socket.destroy();
   });
 
-  test('the stream ends when the store is closed, and when the API is', async () => {
+  test('the stream ends when the store or the API closes', async () => {
     const events = new EventReader(node, '/v1/watch');
     await events.status;
     node.store.close();
@@ -546,23 +546,23 @@ const upgrade = (headers: Readonly<Record<string, string>>): IncomingMessage =>
 
 const WITHOUT_KEY = { origins: [], hasKey: false };
 
-describe('who may ask', () => {
+describe('Host and Origin checks', () => {
   test.each(['localhost', 'LOCALHOST:1', '127.0.0.1:7717', '127.9.9.9', '[::1]:80'])(
-    'Host %s is ours',
+    'Host %s is accepted',
     async (host) => {
       expect((await node.ask('/v1/status', { headers: { host } })).status).toBe(200);
     },
   );
 
   test.each(['evil.example', 'localhost.evil.example', '127.0.0.1.evil.example:7717', '192.168.1.7', 'localhost:x'])(
-    'Host %j is not (DNS rebinding)',
+    'Host %j is refused (DNS rebinding)',
     async (host) => {
       expectProblem(await node.ask('/v1/status', { headers: { host } }), 403, 'ForeignHost');
       expect((await node.ask('/healthz', { headers: { host } })).json).toEqual({ status: 'ok' });
     },
   );
 
-  test('a request without a Host is nobody we know', async () => {
+  test('a request without a Host header is refused', async () => {
     for (const version of ['1.0', '1.1']) {
       const text = await allOf(node.raw(`GET /v1/status HTTP/${version}\r\nconnection: close\r\n\r\n`));
       expect(text).toContain('"code":"ForeignHost"');
@@ -583,14 +583,14 @@ describe('who may ask', () => {
     expect(refusalOfUpgrade(upgrade(headers), WITHOUT_KEY)).toEqual(expect.any(String));
   });
 
-  test('a page of our own origin, and a program, are not', async () => {
+  test('a same-origin page and a non-browser client are accepted', async () => {
     const headers = { host: 'localhost:7717', origin: 'http://localhost:7717', 'sec-fetch-site': 'same-origin' };
     expect((await node.ask('/v1/status', { headers })).status).toBe(200);
     expect(refusalOfUpgrade(upgrade(headers), WITHOUT_KEY)).toBeUndefined();
     expect(refusalOfUpgrade(upgrade({ host: 'nas.lan:7717' }), WITHOUT_KEY)).toBeUndefined();
   });
 
-  test('what counts is the machine that the client is on, and the address that it used', () => {
+  test("the checks use the client's address and the local address that it connected to", () => {
     const from = (
       remoteAddress: string | undefined,
       localAddress = '192.168.1.7',
@@ -609,7 +609,7 @@ describe('who may ask', () => {
     expect(isOwnHost(from('192.168.1.7', undefined, ''))).toBe(false);
   });
 
-  test('a body that no form can send is asked for', async () => {
+  test('a body must be application/json, which an HTML form cannot send', async () => {
     for (const type of ['text/plain', 'application/x-www-form-urlencoded', '', 'application/json; charset=latin1']) {
       const answer = await node.ask('/v1/keys/x', {
         method: 'PUT',
@@ -622,7 +622,7 @@ describe('who may ask', () => {
     expect((await node.ask('/v1/keys/x', { method: 'PUT', body: '{"value":1}', headers })).status).toBe(200);
   });
 
-  test('an upgrade that nobody speaks is answered as if it had not been asked for', async () => {
+  test('an unknown Upgrade header is ignored', async () => {
     node.server.on('upgrade', (request, socket, rest: Buffer) =>
       answerWithoutUpgrade(node.server, request, socket, rest),
     );
@@ -644,7 +644,7 @@ describe('who may ask', () => {
   });
 });
 
-test('clients that ask for several things at once, and leave before they have them, hold nothing', async () => {
+test('clients that pipeline requests and disconnect early hold no resources', async () => {
   const store = await open({ storage: 'memory', alone: true, listen: { port: 0 } });
   await store.register('a').set('x');
   const held = async (): Promise<unknown[]> =>
@@ -661,7 +661,7 @@ test('clients that ask for several things at once, and leave before they have th
   await store.close();
 });
 
-describe('what is wrong', () => {
+describe('errors', () => {
   test.each([
     ['GET', '/', 'RouteUnknown', 404],
     ['GET', '/v1', 'RouteUnknown', 404],
@@ -693,7 +693,7 @@ describe('what is wrong', () => {
     if (status === 405) expect(answer.headers['allow']).toMatch(/GET/);
   });
 
-  test('a key or a URL that is too long is said to be', async () => {
+  test('a key or a URL that is too long gets a specific error', async () => {
     expectProblem(await node.ask(`/v1/keys/${'x'.repeat(1_100)}`), 400, 'PathTooLong');
     expectProblem(await node.ask(`/v1/keys/${'x'.repeat(70_000)}`), 431, 'HeadersTooLarge');
   });
@@ -726,7 +726,7 @@ describe('what is wrong', () => {
     expect(node.store.has('a')).toBe(false);
   });
 
-  test('no request, however made, gets a 5xx or an answer without a code', async () => {
+  test('no malformed request gets a 5xx or a response without a code', async () => {
     const names = fc.constantFrom(
       'v1',
       'keys',
@@ -812,7 +812,7 @@ describe('what is wrong', () => {
     ['1', {}],
     ['1', { retryMs: 0.5 }],
     ['241', { retryMs: 240_001 }],
-  ])('what is refused for now says when to ask again: after %s s, for %o', async (seconds, facts) => {
+  ])('a temporary refusal says when to retry: after %s s, for %o', async (seconds, facts) => {
     node.store.nextFailure = new HearsayError('Overloaded', 'later', facts);
     const { headers } = await node.put('/v1/keys/x', { value: 1 });
     expect(headers).toMatchObject({ 'retry-after': seconds });
@@ -823,7 +823,7 @@ describe('what is wrong', () => {
     [new HearsayError('Overloaded', 'later'), 503, 'Overloaded'],
     [new HearsayError('SomethingNew', 'with a secret in it'), 500, 'Internal'],
     [new TypeError('with a secret in it'), 500, 'Internal'],
-  ])('%o thrown by the store is %i %s, and the node goes on', async (error, status, code) => {
+  ])('%o thrown by the store is %i %s, and the node keeps serving', async (error, status, code) => {
     node.store.nextFailure = error;
     const answer = await node.put('/v1/keys/x', { value: 1 });
     expectProblem(answer, status, code);
@@ -842,7 +842,7 @@ describe('limits', () => {
     expectProblem(await node.put('/v1/keys/x', { value: 'x'.repeat(2 ** 20 + 100) }), 413, 'ValueTooLarge');
   });
 
-  test('a body that is too large is refused, whether its length is told or not', async () => {
+  test('a body that is too large is refused, with or without Content-Length', async () => {
     const body = JSON.stringify({ value: 'x'.repeat(BODY_BYTES_MAX) });
     expectProblem(await node.ask('/v1/keys/x', { method: 'PUT', body }), 413, 'BodyTooLarge');
     const chunked = { 'transfer-encoding': 'chunked' };
@@ -850,14 +850,14 @@ describe('limits', () => {
     expect(node.store.has('x')).toBe(false);
   });
 
-  test('a body of more elements than any value has is refused before it is parsed', async () => {
+  test('a body with more elements than a value may have is refused before it is parsed', async () => {
     const body = `{"value":[${'[],'.repeat(2 ** 20)}0]}`;
     const answer = await node.ask('/v1/keys/x', { method: 'PUT', body });
     expectProblem(answer, 413, 'BodyTooLarge');
     expect(answer.text).toContain('elements');
   });
 
-  test('bodies that never end do not add up beyond their common limit', async () => {
+  test('unfinished bodies stay within their shared limit', async () => {
     const sockets = Array.from({ length: 12 }, () =>
       node.raw(
         `PUT /v1/keys/x HTTP/1.1\r\nhost: localhost\r\ncontent-type: application/json\r\ncontent-length: ${BODY_BYTES_MAX}\r\n\r\n` +
@@ -876,11 +876,11 @@ describe('limits', () => {
     ['no HTTP', 'nonsense\r\n\r\n', 'InvalidRequest'],
     ['a broken length', 'GET / HTTP/1.1\r\nhost: localhost\r\ncontent-length: x\r\n\r\n', 'InvalidRequest'],
     ['huge headers', `GET / HTTP/1.1\r\nhost: localhost\r\nx: ${'x'.repeat(100_000)}\r\n\r\n`, 'HeadersTooLarge'],
-  ])('what the parser refuses has a code as well: %s', async (_what, text, code) => {
+  ])('an error of the HTTP parser has a code too: %s', async (_what, text, code) => {
     expect(await allOf(node.raw(text))).toContain(`"code":"${code}"`);
   });
 
-  test('what is sent at once over one connection is done as if one had waited for the other', async () => {
+  test('pipelined requests are executed in order', async () => {
     const put = (value: string): string => {
       const body = JSON.stringify({ value });
       return `PUT /v1/keys/x HTTP/1.1\r\nhost: localhost\r\ncontent-type: application/json\r\ncontent-length: ${body.length}\r\n\r\n${body}`;
@@ -904,7 +904,7 @@ describe('limits', () => {
     expect(answers[6]).toContain('"last"');
   });
 
-  test('a target that is no path is refused', async () => {
+  test('a request target that is not a path is refused', async () => {
     for (const target of ['*', 'http://localhost/v1/status', 'v1']) {
       expect(await allOf(node.raw(`GET ${target} HTTP/1.1\r\nhost: localhost\r\nconnection: close\r\n\r\n`))).toContain(
         '"code":"InvalidRequest"',
@@ -917,10 +917,10 @@ describe('limits', () => {
   });
 });
 
-describe('what slow readers have not taken', () => {
+describe('data queued for slow readers', () => {
   const told = (state: string, bytes: number) => ({ event: 'change', data: { x: 'x'.repeat(bytes) }, state });
 
-  test('is written out once for all who are told the same', () => {
+  test('is serialised once for all readers of the same event', () => {
     const frames = new Frames();
     const frame = frames.of(told('a', 10));
     expect(frame.toString()).toBe('event: change\ndata: {"x":"xxxxxxxxxx"}\n\n');
@@ -932,7 +932,7 @@ describe('what slow readers have not taken', () => {
     expect(frames.of(told('a', 10))).not.toBe(frame);
   });
 
-  test('has a limit for all of them, and who has waited longest is dropped', () => {
+  test('has a shared limit, and the reader that has waited longest is dropped', () => {
     const frames = new Frames();
     const dropped: string[] = [];
     const ends = new Map<string, () => void>();
@@ -956,7 +956,7 @@ describe('what slow readers have not taken', () => {
 });
 
 describe('the server', () => {
-  test('closing lets a write under way finish, and refuses what comes then', async () => {
+  test('closing lets a write in progress finish, and refuses later requests', async () => {
     let open!: () => void;
     node.store.gate = new Promise((resolve) => void (open = resolve));
     const answer = node.put('/v1/keys/x', { value: 1 });
@@ -968,7 +968,7 @@ describe('the server', () => {
     await expect(node.ask('/healthz')).rejects.toMatchObject({ code: 'ECONNREFUSED' });
   });
 
-  test('closing does not wait for those who never finish', async () => {
+  test('closing does not wait for requests that never finish', async () => {
     node.store.gate = new Promise(() => {});
     const answer = node.put('/v1/keys/x', { value: 1 });
     while (!node.store.has('x')) await node.ask('/healthz');
@@ -981,7 +981,7 @@ describe('the server', () => {
     expectProblem(await node.ask('/v1/status'), 503, 'Closing');
   });
 
-  test('who opens connections and asks nothing takes none from those who ask', async () => {
+  test('idle connections do not crowd out active clients', async () => {
     const server = createHttpServer(node.api, undefined, 3);
     const { port } = await listen(server, { host: '127.0.0.1', port: 0 });
     const silent = async (): Promise<Socket> => {
@@ -1014,7 +1014,7 @@ describe('the server', () => {
   });
 });
 
-test('the document of the API costs nothing more for each stranger who asks and does not read it', async () => {
+test('clients that request the OpenAPI document and do not read it cost no extra memory', async () => {
   const meter = new HttpMeter();
   const api = createApi(new FakeStore(), { meter });
   const sockets: Duplex[] = [];

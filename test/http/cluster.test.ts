@@ -63,7 +63,7 @@ describe('three members', () => {
 
   const ids = (...those: Store[]): string[] => those.map((store) => store.status().node).toSorted();
 
-  test('a write waits for as many as it asks for, and says who has it', async () => {
+  test('a write waits for the requested number of members, and names them', async () => {
     const { json } = await ask(ann, 'PUT', 'keys/x?w=all', { body: { value: 1 } });
     expect(json.acknowledged.toSorted()).toEqual(ids(ann, bob, cem));
     const counted = await ask(ann, 'POST', 'keys/n?type=counter&w=2', { body: { op: 'add' } });
@@ -74,7 +74,7 @@ describe('three members', () => {
     expect((await ask(ann, 'PUT', 'keys/y', { body: { value: 1 } })).json).not.toHaveProperty('acknowledged');
   });
 
-  test('one that cannot be reached is refused before, one that is not reached says who is missing, and stays', async () => {
+  test('an impossible quorum refuses the write; a quorum that times out names the missing members and keeps the write', async () => {
     const impossible = await ask(ann, 'PUT', 'keys/x?w=4', { body: { value: 1 } });
     expect(impossible).toMatchObject({ status: 409, json: { code: 'QuorumImpossible' } });
     expect((await ask(ann, 'GET', 'keys/x')).status).toBe(404);
@@ -89,7 +89,7 @@ describe('three members', () => {
     expect((await ask(bob, 'GET', 'keys/x?type=register&r=quorum')).json.value).toBe(1);
   });
 
-  test('a session reads its own writes at another member, and one of another cluster is none', async () => {
+  test('a session reads its own writes at another member, and a session of another cluster is refused', async () => {
     const first = await ask(ann, 'PUT', 'keys/cart', {
       body: { value: ['tea'] },
       headers: { 'hearsay-session': 'new' },
@@ -108,7 +108,7 @@ describe('three members', () => {
     expect(await ask(stranger, 'GET', 'keys/x', { headers })).toMatchObject({ json: { code: 'InvalidSession' } });
   });
 
-  test('a session covers what it was told in an error: a write that stays, and that there is nothing', async () => {
+  test('error responses carry a session token too: for a write that missed its quorum, and for a 404', async () => {
     const headers = { 'hearsay-session': 'new' };
     await cem.close();
     const path = 'keys/cart?w=all&timeoutMs=50';
@@ -119,7 +119,7 @@ describe('three members', () => {
     expect(await ask(ann, 'GET', 'keys/none', { headers })).toMatchObject({ status: 404, session: expect.any(String) });
   });
 
-  test('sessions of the client and of commands cover it as well', async () => {
+  test('sessions of the client and of commands also take the token from error responses', async () => {
     await cem.close();
     const session = new Client(ann.address as string).session();
     const missed = session.register('cart').set('tea', { w: 'all', timeoutMs: 50 });
@@ -133,7 +133,7 @@ describe('three members', () => {
     expect(await run(['get', 'cup', ...asked, bob.address as string])).toMatchObject({ code: 0, out: 'tea\n' });
   });
 
-  test('a write under one name is made once, at whichever member', async () => {
+  test('a write with one idempotency key is applied once, at any member', async () => {
     const headers = { 'idempotency-key': 'order 17' };
     const first = await ask(ann, 'POST', 'keys/n?type=counter&w=all', { body: { op: 'add' }, headers });
     const again = await ask(bob, 'POST', 'keys/n?type=counter', { body: { op: 'add' }, headers });
@@ -144,7 +144,7 @@ describe('three members', () => {
     );
   });
 
-  test('copies says where a key is', async () => {
+  test('copies lists the members that have a key', async () => {
     await ask(ann, 'PUT', 'keys/a%2Fb?w=all', { body: { value: 1 } });
     expect((await ask(ann, 'GET', 'copies/a%2Fb')).json).toEqual({
       key: 'a/b',
@@ -165,7 +165,7 @@ describe('three members', () => {
     expect((await ask(ann, 'PUT', 'keys/x?w=all', { body: { value: 1 } })).json.acknowledged).toHaveLength(2);
   });
 
-  test('leaving is answered, and then the node ends', async () => {
+  test('a leave request is answered before the node stops', async () => {
     const left = once(bob as unknown as NodeJS.EventEmitter, 'left');
     await ask(bob, 'PUT', 'keys/last', { body: { value: 'word' } });
     const id = bob.status().node;
@@ -179,14 +179,14 @@ describe('three members', () => {
     expect(ann.status().members.find(({ node }) => node === id)?.status).toBe('left');
   });
 
-  test('whoever cannot leave stays, and goes on', async () => {
+  test('a node that cannot leave stays a member, and keeps serving', async () => {
     await Promise.all([bob.close(), cem.close()]);
     const answer = await ask(ann, 'POST', 'leave', { body: { timeoutMs: 50 } });
     expect(answer).toMatchObject({ status: 504, json: { code: 'LeaveFailed' } });
     expect((await ask(ann, 'PUT', 'keys/x', { body: { value: 1 } })).status).toBe(200);
   });
 
-  test('a node that closes does not wait for members that do not come, and answers', async () => {
+  test('a closing node answers pending requests without waiting for absent members', async () => {
     await cem.close();
     const waiting = ask(ann, 'PUT', 'keys/x?w=all&timeoutMs=600000', { body: { value: 1 } });
     await settled(ann, () => ann.register('x').get() === 1);
@@ -195,7 +195,7 @@ describe('three members', () => {
     expect(bob.register('x').get()).toBe(1);
   });
 
-  test('a client that goes away is not waited for', async () => {
+  test('a wait ends when its client disconnects', async () => {
     await cem.close();
     const gone = request(`${ann.address}/v1/keys/x?w=all&timeoutMs=600000`, {
       method: 'PUT',
@@ -232,7 +232,7 @@ test.each([
 });
 
 describe('tokens', () => {
-  test('are made, listed without their secrets, and revoked', async () => {
+  test('are created, listed without their secrets, and revoked', async () => {
     const ann = await member('ann');
     const body = { name: 'phone', mode: 'write', prefixes: ['user:'], expiresMs: Date.now() + 60_000 };
     const { json } = await ask(ann, 'POST', 'tokens', { body });
@@ -292,7 +292,7 @@ describe('tokens', () => {
   });
 });
 
-test("the store's own w stands where a view asks only for a time", async () => {
+test("the store's default w applies to a view that sets only a timeout", async () => {
   const ann = await member('ann', { w: 'two' });
   expect(() => ann.with({ timeoutMs: 10 }).register('x').set(1)).toThrow(
     expect.objectContaining({ code: 'QuorumImpossible' }),

@@ -35,7 +35,7 @@ test('the console is at most 84 kB gzipped, and has the notices of its packages'
 });
 
 describe('without an app', () => {
-  test('a browser is led from / to /ui/, and programs get JSON errors', async () => {
+  test('a browser is redirected from / to /ui/, and programs get JSON errors', async () => {
     const { port, consolePort } = await start();
     expect(consolePort).toBe(port);
     for (const path of ['/', '/?a', '/ui'])
@@ -120,7 +120,7 @@ test('/v1/rights reports the mode and the prefixes of the caller', async () => {
   expect(await rightsOf(token)).toMatchObject({ mode: 'write', prefixes: ['a:', 'b:'], writable: ['b:'] });
 });
 
-test('a page behind a proxy that terminates TLS counts as own only with a token', async () => {
+test('a page behind a proxy that terminates TLS counts as same-origin only with a token', async () => {
   const { store, port } = await start();
   const authorization = `Bearer ${await store.createToken({ name: 'console', mode: 'admin' })}`;
   const page = { origin: 'https://kv.example', 'sec-fetch-site': 'same-origin' };

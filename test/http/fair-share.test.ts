@@ -181,7 +181,7 @@ test('a write that loses its space while it waits for a quorum has an unknown ou
   expect((await Promise.race(writes)).json).toMatchObject({ code: 'OutcomeUnknown' });
 });
 
-test('a holder whose room one user fills still acknowledges the writes of others', async () => {
+test('a holder whose capacity one user fills still acknowledges the writes of others', async () => {
   const members = await openCluster(2, { key, limits: { loadedMax: 8 } });
   const [full, other] = holdersOf(members, 'bob').holders as [Store, Store];
   await Promise.all(times(8, (i) => watch(full, 'ann', `/v1/spaces/ann${i}/watch`)));

@@ -110,7 +110,7 @@ describe('a file of the app', () => {
     'wasm',
     'webmanifest',
     'xml',
-  ])('.%s comes as gzip to who takes it, with the same type', async (extension) => {
+  ])('.%s is gzipped for clients that accept it, with the same content type', async (extension) => {
     const text = `${extension} `.repeat(1_000);
     put(`long.${extension}`, text);
     const plain = await get(`/long.${extension}`);
@@ -125,7 +125,7 @@ describe('a file of the app', () => {
     expect(plain).toMatchObject({ text, headers: { vary: 'accept-encoding' } });
   });
 
-  test('comes as it is where gzip is not wanted or saves nothing, and in parts', async () => {
+  test('is sent uncompressed if gzip is not accepted or saves nothing, and for range requests', async () => {
     put('long.txt', 'x'.repeat(10_000));
     put('long.bin', 'x'.repeat(10_000));
     const encoding = async (path: string, headers: Sent['headers']): Promise<unknown[]> => {
@@ -148,7 +148,7 @@ describe('a file of the app', () => {
     ]);
   });
 
-  test('is compressed once while it is the same, and again when others took its room', async () => {
+  test('is compressed once while unchanged, and again after eviction from the cache', async () => {
     const gzipped = new Gzipped();
     const size = 3 * 1024 * 1024;
     const names = Array.from({ length: 7 }, (_, i) => join(dir, `noise-${i}.txt`));
@@ -172,7 +172,7 @@ describe('a file of the app', () => {
     expect(one === two).toBe(false);
   });
 
-  test('is not sent again while it is the same, and is new once it was edited, whatever time it says', async () => {
+  test('is not resent while unchanged, and is resent after an edit regardless of its modification time', async () => {
     const times = (): void => utimesSync(join(dir, 'edited.js'), 1, 1);
     put('edited.js', 'one');
     times();
@@ -188,7 +188,7 @@ describe('a file of the app', () => {
     expect(await get('/edited.js', { 'if-none-match': String(etag) })).toMatchObject({ status: 200, text: 'two' });
   });
 
-  test('ends its connection when it has become shorter meanwhile', async () => {
+  test('closes the connection if it is truncated while it is sent', async () => {
     const file = join(dir, 'shrinks.bin');
     writeFileSync(file, Buffer.alloc(30_000_000));
     const socket = node.raw('GET /shrinks.bin HTTP/1.1\r\nhost: localhost\r\n\r\n');
@@ -199,7 +199,7 @@ describe('a file of the app', () => {
     expect(socket.bytesRead).toBeLessThan(30_000_000);
   });
 
-  test('comes in parts', async () => {
+  test('supports range requests', async () => {
     const part = async (range: string): Promise<unknown[]> => {
       const { status, headers, text } = await get('/data.bin', { range });
       return [status, headers['content-range'], status === 206 ? text.charCodeAt(0) : headers['content-type']];
@@ -215,11 +215,11 @@ describe('a file of the app', () => {
     ['/notes', './notes/'],
     ['/notes?a=/b', './notes/?a=/b'],
     ['//notes', './notes/'],
-  ])('%s, a folder with a page, leads to %s', async (path, location) => {
+  ])('%s, a folder with an index page, redirects to %s', async (path, location) => {
     expect(await get(path)).toMatchObject({ status: 301, headers: { location } });
   });
 
-  test('many at once over one connection each get their own', async () => {
+  test('pipelined requests each get the right file', async () => {
     const paths = ['/', '/app.js', '/nothing', '/notes', '/healthz', '/data.bin'];
     const text = paths.map((path) => `GET ${path} HTTP/1.1\r\nhost: localhost\r\n\r\n`).join('');
     const all = await allOf(node.raw(`${text}GET /app.js HTTP/1.1\r\nhost: localhost\r\nconnection: close\r\n\r\n`));
@@ -228,7 +228,7 @@ describe('a file of the app', () => {
   });
 });
 
-test('clients that go at any moment leave room for others', async () => {
+test('clients that disconnect at any moment free their slots', async () => {
   // More than there may be at once.
   for (let round = 0; round < 6; round++) {
     const sockets = Array.from({ length: 100 }, () => node.raw('GET /data.bin HTTP/1.1\r\nhost: localhost\r\n\r\n'));
@@ -244,7 +244,7 @@ test('clients that go at any moment leave room for others', async () => {
   await expect.poll(() => files.underWay).toBe(0);
 });
 
-describe('nobody gets', () => {
+describe('the server refuses', () => {
   test.each([
     '/nothing',
     '/empty/',
@@ -276,7 +276,7 @@ describe('nobody gets', () => {
     expect(answer.headers).toMatchObject({ 'cache-control': 'no-cache', 'x-content-type-options': 'nosniff' });
   });
 
-  test.skipIf(process.platform === 'win32')('what a link leads to, unless it stays within the app', async () => {
+  test.skipIf(process.platform === 'win32')('a symlink that leads outside the app', async () => {
     link('../secret.txt', 'out.txt');
     link('..', 'up');
     link('/etc', 'etc');
@@ -291,12 +291,12 @@ describe('nobody gets', () => {
     expect((await get('/pages/')).text).toBe('notes');
   });
 
-  test('what is no percent-encoded UTF-8', async () => {
+  test('a path that is not percent-encoded UTF-8', async () => {
     expect((await get('/%ff')).status).toBe(400);
     expect((await get('/%')).status).toBe(400);
   });
 
-  test('anything by the name of a stranger, where files are not for all (DNS rebinding)', async () => {
+  test('a foreign Host, unless files are served to any host (DNS rebinding)', async () => {
     expect(await get('/app.js', { host: 'evil.example' })).toMatchObject({ status: 403 });
     expect((await get('/app.js', { host: 'localhost:1' })).status).toBe(200);
     const open = await startApi({ files: new Files({ dir, buildDir: dir, isForAnyHost: true }) });
@@ -306,7 +306,7 @@ describe('nobody gets', () => {
 });
 
 describe("hearsay's own build", () => {
-  test('is at /hearsay/, where the app has no file of that name; only what is named by its content is kept for ever', async () => {
+  test('is served at /hearsay/ unless the app has that file, and only content-hashed files are cached forever', async () => {
     const told = async (path: string): Promise<unknown[]> => {
       const { text, headers } = await get(path);
       return [text, headers['cache-control']];
@@ -320,7 +320,7 @@ describe("hearsay's own build", () => {
 });
 
 describe('the API', () => {
-  test('has its paths to itself, and answers all but GET and HEAD', async () => {
+  test('takes precedence on its own paths, and handles all methods but GET and HEAD', async () => {
     expect((await get('/v1/status')).json).toMatchObject({ name: 'fake' });
     expect((await get('/%761/status')).json).toMatchObject({ name: 'fake' });
     expect((await get('/healthz')).json).toEqual({ status: 'ok' });
@@ -345,8 +345,11 @@ describe('open({ listen: { serve } })', () => {
     await plain.close();
   });
 
-  test.each(['./no-such-directory', 'package.json', '', 7])('%j is no directory to serve', async (serve) => {
-    const opening = open({ storage: 'memory', listen: { port: 0, serve: serve as string } });
-    await expect(opening).rejects.toMatchObject({ code: 'InvalidOption', facts: { option: 'listen.serve' } });
-  });
+  test.each(['./no-such-directory', 'package.json', '', 7])(
+    '%j is refused as the directory to serve',
+    async (serve) => {
+      const opening = open({ storage: 'memory', listen: { port: 0, serve: serve as string } });
+      await expect(opening).rejects.toMatchObject({ code: 'InvalidOption', facts: { option: 'listen.serve' } });
+    },
+  );
 });

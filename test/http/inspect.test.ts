@@ -51,8 +51,8 @@ beforeAll(async () => {
 
 afterAll(() => Promise.all([kitchen.close(), cellar.close()]));
 
-describe('what the routes of inspect answer', () => {
-  test('explain: winner, losers, marks, what was replaced, and values in their tagged form', async () => {
+describe('the inspect routes', () => {
+  test('explain: winner, losers, reset tombstones, replaced values, and values in their tagged form', async () => {
     const colour = await ask(kitchen, 'GET', '/v1/explain/colour');
     expect(colour).toMatchObject({
       key: 'colour',
@@ -129,7 +129,7 @@ describe('what the routes of inspect answer', () => {
     ]);
   });
 
-  test('the typed client gives what the library gives', async () => {
+  test('the typed client returns the same as the library', async () => {
     const client = new Client(kitchen.address as string);
     const inspector = kitchen.inspect();
     expect(await client.explain('big', { type: 'register' })).toEqual(
@@ -142,7 +142,7 @@ describe('what the routes of inspect answer', () => {
     expect(await client.find({ what: 'conflicts' })).toEqual(await inspector.find({ what: 'conflicts' }));
   });
 
-  test('a token for reading some keys explains and finds these, and asks nothing about the whole', async () => {
+  test('a read token with prefixes can explain and find only its keys, and cannot inspect the whole store', async () => {
     const token = await kitchen.createToken({ name: 'reader', mode: 'read', prefixes: ['col'] });
     expect(await ask(kitchen, 'GET', '/v1/explain/colour', undefined, token)).toMatchObject({ key: 'colour' });
     expect(await ask(kitchen, 'GET', '/v1/find?prefix=col', undefined, token)).toMatchObject({

@@ -13,7 +13,7 @@ const expectCode = (use: () => unknown, code: string): void =>
   expect(use).toThrow(expect.objectContaining({ code }) as Error);
 
 describe('an invitation', () => {
-  test('lets one in, once, within a day; wrong, used and expired ones are refused alike', () => {
+  test('works once, within a day; wrong, used and expired ones get the same refusal', () => {
     let nowMs = 1e12;
     const invitations = new Invitations(() => nowMs);
     const [first, second, third] = [invitations.create(), invitations.create(), invitations.create()];
@@ -38,7 +38,7 @@ describe('an invitation', () => {
     expect(new Set(refusals).size).toBe(1);
   });
 
-  test('is good again when its holder could not be given what he came for', () => {
+  test('becomes valid again if its redemption fails', () => {
     const invitations = new Invitations();
     const { code } = invitations.create();
     const giveBack = invitations.use(code, 'a');
@@ -47,7 +47,7 @@ describe('an invitation', () => {
     invitations.use(code, 'a');
   });
 
-  test('is one of a hundred: the oldest ends', () => {
+  test('is dropped, oldest first, when there are more than 100', () => {
     const invitations = new Invitations();
     const codes = Array.from({ length: 101 }, () => invitations.create().code);
     expect(new Set(codes).size).toBe(101);
@@ -100,7 +100,7 @@ describe('a node that serves an app', () => {
 
   const redeem = (body: unknown): Promise<Answer> => post('/v1/invitations/redeem', body, ELSEWHERE);
 
-  test('gives a token for writing for it, to anybody, which is on the list and can be revoked', async () => {
+  test('exchanges an invitation for a write token, which is listed and can be revoked', async () => {
     const { code, expiresMs } = (await post('/v1/invitations', {})).json as { code: string; expiresMs: number };
     expect(expiresMs - Date.now()).toBeGreaterThan(23 * HOUR_MS);
     const { status, json, headers } = await redeem({ code, name: "Ann's phone" });
@@ -117,13 +117,13 @@ describe('a node that serves an app', () => {
     expect(await redeem({ code })).toMatchObject({ status: 403, json: { code: 'InvitationRefused' } });
   });
 
-  test('takes those that the program makes, too; two who come at once get one token', async () => {
+  test('also accepts invitations from the library, and two concurrent redemptions get only one token', async () => {
     const { code } = store.createInvitation();
     const answers = await Promise.all([redeem({ code }), redeem({ code })]);
     expect(new Set(answers.map(({ status }) => status))).toEqual(new Set([200, 403]));
   });
 
-  test('refuses what is no such request, and uses up no invitation for it', async () => {
+  test('refuses a malformed request without using up the invitation', async () => {
     const { code } = store.createInvitation();
     expect((await redeem({})).json.code).toBe('InvalidRequest');
     expect((await redeem({ code, name: 'x'.repeat(65) })).json.code).toBe('InvalidRequest');
@@ -135,7 +135,7 @@ describe('a node that serves an app', () => {
     expect((await redeem({ code })).status).toBe(200);
   });
 
-  test('makes none for strangers, nor for pages of other sites', async () => {
+  test('creates no invitation for unauthenticated callers or cross-site pages', async () => {
     expect((await post('/v1/invitations', {}, ELSEWHERE)).json.code).toBe('TokenRequired');
     expect((await post('/v1/invitations', {}, { origin: 'https://evil.example' })).json.code).toBe('ForeignPage');
   });
@@ -155,7 +155,7 @@ test.each([
   ['serves no app', { key: generateKey(), listen: { port: 0 } }],
   ['has no key', { listen: { port: 0, serve: 'docs' } }],
   ['does not listen', {}],
-])('a node that %s invites nobody', async (_, options) => {
+])('a node that %s creates no invitations', async (_, options) => {
   const store = await open({ storage: 'memory', ...options });
   expectCode(() => store.createInvitation(), 'AppMissing');
   for (const path of store.port === null ? [] : ['/v1/invitations', '/v1/invitations/redeem']) {
@@ -168,7 +168,7 @@ test.each([
   await store.close();
 });
 
-test('an invitation whose token could not be made is good again', async () => {
+test('an invitation stays valid if its token could not be created', async () => {
   const invitations = new Invitations();
   const node = await startApi({ invitations });
   const { code } = invitations.create();

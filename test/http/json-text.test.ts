@@ -17,7 +17,7 @@ test('whatever JSON.stringify writes is read as JSON.parse reads it', () => {
   );
 });
 
-test('a whole number either comes back with its digits, or is refused', () => {
+test('an integer round-trips with all its digits, or is refused', () => {
   fc.assert(
     fc.property(fc.bigInt({ min: -(10n ** 24n), max: 10n ** 24n }), (number) => {
       const text = String(number);
@@ -56,11 +56,11 @@ test.each([
   ['1e+308', 1e308],
   ['"1541815603606036481"', '1541815603606036481'],
   ['{"a \\" , 1541815603606036481 ":"b, 1e400 "}', { 'a " , 1541815603606036481 ': 'b, 1e400 ' }],
-])('%s is taken', (text, value) => {
+])('%s is accepted', (text, value) => {
   expect(parseJson(text)).toEqual(value);
 });
 
-test('text that is long, and full of what looks like such numbers, takes no time to speak of', () => {
+test('a long string full of number-like text is parsed quickly', () => {
   const texts = [' 1541815603606036481 ', '\\'.repeat(1_000_000), '"'.repeat(500_000)];
   expect(parseJson(JSON.stringify(texts))).toEqual(texts);
   expect(() => parseJson(`1${'0'.repeat(1_000_000)}1`)).toThrow('has too many digits');

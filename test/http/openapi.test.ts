@@ -29,12 +29,12 @@ afterAll(async () => {
   await Promise.all([ann, bob, cem].map((store) => store.close()));
 });
 
-test('it is a document of OpenAPI 3.1', async () => {
+test('the document is valid OpenAPI 3.1', async () => {
   expect(await new Validator().validate({ ...document })).toMatchObject({ valid: true });
   expect(document).toMatchObject({ openapi: '3.1.0' });
 });
 
-test('it has every route, with each of its parameters, and no other', () => {
+test('the document has exactly the routes and their parameters', () => {
   const told = contract.operations.map(({ method, path, parameters, requestBody }) => ({
     method,
     path,
@@ -61,7 +61,7 @@ interface Named {
 
 const byRoute = (a: Named, b: Named): number => (`${a.path} ${a.method}` < `${b.path} ${b.method}` ? -1 : 1);
 
-test('each code that a route can end in has a status, and an explanation', () => {
+test('each error code of a route has a status and an explanation', () => {
   const explained = readFileSync(new URL('../../docs/reference/ERRORS.md', import.meta.url), 'utf8');
   for (const route of ROUTES) {
     for (const code of codesOf(route)) {
@@ -169,8 +169,8 @@ const STREAMS = [
   ['GET', '/v1/export'],
 ] as const;
 
-describe('what a node answers is as the document says', () => {
-  test('every request', async () => {
+describe('responses match the document', () => {
+  test('for every request', async () => {
     const watch = new EventReader({ port: Number(new URL(ann.address ?? '').port) }, '/v1/watch?since=start');
     expect(await watch.status).toBe(200);
     const asked = new Set<string>();
@@ -206,7 +206,7 @@ describe('what a node answers is as the document says', () => {
     expect(routes.filter((route) => !asked.has(route) && !CHECKED_ELSEWHERE.has(route))).toEqual([]);
   });
 
-  test('streams that take care of data', async () => {
+  test('for the maintenance streams: verify, backup and export', async () => {
     const json = { 'content-type': 'application/json' };
     const body = JSON.stringify({ repair: true });
     const events = await fetch(`${cem.address}/v1/verify`, { method: 'POST', headers: json, body });
@@ -231,7 +231,7 @@ describe('what a node answers is as the document says', () => {
     }
   });
 
-  test('the checks can fail', () => {
+  test('the checks detect a mismatch', () => {
     const operation = contract.operationOf('GET', '/healthz');
     const type = 'application/json';
     expect(contract.mismatchOf(operation, { status: 200, type, json: { status: 'ok' } })).toBeUndefined();
@@ -263,7 +263,7 @@ const CHECKED_ELSEWHERE = new Set<string>([
   ...STREAMS.map((stream) => stream.join(' ')),
 ]);
 
-test('the same is answered without a socket', async () => {
+test('in-process requests get the same responses', async () => {
   const { createApi, responseOf } = await import('../../src/api/http/api.ts');
   const store = await open({ storage: 'memory', name: 'cem' });
   const api = createApi(store);

@@ -36,7 +36,7 @@ async function synced(store: Store, headers: Readonly<Record<string, string>>): 
   return told;
 }
 
-describe('a page may sync', () => {
+describe('which origins may sync', () => {
   test.each([
     ['of the node, by its address', { host: '127.0.0.1:PORT', origin: 'http://127.0.0.1:PORT' }, HEARD, HEARD],
     ['of the node, by localhost', { host: 'localhost:PORT', origin: 'http://localhost:PORT' }, HEARD, HEARD],
@@ -112,7 +112,7 @@ test('the log names a refused origin, and a flood of refusals adds only a few sh
   expect(JSON.stringify(origins).length).toBeLessThan(1_200);
 });
 
-describe('a page of the node, by a name', () => {
+describe('a page that the node serves under a host name', () => {
   const page = { host: 'kitchen.lan', origin: 'http://kitchen.lan', 'sec-fetch-site': 'same-origin' };
 
   test('uses the API with a token, and never without one', async () => {
@@ -124,7 +124,7 @@ describe('a page of the node, by a name', () => {
     }
   });
 
-  test('watches with a token among the sub-protocols, which is all that a page can send', async () => {
+  test('watches with a token in the sub-protocols, because a page cannot set WebSocket headers', async () => {
     const token = await keyed.createToken({ name: 'phone', mode: 'read' });
     const watch = (bearer: string): WebSocket =>
       new WebSocket(`ws://127.0.0.1:${portOf(keyed)}/v1/watch`, ['hearsay.watch.1', bearer], { headers: page });

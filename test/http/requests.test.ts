@@ -290,7 +290,7 @@ async function assertUntil<Tried>(
 /** Of what a token for some keys may ask. */
 const PERMITTED = ['GET /v1/keys', 'GET /v1/keys/{key}', 'PUT /v1/keys/{key}', 'GET /v1/watch'];
 
-test('every answer is one that the document has, and no request harms the node', async () => {
+test('every response matches the OpenAPI document, and no request harms the node', async () => {
   const explained = readFileSync(new URL('../../docs/reference/ERRORS.md', import.meta.url), 'utf8');
   const answered = new Map<string, number>();
   // A deleted space refuses all later requests.
@@ -333,7 +333,7 @@ test('every answer is one that the document has, and no request harms the node',
   expect(await after.json()).toMatchObject({ value: 'well' });
 });
 
-test('whoever has a token for some keys learns nothing of others, and changes none, whatever is asked', async () => {
+test('no request with a prefix token reads or changes other keys', async () => {
   const marker = 'nobody-may-see-this';
   const own = ['user:a', 'user:b', 'user:c', 'user:d', 'user:e', 'user:f'];
   const secrets = ['secret:1', 'secret:2', 'users', 'user'];

@@ -119,7 +119,7 @@ async function write(store: Store, count: number, from: number): Promise<void> {
   }
 }
 
-test('whatever is written meanwhile, and wherever it is cut, its copy becomes what is there', async () => {
+test("a watcher's copy converges under any writes and disconnections", async () => {
   const cuts = fc.array(fc.integer({ min: 1, max: 6_000 }), { minLength: 5, maxLength: 40 });
   let connections = 0;
   let listings = 0;

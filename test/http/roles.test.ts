@@ -42,7 +42,7 @@ describe('each route', () => {
   const target = ({ path }: Route): string => `${path.replaceAll(/\{\w+\}/g, 'x')}?no-such-parameter=1`;
   const routes = ROUTES.map((route) => [`${route.method} ${route.path}`, route] as const);
 
-  test.each(routes)('%s is answered to those who may ask it, and to no others', async (_, route) => {
+  test.each(routes)('%s is allowed for exactly the permitted roles', async (_, route) => {
     const { method, needs } = route;
     // Of the listed tokens, only admin tokens cover named spaces.
     const least = route.path.includes('{name}') ? 'admin' : needs;
@@ -64,7 +64,7 @@ describe('each route', () => {
   );
 
   test.each(ofKeys.map((route) => [`${route.method} ${route.path}`, route] as const))(
-    '%s is for the keys under the prefixes of the token',
+    "%s is limited to the keys under the token's prefixes",
     async (_, route) => {
       const { method, path } = route;
       const url = (name: string): string => path.replace('{key}', name) + (path.includes('{') ? '' : `?prefix=${name}`);
@@ -82,7 +82,7 @@ describe('each route', () => {
     },
   );
 
-  test('those of keys are among them', () => {
+  test('the checked routes include the key routes', () => {
     expect(ofKeys.length).toBeGreaterThan(5);
   });
 });
@@ -108,7 +108,7 @@ describe('a token', () => {
     ['of two words', 'Bearer x y', 'TokenRefused'],
     ['of another scheme', 'Basic YTpi', 'TokenRefused'],
     ['that is empty', 'Bearer ', 'TokenRefused'],
-  ])('%s is refused on this machine too, and not quoted', async (_, authorization, refusal) => {
+  ])('%s is refused even from this machine, and is not echoed', async (_, authorization, refusal) => {
     const { status, json, text, headers } = await ask('/v1/status', { headers: { authorization } });
     expect({ status, code: json.code }).toEqual({ status: 401, code: refusal });
     expect(headers['www-authenticate']).toBe('Bearer');
@@ -123,7 +123,7 @@ describe('a token', () => {
     expect(await code('/v1/status', { headers: bearer(token) })).toBe('TokenRevoked');
   });
 
-  test("for admin is for all keys, makes others, and is a leaf's for writing", async () => {
+  test('for admin covers all keys, creates tokens, and lets a leaf write', async () => {
     const headers = { ...bearer(tokens['admin']), ...ELSEWHERE };
     const body = { name: 'x', mode: 'admin' };
     const made = await ask('/v1/tokens', { method: 'POST', body, headers });
@@ -165,7 +165,7 @@ describe('a stream of events', () => {
     return true;
   };
 
-  test('ends when its token is revoked, and others go on', async () => {
+  test('ends when its token is revoked, and other streams continue', async () => {
     const token = await store.createToken({ name: 'watcher', mode: 'read', prefixes: ['user:'] });
     const { id } = store.tokens().at(-1) ?? { id: '' };
     const [mine, other] = [token, tokens['read']].map(
@@ -192,7 +192,7 @@ describe('a stream of events', () => {
   });
 });
 
-describe('who comes without a token', () => {
+describe('a caller without a token', () => {
   const admission = { authority: null, origins: [] };
   const from = (remoteAddress: string, headers: Record<string, string> = {}): IncomingMessage =>
     ({
@@ -200,7 +200,7 @@ describe('who comes without a token', () => {
       socket: { remoteAddress, localAddress: '192.168.1.7' },
     }) as unknown as IncomingMessage;
 
-  test('is the owner on this machine, and nobody on another, or behind a proxy', () => {
+  test('is the owner on this machine, and has no rights from another machine or through a proxy', () => {
     expect(callerOf(from('192.168.1.7'), admission)).toMatchObject({ mode: 'admin', prefixes: null });
     const required = expect.objectContaining({ code: 'TokenRequired' });
     expect(() => callerOf(from('192.168.1.8'), admission)).toThrow(required);
@@ -209,12 +209,12 @@ describe('who comes without a token', () => {
     }
   });
 
-  test('is refused by a name of the machine that others can make up', () => {
+  test('is refused under a foreign Host name', () => {
     const foreign = expect.objectContaining({ code: 'ForeignHost' });
     expect(() => callerOf(from('192.168.1.7', { host: 'evil.example' }), admission)).toThrow(foreign);
   });
 
-  test('health, readiness and the document are there for anybody', async () => {
+  test('may read health, readiness and the OpenAPI document', async () => {
     for (const path of ['/healthz', '/readyz', '/v1/openapi.json']) {
       expect((await ask(path, { headers: { ...ELSEWHERE, host: 'any.example' } })).status).toBe(200);
     }
@@ -224,7 +224,7 @@ describe('who comes without a token', () => {
 describe('a page of another origin', () => {
   const page = { origin: PAGE, 'sec-fetch-site': 'cross-site' };
 
-  test('that the node was told to serve asks before, and is answered', async () => {
+  test('gets an answer to its preflight if its origin is allowed', async () => {
     const question = {
       ...page,
       'access-control-request-method': 'PUT',
@@ -256,7 +256,7 @@ describe('a page of another origin', () => {
     expect(taken.headers).not.toHaveProperty('access-control-allow-credentials');
   });
 
-  test('that it was not told to serve is refused, with a token too, and before', async () => {
+  test('is refused if its origin is not allowed, even with a token and in the preflight', async () => {
     for (const origin of ['https://evil.example', `${PAGE}.evil.example`, 'null', 'http://app.example']) {
       const headers = { ...page, origin, ...bearer(tokens['admin']) };
       const refused = await ask('/v1/status', { headers });
@@ -268,7 +268,7 @@ describe('a page of another origin', () => {
     }
   });
 
-  test('is served by no node that was told nothing', async () => {
+  test('is refused by a node without allowed origins', async () => {
     const plain = await open({ storage: 'memory', key, listen: { port: 0 } });
     const { headers, json } = await ask('/v1/status', { headers: { ...page, ...bearer(tokens['admin']) } }, plain);
     expect(json.code).toBe('ForeignPage');
@@ -278,7 +278,7 @@ describe('a page of another origin', () => {
   });
 
   test.each([['*'], ['https://app.example/'], ['app.example'], ['https://APP.example'], ['file:///x'], ['null']])(
-    '%s is no origin that a node can be told to serve',
+    '%s is not a valid allowed origin',
     async (origin) => {
       const options: OpenOptions = { storage: 'memory', key, listen: { port: 0, cors: [origin] } };
       await expect(open(options)).rejects.toMatchObject({ code: 'InvalidOption', facts: { option: 'listen.cors' } });
@@ -314,7 +314,7 @@ describe('a node', () => {
 });
 
 describe('a request', () => {
-  test("has a name, the client's own if it is a sane one", async () => {
+  test("has an id, which is the client's own if that is valid", async () => {
     const given = await ask('/v1/status', { headers: { 'x-request-id': 'a1-B2.c3:d4/e5' } });
     expect(given.headers['x-request-id']).toBe('a1-B2.c3:d4/e5');
     for (const name of ['', 'x'.repeat(129), 'a b', 'ä', '"']) {
@@ -323,7 +323,7 @@ describe('a request', () => {
     }
   });
 
-  test("is logged with it, and its token's secret is not", async () => {
+  test("is logged with its id, and without its token's secret", async () => {
     const lines: object[] = [];
     const note = (fields: object, message: string): void => void lines.push({ ...fields, message });
     const logger = { debug: note, info: note, warn: note, error: note };

@@ -61,7 +61,7 @@ async function take(source: AsyncGenerator<Record<string, unknown>>): Promise<Re
 }
 
 describe('GET /v1/watch, upgraded', () => {
-  test('tells the events of a watch, and speaks its own sub-protocol', async () => {
+  test('sends the events of a watch, and selects its sub-protocol', async () => {
     const socket = new WebSocket(`${base}/v1/watch?prefix=t%3A&since=start`, [PROTOCOL]);
     const told = messagesOf(socket);
     expect(await take(told)).toMatchObject({ event: 'listing-begins', data: {} });
@@ -83,7 +83,7 @@ describe('GET /v1/watch, upgraded', () => {
     again.terminate();
   });
 
-  test('a bearer token may stand in the sub-protocols', async () => {
+  test('a bearer token may be passed in the sub-protocols', async () => {
     const token = await store.createToken({ name: 'w', mode: 'read', prefixes: ['t:'] });
     const socket = new WebSocket(`${base}/v1/watch?prefix=t%3A`, [PROTOCOL, `hearsay.bearer.${token}`]);
     await once(socket, 'open');
@@ -103,7 +103,7 @@ describe('GET /v1/watch, upgraded', () => {
     expect(await refusalOf(path, [...protocols], headers)).toMatchObject({ status, json: { code, status } });
   });
 
-  test('a handshake that is none is refused with a problem', async () => {
+  test('an invalid handshake is refused with a problem response', async () => {
     const headers = { connection: 'upgrade', upgrade: 'websocket', 'sec-websocket-protocol': PROTOCOL };
     const asked = request(`${store.address ?? ''}/v1/watch`, { headers }).end();
     const [response] = (await once(asked, 'response')) as [IncomingMessage];
@@ -133,7 +133,7 @@ describe('GET /v1/watch, upgraded', () => {
     clearInterval(words);
   });
 
-  test('one that is gone before it is answered leaves nothing behind', async () => {
+  test('a client that disconnects before the response leaks nothing', async () => {
     const sockets = Array.from({ length: 20 }, () => {
       const socket = new WebSocket(`${base}/v1/watch`, [PROTOCOL]);
       socket.on('error', () => {});
@@ -146,7 +146,7 @@ describe('GET /v1/watch, upgraded', () => {
     await until(async () => /^hearsay_watches 0$/m.test(await (await fetch(`${store.address ?? ''}/metrics`)).text()));
   });
 
-  test('who says something is closed', async () => {
+  test('a client that sends a message is disconnected', async () => {
     const socket = new WebSocket(`${base}/v1/watch`, [PROTOCOL]);
     await once(socket, 'open');
     socket.send('hello');
@@ -157,7 +157,7 @@ describe('GET /v1/watch, upgraded', () => {
     expect((await once(large, 'close'))[0]).toBe(1009);
   });
 
-  test('one that does not read is told the newest states when it does, and holds no others meanwhile', async () => {
+  test('a client that stops reading gets the newest states later, and older ones are not buffered', async () => {
     const socket = new WebSocket(`${base}/v1/watch?prefix=large`, [PROTOCOL]);
     const told = messagesOf(socket);
     expect(await take(told), 'where it begins').toEqual({ event: 'position', data: {}, id: expect.any(String) });

@@ -432,7 +432,7 @@ test('tunnels that close with long queues do not cost the members their link', a
   expect(await outcome).toBe('answered');
 });
 
-test('a watch of names queues only the visible ones', async () => {
+test('a watch of space names queues only the names that the token may see', async () => {
   const [store] = (await openCluster(1)) as [Store];
   const changes = (store.spaces as ApiSpaces).watch({}, (name) => name === 'own')[Symbol.asyncIterator]();
   for (const name of ['foreign', 'own']) await clientOf(store).space(name).register('a').set(1);

@@ -49,7 +49,7 @@ test('a catch-up that makes progress is held back however long it takes', () => 
   expect(step(10 * WAIT_MS)).toHaveLength(10);
 });
 
-test('traffic that never leaves the store whole is shown as loading', () => {
+test('traffic that never reaches a consistent state is shown as loading', () => {
   const { view, receive, step } = setUp();
   receive('k1', 1, 2);
   expect(step(0)).toEqual([]);
@@ -57,7 +57,7 @@ test('traffic that never leaves the store whole is shown as loading', () => {
   expect([step(WAIT_MS), view.wait.isLoading]).toEqual([[pathOf('k1'), pathOf('k2')], true]);
 });
 
-test('an abandoned cause delays nothing, while other causes are still waited for', () => {
+test('an abandoned causal dependency delays nothing, while other dependencies are still awaited', () => {
   const { view, receive, step } = setUp();
   receive('k2', 2, 2);
   expect([step(0), step(WAIT_MS), step(2 * WAIT_MS), view.wait.isLoading]).toEqual([[], [pathOf('k2')], [], false]);

@@ -77,7 +77,7 @@ test.each(['memory', 'disk'])(
   },
 );
 
-test('local writes to held-back records show at once and once, without the remote batch', async () => {
+test('local writes to held-back records show immediately and only once, without the remote batch', async () => {
   const { leaf, valve } = await heldBack();
   const steps = stepsOf(leaf, all);
   leaf.counter('n').add(1);
@@ -104,7 +104,7 @@ test('local writes to held-back records show at once and once, without the remot
   expect(steps.slice(4)).toEqual([['mine', 'new', undefined, 'new', 6]]);
 });
 
-test('a change whose cause never arrives is shown as loading, and then delays nothing', async () => {
+test('a change whose causal dependency never arrives is shown as loading, and then delays nothing', async () => {
   const { leaf, valve } = await heldBack();
   const source = sourceOf(leaf);
   const flags: unknown[] = [];
