@@ -12,6 +12,7 @@
  * write that is sent just as its node fails ends in `OutcomeUnknown`.
  */
 import { hasCode } from '../../../crdts/error.ts';
+import { unlessAborted } from '../../platform/system/abort.ts';
 import { ClientError, type Endpoint, isNotRun } from './http.ts';
 
 /**
@@ -196,14 +197,4 @@ function inDoubt(error: ClientError): ClientError {
   if (error.code !== 'Unreachable') return error;
   const text = `${error.message} The write may have been applied, so it was not sent to another node.`;
   return new ClientError('OutcomeUnknown', text, { facts: error.facts, cause: error });
-}
-
-function unlessAborted<Result>(promise: Promise<Result>, signal: AbortSignal | undefined): Promise<Result> {
-  if (signal === undefined) return promise;
-  return new Promise((resolve, reject) => {
-    const abort = (): void => reject(signal.reason);
-    signal.addEventListener('abort', abort, { once: true });
-    if (signal.aborted) abort();
-    void promise.then(resolve, reject).finally(() => signal.removeEventListener('abort', abort));
-  });
 }

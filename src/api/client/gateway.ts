@@ -9,6 +9,8 @@ import { decodeValue, encodeValue } from '../../../crdts/types/register.ts';
 import { type Coordination, coordinate } from '../../runtime/coordination/coordination.ts';
 import type { Gateway } from '../../runtime/coordination/gateway.ts';
 import { systemEnvironment } from '../../runtime/coordination/system.ts';
+import { backoffMs } from '../../core/cluster/backoff.ts';
+import { pause } from '../../platform/system/abort.ts';
 import { fromAnswer, type Json, toJson } from '../http/json.ts';
 import type {
   AgreedRow,
@@ -127,7 +129,7 @@ class HttpGateway implements Gateway {
       } catch (error) {
         if (revision < 0 || !hasCode(error, ['Unreachable', 'AnswerInvalid', 'Overloaded'])) throw error;
       }
-      await pause(Math.min(RETRY_MS * 2 ** failures, RETRY_MS_MAX), signal);
+      await pause(backoffMs(failures, RETRY_MS, RETRY_MS_MAX), signal);
     }
   }
 
@@ -172,19 +174,4 @@ class HttpGateway implements Gateway {
 function rowOf({ value, isDamaged, ...row }: RowJson): AgreedRow {
   if (row['kind'] === 'lease') return row as unknown as AgreedRow;
   return { ...row, value: isDamaged ? new Uint8Array() : encodeValue(fromAnswer(value)) } as unknown as AgreedRow;
-}
-
-function pause(ms: number, signal: AbortSignal): Promise<void> {
-  signal.throwIfAborted();
-  return new Promise((resolve, reject) => {
-    const abort = (): void => {
-      clearTimeout(timer);
-      reject(signal.reason);
-    };
-    const timer = setTimeout(() => {
-      signal.removeEventListener('abort', abort);
-      resolve();
-    }, ms);
-    signal.addEventListener('abort', abort, { once: true });
-  });
 }

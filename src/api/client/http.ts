@@ -7,6 +7,7 @@
  * the configured node, and redirects are never followed.
  */
 import { HearsayError } from '../../../crdts/error.ts';
+import { abortWith, onAbort } from '../../platform/system/abort.ts';
 import type { Json } from '../http/json.ts';
 import { namesIntoQuery, PLACEHOLDER } from '../http/path-names.ts';
 import { reasonOf } from '../../platform/system/network-reason.ts';
@@ -371,23 +372,14 @@ const TIMER_MS_MAX = 2 ** 31 - 1;
 class Patience {
   readonly ms: number;
   readonly #controller = new AbortController();
-  readonly #outer: readonly AbortSignal[];
-  readonly #abort: (this: AbortSignal) => void;
+  readonly #stopListening: () => void;
   #timer: ReturnType<typeof setTimeout> | undefined;
   /** True if the timeout has fired. */
   isLost = false;
 
   constructor(outer: readonly (AbortSignal | undefined)[], ms: number) {
     this.ms = Math.min(ms, TIMER_MS_MAX);
-    const controller = this.#controller;
-    this.#abort = function (): void {
-      controller.abort(this.reason);
-    };
-    this.#outer = outer.filter((signal) => signal !== undefined);
-    for (const signal of this.#outer) {
-      if (signal.aborted) controller.abort(signal.reason);
-      else signal.addEventListener('abort', this.#abort);
-    }
+    this.#stopListening = abortWith(this.#controller, ...outer);
     this.heard();
   }
 
@@ -407,7 +399,7 @@ class Patience {
 
   end(): void {
     this.pause();
-    for (const signal of this.#outer) signal.removeEventListener('abort', this.#abort);
+    this.#stopListening();
   }
 
   #lose(): void {
@@ -422,9 +414,7 @@ async function* iterated(body: Chunks, signal: AbortSignal): AsyncGenerator<Uint
   const reader = body.getReader();
   let isDone = false;
   // Once the response has started, Node's `fetch` can lose its signal to garbage collection.
-  const leave = (): void => void reader.cancel().catch(() => {});
-  signal.addEventListener('abort', leave);
-  if (signal.aborted) leave();
+  const stopListening = onAbort(signal, () => void reader.cancel().catch(() => {}));
   try {
     for (;;) {
       const { done, value } = await reader.read();
@@ -433,7 +423,7 @@ async function* iterated(body: Chunks, signal: AbortSignal): AsyncGenerator<Uint
       yield value;
     }
   } finally {
-    signal.removeEventListener('abort', leave);
+    stopListening();
     if (!isDone) await reader.cancel().catch(() => {});
   }
 }

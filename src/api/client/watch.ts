@@ -8,6 +8,8 @@
  * (docs/reference/HTTP.md). An event stream is read only as fast as the reader consumes it. A browser's WebSocket has
  * no backpressure, so unread messages are limited. At the limit, the client closes the connection and resumes later.
  */
+import { backoffMs } from '../../core/cluster/backoff.ts';
+import { abortWith, pause } from '../../platform/system/abort.ts';
 import { fromAnswer, type Json } from '../http/json.ts';
 import type { Value } from '../../../crdts/value.ts';
 import type { TypeName } from './shapes.ts';
@@ -94,7 +96,8 @@ export async function* watch(
   { since, transport = 'events', signal, interrupted }: WatchOptions,
   socketClass: SocketClass | undefined,
 ): AsyncGenerator<WatchItem, void> {
-  const stopping = joined([signal, sender.signal]);
+  const stopping = new AbortController();
+  const stopListening = abortWith(stopping, signal, sender.signal);
   const query = { prefix: prefix === '' ? undefined : prefix };
   const connect = transport === 'events' ? overEvents(sender, query) : overSocket(sender, query, socketClass);
   let position = since;
@@ -119,13 +122,13 @@ export async function* watch(
         failure = error;
       }
       if (stopping.signal.aborted) return;
-      const retryMs = Math.min(RETRY_MS_MAX, RETRY_MS * 2 ** failures++);
+      const retryMs = backoffMs(failures++, RETRY_MS, RETRY_MS_MAX);
       interrupted?.({ error: failure, retryMs, since: position });
-      // Add jitter, so that a node's watchers do not all reconnect at once.
-      await pause(retryMs * (0.75 + Math.random() / 2), stopping.signal);
+      // Add jitter, so that a node's watchers do not all reconnect at once. An abort ends the loop.
+      await pause(retryMs * (0.75 + Math.random() / 2), stopping.signal).catch(() => {});
     }
   } finally {
-    stopping.end();
+    stopListening();
   }
 }
 
@@ -281,36 +284,4 @@ function messageOf(text: string): ServerEvent | undefined {
     data: isObject ? (data as Readonly<Record<string, Json>>) : {},
     id: typeof id === 'string' ? id : undefined,
   };
-}
-
-// ---------------------------------------------------------------- time
-
-/** Returns a signal that is aborted when any of `signals` is. */
-function joined(signals: readonly (AbortSignal | undefined)[]): { signal: AbortSignal; end: () => void } {
-  const controller = new AbortController();
-  const given = signals.filter((signal) => signal !== undefined);
-  const abort = (): void => controller.abort();
-  for (const signal of given) {
-    if (signal.aborted) abort();
-    else signal.addEventListener('abort', abort);
-  }
-  return {
-    signal: controller.signal,
-    end: () => {
-      for (const signal of given) signal.removeEventListener('abort', abort);
-    },
-  };
-}
-
-function pause(ms: number, signal: AbortSignal): Promise<void> {
-  return new Promise((resolve) => {
-    const end = (): void => {
-      clearTimeout(timer);
-      signal.removeEventListener('abort', end);
-      resolve();
-    };
-    const timer = setTimeout(end, ms);
-    if (signal.aborted) end();
-    else signal.addEventListener('abort', end);
-  });
 }

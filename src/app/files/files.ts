@@ -6,6 +6,7 @@
  *     a page            stores into its outbox and uploads later; reads through its cache
  */
 import { HearsayError, overLimit } from '../../../crdts/error.ts';
+import { abortWith } from '../../platform/system/abort.ts';
 import { type Live, reportErrors } from '../live/live.ts';
 import { hostOf, sourceOf } from '../live/source.ts';
 import { keepFiles } from '../live/undo-files.ts';
@@ -369,14 +370,13 @@ export class Files {
     const { onProgress, signal, timeoutMs = TIMEOUT_MS } = options;
     this.#closed.signal.throwIfAborted();
     signal?.throwIfAborted();
-    const abort = (): void => controller.abort(signal?.reason);
-    signal?.addEventListener('abort', abort);
+    const stopListening = abortWith(controller, signal);
     this.#calls.add(controller);
     return {
       wait: { timeoutMs, signal: controller.signal },
       report: (progress) => reportErrors(() => onProgress?.(progress)),
       end: () => {
-        signal?.removeEventListener('abort', abort);
+        stopListening();
         this.#calls.delete(controller);
         controller.abort();
       },

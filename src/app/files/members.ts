@@ -7,8 +7,9 @@ import { unhex } from '../../core/protocol/terms.ts';
 import type { FileAnswer } from '../../core/protocol/files.ts';
 import type { AskMember, FileAccess } from '../../api/store/features/file-access.ts';
 import type { Store } from '../../api/store/store.ts';
+import { backoffMs } from '../../core/cluster/backoff.ts';
+import { pause, unlessAborted } from '../../platform/system/abort.ts';
 import { Channel } from './channel.ts';
-import { pause, unlessAborted } from './waiting.ts';
 
 /** The pause after all members have failed doubles between these. */
 const RETRY_MS_MIN = 20;
@@ -55,7 +56,7 @@ export class Members {
     const { timeoutMs, signal, isOutdated } = wait;
     const progressed = (): void => void this.#progressMs.set(wait, performance.now());
     let stalledMs = Number.NEGATIVE_INFINITY;
-    for (let retryMs = RETRY_MS_MIN; ; retryMs = Math.min(2 * retryMs, RETRY_MS_MAX)) {
+    for (let retries = 0; ; retries++) {
       let failure = new HearsayError('FileUnavailable', 'No member is connected.');
       signal.throwIfAborted();
       for (const route of this.#routes()) {
@@ -78,11 +79,11 @@ export class Members {
       // The time that a working connection took does not count, however slow it was.
       if (stalledMs <= (this.#progressMs.get(wait) ?? 0)) {
         stalledMs = performance.now();
-        retryMs = RETRY_MS_MIN;
+        retries = 0;
       }
       const leftMs = stalledMs + timeoutMs - performance.now();
       if (leftMs <= 0 || isOutdated?.() === true) throw finalError(key, failure);
-      await pause(Math.min(retryMs, leftMs), signal);
+      await pause(Math.min(backoffMs(retries, RETRY_MS_MIN, RETRY_MS_MAX), leftMs), signal);
     }
   }
 

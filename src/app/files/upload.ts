@@ -1,6 +1,7 @@
 /** Sends a file to a member, which then writes its description. */
 import { concat } from '../../../crdts/bytes.ts';
 import { hasCode } from '../../../crdts/error.ts';
+import { pause } from '../../platform/system/abort.ts';
 import { live } from '../live/values.ts';
 import {
   CHUNK_BYTES,
@@ -13,7 +14,6 @@ import {
 import type { Store } from '../../api/store/store.ts';
 import { BLOCK_CHUNKS, blockCountOf, blockOf, chunksOf, type Hasher } from './blocks.ts';
 import type { Members, Wait } from './members.ts';
-import { pause } from './waiting.ts';
 
 /** While a description is on its way, how often to look for it, and after how many looks to ask the member. */
 const LOOK_MS = 10;

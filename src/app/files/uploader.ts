@@ -5,13 +5,13 @@
  * tabs may still upload the same file, as after one was frozen. That is harmless, because requests are idempotent.
  */
 import { HearsayError, hasCode } from '../../../crdts/error.ts';
+import { unlessAborted } from '../../platform/system/abort.ts';
 import { share } from '../live/sharing.ts';
 import type { Store } from '../../api/store/store.ts';
 import { isGone, type Members, type Wait } from './members.ts';
 import { idsOf, isShown, type Outbox, type Upload } from './outbox.ts';
 import { HASH_LIST } from './page-database.ts';
 import { abandon, described, idOf, restoreOnMember, upload } from './upload.ts';
-import { unlessAborted } from './waiting.ts';
 
 /** While the outbox is not empty: how often a tab looks for work, renews its claims and reports progress to other tabs. */
 const TICK_MS = 500;

@@ -22,6 +22,7 @@
  * Source: Nygard, *Release It!*, 2nd edition (2018), "Circuit Breaker". The book uses a fixed pause. Here it grows,
  * like the reconnection backoff.
  */
+import { backoffMs, withJitter } from '../cluster/backoff.ts';
 
 /**
  * Consecutive failures that open the breaker. With fewer, one lost connection with requests in flight would open it.
@@ -88,6 +89,6 @@ export function failed(before: Breaker, nowMs: number, randomness: number): Brea
 }
 
 function opened(openings: number, nowMs: number, randomness: number): Breaker {
-  const ceilingMs = Math.min(BREAKER_PAUSE_MAX_MS, BREAKER_PAUSE_MIN_MS * 2 ** Math.min(openings - 1, 30));
-  return { state: 'open', untilMs: nowMs + (ceilingMs * (1 + randomness)) / 2, openings };
+  const ceilingMs = backoffMs(openings - 1, BREAKER_PAUSE_MIN_MS, BREAKER_PAUSE_MAX_MS);
+  return { state: 'open', untilMs: nowMs + withJitter(ceilingMs, randomness), openings };
 }

@@ -12,6 +12,7 @@
  */
 import type { HearsayError } from '../../../crdts/error.ts';
 import type { ChannelKind } from '../protocol/spaces.ts';
+import { backoffMs } from '../cluster/backoff.ts';
 import type { Context } from './context.ts';
 import type { CopySummary, RunningCopy } from './contract.ts';
 import { CopyStore } from './copy-store.ts';
@@ -259,7 +260,7 @@ export class Copy {
     const count = attached.isCaughtUp
       ? 0
       : Math.min((this.#retries.get(channel.remote)?.count ?? -1) + 1, DOUBLINGS_MAX);
-    this.#retries.set(channel.remote, { atMs: context.now.monoMs + context.limits.retryMs * 2 ** count, count });
+    this.#retries.set(channel.remote, { atMs: context.now.monoMs + backoffMs(count, context.limits.retryMs), count });
     stir(this);
   }
 

@@ -2,6 +2,7 @@
  * Background work for spaces that nobody uses: loading those with tombstones, expiries or unfinished removals, the
  * scrub, and deleting the keys of erased copies. All of it is rate-limited, whatever the number of spaces.
  */
+import { backoffMs } from '../cluster/backoff.ts';
 import type { Copies, CopiesParts } from './copies.ts';
 import type { Copy } from './copy.ts';
 
@@ -55,7 +56,7 @@ export class Upkeep {
     const before = due === undefined || due.dueMs > wallMs ? undefined : directory.get(due.name);
     if (before === undefined) return false;
     const workMs = before.workMs ?? 0;
-    const retryMs = Math.ceil(wallMs + Math.min(DUE_MS_MAX, context.limits.dueMs * 2 ** before.tryCount));
+    const retryMs = Math.ceil(wallMs + backoffMs(before.tryCount, context.limits.dueMs, DUE_MS_MAX));
     const row =
       workMs > wallMs ? { ...before, dueMs: workMs } : { ...before, dueMs: retryMs, tryCount: before.tryCount + 1 };
     directory.put(row, before);

@@ -25,6 +25,7 @@ import type { Now } from '../protocol/terms.ts';
 import { Clock } from '../../../crdts/clock.ts';
 import type { Path } from '../../../crdts/path.ts';
 import { EMPTY_ROW, type Row, type SentRecord } from '../../../crdts/record.ts';
+import { backoffMs } from '../cluster/backoff.ts';
 import type { Answers } from './answers.ts';
 import { type Assignment, type Core, jittered } from './core.ts';
 import { canCatchUp, mayLackDelete } from './joining-round.ts';
@@ -325,7 +326,7 @@ export class Sender {
     // The peer refuses each bad record and then the `complete`. Together they count as one refusal.
     if (this.#round === null && this.#roundMs !== Number.POSITIVE_INFINITY) return;
     this.#round = null;
-    this.#roundMs = now.monoMs + (this.#later(now) - now.monoMs) * 2 ** Math.min(this.#refusals, REFUSALS_MAX);
+    this.#roundMs = now.monoMs + backoffMs(Math.min(this.#refusals, REFUSALS_MAX), this.#later(now) - now.monoMs);
     this.#refusals++;
   }
 

@@ -5,6 +5,7 @@
  * It announces nothing. The result is only a hint: announcements can be forged, and silence does not prove that there
  * are no nodes.
  */
+import { pause } from '../system/abort.ts';
 import type { Sighting } from './contract.ts';
 
 export interface NearbyOptions {
@@ -32,7 +33,7 @@ export async function nearby({ port, listenMs = LISTEN_MS }: NearbyOptions = {})
     tag: null,
     events: { seen: () => {}, gone: () => {}, changed: () => {}, warned: () => {} },
   });
-  await new Promise((resolve) => void setTimeout(resolve, listenMs));
+  await pause(listenMs);
   const { sightings, warning } = discovery.status;
   await discovery.stop();
   return { nodes: sightings, warning };

@@ -10,6 +10,7 @@
  *     one more goes missing:    search at the next check and restart the backoff
  *     the network has changed:  search now (`again`) and restart the backoff, at most once per `PAUSE_NEWS_MS`
  */
+import { backoffMs, withJitter } from '../../core/cluster/backoff.ts';
 import { processTimers, type Timers } from '../system/timers.ts';
 
 const PAUSE_MIN_MS = 1_000;
@@ -40,7 +41,7 @@ export class Seeker {
   readonly #options: SeekerOptions;
   readonly #timers: Timers;
   #timer: unknown;
-  #pauseMs = PAUSE_MIN_MS;
+  #retries = 0;
   /** The count at the last check. It starts at 1, because a new node has not met any peer. */
   #missingCount = 1;
   #newsMs = Number.NEGATIVE_INFINITY;
@@ -59,13 +60,13 @@ export class Seeker {
     if (this.#isStopped || nowMs - this.#newsMs < PAUSE_NEWS_MS) return;
     this.#newsMs = nowMs;
     this.#timers.clearTimeout(this.#timer);
-    this.#pauseMs = PAUSE_MIN_MS;
+    this.#retries = 0;
     this.#seek();
   }
 
   #seek(): void {
     const missingCount = this.#options.missingCount();
-    if (missingCount > this.#missingCount) this.#pauseMs = PAUSE_MIN_MS;
+    if (missingCount > this.#missingCount) this.#retries = 0;
     this.#missingCount = missingCount;
     if (missingCount > 0) this.#options.look();
     this.#wait();
@@ -73,9 +74,8 @@ export class Seeker {
 
   #wait(): void {
     const { random = Math.random } = this.#options;
-    const pauseMs = this.#missingCount > 0 ? this.#pauseMs : PAUSE_IDLE_MS;
-    this.#timer = this.#timers.setTimeout(() => this.#seek(), pauseMs * (0.5 + random() / 2));
-    this.#pauseMs = Math.min(PAUSE_MAX_MS, 2 * pauseMs);
+    const pauseMs = this.#missingCount > 0 ? backoffMs(this.#retries++, PAUSE_MIN_MS, PAUSE_MAX_MS) : PAUSE_IDLE_MS;
+    this.#timer = this.#timers.setTimeout(() => this.#seek(), withJitter(pauseMs, random()));
   }
 
   /** Idempotent. */

@@ -17,6 +17,7 @@
  *
  * Source: Brooker, *Exponential backoff and jitter* (AWS Architecture Blog, 2015).
  */
+import { backoffMs } from '../../core/cluster/backoff.ts';
 
 /** The first ceiling. A lower one reconnects sooner after a restart, but makes more attempts on a dead peer. */
 export const REDIAL_MIN_MS = 250;
@@ -100,7 +101,7 @@ export function ended(
     return { redial, delayMs: Math.max(0, REDIAL_MIN_MS - lastedMs) };
   }
   const failures = isRefusal(code) || isNeedless(code) ? POINTLESS_FAILURES : hasLasted ? 0 : before.failures;
-  const ceilingMs = Math.min(capMs, REDIAL_MIN_MS * 2 ** Math.min(failures, 30));
+  const ceilingMs = backoffMs(failures, REDIAL_MIN_MS, capMs);
   return { redial: { failures: failures + 1, openedMs: null }, delayMs: randomness * ceilingMs };
 }
 

@@ -6,6 +6,7 @@ import { HearsayError } from '../../../crdts/error.ts';
 import { OPEN_MAX } from '../../core/agreement/calls.ts';
 import { isInRange } from '../../core/agreement/table-rows.ts';
 import { FairShare, PROGRAM_USER } from '../../core/cluster/fair-share.ts';
+import { abortWith } from '../../platform/system/abort.ts';
 import type { Gateway } from '../coordination/gateway.ts';
 import { checkRange } from '../../core/protocol/agreement-check.ts';
 import { checkRequest } from '../../core/protocol/agreement-codec.ts';
@@ -95,7 +96,7 @@ export class MemberGateway implements Gateway {
     const { operation } = request;
     const bytes = 'value' in operation ? (operation.value?.length ?? 0) : 0;
     const ended = new AbortController();
-    const abort = (): void => ended.abort(signal.reason);
+    const stopListening = abortWith(ended, signal);
     const revoke = user === undefined ? undefined : () => ended.abort(REVOKED);
     const count = this.#requests.claim(user ?? PROGRAM_USER, revoke);
     const size = this.#requestBytes.claim(user ?? PROGRAM_USER, revoke);
@@ -105,7 +106,6 @@ export class MemberGateway implements Gateway {
       if (!count.take()) return this.#refusal();
       size.add(bytes);
       this.#requestBytes.trim();
-      signal.addEventListener('abort', abort);
       const answer = this.#driver.call((machine, ticket, at) => machine.submit(ticket, request, at), ended.signal);
       return (await answer) as Answer;
     } catch (error) {
@@ -113,7 +113,7 @@ export class MemberGateway implements Gateway {
       if (error === REVOKED) return { type: 'lost' };
       throw error;
     } finally {
-      signal.removeEventListener('abort', abort);
+      stopListening();
       count.release();
       size.release();
     }

@@ -2,6 +2,7 @@
  * A *task* is one call, wait or background loop. It owns a signal, timers and listeners, and `end` removes them all.
  * Without it, each way out of a call (an answer, a timeout, an abort, closing) would need its own clean-up.
  */
+import { backoffMs, withJitter } from '../../core/cluster/backoff.ts';
 import type { Environment } from './gateway.ts';
 
 export class Task {
@@ -55,7 +56,7 @@ export class Task {
 
   /** Sleeps before a retry: up to `firstMs` after the first failure, and twice as long after each further one. */
   backOff(failures: number, firstMs: number, maxMs: number): Promise<void> {
-    return this.sleep(backoffMs(this.#environment, failures, firstMs, maxMs));
+    return this.sleep(retryDelayMs(this.#environment, failures, firstMs, maxMs));
   }
 
   abort(reason?: unknown): void {
@@ -69,6 +70,6 @@ export class Task {
   }
 }
 
-/** The random half keeps callers that failed together from retrying together. */
-export const backoffMs = (environment: Environment, failures: number, firstMs: number, maxMs: number): number =>
-  Math.ceil((Math.min(firstMs * 2 ** (failures - 1), maxMs) * (1 + environment.random())) / 2);
+/** The backoff with jitter, in whole milliseconds. `failures` counts from 1. */
+export const retryDelayMs = (environment: Environment, failures: number, firstMs: number, maxMs: number): number =>
+  Math.ceil(withJitter(backoffMs(failures - 1, firstMs, maxMs), environment.random()));

@@ -19,7 +19,7 @@ import { Call, isOutage, TIMEOUT_MS } from './call.ts';
 import type { Caller } from './caller.ts';
 import { checkFunction, checkInteger, checkLabel, checkTtl } from './checks.ts';
 import { Hold } from './hold.ts';
-import { backoffMs, type Task } from './task.ts';
+import { retryDelayMs, type Task } from './task.ts';
 import type { Turn } from './turns.ts';
 
 const VISIBILITY_MS = 30_000;
@@ -335,7 +335,7 @@ class Worker<T> {
     } catch (thrown) {
       this.#report(thrown);
     }
-    return backoffMs(this.#caller.environment, attempt, 1000, 3_600_000);
+    return retryDelayMs(this.#caller.environment, attempt, 1000, 3_600_000);
   }
 
   #report(error: unknown, job?: Job<T>): void {

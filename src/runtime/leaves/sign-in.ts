@@ -16,6 +16,7 @@ import type { OrderedStore } from '../../../crdts/store.ts';
 import { parseToken, type Token, type TokenClaims } from '../../platform/auth/token.ts';
 import { idle, type Timer } from '../../platform/system/timers.ts';
 import type { Connection, Dial, DialOnce } from '../../platform/transport/contract.ts';
+import { backoffMs, withJitter } from '../../core/cluster/backoff.ts';
 import { type Node, now } from '../node/node.ts';
 import type { Config, TokenFunction } from '../options/options.ts';
 
@@ -214,7 +215,7 @@ export class SignIn {
 
   async #call(fetchToken: TokenFunction): Promise<void> {
     const id = ++this.#callId;
-    const pauseMs = Math.min(PAUSE_MS.min * 2 ** this.#callCount++, PAUSE_MS.max) * (1 - Math.random() / 2);
+    const pauseMs = withJitter(backoffMs(this.#callCount++, PAUSE_MS.min, PAUSE_MS.max), 1 - Math.random());
     const end = (act: () => void): void => {
       if (id !== this.#callId || this.#state === 'stopped') return;
       clearTimeout(this.#timer);

@@ -11,6 +11,7 @@
  * Invariants: a node that the user asked to join is always wanted. A leaf wants only a few members and dials no others.
  */
 import type { Timers } from '../../platform/system/timers.ts';
+import { backoffMs, withJitter } from '../../core/cluster/backoff.ts';
 import { type KnownNode, MemberList } from './member-list.ts';
 import { type Candidate, CHOSEN_COUNT, neighboursOf, neighboursOfLeaf } from './neighbours.ts';
 import { isDoubtful, type Target } from './target.ts';
@@ -43,7 +44,7 @@ export class Choice {
   readonly #parts: ChoiceParts;
   readonly #targets: Targets;
   readonly #list = new MemberList();
-  #replaceMs: number = REPLACE_MS.first;
+  #replaceCount = 0;
   #replaceTimer: unknown = null;
   #isStopped = false;
 
@@ -92,7 +93,7 @@ export class Choice {
       const isNamed = this.#list.get(target.node as string) !== undefined;
       if (target.book.has('member') && !isNamed) this.#targets.withdraw(target, 'member');
     }
-    if (news.length > 0) this.#replaceMs = REPLACE_MS.first;
+    if (news.length > 0) this.#replaceCount = 0;
     // New members go first. They are more likely to exist than those that found no slot earlier.
     const changed = [...this.#name(news, 1), ...this.#name(others, Number.POSITIVE_INFINITY)];
     this.choose();
@@ -144,7 +145,7 @@ export class Choice {
   trust(target: Target): void {
     target.isMet = true;
     this.#list.forgive(target.node as string);
-    this.#replaceMs = REPLACE_MS.first;
+    this.#replaceCount = 0;
     this.choose();
   }
 
@@ -167,8 +168,7 @@ export class Choice {
   #replaceSoon(): void {
     if (this.#replaceTimer !== null || this.#isStopped) return;
     const { timers, random } = this.#parts;
-    const delayMs = this.#replaceMs * (0.5 + random() / 2);
-    this.#replaceMs = Math.min(REPLACE_MS.last, 2 * this.#replaceMs);
+    const delayMs = withJitter(backoffMs(this.#replaceCount++, REPLACE_MS.first, REPLACE_MS.last), random());
     this.#replaceTimer = timers.setTimeout(() => this.#replace(), delayMs);
   }
 
@@ -202,7 +202,7 @@ export class Choice {
   /** Makes all members eligible again. Call it after the machine wakes up or changes network. */
   forgiveAll(): void {
     this.#list.forgiveAll();
-    this.#replaceMs = REPLACE_MS.first;
+    this.#replaceCount = 0;
     this.choose();
   }
 

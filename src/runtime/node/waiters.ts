@@ -8,6 +8,7 @@
  * Invariant: a finished wait leaves no entry, timer or listener behind.
  */
 import type { Timer } from '../../platform/system/timers.ts';
+import { onAbort } from '../../platform/system/abort.ts';
 
 export interface WaitOptions {
   /** Maximum wait in milliseconds. Default: no limit. */
@@ -19,8 +20,7 @@ interface Waiter<Value> {
   readonly resolve: (value: Value) => void;
   readonly reject: (error: Error) => void;
   readonly timer: Timer | undefined;
-  readonly signal: AbortSignal | undefined;
-  readonly abort: (() => void) | undefined;
+  readonly stopListening: (() => void) | undefined;
 }
 
 export class Waiters<Key, Value = void> {
@@ -52,9 +52,8 @@ export class Waiters<Key, Value = void> {
         timeoutMs === undefined || tooLate === undefined
           ? undefined
           : setTimeout(() => this.#take(key)?.reject(tooLate()), timeoutMs);
-      const abort = signal && ((): void => this.#abort(key));
-      if (abort !== undefined) signal?.addEventListener('abort', abort);
-      this.#waiters.set(key, { resolve, reject, timer, signal, abort });
+      const stopListening = signal && onAbort(signal, () => this.#abort(key, signal.reason as Error));
+      this.#waiters.set(key, { resolve, reject, timer, stopListening });
     });
   }
 
@@ -72,10 +71,10 @@ export class Waiters<Key, Value = void> {
     for (const key of this.#waiters.keys()) this.#take(key)?.reject(error);
   }
 
-  #abort(key: Key): void {
+  #abort(key: Key, reason: Error): void {
     const waiter = this.#take(key);
     this.#aborted?.(key);
-    waiter?.reject(waiter.signal?.reason as Error);
+    waiter?.reject(reason);
   }
 
   #take(key: Key): Waiter<Value> | undefined {
@@ -83,7 +82,7 @@ export class Waiters<Key, Value = void> {
     if (waiter === undefined) return undefined;
     this.#waiters.delete(key);
     clearTimeout(waiter.timer);
-    if (waiter.abort !== undefined) waiter.signal?.removeEventListener('abort', waiter.abort);
+    waiter.stopListening?.();
     return waiter;
   }
 }

@@ -12,6 +12,7 @@ import { type CopyCount, SPACES_BYTE } from '../../core/protocol/spaces.ts';
 import type { LinkId, Now } from '../../core/protocol/terms.ts';
 import type { Done } from '../../core/spaces/contract.ts';
 import type { Spaces } from '../../core/spaces/spaces.ts';
+import { backoffMs } from '../../core/cluster/backoff.ts';
 import { Lanes } from '../mesh/lanes.ts';
 import { QUORUM_TIMEOUT_MS } from '../node/limits.ts';
 import type { Node } from '../node/node.ts';
@@ -218,13 +219,13 @@ export class RunningSpaces {
   /** Resolves with false on timeout. Throws the signal's reason, or the error with which the store ends. */
   async until(holds: () => boolean, { timeoutMs = Infinity, signal }: SpacesWait): Promise<boolean> {
     const endMs = performance.now() + timeoutMs;
-    for (let pauseMs = 1; ; pauseMs = Math.min(2 * pauseMs, POLL_MS_MAX)) {
+    for (let polls = 0; ; polls++) {
       signal?.throwIfAborted();
       this.checkOpen();
       if (holds()) return true;
       const leftMs = endMs - performance.now();
       if (leftMs <= 0) return false;
-      await sleep(Math.min(pauseMs, Math.ceil(leftMs)));
+      await sleep(Math.min(backoffMs(polls, 1, POLL_MS_MAX), Math.ceil(leftMs)));
     }
   }
 

@@ -11,6 +11,7 @@ import { FairShare, userOf } from '../../../core/cluster/fair-share.ts';
 import type { Gateway } from '../../../runtime/coordination/gateway.ts';
 import { checkOperation } from '../../../core/protocol/agreement-check.ts';
 import { afterTicket, type Operation, type Outcome } from '../../../core/protocol/agreement.ts';
+import { abortWith } from '../../../platform/system/abort.ts';
 import type { ApiStore } from '../../types/api-store.ts';
 import { OPERATION_HEADER, operationOf, WRITE_HEADERS } from '../demands.ts';
 import { invalidRequest, type Parameters } from '../request.ts';
@@ -186,15 +187,12 @@ export async function decideWithin(
 /** A signal that aborts after `ms`, or with the request. */
 class Deadline implements Disposable {
   readonly #controller = new AbortController();
-  readonly #request: AbortSignal;
+  readonly #stopListening: () => void;
   readonly #timer: NodeJS.Timeout;
-  readonly #abort = (): void => this.#controller.abort(this.#request.reason);
   hasPassed = false;
 
   constructor(call: Call, ms: number) {
-    this.#request = signalOf(call);
-    if (this.#request.aborted) this.#abort();
-    this.#request.addEventListener('abort', this.#abort);
+    this.#stopListening = abortWith(this.#controller, signalOf(call));
     this.#timer = setTimeout(() => {
       this.hasPassed = true;
       this.#controller.abort();
@@ -211,7 +209,7 @@ class Deadline implements Disposable {
 
   [Symbol.dispose](): void {
     clearTimeout(this.#timer);
-    this.#request.removeEventListener('abort', this.#abort);
+    this.#stopListening();
   }
 }
 

@@ -3,6 +3,7 @@ import { HearsayError, hasCode } from '../../../../crdts/error.ts';
 import { Rows } from '../../../core/agreement/table-rows.ts';
 import { TABLE_BYTES_MAX } from '../../../core/protocol/agreement.ts';
 import type { RowRange, ViewedRows } from '../../../core/protocol/agreement.ts';
+import { backoffMs } from '../../../core/cluster/backoff.ts';
 import type { Channel } from './channel.ts';
 import { isTokenError } from './members.ts';
 import type { Members } from './members.ts';
@@ -26,7 +27,7 @@ export class Following {
   readonly #range: RowRange;
   /** Returns false if the leaf keeps newer rows instead. */
   readonly #changed: (viewed: ViewedRows) => boolean;
-  #lagMs = RETRY_MS;
+  #lagCount = 0;
 
   constructor(range: RowRange, members: Members, changed: (viewed: ViewedRows) => boolean) {
     this.changes = new Changes(members.timers);
@@ -73,7 +74,7 @@ export class Following {
       };
       // A member that lags sends nothing when it catches up, if the leaf's newer rows were deleted meanwhile.
       const askAgain = (): void => {
-        this.#lagMs = Math.min(2 * this.#lagMs, LAG_MS_MAX);
+        this.#lagCount++;
         end();
         members.answered(channel, false);
       };
@@ -87,8 +88,8 @@ export class Following {
           return end(new HearsayError('Malformed', 'The member sent too many rows.'));
         if (!reply.isLast) return;
         this.hasArrived = true;
-        if (this.#changed({ revision: reply.revision, rows: rows.all() })) this.#lagMs = RETRY_MS;
-        else lagTimer = members.timers.setTimeout(askAgain, this.#lagMs);
+        if (this.#changed({ revision: reply.revision, rows: rows.all() })) this.#lagCount = 0;
+        else lagTimer = members.timers.setTimeout(askAgain, backoffMs(this.#lagCount, RETRY_MS, LAG_MS_MAX));
         this.changes.notify();
       });
       signal.onabort = () => end();

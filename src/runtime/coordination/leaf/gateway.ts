@@ -11,6 +11,7 @@ import { idleTimers, processTimers } from '../../../platform/system/timers.ts';
 import type { Timers } from '../../../platform/system/timers.ts';
 import type { DialOnce } from '../../../platform/transport/contract.ts';
 import type { SealSelf } from '../../../platform/transport/seal-dialer.ts';
+import { onAbort } from '../../../platform/system/abort.ts';
 import type { Gateway } from '../gateway.ts';
 import type { Channel, Cut } from './channel.ts';
 import { Following } from './following.ts';
@@ -194,16 +195,15 @@ export class LeafGateway implements Gateway {
   #call(channel: Channel, call: LeafCall, signal: AbortSignal): Promise<Reply | Cut> {
     return new Promise((resolve, reject) => {
       signal.throwIfAborted();
-      const abort = (): void => {
-        cancel();
-        reject(signal.reason);
-      };
       const cancel = channel.start(call, (reply) => {
-        signal.removeEventListener('abort', abort);
+        stopListening();
         if (this.#closed === undefined) resolve(reply);
         else reject(this.#closed);
       });
-      signal.addEventListener('abort', abort);
+      const stopListening = onAbort(signal, () => {
+        cancel();
+        reject(signal.reason);
+      });
     });
   }
 

@@ -5,6 +5,7 @@
 import { HearsayError, hasCode } from '../../../../crdts/error.ts';
 import type { Timers } from '../../../platform/system/timers.ts';
 import type { DialOnce } from '../../../platform/transport/contract.ts';
+import { backoffMs } from '../../../core/cluster/backoff.ts';
 import { Channel, TICK_MS } from './channel.ts';
 import { Changes } from './waiting.ts';
 
@@ -64,7 +65,7 @@ export class Members {
   #lastRoute: Route | undefined;
   #leaderlessMs: number | undefined;
   #patience = PATIENCE_MIN;
-  #pauseMs = PAUSE_MS_MIN;
+  #failureCount = 0;
   #closed: HearsayError | undefined;
 
   constructor(status: () => LeafStanding, dial: (standing: LeafStanding) => Promise<DialOnce>, timers: Timers) {
@@ -176,7 +177,8 @@ export class Members {
     if (route === undefined) return Infinity;
     const failure = this.#failures.get(route.node);
     const isOld = hasCode(failure?.error, ['VersionMismatch']);
-    const leftMs = failure === undefined ? 0 : failure.ms + (isOld ? PAUSE_MS_MAX : this.#pauseMs) - this.timers.now();
+    const pauseMs = isOld ? PAUSE_MS_MAX : backoffMs(this.#failureCount, PAUSE_MS_MIN, PAUSE_MS_MAX);
+    const leftMs = failure === undefined ? 0 : failure.ms + pauseMs - this.timers.now();
     if (leftMs <= 0) this.#open(route);
     else if (isOld) {
       const text = 'The member does not support agreement. Upgrade every member, then run `hearsay agreement init`.';
@@ -208,12 +210,12 @@ export class Members {
   }
 
   #ended({ node }: Route, error: HearsayError | null, ageMs: number): void {
-    if (ageMs > BLAME_MS + this.#patience * TICK_MS) [this.#patience, this.#pauseMs] = [PATIENCE_MIN, PAUSE_MS_MIN];
+    if (ageMs > BLAME_MS + this.#patience * TICK_MS) [this.#patience, this.#failureCount] = [PATIENCE_MIN, 0];
     if (error === null) return;
     // The first timeout of a member is more likely its death than a slow network.
     const isSlow = error.code === 'Timeout' && this.#failures.get(node)?.error.code === 'Timeout';
     if (isSlow) this.#patience = Math.min(2 * this.#patience, PATIENCE_MAX);
-    this.#pauseMs = Math.min(2 * this.#pauseMs, PAUSE_MS_MAX);
+    this.#failureCount++;
     this.#failures.set(node, { error, ms: this.timers.now() });
   }
 }

@@ -1,5 +1,6 @@
 /** Lets async code wait until some state has changed. */
 import type { Timers } from '../../../platform/system/timers.ts';
+import { onAbort } from '../../../platform/system/abort.ts';
 
 export class Changes {
   readonly #waiters = new Set<() => void>();
@@ -20,13 +21,13 @@ export class Changes {
       const wake = (): void => {
         this.#timers.clearTimeout(timer);
         this.#waiters.delete(wake);
-        signal.removeEventListener('abort', wake);
+        stopListening();
         if (signal.aborted) reject(signal.reason);
         else resolve();
       };
       const timer = ms === Infinity ? undefined : this.#timers.setTimeout(wake, ms);
       this.#waiters.add(wake);
-      signal.addEventListener('abort', wake);
+      const stopListening = onAbort(signal, wake);
     });
   }
 

@@ -1,0 +1,49 @@
+/** Waits that an `AbortSignal` can end. None leaves a listener on the signal, which may live much longer. */
+import type { Timer } from './timers.ts';
+
+/** Calls back when `signal` aborts, or at once if it already has. Returns a function that stops listening. */
+export function onAbort(signal: AbortSignal | undefined, callback: () => void): () => void {
+  if (signal?.aborted === true) callback();
+  else signal?.addEventListener('abort', callback);
+  return () => signal?.removeEventListener('abort', callback);
+}
+
+/** Aborts `controller` with the reason of the first signal that aborts. Returns a function that stops listening. */
+export function abortWith(controller: AbortController, ...signals: readonly (AbortSignal | undefined)[]): () => void {
+  const stops = signals.map((signal) => onAbort(signal, () => controller.abort(signal?.reason)));
+  return () => stops.forEach((stop) => stop());
+}
+
+type Reject = (reason: unknown) => void;
+
+/** The waits on a signal share one listener, because Node warns about more than ten. */
+const waits = new WeakMap<AbortSignal, Set<Reject>>();
+
+function rejectWaits(this: AbortSignal): void {
+  for (const reject of waits.get(this) ?? []) reject(this.reason);
+}
+
+/** Settles like `promise`, or rejects with the signal's reason if it aborts first. */
+export function unlessAborted<T>(promise: Promise<T>, signal: AbortSignal | undefined): Promise<T> {
+  if (signal === undefined) return promise;
+  return new Promise<T>((resolve, reject) => {
+    const rejects = waits.get(signal) ?? new Set();
+    waits.set(signal, rejects.add(reject));
+    if (signal.aborted) reject(signal.reason);
+    else if (rejects.size === 1) signal.addEventListener('abort', rejectWaits, { once: true });
+    void promise.then(resolve, reject).then(() => {
+      rejects.delete(reject);
+      if (rejects.size === 0) signal.removeEventListener('abort', rejectWaits);
+    });
+  });
+}
+
+/** Resolves after `ms`. Rejects with the signal's reason if it aborts first. */
+export async function pause(ms: number, signal?: AbortSignal): Promise<void> {
+  let timer: Timer | undefined;
+  try {
+    await unlessAborted(new Promise((resolve) => (timer = setTimeout(resolve, ms))), signal);
+  } finally {
+    clearTimeout(timer);
+  }
+}
