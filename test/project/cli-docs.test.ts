@@ -40,7 +40,7 @@ function examplesIn(text: string): Example[] {
 }
 
 describe('docs/reference/CLI.md', () => {
-  test('has every command, and none that is not there', () => {
+  test('documents exactly the existing commands', () => {
     const there = [...commandsOf(createProgram('1.2.3'))]
       // What only holds others is described by them; `members` does something by itself.
       .filter(([names, command]) => names.length > 0 && (command.commands.length === 0 || names[0] === 'members'))
@@ -48,7 +48,7 @@ describe('docs/reference/CLI.md', () => {
     expect(commands.map(({ name }) => name).toSorted()).toEqual(there.toSorted());
   });
 
-  test('has an example of each, which is that command', () => {
+  test('has an example of each command', () => {
     for (const { name, examples } of commands) {
       expect(examples.length, name).toBeGreaterThan(0);
       expect(

@@ -26,7 +26,7 @@ describe('hearsay/crdts, bundled for a browser', () => {
     });
   });
 
-  test('is made of files in crdts/ alone', () => {
+  test('consists only of files in crdts/', () => {
     const inputs = Object.entries(bundle.metafile.inputs);
     const imported = inputs.flatMap(([, input]) => input.imports.map(({ path }) => path));
     expect([...inputs.map(([path]) => path), ...imported].filter((path) => !path.startsWith('crdts/'))).toEqual([]);

@@ -40,14 +40,14 @@ describe('the examples', () => {
     expect(output).toContain("laptop now: [ 'Groceries and shopping' ]");
   });
 
-  test('04-test-convergence finds the rule that looks right and is not', async () => {
+  test('04-test-convergence finds the bug in a plausible rule', async () => {
     const output = await outputOf('04-test-convergence');
     expect(output).toMatch(/(\w+) and (\w+) sit on one seat: all replicas read \["\1","\2"\]/);
     expect(output).toMatch(/ {2}1\. \w does "book", .+\n {2}2\. \w does "book", .+\n {2}All faults end/);
     expect(output).toContain('one guest on the seat, in each of 50 histories');
   });
 
-  test('05-quorum-and-session is sure of its writes, and never goes backwards', async () => {
+  test('05-quorum-and-session confirms its writes, and never reads older data', async () => {
     const output = await outputOf('05-quorum-and-session');
     expect(output).toContain('the payment is on 2 members');
     expect(output).toContain("the cart, at the office: [ 'tea' ]");

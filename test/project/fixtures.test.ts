@@ -122,7 +122,7 @@ async function restored(files: readonly string[]): Promise<string> {
   return dir;
 }
 
-describe.each(RELEASES)('what version $version has written', (release) => {
+describe.each(RELEASES)('data written by version $version', (release) => {
   test.each(release.messages)('[PROTOCOL] a message is read: $name', ({ bytes, number, message: said }) => {
     const frame = decodeFrame(unhex(bytes));
     expect(frame.number).toBe(number);
@@ -134,7 +134,7 @@ describe.each(RELEASES)('what version $version has written', (release) => {
     expect(now.slice(0, then.length)).toEqual(then);
   });
 
-  test.each(release.conversations)('[PROTOCOL] a conversation is understood: $name', (conversation) => {
+  test.each(release.conversations)('[PROTOCOL] a recorded exchange is processed: $name', (conversation) => {
     const { speaker, listener, frames, values } = conversation;
     const world = worldAt(conversation.atMs);
     const node = world.node(listener.name, optionsOf(listener));
@@ -153,7 +153,7 @@ describe.each(RELEASES)('what version $version has written', (release) => {
   });
 
   describe.each(release.stores)('the store of $name', (fixture) => {
-    test('[STORAGE] opens, and holds what it held', () => {
+    test('[STORAGE] opens with its original contents', () => {
       const node = nodeOn(worldAt(fixture.atMs), fixture);
       expect(holdingsOf(node.replica, fixture.atMs)).toMatchObject(fixture.holds);
       expect(findingsIn(node.store)).toEqual([]);
@@ -179,7 +179,7 @@ describe.each(RELEASES)('what version $version has written', (release) => {
       expect(again.data.key(key).has()).toBe(true);
     });
 
-    test('[AE] is brought to a node that has nothing', () => {
+    test('[AE] syncs to an empty node', () => {
       const world = worldAt(fixture.atMs);
       const node = nodeOn(world, fixture);
       const other = world.node('another', {
@@ -197,7 +197,7 @@ describe.each(RELEASES)('what version $version has written', (release) => {
     });
   });
 
-  test('[STORAGE] the file of LMDB opens as a store, is written to, and opened again', async () => {
+  test('[STORAGE] the LMDB file opens as a store, is written to, and reopens', async () => {
     const dir = temporaryDir();
     cpSync(release.storeDir, dir, { recursive: true });
     const [{ holds, opened }] = release.stores as [StoreFixture];
@@ -217,7 +217,7 @@ describe.each(RELEASES)('what version $version has written', (release) => {
 
   test.each(release.spaces)('[BACKUP] a store with spaces is read, and its backups are restored', expectSpaces);
 
-  test('[TRUST] the key is still that of the same cluster', () => {
+  test('[TRUST] the key still gives the same cluster', () => {
     const { key } = release.files;
     expect(hex(parseKey(key.text).discoveryTag)).toBe(key.discoveryTag);
   });
@@ -228,7 +228,7 @@ describe.each(RELEASES)('what version $version has written', (release) => {
     expect(verifyToken(text, key, at)).toMatchObject(claims as TokenClaims);
   });
 
-  test('[SESSION] tokens of sessions and positions of feeds are read', () => {
+  test('[SESSION] session tokens and feed positions are read', () => {
     const { cluster, sessions, positions } = release.files;
     const bytesOf = (text: string): Uint8Array => Buffer.from(text, 'base64url');
     for (const { token, clock } of sessions)
@@ -239,7 +239,7 @@ describe.each(RELEASES)('what version $version has written', (release) => {
     for (const { text, clock } of positions) expect(clockJson(decodePosition(bytesOf(text)))).toEqual(clock);
   });
 
-  test('[CRDTS] changes that an app has kept are merged', () => {
+  test('[CRDTS] changes that an app has saved are merged', () => {
     const { bytes, values } = release.files.changes;
     const whole = bytes.at(-1) as string;
     for (const [i, kept] of [bytes.slice(0, -1), [whole]].entries()) {
@@ -253,7 +253,7 @@ describe.each(RELEASES)('what version $version has written', (release) => {
     }
   });
 
-  test('[SEAL] its challenge is answered, with what it expects to be told in the open', () => {
+  test('[SEAL] its handshake challenge gets a valid answer, with the same plaintext fields', () => {
     const { seal, key, tokens } = release.files;
     const clusterKey = parseKey(key.text);
     const token = parseToken((tokens[0] as { text: string }).text);
@@ -270,12 +270,12 @@ describe.each(RELEASES)('what version $version has written', (release) => {
     }
   });
 
-  test('[DISCOVERY] its announcement is heard', () => {
+  test('[DISCOVERY] its announcement is parsed', () => {
     const { packet, from, sighting } = release.files.announcement;
     expect(readPacket(packetOf(packet), from).sightings).toMatchObject([sighting]);
   });
 
-  test('[SIMULATOR] a schedule that was kept runs', () => {
+  test('[SIMULATOR] a saved schedule runs', () => {
     expect(runSchedule(parseSchedule(release.schedule)).failure?.message).toBeUndefined();
   });
 });
@@ -347,7 +347,7 @@ describe('the folders of released versions', () => {
     expect([...kept, ...NEWER.keySpaces].toSorted()).toEqual(Object.keys(KEY_SPACES).toSorted());
   });
 
-  test('are made by a script that still works, and leaves out nothing that there is now', async () => {
+  test('are generated by a script that still works, and covers all current formats', async () => {
     const { messages, stores, backups, spaces } = makeRelease();
     for (const each of spaces) await expectSpaces(each);
     for (const backup of backups) await expectRestored(backup);
@@ -357,7 +357,7 @@ describe('the folders of released versions', () => {
     expect([...kinds].toSorted()).toEqual(Object.keys(KEY_SPACES).toSorted());
   });
 
-  test('are there for each release, and the commit of each is known', () => {
+  test('exist for each release, and each names its commit', () => {
     const commits = JSON.parse(readFileSync(`${FIXTURES}/releases.json`, 'utf8')) as Record<string, string>;
     const changelog = readFileSync(new URL('../../CHANGELOG.md', import.meta.url), 'utf8');
     const released = Array.from(changelog.matchAll(/^## \[?(\d+\.\d+\.\d+)/gm), ([, version]) => version as string);

@@ -301,18 +301,18 @@ describe('the sources', () => {
     },
   );
 
-  test('no two files import each other, directly or by way of others', () => {
+  test('no two files import each other, directly or indirectly', () => {
     const files = ['crdts', 'src', 'bin', 'examples'].flatMap(sourceFiles);
     expect(circleIn(new Map(files.map((path) => [path, filesImportedBy(path)])))).toEqual([]);
   });
 
-  test('what a page runs needs nothing of Node', () => {
+  test('page code does not depend on Node', () => {
     const reached = reachedFrom(sourceFiles(IN_A_PAGE));
     expect(reached).toContain('src/platform/transport/noise.ts');
     expect(reached.flatMap((path) => nodesOwn(path, read(path)))).toEqual([]);
   });
 
-  test('published code imports only packages that package.json promises to its users', () => {
+  test('published code imports only packages that package.json declares', () => {
     const promised = { ...manifest.dependencies, ...manifest.optionalDependencies, ...manifest.peerDependencies };
     const bundled = manifest.devDependencies ?? {};
     const unpromised = ['crdts', 'src', 'bin']

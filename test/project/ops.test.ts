@@ -35,16 +35,16 @@ async function startOptions(): Promise<Set<string>> {
 
 const optionsIn = (words: readonly string[]): string[] => words.filter((word) => word.startsWith('--'));
 
-describe('the unit of systemd', () => {
+describe('the systemd unit', () => {
   const unit = read('ops/hearsay.service');
 
-  test.skipIf(!hasTool('systemd-analyze'))('is one, and keeps to little (skipped without systemd-analyze)', () => {
+  test.skipIf(!hasTool('systemd-analyze'))('is valid and sandboxed (skipped without systemd-analyze)', () => {
     expect(judge('systemd-analyze', ['verify', 'ops/hearsay.service'])).toBe('');
     const security = ['security', '--offline=true', '--threshold=20', 'ops/hearsay.service'];
     expect(judge('systemd-analyze', security)).toBe('');
   });
 
-  test('starts the command with options that there are, and waits for its end', async () => {
+  test('starts the command with valid options, and waits for it to exit', async () => {
     const start = /^ExecStart=\/usr\/bin\/env hearsay (.*)$/m.exec(unit)?.[1]?.split(' ') ?? [];
     expect(start[0]).toBe('start');
     const known = await startOptions();
@@ -66,13 +66,13 @@ describe('the image', () => {
   const of = (instruction: string): string[] =>
     lines.filter((line) => line.startsWith(`${instruction} `)).map((line) => line.slice(instruction.length + 1).trim());
 
-  test('consists of instructions that there are, in two stages on one base', () => {
+  test('has only valid instructions, in two stages on one base image', () => {
     const known = /^(FROM|WORKDIR|COPY|RUN|ENV|USER|VOLUME|EXPOSE|HEALTHCHECK|ENTRYPOINT) /;
     expect(lines.filter((line) => !known.test(line))).toEqual([]);
     expect(of('FROM')).toEqual(['node:22-bookworm-slim AS build', 'node:22-bookworm-slim']);
   });
 
-  test('copies what is there, and what its ignore file lets through', () => {
+  test('copies only files that exist and are not ignored', () => {
     const ignored = read('ops/Dockerfile.dockerignore').split('\n');
     const sources = of('COPY')
       .filter((copy) => !copy.startsWith('--from'))
@@ -126,7 +126,7 @@ describe('the image', () => {
     expect(read('ops/kubernetes.yaml')).toContain('imagePullPolicy: IfNotPresent');
   });
 
-  test('runs as a user without rights, in a directory of its own, and says how it is', async () => {
+  test('runs as an unprivileged user in its own directory, and has a health check', async () => {
     const end = lines.slice(lines.lastIndexOf(`FROM ${of('FROM')[1]}`));
     expect(end.filter((line) => line.startsWith('USER'))).toEqual(['USER node']);
     expect(end.findIndex((line) => line.startsWith('USER'))).toBeLessThan(
@@ -155,7 +155,7 @@ interface Service {
   readonly environment: Readonly<Record<string, string>>;
 }
 
-describe('three nodes by compose', () => {
+describe('three nodes in Docker Compose', () => {
   const { services, volumes } = parse(read('ops/compose.yaml'), { merge: true }) as {
     services: Readonly<Record<string, Service>>;
     volumes: object;
@@ -175,7 +175,7 @@ describe('three nodes by compose', () => {
     expect(new Set(Object.values(services).flatMap(({ ports }) => ports)).size).toBe(3);
   });
 
-  test('are a cluster, when their commands are run as processes', async () => {
+  test('form a cluster when their commands are run as processes', async () => {
     await formCluster(new Map(Object.entries(services).map(([name, { command }]) => [name, command.split(' ')])));
   });
 });
@@ -234,7 +234,7 @@ describe('three nodes in Kubernetes', () => {
   const { replicas, serviceName, template, volumeClaimTemplates } = set.spec;
   const [container] = template.spec.containers;
 
-  test('have a volume where the image has its data, names by which they find each other, and probes that are answered', async () => {
+  test("have a volume at the image's data path, names to find each other, and working probes", async () => {
     const service = documents.find(({ kind }) => kind === 'Service') as unknown as {
       readonly metadata: { readonly name: string };
       readonly spec: { readonly selector: object };
@@ -252,7 +252,7 @@ describe('three nodes in Kubernetes', () => {
     await node.stop();
   });
 
-  test('are a cluster, when their commands are run as processes', async () => {
+  test('form a cluster when their commands are run as processes', async () => {
     const hosts = Array.from({ length: replicas }, (_, i) => `${set.metadata.name}-${i}`);
     const commands = hosts.map((host) => {
       const args = (container?.args ?? []).map((word) => word.replace('$(POD)', host));
@@ -296,12 +296,12 @@ describe('the alerts', () => {
   const { groups } = parse(read('ops/prometheus/alerts.yml')) as { groups: { rules: Rule[] }[] };
   const rules = groups.flatMap((group) => group.rules);
 
-  test('ask for metrics that there are, with labels that they have', () => {
+  test('use only existing metrics and labels', () => {
     expect(rules.length).toBeGreaterThan(10);
     for (const { alert, expr } of rules) expect(unknownIn(expr), alert).toEqual([]);
   });
 
-  test('miss no first time: what they take the increase of is there from the beginning', async () => {
+  test('catch the first event: every series in increase() exists from the start', async () => {
     const store = await open({ storage: 'memory', listen: { port: 0, host: '127.0.0.1' } });
     const series = (await store.metrics()).split('\n').map((line) => line.replace(/ .*$/, ''));
     await store.close();
@@ -313,7 +313,7 @@ describe('the alerts', () => {
     for (const [, name = ''] of grown) expect(series).toContain(name);
   });
 
-  test('are explained, each under its name, and nothing else is', () => {
+  test('are each documented under their name, and no others are', () => {
     const headings = Array.from(
       read('docs/reference/ALERTS.md').matchAll(/^## (Hearsay\w+)$/gm),
       ([, name]) => name as string,
@@ -325,7 +325,7 @@ describe('the alerts', () => {
     }
   });
 
-  test.skipIf(!hasPromtool)('come when they should, by promtool (skipped where it is not installed)', () => {
+  test.skipIf(!hasPromtool)('fire when they should, according to promtool (skipped where it is not installed)', () => {
     const folder = join(repository, 'ops', 'prometheus');
     expect(judge('promtool', ['check', 'rules', 'alerts.yml'], folder)).toBe('');
     expect(judge('promtool', ['test', 'rules', 'alerts.test.yml'], folder)).toBe('');
@@ -351,14 +351,14 @@ describe('the dashboard', () => {
   const charts = panels.filter(({ type }) => type !== 'row');
   const exprs = [...charts.flatMap(({ targets = [] }) => targets), ...annotations.list].map(({ expr }) => expr);
 
-  test('asks for metrics that there are, with labels that they have', () => {
+  test('uses only existing metrics and labels', () => {
     expect(exprs.length).toBeGreaterThan(20);
     for (const expr of exprs) expect(unknownIn(expr), expr).toEqual([]);
     for (const { definition = '' } of templating.list) expect(unknownIn(definition)).toEqual([]);
     for (const { title, targets = [] } of charts) expect(targets.length, title).toBeGreaterThan(0);
   });
 
-  test('has panels that do not lie upon each other', () => {
+  test('has no overlapping panels', () => {
     expect(new Set(panels.map(({ id }) => id)).size).toBe(panels.length);
     for (const a of panels) {
       expect(a.gridPos.x + a.gridPos.w, a.title).toBeLessThanOrEqual(24);
@@ -367,7 +367,7 @@ describe('the dashboard', () => {
     }
   });
 
-  test.skipIf(!hasPromtool)('asks in PromQL, by promtool (skipped where it is not installed)', () => {
+  test.skipIf(!hasPromtool)('has valid PromQL, according to promtool (skipped where it is not installed)', () => {
     const rules = exprs.map((expr, i) => ({
       record: `panel:${i}`,
       expr: expr.replaceAll('$__rate_interval', '5m').replaceAll('$instance', '.*'),
@@ -383,7 +383,7 @@ const isApart = (a: Panel['gridPos'], b: Panel['gridPos']): boolean =>
   a.x + a.w <= b.x || b.x + b.w <= a.x || a.y + a.h <= b.y || b.y + b.h <= a.y;
 
 describe('the checks', () => {
-  test('can fail', () => {
+  test('detect a mistake', () => {
     expect(unknownIn('rate(hearsay_writes_total{instance=~"a"}[5m])')).toEqual([]);
     expect(unknownIn('hearsay_wirtes_total')).toHaveLength(1);
     expect(unknownIn('hearsay_writes_total')).toHaveLength(1);

@@ -74,16 +74,16 @@ afterAll(() => {
 });
 
 describe('the package', () => {
-  test('holds its code, its documents and its papers, and nothing else', () => {
+  test('contains its code, its documentation and its licence and metadata files, and nothing else', () => {
     expect(packed.paths.filter((path) => !contents.test(path) && !papers.includes(path))).toEqual([]);
   });
 
-  test('holds everything that package.json points at', () => {
+  test('contains every file that package.json refers to', () => {
     const targets = [manifest.exports, manifest.bin].flatMap(pathsIn).map((path) => path.replace(/^\.\//, ''));
     expect(packed.paths).toEqual(expect.arrayContaining([...papers, ...webConsole, ...targets]));
   });
 
-  test('has what its documents link to, down to the heading', () => {
+  test('contains every file and heading that its documents link to', () => {
     const pages = packed.paths.filter((path) => path.endsWith('.md'));
     const links = pages.flatMap((page) => linksOf(page, textOf(page)).map((link) => ({ page, ...link })));
     expect(links.length).toBeGreaterThan(100);
@@ -94,7 +94,7 @@ describe('the package', () => {
     expect(lost.map(({ page, text }) => `${page}: ${text}`)).toEqual([]);
   });
 
-  test('has the files that its documents, messages and comments name, or they are there for who works on it', () => {
+  test('every file that its documents, messages and comments name is in the package or the repository', () => {
     const texts = packed.paths.filter((path) => /\.(md|ts)$/.test(path) && !path.startsWith('dist/'));
     const names = texts.flatMap((path) => namedIn(textOf(path)).map((name) => ({ path, name })));
     expect(names.map(({ name }) => name)).toContain('docs/reference/HTTP.md');
@@ -104,7 +104,7 @@ describe('the package', () => {
     expect(lost.map(({ path, name }) => `${path}: ${name}`)).toEqual([]);
   });
 
-  test(`needs at most ${runtimeDependencyCountMax} packages by name, beside those that may be left out`, () => {
+  test(`has at most ${runtimeDependencyCountMax} direct dependencies, apart from optional ones`, () => {
     const names = Object.keys(manifest.dependencies ?? {});
     expect(names.length, names.join(', ')).toBeLessThanOrEqual(runtimeDependencyCountMax);
   });
@@ -121,20 +121,20 @@ describe('the package', () => {
   });
 });
 
-test('the reasons for turning somebody away that a status names are those that the port counts', () => {
+test('the refusal reasons in the status type match those that the server counts', () => {
   // Held by the compiler: the types of the port need those of Node, so the package has the names a second time.
   expectTypeOf<keyof StoreStatus['refused']>().toEqualTypeOf<keyof SyncServer['refused']>();
 });
 
 describe.each(WAYS)('the package, installed from its %s in an empty folder', (way) => {
-  test('is all there', (context) => {
+  test('is complete', (context) => {
     skipWhenUnreachable(context, way);
     const installed = readdirSync(app(way, 'node_modules', 'hearsay'), { recursive: true, withFileTypes: true });
     const paths = installed.filter((entry) => entry.isFile()).map(({ parentPath, name }) => join(parentPath, name));
     expect(paths.toSorted()).toEqual(packed.paths.map((path) => app(way, 'node_modules', 'hearsay', path)).toSorted());
   });
 
-  test('runs from JavaScript, keeps what was written, and lets the program end', async (context) => {
+  test('runs from JavaScript, persists writes, and lets the program exit', async (context) => {
     skipWhenUnreachable(context, way);
     writeFileSync(app(way, 'app.js'), appSource);
     const { succeeded, output, all } = await run(app(way), process.execPath, ['app.js', 'data'], 30_000);
@@ -150,14 +150,14 @@ describe.each(WAYS)('the package, installed from its %s in an empty folder', (wa
     expect(succeeded, all).toBe(true);
   });
 
-  test('stores what its types take, and refuses what they refuse', async (context) => {
+  test('stores the values that its types accept, and refuses those that they reject', async (context) => {
     skipWhenUnreachable(context, way);
     const { succeeded, output, all } = await run(app(way), process.execPath, ['dist/storing.js'], 30_000);
     expect(succeeded, all).toBe(true);
     expect(output).toContain('what the types take is stored');
   });
 
-  test('brings the command hearsay', async (context) => {
+  test('installs the hearsay command', async (context) => {
     skipWhenUnreachable(context, way);
     const { succeeded, output, all } = await run(app(way), join('node_modules', '.bin', 'hearsay'), ['--help']);
     expect(succeeded, all).toBe(true);

@@ -25,23 +25,23 @@ const marks = sources.flatMap((file) =>
   Array.from(read(file).matchAll(/⚑ ?([^\n:]*)/g), ([, text = '']) => ({ file, rules: text.split(', ') })),
 );
 
-test('the rules have names of their own', () => {
+test('the rules have unique names', () => {
   expect(rules.length).toBeGreaterThan(50);
   expect(new Set(rules).size).toBe(rules.length);
 });
 
-test('each mark in the source names rules that there are', () => {
+test('each ⚑ mark in the source names existing rules', () => {
   expect(marks.length).toBeGreaterThan(50);
   expect(marks.filter((mark) => !mark.rules.every((rule) => rules.includes(rule)))).toEqual([]);
   expect(MUTANTS.filter(({ rule }) => !rules.includes(rule))).toEqual([]);
 });
 
-test('each rule is carried out at a place that names it, or is left out by a mutant', () => {
+test('each rule is marked in the source, or has a mutant', () => {
   const named = new Set([...marks.flatMap((mark) => mark.rules), ...MUTANTS.map(({ rule }) => rule)]);
   expect(rules.filter((rule) => !named.has(rule))).toEqual([]);
 });
 
-test('each file that a comment in the source names is there', () => {
+test('each file that a comment in the source names exists', () => {
   const files = [...readdirSync(repository), ...filesIn('crdts', 'src', 'bin', 'test', 'docs')].map((file) =>
     join('/', file),
   );

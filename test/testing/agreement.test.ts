@@ -53,7 +53,7 @@ test.each(['retries', 'lagging-member'])('a seed gives the same run of %s each t
   expect(await passing(profile, 1, SEED)).toEqual(counts);
 });
 
-describe('a rule that is left out is noticed', () => {
+describe('mutants: removing a rule is detected', () => {
   test('each rule has a mutant that applies to the source', () => {
     const text = readFileSync(new URL('../../docs/internals/RULES.md', import.meta.url), 'utf8');
     const rules = Array.from(text.matchAll(/^\| `agreed-([a-z]+)` /gm), ([, rule]) => rule);

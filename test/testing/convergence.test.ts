@@ -32,7 +32,7 @@ const messageOf = (act: () => unknown): string => {
   throw new Error('nothing was thrown');
 };
 
-describe('a test that would test nothing', () => {
+describe('a vacuous test', () => {
   const actions = { add: (store: TestStore) => store.counter('n').add(1) };
   const read = (store: TestStore): number => store.counter('n').get();
   test.each([
@@ -52,7 +52,7 @@ describe('a test that would test nothing', () => {
 });
 
 describe('testConvergence', () => {
-  test('takes the functions that an app has for its store, batches included', async () => {
+  test('accepts the functions that an app uses with its store, including batches', async () => {
     const store = await open({ storage: 'memory' });
     await book(store, 'ann');
     await book(store.with({ w: 1 }), 'bob');
@@ -61,7 +61,7 @@ describe('testConvergence', () => {
     expect(testConvergence({ ...booking, runs: 20, seed: SEED }).runs).toBe(20);
   });
 
-  test('writes a batch as a whole or not at all', () => {
+  test('applies a batch atomically', () => {
     const half = (store: AppStore): unknown =>
       store.batch(() => {
         store.counter('half').add(1);
@@ -80,7 +80,7 @@ describe('testConvergence', () => {
     });
   });
 
-  test('tells of a failure only the steps that it takes, the same ones each time', () => {
+  test('reports a failure with only the necessary steps, reproducibly', () => {
     const fail = (): unknown =>
       testConvergence({ ...booking, invariant: ({ seated }) => seated.length <= 1 || 'two on one seat', seed: 1 });
     const message = messageOf(fail);
@@ -97,7 +97,7 @@ describe('testConvergence', () => {
     expect(messageOf(() => testConvergence(again))).toContain('all replicas read');
   });
 
-  test('tells the same of what the functions of the app throw, by the error itself', () => {
+  test("adds the same report to an error that the app's functions throw", () => {
     const error = new TypeError('no seat left');
     const invariant = ({ seated }: { seated: string[] }): undefined => {
       if (seated.length > 1) throw error;
@@ -113,7 +113,7 @@ describe('testConvergence', () => {
     expect(error.stack).toContain(error.message);
   });
 
-  test('says so when a failure comes from luck that is not its own', () => {
+  test('reports a failure that depends on randomness outside the simulator', () => {
     let runs = 0;
     const message = messageOf(() =>
       testConvergence({ ...booking, invariant: () => ++runs !== 3 || 'the third run is unlucky', seed: 1 }),
@@ -122,7 +122,7 @@ describe('testConvergence', () => {
     expect(message).toContain('It did not fail again');
   });
 
-  test('refuses what an action writes after something that it awaited', async () => {
+  test('refuses a write that an action makes after an await', async () => {
     const late: Promise<unknown>[] = [];
     const buy = async (store: AppStore): Promise<void> => {
       await store.counter('a').add(1);
@@ -136,7 +136,7 @@ describe('testConvergence', () => {
   });
 
   test.each(Object.keys(PROFILES) as ProfileName[])(
-    'finds nothing wrong with what is right, whatever happens to disks and members: %s',
+    'passes a correct app under any disk and membership faults: %s',
     (profile) => {
       for (const replicas of [1, 3, 4]) testConvergence({ ...booking, profile, replicas, runs: runs(4), seed: SEED });
     },

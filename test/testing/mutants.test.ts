@@ -105,8 +105,8 @@ function modesOf({ ruled, isUploading }: Mutant): boolean[] {
   return typeof ruled === 'string' && !SCRIPTS_WITHOUT_UPLOADS.includes(ruled) ? [false, true] : [false];
 }
 
-describe('a rule that is left out is noticed', () => {
-  test('and each of them can be left out of the source as it is', () => {
+describe('mutants: removing a rule is detected', () => {
+  test('each mutant applies to the current source', () => {
     for (const mutant of MUTANTS) for (const { file } of mutant.patches) expect(mutated(mutant, file)).not.toBe('');
   });
 
@@ -136,7 +136,7 @@ describe('a rule that is left out is noticed', () => {
     },
   );
 
-  test.runIf(isThorough)('and with all rules in place nothing fails in the same schedules', async () => {
+  test.runIf(isThorough)('the same schedules pass without a mutant', async () => {
     const { simulate, SCRIPTS } = await load(
       { rule: 'none', without: 'nothing', failure: 'none', patches: [] },
       'whole',

@@ -10,7 +10,9 @@ import { runs, SEED } from '../support/effort.ts';
 
 const RANDOM_RUNS = runs(12);
 
-test(`${RANDOM_RUNS} random schedules with changing rights hold`, { timeout: 500 * RANDOM_RUNS + 60_000 }, () => {
+test(`all invariants hold in ${RANDOM_RUNS} random schedules with changing rights`, {
+  timeout: 500 * RANDOM_RUNS + 60_000,
+}, () => {
   const report = simulate({ seed: SEED, runs: RANDOM_RUNS, profile: 'rights', kept: [] });
   expect(report.failures.map(formatFailure).join('\n')).toBe('');
 });

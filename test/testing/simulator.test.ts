@@ -26,7 +26,7 @@ const RANDOM_RUNS = runs(isThorough ? 400 : 60);
 /** The branches of the guard come up once in a thousand schedules, but once in thirty of the profile `rot`. */
 const ROT_RUNS = isThorough ? runs(40) : 0;
 
-describe('kept schedules', () => {
+describe('saved schedules', () => {
   test.each(KEPT)('%s', (_file, schedule) => {
     expect(runSchedule(schedule).failure?.message).toBeUndefined();
   });
@@ -39,7 +39,7 @@ describe('kept schedules', () => {
 });
 
 describe('random schedules', () => {
-  test(`hold all that is promised, in ${RANDOM_RUNS} runs`, { timeout: 500 * RANDOM_RUNS + 60_000 }, () => {
+  test(`keep all invariants, in ${RANDOM_RUNS} runs`, { timeout: 500 * RANDOM_RUNS + 60_000 }, () => {
     const rot = Array.from({ length: ROT_RUNS }, (_, i) => randomSchedule(SEED + i, 'rot'));
     const report = simulate({ seed: SEED, runs: RANDOM_RUNS, kept: [...SCRIPTS, ...rot] });
     console.log(formatReport(report));
@@ -64,7 +64,7 @@ describe('the simulator itself', () => {
   const text = (bytes: Uint8Array | undefined): string | undefined => bytes && new TextDecoder().decode(bytes);
   const bytes = (value: string): Uint8Array => new TextEncoder().encode(value);
 
-  test('a disk that crashes has what was durable, and of the rest at most the oldest batches', () => {
+  test('a crashed disk keeps all durable batches, and at most a prefix of the others', () => {
     for (const kept of [0, 1, 2]) {
       const disk = new SimulatedDisk();
       disk.put('ra', bytes('1'));
@@ -90,7 +90,7 @@ describe('the simulator itself', () => {
     }
   });
 
-  test('shrinking leaves the steps that matter', () => {
+  test('shrinking keeps the steps that cause the failure', () => {
     const schedule = randomSchedule(1, 'mixed');
     const writes = schedule.steps.filter((step) => step.do === 'write').length;
     const shrunk = shrink(schedule, ({ steps }) => steps.filter((step) => step.do === 'write').length === writes);
@@ -98,14 +98,14 @@ describe('the simulator itself', () => {
     expect(shrunk.steps.every((step) => step.do === 'write')).toBe(true);
   });
 
-  test('a schedule that is no schedule is refused', () => {
+  test('an invalid schedule is refused', () => {
     expect(() => parseSchedule('{"format":2}')).toThrow(expect.objectContaining({ code: 'InvalidSchedule' }));
     expect(() => parseSchedule('nonsense')).toThrow(expect.objectContaining({ code: 'InvalidSchedule' }));
   });
 });
 
 describe('testConvergence', () => {
-  test('passes what converges and keeps its invariant', () => {
+  test('passes an app that converges and keeps its invariant', () => {
     const report = testConvergence({
       seed: SEED,
       runs: 50,
@@ -120,7 +120,7 @@ describe('testConvergence', () => {
     expect(report.runs).toBe(50);
   });
 
-  test('finds an invariant that holds at every replica and not when they meet', () => {
+  test('finds an invariant that holds on every replica but breaks after a merge', () => {
     const withdraw = (): unknown =>
       testConvergence({
         seed: 1,

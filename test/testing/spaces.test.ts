@@ -81,7 +81,7 @@ test('a write takes as many messages among 12 members as among 3', { timeout }, 
   expect(many).toBeLessThan(1.2 * (few as number));
 });
 
-describe('a rule that is left out is noticed', () => {
+describe('mutants: removing a rule is detected', () => {
   test('each rule has a mutant', () => {
     const text = readFileSync(new URL('../../docs/internals/RULES.md', import.meta.url), 'utf8');
     const section = text.split(/^## /m).find((part) => part.startsWith('Spaces\n')) ?? '';

@@ -92,7 +92,7 @@ describe('a run', () => {
 });
 
 describe('a failure', () => {
-  test('has a shrunk story, which the printed options replay', async () => {
+  test('has a shrunk trace, which the printed options replay', async () => {
     const { code, message, facts } = await failureOf(booking);
     const { seed, replay } = facts as { seed: number; replay: number[] };
     expect([code, facts['violation']]).toEqual(['InvariantViolated', 'Invariant']);
@@ -130,7 +130,7 @@ describe('a failure', () => {
     expect(error.message).toMatch(/^The action `hang` of ann has not finished/);
   });
 
-  test('reports work that the app called saved and that is gone', async () => {
+  test('reports lost work that the app had shown as saved', async () => {
     const actions: Options['actions'] = {
       forget: ({ expectSaved }) => expectSaved('the draft', (member) => member.register('draft').get() !== undefined),
     };
@@ -177,7 +177,7 @@ describe('the process', () => {
     }
   });
 
-  test('may be that of node:test, and exits by itself', async () => {
+  test('may run under node:test, and exits by itself', async () => {
     const file = fileURLToPath(new URL('../support/app-node-test.ts', import.meta.url));
     const { stdout } = await promisify(execFile)(process.execPath, ['--import', 'tsx', '--test-reporter=tap', file]);
     expect(stdout).toMatch(/# pass 2\n# fail 0/);

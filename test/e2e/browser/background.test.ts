@@ -72,7 +72,7 @@ describe.skipIf(command === undefined)('a page in the background', () => {
 
   const countIn = (tab: RawTab): Promise<number> => tab.evaluate(() => store.counter('n').get());
 
-  test('that is frozen while it leads leaves the store to another tab, loses nothing and does nothing twice', async () => {
+  test('that is frozen as leader hands the store to another tab, loses no write and applies none twice', async () => {
     const { openTab } = await start();
     const tabs = [await openTab(), await openTab()] as const;
     for (const tab of tabs) await beginWriting(tab);
@@ -89,7 +89,7 @@ describe.skipIf(command === undefined)('a page in the background', () => {
     for (const tab of tabs) expect(await tab.evaluate(() => failures)).toEqual([]);
   }, 120_000);
 
-  test('that is frozen alone keeps the store from nobody who comes later', async () => {
+  test('that is frozen as the only tab does not block a later tab', async () => {
     const { openTab } = await start();
     const first = await openTab();
     await beginWriting(first);
@@ -101,7 +101,7 @@ describe.skipIf(command === undefined)('a page in the background', () => {
     for (const tab of [first, second]) await eventually(async () => expect(await countIn(tab)).toBe(sum));
   }, 60_000);
 
-  test('whose data is removed says so in each tab, unasked, and only a store that is opened then begins anew', async () => {
+  test('whose data is removed reports that in each tab, and only a newly opened store starts afresh', async () => {
     const { site, openTab } = await start();
     const [first, second] = [await openTab(), await openTab()];
     await first.evaluate(() => store.counter('n').add(1));

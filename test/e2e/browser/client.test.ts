@@ -119,7 +119,7 @@ const guest = (elsewhere: string): string => `
   await ask('PUT', '/v1/keys/told', { value: told }, { authorization: 'Bearer ' + token });`;
 
 test.skipIf(browser === undefined)(
-  'a page that a node serves, opened by a name and with an invitation, gets its token and may sync; elsewhere it is told why not',
+  'a page that a node serves under a host name redeems its invitation and syncs; on another origin it gets the reason for the refusal',
   async () => {
     const dir = mkdtempSync(join(tmpdir(), 'hearsay-app-'));
     const other = await open({ storage: 'memory', listen: { port: 0 } });

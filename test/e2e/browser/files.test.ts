@@ -93,7 +93,7 @@ test.skipIf(command === undefined)('a file stored offline survives a crash, and 
   expect(await digestIn(leader, 'report')).toBe(digestOf(contentsOf(1_500_000)));
 });
 
-test.skipIf(command === undefined)('undo brings a file back in any tab, and passes over a refused step', async () => {
+test.skipIf(command === undefined)('undo restores a file in any tab, and skips a refused step', async () => {
   const site = await serveSite(undefined, await appScript());
   later(site.close);
   const listen = { host: '127.0.0.1', port: 0, cors: [site.origin] };

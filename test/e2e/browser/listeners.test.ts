@@ -63,7 +63,7 @@ describe.skipIf(command === undefined)('listeners in a page', () => {
     expect(count).toBe(1);
   });
 
-  test('a status listener that throws fails neither a follower nor its move to the lead', async () => {
+  test('a status listener that throws fails neither a follower nor its promotion to leader', async () => {
     const [leader, follower] = [await newTab({ name: 'throwing' }), await newTab({ name: 'throwing' })];
     const logged: string[] = [];
     follower.on('console', (message) => logged.push(message.text()));

@@ -44,7 +44,7 @@ async function add(page: Page, name: string): Promise<void> {
 }
 
 test.skipIf(command === undefined)(
-  'the shopping list of a family comes out right, from phones that were away, and loads without a network',
+  "a family's shopping list converges after phones were offline, and loads without a network",
   async () => {
     const profile = new Profile(command as string);
     undo.push(() => profile.end());

@@ -71,7 +71,7 @@ describe.each(BROWSERS)('a page in $name', ({ name, command, Profile }) => {
   };
 
   const ends = name === 'Chromium' ? 'crashes' : 'ends';
-  test(`with two tabs and a node, all written while apart: a tab ${ends}, the page is loaded again, and all are equal`, async () => {
+  test(`with two tabs and a node that all write while disconnected: a tab ${ends}, the page reloads, and all converge`, async () => {
     const site = await startSite();
     const key = generateKey();
     const dir = newDirectory();
@@ -116,7 +116,7 @@ describe.each(BROWSERS)('a page in $name', ({ name, command, Profile }) => {
     await eventually(async () => expect(await second.evaluate(() => store.status().leaf)).toEqual(saved));
   }, 120_000);
 
-  test('that was away while its node was replaced by another: nothing that it wrote is lost, nothing deleted comes back', async () => {
+  test('that was offline while its node was replaced loses no write, and restores nothing deleted', async () => {
     const site = await startSite();
     const key = generateKey();
     const other = await open({ storage: 'memory', key, alone: true, listen: { port: 0 } });
@@ -189,7 +189,7 @@ describe.each(BROWSERS)('a page in $name', ({ name, command, Profile }) => {
 
   // The others wait for five seconds before they take over.
   test.skipIf(!isThorough)(
-    'whose leading tab hangs goes on in the other one, and counts nothing twice',
+    'whose leader tab hangs continues in the other tab, and counts nothing twice',
     async () => {
       let letGo = (): void => {};
       let isHanging = false;
@@ -221,7 +221,7 @@ describe.each(BROWSERS)('a page in $name', ({ name, command, Profile }) => {
     60_000,
   );
 
-  test('that is left and gone back to goes on, whether the browser has kept it or not', async () => {
+  test('keeps working after back navigation, with or without the back/forward cache', async () => {
     const site = await startSite();
     const browser = await startBrowser();
     const [first, second] = [await openTab(browser, site), await openTab(browser, site)];
@@ -237,7 +237,7 @@ describe.each(BROWSERS)('a page in $name', ({ name, command, Profile }) => {
     expect(await contentsIn(first)).toEqual([111, []]);
   });
 
-  test('that has a later version takes the store over from a tab that has not, and loses nothing', async () => {
+  test('with a later version takes over the store from an older tab, and loses nothing', async () => {
     const site = await startSite();
     const browser = await startBrowser();
     const first = await openTab(browser, site);
@@ -253,7 +253,7 @@ describe.each(BROWSERS)('a page in $name', ({ name, command, Profile }) => {
     expect(await second.evaluate(() => store.status().state)).toBe('open');
   });
 
-  test('is told why it may not come in', async () => {
+  test('is told why it is refused', async () => {
     const site = await startSite();
     const node = await open({ storage: 'memory', alone: true, listen: { port: 0 } });
     undo.push(() => node.close());
@@ -263,7 +263,7 @@ describe.each(BROWSERS)('a page in $name', ({ name, command, Profile }) => {
     await eventually(async () => expect(await refusal()).toMatch(/^OriginForbidden: A web page from http/));
   });
 
-  test('whose policy forbids an address is over with it at once', async () => {
+  test('whose content security policy forbids an address reports it as unreachable at once', async () => {
     const page = await openTab(await startBrowser(), await startSite());
     await page.evaluate(() => {
       const policy = document.createElement('meta');
@@ -276,7 +276,7 @@ describe.each(BROWSERS)('a page in $name', ({ name, command, Profile }) => {
     await eventually(async () => expect(String(await lastError())).toMatch(/Cannot reach/));
   });
 
-  test('of an app that a node serves comes in by the link of an invitation, once, and stays in', async () => {
+  test('of an app that a node serves signs in once through an invitation link, and stays signed in', async () => {
     const node = await serveApp();
     const { code } = node.createInvitation();
     const browser = await startBrowser();
@@ -299,7 +299,7 @@ describe.each(BROWSERS)('a page in $name', ({ name, command, Profile }) => {
     expect(node.tokens()).toMatchObject([{ name: expect.stringMatching(/^todo/), mode: 'write' }]);
   });
 
-  test('that is invited while another tab is open brings the token for both', async () => {
+  test('that is invited while another tab is open shares the token with it', async () => {
     const node = await serveApp();
     const browser = await startBrowser();
     const visit = async (link: string): Promise<Tab> => {
@@ -318,7 +318,7 @@ describe.each(BROWSERS)('a page in $name', ({ name, command, Profile }) => {
     await eventually(() => expect(node.counter('visits').get()).toBe(3));
   });
 
-  test('takes the token and the nodes that it is given last, in whichever tab', async () => {
+  test('uses the most recently given token and nodes, from any tab', async () => {
     const site = await startSite();
     const key = generateKey();
     const node = await open({ storage: 'memory', key, alone: true, listen: { port: 0, cors: [site.origin] } });

@@ -51,7 +51,7 @@ describe('a cluster of three', () => {
     await until(ann, ['status'], /2 of them equal/);
   });
 
-  test('members are listed with who they are', async () => {
+  test('members are listed with their identities', async () => {
     const { out } = await at(ann, 'members');
     expect(out).toMatch(new RegExp(`^ann\t${ann.node}\tmember\tup\tthis node\thttp:`, 'm'));
     expect(out).toMatch(new RegExp(`^bob\t${bob.node}\tmember\tup\talive\thttp:`, 'm'));
@@ -59,7 +59,7 @@ describe('a cluster of three', () => {
     expect(lines.map((line) => (JSON.parse(line) as { name: string }).name).toSorted()).toEqual(['ann', 'bob', 'cem']);
   });
 
-  test('invite prints the key, from the directory and from nowhere else', async () => {
+  test('invite prints the key, and reads it only from the directory', async () => {
     const { code, out } = await at(ann, 'invite', '--dir', join(scratch, 'ann'));
     expect({ code, out }).toEqual({
       code: 0,
@@ -75,7 +75,7 @@ describe('a cluster of three', () => {
     }
   });
 
-  test('writes and reads with a quorum, and a session that goes on at another member', async () => {
+  test('writes and reads with a quorum, and a session that continues at another member', async () => {
     const written = await at(ann, 'set', 'x', '1', '--w', 'all', '--json');
     expect((JSON.parse(written.out) as { acknowledged: string[] }).acknowledged.toSorted()).toEqual(
       [ann, bob, cem].map(({ node }) => node).toSorted(),
@@ -102,7 +102,7 @@ describe('a cluster of three', () => {
     });
   });
 
-  test('tokens: a leaf with one holds what it is for, and is turned away once it is revoked', async () => {
+  test('tokens: a leaf holds the prefixes of its token, and is refused once it is revoked', async () => {
     const { out: token } = await at(ann, 'token', 'create', 'phone', '--write', '--prefix', 'user:', '--ttl', '1h');
     expect(token).toMatch(/^ht1_\S+\n$/);
     expect((await at(ann, 'token', 'list')).out).toMatch(/^[0-9a-f]{16}\tphone\twrite\tuser:\t20\S+Z\tvalid\n$/);
@@ -201,7 +201,7 @@ describe('a cluster of three', () => {
     120_000,
   );
 
-  test('leaving: others have everything, the process ends, and starting it again brings it back', async () => {
+  test('leaving: the others have all writes, the process exits, and a restart rejoins', async () => {
     await at(bob, 'set', 'last', 'word');
     const left = await at(bob, 'leave');
     expect(left).toMatchObject({ code: 0, out: '' });

@@ -123,7 +123,7 @@ describe('commands against a node', () => {
     });
   });
 
-  test('set reads what Windows saves and pipes', async () => {
+  test('set reads the encodings of Windows files and pipes', async () => {
     for (const input of [Buffer.from('\ufeff{"a":"ü"}\r\n'), Buffer.from('\ufeff{"a":"ü"}\r\n', 'utf16le')]) {
       expect(await run(['set', 'piped', '-', '--url', node.url], { input })).toMatchObject({
         code: 0,
@@ -137,7 +137,7 @@ describe('commands against a node', () => {
     expect(await output('get', 'piped')).toBe('1.10\n');
   });
 
-  test('a number is piped without what is around it, in whatever form; all else as it is', async () => {
+  test('a piped number is trimmed, and other piped text is kept unchanged', async () => {
     const cases: [input: string, value: unknown, ...options: string[]][] = [
       ['007\n', '007'],
       ['1.10\n', '1.10'],
@@ -155,7 +155,7 @@ describe('commands against a node', () => {
     }
   });
 
-  test('what is typed comes back as it was, and is found as it was added', async () => {
+  test('typed values round-trip, and set elements are found as they were added', async () => {
     await output('set', 'version', '1.10');
     expect(await output('get', 'version')).toBe('1.10\n');
     await output('add', 'versions', '1.10', '1.1', '1e1');
@@ -165,7 +165,7 @@ describe('commands against a node', () => {
     expect(await output('get', 'versions')).toBe('1.1\n1e1\n');
   });
 
-  test('what was to be JSON, and is not, is stored as text, and said to be', async () => {
+  test('malformed JSON is stored as text, with a notice', async () => {
     const unquoted = await hearsay('set', 'x', '{theme:dark}');
     expect(unquoted).toMatchObject({
       code: 0,
@@ -180,7 +180,7 @@ describe('commands against a node', () => {
     await output('set', 'x', '{theme:dark}', '--string');
   });
 
-  test('input that is no text is refused, with what to do', async () => {
+  test('input that is not text is refused, with the remedy', async () => {
     const { code, err } = await run(['set', 'x', '-', '--url', node.url], { input: Buffer.of(0x61, 0xff) });
     expect(code).toBe(2);
     expect(err).toContain('$bytes');
@@ -192,7 +192,7 @@ describe('commands against a node', () => {
     expect(err).toContain('[OutputFailed]');
   });
 
-  test('a number that JSON would change is refused, with what to do', async () => {
+  test('a number that JSON would change is refused, with the remedy', async () => {
     const { code, err } = await hearsay('set', 'x', '12345678901234567890');
     expect(code).toBe(2);
     expect(err).toContain('{"$bigint":"12345678901234567890"}');
@@ -245,7 +245,7 @@ describe('commands against a node', () => {
     expect(await hearsay('get', 'dark')).toMatchObject({ out: 'true\n', err: expect.stringContaining('expires in') });
   });
 
-  test('fields of maps, also with names that no URL likes', async () => {
+  test('fields of maps, including names that need escaping in a URL', async () => {
     await output('set', 'user:1', 'Ann', '--field', 'name');
     await output('incr', 'user:1', '-f', 'stats', '-f', '../visits?', '2');
     expect(await output('get', 'user:1')).toBe('{"name":"Ann","stats":{"../visits?":2}}\n');
@@ -254,7 +254,7 @@ describe('commands against a node', () => {
     expect(await output('get', 'user:1', '--type', 'map')).toBe('{"name":"Ann"}\n');
   });
 
-  test('del, and what is not there', async () => {
+  test('del, and missing keys', async () => {
     await output('set', '..', 'dots');
     expect(await output('get', '..')).toBe('dots\n');
     expect(await json('del', '..')).toMatchObject({ key: '..', dots: [expect.any(String)] });
@@ -290,7 +290,7 @@ describe('commands against a node', () => {
     expect(await hearsay('ls', 'none:')).toMatchObject({ code: 0, out: '', err: 'No keys.\n' });
   });
 
-  test('get, a part of a set or of a map at a time', async () => {
+  test('get pages through a set or a map', async () => {
     await output('add', 'p:set', '3', '1', 'two', '2');
     expect(await output('get', 'p:set', '--type', 'set', '--all')).toBe('1\n2\n3\ntwo\n');
     expect(await hearsay('get', 'p:set', '--type', 'set', '-n', '2')).toMatchObject({
@@ -323,7 +323,7 @@ describe('commands against a node', () => {
     await store.close();
   });
 
-  test('ls ends well when nobody reads on', async () => {
+  test('ls exits cleanly when its output pipe closes', async () => {
     for (let i = 0; i < 30; i++) await put(node.url, `pipe:${i}`, 'x'.repeat(10_000));
     const listing = new Running(['ls', '--url', node.url, '--all']);
     await listing.line();
@@ -344,7 +344,7 @@ describe('commands against a node', () => {
     expect(text).toContain('none connected');
   });
 
-  test('watch, in text and JSON, from now, from the start, and from where it ended', async () => {
+  test('watch, in text and JSON: from now, from the start, and from a cursor', async () => {
     const watching = new Running(['watch', 'w:', '--url', node.url]);
     // The same state may be told twice, and later than others.
     const seen = new Set<string | undefined>();
@@ -389,7 +389,7 @@ describe('commands against a node', () => {
     });
   });
 
-  test('watch goes on where it was when its connection breaks', async () => {
+  test('watch resumes when its connection breaks', async () => {
     const sockets = new Set<Socket>();
     const proxy = createTcpServer((socket) => {
       const onward = connect(node.port, '127.0.0.1');
@@ -420,7 +420,7 @@ describe('commands against a node', () => {
   });
 });
 
-describe('what goes wrong', () => {
+describe('errors', () => {
   test.each([
     [['bogus']],
     [['get']],
@@ -445,13 +445,13 @@ describe('what goes wrong', () => {
     expect(err).not.toMatch(/^ {4}at /m);
   });
 
-  test('a usage error is JSON where JSON is asked for', async () => {
+  test('a usage error is printed as JSON with --json', async () => {
     const { code, err } = await run(['get', '--json']);
     expect(code).toBe(2);
     expect(JSON.parse(err)).toEqual({ error: { code: 'Usage', message: "missing required argument 'key'" } });
   });
 
-  test('no node, and something else in its place, are said to be', async () => {
+  test('an unreachable node and a server that is not a node each get a specific error', async () => {
     const server = createServer((_request, response) => void response.end('<h1>hello</h1>'));
     await new Promise<void>((resolve) => void server.listen(0, '127.0.0.1', resolve));
     const { port } = server.address() as AddressInfo;
@@ -481,7 +481,7 @@ describe('what goes wrong', () => {
 });
 
 describe('help', () => {
-  test('names every command, and each has examples and exit codes are told', async () => {
+  test('lists every command, with examples and exit codes', async () => {
     const { code, out } = await run(['--help']);
     expect(code).toBe(0);
     expect(out).toContain('Exit codes:');
@@ -497,7 +497,7 @@ describe('help', () => {
     }
   });
 
-  test('tells the version', async () => {
+  test('prints the version', async () => {
     expect((await run(['--version'])).out).toMatch(/^\d+\.\d+\.\d+\n$/);
   });
 });
@@ -517,7 +517,7 @@ describe('start', () => {
     return node;
   }
 
-  test('says what it is, where it listens, and how to join it', async () => {
+  test("prints the node's identity, its address, and how to join it", async () => {
     const dir = newDir();
     const node = new Running(['start', '--port', '0', '--dir', dir, '--name', 'ann']);
     nodes.push(node);
@@ -535,7 +535,7 @@ describe('start', () => {
     expect((await run(['status', '--url', url])).code).toBe(0);
   });
 
-  test('two nodes, one joined to the other by its URL, converge, and again after a cut', async () => {
+  test('two nodes that are joined by URL converge, also after a disconnection', async () => {
     const dirs = [newDir(), newDir()] as const;
     const ann = await start('--dir', dirs[0], '--name', 'ann');
     await run(['set', 'early', '1', '--url', ann.url]);
@@ -607,7 +607,7 @@ describe('start', () => {
     expect(err).not.toContain('"stopped"');
   });
 
-  test('a port that is taken, and a directory that is, are said to be, with what to do', async () => {
+  test('a port or a directory in use is reported, with the remedy', async () => {
     const dir = newDir();
     const node = await start('--dir', dir);
     const port = await run(['start', '--dir', newDir(), '--port', String(node.port)]);
@@ -634,7 +634,7 @@ describe('start', () => {
     });
   });
 
-  test('a directory that cannot be one is said to be', async () => {
+  test('an unusable directory path is reported', async () => {
     const file = newDir();
     writeFileSync(file, 'a file');
     const { code, err } = await run(['start', '--dir', file, '--port', '0']);
@@ -695,7 +695,7 @@ describe('start', () => {
     return (await run(words.split(' '))).out;
   }
 
-  test('one that others can reach has a key, made for a new directory, and the line that invite prints joins it', async () => {
+  test('a node that other machines can reach gets a key for its new directory, and the command from invite joins it', async () => {
     const dir = newDir();
     const first = new Running(['start', '--port', '0', '--dir', dir, '--host', '0.0.0.0', '--name', 'ann']);
     nodes.push(first);
@@ -732,7 +732,7 @@ describe('start', () => {
     expect(later).toContain('connected to bob');
   });
 
-  test('--connections: more peers than that are turned away', async () => {
+  test('--connections: peers beyond the limit are refused', async () => {
     const member = await start('--dir', newDir(), '--connections', '1');
     const leaf = ['--role', 'leaf', '--join', member.url];
     const first = await start('--dir', newDir(), ...leaf);
@@ -743,7 +743,7 @@ describe('start', () => {
   });
 
   test.skipIf(lanProblem !== undefined)(
-    '--lan: the first founds a cluster, who has its key finds it, who has none is told, and --new is another one',
+    '--lan: the first node founds a cluster, one with its key finds it, one without gets a notice, and --new founds another',
     async () => {
       const lan = ['--port', '0', '--lan', '--lan-port', String(await freeUdpPort())];
       const first = new Running(['start', ...lan, '--dir', newDir(), '--name', 'ann']);
@@ -769,7 +769,7 @@ describe('start', () => {
     60_000,
   );
 
-  test('a key that was given is kept once it works, and not before', async () => {
+  test('a given key is saved only once it has worked', async () => {
     const ann = await start('--dir', newDir(), '--new');
     const dir = newDir();
     const args = ['--dir', dir, '--join', ann.url];
@@ -842,7 +842,7 @@ describe('start', () => {
     },
   );
 
-  test('a key is refused when it cannot be the right one, and asked for when it is missing, with what to do', async () => {
+  test('a wrong key is refused and a missing one is requested, with the remedy', async () => {
     const keyed = newDir();
     await (await start('--dir', keyed, '--new')).stop();
     const keyless = newDir();
@@ -879,7 +879,7 @@ describe('start', () => {
 });
 
 describe('simulate', () => {
-  test('runs clusters, reports, and repeats by the seed', async () => {
+  test('runs clusters, prints a report, and is reproducible from the seed', async () => {
     const text = await run(['simulate', '--seed', '7', '--runs', '3']);
     expect(text).toMatchObject({ code: 0, err: '' });
     expect(text.out).toContain('from seed 7');
@@ -889,7 +889,7 @@ describe('simulate', () => {
     expect(one).toEqual(two);
   });
 
-  test('says when a schedule is none', async () => {
+  test('reports an invalid schedule', async () => {
     expect(await run(['simulate', '--schedule', join(scratch, 'none.json')])).toMatchObject({
       code: 1,
       err: expect.stringContaining('[FileUnreadable]'),
@@ -897,7 +897,7 @@ describe('simulate', () => {
   });
 });
 
-describe('the pieces', () => {
+describe('helper functions', () => {
   test.each([
     ['1', 1],
     ['"1"', '1'],
@@ -920,7 +920,7 @@ describe('the pieces', () => {
   });
 
   test.each(['9007199254740993', '1e999', '[-1e999]', '{"a":[1,{"b":9007199254740993}]}'])(
-    'the number in %s is refused, since another one would be stored',
+    'the number in %s is refused, because it would be stored inexactly',
     (text) => {
       expect(() => parseValue(text, false)).toThrow(expect.objectContaining({ code: 'Usage' }));
       expect(parseValue(JSON.stringify({ text }), false)).toEqual({ text });
@@ -928,7 +928,7 @@ describe('the pieces', () => {
     },
   );
 
-  test('a certificate that nobody knows comes with the way to trust it', () => {
+  test('the error for an untrusted certificate says how to trust it', () => {
     const cause = { code: 'DEPTH_ZERO_SELF_SIGNED_CERT' };
     expect(failureOf(new ClientError('Unreachable', 'no', { cause })).hint).toContain('NODE_EXTRA_CA_CERTS');
   });
@@ -940,7 +940,7 @@ describe('the pieces', () => {
     for (const text of ['0s', '11m', '99d']) expect(() => parseTimeout(10)(text)).toThrow();
   });
 
-  test('keys become parts of URLs that no client resolves away', () => {
+  test('keys are encoded so that URL normalisation does not change them', () => {
     expect(['a/b', '', '.', '..', '~x', 'é'].map(keySegment)).toEqual(['a%2Fb', '~', '~.', '~..', '~~x', '%C3%A9']);
   });
 
@@ -975,7 +975,7 @@ describe('the pieces', () => {
     expect(table(['A', 'B'], [['a'.repeat(30), 'b'.repeat(30)]], 20)[1]).toBe(`${'a'.repeat(8)}…  ${'b'.repeat(8)}…`);
   });
 
-  test('colour is for terminals that want it', () => {
+  test('colour is used only on terminals that support it', () => {
     const terminal = { isTTY: true };
     expect(hasColour(terminal, {})).toBe(true);
     expect(hasColour(terminal, { NO_COLOR: '' })).toBe(true);
@@ -984,7 +984,7 @@ describe('the pieces', () => {
     expect(hasColour({}, {})).toBe(false);
   });
 
-  test('log lines for people are one line, whatever is in them', () => {
+  test('a human-readable log entry is one line, for any content', () => {
     const line = prettyLine({
       time: '2030-01-01T12:00:00Z',
       level: 'warn',
@@ -996,12 +996,12 @@ describe('the pieces', () => {
     expect(line).toMatch(/^\d\d:00:00 warn {2}odd {2}peer="a\\u001b\[2J" n=1 error="no\\nway"$/);
   });
 
-  test('Windows has other signals', () => {
+  test('Windows uses other signals', () => {
     expect(stopSignals('linux')).toContain('SIGTERM');
     expect(stopSignals('win32')).toEqual(['SIGINT', 'SIGBREAK', 'SIGHUP']);
   });
 
-  test('what PowerShell reads from a program is taken for another code page', () => {
+  test('output that PowerShell has decoded with the wrong code page', () => {
     expect([isRecoded(false, 'win32'), isRecoded(true, 'win32'), isRecoded(false, 'linux')]).toEqual([
       true,
       false,
@@ -1009,7 +1009,7 @@ describe('the pieces', () => {
     ]);
   });
 
-  test('the command to join is what was typed to start', () => {
+  test('the suggested join command uses the same launcher as the start command', () => {
     expect(ownCommand({ npm_lifecycle_event: 'start' }, '/app/dist/bin/hearsay.js', '/app')).toEqual({
       start: 'npm start --',
       client: 'node dist/bin/hearsay.js',
@@ -1019,7 +1019,7 @@ describe('the pieces', () => {
     expect(ownCommand({}, '/app/dist/bin/hearsay.js', '/app/dist').start).toBe('node bin/hearsay.js start');
   });
 
-  test('where others reach a node', () => {
+  test('the addresses at which others reach a node', () => {
     const interfaces = {
       lo: [{ address: '127.0.0.1', family: 'IPv4', internal: true }],
       eth0: [

@@ -32,7 +32,7 @@ function complete(shell: Shell, ...words: readonly string[]): string[] {
 }
 
 describe.skipIf(!hasTool('bash'))('in bash', () => {
-  test('every command is offered its commands and its options, those and no others', () => {
+  test('every command completes to exactly its subcommands and options', () => {
     for (const [names, command] of commandsOf(program)) {
       // `help` comes along where a command does nothing by itself.
       const offered = complete('bash', ...names, '').filter((word) => word !== 'help');
@@ -44,7 +44,7 @@ describe.skipIf(!hasTool('bash'))('in bash', () => {
     }
   });
 
-  test('what was begun is finished', () => {
+  test('a partial word is completed', () => {
     expect(complete('bash', 'sta')).toEqual(['start', 'status']);
     expect(complete('bash', 'get', 'key', '--fi')).toEqual(['--field']);
     expect(complete('bash', 'members', 'rem')).toEqual(['remove']);
@@ -54,12 +54,12 @@ describe.skipIf(!hasTool('bash'))('in bash', () => {
     expect(complete('bash', 'get', '--limit', '')).toEqual([]);
   });
 
-  test('a key that is called as a command is a key', () => {
+  test('a key with the name of a command is treated as a key', () => {
     expect(complete('bash', 'get', 'members', '--r')).toContain('--reverse');
     expect(complete('bash', 'get', 'members', 'rem')).toEqual([]);
   });
 
-  test('the script of the compiled command is this one', async () => {
+  test('the compiled command prints the same script', async () => {
     const { run } = await import('../../support/cli-process.ts');
     const { out, code } = await run(['completion', 'bash']);
     expect(code).toBe(0);
@@ -69,7 +69,7 @@ describe.skipIf(!hasTool('bash'))('in bash', () => {
 });
 
 describe.skipIf(!hasTool('zsh'))('in zsh', () => {
-  test('the same is offered as in bash', () => {
+  test('the completions are the same as in bash', () => {
     for (const [names] of commandsOf(program)) {
       const [bash, zsh] = (['bash', 'zsh'] as const).map((shell) => complete(shell, ...names, '').toSorted());
       expect(zsh, names.join(' ')).toEqual(bash);

@@ -30,7 +30,9 @@ test('it runs without a browser, and Ctrl-C deletes its data', { timeout: 60_000
   expect(existsSync(dir)).toBe(false);
 });
 
-test('a cut holds against redials and a restart, and the writes merge after it', { timeout: 60_000 }, async () => {
+test('a partition persists through redials and a restart, and the writes merge after it', {
+  timeout: 60_000,
+}, async () => {
   const { origin } = await openDemo();
   const [alpha, gamma] = [new Client(`${origin}/alpha`), new Client(`${origin}/gamma`)];
   for (const path of ['cut/alpha/gamma', 'cut/gamma/beta', 'stop/gamma'])

@@ -31,7 +31,7 @@ async function node() {
 }
 
 test(
-  'a file comes in right, whichever encoding with a mark, line ends and empty lines it was saved with',
+  'a file is imported correctly with any byte order mark, line endings and empty lines',
   async () => {
     const { store, importing } = await node();
     const saved = [
@@ -54,7 +54,7 @@ test(
 );
 
 test(
-  'an encoding that could be any, and a number that JSON would change, are refused before anything is written',
+  'an ambiguous encoding, and a number that JSON would change, are refused before anything is written',
   async () => {
     const { store, env, importing } = await node();
     // More than one request has.
@@ -79,7 +79,7 @@ test(
   LONG_MS,
 );
 
-test('what is no line of an export is told apart, with what one looks like', async () => {
+test('a line that is not in the export format is diagnosed, with an example', async () => {
   const { importing } = await node();
   const cases = [
     ['[{"key":"a","type":"register","value":1}]', 'an export has one item per line'],
@@ -94,7 +94,7 @@ test('what is no line of an export is told apart, with what one looks like', asy
   }
 });
 
-test('a last line that is wrong is no JSON, as one before it is, and was not cut off', async () => {
+test('a malformed last line is reported as invalid JSON, not as truncated', async () => {
   const { store, importing } = await node();
   const wrong = [
     '{"key":"a","type":"register","value":1,}',
@@ -117,7 +117,7 @@ test('a last line that is wrong is no JSON, as one before it is, and was not cut
 }, 60_000);
 
 test(
-  'a file that was cut off comes in up to there, and that it was is said',
+  'a truncated file is imported up to the cut, and the truncation is reported',
   async () => {
     const { store, importing } = await node();
     const many = Array.from({ length: 700 }, (_, i) => `{"key":"k${i}","type":"register","value":"Zürich ${i}"}`);

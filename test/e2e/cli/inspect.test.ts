@@ -101,7 +101,7 @@ describe('two nodes that have not met', () => {
   });
 });
 
-describe('a cluster, one of whose members is away', () => {
+describe('a cluster with one member offline', () => {
   beforeAll(async () => {
     await cellar.stop();
     cellar = await start('cellar', '--join', kitchen.url);
@@ -114,7 +114,7 @@ describe('a cluster, one of whose members is away', () => {
     await hearsay(['del', 'gone', '--w', '2']);
   }, 120_000);
 
-  test('explain says who won and why, who has it, and what there was before', async () => {
+  test('explain shows the winner and the reason, the members that have it, and the earlier values', async () => {
     const text = (await lines('explain', 'colour')).join('\n');
     expect(text).toMatch(/^colour {2}register {2}is "red"$/m);
     expect(text).toMatch(/✓ {2}"red" {2}by kitchen {2}\d{4}-.* {2}on all 3 members$/m);
@@ -128,7 +128,7 @@ describe('a cluster, one of whose members is away', () => {
     expect(gone).toMatch(/before:\n {4}"soon" {2}by kitchen/);
   });
 
-  test('explain goes page by page, tells of fields and elements, and exits with 1 where nothing is known', async () => {
+  test('explain is paged, shows fields and elements, and exits with 1 for an unknown key', async () => {
     expect((await lines('explain', 'user:1'))[0]).toBe('user:1 → name  register  is "Ann"');
     expect((await lines('explain', 'user:1', '--field', 'name', '--type', 'register')).length).toBe(4);
     const { out, err } = await hearsay(['explain', 'tags', '--limit', '2']);
@@ -144,7 +144,7 @@ describe('a cluster, one of whose members is away', () => {
     expect([asJson.code, JSON.parse(asJson.err)]).toMatchObject([1, { error: { code: 'NotFound' } }]);
   });
 
-  test('get --all-versions prints every concurrent value with who wrote it', async () => {
+  test('get --all-versions prints every concurrent value with its writer', async () => {
     const rows = (await lines('get', 'colour', '--all-versions')).map((line) => line.split('\t'));
     expect(rows.map(([value, outcome, by]) => [value, outcome, by])).toEqual([
       ['"red"', 'wins', 'kitchen'],
@@ -154,7 +154,7 @@ describe('a cluster, one of whose members is away', () => {
     expect((await hearsay(['get', 'nobody', '--all-versions'])).code).toBe(1);
   });
 
-  test('pending says for whom a delete is remembered', async () => {
+  test('pending names the members that a tombstone waits for', async () => {
     const rows = (await lines('pending')).map((line) => line.split('\t'));
     const gone = rows.find(([where]) => where === 'gone');
     expect(gone?.slice(1, 4)).toEqual(['register', 'delete', 'kitchen']);
@@ -177,7 +177,7 @@ describe('a cluster, one of whose members is away', () => {
     expect((await objects('ls', '--sizes', 'tags'))[0]).toMatchObject({ key: 'tags', records: 3, isMore: false });
   });
 
-  test('diff of equal nodes says so, by what they have seen and by what they hold', async () => {
+  test('diff reports equal nodes as equal, by clock and by contents', async () => {
     for (const deep of [[], ['--deep']]) {
       const { code, out, err } = await hearsay(['diff', kitchen.url, cellar.url, ...deep]);
       expect([code, out]).toEqual([0, '']);
@@ -188,7 +188,7 @@ describe('a cluster, one of whose members is away', () => {
   });
 });
 
-test('diff of nodes that have seen the same, while something is on its way, says that it did not compare them', async () => {
+test('diff of nodes with equal clocks says that it did not compare contents while writes are in flight', async () => {
   const busy = createServer((request, response) => {
     const body =
       request.method === 'POST' ? { body: request as unknown as ReadableStream, duplex: 'half' as const } : {};
@@ -208,10 +208,10 @@ test('diff of nodes that have seen the same, while something is on its way, says
   expect(err).toContain('not compared');
 });
 
-describe('the directory of a node that runs', () => {
+describe('the directory of a running node', () => {
   const dir = (): string[] => ['--dir', join(scratch, 'kitchen')];
 
-  test('explain, pending, clock and find tell all but what only the running node knows', async () => {
+  test('explain, pending, clock and find report everything except what only the running node knows', async () => {
     const text = (await lines('explain', 'colour', ...dir())).join('\n');
     expect(text).toMatch(/✓ {2}"red" {2}by kitchen {2}[^,]*:\d+$/m);
     expect(text).toMatch(/before:\n {4}"green"/);
@@ -224,7 +224,7 @@ describe('the directory of a node that runs', () => {
     expect((await lines('get', 'colour', '--all-versions', ...dir())).length).toBe(2);
   });
 
-  test('members lists those it knows of; to remove one is for a node', async () => {
+  test('members lists the known members, and removing one needs a node', async () => {
     const names = (await lines('members', ...dir())).map((line) => line.split('\t')[0]);
     expect(new Set(names)).toEqual(new Set(['attic', 'cellar', 'kitchen']));
     expect((await hearsay(['members', ...dir(), 'remove', 'attic'])).code).toBe(2);
@@ -236,7 +236,7 @@ describe('the directory of a node that runs', () => {
   });
 });
 
-test('diff --deep finds what a disk has lost, which no clock tells', async () => {
+test('diff --deep finds lost records that the clocks do not show', async () => {
   const disk = memoryStorage();
   const options = { name: 'one', listen: { port: 0 }, pace: { scrubMs: 3_600_000, sweepMs: 3_600_000 } };
   const first = await openStore({ ...options, storage: disk });
@@ -259,7 +259,7 @@ test('diff --deep finds what a disk has lost, which no clock tells', async () =>
   });
 });
 
-test('diff with a leaf that holds a part says so, and speaks of no loss', async () => {
+test('diff with a leaf that holds only some prefixes says so, and reports no loss', async () => {
   const dir = mkdtempSync(join(tmpdir(), 'hearsay-cli-why-'));
   const member = await startNode(['--dir', join(dir, 'member'), '--name', 'member', '--pace', 'fast']);
   const leafArgs = ['--role', 'leaf', '--prefix', 'user:', '--join', member.url, '--pace', 'fast'];
@@ -286,7 +286,7 @@ test('diff with a leaf that holds a part says so, and speaks of no loss', async 
   }
 });
 
-test('what one list of ranges has and another lacks', () => {
+test('the difference of two lists of ranges', () => {
   expect(
     minus(
       [[1, 9]],
@@ -314,7 +314,7 @@ test('what one list of ranges has and another lacks', () => {
   expect(minus([[4, 5]], [[1, 9]])).toEqual([]);
 });
 
-test('places, events and times in few words', () => {
+test('short formats for paths, events and times', () => {
   expect(placeText({ key: 'user:1', fields: ['a', 'b'], type: 'set', element: { $bigint: '12' } })).toBe(
     'user:1 → a → b ∋ {"$bigint":"12"}',
   );

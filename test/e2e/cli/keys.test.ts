@@ -19,7 +19,7 @@ beforeEach(async () => {
 
 const hearsay = (args: readonly string[], input = ''): Promise<Outcome> => run(args, { env, input });
 
-test('every key has one line, and every line of a key is that key', () => {
+test('every key is printed on one line, and that line parses back to the key', () => {
   const part = fc.constantFrom('"', '\\', 'n', '\n', '\r', ' ', '\0', '\u009b', '\u2028', 'ü', '""', '"\\n"');
   fc.assert(
     fc.property(fc.oneof(fc.string({ unit: part }), fc.string(), fc.string({ unit: part }).map(keyLine)), (key) => {
@@ -65,7 +65,7 @@ test('del, enable and disable take several keys, and those on standard input', a
   expect([store.flag('one').get(), store.flag('two').get()]).toEqual([false, false]);
 });
 
-test('with a pipe, - is the keys in it, also where there is a key of that name; that one is named after --', async () => {
+test('with a pipe, - reads keys from it even if a key has that name; -- selects that key', async () => {
   await store.batch(() => {
     for (const key of ['-', 'a', 'b']) store.register(key).set(1);
   });
@@ -79,13 +79,13 @@ test('with a pipe, - is the keys in it, also where there is a key of that name; 
   expect([...store.keys()]).toEqual(['b']);
 });
 
-test.skipIf(process.platform === 'win32')('without a pipe, - is the key of that name where there is one', async () => {
+test.skipIf(process.platform === 'win32')('without a pipe, - is the key of that name if it exists', async () => {
   await store.register('-').set(1);
   expect(await run(['del', '-'], { env, first: 'exec < /dev/null' })).toMatchObject({ code: 0, err: '' });
   expect([...store.keys()]).toEqual([]);
 });
 
-test('a session goes through many keys', async () => {
+test('a session covers a command with many keys', async () => {
   for (const key of ['a', 'b', 'c']) await store.register(key).set(1);
   const file = join(temporaryDir(), 'session');
   expect(await hearsay(['del', 'a', 'b', 'c', '--session', file])).toMatchObject({ code: 0, out: '', err: '' });
@@ -93,7 +93,7 @@ test('a session goes through many keys', async () => {
   expect(await hearsay(['get', 'a', '--session', file])).toMatchObject({ err: expect.stringContaining('[NotFound]') });
 });
 
-test('a command that writes beside another type says so, and what was probably meant', async () => {
+test('a write to a key that holds another type warns, and suggests the likely command', async () => {
   const cases: [args: string[], told: string[]][] = [
     [['set', 'visits', '10'], []],
     [
@@ -123,7 +123,7 @@ test('a command that writes beside another type says so, and what was probably m
   }
 });
 
-test('a token that is for some keys only is enough to write them, without a word', async () => {
+test('a prefix token writes its keys without a warning', async () => {
   const key = generateKey();
   const keyed = await openStore({ storage: 'memory', key, alone: true, listen: { port: 0 } });
   const token = createToken(key, { mode: 'write', prefixes: ['user:'], expiresMs: null }).text();
@@ -135,7 +135,7 @@ test('a token that is for some keys only is enough to write them, without a word
     expect(await run(args, { env: further })).toMatchObject({ code: 0, out: '', err: '' });
 });
 
-test('who asks with a wildcard is told of prefixes, where nothing was found', async () => {
+test('a wildcard that matches nothing gets a hint about prefixes', async () => {
   await store.register('user:1').set(1);
   for (const args of [['ls'], ['export'], ['get'], ['del'], ['find', '--prefix']]) {
     const { err } = await hearsay([...args, 'user:*']);

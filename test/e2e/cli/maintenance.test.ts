@@ -44,7 +44,7 @@ async function fill(dir: string, count: number): Promise<void> {
 }
 
 test(
-  'a directory answers as the node does that has it open, and stays as it is',
+  'a directory gives the same answers as its running node, and stays unchanged',
   async () => {
     const dir = join(temporaryDir(), 'data');
     const ann = await node(dir);
@@ -91,7 +91,7 @@ test(
 );
 
 test(
-  'compact leaves a damaged file as it is',
+  'compact leaves a corrupt file unchanged',
   async () => {
     const dir = join(temporaryDir(), 'data');
     const store = await open({ dir });
@@ -116,7 +116,7 @@ test(
 );
 
 test(
-  'what is damaged is named at the end, and all behind it is read',
+  'corrupt records are listed at the end, and all later records are read',
   async () => {
     const dir = temporaryDir();
     await fill(dir, 60);
@@ -144,7 +144,7 @@ test(
 );
 
 test(
-  'a value that the disk has damaged is named, by a node and in its directory, and all others are there',
+  'a corrupt value is named by a node and in its directory, and all other values are readable',
   async () => {
     const home = temporaryDir();
     const dir = join(home, 'data');
@@ -178,7 +178,7 @@ test(
 );
 
 test(
-  'pages that the disk has damaged end nobody: the rest is read, and saved, and a member sends what is missing',
+  'corrupt pages crash no command: the rest is read and salvaged, and a member sends what is missing',
   async () => {
     const home = temporaryDir();
     const dir = join(home, 'a');
@@ -223,7 +223,7 @@ test(
 );
 
 test(
-  'verify names what is damaged, for people and programs, and exits with 1',
+  'verify lists corrupt records as text and as JSON, and exits with 1',
   async () => {
     const dir = temporaryDir();
     await fill(dir, 60);
@@ -321,7 +321,7 @@ test(
 );
 
 test(
-  'what stands where a backup or an export is to go is replaced only where it is a file, and no part of it',
+  'a backup or an export replaces its target only if that is a regular file, and never partially',
   async () => {
     const home = temporaryDir();
     const data = join(home, 'data');
@@ -358,7 +358,7 @@ test(
 );
 
 test(
-  'an import says where it stopped, goes on from there, and reads standard input',
+  'an import reports where it stopped, resumes from there, and reads standard input',
   async () => {
     const home = temporaryDir();
     const ann = await node(join(home, 'data'));
@@ -388,7 +388,7 @@ test(
 );
 
 test.skipIf(process.platform === 'win32')(
-  'an import that is interrupted says how to go on',
+  'an interrupted import says how to resume',
   async () => {
     const ann = await node(join(temporaryDir(), 'data'));
     const env = { HEARSAY_URL: ann.url };

@@ -63,7 +63,7 @@ describe('import', () => {
   const at = (args: string[], input: Uint8Array | string = '') =>
     run(args, { env: { HEARSAY_URL: url }, cwd: scratch, input });
 
-  test('says that a backup is a backup, and names restore', async () => {
+  test('recognises a backup file, and suggests restore', async () => {
     expect((await at(['backup', 'x.backup'])).code).toBe(0);
     const file = await at(['import', 'x.backup']);
     expect(file.code).toBe(1);

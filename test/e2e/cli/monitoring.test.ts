@@ -69,7 +69,7 @@ function statusOf(count: number): Status {
 const plain = (text: string): string => text.replaceAll(/\u001b\[[\d;?]*[a-zA-Z]/g, '');
 
 describe('status', () => {
-  test('says who is there, and how far each is', async () => {
+  test('lists the members and their sync progress', async () => {
     const { out, code } = await at('status');
     expect(code).toBe(0);
     expect(out).toMatch(/^node {6}ann \([0-9a-f]{32}\), member$/m);
@@ -77,7 +77,7 @@ describe('status', () => {
     expect(out).toMatch(/^bob +joined +alive +equal +0 +now +↑\d+(\.\d)? k?B ↓\d+(\.\d)? k?B$/m);
   });
 
-  test.each([10, 24, 50])('fits %i rows, with the members that one should look at first', (rows) => {
+  test.each([10, 24, 50])('fits %i rows, and shows members with problems first', (rows) => {
     const lines = statusLines(statusOf(100), rows).map(plain);
     const wrapped = lines.flatMap((line) => Array.from({ length: Math.max(1, Math.ceil(line.length / 80)) }));
     // However small it is, a few members are shown.
@@ -88,11 +88,11 @@ describe('status', () => {
     expect(lines.at(-1)).toBe(`and ${100 - members.length} more; run "hearsay members" to list all`);
   });
 
-  test('without a screen nothing is left out', () => {
+  test('omits nothing without a terminal', () => {
     expect(statusLines(statusOf(100), 0).filter((line) => line.startsWith('member-'))).toHaveLength(100);
   });
 
-  test('tells members of one name apart by their ids', () => {
+  test('distinguishes members with the same name by their ids', () => {
     const { members } = statusOf(3);
     const same = members.map((member) => ({ ...member, name: 'vm' }));
     const blockedBy = same.slice(1).map(({ node }) => node);
@@ -100,7 +100,7 @@ describe('status', () => {
     expect(text).toContain(blockedBy.map((node) => `vm ${node.slice(0, 8)}`).join(', '));
   });
 
-  test('says what is wrong, and what to do', () => {
+  test('reports problems, with the remedy', () => {
     expect(problemsOf(statusOf(3))).toEqual([
       'member-2 is down (silent for 12 s). If it is permanently gone: hearsay members remove 00000000',
     ]);
@@ -123,7 +123,7 @@ describe('status', () => {
 });
 
 describe('members', () => {
-  test('are lines of fields, with incarnation, φ, silence and lag', async () => {
+  test('prints one line per member, with incarnation, φ, silence and lag', async () => {
     const { out, code } = await at('members');
     expect(code).toBe(0);
     // An empty field may be the last one.
@@ -157,7 +157,7 @@ describe('top', () => {
     expect((await at('top', '--interval', '1ms')).code).toBe(2);
   });
 
-  test('tells rates in JSON, a line for each look', async () => {
+  test('prints rates as JSON, one line per sample', async () => {
     const { code, out } = await at('top', '--json', '--count', '2', '--interval', '200ms');
     expect(code).toBe(0);
     const [first, second] = out
@@ -176,7 +176,7 @@ describe('top', () => {
     });
   });
 
-  test('rates are the difference of two looks, and unknown over a restart', () => {
+  test('rates are the difference of two samples, and unknown across a restart', () => {
     const before = lookOf(status, 1_000, { hearsay_writes_total: 10, hearsay_reads_total: 50 });
     const now = lookOf(status, 3_000, {
       hearsay_writes_total: 30,
@@ -223,7 +223,7 @@ describe('top', () => {
     expect(view.lines(80, 24)).toEqual(lines);
   });
 
-  test('keeps what it has seen when the node is gone, and says so', () => {
+  test('keeps the last data when the node is unreachable, and says so', () => {
     const view = new View(lookOf(status, 0), 1_000);
     view.lost('no node answers');
     expect(view.lines(80, 24).map(plain).join('\n')).toMatch(/! no node answers\. Retrying\.[^]*bob/);
@@ -231,7 +231,7 @@ describe('top', () => {
     expect(view.lines(80, 24).map(plain).join('\n')).not.toContain('no node answers');
   });
 
-  test('on a small screen, whatever is wrong, a member and how many there are can be seen', () => {
+  test('a small screen always shows one member and the member count, whatever the problems', () => {
     const down = statusOf(5);
     const view = new View(lookOf(down, 0), 1_000);
     const lines = view.lines(50, 9).map(plain);
@@ -258,7 +258,7 @@ describe('top', () => {
     }
   }
 
-  test.skipIf(!hasTmux)('draws in a terminal, follows its size and the keys, and leaves it as it was', async () => {
+  test.skipIf(!hasTmux)('draws in a terminal, handles resizing and keys, and restores the terminal', async () => {
     await topIn(100, 24, ann.url, async (screen) => {
       await screen.shows(/^hearsay top {2}ann .* q: quit$/m);
       await screen.shows(/^bob +joined +alive .*\n?.*^cem +joined +alive/ms);
@@ -363,7 +363,7 @@ class Terminal {
 }
 
 describe('a token', () => {
-  test('goes with every request, from a file or the environment, and says what it does not cover', async () => {
+  test('is sent with every request, from a file or the environment, and missing rights are reported', async () => {
     const file = join(scratch, 'token');
     const { out: token } = await at('token', 'create', 'reader', '--prefix', 'user:');
     writeFileSync(file, token);
@@ -392,7 +392,7 @@ describe('doctor', () => {
       .map((line) => JSON.parse(line) as Finding);
   const of = (all: readonly Finding[], check: string): Finding[] => all.filter((each) => each.check === check);
 
-  test('finds nothing wrong where all is well', async () => {
+  test('finds nothing on a healthy node', async () => {
     const outcome = await at('doctor', '--json');
     const all = findings(outcome);
     expect(all.filter(({ state }) => state === 'bad')).toEqual([]);
@@ -416,7 +416,7 @@ describe('doctor', () => {
     expect(out).toMatch(new RegExp(`^!! {2}keys .*\\n +chmod 600 ${file}$`, 'm'));
   });
 
-  test('where no node runs, it looks at the directory and the port', async () => {
+  test('checks the directory and the port if no node is running', async () => {
     const taken = await occupyPort();
     const url = `http://127.0.0.1:${taken.port}`;
     // Each listens to the LAN for a while.
@@ -443,7 +443,7 @@ describe('doctor', () => {
     expect(far.code).toBe(1);
   });
 
-  test('a node that refuses to tell is a finding as well', async () => {
+  test('reports a node that refuses the request as a finding', async () => {
     const refused = await at('doctor', '--json', '--token-file', join(scratch, 'ann', 'cluster.key'));
     expect(of(findings(refused), 'node')[0]).toMatchObject({
       state: 'bad',
@@ -470,15 +470,15 @@ describe('doctor', () => {
     return join(dir, 'file');
   }
 
-  test('an old Node is too old', () => {
+  test('reports an unsupported Node version', () => {
     expect(checkVersions('1.2.3', '20.18.9')).toMatchObject([{ state: 'bad', todo: expect.stringContaining('20.19') }]);
     expect(checkVersions('1.2.3', '20.19.0')).toMatchObject([{ state: 'good' }]);
     expect(checkVersions('1.2.3', '24.0.0')).toMatchObject([{ state: 'good' }]);
   });
 });
 
-describe('numbers for people', () => {
-  test('have few characters', () => {
+describe('human-readable numbers', () => {
+  test('are short', () => {
     expect([0, 999, 1_000, 12_345_678, 2e18].map(bytesText)).toEqual(['0 B', '999 B', '1.0 kB', '12 MB', '2000 PB']);
     expect([0, 9_999, 12_345, 4_500_000].map(countText)).toEqual(['0', '9999', '12.3k', '4.5M']);
     expect([0.25, 5, 65, 600, 7_200, 200_000].map(secondsText)).toEqual([

@@ -52,7 +52,7 @@ describe('start --serve', () => {
     expect((await start('--dir', newDir(), '--no-console')).introduction.console).toBeNull();
   });
 
-  test('invites nobody where no terminal is, since a log may keep what is printed; with --qr it does', async () => {
+  test('prints no invitation without a terminal, since a log may keep it, unless --qr is given', async () => {
     const printed = async (...args: string[]): Promise<string> => {
       const node = new Running(['start', '--port', '0', '--dir', newDir(), '--serve', app, ...args]);
       nodes.push(node);
@@ -70,7 +70,7 @@ describe('start --serve', () => {
     expect(await redeemed(url, code)).toMatch(/^ht1_/);
   });
 
-  test('invites more phones on a node that runs', async () => {
+  test('invites more phones to a running node', async () => {
     const dir = newDir();
     const { url, port } = await start('--dir', dir, '--serve', app, '--address', 'http://kitchen.lan:7717');
     const { out, err } = await run(['invite', '--app', '--url', `http://127.0.0.1:${port}`]);
@@ -94,11 +94,11 @@ describe('start --serve', () => {
     [['start', '--dir', 'unused', '--console-port', '0', '--no-console'], 'cannot be used with'],
     [['invite', '--qr'], '--qr requires --app'],
     [['invite', '--app', '--dir', 'unused'], '--app needs a running node'],
-  ])('%j makes no sense', async (args, text) => {
+  ])('%j is a usage error', async (args, text) => {
     expect(await run(args)).toMatchObject({ code: 2, err: expect.stringContaining(text) });
   });
 
-  test('for this machine alone it needs no key', async () => {
+  test('needs no key when it listens only on loopback', async () => {
     const { introduction, port } = await start('--dir', newDir(), '--serve', app, '--host', '127.0.0.1');
     expect(introduction).toMatchObject({ app: `http://127.0.0.1:${port}/`, keyFile: null });
     // Its pages need no token here.
@@ -108,7 +108,7 @@ describe('start --serve', () => {
   });
 
   test.each(['no-such-directory', 'package.json', 'package.json/x'])(
-    'of %s is refused before anything is made',
+    'of %s is refused before anything is created',
     async (serve) => {
       const dir = join(scratch, 'never');
       const { code, err } = await run(['start', '--port', '0', '--dir', dir, '--serve', serve]);

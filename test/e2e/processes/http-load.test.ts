@@ -214,7 +214,7 @@ function filesMax(): number | undefined {
 }
 
 test.runIf(isThorough)(
-  '10,000 idle connections, and some that send a byte now and then, are borne and ended',
+  '10,000 idle connections, and some that trickle bytes, are tolerated and then closed',
   async () => {
     const wanted = 10_000;
     const spare = 500;

@@ -235,7 +235,7 @@ beforeAll(async () => {
 const told = (text: string): void => console.log(`   ${text}`);
 
 describe.skipIf(problem !== null)('a cluster on a LAN', { timeout: 240_000 }, () => {
-  test('[LAN] a cable is out for a while: both sides go on, and are equal within seconds when it is back', async () => {
+  test('[LAN] during a partition both sides keep working, and they converge within seconds afterwards', async () => {
     const cluster = await LanCluster.start(3);
     const [a, b, c] = cluster.nodes as [LanNode, LanNode, LanNode];
     await cluster.write('quorum', [a, b]);
@@ -254,7 +254,7 @@ describe.skipIf(problem !== null)('a cluster on a LAN', { timeout: 240_000 }, ()
     told(`cable: equal ${Math.round(await cluster.expectEqual(SECONDS_MS))} ms after it was back`);
   });
 
-  test('[LAN] a cable that is cut one way: all go on writing by way of the third, and nobody is held for down', async () => {
+  test('[LAN] with a link cut in one direction, writes flow through the third node, and no member is marked down', async () => {
     const cluster = await LanCluster.start(3);
     const [a, , c] = cluster.nodes as [LanNode, LanNode, LanNode];
     await cluster.lan.cutOneWay(a.name, c.name);
@@ -274,7 +274,7 @@ describe.skipIf(problem !== null)('a cluster on a LAN', { timeout: 240_000 }, ()
     );
   });
 
-  test('[LAN] a fifth of all packets is lost: writes go on, nobody is held for down, and all are equal', async () => {
+  test('[LAN] with 20 % packet loss writes continue, no member is marked down, and all converge', async () => {
     const cluster = await LanCluster.start(3);
     for (const node of cluster.nodes) await cluster.lan.lose(node.name, 0.2);
     await cluster.write();
@@ -319,7 +319,7 @@ describe.skipIf(problem !== null)('a cluster on a LAN', { timeout: 240_000 }, ()
     );
   });
 
-  test('[LAN] a process that stands still for 3 s is held for down by nobody, nor are others by it', async () => {
+  test('[LAN] a process that pauses for 3 s is not marked down, and marks no other member down', async () => {
     const cluster = await LanCluster.start(3);
     const [, , c] = cluster.nodes as [LanNode, LanNode, LanNode];
     await cluster.write();
@@ -335,7 +335,7 @@ describe.skipIf(problem !== null)('a cluster on a LAN', { timeout: 240_000 }, ()
     told(`pause of 3 s: ${suspects(looks)} suspected`);
   });
 
-  test('[LAN] a process that stands still for long is down, convicts nobody when it goes on, and is equal within seconds', async () => {
+  test('[LAN] a process that pauses for long is marked down, marks no other member down when it resumes, and converges within seconds', async () => {
     const cluster = await LanCluster.start(3);
     const [a, b, c] = cluster.nodes as [LanNode, LanNode, LanNode];
     await cluster.write();
@@ -353,7 +353,7 @@ describe.skipIf(problem !== null)('a cluster on a LAN', { timeout: 240_000 }, ()
     told(`long pause: equal ${Math.round(ms)} ms after it`);
   });
 
-  test('[LAN] a node that moves to another address is found again, started anew or not', async () => {
+  test('[LAN] a node that moves to another address is found again, with or without a restart', async () => {
     const cluster = await LanCluster.start(3);
     const [a, b, c] = cluster.nodes as [LanNode, LanNode, LanNode];
     const ids = (looks: readonly Look[]): string => looks.map(({ node }) => node).join();
@@ -404,7 +404,7 @@ describe.skipIf(problem !== null)('a cluster on a LAN', { timeout: 240_000 }, ()
     told(`wiped disk: equal ${Math.round(ms)} ms after the last write, in the mesh ${Math.round(looks)} ms later`);
   });
 
-  test('[LAN] a restored backup gets back what it lost, and says that it went back in time', async () => {
+  test('[LAN] a node restored from a backup fetches what it lost, and reports the rollback', async () => {
     const cluster = await LanCluster.start(3);
     const [a, b, c] = cluster.nodes as [LanNode, LanNode, LanNode];
     await cluster.write();
@@ -427,7 +427,7 @@ describe.skipIf(problem !== null)('a cluster on a LAN', { timeout: 240_000 }, ()
     told(`backup: equal ${Math.round(ms)} ms after the last write`);
   });
 
-  test('[LAN] a wall clock that jumps an hour ahead and back again has nobody held for down', async (context) => {
+  test('[LAN] a wall clock that jumps an hour ahead and back marks no member down', async (context) => {
     needs('libfaketime', FAKETIME !== undefined);
     if (FAKETIME === undefined) return context.skip('libfaketime is not installed');
     const cluster = await LanCluster.start(3);

@@ -22,24 +22,28 @@ async function closedBy(role: string, heapMib: number): Promise<Record<string, s
   return Object.fromEntries(lines.map((line) => JSON.parse(line) as [string, string | null]));
 }
 
-describe('a message that costs more than it weighs', () => {
+describe('a small message that is expensive to decode', () => {
   // Two processes, which make and take in a clock of four million gaps.
-  it.runIf(isThorough)('[LIMITS] does not end a member, whoever sends it', { timeout: 120_000 }, async () => {
-    const refused = {
-      'records with nothing in them': 'Malformed',
-      'many dots of one record': 'Malformed',
-      'many actors of records': 'Malformed',
-      'the residue of one record': 'Malformed',
-      'a larger clock': 'ClockTooLarge',
-      'many actors of a round': 'Malformed',
-    };
-    expect(await closedBy('leaf', 400)).toEqual({ ...refused, 'the largest clock': 'ClockTooLarge' });
-    expect(await closedBy('member', 400)).toEqual({ ...refused, 'the largest clock': null });
-  });
+  it.runIf(isThorough)(
+    '[LIMITS] does not crash a member, whether a leaf or a member sends it',
+    { timeout: 120_000 },
+    async () => {
+      const refused = {
+        'records with nothing in them': 'Malformed',
+        'many dots of one record': 'Malformed',
+        'many actors of records': 'Malformed',
+        'the residue of one record': 'Malformed',
+        'a larger clock': 'ClockTooLarge',
+        'many actors of a round': 'Malformed',
+      };
+      expect(await closedBy('leaf', 400)).toEqual({ ...refused, 'the largest clock': 'ClockTooLarge' });
+      expect(await closedBy('member', 400)).toEqual({ ...refused, 'the largest clock': null });
+    },
+  );
 });
 
 // Clocks with more than a million gaps each take a while.
-it('[LIMITS] what leaves lack of what a member has seen is bounded for all of them', { timeout: 60_000 }, () => {
+it('[LIMITS] the memory for tracking what leaves lack has one limit for all leaves', { timeout: 60_000 }, () => {
   const world = new World();
   const member = world.node('member');
   const actor = 'actor 01' as Actor;
@@ -57,8 +61,8 @@ it('[LIMITS] what leaves lack of what a member has seen is bounded for all of th
   expect(member.closed).toEqual(['ClockTooLarge']);
 });
 
-describe('what waits for leaves that take nothing', () => {
-  it('[LIMITS] is no more than a bounded amount for all of them, and members are sent what they lack all the same', () => {
+describe('data queued for leaves that do not read', () => {
+  it('[LIMITS] has one limit for all leaves, and members still receive what they lack', () => {
     const world = new World();
     const member = world.node('member');
     for (let i = 2; i < 22; i++) member.data.register(`large ${i}`).set(new Uint8Array(1_000_000).fill(i));
@@ -95,7 +99,7 @@ describe('what waits for leaves that take nothing', () => {
     return { world, member, leaves };
   }
 
-  it('[LIMITS] is answers too, and a leaf that asks on and on without taking them loses its link', () => {
+  it('[LIMITS] includes responses, and a leaf that keeps requesting without reading is disconnected', () => {
     const { member, leaves } = blocked(1);
     const actor = member.replica.engine.actor as Actor;
     const dots = new Clock();
@@ -105,7 +109,7 @@ describe('what waits for leaves that take nothing', () => {
     expect(member.closed).toEqual(['TooSlow']);
   });
 
-  it('[LIMITS] is questions too: leaves may ask thousands at a time, until all of them ask for too much', () => {
+  it('[LIMITS] includes requests: a leaf may have thousands pending, until the shared limit is reached', () => {
     const { world, member, leaves } = blocked(3);
     const [first, second, third] = leaves as [ScriptedPeer, ScriptedPeer, ScriptedPeer];
     const longest = new Uint8Array(1_025).fill(97);

@@ -177,7 +177,7 @@ describe.skipIf(typeof release === 'string')('a cluster of the last release', { 
   });
 
   test.runIf(isThorough)(
-    '[UPGRADE] becomes one of this build node by node, and back, under writes: nothing is lost, nothing comes back',
+    '[UPGRADE] is upgraded node by node and rolled back under writes: nothing is lost, and nothing deleted returns',
     async () => {
       if (typeof release === 'string') return;
       const released = temporaryDir();
