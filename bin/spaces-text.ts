@@ -1,6 +1,6 @@
 /** The lines about spaces in `hearsay status` and `hearsay placement`. Empty until spaces are enabled. */
 import type { SpacesSummary, Status } from '../src/api/client/index.ts';
-import { counted, spacesProblemsOf } from '../src/api/http/spaces-diagnosis.ts';
+import { counted, spacesProblemsOf } from '../src/api/diagnosis/spaces.ts';
 import { oneLine } from './output.ts';
 
 export { counted };

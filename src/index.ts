@@ -139,7 +139,13 @@ export type { Space, Store, TokenOptions } from './api/store/store.ts';
 export type { SpaceEvents, StoreEvents } from './api/store/events.ts';
 export type { StoreStatus } from './api/store/status.ts';
 export { open } from './api/store/open.ts';
-export type { ListSpacesOptions, Placement, SpaceChange, SpacesOperator, SpacesWait } from './api/types/api-spaces.ts';
+export type {
+  ListSpacesOptions,
+  Placement,
+  SpaceChange,
+  SpacesOperator,
+  SpacesWait,
+} from './runtime/spaces/operator.ts';
 export type { LeafStatus } from './api/store/status.ts';
 export type { Session, View, WriteOptions } from './api/store/space/view.ts';
 export type {

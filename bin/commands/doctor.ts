@@ -16,7 +16,7 @@ import { createServer, connect as connectTcp } from 'node:net';
 import { networkInterfaces } from 'node:os';
 import { join, resolve } from 'node:path';
 import type { Status } from '../../src/api/client/index.ts';
-import { diagnose, type Finding, type NodeFacts } from '../../src/api/http/diagnosis.ts';
+import { diagnose, type Finding, type NodeFacts } from '../../src/api/diagnosis/diagnosis.ts';
 import { HearsayError, loadKey, nearby } from '../../src/index.ts';
 import { connect } from '../client.ts';
 import { keyFileOf } from '../credentials.ts';

@@ -5,7 +5,7 @@
  */
 import { stripVTControlCharacters } from 'node:util';
 import type { Link, Member, Status, Target, Usage } from '../../src/api/client/index.ts';
-import * as diagnosis from '../../src/api/http/diagnosis.ts';
+import * as diagnosis from '../../src/api/diagnosis/diagnosis.ts';
 import { agreementFacts, agreementProblemsOf } from '../agreement-text.ts';
 import { bytesText, equalText, lagText, membershipText, namesOf, secondsText, trafficText } from '../format.ts';
 import { isTerminal, oneLine, paint, print, printJson, table } from '../output.ts';

@@ -1,7 +1,7 @@
 /** The HTTP routes of agreed keys, leases and queues. Every response is also checked against the OpenAPI document. */
 import { expect, test } from 'vitest';
 import { eventsOf } from '../../src/api/client/events.ts';
-import { diagnose, type DiagnosedStatus } from '../../src/api/http/diagnosis.ts';
+import { diagnose, type DiagnosedStatus } from '../../src/api/diagnosis/diagnosis.ts';
 import { documentOf } from '../../src/api/http/openapi.ts';
 import { ROUTES } from '../../src/api/http/routes.ts';
 import { runningNodeOf } from '../../src/api/types/running-node.ts';

@@ -48,9 +48,10 @@ const LAYERS = [
   'src/platform/telemetry/',
   'src/platform/builds.ts',
   'src/runtime/coordination/',
-  'src/api/types/',
   'src/runtime/',
   'src/runtime/backup/',
+  'src/api/types/',
+  'src/api/diagnosis/',
   'src/api/http/',
   'src/api/client/',
   'src/console/',
@@ -75,6 +76,8 @@ const OUTSIDE = /^(bin|examples)\//;
 
 /** What they may see of the repository; everything else is private to the package. */
 const publicEntries = ['src/index.ts', 'src/api/client/index.ts', 'src/testing/index.ts', 'crdts/index.ts'];
+/** The command also sees this folder, so that `hearsay doctor` and `GET /v1/doctor` run the same checks. */
+const DIAGNOSIS = 'src/api/diagnosis/';
 
 /** The layer of a file, by its path from the root of the repository, as its place in `LAYERS`; -1 when none claims it. */
 const layerOf = (path: string): number =>
@@ -132,8 +135,7 @@ function nodesOwn(path: string, source: string): string[] {
 
 function mayReach(path: string, layer: number, imported: string): boolean {
   const target = posix.join(posix.dirname(path), imported);
-  // `hearsay doctor` runs the same checks as the node. They import nothing, and are not public API.
-  if (path.startsWith('bin/') && /^src\/api\/http\/(spaces-)?diagnosis\.ts$/.test(target)) return true;
+  if (path.startsWith('bin/') && target.startsWith(DIAGNOSIS)) return true;
   if (OUTSIDE.test(path)) return publicEntries.includes(target) || topFolder(target) === topFolder(path);
   const targetLayer = layerOf(target);
   return targetLayer >= 0 && targetLayer <= layer;
@@ -312,6 +314,10 @@ describe('the sources', () => {
     expect(reached.flatMap((path) => nodesOwn(path, read(path)))).toEqual([]);
   });
 
+  test('the diagnosis loads nothing of the library', () => {
+    expect(reachedFrom(sourceFiles(DIAGNOSIS))).toEqual(sourceFiles(DIAGNOSIS));
+  });
+
   test('published code imports only packages that package.json declares', () => {
     const promised = { ...manifest.dependencies, ...manifest.optionalDependencies, ...manifest.peerDependencies };
     const bundled = manifest.devDependencies ?? {};
@@ -373,6 +379,8 @@ describe('the checker', () => {
     ['src/runtime/node/a.ts', `import { backupOf } from '../backup/backup.ts';`],
     ['src/runtime/node/a.ts', `import { table } from '../../../bin/table.ts';`],
     ['src/runtime/node/a.ts', `import { Store } from '../../api/store/store.ts';`],
+    ['src/runtime/backup/a.ts', `import type { ApiStore } from '../../api/types/api-store.ts';`],
+    ['examples/cart.ts', `import { diagnose } from '../src/api/diagnosis/diagnosis.ts';`],
     ['src/testing/a.ts', `import { x } from '../../test/support.ts';`],
     ['bin/hearsay.ts', `import { Node } from '../src/runtime/node/node.ts';`],
     ['bin/hearsay.ts', `import { Clock } from '../crdts/clock.ts';`],

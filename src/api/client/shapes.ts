@@ -208,7 +208,7 @@ export interface Status {
   readonly refused: Readonly<Partial<Record<string, number>>>;
 }
 
-export type { Finding } from '../http/diagnosis.ts';
+export type { Finding } from '../diagnosis/diagnosis.ts';
 
 /** One item of an export: a register, a counter, a flag or one element of a set. */
 export interface ExportedItem {

@@ -2,7 +2,9 @@
 import { HearsayError } from '../../../crdts/error.ts';
 import { IDENTITY_KEY } from '../../core/cluster/identity.ts';
 import { checkSpaceName, spaceDeleted } from '../../core/cluster/space-name.ts';
-import type { ApiSpace, ApiSpaces, ListSpacesOptions, SpaceRoute } from '../types/api-spaces.ts';
+import type { ListSpacesOptions } from '../../runtime/spaces/operator.ts';
+import type { SpaceRoute } from '../../runtime/spaces/contract.ts';
+import type { ApiSpace, ApiSpaces } from '../types/api-spaces.ts';
 import type { ApiStore } from '../types/api-store.ts';
 import { check, checkNames, isCount, isText } from '../../runtime/options/checks.ts';
 import type { CopyCount } from '../../core/protocol/spaces.ts';

@@ -27,7 +27,7 @@ import type { Snapshot, Storage } from '../../platform/storage/contract.ts';
 import { openLmdb } from '../../platform/storage/lmdb/lmdb.ts';
 import { Inspector } from './space/inspector.ts';
 import { ReadOnlySpaces } from './read-only-spaces.ts';
-import type { SpacesOperator } from '../types/api-spaces.ts';
+import type { SpacesOperator } from '../../runtime/spaces/operator.ts';
 import { refusingOperator } from './features/node-agreement.ts';
 import { sha256 } from '../../platform/system/hash.ts';
 import { now } from '../../runtime/node/node.ts';

@@ -20,7 +20,7 @@ import { importItems, type ImportResult } from '../../runtime/backup/import.ts';
 import type { Coordinating } from '../../runtime/coordination/coordination.ts';
 import type { Snapshot, Storage } from '../../platform/storage/contract.ts';
 import type { AgreementOperator } from '../../runtime/coordination/operator.ts';
-import type { SpacesOperator, SpacesWait } from '../types/api-spaces.ts';
+import type { SpacesOperator, SpacesWait } from '../../runtime/spaces/operator.ts';
 import type { DestroyOptions } from './destroying.ts';
 import { Emitter } from './emitter.ts';
 import type { Inspector } from './space/inspector.ts';

@@ -3,9 +3,9 @@
  * web page loads the store's class and has no use for them.
  */
 import type { TokenCheck } from '../../platform/auth/issuer.ts';
-import type { Grant } from '../../core/cluster/grants.ts';
 import type { Gateway } from '../../runtime/coordination/gateway.ts';
 import type { LinkId, LinkStatus } from '../../core/protocol/terms.ts';
+import type { Arrival, ListedLeaf } from '../../runtime/mesh/arrivals.ts';
 import type { ApiSpaces } from './api-spaces.ts';
 import type { ApiStore } from './api-store.ts';
 
@@ -20,20 +20,6 @@ export interface RunningNode {
   readonly spaces?: ApiSpaces | undefined;
   /** The leaves that sync with this member's spaces, oldest first. */
   readonly spaceLeaves?: (() => readonly ListedLeaf[]) | undefined;
-}
-
-export interface ListedLeaf {
-  readonly status: LinkStatus;
-  readonly arrival: Arrival | undefined;
-  readonly space?: string;
-}
-
-export interface Arrival {
-  /** Wall-clock time at which the connection was opened. */
-  readonly sinceMs: number;
-  readonly address: string;
-  /** Null for a member, and in a cluster without a key. */
-  readonly grant: Grant | null;
 }
 
 const nodes = new WeakMap<ApiStore, RunningNode>();

@@ -1,7 +1,7 @@
 /** The Cluster page's section on spaces: each member's share of the slots, and what unfinished moves wait for. */
 import type { VNode } from 'preact';
 import type { Status } from '../../api/client/index.ts';
-import { spacesProblemsOf } from '../../api/http/spaces-diagnosis.ts';
+import { spacesProblemsOf } from '../../api/diagnosis/spaces.ts';
 import { formatCount, plural } from '../format.ts';
 import { html } from '../html.ts';
 

@@ -5,9 +5,22 @@
  * There is one entry per open connection, so the limit on connections also limits this table.
  */
 import type { Grant } from '../../core/cluster/grants.ts';
-import type { Arrival } from '../../api/types/running-node.ts';
-import type { LinkId } from '../../core/protocol/terms.ts';
+import type { LinkId, LinkStatus } from '../../core/protocol/terms.ts';
 import type { Connection } from '../../platform/transport/contract.ts';
+
+export interface Arrival {
+  /** Wall-clock time at which the connection was opened. */
+  readonly sinceMs: number;
+  readonly address: string;
+  /** Null for a member, and in a cluster without a key. */
+  readonly grant: Grant | null;
+}
+
+export interface ListedLeaf {
+  readonly status: LinkStatus;
+  readonly arrival: Arrival | undefined;
+  readonly space?: string;
+}
 
 export class Arrivals {
   readonly #byLink = new Map<LinkId, Arrival>();

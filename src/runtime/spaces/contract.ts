@@ -1,6 +1,6 @@
 /** What a member's spaces need from the store, which is a layer above them. */
 import type { Proven } from '../../core/cluster/grants.ts';
-import type { ApiSpace, SpacesWait } from '../../api/types/api-spaces.ts';
+import type { SpacesWait } from './operator.ts';
 import type { LinkId } from '../../core/protocol/terms.ts';
 import type { CopyParts, RunningCopy, SpacesLimits } from '../../core/spaces/contract.ts';
 import type { Loan, QuorumRows } from '../../core/spaces/quorum-reads.ts';
@@ -10,14 +10,21 @@ import type { Logger } from '../node/logger.ts';
 import type { Node } from '../node/node.ts';
 import type { Driver, DriverOptions } from './driver.ts';
 
+export interface SpaceRoute {
+  /** Whether this member is a serving holder. */
+  readonly isHere: boolean;
+  /** The other serving holders that are connected. Suspected ones come last. */
+  readonly nodes: readonly string[];
+}
+
 /** A leaf's link, and the node of its space. There is no link if that node is closing. */
 export interface AttachedLeaf {
   readonly node: Node;
   readonly link: LinkId | void;
 }
 
-/** A loaded copy with a `Node` of its own. */
-export interface NodeCopy extends RunningCopy {
+/** A loaded copy with a `Node` of its own. `Handle` is what the store gives to a user of the space. */
+export interface NodeCopy<Handle = unknown> extends RunningCopy {
   /** Takes ownership of a leaf's connection. */
   attachLeaf(connection: Connection, proven: Proven | undefined): AttachedLeaf;
   /** Closes the links of leaves whose tokens are revoked. */
@@ -31,7 +38,7 @@ export interface NodeCopy extends RunningCopy {
   /** Commits pending writes and refuses new ones. Never rejects. */
   close(): Promise<void>;
   /** Returns a new handle, which calls `release` when it is closed. */
-  open(release: () => void): ApiSpace;
+  open(release: () => void): Handle;
 }
 
 /** What a backup needs from a running member. The reads reject with `QuorumNotReached`. */
@@ -48,13 +55,13 @@ export interface ClusterSource {
 }
 
 /** The code that runs spaces. */
-export interface SpacesRuntime {
+export interface SpacesRuntime<Handle = unknown> {
   newDriver(options: DriverOptions): Driver;
   /** The copy must call `ended` when it has ended. */
-  newCopy(parts: CopyParts, driver: Driver, ended: () => void): NodeCopy;
+  newCopy(parts: CopyParts, driver: Driver, ended: () => void): NodeCopy<Handle>;
 }
 
-export interface MemberSpacesOptions {
+export interface MemberSpacesOptions<Handle = unknown> {
   /** The node of the default space. */
   readonly node: Node;
   readonly storage: Storage;
@@ -62,8 +69,8 @@ export interface MemberSpacesOptions {
   readonly limits: Partial<SpacesLimits>;
   readonly backup: (source: ClusterSource, signal: AbortSignal | undefined) => AsyncGenerator<Uint8Array, void>;
   /** Given if the store has spaces. They then start at once. */
-  readonly runtime: SpacesRuntime | undefined;
-  readonly importRuntime: () => Promise<SpacesRuntime>;
+  readonly runtime: SpacesRuntime<Handle> | undefined;
+  readonly importRuntime: () => Promise<SpacesRuntime<Handle>>;
   /** Called once spaces are enabled. */
   readonly enabled: () => void;
 }

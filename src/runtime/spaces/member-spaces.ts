@@ -6,17 +6,7 @@ import { userOf } from '../../core/cluster/fair-share.ts';
 import type { Grant, Proven } from '../../core/cluster/grants.ts';
 import { isCurrent } from '../../core/cluster/membership.ts';
 import { checkSpaceName, SPACE_NAME_BYTES_MAX, spaceDeleted } from '../../core/cluster/space-name.ts';
-import type {
-  ApiSpace,
-  ApiSpaces,
-  ListSpacesOptions,
-  Placement,
-  SpaceChange,
-  SpaceRoute,
-  SpacesWait,
-  SpaceUser,
-  TunnelKind,
-} from '../../api/types/api-spaces.ts';
+import type { ListSpacesOptions, Placement, SpaceChange, SpacesOperator, SpacesWait } from './operator.ts';
 import type { Finding } from '../../core/inspect/verify.ts';
 import { COPIES_MAX, type CopyCount } from '../../core/protocol/spaces.ts';
 import type { Now } from '../../core/protocol/terms.ts';
@@ -33,12 +23,12 @@ import { type Node, now } from '../node/node.ts';
 import type { Driver } from './driver.ts';
 import { LoadTurns } from './load-turns.ts';
 import { NameWatch } from './name-watch.ts';
-import { OpenSpaces } from './open-spaces.ts';
-import { type AcceptTunnel, headerOf } from './tunnels.ts';
-import type { AttachedLeaf, ClusterSource, MemberSpacesOptions, NodeCopy } from './contract.ts';
+import { OpenSpaces, type SpaceUser } from './open-spaces.ts';
+import { type AcceptTunnel, headerOf, type TunnelKind } from './tunnels.ts';
+import type { AttachedLeaf, ClusterSource, MemberSpacesOptions, NodeCopy, SpaceRoute } from './contract.ts';
 import { RunningSpaces, SLOW_TIMEOUT_MS } from './running-spaces.ts';
 
-export class MemberSpaces implements ApiSpaces {
+export class MemberSpaces<Handle = unknown> implements SpacesOperator {
   readonly running: RunningSpaces;
   /** Whether this member is handing over its spaces in order to leave. */
   isLeaving = false;
@@ -47,7 +37,7 @@ export class MemberSpaces implements ApiSpaces {
   readonly #open: OpenSpaces;
   readonly #loads = new LoadTurns();
 
-  constructor(options: MemberSpacesOptions) {
+  constructor(options: MemberSpacesOptions<Handle>) {
     this.#options = options;
     this.#node = options.node;
     this.#open = new OpenSpaces(options.limits.loadedMax);
@@ -217,7 +207,7 @@ export class MemberSpaces implements ApiSpaces {
     this.running.on().call((machine, at) => machine.countCreation(name, grant, at));
   }
 
-  async open(name: string, options: SpacesWait = {}, user?: SpaceUser): Promise<ApiSpace> {
+  async open(name: string, options: SpacesWait = {}, user?: SpaceUser): Promise<Handle> {
     checkOptions(options);
     return this.#pin(name, { ...options, user }, (copy, release) => copy.open(release));
   }
@@ -248,7 +238,7 @@ export class MemberSpaces implements ApiSpaces {
   async #pin<Result>(
     name: string,
     options: SpacesWait & { readonly user?: SpaceUser | undefined },
-    use: (copy: NodeCopy, release: () => void) => Result,
+    use: (copy: NodeCopy<Handle>, release: () => void) => Result,
   ): Promise<Result> {
     checkSpaceName(name);
     const { timeoutMs = QUORUM_TIMEOUT_MS, signal, user } = options;
@@ -268,7 +258,7 @@ export class MemberSpaces implements ApiSpaces {
           driver.machine.setNow(now());
           pin.release();
         };
-        result = use(pin.running as NodeCopy, () => {
+        result = use(pin.running as NodeCopy<Handle>, () => {
           leave?.();
           unpin?.();
         });

@@ -1,6 +1,6 @@
 /** The watches of `store.spaces.watch`. Each reports the names of the spaces that have changed since its reader last asked. */
 import { HearsayError } from '../../../crdts/error.ts';
-import type { SpaceChange } from '../../api/types/api-spaces.ts';
+import type { SpaceChange } from './operator.ts';
 
 /** The names that wait for one reader. Beyond it, the watch fails. Each takes up to 500 bytes. */
 const NAMES_MAX = 100_000;

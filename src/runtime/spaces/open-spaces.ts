@@ -6,8 +6,15 @@
  */
 import { HearsayError } from '../../../crdts/error.ts';
 import { type Claim, FairShare, PROGRAM_USER } from '../../core/cluster/fair-share.ts';
-import type { SpaceUser } from '../../api/types/api-spaces.ts';
 import { SPACES_LIMITS } from '../../core/spaces/contract.ts';
+
+/** The user for whom a space is opened. */
+export interface SpaceUser {
+  /** From `userOf` (cluster/fair-share.ts). */
+  readonly user: string;
+  /** Called if a user below the fair share needs the room. It must cause the space to be released. */
+  readonly revoke: (reason: Error) => void;
+}
 
 interface Use {
   readonly revoke: SpaceUser['revoke'] | undefined;

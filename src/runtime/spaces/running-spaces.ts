@@ -7,7 +7,7 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { HearsayError } from '../../../crdts/error.ts';
-import type { SpacesWait } from '../../api/types/api-spaces.ts';
+import type { SpacesWait } from './operator.ts';
 import { type CopyCount, SPACES_BYTE } from '../../core/protocol/spaces.ts';
 import type { LinkId, Now } from '../../core/protocol/terms.ts';
 import type { Done } from '../../core/spaces/contract.ts';

@@ -4,9 +4,11 @@
  *
  * Their callbacks run inside the state machine. An error in one closes that tunnel, and must not fail the store.
  */
-import type { TunnelKind } from '../../api/types/api-spaces.ts';
 import type { Channel } from '../../core/spaces/contract.ts';
 import type { Logger } from '../node/logger.ts';
+
+/** What a tunnel carries: forwarded HTTP requests, or a relayed leaf. */
+export type TunnelKind = 'http' | 'leaf';
 
 export type AcceptTunnel = (channel: Channel, header: Uint8Array) => void;
 

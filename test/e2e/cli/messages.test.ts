@@ -7,7 +7,7 @@ import { memberTable } from '../../../bin/commands/cluster.ts';
 import { problemsOf, statusLines, syncText } from '../../../bin/commands/status.ts';
 import { View } from '../../../bin/commands/top.ts';
 import { Client, type Link, type Status } from '../../../src/api/client/index.ts';
-import { diagnose } from '../../../src/api/http/diagnosis.ts';
+import { diagnose } from '../../../src/api/diagnosis/diagnosis.ts';
 import { generateKey, open } from '../../../src/index.ts';
 import { run, type StartedNode, startNode } from '../../support/cli-process.ts';
 

@@ -5,7 +5,7 @@ import { setImmediate } from 'node:timers/promises';
 import { expect, test } from 'vitest';
 import { placementLines } from '../../../bin/commands/placement.ts';
 import { Client, type Status } from '../../../src/api/client/index.ts';
-import { spacesProblemsOf } from '../../../src/api/http/spaces-diagnosis.ts';
+import { spacesProblemsOf } from '../../../src/api/diagnosis/spaces.ts';
 import type { Store } from '../../../src/index.ts';
 import { type MemberPlacement, summarize } from '../../../src/core/spaces/summary.ts';
 import { type Outcome, run } from '../../support/cli-process.ts';

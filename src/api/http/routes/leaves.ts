@@ -1,6 +1,7 @@
 /** The route that lists connected leaves. A member may have thousands, so the node does the searching and paging. */
 import { writableOf } from '../../../core/cluster/grants.ts';
-import { type ListedLeaf, runningNodeOf } from '../../types/running-node.ts';
+import type { ListedLeaf } from '../../../runtime/mesh/arrivals.ts';
+import { runningNodeOf } from '../../types/running-node.ts';
 import { type Answer, type Call, json, type Route } from '../route.ts';
 import { COUNT, ID, integer, list, NUMBER, object, oneOf, orNull, TEXT } from '../schema.ts';
 

@@ -4,7 +4,7 @@ import { HearsayError } from '../../../../crdts/error.ts';
 import { openFilesMax } from '../../../platform/system/open-files.ts';
 import { METRICS_CONTENT_TYPE } from '../../../platform/telemetry/prometheus.ts';
 import { statusOf } from '../agreement/report.ts';
-import { diagnose, type DiagnosedStatus, type NodeFacts } from '../diagnosis.ts';
+import { diagnose, type DiagnosedStatus, type NodeFacts } from '../../diagnosis/diagnosis.ts';
 import { type Answer, type Call, json, type Route } from '../route.ts';
 import { COUNT, list, object, oneOf, orNull, TEXT } from '../schema.ts';
 

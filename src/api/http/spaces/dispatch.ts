@@ -9,7 +9,8 @@
  * Opening a space stores nothing, so a request that only reads never creates one.
  */
 import { HearsayError } from '../../../../crdts/error.ts';
-import type { ApiSpaces, SpaceUser } from '../../types/api-spaces.ts';
+import type { SpaceUser } from '../../../runtime/spaces/open-spaces.ts';
+import type { ApiSpaces } from '../../types/api-spaces.ts';
 import { type Answer, isWrite, type Route } from '../route.ts';
 import type { Slot } from '../server/slots.ts';
 import { type Forwarding, forward, spaceUnavailable } from './forwarding.ts';

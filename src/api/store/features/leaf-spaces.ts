@@ -1,6 +1,6 @@
 /** `store.space` and `store.spaces` of a leaf, in Node and in a page. Both refuse. */
 import { HearsayError } from '../../../../crdts/error.ts';
-import type { SpacesOperator } from '../../types/api-spaces.ts';
+import type { SpacesOperator } from '../../../runtime/spaces/operator.ts';
 
 function refuseOnLeaf(): never {
   throw new HearsayError('InvalidOption', 'A leaf has one space. Name it with the option space of open().');

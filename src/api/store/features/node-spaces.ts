@@ -2,7 +2,7 @@
 import { HearsayError } from '../../../../crdts/error.ts';
 import { clusterBackupOf } from '../../../runtime/backup/cluster-backup.ts';
 import { isRevoked } from '../../../core/cluster/revocations.ts';
-import type { SpacesOperator, SpacesWait } from '../../types/api-spaces.ts';
+import type { SpacesOperator, SpacesWait } from '../../../runtime/spaces/operator.ts';
 import { check, checkNames, isCount } from '../../../runtime/options/checks.ts';
 import type { Node } from '../../../runtime/node/node.ts';
 import type { Config, OpenOptions } from '../../../runtime/options/options.ts';
@@ -13,6 +13,7 @@ import { hasSpaces } from '../../../core/spaces/keys.ts';
 import type { Storage } from '../../../platform/storage/contract.ts';
 import { summarize } from '../../../core/spaces/summary.ts';
 import type { ObservedSpaces } from '../../../platform/telemetry/metrics/observed.ts';
+import type { ApiSpace } from '../../types/api-spaces.ts';
 import { LEAF_OPERATOR, rejectOnLeaf } from './leaf-spaces.ts';
 import { isComposing } from '../space/drafting.ts';
 import type { Platform } from '../platform.ts';
@@ -22,7 +23,7 @@ import type { Store } from '../store.ts';
 import type { StoreHost } from '../space/store-host.ts';
 
 export interface StoreSpaces {
-  readonly member: MemberSpaces;
+  readonly member: MemberSpaces<ApiSpace>;
   readonly leaves: SpaceLeafServer;
   readonly readiness: Readiness;
   /** Returns what the metrics read. Undefined until spaces are enabled, and once the node has failed. */
@@ -92,7 +93,7 @@ export function startSpaces(host: StoreHost, node: Node, parts: SpacesParts): St
       isTrusted: (peer) => !member.running.isSuspected(peer),
     },
   };
-  const member: MemberSpaces = new MemberSpaces({
+  const member: MemberSpaces<ApiSpace> = new MemberSpaces({
     node,
     storage,
     logger: config.logger,

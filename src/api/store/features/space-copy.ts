@@ -7,7 +7,8 @@ import { HearsayError } from '../../../../crdts/error.ts';
 import { backupOf } from '../../../runtime/backup/backup.ts';
 import { decodeSince } from '../../../runtime/backup/format.ts';
 import type { Proven } from '../../../core/cluster/grants.ts';
-import type { ApiSpace, SpacesWait } from '../../types/api-spaces.ts';
+import type { SpacesWait } from '../../../runtime/spaces/operator.ts';
+import type { ApiSpace } from '../../types/api-spaces.ts';
 import { QUORUM_TIMEOUT_MS } from '../../../runtime/node/limits.ts';
 import type { Log, Logger } from '../../../runtime/node/logger.ts';
 import type { Network } from '../../../runtime/mesh/network.ts';
@@ -42,7 +43,7 @@ export interface CopySetting extends Pick<Platform, 'makeRole' | 'spans'> {
   readonly guard: (host: StoreHost) => void;
 }
 
-export const runtimeOf = (setting: CopySetting): SpacesRuntime => {
+export const runtimeOf = (setting: CopySetting): SpacesRuntime<ApiSpace> => {
   const keptIds = new KeptWriterIds();
   return {
     newDriver: (options) => new Driver(options),

@@ -14,7 +14,7 @@ import { HearsayError } from '../../../../crdts/error.ts';
 import { FairShare, userOf } from '../../../core/cluster/fair-share.ts';
 import { grantIn, spaceNotCovered } from '../../../core/cluster/space-grants.ts';
 import { checkSpaceName } from '../../../core/cluster/space-name.ts';
-import type { ListedLeaf } from '../../../api/types/running-node.ts';
+import type { ListedLeaf } from '../../mesh/arrivals.ts';
 import { FRAME_BYTES_MAX } from '../../../core/protocol/messages.ts';
 import {
   decodeRequest,

@@ -3,9 +3,9 @@
  * disagree. The command calls it itself, because it must also work with a stopped node and with one that lacks the route.
  *
  * Everything here is computed from facts that the caller passes in. It uses no disk and no network, and it imports
- * only spaces-diagnosis.ts, so the command can import it without loading the library.
+ * only from this folder, so the command can import it without loading the library.
  */
-import { counted, type SpacesStatus, spacesProblemsOf } from './spaces-diagnosis.ts';
+import { counted, type SpacesStatus, spacesProblemsOf } from './spaces.ts';
 
 export interface Finding {
   /** What was checked, such as `node` or `clocks`. */
