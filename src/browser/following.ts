@@ -22,7 +22,7 @@ import type { Lists } from '../../crdts/list-counts.ts';
 import type { Path } from '../../crdts/path.ts';
 import type { Entry } from '../../crdts/record.ts';
 import { soon } from '../platform/system/timers.ts';
-import { check, checkHandleOptions } from '../runtime/options/checks.ts';
+import { check, checkHandleOptions } from '../platform/system/checks.ts';
 import { Commit, DURABLE } from '../runtime/node/group-commit.ts';
 import { PENDING_BYTES_MAX } from '../runtime/node/limits.ts';
 import { type Replicate, Write } from '../runtime/node/write.ts';

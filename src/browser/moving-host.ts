@@ -7,7 +7,7 @@ import { HearsayError } from '../../crdts/error.ts';
 import type { Lists } from '../../crdts/list-counts.ts';
 import type { Path } from '../../crdts/path.ts';
 import type { Entry } from '../../crdts/record.ts';
-import { checkHandleOptions } from '../runtime/options/checks.ts';
+import { checkHandleOptions } from '../platform/system/checks.ts';
 import type { Write } from '../runtime/node/write.ts';
 import type { Demand, WritingHost } from '../api/store/space/store-host.ts';
 import { observed, type ObserverSlot } from '../api/store/space/context.ts';

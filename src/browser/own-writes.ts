@@ -15,7 +15,7 @@ import { removalsUnder } from '../../crdts/handles.ts';
 import type { Lists } from '../../crdts/list-counts.ts';
 import type { Path } from '../../crdts/path.ts';
 import type { Entry } from '../../crdts/record.ts';
-import { checkHandleOptions } from '../runtime/options/checks.ts';
+import { checkHandleOptions } from '../platform/system/checks.ts';
 import { Commit } from '../runtime/node/group-commit.ts';
 import { type Receipt, Write } from '../runtime/node/write.ts';
 import type { Demand, WritingHost } from '../api/store/space/store-host.ts';

@@ -11,7 +11,7 @@ import type { ListedToken } from '../core/cluster/tokens.ts';
 import type { ExportedItem } from '../runtime/backup/export.ts';
 import { importItems, type ImportResult } from '../runtime/backup/import.ts';
 import { syncUrl } from '../platform/transport/sync-url.ts';
-import { checkPresence } from '../runtime/options/checks.ts';
+import { checkPresence } from '../platform/system/checks.ts';
 import type { Config } from '../runtime/options/options.ts';
 import type { Replication, Write } from '../runtime/node/write.ts';
 import type { PresenceWord } from '../core/protocol/terms.ts';

@@ -6,7 +6,7 @@ import type { DialOnce } from '../platform/transport/contract.ts';
 import * as dialer from '../platform/transport/seal-dialer.ts';
 import type { SealSelf } from '../platform/transport/seal-dialer.ts';
 import { parseToken, type Token } from '../platform/auth/token.ts';
-import { check } from '../runtime/options/checks.ts';
+import { check } from '../platform/system/checks.ts';
 import { browserPrimitives } from './primitives.ts';
 
 export { SignIn, userOf } from '../runtime/leaves/sign-in.ts';

@@ -1,6 +1,6 @@
 /** Carries out `Store.destroy`. A page loads it with its token, or on first use. */
 import { HearsayError } from '../../../crdts/error.ts';
-import { check } from '../../runtime/options/checks.ts';
+import { check } from '../../platform/system/checks.ts';
 import type { Node } from '../../runtime/node/node.ts';
 import type { Config } from '../../runtime/options/options.ts';
 import { FINAL, LACKING, WITHHELD, WITHHELD_END } from '../../core/replica/withholding.ts';

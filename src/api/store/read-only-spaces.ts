@@ -6,7 +6,7 @@ import type { ListSpacesOptions } from '../../runtime/spaces/operator.ts';
 import type { SpaceRoute } from '../../runtime/spaces/contract.ts';
 import type { ApiSpace, ApiSpaces } from '../types/api-spaces.ts';
 import type { ApiStore } from '../types/api-store.ts';
-import { check, checkNames, isCount, isText } from '../../runtime/options/checks.ts';
+import { check, checkNames, isCount, isText } from '../../platform/system/checks.ts';
 import type { CopyCount } from '../../core/protocol/spaces.ts';
 import type { NamesPage } from '../../core/spaces/operations.ts';
 import { StoredSpaces } from '../../core/spaces/stored.ts';

@@ -17,7 +17,7 @@ import type { Entry } from '../../../crdts/record.ts';
 import { type BackupOptions, backupOf } from '../../runtime/backup/backup.ts';
 import type { AgreementOperator } from '../../runtime/coordination/operator.ts';
 import { savedReportOf } from '../../runtime/agreement/report.ts';
-import { checkHandleOptions } from '../../runtime/options/checks.ts';
+import { checkHandleOptions } from '../../platform/system/checks.ts';
 import type { ListedToken } from '../../core/cluster/tokens.ts';
 import { type ExportedItem, exportedItems } from '../../runtime/backup/export.ts';
 import { legible, named } from '../../runtime/backup/legible.ts';

@@ -12,7 +12,7 @@ import { type Engine, PATHS_END } from '../../../crdts/engine.ts';
 import { HearsayError } from '../../../crdts/error.ts';
 import { Handles } from '../../../crdts/handles.ts';
 import { endOfPrefix, keyPrefix, keysPrefix, type Path } from '../../../crdts/path.ts';
-import { checkPresence } from '../../runtime/options/checks.ts';
+import { checkPresence } from '../../platform/system/checks.ts';
 import type { Replication, Write } from '../../runtime/node/write.ts';
 import { checkPrefixes, type Config } from '../../runtime/options/options.ts';
 import type { ExportedItem } from '../../runtime/backup/export.ts';

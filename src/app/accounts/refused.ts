@@ -7,7 +7,7 @@ import { hubOf } from '../live/hub.ts';
 import { type Live, LiveValue } from '../live/live.ts';
 import { share } from '../live/sharing.ts';
 import { hostOf } from '../live/source.ts';
-import { check } from '../../runtime/options/checks.ts';
+import { check } from '../../platform/system/checks.ts';
 import type { Write } from '../../runtime/node/write.ts';
 import type { AppStore } from '../../api/store/app-store.ts';
 import { type Refusals, refusalsOf, type StoredRefusal } from '../../api/store/space/refusals.ts';

@@ -4,7 +4,7 @@ import type { Definition } from '../collections/definition.ts';
 import { type Live, LiveValue } from '../live/live.ts';
 import { share } from '../live/sharing.ts';
 import { hostOf, type Source, sourceOf } from '../live/source.ts';
-import { check } from '../../runtime/options/checks.ts';
+import { check } from '../../platform/system/checks.ts';
 import type { Write } from '../../runtime/node/write.ts';
 import type { AppStore } from '../../api/store/app-store.ts';
 import { idle } from '../../platform/system/timers.ts';

@@ -12,7 +12,7 @@ import { hostOf, sourceOf } from '../live/source.ts';
 import { keepFiles } from '../live/undo-files.ts';
 import { unrecorded } from '../live/unrecorded.ts';
 import { WeakCache } from '../live/weak-cache.ts';
-import { check, checkNames } from '../../runtime/options/checks.ts';
+import { check, checkNames } from '../../platform/system/checks.ts';
 import {
   descriptionIn,
   FILE_BYTES_MAX,

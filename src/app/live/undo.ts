@@ -12,7 +12,7 @@ import { documentsAt } from '../../../crdts/chunk-path.ts';
 import { HearsayError } from '../../../crdts/error.ts';
 import { keysPrefix, type Path } from '../../../crdts/path.ts';
 import type { Entry } from '../../../crdts/record.ts';
-import { check, checkNames, isCount } from '../../runtime/options/checks.ts';
+import { check, checkNames, isCount } from '../../platform/system/checks.ts';
 import { BATCH_BYTES_MAX, BATCH_OPERATIONS_MAX } from '../../runtime/node/limits.ts';
 import type { Write } from '../../runtime/node/write.ts';
 import type { AppStore } from '../../api/store/app-store.ts';

@@ -4,7 +4,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { HearsayError, hasCode } from '../../../crdts/error.ts';
 import type { AgreementOperator, AgreementReport, InitOptions, RecoverOptions } from '../coordination/operator.ts';
 import { VOTERS_MAX } from '../../core/protocol/agreement.ts';
-import { check, checkNames } from '../options/checks.ts';
+import { check, checkNames } from '../../platform/system/checks.ts';
 import type { Logger } from '../node/logger.ts';
 import { FULL_MESH_MAX } from '../mesh/neighbours.ts';
 import type { Node } from '../node/node.ts';

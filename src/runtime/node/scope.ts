@@ -1,6 +1,6 @@
 /** The request that an operation belongs to, for correlating its logs and traces. */
 import type { Grant } from '../../core/cluster/grants.ts';
-import { check } from '../options/checks.ts';
+import { check } from '../../platform/system/checks.ts';
 
 export interface Scope {
   /** Included in the operation's log lines. At most 128 characters. */

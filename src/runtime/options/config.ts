@@ -14,7 +14,7 @@ import { ClusterKey, parseKey } from '../../platform/auth/key.ts';
 import { parseToken } from '../../platform/auth/token.ts';
 import { NAME_CHARS_MAX } from '../../core/protocol/messages.ts';
 import type { Role } from '../../core/protocol/terms.ts';
-import { check, hasMethods, invalid, isCount, isList, isText } from './checks.ts';
+import { check, hasMethods, invalid, isCount, isList, isText } from '../../platform/system/checks.ts';
 import {
   checkName,
   checkOptionNames,

@@ -13,7 +13,17 @@ import type { AnyRule } from '../../core/replica/rules/rule.ts';
 import { NAME_CHARS_MAX } from '../../core/protocol/messages.ts';
 import type { Pace, Role } from '../../core/protocol/terms.ts';
 import { type Level, requiredCount } from '../../core/quorum/levels.ts';
-import { check, checkNames, hasMethods, invalid, isCount, isList, isText, LIST_MAX, unknownOption } from './checks.ts';
+import {
+  check,
+  checkNames,
+  hasMethods,
+  invalid,
+  isCount,
+  isList,
+  isText,
+  LIST_MAX,
+  unknownOption,
+} from '../../platform/system/checks.ts';
 import { guarded, type Logger, silent } from '../node/logger.ts';
 
 export interface OpenOptions {

@@ -17,7 +17,7 @@ import type { Loan } from '../../core/spaces/quorum-reads.ts';
 import type { SlotReport } from '../../core/spaces/report.ts';
 import type { Spaces } from '../../core/spaces/spaces.ts';
 import type { Connection } from '../../platform/transport/contract.ts';
-import { check, checkNames, isCount, isText } from '../options/checks.ts';
+import { check, checkNames, isCount, isText } from '../../platform/system/checks.ts';
 import { QUORUM_TIMEOUT_MS } from '../node/limits.ts';
 import { type Node, now } from '../node/node.ts';
 import type { Driver } from './driver.ts';

@@ -3,7 +3,7 @@ import { HearsayError } from '../../../../crdts/error.ts';
 import { clusterBackupOf } from '../../../runtime/backup/cluster-backup.ts';
 import { isRevoked } from '../../../core/cluster/revocations.ts';
 import type { SpacesOperator, SpacesWait } from '../../../runtime/spaces/operator.ts';
-import { check, checkNames, isCount } from '../../../runtime/options/checks.ts';
+import { check, checkNames, isCount } from '../../../platform/system/checks.ts';
 import type { Node } from '../../../runtime/node/node.ts';
 import type { Config, OpenOptions } from '../../../runtime/options/options.ts';
 import { SpaceLeafServer } from '../../../runtime/spaces/leaves/server.ts';

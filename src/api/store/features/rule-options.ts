@@ -1,5 +1,5 @@
 /** The option `validate`. Only members have it, so it is checked here and not in the code that web pages load. */
-import { check } from '../../../runtime/options/checks.ts';
+import { check } from '../../../platform/system/checks.ts';
 import type { OpenOptions } from '../../../runtime/options/options.ts';
 import { type AnyRule, isRule } from '../../../core/replica/rules/rule.ts';
 

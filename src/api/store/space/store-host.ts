@@ -13,7 +13,7 @@ import { endOfPrefix, type Path } from '../../../../crdts/path.ts';
 import type { Entry } from '../../../../crdts/record.ts';
 import { Commit } from '../../../runtime/node/group-commit.ts';
 import { Write } from '../../../runtime/node/write.ts';
-import { checkHandleOptions } from '../../../runtime/options/checks.ts';
+import { checkHandleOptions } from '../../../platform/system/checks.ts';
 import { userOf } from '../../../core/cluster/fair-share.ts';
 import { BATCH_OPERATIONS_MAX } from '../../../runtime/node/limits.ts';
 import { Drafting } from './drafting.ts';

@@ -17,7 +17,7 @@ import type { Value } from '../../../../crdts/value.ts';
 import type { Commit } from '../../../runtime/node/group-commit.ts';
 import { soon } from '../../../platform/system/timers.ts';
 import { fromBase64Url, toBase64Url } from '../../../platform/system/base64url.ts';
-import { check, isCount } from '../../../runtime/options/checks.ts';
+import { check, isCount } from '../../../platform/system/checks.ts';
 import { WATCH_BUFFER_DEFAULT, WATCH_BUFFER_MAX } from '../../../runtime/node/limits.ts';
 import { placeOfCorrupt } from '../../../core/inspect/names.ts';
 import { valueOf } from '../../../core/inspect/reading.ts';
