@@ -809,7 +809,7 @@ export class Store extends Handles<Write> {
   close(): Promise<void> {
     if (!this.#isClosing) {
       this.#isClosing = true;
-      this.#node.takeLast();
+      this.#node.liftOverloadLimit();
       this.#emitter.emitSafely('closing');
     }
     this.#closing ??= this.#close();

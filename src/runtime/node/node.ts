@@ -104,7 +104,7 @@ export class Node {
   readonly #replica: ReplicaCore;
   readonly #logger: Logger;
   readonly #events: NodeEvents;
-  #isLastTurn = false;
+  #isOverloadLimitLifted = false;
   #state: NodeState = 'open';
   #failure: HearsayError | undefined;
   #closing: Promise<void> | undefined;
@@ -241,8 +241,8 @@ export class Node {
   }
 
   /** Exempts this final turn's writes from the `Overloaded` limit. */
-  takeLast(): void {
-    this.#isLastTurn = true;
+  liftOverloadLimit(): void {
+    this.#isOverloadLimitLifted = true;
   }
 
   #admitWrite(user: string | undefined): void {
@@ -269,7 +269,7 @@ export class Node {
     if (this.#leaving.size > 0)
       throw new HearsayError('Leaving', 'This node is leaving its cluster. Write to another node.');
     const { pendingBytes } = this.#storage;
-    if (this.#pendingWrites.admits(pendingBytes, user) || this.#isLastTurn) return;
+    if (this.#pendingWrites.admits(pendingBytes, user) || this.#isOverloadLimitLifted) return;
     throw new HearsayError(
       'Overloaded',
       `${pendingBytes} bytes of writes are not durable yet. Await some before writing more.`,
