@@ -69,10 +69,10 @@ export interface LeadingParts {
   readonly host: WritingHost;
   readonly node: Node;
   readonly storage: IndexedDbStorage;
-  /** Returns the connection options most recently passed to `open` in any tab. See `TabCoordinator`. */
-  readonly given: () => string;
+  /** Returns the connection options most recently passed to `open` in any tab (connection-options.ts). */
+  readonly connectionOptions: () => string;
   /** Called with the connection options of a newly opened tab. */
-  readonly give: (given: string) => void;
+  readonly mergeOptions: (json: string) => void;
   /** Calls the token function of that tab, or any other. */
   readonly renew: (tab: string) => void;
   /** Makes all tabs close and forget the store. */
@@ -108,10 +108,10 @@ export class Leading {
     };
     this.#last = parts.storage.last;
     this.#channel = leaderChannel(parts.name, (message) => this.#received(message));
-    const give = async (given: string): Promise<void> => {
+    const mergeOptions = async (json: string): Promise<void> => {
       // The requesting tab may be the reload of a page that left writes behind.
       await this.#tryRecover();
-      parts.give(given);
+      parts.mergeOptions(json);
       // Any tab may be the next leader, so all need the options.
       this.#sayWhoLeads();
     };
@@ -119,7 +119,7 @@ export class Leading {
       parts.renew(tab);
       this.#sayWhoLeads();
     };
-    this.#answers = { ...answersOf(parts), give, renewToken, destroy: this.destroy };
+    this.#answers = { ...answersOf(parts), give: mergeOptions, renewToken, destroy: this.destroy };
     this.#sayWhoLeads();
   }
 
@@ -131,11 +131,18 @@ export class Leading {
   readonly #tellStatus = (): void => void Promise.resolve().then(() => soon(() => this.#sayWhoLeads()));
 
   #sayWhoLeads(): void {
-    const { store, node, given, storage } = this.#parts;
+    const { store, node, connectionOptions, storage } = this.#parts;
     const { memberCount } = node.quorum;
     const applied = new Map(storage.marks.names.map((tab) => [tab, storage.marks.get(tab)]));
     this.#isStatusStale = false;
-    this.#send({ type: 'leads', last: this.#last, memberCount, status: store.status(), given: given(), applied });
+    this.#send({
+      type: 'leads',
+      last: this.#last,
+      memberCount,
+      status: store.status(),
+      given: connectionOptions(),
+      applied,
+    });
   }
 
   #send(message: DistributiveOmit<FromLeader, 'leader'>): void {

@@ -48,12 +48,12 @@ export async function open(options: OpenOptions): Promise<Store> {
   // JSON omits a function.
   const own = JSON.stringify({ token, renews: fetchToken && true, user, join: join?.length === 0 ? undefined : join });
   // Another tab may have passed other connection options or chosen other prefixes in the meantime.
-  const current = (given = own, isOpen = false): Promise<Configured> => {
-    const { renews, ...shared } = JSON.parse(given);
+  const current = (connectionOptions = own, isOpen = false): Promise<Configured> => {
+    const { renews, ...shared } = JSON.parse(connectionOptions);
     return configured({ ...options, ...shared, interests: isOpen ? undefined : interests }, renews);
   };
-  const begin: OpenStore = async (kept, { isOpen, given, relay, ...parts }) => {
-    const { config, seal, renews } = await current(given, isOpen);
+  const begin: OpenStore = async (kept, { isOpen, connectionOptions, relay, ...parts }) => {
+    const { config, seal, renews } = await current(connectionOptions, isOpen);
     const fetch = seal && renews && relay ? relay(seal) : fetchToken;
     const platform = { ...platformOf({ ...config, fetchToken: fetch }, seal), ...parts, storage: kept };
     return Store.begin(
@@ -69,7 +69,7 @@ export async function open(options: OpenOptions): Promise<Store> {
     name: storage === null && name,
     hash: sha256,
     dial: async (self) => {
-      const { config, seal } = await current(slot.given?.(), true);
+      const { config, seal } = await current(slot.connectionOptions?.(), true);
       const token = slot.signIn?.token ?? config.token;
       return seal === null || token === null ? dialInTheOpen : seal.sealedDial(dialSocket, token, self);
     },

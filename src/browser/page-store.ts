@@ -52,16 +52,16 @@ export class PageStore extends Handles<Write> implements Shown {
   #closing: Promise<void> | undefined;
 
   /**
-   * Resolves when the store can be read and written. Throws the same errors as opening a store. For `given`, see
-   * `TabCoordinator`.
+   * Resolves when the store can be read and written. Throws the same errors as opening a store. For
+   * `connectionOptions`, see connection-options.ts.
    */
   static async begin(
     config: Config,
     openStore: OpenStore,
-    given: string,
+    connectionOptions: string,
     seal: typeof Seal | null,
   ): Promise<PageStore> {
-    const page = new PageStore(config, new TabCoordinator(config, openStore, given));
+    const page = new PageStore(config, new TabCoordinator(config, openStore, connectionOptions));
     try {
       await page.#at.begin(seal);
       // All tabs share one set of interests, and the last tab to open sets it.
@@ -106,8 +106,8 @@ export class PageStore extends Handles<Write> implements Shown {
       if (at.store === null) at.emitter.emitSafely('presence', data as PresenceWord);
       else at.store.share(data as PresenceWord);
     };
-    at.hear = (word) => this.#hear(word);
-    at.shut = () => void (this.#closing = this.close().catch(() => {}));
+    at.onPresence = (word) => this.#hear(word);
+    at.onDestroy = () => void (this.#closing = this.close().catch(() => {}));
   }
 
   // ---------------------------------------------------------------- writing

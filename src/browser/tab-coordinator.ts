@@ -53,7 +53,7 @@ export type OpenStore = (
       /** True if this page has already opened the store, here or through another tab. */
       readonly isOpen?: boolean;
       /** The latest connection options from any tab (see `TabCoordinator`). Defaults to this tab's own. */
-      readonly given?: string;
+      readonly connectionOptions?: string;
       /** Returns the function that fetches a token for all tabs. */
       readonly relay?: (seal: typeof Seal) => TokenFunction;
     },
@@ -77,9 +77,9 @@ export class TabCoordinator {
   readonly host = new MovingHost();
   readonly emitter = new Emitter<StoreEvents>((name) => name === 'status' && this.#forwardStatus());
   /** Called with each presence message that the store receives. */
-  hear: (word: PresenceWord) => void = () => {};
+  onPresence: (word: PresenceWord) => void = () => {};
   /** Closes the page's store, because a tab destroys it. */
-  shut = (): void => {};
+  onDestroy = (): void => {};
   readonly #config: Config;
   readonly #openStore: OpenStore;
   readonly #tab = Array.from(crypto.getRandomValues(new Uint8Array(6)), (byte) => (byte % 36).toString(36)).join('');
@@ -122,7 +122,7 @@ export class TabCoordinator {
    */
   constructor(config: Config, openStore: OpenStore, given: string) {
     this.#given = given;
-    this.host.slot.given = () => this.#given;
+    this.host.slot.connectionOptions = () => this.#given;
     this.#config = config;
     this.#openStore = openStore;
     const { name } = config;
@@ -314,7 +314,7 @@ export class TabCoordinator {
       isHoldingLater = !this.#hasBegun && rescued(name, storage.birth, this.#tab).length > 0;
       store = await this.#openStore(storage, {
         isOpen: this.#hasBegun || isHoldingLater,
-        given,
+        connectionOptions: given,
         relay: (seal) => this.#relayOf(seal).fetchToken,
         signInChanged: (token) => {
           // If the options have changed meanwhile, the store is about to be reopened with those.
@@ -339,12 +339,12 @@ export class TabCoordinator {
     store.on('left', () => this.emitter.emitSafely('left'));
     // The message may come from a peer, this tab or another tab. In the last case it is delivered twice, and `Presence`
     // drops the duplicate.
-    store.on('presence', (word) => this.hear(word));
+    store.on('presence', (word) => this.onPresence(word));
     const own = (made.own = new OwnWrites(host, this.#config.consistency, this.#following.nextNumber));
-    const parts = { name, tab: this.#tab, leader, own, store, host, node, storage, give: this.#give };
+    const parts = { name, tab: this.#tab, leader, own, store, host, node, storage, mergeOptions: this.#give };
     const leading = (made.leading = new Leading({
       ...parts,
-      given: () => this.#given,
+      connectionOptions: () => this.#given,
       renew: (tab) => void this.#renew(tab, store).catch(() => {}),
       abandon: () => this.abandon(),
     }));
@@ -587,7 +587,7 @@ export class TabCoordinator {
     const { slot } = this.host;
     if (!slot.isDestroyed) {
       this.#isInDoubt = false;
-      this.shut();
+      this.onDestroy();
       // No later failure is reported, and the store does not move.
       this.#following.end((this.#failure ??= closed()));
       this.#here?.leading.taken();

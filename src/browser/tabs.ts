@@ -70,7 +70,7 @@ export type FromLeader = {
       readonly last: number;
       readonly memberCount: number | null;
       readonly status: StoreStatus;
-      /** The latest connection options from any tab (see `TabCoordinator`). Earlier versions omit it. */
+      /** The latest connection options from any tab (connection-options.ts). Earlier versions omit it. */
       readonly given?: string;
       /** For each tab, the number of its last order that `status` includes. Earlier versions omit it. */
       readonly applied?: ReadonlyMap<string, number | undefined>;

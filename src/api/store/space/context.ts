@@ -57,7 +57,7 @@ export interface ObserverSlot {
   /** In a follower tab: sends the note with its write, which was just made. Calls `stored` if the leader has taken it. */
   sendUndoNote?: (note: UndoNote<Write>, stored: () => void) => void;
   /** In a page: the latest connection options from any tab, as JSON. */
-  given?: () => string;
+  connectionOptions?: () => string;
   observed?: Observed | undefined;
   signIn?: SignIn | undefined;
   /** If true, every read finds nothing. */
