@@ -18,7 +18,7 @@ import { PageNetwork } from './network.ts';
 import { PageStore } from './page-store.ts';
 import { sha256 } from './sha256.ts';
 import { standIns } from './stand-ins.ts';
-import type { OpenStore } from './tab-coordinator.ts';
+import type { OpenStore } from './leader-term.ts';
 import type * as Seal from './seal.ts';
 import { LEAF_OPERATOR, rejectOnLeaf } from '../api/store/features/leaf-spaces.ts';
 import type { Platform } from '../api/store/platform.ts';

@@ -29,9 +29,10 @@ import type { Watch, WatchOptions } from '../api/store/space/watch.ts';
 import { notInBrowser } from './config.ts';
 import { until } from './following.ts';
 import { inspectorBy } from './inspector.ts';
+import type { OpenStore } from './leader-term.ts';
 import { PageWatch } from './page-watch.ts';
 import type * as Seal from './seal.ts';
-import { type OpenStore, TabCoordinator } from './tab-coordinator.ts';
+import { TabCoordinator } from './tab-coordinator.ts';
 
 /** The public members of `Store`. */
 type Shown = { readonly [Name in keyof Omit<Store, 'space' | 'spaces'>]: unknown };

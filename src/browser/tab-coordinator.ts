@@ -2,19 +2,18 @@
  * Tracks which tab has the store open. From this tab's point of view, the store is in one of two locations, and it can
  * move between them while the app keeps using it:
  *
- *     here       this tab is the leader and has the store open (leading.ts)
+ *     here       this tab is the leader and has the store open (leader-term.ts, leading.ts)
  *     elsewhere  another tab is the leader; this tab reads a copy and sends its writes there (following.ts)
  *
  * Invariant: reads show one location or the other, never a mixture. During a move they show the old location.
+ *
+ * This file moves the store and routes calls to it. The other things that tabs share have their own files:
+ * connection-options.ts, tab-sign-in.ts, tab-status.ts, and termination.ts for failure and destruction.
  */
-import { HearsayError } from '../../crdts/error.ts';
-import type { Storage } from '../platform/storage/contract.ts';
-import { type IndexedDbStorage, openIndexedDb } from '../platform/storage/indexeddb/indexeddb.ts';
+import type { HearsayError } from '../../crdts/error.ts';
 import { denied, isCleared } from '../platform/storage/indexeddb/indexeddb-frames.ts';
-import { soon } from '../platform/system/timers.ts';
 import { DURABLE } from '../runtime/node/group-commit.ts';
-import type { Node } from '../runtime/node/node.ts';
-import type { Config, TokenFunction } from '../runtime/options/options.ts';
+import type { Config } from '../runtime/options/options.ts';
 import type { PresenceWord } from '../core/protocol/terms.ts';
 import { Emitter } from '../api/store/emitter.ts';
 import type { Store } from '../api/store/store.ts';
@@ -23,49 +22,31 @@ import type { StoreStatus } from '../api/store/status.ts';
 import type { SyncedOptions } from '../api/store/space/calls.ts';
 import type { WritingHost } from '../api/store/space/store-host.ts';
 import { type Observed, type Observer, showEmpty } from '../api/store/space/context.ts';
-import type { Platform } from '../api/store/platform.ts';
 import { spaceTagOf } from '../core/quorum/space-tag.ts';
 import { Watches } from '../api/store/space/watches.ts';
+import { ConnectionOptions } from './connection-options.ts';
 import { Election } from './election.ts';
 import { Following, NOTHING, until } from './following.ts';
-import { Leading, memoryIn } from './leading.ts';
+import { type OpenStore, openTerm, type Term } from './leader-term.ts';
 import { Mirror, watchedIn } from './mirror.ts';
 import { closed, MovingHost } from './moving-host.ts';
-import { orderOf, OwnWrites } from './own-writes.ts';
-import { Rescue, rescued } from './rescue.ts';
+import { orderOf, type OwnWrites } from './own-writes.ts';
+import { watchPageLifecycle } from './page-lifecycle.ts';
+import { Rescue } from './rescue.ts';
 import type * as Seal from './seal.ts';
+import { TabSignIn } from './tab-sign-in.ts';
+import { TabStatus } from './tab-status.ts';
 import {
   type Channel,
   errorOf,
   type FromLeader,
   isOfRole,
   isOutdated,
-  leaderChannel,
+  isTaken,
   tabChannel,
   type ToLeader,
 } from './tabs.ts';
-
-/** Opens the underlying store, which takes ownership of `storage`. */
-export type OpenStore = (
-  storage: Storage,
-  parts: Pick<Platform, 'hosted' | 'memory' | 'signInChanged'> &
-    Partial<Pick<Platform, 'warn'>> & {
-      /** True if this page has already opened the store, here or through another tab. */
-      readonly isOpen?: boolean;
-      /** The latest connection options from any tab (see `TabCoordinator`). Defaults to this tab's own. */
-      readonly connectionOptions?: string;
-      /** Returns the function that fetches a token for all tabs. */
-      readonly relay?: (seal: typeof Seal) => TokenFunction;
-    },
-) => Promise<Store>;
-
-interface Here {
-  readonly store: Store;
-  readonly host: WritingHost;
-  readonly node: Node;
-  readonly own: OwnWrites;
-  readonly leading: Leading;
-}
+import { Termination } from './termination.ts';
 
 interface Elsewhere {
   readonly mirror: Mirror;
@@ -88,41 +69,29 @@ export class TabCoordinator {
   /** Idle while this tab leads. */
   readonly #following: Following;
   readonly #rescue: Rescue;
+  readonly #options: ConnectionOptions;
+  readonly #signIn: TabSignIn;
+  readonly #status: TabStatus;
+  readonly #termination: Termination;
+  readonly #stopWatchingPage: () => void;
   /** This tab's writes from its last term as leader. It keeps them until they are durable or handed to `#following`. */
   #own: OwnWrites | undefined;
-  #here: Here | null = null;
+  #here: Term | null = null;
   #elsewhere: Elsewhere | null = null;
   /** Serialises the moves. */
   #moving: Promise<void> = Promise.resolve();
   #leader = '';
   /** Number of times this tab has become the leader. */
   #terms = 0;
-  /** As last reported by the leader. */
-  #status: StoreStatus | undefined;
-  /** The number of this tab's last write that `#status` includes. */
-  #applied = 0;
-  #heardStatus: (() => void) | undefined;
+  /** Makes `begin` check again whether it can return. */
+  #wakeBegin: (() => void) | undefined;
   /** True once this tab has no work left and is closing. The store does not move after that. */
   #isOver = false;
-  #failure: HearsayError | undefined;
-  /** True while `#failure` is a deleted database that may yet turn out to be the work of `destroy`. */
-  #isInDoubt = false;
-  /** The latest connection options from any tab. Until `begin` finishes, they may not include this tab's own. */
-  #given: string;
-  #relay: Seal.TokenRelay | undefined;
-  /** Whether the app knows that the user must sign in. It cannot listen before `open` has resolved. */
-  #isSignInTold = false;
-  #hasOpened = false;
-  /** True once `destroy` in any tab has cleared the disk. */
-  isErased = false;
 
-  /**
-   * `given` holds the connection options: the `token`, `user` and `join` options of `open` as JSON, omitting those that
-   * this tab did not pass. A token function is `renews: true`, and its latest result is `token`. All tabs share one set, and the last value passed wins.
-   */
-  constructor(config: Config, openStore: OpenStore, given: string) {
-    this.#given = given;
-    this.host.slot.connectionOptions = () => this.#given;
+  /** `connectionOptions` are those that this tab passed to `open`, as JSON (connection-options.ts). */
+  constructor(config: Config, openStore: OpenStore, connectionOptions: string) {
+    this.#options = new ConnectionOptions(connectionOptions);
+    this.host.slot.connectionOptions = () => this.#options.json;
     this.#config = config;
     this.#openStore = openStore;
     const { name } = config;
@@ -154,56 +123,75 @@ export class TabCoordinator {
       flush: () => this.flush(),
     });
     this.host.onWrite = this.#rescue.writing;
-    for (const event of MOMENTS) globalThis.addEventListener?.(event, this.#onMoment, true);
+    this.#signIn = new TabSignIn({
+      config,
+      tab: this.#tab,
+      emitter: this.emitter,
+      isClosed: () => this.host.isClosed,
+      status: () => this.status(),
+    });
+    const isDestroyed = (): boolean => this.host.slot.isDestroyed === true;
+    this.#termination = new Termination({
+      name,
+      tab: this.#tab,
+      isDestroyed,
+      release: (failure) => this.#release(failure),
+      report: (failure) => {
+        this.#statusChanged();
+        this.emitter.emitSafely('error', failure);
+      },
+      close: () => this.onDestroy(),
+      discard: (error) => this.#discard(error),
+      erased: () => {
+        this.#channel.close();
+        this.emitter.emitSafely('destroyed');
+      },
+    });
+    this.#status = new TabStatus({
+      store: () => this.store,
+      orders: () => this.#following.orders,
+      isOver: () => this.#isOver,
+      isDestroyed,
+      termination: this.#termination,
+    });
+    this.#stopWatchingPage = watchPageLifecycle(this.#election, () => this.#here);
   }
 
   /** Resolves when the store can be read and written. Throws the same errors as opening a store. */
   async begin(seal: typeof Seal | null): Promise<void> {
-    const given = this.#given;
+    // A leader's report replaces the shared options, so save this tab's own to send them later.
+    const ownOptions = this.#options.json;
     const { user, token, fetchToken } = this.#config;
-    if (seal && fetchToken) this.#relayOf(seal);
+    if (seal && fetchToken) this.#signIn.joinRelay(seal);
     await this.#election.begin();
     await this.#moving;
     // Wait for the leader's status. If none arrives, this tab becomes the leader.
     while (!this.#hasBegun && this.#failure === undefined)
-      await new Promise<void>((resolve) => (this.#heardStatus = resolve));
+      await new Promise<void>((resolve) => (this.#wakeBegin = resolve));
     if (this.#failure !== undefined) throw this.#failure;
-    seal?.userOf(
-      (this.host.slot.observed as Observed).engine.store,
-      JSON.parse(this.#given).user,
-      user,
-      token?.claims.user,
-    );
+    seal?.userOf((this.host.slot.observed as Observed).engine.store, this.#options.user, user, token?.claims.user);
     // This also works if this tab has become the leader.
-    await this.#following.ask('give', given);
+    await this.#following.ask('give', ownOptions);
     // The user may have come back from a sign-in page.
-    if (fetchToken && this.#here === null && this.#status?.signIn?.isNeeded) await this.renewToken();
+    if (fetchToken && this.#here === null && this.#status.reported?.signIn?.isNeeded) await this.renewToken();
   }
 
   /** Call when `open` is about to resolve. */
   opened(): void {
-    soon(() => {
-      this.#hasOpened = true;
-      this.#tellSignIn();
-    });
-  }
-
-  #relayOf(seal: typeof Seal): Seal.TokenRelay {
-    return (this.#relay ??= new seal.TokenRelay(this.#config.name, this.#tab, this.#config.fetchToken));
+    this.#signIn.opened();
   }
 
   renewToken(): Promise<void> {
-    return this.wherever(async () => this.#renew(), 'renewToken', {}, this.#tab);
+    return this.wherever(async () => this.#signIn.renew(this.open()), 'renewToken', {}, this.#tab);
   }
 
-  #renew(tab?: string, store = this.open()): Promise<void> {
-    if (this.#relay) this.#relay.preferred = tab;
-    return store.renewToken();
+  get #failure(): HearsayError | undefined {
+    return this.#termination.failure;
   }
 
   /** True once the store can be read and has a status. */
   get #hasBegun(): boolean {
-    return this.#here !== null || (this.host.current !== undefined && this.#status !== undefined);
+    return this.#here !== null || (this.host.current !== undefined && this.#status.reported !== undefined);
   }
 
   /** The store if it is open in this tab, otherwise null. */
@@ -221,17 +209,6 @@ export class TabCoordinator {
   get elsewhere(): Elsewhere | null {
     return this.#elsewhere;
   }
-
-  readonly #onMoment = ({ type }: Event): void => {
-    // Resign even if this is the only tab, because a tab opened later would wait for it.
-    if (type === 'freeze') this.#election.freeze();
-    else if (type === 'resume') this.#election.resume();
-    else if (this.#here?.leading.hasFollowers === false)
-      // Phones kill hidden pages without notice. Firefox sends nothing from a page after `beforeunload`.
-      this.#here.node.setAway(type !== 'visibilitychange' || document.hidden);
-    // The page may be closed or put in the back/forward cache, so let another tab lead.
-    else if (type === 'pagehide' && this.#here !== null) this.#election.yield();
-  };
 
   // ---------------------------------------------------------------- moving
 
@@ -254,122 +231,46 @@ export class TabCoordinator {
   #failed(error: HearsayError): void {
     // Another tab has taken the store, so this one becomes a follower.
     if (isTaken(error)) return this.#election.yield();
-    if (this.#failure !== undefined) return;
-    this.#failure = error;
-    this.#here?.leading.end(error);
-    this.#following.end(error);
-    this.#elsewhere?.watches.end(error);
-    this.#election.end();
-    if (!isCleared(error)) return this.#tellFailure();
-    // `destroy` in another tab announces itself before it deletes the database, but the deletion may be noticed first.
-    // A message that this tab now sends to itself arrives after that announcement.
-    this.#isInDoubt = true;
-    this.#broadcast({ type: 'answer', leader: this.#tab, tab: this.#tab, id: -1 });
-  }
-
-  #tellFailure(): void {
-    this.#isInDoubt = false;
-    this.#tellStatus();
-    this.emitter.emitSafely('error', this.#failure as HearsayError);
-  }
-
-  /** Sends to all tabs, including this one. */
-  #broadcast(message: FromLeader): void {
-    const channel = leaderChannel(this.#config.name, () => {});
-    channel.send(message);
-    channel.close();
+    this.#termination.fail(error);
   }
 
   /**
    * Opens the store in this tab. Throws `StorageLocked`, and changes nothing, if another tab takes it in the meantime.
    */
   async #moveHere(): Promise<void> {
-    const { name, durability, interests } = this.#config;
     const leader = `${this.#tab} ${++this.#terms}`;
-    const made: { host?: WritingHost; node?: Node; own?: OwnWrites; leading?: Leading } = {};
-    let lose = (_: HearsayError): void => {};
-    const taken = new Promise<never>((_, reject) => (lose = reject));
-    taken.catch(() => {});
-    // Keep answering: opening a large store takes longer than the other tabs wait for a silent leader.
-    const coming = leaderChannel(name, ({ type }) => {
-      if (type === 'who') soon(() => coming.send({ type: 'comes', leader }));
+    const term = await openTerm({
+      config: this.#config,
+      tab: this.#tab,
+      leader,
+      birth: this.#elsewhere?.mirror.birth,
+      openStore: this.#openStore,
+      options: this.#options,
+      signIn: this.#signIn,
+      following: this.#following,
+      hasBegun: () => this.#hasBegun,
+      failure: () => this.#failure,
+      listen: (store) => this.#forwardEvents(store),
+      optionsChanged: () => this.#election.yield(),
+      failed: (error) => this.#failed(error),
+      abandon: () => this.abandon(),
     });
-    coming.send({ type: 'comes', leader });
-    let storage: IndexedDbStorage;
-    let store: Store;
-    let given = '';
-    // Writes left by an earlier page are for the prefixes that it held. Apply them before this page sets its own.
-    let isHoldingLater: boolean;
-    try {
-      storage = await openIndexedDb({
-        name,
-        durability,
-        birth: this.#elsewhere?.mirror.birth,
-        written: (frames) => {
-          made.own?.durable(frames.at(-1)?.number ?? 0);
-          made.leading?.written(frames);
-        },
-      });
-      given = this.#given;
-      isHoldingLater = !this.#hasBegun && rescued(name, storage.birth, this.#tab).length > 0;
-      store = await this.#openStore(storage, {
-        isOpen: this.#hasBegun || isHoldingLater,
-        connectionOptions: given,
-        relay: (seal) => this.#relayOf(seal).fetchToken,
-        signInChanged: (token) => {
-          // If the options have changed meanwhile, the store is about to be reopened with those.
-          if (token && given === this.#given) given = this.#given = merged(given, { token: token.text() });
-          this.#tellSignIn();
-        },
-        memory: memoryIn(storage),
-        hosted: (host, node) => Object.assign(made, { host, node }),
-        warn: (error) => {
-          if (isTaken(error)) {
-            made.leading?.taken();
-            lose(error);
-          }
-          this.#failed(error as HearsayError);
-        },
-      });
-    } finally {
-      coming.close();
-    }
-    const { host, node } = made as Required<typeof made>;
+    this.#leader = leader;
+    const before = this.#elsewhere;
+    await term.takeOver(() => this.#switchTo(term, before));
+  }
+
+  #forwardEvents(store: Store): void {
     store.on('stranger', (sighting) => this.emitter.emitSafely('stranger', sighting));
     store.on('left', () => this.emitter.emitSafely('left'));
     // The message may come from a peer, this tab or another tab. In the last case it is delivered twice, and `Presence`
     // drops the duplicate.
     store.on('presence', (word) => this.onPresence(word));
-    const own = (made.own = new OwnWrites(host, this.#config.consistency, this.#following.nextNumber));
-    const parts = { name, tab: this.#tab, leader, own, store, host, node, storage, mergeOptions: this.#give };
-    const leading = (made.leading = new Leading({
-      ...parts,
-      connectionOptions: () => this.#given,
-      renew: (tab) => void this.#renew(tab, store).catch(() => {}),
-      abandon: () => this.abandon(),
-    }));
-    this.#leader = leader;
-    const before = this.#elsewhere;
-    // This tab applies its own pending orders like those of any other tab. Until then, reads use the mirror.
-    this.#following.repeat();
-    try {
-      await leading.recover();
-      if (isHoldingLater && interests !== undefined) await store.hold(interests);
-      do {
-        while (this.#following.isBusy) await Promise.race([this.#following.flush(), taken]);
-        // Another tab may have taken the store and applied those orders. They would then be missing from the store
-        // opened here.
-        await leading.contest();
-      } while (this.#following.isBusy);
-      // The store failed here or in the former leader, whose report may only just have arrived.
-      if (this.#failure !== undefined) throw this.#failure;
-    } catch (error) {
-      if (isTaken(error)) leading.taken();
-      leading.end(this.#failure);
-      await store.close().catch(() => {});
-      throw error;
-    }
-    this.#here = { store, host, node, own, leading };
+  }
+
+  #switchTo(term: Term, before: Elsewhere | null): void {
+    const { host, own, leading } = term;
+    this.#here = term;
     this.#forwardStatus();
     this.#own = own;
     this.#elsewhere = null;
@@ -378,9 +279,9 @@ export class TabCoordinator {
     before?.watches.end(null);
     before?.mirror.close();
     leading.arrived();
-    this.#tellStatus();
+    this.#statusChanged();
     // The former leader reported newer connection options while the store was opening.
-    if (given !== this.#given) this.#election.yield();
+    if (!term.hasLatestOptions()) this.#election.yield();
   }
 
   readonly #pathsChanged: Observer['pathsChanged'] = (paths) => this.host.slot.observer?.pathsChanged(paths);
@@ -391,21 +292,13 @@ export class TabCoordinator {
     this.#pathsChanged(null);
   }
 
-  /** Merges a tab's connection options. If they change anything, the store is reopened, here or in another tab. */
-  readonly #give = (given: string): void => {
-    const all = merged(this.#given, JSON.parse(given));
-    if (all === this.#given) return;
-    this.#given = all;
-    this.#election.yield();
-  };
-
   async #moveElsewhere(): Promise<void> {
     // Already set if this tab tried to become the leader and another tab was faster.
     if (this.#elsewhere === null) await this.#leave(this.#here);
     this.#channel.send({ type: 'who', tab: this.#tab });
   }
 
-  async #leave(before: Here | null): Promise<void> {
+  async #leave(before: Term | null): Promise<void> {
     const { name, space } = this.#config;
     const following = this.#following;
     before?.leading.end();
@@ -424,7 +317,7 @@ export class TabCoordinator {
       spaceTagOf(space),
     );
     // Use this status until the next leader reports one.
-    if (before !== null) this.#status = before.store.status();
+    if (before !== null) this.#status.save(before.store.status());
     this.#here = null;
     this.#elsewhere = { mirror, watches };
     if (before !== null) {
@@ -444,32 +337,14 @@ export class TabCoordinator {
       following.release();
       await before?.store.close().catch(() => {});
     }
-    this.#heardStatus?.();
+    this.#wakeBegin?.();
   }
 
-  /** Listens to the store's status only while the app does, because that checks all links in every turn. */
-  #forwardStatus(): void {
-    this.store?.off('status', this.#tellStatus);
-    if (this.emitter.count('status') > 0) this.store?.on('status', this.#tellStatus);
-  }
-
-  readonly #tellStatus = (): void => {
-    this.#heardStatus?.();
-    if (this.emitter.count('status') > 0) this.emitter.emitSafely('status', this.status());
-    this.#tellSignIn();
-  };
-
-  #tellSignIn(): void {
-    if (!this.#hasOpened || this.host.isClosed) return;
-    const { signIn } = this.status();
-    if (signIn?.isNeeded && !this.#isSignInTold) soon(() => this.emitter.emitSafely('signInNeeded', signIn));
-    this.#isSignInTold = signIn?.isNeeded === true;
-  }
+  // ---------------------------------------------------------------- messages from the leader
 
   #received(message: FromLeader): void {
-    if (message.type === 'destroy') return this.#destroyed(message.isErased);
-    if (this.#isInDoubt && message.leader === this.#tab) this.#tellFailure();
-    if (this.#failure !== undefined) return;
+    this.#termination.received(message);
+    if (message.type === 'destroy' || this.#failure !== undefined) return;
     const isOwn = message.leader.startsWith(this.#tab);
     if (message.type === 'free') {
       // Ignore this tab's own resignation, and that of a tab that is not the current leader.
@@ -501,18 +376,17 @@ export class TabCoordinator {
 
   #follow(
     elsewhere: Elsewhere,
-    { leader, last, status, memberCount, given, applied }: FromLeader & { readonly type: 'leads' },
+    { leader, last, status, memberCount, given: options, applied }: FromLeader & { readonly type: 'leads' },
   ): void {
     // A new leader may have a new store, if the old one was deleted while this tab was frozen.
     if (last > elsewhere.mirror.last || leader !== this.#leader) this.#catchUp(elsewhere);
     if (leader !== this.#leader) this.#following.repeat();
     this.#leader = leader;
-    this.#status = status;
-    this.#applied = applied?.get(this.#tab) ?? 0;
+    this.#status.save(status, applied?.get(this.#tab) ?? 0);
     // This tab's own message may predate a renewal.
-    if (!leader.startsWith(this.#tab)) this.#given = given ?? this.#given;
+    if (!leader.startsWith(this.#tab)) this.#options.json = options ?? this.#options.json;
     this.#following.memberCount = memberCount;
-    this.#tellStatus();
+    this.#statusChanged();
   }
 
   #contested(error: HearsayError): void {
@@ -525,6 +399,8 @@ export class TabCoordinator {
     // The leader's next message triggers a retry.
     mirror.catchUp().catch((error: unknown) => isCleared(error) && this.#failed(error));
   }
+
+  // ---------------------------------------------------------------- calls
 
   /** Calls a method on the leader tab. */
   ask<Answer>(method: string, ...values: readonly unknown[]): Promise<Answer> {
@@ -543,18 +419,18 @@ export class TabCoordinator {
     ...values: readonly unknown[]
   ): Promise<Answer> {
     const beganMs = performance.now();
-    for (let given = options; ; ) {
+    for (let attempt = options; ; ) {
       const at = this.#here;
-      const { signal, ...rest } = given;
+      const { signal, ...rest } = attempt;
       try {
-        if (at !== null) return await here(at.store, given);
+        if (at !== null) return await here(at.store, attempt);
         return await until(signal, this.ask<Answer>(method, ...values, rest));
       } catch (error) {
         if (at === null || at === this.#here || this.host.isClosed || !isOfRole(error)) throw error;
       }
       const { timeoutMs } = options;
       if (timeoutMs !== undefined)
-        given = { ...options, timeoutMs: Math.max(1, Math.ceil(timeoutMs - (performance.now() - beganMs))) };
+        attempt = { ...options, timeoutMs: Math.max(1, Math.ceil(timeoutMs - (performance.now() - beganMs))) };
     }
   }
 
@@ -570,61 +446,58 @@ export class TabCoordinator {
     if (this.#failure !== undefined) throw this.#failure;
   }
 
-  // ---------------------------------------------------------------- destroying
+  // ---------------------------------------------------------------- failure and destruction
+
+  #release(failure: HearsayError): void {
+    this.#here?.leading.end(failure);
+    this.#following.end(failure);
+    this.#elsewhere?.watches.end(failure);
+    this.#election.end();
+  }
 
   /** Asks the leader to `abandon` the store. Throws `WritesUnsent`. */
   abandonIfSent(): Promise<void> {
-    return this.wherever(() => (this.#here as Here).leading.destroy(), 'destroy');
+    return this.wherever(() => (this.#here as Term).leading.destroy(), 'destroy');
   }
 
   /** Makes all tabs close and forget the store. Call it again, with `isErased`, once the disk is clear. */
   abandon(isErased?: boolean): void {
-    this.#broadcast({ type: 'destroy', leader: this.#tab, isErased });
-    this.#destroyed(isErased);
+    this.#termination.destroy(isErased);
   }
 
-  #destroyed(isErased?: boolean): void {
-    const { slot } = this.host;
-    if (!slot.isDestroyed) {
-      this.#isInDoubt = false;
-      this.onDestroy();
-      // No later failure is reported, and the store does not move.
-      this.#following.end((this.#failure ??= closed()));
-      this.#here?.leading.taken();
-      this.#here?.leading.end();
-      showEmpty(slot);
-      this.#heardStatus?.();
-    }
-    if (!isErased || this.isErased) return;
-    this.isErased = true;
-    this.#channel.close();
-    this.emitter.emitSafely('destroyed');
+  /** True once `destroy` in any tab has cleared the disk. */
+  get isErased(): boolean {
+    return this.#termination.isErased;
+  }
+
+  #discard(error: HearsayError): void {
+    this.#following.end(error);
+    this.#here?.leading.taken();
+    this.#here?.leading.end();
+    showEmpty(this.host.slot);
+    this.#wakeBegin?.();
   }
 
   // ---------------------------------------------------------------- status and closing
 
   status(): StoreStatus {
-    const status = this.#fullStatus();
-    // A commit that is in flight fails when `destroy` deletes the database.
-    if (this.host.slot.isDestroyed) return { ...status, state: 'closed', failure: null };
-    return this.#isInDoubt && !this.#isOver ? { ...status, state: 'open', failure: null } : status;
+    return this.#status.read();
   }
 
-  #fullStatus(): StoreStatus {
-    if (this.#here !== null) return this.#here.store.status();
-    if (this.#status === undefined) throw this.#failure ?? closed();
-    const failure = this.#failure === undefined ? null : { code: this.#failure.code, message: this.#failure.message };
-    const state = this.#isOver ? 'closed' : failure === null ? 'open' : 'failed';
-    const { leaf, sync } = this.#status;
-    // The leader does not count what has not reached it.
-    const count = this.#following.orders.filter(({ number }) => number > this.#applied).length;
-    if (leaf === undefined || count === 0) return { ...this.#status, state, failure };
-    const unsent = { ...leaf, onlyHere: leaf.onlyHere + count, savedOn: 0 };
-    return { ...this.#status, state, failure, leaf: unsent, sync: sync === 'in sync' ? 'catching up' : sync };
+  /** Listens to the store's status only while the app does, because that checks all links in every turn. */
+  #forwardStatus(): void {
+    this.store?.off('status', this.#statusChanged);
+    if (this.emitter.count('status') > 0) this.store?.on('status', this.#statusChanged);
   }
+
+  readonly #statusChanged = (): void => {
+    this.#wakeBegin?.();
+    if (this.emitter.count('status') > 0) this.emitter.emitSafely('status', this.status());
+    this.#signIn.report();
+  };
 
   get isReady(): boolean {
-    return this.#here?.store.isReady ?? this.#status?.isReady ?? false;
+    return this.#here?.store.isReady ?? this.#status.reported?.isReady ?? false;
   }
 
   /**
@@ -632,7 +505,7 @@ export class TabCoordinator {
    * election until then.
    */
   async close(): Promise<void> {
-    for (const event of MOMENTS) globalThis.removeEventListener?.(event, this.#onMoment, true);
+    this.#stopWatchingPage();
     const hadFailed = this.#failure !== undefined;
     try {
       await this.flush();
@@ -665,27 +538,15 @@ export class TabCoordinator {
       this.#elsewhere = null;
       this.host.current = undefined;
       this.#election.end();
-      this.#relay?.close();
+      this.#signIn.close();
       if (this.host.slot.isDestroyed) {
         // Let go of the data and the token. The channel stays open until the disk is clear.
-        this.#status = store?.status() ?? this.#status;
+        if (store !== undefined) this.#status.save(store.status());
         this.#here = null;
         this.#own = undefined;
-        this.#given = '{}';
+        this.#options.clear();
         this.#following.changed(NOTHING);
       } else this.#channel.close();
     }
   }
 }
-
-const merged = (given: string, more: object): string => JSON.stringify({ ...JSON.parse(given), ...more });
-
-/**
- * Browsers fire these events when a tab is frozen or resumed, before it unloads, and when it is hidden or shown. The
- * first two do not bubble, so the listeners capture.
- */
-const MOMENTS = ['freeze', 'resume', 'pagehide', 'visibilitychange', 'beforeunload'] as const;
-
-/** Returns true if the error means that another tab has the store. */
-const isTaken = (error: unknown): error is HearsayError =>
-  error instanceof HearsayError && error.code === 'StorageLocked';

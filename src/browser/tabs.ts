@@ -137,6 +137,10 @@ function plain(facts: unknown): unknown {
   }
 }
 
+/** Returns true if the error means that another tab has the store. */
+export const isTaken = (error: unknown): error is HearsayError =>
+  error instanceof HearsayError && error.code === 'StorageLocked';
+
 /**
  * Returns true if this tab has lost the store or is closing it. Another tab has it or will take it, so the request is
  * retried there.

@@ -1,0 +1,181 @@
+/**
+ * Begins a *term*: one period in which this tab is the leader. There are two steps:
+ *
+ *     openTerm   opens the storage and the store, and begins to answer the other tabs (leading.ts)
+ *     takeOver   applies the writes that are pending from earlier pages and from this tab
+ *
+ * Another tab may take the store during either step. The step then throws `StorageLocked`, and the writes stay pending.
+ * Until both are done, this tab keeps reading its mirror.
+ */
+import type { HearsayError } from '../../crdts/error.ts';
+import type { Storage } from '../platform/storage/contract.ts';
+import { type IndexedDbStorage, openIndexedDb } from '../platform/storage/indexeddb/indexeddb.ts';
+import type { Birth } from '../platform/storage/indexeddb/indexeddb-frames.ts';
+import { soon } from '../platform/system/timers.ts';
+import type { Node } from '../runtime/node/node.ts';
+import type { Config, TokenFunction } from '../runtime/options/options.ts';
+import type { Platform } from '../api/store/platform.ts';
+import type { WritingHost } from '../api/store/space/store-host.ts';
+import type { Store } from '../api/store/store.ts';
+import type { ConnectionOptions } from './connection-options.ts';
+import type { Following } from './following.ts';
+import { Leading, memoryIn } from './leading.ts';
+import { OwnWrites } from './own-writes.ts';
+import { rescued } from './rescue.ts';
+import type * as Seal from './seal.ts';
+import type { TabSignIn } from './tab-sign-in.ts';
+import { isTaken, leaderChannel } from './tabs.ts';
+
+/** Opens the underlying store, which takes ownership of `storage`. */
+export type OpenStore = (
+  storage: Storage,
+  parts: Pick<Platform, 'hosted' | 'memory' | 'signInChanged'> &
+    Partial<Pick<Platform, 'warn'>> & {
+      /** True if this page has already opened the store, here or through another tab. */
+      readonly isOpen?: boolean;
+      /** The latest connection options from any tab (connection-options.ts). Defaults to this tab's own. */
+      readonly connectionOptions?: string;
+      /** Returns the function that fetches a token for all tabs. */
+      readonly relay?: (seal: typeof Seal) => TokenFunction;
+    },
+) => Promise<Store>;
+
+export interface TermParts {
+  readonly config: Config;
+  readonly tab: string;
+  /** See `FromLeader`. */
+  readonly leader: string;
+  /** The store that this tab has read so far, if any. */
+  readonly birth: Birth | undefined;
+  readonly openStore: OpenStore;
+  readonly options: ConnectionOptions;
+  readonly signIn: TabSignIn;
+  readonly following: Following;
+  /** Returns true once the page can read the store. */
+  readonly hasBegun: () => boolean;
+  /** Returns the failure of the store, which an earlier leader may have reported. */
+  readonly failure: () => HearsayError | undefined;
+  /** Adds the page's listeners to the new store. */
+  readonly listen: (store: Store) => void;
+  /** Another tab has passed new connection options, so the store must be reopened. */
+  readonly optionsChanged: () => void;
+  /** The store has failed, or another tab has taken it. */
+  readonly failed: (error: HearsayError) => void;
+  /** Makes all tabs close and forget the store. */
+  readonly abandon: () => void;
+}
+
+export interface Term {
+  readonly store: Store;
+  readonly host: WritingHost;
+  readonly node: Node;
+  readonly own: OwnWrites;
+  readonly leading: Leading;
+  /** Returns false if the connection options have changed since the store began to open. */
+  hasLatestOptions(): boolean;
+  /**
+   * Applies the pending writes. Calls `switchOver` in the same turn in which none is left, so that no write falls
+   * between the old location and the new. Closes the store instead if it throws.
+   */
+  takeOver(switchOver: () => void): Promise<void>;
+}
+
+/** Throws the same errors as opening a store. */
+export async function openTerm(parts: TermParts): Promise<Term> {
+  const { config, tab, leader, options, signIn, following } = parts;
+  const { name, durability, interests } = config;
+  const made: { host?: WritingHost; node?: Node; own?: OwnWrites; leading?: Leading } = {};
+  let lose = (_: HearsayError): void => {};
+  const taken = new Promise<never>((_, reject) => (lose = reject));
+  taken.catch(() => {});
+  // Keep answering: opening a large store takes longer than the other tabs wait for a silent leader.
+  const opening = leaderChannel(name, ({ type }) => {
+    if (type === 'who') soon(() => opening.send({ type: 'comes', leader }));
+  });
+  opening.send({ type: 'comes', leader });
+  let storage: IndexedDbStorage;
+  let store: Store;
+  let openedWith = '';
+  // Writes left by an earlier page are for the prefixes that it held. Apply them before this page sets its own.
+  let isHoldingLater: boolean;
+  try {
+    storage = await openIndexedDb({
+      name,
+      durability,
+      birth: parts.birth,
+      written: (frames) => {
+        made.own?.durable(frames.at(-1)?.number ?? 0);
+        made.leading?.written(frames);
+      },
+    });
+    openedWith = options.json;
+    isHoldingLater = !parts.hasBegun() && rescued(name, storage.birth, tab).length > 0;
+    store = await parts.openStore(storage, {
+      isOpen: parts.hasBegun() || isHoldingLater,
+      connectionOptions: openedWith,
+      relay: (seal) => signIn.joinRelay(seal),
+      signInChanged: (token) => {
+        // If the options have changed meanwhile, the store is about to be reopened with those.
+        if (token && openedWith === options.json) {
+          options.merge({ token: token.text() });
+          openedWith = options.json;
+        }
+        signIn.report();
+      },
+      memory: memoryIn(storage),
+      hosted: (host, node) => Object.assign(made, { host, node }),
+      warn: (error) => {
+        if (isTaken(error)) {
+          made.leading?.taken();
+          lose(error);
+        }
+        parts.failed(error as HearsayError);
+      },
+    });
+  } finally {
+    opening.close();
+  }
+  const { host, node } = made as Required<typeof made>;
+  parts.listen(store);
+  const own = (made.own = new OwnWrites(host, config.consistency, following.nextNumber));
+  const leading = (made.leading = new Leading({
+    name,
+    tab,
+    leader,
+    own,
+    store,
+    host,
+    node,
+    storage,
+    connectionOptions: () => options.json,
+    mergeOptions: (json) => {
+      if (options.merge(JSON.parse(json))) parts.optionsChanged();
+    },
+    renew: (preferredTab) => void signIn.renew(store, preferredTab).catch(() => {}),
+    abandon: parts.abandon,
+  }));
+  const takeOver = async (switchOver: () => void): Promise<void> => {
+    // This tab applies its own pending orders like those of any other tab.
+    following.repeat();
+    try {
+      await leading.recover();
+      if (isHoldingLater && interests !== undefined) await store.hold(interests);
+      do {
+        while (following.isBusy) await Promise.race([following.flush(), taken]);
+        // Another tab may have taken the store and applied those orders. They would then be missing from the store
+        // opened here.
+        await leading.contest();
+      } while (following.isBusy);
+      // The store failed here or in the former leader, whose report may only just have arrived.
+      const failure = parts.failure();
+      if (failure !== undefined) throw failure;
+    } catch (error) {
+      if (isTaken(error)) leading.taken();
+      leading.end(parts.failure());
+      await store.close().catch(() => {});
+      throw error;
+    }
+    switchOver();
+  };
+  return { store, host, node, own, leading, hasLatestOptions: () => openedWith === options.json, takeOver };
+}

@@ -1,0 +1,65 @@
+/**
+ * The store's status as one tab shows it. The leader asks the store. A follower shows the leader's last report, with
+ * its own state and failure, and with those of its writes that the leader had not applied then.
+ */
+import type { Store, StoreStatus } from '../api/store/store.ts';
+import { closed } from './moving-host.ts';
+import type { Order } from './tabs.ts';
+import type { Termination } from './termination.ts';
+
+export interface TabStatusParts {
+  /** Returns the store if it is open in this tab. */
+  readonly store: () => Store | null;
+  /** Returns this tab's writes that the leader has not answered. */
+  readonly orders: () => readonly Order[];
+  /** Returns true once this tab has no work left and is closing. */
+  readonly isOver: () => boolean;
+  readonly isDestroyed: () => boolean;
+  readonly termination: Pick<Termination, 'failure' | 'isInDoubt'>;
+}
+
+export class TabStatus {
+  readonly #parts: TabStatusParts;
+  #reported: StoreStatus | undefined;
+  /** The number of this tab's last write that `#reported` includes. */
+  #applied = 0;
+
+  constructor(parts: TabStatusParts) {
+    this.#parts = parts;
+  }
+
+  /** The last status from a leader, unchanged. */
+  get reported(): StoreStatus | undefined {
+    return this.#reported;
+  }
+
+  /** Saves a leader's status. `applied` is the number of this tab's last write that it includes. */
+  save(status: StoreStatus, applied = this.#applied): void {
+    this.#reported = status;
+    this.#applied = applied;
+  }
+
+  /** Throws the failure, or `StorageClosed`, if the store is not in this tab and no leader has reported. */
+  read(): StoreStatus {
+    const { store, isOver, isDestroyed, termination } = this.#parts;
+    const status = store()?.status() ?? this.#asFollower();
+    // A commit that is in flight fails when `destroy` deletes the database.
+    if (isDestroyed()) return { ...status, state: 'closed', failure: null };
+    return termination.isInDoubt && !isOver() ? { ...status, state: 'open', failure: null } : status;
+  }
+
+  #asFollower(): StoreStatus {
+    const { orders, isOver, termination } = this.#parts;
+    const reported = this.#reported;
+    const error = termination.failure;
+    if (reported === undefined) throw error ?? closed();
+    const failure = error === undefined ? null : { code: error.code, message: error.message };
+    const state = isOver() ? 'closed' : failure === null ? 'open' : 'failed';
+    const { leaf, sync } = reported;
+    // The leader does not count what has not reached it.
+    const count = orders().filter(({ number }) => number > this.#applied).length;
+    if (leaf === undefined || count === 0) return { ...reported, state, failure };
+    const unsent = { ...leaf, onlyHere: leaf.onlyHere + count, savedOn: 0 };
+    return { ...reported, state, failure, leaf: unsent, sync: sync === 'in sync' ? 'catching up' : sync };
+  }
+}
