@@ -1,7 +1,7 @@
 /**
- * 10,000 actors of earlier runs, of which nothing is left but their place in the clock: what do they cost for ever after?
+ * Measures the permanent cost of 10,000 actors of earlier runs, of which only their clock entries remain.
  *
- * They are made with the core alone: a replica that takes a new actor 10,000 times, and overwrites the same record.
+ * The core alone creates them: one replica takes a new actor 10,000 times, and overwrites the same record each time.
  */
 import { randomBytes } from 'node:crypto';
 import { actorFrom } from '../crdts/dot.ts';
@@ -78,7 +78,7 @@ class CountingStore implements OrderedStore {
   }
 }
 
-/** In a child: a store that has seen `actorCount` actors come and go; then commits by one more. */
+/** In a child: builds a store that has seen `actorCount` actors, and then measures the commits of one more. */
 export async function growOld(dir: string, actorCount: number): Promise<Figures> {
   const storage = await openLmdb({ dir, durability: 'relaxed' });
   const store = new CountingStore(storage);
@@ -118,7 +118,7 @@ export async function growOld(dir: string, actorCount: number): Promise<Figures>
   return { clockBytes, commitBytes };
 }
 
-/** That store and a new one, in sync, cut apart, and connected again. */
+/** Syncs that store with a new one, disconnects them, and measures the reconnection. */
 async function reconnect(dir: string, peerDir: string): Promise<{ bytes: number }> {
   const left = new Child(PEER);
   const right = new Child(PEER);

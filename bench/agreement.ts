@@ -121,7 +121,7 @@ async function besideEtcd(
       library: () => within(`${phase} in the library`, leader.child.call(replaceHere, width, forMs)),
       grpc: over('etcd-grpc', etcd?.[0]?.url),
     };
-    // Code is not compiled yet in the first round.
+    // The first round is a warm-up.
     await inTurns(1, measurements);
     const { http, json, library, grpc } = await inTurns(rounds, measurements);
     const [what, unit, figure, limit] =

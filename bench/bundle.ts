@@ -1,10 +1,13 @@
-/** `hearsay/crdts` as a web page would load it: bundled, minified, gzipped. test/project/crdts-size.test.ts holds it to the same limit. */
+/**
+ * Measures the size of `hearsay/crdts` in a web page: bundled, minified and gzipped. test/project/crdts-size.test.ts
+ * enforces the same limit.
+ */
 import { fileURLToPath } from 'node:url';
 import { gzipSync } from 'node:zlib';
 import { build } from 'esbuild';
 import type { Group, Row } from './harness.ts';
 
-/** What a bundler would ship of it when all of it is used. */
+/** The bundler's options for an app that uses every export. */
 export const AS_SHIPPED = {
   bundle: true,
   minify: true,

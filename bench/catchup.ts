@@ -1,10 +1,9 @@
 /**
- * Two nodes that hold the same, are cut off from each other, and meet again: what does it cost to find and send the
- * difference, and what does it cost when there is none?
+ * Measures the cost of reconnecting two nodes after a partition, with and without differences between them.
  *
- * Counted by a relay between the two: everything from the moment it lets them connect until both have been in sync for a
- * while; so hellos, clocks, acknowledgements, the first heartbeats and checks are in it. Of what was written apart, some is
- * the same key on both sides.
+ * A relay between the two counts all bytes from the reconnection until both have been in sync for a while. That
+ * includes hellos, clocks, acknowledgements, and the first heartbeats and checks. Some keys are written on both sides
+ * of the partition.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { countOf, nameOf, OTHERS, randomKeys, type Shape, USUAL } from './data.ts';
@@ -14,10 +13,10 @@ import { Relay } from './relay.ts';
 
 const WRITTEN = 100;
 const SHARED = 10;
-/** After both are in sync: whatever they still have to say to each other. */
+/** How long to keep counting after both are in sync. */
 const QUIET_MS = 1_000;
 const CUT_MS = 200;
-/** Three checks or so from each side. */
+/** About three checks from each side. */
 const IDLE_MS = 16_000;
 
 export const catchup: Group = { name: 'catchup', run };
@@ -100,7 +99,7 @@ async function inSync(nodes: Nodes): Promise<Row[]> {
   ];
 }
 
-/** Cuts the two apart, lets `apart` happen, and counts what they say until they are in sync again. */
+/** Disconnects the nodes, runs `apart`, and counts their traffic until they are in sync again. */
 export async function meet(
   { left, right, relay }: Nodes,
   apart: () => Promise<void>,
@@ -121,7 +120,7 @@ async function idle(relay: Relay): Promise<Row[]> {
   const checks = relay.bytesOf('check');
   const beats = relay.bytesOf('beat');
   return [
-    // Both sides check: the mean of one side's, twice.
+    // Both sides send checks, so the mean of one check counts twice.
     { name: 'an idle check, both ways', unit: 'bytes', ours: (2 * checks.bytes) / checks.count, limit: { atMost: 64 } },
     { name: 'an idle link in all, heartbeats included', unit: 'bytes/s', ours: (1_000 * relay.bytes) / IDLE_MS },
     { name: 'a heartbeat', unit: 'bytes', ours: beats.bytes / beats.count },

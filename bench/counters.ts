@@ -1,4 +1,4 @@
-/** One counter that three nodes, each connected to both others, add to at the same time: exact, and cheap. */
+/** Three fully connected nodes add to one counter concurrently. Checks the sum, and measures the cost. */
 import { Child, type Effort, type Group, type Row, withDirectory } from './harness.ts';
 import { openLmdb } from '../src/platform/storage/lmdb/lmdb.ts';
 import { addUp, counted, linkBytes, PEER, start, stop, synced } from './peer.ts';
@@ -29,7 +29,7 @@ async function addTogether(nodes: readonly Child[], dir: string, all: number): P
     addresses.push(await node.call(start, { dir: dirs[i] as string, join: addresses }));
     if (i > 0) await node.call(synced);
   }
-  // The additions are dealt out evenly; the first nodes get one more where that does not come out even.
+  // The additions are divided evenly, and the first nodes take the remainder.
   const shares = nodes.map((_, i) => Math.floor((all + NODES - 1 - i) / NODES));
   const durations = await Promise.all(nodes.map((node, i) => node.call(addUp, KEY, shares[i] as number, OUTSTANDING)));
   await Promise.all(nodes.map((node) => node.call(synced)));

@@ -1,4 +1,4 @@
-/** Keys and values to write: keys of random letters, so in random order, and values of random bytes. */
+/** Test data: keys of random letters, which therefore arrive in random order, and values of random bytes. */
 import { randomBytes } from 'node:crypto';
 
 export interface Shape {
@@ -6,10 +6,10 @@ export interface Shape {
   readonly valueBytes: number;
 }
 
-/** What most items are measured with. */
+/** The shape that most measurements use. */
 export const USUAL: Shape = { keyBytes: 16, valueBytes: 100 };
 
-/** As the chunks of documents are. */
+/** About the size of a document's chunks. */
 export const LARGE: Shape = { keyBytes: 16, valueBytes: 10_000 };
 
 /** Shapes that are printed for information. */
@@ -20,10 +20,10 @@ export const OTHERS: readonly Shape[] = [
   { keyBytes: 16, valueBytes: 1_000 },
 ];
 
-/** Key + value. */
+/** The key size and the value size. */
 export const nameOf = ({ keyBytes, valueBytes }: Shape): string => `${keyBytes} + ${valueBytes} B`;
 
-/** Fewer of large ones: what a measurement writes in all stays below about 50 MB. */
+/** Uses fewer records if they are large, so that a measurement writes less than about 50 MB. */
 export const countOf = ({ keyBytes, valueBytes }: Shape, most: number): number =>
   Math.min(most, Math.floor(50_000_000 / (keyBytes + valueBytes)));
 
@@ -37,7 +37,7 @@ export function randomValues(count: number, { valueBytes }: Shape): Uint8Array[]
   return Array.from({ length: count }, (_, i) => bytes.subarray(i * valueBytes, (i + 1) * valueBytes));
 }
 
-/** Calls `write` with 0 … count − 1, from `width` callers who each wait for one before they begin the next. */
+/** Calls `write` with 0 … count − 1 from `width` concurrent callers. Each caller awaits one write before its next. */
 export async function outstanding(
   count: number,
   width: number,

@@ -1,12 +1,12 @@
 /**
- * Traces for the failure detector alone: a few nodes that do nothing but beat, over links that are late the way real ones are.
+ * Simulates the failure detector alone: a few nodes send only heartbeats, over links with realistic delays.
  *
- * Every node runs the `FailureDetector` of production; simulated are time, links, pauses, dialling and faults. Nothing is
- * tuned to the detector: a link knows when a message was sent and says when it arrives. What each generator draws, with its
- * parameters, stands in docs/internals/FAILURE-DETECTION.md; `npm run detector` runs all of `TRACES` and prints the tables there.
+ * Every node runs the production `FailureDetector`. Time, links, pauses, dialling and faults are simulated. The model
+ * is not tuned to the detector: a link only maps a send time to an arrival time. docs/internals/FAILURE-DETECTION.md
+ * describes each generator and its parameters. `npm run detector` runs all `TRACES` and prints the tables of that page.
  *
- * A node handles a timer that fell due during a pause before the messages that lie ready, the less favourable order.
- * All luck comes from the seed.
+ * After a pause, a node handles its overdue timer before the waiting messages, which is the less favourable order. All
+ * randomness comes from the seed.
  */
 import {
   FailureDetector,
@@ -16,16 +16,19 @@ import {
 } from '../src/core/cluster/detector.ts';
 import { Random } from '../src/testing/kit/random.ts';
 
-// ---------------------------------------------------------------- what can be late, and how
+// ---------------------------------------------------------------- delay models
 
-/** One direction between two nodes: when what is sent now arrives. Order is kept by the caller, as TCP does. */
+/**
+ * One direction between two nodes: maps a send time to an arrival time. The caller keeps messages in order, as TCP
+ * does.
+ */
 export type Link = (sentMs: number, random: Random) => number;
 
-/** From minus the mean, so that 0 <= x: the time between events that know nothing of each other. */
+/** An exponentially distributed time with this mean: the interval between independent events. */
 const exponential = (meanMs: number, random: Random): number => -meanMs * Math.log(1 - random.next());
 const uniform = (low: number, high: number, random: Random): number => low + (high - low) * random.next();
 
-/** A switch and two kernels. */
+/** A wired LAN: the delay of a switch and two kernels. */
 const wire = (random: Random): number => 0.2 + exponential(0.3, random);
 
 export const LINKS = {
@@ -33,27 +36,36 @@ export const LINKS = {
 
   loss: (probability: number) => (): Link => lossyLink(probability),
 
-  /** A radio that sleeps: every 10 s on average it holds everything for 0.1 … 1.5 s; and 1 % loss. */
+  /**
+   * A radio that saves power: every 10 s on average it delays all messages for 0.1 … 1.5 s. It loses 1 % of the
+   * packets.
+   */
   wifi: (): Link => {
     const lossy = lossyLink(0.01);
     const hold = holds(10_000, 100, 1_500);
     return (sentMs, random) => lossy(hold(sentMs, random) + exponential(3, random), random);
   },
 
-  /** Something on the way collects: every 20 s on average all is held for 0.5 … 2.5 s, and arrives at once. */
+  /**
+   * A buffering middlebox: every 20 s on average it delays all messages for 0.5 … 2.5 s, and then delivers them at
+   * once.
+   */
   bursts: (): Link => {
     const hold = holds(20_000, 500, 2_500);
     return (sentMs, random) => hold(sentMs, random) + wire(random);
   },
 
-  /** Far away: 80 ± 20 ms, 2 % loss. */
+  /** A WAN: 80 ± 20 ms, 2 % loss. */
   wan: (): Link => {
     const lossy = lossyLink(0.02);
     return (sentMs, random) => lossy(sentMs + uniform(60, 100, random), random);
   },
 };
 
-/** A lost segment is sent again after 200 ms, 400, 800 …, and all behind it waits. On an idle link nothing hints at a loss sooner. */
+/**
+ * A lost segment is resent after 200 ms, 400 ms, 800 ms and so on, and later ones wait. An idle link has no fast
+ * retransmit.
+ */
 function lossyLink(probability: number): Link {
   return (sentMs, random) => {
     let atMs = sentMs + wire(random);
@@ -62,7 +74,7 @@ function lossyLink(probability: number): Link {
   };
 }
 
-/** What is sent while everything is held leaves at the end of the hold. */
+/** A message that is sent during a stall leaves when the stall ends. */
 function holds(everyMs: number, leastMs: number, mostMs: number): Link {
   let fromMs = Number.NEGATIVE_INFINITY;
   let toMs = Number.NEGATIVE_INFINITY;
@@ -75,32 +87,32 @@ function holds(everyMs: number, leastMs: number, mostMs: number): Link {
   };
 }
 
-/** What happens to one node, the victim, at a random moment. The others are well. */
+/** A fault of one node, the victim, at a random moment. The other nodes are healthy. */
 export type Fault =
   /** kill -9: connections end at once, dials are refused. It starts again at the end. */
   | 'crash'
-  /** The plug is pulled: connections stay open, dials time out. */
+  /** A power loss: connections stay open, and dials time out. */
   | 'power'
-  /** SIGSTOP: the kernel goes on, so dials are taken and never answered. */
+  /** SIGSTOP: the kernel still runs, so dials are accepted and never answered. */
   | 'stop'
-  /** The lid is closed: as `stop`, and its monotonic clock stands still. */
+  /** The machine sleeps: like `stop`, and its monotonic clock stops too. */
   | 'sleep'
-  /** Its cable, both directions. */
+  /** Its network is cut in both directions. */
   | 'cut'
-  /** Nobody hears it; it hears everybody. */
+  /** Its outgoing messages are lost, and it still receives. */
   | 'mute'
-  /** One other does not hear it; everything else works. */
+  /** Its messages to one peer are lost. Everything else works. */
   | 'mute-to-one';
 
 export interface Trace {
   readonly name: string;
   readonly members: number;
   readonly link: () => Link;
-  /** Every node stops for so long, so long after its last pause on average. */
+  /** Every node pauses for `lengthS`, on average `everyS` after its previous pause. */
   readonly pauses?: { readonly everyS: number; readonly lengthS: number };
   /** Each timer is late by an exponential time of this mean. */
   readonly lagMs?: number;
-  /** Clocks run too fast or too slow by up to this part. */
+  /** Clocks run fast or slow by up to this fraction. */
   readonly drift?: number;
   readonly fault?: { readonly type: Fault; readonly lengthS: number };
 }
@@ -118,7 +130,7 @@ const faulty = (name: string, type: Fault, lengthS: number, more: Partial<Trace>
 
 const PAUSES = { everyS: 60, lengthS: 2 };
 
-/** Nobody fails: every verdict is wrong. */
+/** Traces without faults, in which every suspicion is a false positive. */
 export const QUIET: readonly Trace[] = [
   quiet('LAN', LINKS.lan),
   quiet('LAN, 2-s pauses on either side', LINKS.lan, { pauses: PAUSES }),
@@ -134,7 +146,7 @@ export const QUIET: readonly Trace[] = [
   quiet('far away, 2 % loss', LINKS.wan),
 ];
 
-/** One fails, again and again. */
+/** Traces in which one node fails repeatedly. */
 export const FAULTS: readonly Trace[] = [
   faulty('crash', 'crash', 40),
   faulty('crash, two members', 'crash', 40, { members: 2 }),
@@ -154,30 +166,32 @@ export const FAULTS: readonly Trace[] = [
 
 // ---------------------------------------------------------------- the nodes
 
-/** A dial that nobody answers is given up after so long; the ceiling of the pause between dials doubles, 0.25 … 5 s. */
+/** An unanswered dial times out after this long. The backoff ceiling between dials doubles from 0.25 to 5 s. */
 const DIAL_TIMEOUT_MS = 3_000;
 const DIAL_PAUSE_MIN_MS = 250;
 const DIAL_PAUSE_MAX_MS = 5_000;
-/** Between two faults, and before the first: at least so long, and as much again at random. Enough to know the rhythm. */
+/** The minimum time before each fault, plus up to as much at random. It is enough to learn the heartbeat intervals. */
 const HEALTHY_MS = 90_000;
-/** After a fault has ended: verdicts of this time are still due to it (a plug, a cable, a redial). */
+/**
+ * State changes within this time after a fault has ended are still attributed to it, because reconnecting takes time.
+ */
 const SETTLE_MS = 8_000;
 
 export interface Found {
-  /** Seconds from the fault to the verdict, by the nodes that should notice. */
+  /** Seconds from the fault to the state change, on the nodes that should detect it. */
   readonly suspectS: number[];
   readonly downS: number[];
-  /** How many verdicts of each kind there would be if everybody noticed. */
+  /** The number of state changes of each kind if every node detected every fault. */
   chances: number;
   pairDays: number;
-  /** Verdicts about nodes that were well (or only paused), as the trace has it. */
+  /** False positives: state changes about nodes that were healthy or only paused. */
   wrongSuspects: number;
   wrongDowns: number;
-  /** How long the longest of the wrong suspicions lasted, s. */
+  /** The duration of the longest false suspicion, in seconds. */
   wrongLongestS: number;
 }
 
-/** Lower kinds of the same moment come first. */
+/** At equal times, events of a lower kind run first. */
 const TICK = 0;
 const BEAT = 1;
 const OTHER = 2;
@@ -186,7 +200,7 @@ interface Happening {
   readonly atMs: number;
   readonly kind: number;
   readonly order: number;
-  /** Whose process does it: it waits while that one stands still. null: the world. */
+  /** The node that runs the event, which waits while that node is paused. null: the environment. */
   readonly node: Node | null;
   readonly act: () => void;
 }
@@ -195,15 +209,15 @@ interface Node {
   readonly index: number;
   readonly id: string;
   detector: FailureDetector;
-  /** Raised at every crash: what was planned before does not happen. */
+  /** Incremented at every crash, which cancels the events scheduled before it. */
   run: number;
   isRunning: boolean;
   stillUntilMs: number;
-  /** Its monotonic clock is so much faster than true time, and has slept so long. */
+  /** The speed of its monotonic clock relative to true time, and how long it has slept. */
   readonly rate: number;
   sleptMs: number;
   tickAtMs: number;
-  /** By the index of the peer: it has no link to it, or suspects it, and so dials. */
+  /** The indexes of the peers that it dials, because it has no link to them or suspects them. */
   readonly dialling: Set<number>;
 }
 
@@ -222,7 +236,9 @@ export class Simulation {
   readonly #random: Random;
   readonly #queue = new Queue();
   readonly #nodes: Node[] = [];
-  /** By from · members + to: the link, when its last message arrives, and how often it was made anew. */
+  /**
+   * Indexed by from · members + to: the link, the arrival time of its last message, and its number of reconnections.
+   */
   readonly #links: { link: Link; lastMs: number; generation: number }[] = [];
   readonly #suspectedAtMs = new Map<string, number>();
   #nowMs = 0;
@@ -231,7 +247,7 @@ export class Simulation {
   #deafest: Node | null = null;
   #faultMs = 0;
   #faultEndMs = Number.NEGATIVE_INFINITY;
-  /** Of the fault under way: who has noticed already. */
+  /** The nodes that have detected the current fault. */
   readonly #noticed = new Set<string>();
 
   constructor(trace: Trace, options: DetectorOptions, seed: number) {
@@ -313,7 +329,7 @@ export class Simulation {
   #planTick(node: Node): void {
     const inMs = (node.detector.nextMs() - this.#monoMs(node)) / node.rate;
     const atMs = this.#nowMs + Math.max(0, inMs) + this.#lagMs();
-    // A timer that comes too early does no harm; it sets the next one.
+    // An early timer does no harm, because it sets the next one.
     if (node.tickAtMs <= atMs && node.tickAtMs > this.#nowMs) return;
     node.tickAtMs = atMs;
     this.#later(atMs - this.#nowMs, TICK, node, () => {
@@ -332,7 +348,7 @@ export class Simulation {
 
   #send(from: Node, to: Node, suspects: ReadonlySet<string>): void {
     const at = this.#links[from.index * this.#nodes.length + to.index]!;
-    // What is sent into a cut waits at the sender; a new connection begins without it.
+    // A message that is sent during a partition stays at the sender, and a new connection drops it.
     if (!this.#canReach(from, to)) return;
     at.lastMs = Math.max(at.lastMs, at.link(this.#nowMs, this.#random));
     const { generation } = at;
@@ -346,7 +362,7 @@ export class Simulation {
     });
   }
 
-  // ---- dialling, as the mesh is to do it: while there is no link, and beside the link of a suspect
+  // ---- dialling, as the mesh does it: peers without a link, and suspected peers
 
   #dial(from: Node, to: Node, failures = 0): void {
     if (failures === 0 && from.dialling.has(to.index)) return;
@@ -370,7 +386,7 @@ export class Simulation {
     });
   }
 
-  /** Whether a dial is answered, and after how many ms it has ended. Three segments go forth and back. */
+  /** Whether a dial is answered, and its duration in ms. The handshake takes three segments. */
   #answerTo(from: Node, to: Node): [boolean, number] {
     if (!this.#canReach(from, to) || !this.#canReach(to, from)) return [false, DIAL_TIMEOUT_MS];
     if (!to.isRunning) return this.#trace.fault?.type === 'power' ? [false, DIAL_TIMEOUT_MS] : [false, 1];
@@ -389,13 +405,13 @@ export class Simulation {
     link.generation++;
   }
 
-  // ---- the world
+  // ---- the environment
 
   #planPause(node: Node): void {
     const { everyS, lengthS } = this.#trace.pauses!;
     this.#later(exponential(1_000 * everyS, this.#random), OTHER, null, () => {
       node.stillUntilMs = Math.max(node.stillUntilMs, this.#nowMs + 1_000 * lengthS);
-      // Not before it is over: two in one would be a longer pause.
+      // The next pause is scheduled after this one ends, because overlapping pauses would form a longer one.
       this.#later(1_000 * lengthS, OTHER, null, () => this.#planPause(node));
     });
   }
@@ -403,7 +419,7 @@ export class Simulation {
   #planFault(): void {
     this.#later(uniform(HEALTHY_MS, 2 * HEALTHY_MS, this.#random), OTHER, null, () => {
       const { type, lengthS } = this.#trace.fault!;
-      // One that is cut short by the end could not be noticed by all.
+      // Skip a fault that the end of the run would cut short, because not all nodes could detect it.
       if (this.#nowMs + 1_000 * lengthS > this.#endMs) return this.#planFault();
       const victim = this.#random.pick(this.#nodes);
       this.#victim = victim;
@@ -446,7 +462,7 @@ export class Simulation {
     }
   }
 
-  /** Whether `observer` has a reason to complain of `peer`: the fault, or what follows from it. */
+  /** Whether the fault or its consequences justify a suspicion of `peer` by `observer`. */
   #isRight(observer: Node, peer: Node): boolean {
     if (this.#nowMs > this.#faultEndMs + SETTLE_MS) return false;
     switch (this.#trace.fault?.type) {
@@ -493,7 +509,7 @@ export class Simulation {
     return this.#trace.lagMs === undefined ? 0 : exponential(this.#trace.lagMs, this.#random);
   }
 
-  /** `node`: only if the process that planned it still runs, and not before it goes on. */
+  /** With `node`, the event runs only if that process has not crashed, and not while it is paused. */
   #later(delayMs: number, kind: number, node: Node | null, act: () => void): void {
     const run = node?.run;
     this.#queue.push(
@@ -505,7 +521,7 @@ export class Simulation {
   }
 }
 
-/** What happens next, by time, then kind, then the order in which it was planned: a binary heap. */
+/** A binary heap of events, ordered by time, then kind, then scheduling order. */
 class Queue {
   readonly #heap: Happening[] = [];
   #order = 0;

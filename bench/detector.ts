@@ -1,6 +1,6 @@
 /**
- * `npm run detector`: the failure detector alone against generated traces (detector-traces.ts), as the tables of
- * docs/internals/FAILURE-DETECTION.md.
+ * `npm run detector`: runs the failure detector alone against generated traces (detector-traces.ts), and prints the
+ * tables of docs/internals/FAILURE-DETECTION.md.
  *
  *     npm run detector                        100 simulated pair-days of each trace, two minutes or so
  *     npm run detector -- --pair-days 5       less of everything
@@ -29,12 +29,12 @@ if (!Number.isSafeInteger(seed) || !(pairDays > 0) || !Object.hasOwn(DETECTOR_PR
   process.exit(2);
 }
 
-/** What `lan` is held to. */
+/** The targets for the `lan` preset. */
 const SUSPECT_P99_MAX_S = 5;
 const DOWN_MAX_S = 16;
-/** The faults after which everybody else must say *down*, over links that are well. */
+/** The faults after which every other node must mark the victim down, if the links are healthy. */
 const MUST_BE_DOWN = new Set(['crash', 'crash, two members', 'plug pulled', 'plug pulled, two members', 'cable cut']);
-/** The faults after which nobody may. */
+/** The faults after which no node may mark it down. */
 const MUST_NOT_BE_DOWN = new Set(['SIGSTOP 3 s', 'one does not hear it']);
 
 const missed: string[] = [];

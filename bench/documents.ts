@@ -1,4 +1,7 @@
-/** Documents of Yjs: a text typed through the provider, beside Yjs alone; what it takes on the disk; and how soon others see a keystroke. */
+/**
+ * Measures Yjs documents: typing through the provider compared with Yjs alone, the size on disk, and the latency of a
+ * keystroke.
+ */
 import { readdirSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import * as Y from 'yjs';

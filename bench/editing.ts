@@ -1,8 +1,8 @@
 /**
- * Keystrokes of people who wrote a text, alone or at the same time, typed again into a list of characters.
+ * Replays editing traces, of one writer or of concurrent writers, into a list of characters.
  *
- * Real ones are read from ../shared/data/editing beside the checkout, or from where HEARSAY_EDITING says. Where they are not, made-up ones of
- * the same shape take their place.
+ * Recorded traces are read from HEARSAY_EDITING, or from ../shared/data/editing beside the checkout. If they are
+ * missing, generated traces of the same shape are used.
  */
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -14,15 +14,15 @@ import { Random } from '../src/testing/kit/random.ts';
 
 export interface Trace {
   readonly isReal: boolean;
-  /** What all of it came to. */
+  /** The final text. */
   readonly endContent: string;
   readonly txns: readonly Transaction[];
 }
 
 interface Transaction {
-  /** Who typed it; absent: there is only one. */
+  /** The writer. Absent if the trace has only one. */
   readonly agent?: number;
-  /** Indexes of the transactions that its writer had seen, with what these had seen; absent: the one before. */
+  /** The indexes of the transactions that directly precede this one causally. Absent: the previous transaction. */
   readonly parents?: readonly number[];
   readonly patches: readonly Patch[];
 }
@@ -32,7 +32,7 @@ type Patch = readonly [position: number, deletedCount: number, inserted: string]
 
 const DIRECTORY = process.env['HEARSAY_EDITING'] ?? join('..', 'shared', 'data', 'editing');
 
-/** null: it is not there. */
+/** Returns null if the recorded trace is missing. */
 export function realTrace(name: 'blog' | 'two-people'): Trace | null {
   const file = join(DIRECTORY, `${name}.json.gz`);
   if (!existsSync(file)) return null;
@@ -40,8 +40,8 @@ export function realTrace(name: 'blog' | 'two-people'): Trace | null {
 }
 
 /**
- * So many people write a line each at the same time: in bursts, here and there, taking some of it back, and now and then they see what the
- * others have written.
+ * Generates a trace of `people` concurrent writers. They type in bursts at random positions, delete some text, and
+ * occasionally sync.
  */
 export function madeUpTrace(seed: number, people: number, length: number): Trace {
   const random = new Random(seed);
@@ -72,13 +72,13 @@ export function madeUpTrace(seed: number, people: number, length: number): Trace
 
 interface Typist {
   readonly replica: Replica;
-  /** What each of his transactions has changed. */
+  /** The changes of each of this writer's transactions. */
   readonly changes: Uint8Array[];
-  /** How many of those of each other one he has taken in. */
+  /** How many transactions of each other writer this one has merged. */
   readonly taken: Map<Typist, number>;
 }
 
-/** Types all of it again, each person at a replica that has seen what he had. In the end they see everything. */
+/** Replays the trace. Each writer's replica has seen what that writer had seen. At the end all replicas are synced. */
 export function typeAgain({ txns }: Trace): List<void, string>[] {
   const typists = new Map<number, Typist>();
   const typistOf = ({ agent = 0 }: Transaction): Typist => {

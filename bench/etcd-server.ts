@@ -39,7 +39,7 @@ export function withEtcd<Result>(command: string, work: (nodes: EtcdNode[]) => P
     const ended = Promise.all(servers.map((server) => once(server, 'exit')));
     const nodes = servers.map((server, i) => ({ url: clients[i] as string, kill: () => void server.kill('SIGKILL') }));
     const kill = (): void => nodes.forEach((node) => node.kill());
-    // Also when the bench is interrupted: before its directory goes.
+    // Also kill it if the bench is interrupted, before its directory is removed.
     process.prependOnceListener('exit', kill);
     try {
       return await work(await within('starting etcd', leaderFirst(nodes)));

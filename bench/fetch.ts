@@ -1,8 +1,9 @@
 /**
- * A fresh replica that fetches everything from another over loopback: bytes, time, memory.
+ * Measures the first sync of an empty replica over loopback: bytes, time and memory.
  *
- * Time is from before the store is opened, its code loaded as that of the others is, until both know that they have the same, against raw lmdb that puts as many
- * records of that size in batches of 1,000. Memory is measured in runs of their own, since garbage is collected all along.
+ * The time runs from opening the store, with its code already loaded, until both nodes know that they are equal. The
+ * reference is raw LMDB, putting as many records of that size in batches of 1,000. Memory is measured in separate runs,
+ * because that forces frequent garbage collection.
  */
 import { generateKey } from '../src/platform/auth/key.ts';
 import { countOf, LARGE, nameOf, OTHERS, type Shape, USUAL } from './data.ts';
@@ -76,7 +77,7 @@ async function replacedRow(count: number, rounds: number): Promise<Row> {
   };
 }
 
-/** Over a sealed link, against one in the open. */
+/** Compares an encrypted link with an unencrypted one. */
 async function sealedRow(count: number, rounds: number): Promise<Row> {
   const key = generateKey().text();
   const { sealed, open } = await inTurns(rounds, {
@@ -92,10 +93,13 @@ async function sealedRow(count: number, rounds: number): Promise<Row> {
   };
 }
 
-/** Of an empty replica of another store, from the moment when it begins. */
+/** The times of another store's empty replica, from the start of its sync. */
 export type Fetched = Readonly<Record<'equalMs' | 'storedMs', number>>;
 
-/** Ours has stored the records once both are equal. The limit is for when theirs are equal. */
+/**
+ * hearsay has stored the records once both nodes are equal. The limit applies to the time at which the other store's
+ * are equal.
+ */
 export async function* fetchBeside(
   name: string,
   count: number,
@@ -114,7 +118,7 @@ export async function* fetchBeside(
   yield row('stored', figures.theirs['storedMs']);
 }
 
-/** How much more memory each side takes while a fetch is under way, by how many records it has. */
+/** The additional memory of each side during a first sync, by record count. */
 async function* memoryRows(counts: readonly number[]): AsyncGenerator<Row> {
   const figures: Figures[] = [];
   for (const count of counts) figures.push(await withPair(count, USUAL, fetchWatched));
@@ -129,7 +133,7 @@ async function* memoryRows(counts: readonly number[]): AsyncGenerator<Row> {
         name: `${kind} memory of the ${side}, for each further record`,
         unit: 'bytes',
         ours: ((taken.at(-1) ?? 0) - (taken[0] ?? 0)) / furtherRecords,
-        // A tenth of a record: what is held on to would be ten times that, what is noise remains below.
+        // A tenth of a record's size: retained records would exceed this tenfold, and noise stays below it.
         limit: kind === 'heap' ? { atMost: 11.6 } : undefined,
       };
     }
@@ -145,7 +149,7 @@ interface Pair {
   readonly freshDir: string;
 }
 
-/** A node that holds `count` records, and a process for one that holds none. With a key their link is sealed. */
+/** Provides a node with `count` records, and a process for an empty one. With a key their link is encrypted. */
 function withPair(
   count: number,
   shape: Shape,
@@ -155,7 +159,7 @@ function withPair(
   return withDirectory((fullDir) =>
     withDirectory(async (freshDir) => {
       await inChild(PEER, fillNew, fullDir, count, shape, replacedShare);
-      // Another process than the one that wrote, so that nothing of the writing is in its memory.
+      // Use a new process, so that the writes leave nothing in its memory.
       const full = new Child(PEER);
       const fresh = new Child(PEER);
       try {
@@ -168,7 +172,7 @@ function withPair(
   );
 }
 
-/** Bytes on the link, and records/s until both are equal. With a key the link is sealed. */
+/** Measures the bytes on the link, and records/s until both are equal. With a key the link is encrypted. */
 const fetchOurs = (count: number, shape: Shape, key?: string): Promise<Figures> =>
   withPair(count, shape, fetchTimed, { key });
 

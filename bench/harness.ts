@@ -1,9 +1,9 @@
 /**
- * What all measurements share: child processes, medians, and rows that know whether they are within their limit.
+ * What all measurements share: child processes, medians, and result rows with limits.
  *
- * Each measurement has a process of its own, so that none inherits a heap, compiled code or open files from another. Ours
- * and the reference take turns, round by round, so that what else the machine does falls on both; what is compared are
- * medians. Wall time never fails anything: a row says `ok` or not, and that is all.
+ * Each measurement runs in its own process, so that it inherits no heap, compiled code or open files. hearsay and the
+ * reference alternate in each round, so that other load on the machine affects both. Their medians are compared. A
+ * missed limit never fails the run: the row only shows whether it is `ok`.
  */
 import { type ChildProcess, fork } from 'node:child_process';
 import { mkdtempSync, rmSync } from 'node:fs';
@@ -11,7 +11,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 
-/** How many, how often: `--quick` is for trying out the bench, not for quoting. */
+/** The sizes and repetitions of a run. The figures of `--quick` are not meaningful. */
 export interface Effort {
   readonly isQuick: boolean;
   readonly rounds: number;
@@ -21,20 +21,20 @@ export interface Effort {
 
 export type Limit = { readonly atLeast: number } | { readonly atMost: number };
 
-/** One line of the table. What is held against the limit is ours ÷ reference, or without a reference ours itself. */
+/** One line of the table. The limit applies to ours ÷ reference, or to ours alone if there is no reference. */
 export interface Row {
   /** Unique, and stable from version to version. */
   readonly name: string;
   readonly unit: string;
   readonly ours: number;
   readonly reference?: { readonly name: string; readonly value: number } | undefined;
-  /** Absent: for information. */
+  /** Absent if the row is informational. */
   readonly limit?: Limit | undefined;
   /** Why there is no figure. Such a row is never within its limit. */
   readonly failure?: string | undefined;
 }
 
-/** A part of the bench, such as `writes`. Rows come as they are measured. */
+/** A part of the bench, such as `writes`. It yields rows as they are measured. */
 export interface Group {
   readonly name: string;
   readonly run: (effort: Effort) => AsyncIterable<Row>;
@@ -82,7 +82,7 @@ export function rowOf(
   };
 }
 
-/** Takes each measurement `rounds` times, in turns; of every figure the median. */
+/** Runs the measurements alternately, `rounds` times each, and returns the median of every figure. */
 export async function inTurns<Name extends string>(
   rounds: number,
   measurements: Readonly<Record<Name, () => Promise<Figures>>>,
@@ -119,13 +119,13 @@ const unanswered = new Set<{ readonly name: string }>();
 
 const IN_CHILD = 'in a child process: ';
 
-/** They end with the bench, also when that is interrupted. */
+/** These processes are killed when the bench exits or is interrupted. */
 const running = new Set<ChildProcess>();
 process.once('exit', () => {
   for (const child of running) child.kill('SIGKILL');
 });
 
-/** Asks for an exported function of `module` in another process; what goes there and back is copied. */
+/** Calls exported functions of `module` in another process. Arguments and results are copied. */
 export class Child {
   readonly #process: ChildProcess;
 
@@ -139,7 +139,7 @@ export class Child {
     this.#process.once('exit', () => running.delete(this.#process));
   }
 
-  /** Calls `task` there: an exported function under its own name. One call at a time. */
+  /** Calls `task` in the child. It must be exported under its own name. Only one call may run at a time. */
   call<Args extends readonly unknown[], Result>(
     task: (...args: Args) => Result | Promise<Result>,
     ...args: Args

@@ -1,7 +1,7 @@
 /**
- * Looking into a store of 1,000,000 records, over HTTP on one machine: what an operator asks of a node that serves others must
- * not keep it from that. Times are inside the request, from the first byte to the last of the answer. The two stores that are
- * compared are copies, with 100 records written to one of them since.
+ * Measures inspection of a store of 1,000,000 records over loopback HTTP. An operator's requests must not keep a node
+ * from serving its clients. A time runs from the first byte of the request to the last byte of the response. The two
+ * stores that are compared are copies, and one has 100 more writes.
  */
 import { cpSync } from 'node:fs';
 import { open } from '../src/index.ts';
@@ -26,7 +26,7 @@ async function* run({ isQuick, rounds }: Effort): AsyncGenerator<Row> {
       large: () => inChild(INSPECT, ask, large.dir, large.key),
     });
     const { small: ofSmall, large: ofLarge } = times;
-    // Once is enough of what reads everything.
+    // Operations that read the whole store are measured only once.
     const whole = await inChild(INSPECT, readAll, large.dir);
     const at = (name: string): number => ({ ...ofLarge, ...whole })[name] ?? Number.NaN;
     const before = (name: string): Row['reference'] => ({ name: `${few} records`, value: ofSmall[name] ?? Number.NaN });
@@ -82,7 +82,7 @@ export async function readAll(dir: string): Promise<Figures> {
 }
 
 async function timeOf(request: () => Promise<unknown>, repeats = REPEATS): Promise<number> {
-  // The first one compiles.
+  // The first request is a warm-up.
   if (repeats > 1) await request();
   const times: number[] = [];
   for (let i = 0; i < repeats; i++) {
@@ -105,7 +105,7 @@ async function json(url: string, path: string, body?: object): Promise<unknown> 
   return response.json();
 }
 
-/** As the command does it. */
+/** Makes the same requests as `hearsay diff`. */
 async function diff(here: string, there: string): Promise<void> {
   const [mine, theirs] = (await Promise.all([here, there].map((url) => json(url, '/v1/clock?limit=1')))) as {
     clock: string;
@@ -115,11 +115,11 @@ async function diff(here: string, there: string): Promise<void> {
     json(here, '/v1/differences', { clock: theirs?.clock, limit }),
     json(there, '/v1/differences', { clock: mine?.clock, limit }),
   ])) as Listing[];
-  // The copy's own record of its run is on the other side.
+  // The copy's own node record shows up in the other direction.
   if ((ours?.items.length ?? 0) < DIFFERENCES) throw new Error(`${ours?.items.length} differences`);
 }
 
-/** The most that is in use between two pages, beyond what was before the first. */
+/** The peak heap between two pages, above the heap before the first. */
 async function heapOfListing(url: string): Promise<number> {
   const used = (): number => {
     globalThis.gc?.();

@@ -1,10 +1,10 @@
 /**
- * How long until a write is visible on the other node, at 200 writes a second; against an echo over ws and msgpackr at the
- * same pace, there and back.
+ * Measures the time until a write is visible on another node, at 200 writes per second. The reference is the round trip
+ * of an echo over ws and msgpackr at the same rate.
  *
- * Visible: a `get` on the other node returns it. The observer looks after each message that its process receives, rather
- * than all the time, so that neither its polling warms up the processor nor a watcher's own delay is counted. Both
- * processes read the same monotonic clock, and the write carries its time.
+ * A write is visible when a `get` on the other node returns it. The observer checks after each message that its process
+ * receives. Polling would keep the processor warm, and a watch would add its own delay. The write carries its start
+ * time, and both processes read the same monotonic clock.
  */
 import { fdatasyncSync, openSync, writeSync } from 'node:fs';
 import { EventEmitter, once } from 'node:events';
@@ -29,9 +29,9 @@ import {
 import { start, startHidden, synced, theStore } from './peer.ts';
 
 const PACE_MS = 5;
-/** The first ones are slower, as code is compiled only then: they are not counted, and follow each other quickly. */
+/** Warm-up writes are sent in quick succession, and are not counted. */
 export const WARM_UP = 2_000;
-/** After the write, or echo, of this number. */
+/** The pause after write or echo number `i`. */
 const pause = (i: number): Promise<void> => sleep(i < WARM_UP ? 1 : PACE_MS);
 const LATENCY = import.meta.url;
 
@@ -109,7 +109,10 @@ export function visible(durability: Durability, count: number): Promise<Figures>
   });
 }
 
-/** Neither can connect to the other: what the one writes comes by way of `wayCount` nodes, each connected with both. `role`: the observer's. */
+/**
+ * The writer and the observer cannot connect directly. Writes pass through `wayCount` nodes that are connected to both.
+ * `role` is the observer's.
+ */
 function relayedTo(wayCount: number, role: 'member' | 'leaf', count: number): Promise<Figures> {
   return withDirectory(async (dir) => {
     const [writer, observer] = [new Child(LATENCY), new Child(LATENCY)];
@@ -167,7 +170,7 @@ function ageUs(value: unknown): number {
   return nowUs() - new DataView(buffer, byteOffset).getFloat64(0);
 }
 
-/** How old each value was when `get` first returned it, µs; `keys` as they are written. */
+/** The age of each value in µs when `get` first returned it. `keys` are in the order of writing. */
 export function seenByGet(keys: readonly string[], get: (key: string) => unknown): Promise<number[]> {
   const agesUs: number[] = [];
   return new Promise((resolve) => {
@@ -184,7 +187,7 @@ export function seenByGet(keys: readonly string[], get: (key: string) => unknown
   });
 }
 
-/** After whoever listens to a WebSocket of this process has done with a message. */
+/** Calls `look` after the listeners of any WebSocket in this process have handled a message. */
 function afterEachMessage(look: () => void): void {
   WebSocket.prototype.emit = function (this: WebSocket, name: string, ...args: unknown[]) {
     const isHeard = EventEmitter.prototype.emit.call(this, name, ...args);
@@ -214,7 +217,7 @@ async function echoes(count: number): Promise<Figures> {
   }
 }
 
-/** In a child: unpacks what comes, and sends it back packed anew. Returns its port. */
+/** In a child: decodes each message, encodes it again and sends it back. Returns its port. */
 export async function serveEchoes(): Promise<number> {
   const packr = new Packr({ useRecords: false });
   const server = new WebSocketServer({ port: 0, host: '127.0.0.1', perMessageDeflate: false });
@@ -240,7 +243,7 @@ export async function echoPaced(port: number, count: number): Promise<Figures> {
   return summary(timesUs);
 }
 
-/** In a child: writes a page of a file, and waits until it is on the disk, at the same pace. */
+/** In a child: writes and fsyncs one page of a file, at the same rate. */
 export async function syncs(dir: string, count: number): Promise<Figures> {
   const file = openSync(`${dir}/page`, 'w');
   const page = new Uint8Array(4_096);
@@ -256,7 +259,7 @@ export async function syncs(dir: string, count: number): Promise<Figures> {
   return summary(timesUs);
 }
 
-/** In a child: what LMDB makes of a write, which is more than one sync; in the way that hearsay has it commit. */
+/** In a child: times an LMDB commit with hearsay's settings, which takes more than one fsync. */
 export async function commits(dir: string, count: number): Promise<Figures> {
   const database = openRaw<Uint8Array, string>({ path: dir, encoding: 'binary', overlappingSync: false });
   const keys = randomKeys(WARM_UP + count, USUAL);

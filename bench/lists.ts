@@ -1,6 +1,6 @@
 /**
- * Lists: what many push at once, beside as many additions to a set; what is done in the middle of a long one; and a text that is typed into one
- * character by character.
+ * Measures lists: concurrent pushes compared with as many additions to a set, edits in the middle of a long list, and a
+ * text that is typed character by character.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { open, type Store } from '../src/index.ts';
@@ -25,9 +25,9 @@ export { digest, linkBytes, start, synced } from './peer.ts';
 const LISTS = import.meta.url;
 const NODES = 3;
 const OUTSTANDING = 256;
-/** Of the values that are pushed; the set has elements of the first size. */
+/** The sizes of the pushed values. The set's elements have the first size. */
 const VALUE_BYTES = [16, 100, 200] as const;
-/** After all are in sync: whatever they still have to say to each other. */
+/** How long to keep counting after all nodes are in sync. */
 const QUIET_MS = 500;
 
 export const lists: Group = { name: 'lists', run };
@@ -38,7 +38,7 @@ async function* run({ isQuick, rounds }: Effort): AsyncGenerator<Row> {
   yield* await typeText(isQuick);
 }
 
-// ---------------------------------------------------------------- three that push at once
+// ---------------------------------------------------------------- three concurrent writers
 
 type What = 'push' | 'add';
 
@@ -53,7 +53,7 @@ async function pushAtOnce(dir: string, all: number, rounds: number): Promise<Row
     let round = 0;
     const timed = (what: What) => (): Promise<Figures> =>
       writeAtOnce(nodes, what, `${what} ${++round}`, all, VALUE_BYTES[0]);
-    // Who comes first would pay for what both have compiled.
+    // Warm up, or the first measurement would pay for compiling the shared code.
     await timed('push')();
     await timed('add')();
     const { push, add } = await inTurns(rounds, { push: timed('push'), add: timed('add') });
@@ -82,7 +82,7 @@ async function pushAtOnce(dir: string, all: number, rounds: number): Promise<Row
   }
 }
 
-/** `ratio`: of the bytes that were sent on all links to those of the values, each of which has to go to all the others. */
+/** `ratio`: the bytes sent on all links, divided by the bytes needed to send each value to all other nodes. */
 async function writeAtOnce(
   nodes: readonly Child[],
   what: What,
@@ -112,7 +112,7 @@ export async function writeMany(what: What, key: string, count: number, bytes: n
   });
 }
 
-// ---------------------------------------------------------------- a long one
+// ---------------------------------------------------------------- a long list
 
 async function editLongOne(size: number, rounds: number): Promise<Row[]> {
   const { figures } = await inTurns(rounds, {
@@ -131,7 +131,7 @@ async function editLongOne(size: number, rounds: number): Promise<Row[]> {
   ];
 }
 
-/** In a child: the median time of each call in ms. Writes are not awaited: when they are durable is the disk's affair. */
+/** In a child: the median time of each call in ms. Writes are not awaited, so the disk is not measured. */
 export async function editMiddle(dir: string, size: number): Promise<Figures> {
   let store = await open({ dir });
   for (let from = 0; from < size; from += 1_000) {

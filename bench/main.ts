@@ -1,5 +1,5 @@
 /**
- * `npm run bench`: what the project has set out to reach, measured beside its references in one run.
+ * `npm run bench`: measures the project's performance targets and their references in one run.
  *
  *     npm run bench                       everything, as a table
  *     npm run bench -- --json             one JSON object a line: name, value, unit, limit, ok
@@ -88,7 +88,7 @@ const { values: options } = parseArgs({
   },
 });
 
-// By way of `exit`, so that processes and directories are cleared away.
+// Call `exit`, so that processes and directories are cleaned up.
 for (const signal of ['SIGINT', 'SIGTERM'] as const)
   process.once(signal, () => process.exit(128 + constants.signals[signal]));
 

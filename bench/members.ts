@@ -1,9 +1,9 @@
-/** Some nodes of one cluster, each in a process of its own, connected with each other and at rest. */
+/** Starts the members of one cluster, each in its own process, and waits until they are connected and idle. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Child, withDirectory, within } from './harness.ts';
 import { digest, PEER, type PeerOptions, start, synced } from './peer.ts';
 
-/** Between looks at whether all know and have the same. */
+/** The interval between checks for convergence. */
 const LOOK_MS = 20;
 const LOOKS_MAX = 1_500;
 
@@ -13,7 +13,7 @@ export interface Member {
   readonly address: string;
 }
 
-/** Runs `work` with `count` members of a new cluster. Their processes are gone afterwards, and their directories. */
+/** Runs `work` with `count` members of a new cluster, and then removes their processes and directories. */
 export function withMembers<Result>(
   count: number,
   options: Omit<PeerOptions, 'dir' | 'join'>,
@@ -36,7 +36,7 @@ export function withMembers<Result>(
   });
 }
 
-/** Resolves once each of them is connected with all others, and all have the same. */
+/** Resolves once the members are fully connected and have converged. */
 export async function allEqual(members: readonly Member[]): Promise<void> {
   for (let look = 0; look < LOOKS_MAX; look++) {
     await Promise.all(members.map(({ child }) => child.call(synced)));

@@ -1,13 +1,13 @@
 /**
- * A whole cluster: what it costs when nothing happens, how one who was away comes back, and how often a write travels.
+ * Measures a whole cluster: its idle cost, the catch-up of a member that was down, and how often a write is sent.
  *
- * Idle: five members on one machine, every one connected with every other, after the talk of the beginning has died away.
+ * Idle: five fully connected members on one machine, after the startup traffic has ended.
  *
- * Away: one of three members is stopped, the others write, and it starts again with the store it had. Time runs from when
- * it can be reached and dials (there is no earlier packet) until all three are equal; bytes are all that its links carry,
- * both ways: hellos, clocks, what it has to say of itself, acknowledgements.
+ * Catch-up: one of three members stops, the others write, and it restarts with its old store. The time runs from when
+ * it listens and dials until all three are equal. The bytes are all traffic on its links in both directions, including
+ * hellos, clocks, its node record and acknowledgements.
  *
- * Fifty: members in this process, with networks and disks between them that take a while (simulated.ts).
+ * Fifty members: in this process, with simulated network and disk delays (simulated.ts).
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { generateKey } from '../src/platform/auth/key.ts';
@@ -18,7 +18,7 @@ import { linkBytes, start, stop, usage, watchSockets, writeOutstanding } from '.
 import { copiesPerMember, SIMULATED } from './simulated.ts';
 
 const IDLE_MEMBERS = 5;
-/** Until hellos, rounds and first checks are over, and code that runs now and then has been compiled. */
+/** Long enough for hellos, rounds and first checks to finish, and for periodic code to be compiled. */
 const SETTLE_MS = 10_000;
 const IDLE_MS = 30_000;
 const AWAY_WRITES = 10_000;
@@ -65,7 +65,7 @@ async function comeBack(members: readonly Member[]): Promise<Figures> {
   await gone.child.call(stop);
   const half = AWAY_WRITES / 2;
   await Promise.all([left, right].map(({ child }) => child.call(writeOutstanding, 'two', half, OUTSTANDING, USUAL)));
-  // Where it can be found: the port is a new one.
+  // It listens on a new port, so it has to join the others.
   await gone.child.call(start, { ...gone.options, join: [left.address, right.address] });
   const beginMs = performance.now();
   await allEqual(members);

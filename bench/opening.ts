@@ -1,4 +1,7 @@
-/** Opening a store up to the first read, by how much is in it. What is read was written a moment ago, so it is in memory. */
+/**
+ * Measures the time from opening a store to the first read, by store size. The files were just written, so they are
+ * cached.
+ */
 import { statSync } from 'node:fs';
 import { openLmdb } from '../src/platform/storage/lmdb/lmdb.ts';
 import { open, type Store } from '../src/index.ts';
@@ -39,7 +42,7 @@ async function* run({ isQuick, rounds }: Effort): AsyncGenerator<Row> {
   if (!isQuick) yield* killedRows('both files of the log full', rounds, (dir) => inChild(OPENING, fillLog, dir));
 }
 
-/** `leave`: makes the directory of a node that was killed, and returns one of its keys. */
+/** `leave` creates the directory of a killed node, and returns one of its keys. */
 async function* killedRows(
   label: string,
   rounds: number,
@@ -55,7 +58,9 @@ async function* killedRows(
   yield { name: `log after a kill, ${label}`, unit: 'MiB', ours: logBytes / 2 ** 20, limit: { atMost: 64 } };
 }
 
-/** As `fillAndStay`, before a tree that takes next to nothing: so many records of this size fill the log by bytes and by entries. */
+/**
+ * Like `fillAndStay`, but checkpoints barely progress. These records fill the log to both its byte and its entry limit.
+ */
 export async function fillLog(dir: string): Promise<string> {
   const logPace = { moveBytes: Number.POSITIVE_INFINITY, fileEntriesMax: 400_000, sliceEntries: 1, turnMs: 0 };
   await startHidden({ storage: await openLmdb({ dir }, { logPace }) });
@@ -79,7 +84,7 @@ export async function fillAndStay(dir: string, count: number): Promise<string> {
   return (await fill(count, USUAL)).at(-1) ?? '';
 }
 
-/** In a child. Without what it takes to load the code, which is the same for every store. */
+/** In a child. Excludes the time to load the code, which is the same for every store. */
 export async function openAndRead(dir: string, key: string): Promise<Figures> {
   await load();
   return { ms: await openingMs(dir, key), againMs: await openingMs(dir, key) };

@@ -1,9 +1,10 @@
 /**
- * The store in a real browser, beside pages written by hand for IndexedDB alone: writing, opening, the first sync, how soon another
- * page sees a keystroke, and coming back after a month.
+ * Measures the store in a real browser, against hand-written IndexedDB code: writing, opening, the first sync, the
+ * latency of a keystroke between pages, and reconnecting after a month.
  *
- * A node in a process of its own serves the pages and syncs with them. Each measurement has a new tab, and what it writes is made
- * before its time begins. Functions that run in a page say so: they see nothing of this file, but what `prepare` has left there.
+ * A node in its own process serves the pages and syncs with them. Each measurement has a new tab, and its data is
+ * generated before the timer starts. Functions that run in a page are marked. They cannot see this file's scope, only
+ * what `prepare` has left in the page.
  */
 import { once } from 'node:events';
 import { writeFileSync } from 'node:fs';
@@ -16,9 +17,9 @@ import { USUAL } from './data.ts';
 import { Child, type Effort, type Group, inTurns, median, type Row, withDirectory } from './harness.ts';
 import { fill, overwrite, PEER, removeForGood, start, synced, usage, watchSockets } from './peer.ts';
 
-/** Writes that are awaited together, and what a page written by hand puts into one transaction. */
+/** The number of writes that are awaited together, or that the hand-written page puts in one transaction. */
 const AWAITED = 100;
-/** Of a large store, by hand: as many as our own nodes fill theirs with. */
+/** The transaction size of the hand-written page for a large store. It equals the batch size of our nodes. */
 const BATCH = 1_000;
 const PREFIX = 'list:';
 
@@ -77,7 +78,7 @@ declare let records: readonly (readonly [string, Uint8Array<ArrayBuffer>])[];
 declare let database: IDBDatabase;
 declare let seen: Promise<number[]>;
 
-/** In a page: makes what is to be written, and opens a database for a page that is written by hand. */
+/** In a page: generates the data, and opens a database for the hand-written code. */
 async function prepare({
   name,
   count,
@@ -89,7 +90,7 @@ async function prepare({
 }): Promise<void> {
   const made = Array.from({ length: count }, () => [
     crypto.randomUUID().slice(0, 16),
-    // Each has its own buffer: IndexedDB copies all that lies behind a view.
+    // Each value has its own buffer, because IndexedDB copies the whole buffer behind a view.
     crypto.getRandomValues(new Uint8Array(valueBytes)),
   ]);
   const request = indexedDB.open(`by hand: ${name}`);
@@ -110,7 +111,7 @@ async function writeAwaited({ name, width }: { name: string; width: number }): P
   return ms;
 }
 
-/** In a page: by hand, one transaction for each `width`. */
+/** In a page: the hand-written writer, with one transaction per `width` writes. */
 async function putAwaited(width: number): Promise<number> {
   const beginMs = performance.now();
   for (let from = 0; from < records.length; from += width) {
@@ -122,7 +123,7 @@ async function putAwaited(width: number): Promise<number> {
   return performance.now() - beginMs;
 }
 
-/** In a page: by hand, all that `putAwaited` has put, by key. */
+/** In a page: the hand-written reader, which reads everything that `putAwaited` wrote, by key. */
 async function readAll(): Promise<number> {
   const beginMs = performance.now();
   const table = database.transaction('records').objectStore('records');
@@ -133,7 +134,7 @@ async function readAll(): Promise<number> {
   return performance.now() - beginMs;
 }
 
-/** In a page: until all that the node has is kept here. */
+/** In a page: waits until all of the node's data is stored locally. */
 async function fetchAll(options: PlainOptions): Promise<number> {
   const beginMs = performance.now();
   store = await hearsay.open(options);
@@ -159,7 +160,7 @@ interface Typing {
   readonly isFirst: boolean;
 }
 
-/** In a page: answers each keystroke of the other page with one of its own, and notes how old it was when it was seen. */
+/** In a page: answers each keystroke of the other page with its own, and records the latency of each. */
 function answerKeystrokes({ own, other, count, isFirst }: Typing): void {
   const nowMs = (): number => performance.timeOrigin + performance.now();
   const watch = store.watch(other);
@@ -167,7 +168,7 @@ function answerKeystrokes({ own, other, count, isFirst }: Typing): void {
     const agesMs: number[] = [];
     for await (const item of watch) {
       const [number, atMs] = ('value' in item ? item.value : [-1, 0]) as [number, number];
-      // The same state may be told twice.
+      // The same state may be reported twice.
       if (number !== agesMs.length) continue;
       agesMs.push(nowMs() - atMs);
       if (agesMs.length < count || !isFirst) void store.register(own).set([agesMs.length - (isFirst ? 0 : 1), nowMs()]);
@@ -177,7 +178,10 @@ function answerKeystrokes({ own, other, count, isFirst }: Typing): void {
   })();
 }
 
-/** In a page: the same by hand. It puts each keystroke into IndexedDB and then sends it, to other tabs or through `url`. */
+/**
+ * In a page: the hand-written equivalent. It stores each keystroke in IndexedDB, and then sends it to other tabs or
+ * through `url`.
+ */
 async function answerByHand({ own, count, isFirst, url }: Typing & { readonly url: string | null }): Promise<void> {
   const nowMs = (): number => performance.timeOrigin + performance.now();
   const channel = url === null ? new BroadcastChannel('by hand') : new WebSocket(url);
@@ -263,11 +267,11 @@ async function large(site: Site, { isQuick, rounds }: Effort): Promise<Row[]> {
   ];
 }
 
-/** What comes over the wire for a page that was closed while the node went on. */
+/** The bytes that a page receives after it was closed while the node kept writing. */
 async function backAfterAMonth(site: Site, options: PlainOptions, keys: readonly string[]): Promise<Row[]> {
   const { node } = site;
   const some = keys.length / 100;
-  // In another order than they were written: dots that follow each other would take less to name.
+  // Use another order than that of the writes, because consecutive dots would encode more compactly.
   const mixed = keys.toSorted((a, b) => (a.slice(-6) < b.slice(-6) ? -1 : 1));
   await node.call(watchSockets);
   const back = async (): Promise<number> => {
@@ -340,7 +344,7 @@ async function keystrokes(site: Site, startOther: () => Promise<BrowserContext>,
   }
 }
 
-/** Two pages that answer each other. The mean of both ways: what their clocks differ by falls out. */
+/** Two pages answer each other. The mean of both directions cancels the offset between their clocks. */
 function between(
   one: Site,
   two: Site,
@@ -354,7 +358,7 @@ function between(
       const answering = { own: 'key:2', other: 'key:1', count, isFirst: false };
       const p50 = async (): Promise<number> => {
         const agesMs = await Promise.all(both.map((page) => page.evaluate(() => seen)));
-        // The first ones are slower: code is not compiled yet.
+        // Skip the first keystrokes as a warm-up.
         return (median(agesMs[0]!.slice(count / 5)) + median(agesMs[1]!.slice(count / 5))) / 2;
       };
       for (const page of both)

@@ -25,30 +25,30 @@ export interface PeerOptions {
   readonly durability?: Durability;
   readonly join?: readonly string[];
   readonly pace?: Partial<Pace>;
-  /** The cluster key: links are sealed. */
+  /** The cluster key, which makes links encrypted. */
   readonly key?: string | undefined;
   readonly name?: string;
-  /** What it tells others to dial; see `ONLY_THE_RELAY`. */
+  /** The addresses that it advertises; see `ONLY_THE_RELAY`. */
   readonly addresses?: readonly string[];
   /** The directory of a web app, whose pages may sync with it. */
   readonly serve?: string;
 }
 
-/** An address where nobody is: nodes that tell it to each other meet through a relay that one of them joins, or not at all. */
+/** An address without a listener. Nodes that advertise it can connect only through a relay that one of them joins. */
 export const ONLY_THE_RELAY: readonly string[] = ['http://127.0.0.1:1'];
 
-/** Loads the code that opening would. */
+/** Preloads the code that `open` would load. */
 export async function load(): Promise<void> {
   await import('lmdb');
 }
 
-/** Opens it, listening; returns its address. */
+/** Opens the store with a listener, and returns its address. */
 export async function start({ serve, ...options }: PeerOptions): Promise<string> {
   opened = await open({ ...options, listen: { port: 0, serve } });
   return opened.address as string;
 }
 
-/** Where nobody can connect to it. */
+/** Opens the store without a listener. */
 export async function startHidden(options: OpenOptions): Promise<void> {
   opened = await open(options);
 }
@@ -62,7 +62,10 @@ export async function stop(): Promise<void> {
   opened = undefined;
 }
 
-/** ms until it has what its peers had, and they what it had. Returns when they are equal: what they say of themselves comes later. */
+/**
+ * The ms until it and its peers have exchanged their data. Returns once they are equal, which includes their later node
+ * records.
+ */
 export async function synced(): Promise<number> {
   const store = theStore();
   const beginMs = performance.now();
@@ -106,7 +109,7 @@ export const agreementStatus = () => ({ ...theStore().agreement.status(), node: 
 export const replaceHere = (width: number, forMs: number) =>
   timeReplacing(async (key, at) => checked(await theStore().agreed(key).compareAndSet(at, VALUE)), width, forMs);
 
-/** Reads one key of `r` members, again and again, one read after the other; returns how long each took, ms. */
+/** Reads one key from `r` members `count` times in sequence. Returns the duration of each read in ms. */
 export async function refreshRepeatedly(key: string, r: Level, count: number): Promise<number[]> {
   const timesMs: number[] = [];
   for (let i = 0; i < count; i++) {
@@ -117,14 +120,14 @@ export async function refreshRepeatedly(key: string, r: Level, count: number): P
   return timesMs;
 }
 
-/** What it knows of itself, so that several can be compared. */
+/** A summary of its state, for comparing nodes. */
 export function digest(): { fingerprint: string; clock: string; linkCount: number; memberCount: number } {
   const { fingerprint, clock, links, members } = theStore().status();
   const linkCount = links.filter(({ state }) => state === 'equal').length;
   return { fingerprint, clock, linkCount, memberCount: members.filter(({ isCurrent }) => isCurrent).length };
 }
 
-/** Counts what goes through the WebSockets of this process from now on, both ways: payload, seals included. */
+/** Starts counting the WebSocket payload of this process in both directions, including encryption overhead. */
 export function watchSockets(): void {
   const send = Reflect.get(WebSocket.prototype, 'send') as (this: WebSocket, ...args: unknown[]) => void;
   WebSocket.prototype.send = function (this: WebSocket, data: Uint8Array, ...rest: unknown[]) {
@@ -139,7 +142,7 @@ export function watchSockets(): void {
 
 let socketBytes = 0;
 
-/** What it has taken since the process began; bytes since `watchSockets`. */
+/** The CPU time since the process began, and the bytes since `watchSockets`. */
 export function usage(): { cpuMs: number; socketBytes: number; atMs: number } {
   const { user, system } = process.cpuUsage();
   return { cpuMs: (user + system) / 1_000, socketBytes, atMs: performance.now() };
@@ -149,7 +152,7 @@ export function usage(): { cpuMs: number; socketBytes: number; atMs: number } {
 export async function fillNew(dir: string, count: number, shape: Shape, replacedShare = 0): Promise<string> {
   await start({ dir });
   let key: string | undefined;
-  // In portions: so many keys and values are in memory at a time.
+  // Write in portions, to limit the keys and values in memory.
   for (let left = count; left > 0; left -= PORTION) {
     const keys = await fill(Math.min(left, PORTION), shape);
     await overwrite(
@@ -178,7 +181,7 @@ export async function remove(keys: readonly string[]): Promise<void> {
   await Promise.all(keys.map((key) => theStore().delete(key)));
 }
 
-/** Resolves once nobody remembers the deletes any more, as after a while. */
+/** Deletes the keys, and resolves once their tombstones are dropped. */
 export async function removeForGood(keys: readonly string[]): Promise<void> {
   const dropped = (): number => theStore().status().counts['ghost: dropped'] ?? 0;
   const before = dropped();
@@ -196,7 +199,7 @@ export async function addUp(key: string, count: number, width: number): Promise<
 
 export const counted = (key: string): number => theStore().counter(key).get();
 
-/** Of all links that are open, as the transport counts them: payload of WebSocket messages. */
+/** The WebSocket payload of all open links, as the transport counts it. */
 export function linkBytes(): { sent: number; received: number } {
   const { links } = theStore().status();
   return {
@@ -208,14 +211,16 @@ export function linkBytes(): { sent: number; received: number } {
 export interface Memory {
   /** What JavaScript holds after garbage collection, buffers included. */
   readonly heapBytes: number;
-  /** Of the whole process, without what is mapped from files; 0 where the system does not tell. */
+  /** The resident memory of the process, without mapped files. 0 if the system does not report it. */
   readonly residentBytes: number;
 }
 
 let watched: Memory = { heapBytes: 0, residentBytes: 0 };
 let watching: NodeJS.Timeout | undefined;
 
-/** Collects garbage and notes the greatest memory, again and again, from now until `memoryPeak`. Slows everything down. */
+/**
+ * Repeatedly collects garbage and records the peak memory, until `memoryPeak` is called. This slows the process down.
+ */
 export function watchMemory(): Memory {
   const first = memory();
   watched = first;
@@ -240,7 +245,7 @@ function memory(): Memory {
   return { heapBytes: heapUsed + external, residentBytes: anonymousBytes() };
 }
 
-/** Linux tells apart what is mapped from files; a store's pages are, and they may all be in memory. */
+/** Linux reports file mappings separately. A store's pages are mapped, and may all be resident. */
 export function anonymousBytes(): number {
   try {
     const kilobytes = /^RssAnon:\s+(\d+) kB$/m.exec(readFileSync('/proc/self/status', 'latin1'))?.[1];

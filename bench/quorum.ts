@@ -1,12 +1,12 @@
 /**
- * What it costs to wait for others: writes on a majority of three against writes that wait for this node alone, in one
- * running cluster; and reads of a majority against an echo.
+ * Measures the cost of quorums in a cluster of three: majority writes against local writes, and majority reads against
+ * an echo.
  *
- * A write that waits for nobody is carried to the others all the same, so the clock of both runs until all three have
- * everything: what differs is the waiting. The two take turns in the same cluster, as do reads and echoes.
+ * A local write is replicated too, so both timers run until all three members have everything. Only the waiting
+ * differs. The two kinds of write alternate in the same cluster, as do reads and echoes.
  *
- * The echo goes over a sealed connection between two processes, there and back, and is as large as what a read sends and
- * gets; the read goes from one of three members to another over such a connection, and finds that nothing is new.
+ * The echo is a round trip over an encrypted connection between two processes, with the message sizes of a read. The
+ * read goes from one member to another over such a connection, and finds nothing new.
  */
 import { USUAL } from './data.ts';
 import { Child, type Effort, type Figures, type Group, inTurns, median, type Row } from './harness.ts';
@@ -17,7 +17,7 @@ import type { Level } from '../src/core/quorum/levels.ts';
 import { generateKey } from '../src/platform/auth/key.ts';
 
 const OUTSTANDING = 256;
-/** Of echoes and reads, the first are slower: code is not compiled yet. */
+/** The first echoes and reads are a warm-up. */
 const WARM_UP = 500;
 
 export const quorum: Group = { name: 'quorum', run };

@@ -1,6 +1,6 @@
 /**
- * Asks a Redis over its socket, in its protocol (RESP). What is asked in one turn of the event loop leaves as one write, so that Redis
- * syncs once for many: with 256 writes awaited at a time that is as fast as node-redis, the usual client.
+ * A minimal Redis client (RESP). The commands of one event-loop turn are sent in one write, so that Redis fsyncs once
+ * for many. With 256 outstanding writes it is as fast as node-redis, the usual client.
  */
 import { connect, type Socket } from 'node:net';
 
@@ -57,7 +57,7 @@ export class RedisClient {
   }
 }
 
-/** Of the reply that begins at `from`; undefined while some of it is still to come. */
+/** The end of the reply that begins at `from`, or undefined if it is incomplete. */
 function endOfReply(text: string, from: number): number | undefined {
   const lineEnd = text.indexOf('\r\n', from);
   if (lineEnd === -1) return undefined;

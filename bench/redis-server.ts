@@ -1,4 +1,4 @@
-/** A Redis that the bench starts and ends, with a directory of its own. */
+/** A Redis server that the bench starts and stops, with its own directory. */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { findProgram } from '../test/support/tools.ts';
@@ -7,9 +7,9 @@ import { withDirectory } from './harness.ts';
 export const findRedis = (): string | undefined => findProgram(process.env['REDIS_SERVER'], 'redis-server');
 
 const FLAGS: readonly string[] = [
-  // A write is on the disk before it is answered; no snapshots besides.
+  // Each write is fsynced before it is answered, and snapshots are off.
   ...['--appendonly', 'yes', '--appendfsync', 'always', '--save', ''],
-  // A replica is served at once, instead of 5 s later together with others.
+  // Serve a replica at once. By default Redis waits 5 s for more replicas.
   ...['--repl-diskless-sync-delay', '0'],
   ...['--bind', '127.0.0.1'],
 ];
@@ -25,9 +25,9 @@ export function withRedis<Result>(
     const flags = [...FLAGS, '--dir', dir, '--unixsocket', socket, '--port', String(port)];
     const server = spawn(command, flags, { stdio: ['ignore', 'pipe', 'inherit'] });
     const ended = once(server, 'exit');
-    // Asked to end, it refuses while it writes its first log.
+    // Redis refuses a graceful shutdown while it writes its first log.
     const kill = (): void => void server.kill('SIGKILL');
-    // Also when the bench is interrupted: before its directory goes.
+    // Also kill it if the bench is interrupted, before its directory is removed.
     process.prependOnceListener('exit', kill);
     try {
       await ready(server);

@@ -1,9 +1,9 @@
 /**
- * Durable writes and a first fetch beside Redis, where it is installed.
+ * Compares durable writes and a first sync with Redis, if it is installed.
  *
- * Redis syncs each write before it answers, as we do; a batch is a transaction (MULTI). It works in a process of its own, next to its
- * client, while we do everything in the process that calls us. A replica of it is equal once it has the keys and the offset of
- * the other, and stored once its own log is written.
+ * Redis fsyncs each write before it answers, as hearsay does. A batch is a transaction (MULTI). Redis runs in a
+ * separate process from its client, while hearsay runs in the caller's process. A Redis replica counts as equal once it
+ * has the primary's keys and offset, and as stored once it has written its own log.
  */
 import { once } from 'node:events';
 import { type AddressInfo, createServer } from 'node:net';

@@ -1,7 +1,7 @@
 /**
- * A relay between two nodes: passes their WebSocket messages on, counts them, and can be cut.
+ * A relay between two nodes. It forwards and counts their WebSocket messages, and can be cut.
  *
- * It sees what a network sees, whatever the nodes themselves count, and it tells messages apart by their type.
+ * It counts independently of the nodes, and distinguishes messages by type.
  */
 import { once } from 'node:events';
 import { createServer, type Server } from 'node:http';
@@ -25,7 +25,7 @@ export class Relay {
     webSockets.on('connection', (socket, request) => this.#connect(socket, request.url ?? '/', socket.protocol));
   }
 
-  /** Passes on to the node at `upstream`, its address. */
+  /** Forwards to the node at the address `upstream`. */
   static async start(upstream: string): Promise<Relay> {
     const server = createServer();
     const relay = new Relay(upstream, server);
@@ -74,13 +74,13 @@ export class Relay {
     this.#bytes.set(type, { count: noted.count + 1, bytes: noted.bytes + data.length });
   }
 
-  /** Breaks the connection, and lets no new one come until `mend`. */
+  /** Breaks the connection, and refuses new ones until `reconnect`. */
   cut(): void {
     this.#isCut = true;
     for (const socket of this.#sockets) socket.terminate();
   }
 
-  /** Begins to count anew, and lets connections come; resolves when one has. */
+  /** Resets the counts and accepts connections again. Resolves when one has opened. */
   reconnect(): Promise<void> {
     this.forget();
     this.#isCut = false;
@@ -93,7 +93,7 @@ export class Relay {
     this.#bytes.clear();
   }
 
-  /** Payload both ways since `mend` or `forget`. */
+  /** The payload in both directions since `reconnect` or `forget`. */
   get bytes(): number {
     let sum = 0;
     for (const { bytes } of this.#bytes.values()) sum += bytes;

@@ -1,4 +1,4 @@
-/** What a scrape of the metrics takes, by how much is stored: from the request until its answer is there, in a node that runs. */
+/** Measures the response time of a metrics scrape on a running node, by store size. */
 import { open } from '../src/index.ts';
 import { USUAL } from './data.ts';
 import { type Effort, type Figures, type Group, inChild, inTurns, median, type Row, withDirectory } from './harness.ts';

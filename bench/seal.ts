@@ -1,11 +1,12 @@
 /**
- * A sealed connection against one that is not, in messages a second over loopback: one process sends, another receives.
+ * Compares the message rate of an encrypted and an unencrypted loopback connection. One process sends, and another
+ * receives.
  *
- * One message a turn is the worst case: each has a frame of its own to be sealed and opened, which costs 7 µs whatever is in
- * it. Under load several messages share a frame, and many records share a message, so records a second suffer less; they
- * are what has a limit, and these rows have none.
+ * One message per turn is the worst case: each message has its own frame, and encrypting and decrypting a frame costs 7
+ * µs whatever its content. Under load, messages share frames and records share messages, so the record rate drops less.
+ * The limit applies to the record rate, so these rows have none.
  *
- * Besides, what both ciphers that are in question cost on this machine: see the head of src/platform/transport/noise.ts.
+ * It also measures both candidate ciphers on this machine; see the header of src/platform/transport/noise.ts.
  */
 import { createCipheriv, randomBytes } from 'node:crypto';
 import { createServer } from 'node:http';
@@ -82,7 +83,7 @@ export async function receive(isSealed: boolean, count: number, answerBytes = 1)
   return (http.address() as AddressInfo).port;
 }
 
-/** In a child: sends that many twice, and times the second. */
+/** In a child: sends the messages twice, and times the second pass. */
 export async function send(
   port: number,
   isSealed: boolean,
@@ -108,7 +109,7 @@ export async function send(
   return { perSecond };
 }
 
-/** In a child: one message there and one back, and so on; how long each pair took, ms. */
+/** In a child: sends `count` messages in sequence, and returns the round-trip time of each in ms. */
 export async function echoSealed(port: number, size: number, count: number): Promise<number[]> {
   const connection = await connect(port, true);
   const timesMs: number[] = [];
@@ -134,7 +135,7 @@ function connect(port: number, isSealed: boolean): Promise<Connection> {
   });
 }
 
-/** In a child: from the open connection to the sealed one, both sides in one process, without a network. */
+/** In a child: times the handshake, with both sides in one process and no network. */
 export async function shakeHands(count: number): Promise<Figures> {
   const timesUs: number[] = [];
   for (let i = 0; i < 100 + count; i++) {
@@ -170,7 +171,7 @@ const end = (): Connection => ({
   close: () => {},
 });
 
-/** In a child: µs to seal one frame. */
+/** In a child: the µs to encrypt one frame. */
 export function cipherCost(algorithm: 'chacha20-poly1305' | 'aes-256-gcm', size: number, count: number): Figures {
   const [key, nonce, bytes] = [randomBytes(32), new Uint8Array(12), randomBytes(size)];
   let beginMs = 0;

@@ -1,9 +1,9 @@
 /**
- * Adding an element to a large set, against adding one to an empty set of the same store.
+ * Compares adding an element to a large set with adding one to an empty set.
  *
- * Both in one store and in turns, so that what is compared is what the size of the set costs, not what the size of the
- * store costs; for that, the store also holds as many sets of one element, among which the empty ones are begun.
- * (For information: the same in a store that is empty.)
+ * Both sets are in one store and the measurements alternate, so that they compare the size of the set and not of the
+ * store. For the same reason the store also holds as many one-element sets, and the empty sets sort among them. An
+ * informational row measures the same in an empty store.
  */
 import { open, type Store } from '../src/index.ts';
 import { outstanding, randomKeys, USUAL } from './data.ts';

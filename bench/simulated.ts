@@ -1,10 +1,9 @@
 /**
- * A full mesh of members in one process, under a clock of its own: messages take a while and keep their order on a link,
- * disks take a while, and nothing is lost. It counts how often a written record travels, as a network sees it: the records
- * messages that carry a payload of the write's dot.
+ * A full mesh of members in one process, with a simulated clock. Messages and commits are delayed, messages stay in
+ * order on a link, and nothing is lost. It counts how often a write is sent: the `records` messages that carry the
+ * payload of its dot.
  *
- * The simulator of the tests looks for what is wrong and is made for a handful of nodes; this is made for many, and for
- * counting.
+ * The simulator of the tests looks for bugs in a handful of nodes. This one only counts, and scales to many nodes.
  */
 import type { Effect, LinkId, Now } from '../src/core/protocol/terms.ts';
 import { createHash } from 'node:crypto';
@@ -20,7 +19,7 @@ import { Random } from '../src/testing/kit/random.ts';
 
 export const SIMULATED = import.meta.url;
 
-/** A LAN and a disk with fsync: ms, and as much again at most by chance. */
+/** The delays of a LAN and of an fsync in ms, plus up to as much again at random. */
 const LATENCY_MS = 0.2;
 const SYNC_MS = 1;
 const SEED = 1;
@@ -36,7 +35,7 @@ interface Happening {
 interface SimulatedMember {
   readonly replica: Replica;
   readonly data: Handles<unknown>;
-  /** By link: who is at the other end, and when the last message on the way there arrives. */
+  /** For each link: the peer, and the arrival time of the last message in flight to it. */
   readonly links: Map<LinkId, { readonly to: SimulatedMember; lastMs: number }>;
   isSyncing: boolean;
   tickMs: number;
@@ -45,10 +44,10 @@ interface SimulatedMember {
 class SimulatedMesh {
   nowMs = 0;
   readonly members: SimulatedMember[];
-  /** Of each dot: how many messages carried its payload. */
+  /** For each dot: the number of messages that carried its payload. */
   readonly copies = new Map<string, number>();
   readonly #random = new Random(SEED);
-  /** A heap: the next first. */
+  /** A heap, with the earliest event first. */
   readonly #happenings: Happening[] = [];
   #count = 0;
 
@@ -94,7 +93,7 @@ class SimulatedMesh {
     return { replica, data, links: new Map(), isSyncing: false, tickMs: Number.POSITIVE_INFINITY };
   }
 
-  /** A member writes a key of its own; returns the name of the event. */
+  /** Writes a key on one member, and returns the dot's name. */
   write(member: SimulatedMember, key: string): string {
     const before = this.#lastDot(member);
     member.data.register(key).set(key);
@@ -108,7 +107,7 @@ class SimulatedMesh {
     return engine.actor === null ? '' : `${engine.actor}:${engine.clock.max(engine.actor)}`;
   }
 
-  /** All have the same, and know it of each other. */
+  /** Whether all members have converged, and know it. */
   get isEqual(): boolean {
     return this.members.every(({ replica, links }) => {
       const ends = replica.status(this.#now()).links;
@@ -126,7 +125,7 @@ class SimulatedMesh {
     this.nowMs = endMs;
   }
 
-  // ---------------------------------------------------------------- what a replica wants
+  // ---------------------------------------------------------------- the effects of a replica
 
   #after(member: SimulatedMember): void {
     const { replica } = member;
@@ -143,7 +142,7 @@ class SimulatedMesh {
     });
   }
 
-  /** One commit at a time; what is written meanwhile goes with the next. */
+  /** One commit runs at a time. Writes made meanwhile go into the next one. */
   #commit(member: SimulatedMember): void {
     const { replica } = member;
     member.isSyncing = true;
@@ -214,12 +213,15 @@ class SimulatedMesh {
 
 const isBefore = (a: Happening, b: Happening): boolean => a.atMs < b.atMs || (a.atMs === b.atMs && a.order < b.order);
 
-/** In a child: `writeCount` writes by one member after the other, each alone; then as many at once. Means over the writes. */
+/**
+ * In a child: the members make `writeCount` writes one at a time, and then as many concurrently. Returns the means per
+ * write.
+ */
 export function copiesPerMember(memberCount: number, writeCount: number): { atRest: number; busy: number } {
   const mesh = new SimulatedMesh(memberCount);
   mesh.run(SETTLE_MS);
   const writerOf = (i: number): SimulatedMember => mesh.members[(i * 7) % memberCount] as SimulatedMember;
-  // Everyone's first write also takes an actor, and says so; that is not what is counted.
+  // A member's first write also announces its actor, which should not be counted.
   for (const [i, member] of mesh.members.entries()) mesh.write(member, `first ${i}`);
   mesh.run(SETTLE_MS);
   const mean = (dots: readonly string[]): number => {

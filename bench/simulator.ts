@@ -1,4 +1,6 @@
-/** Small schedules of the simulator a second, on one core: 3 replicas, at least 30 operations and 8 faults each. */
+/**
+ * Measures the simulator's schedules per second on one core. Each has 3 replicas, at least 30 operations and 8 faults.
+ */
 import { simulate } from '../src/testing/index.ts';
 import { type Effort, type Figures, type Group, inChild, inTurns, type Row } from './harness.ts';
 
@@ -18,7 +20,7 @@ async function* run({ isQuick, rounds }: Effort): AsyncGenerator<Row> {
   yield { name: 'small schedules of the simulator, CPU', unit: 'ms', ours: figures['cpuMs'] ?? Number.NaN };
 }
 
-/** In a child. A failure is the business of the tests; what ran before it counts. */
+/** In a child. Failures are left to the tests, and the runs before one still count. */
 export function simulateFor(budgetMs: number): Figures {
   const seed = Math.floor(Math.random() * 2 ** 31);
   simulate({ seed, profile: 'small', kept: [], budgetMs: budgetMs / 5, failuresMax: 1_000 });

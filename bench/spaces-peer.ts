@@ -35,7 +35,7 @@ export async function createSpaces(count: number, recordCount: number): Promise<
   });
 }
 
-/** The share of one core that this process uses while nobody asks it anything, and its memory afterwards. */
+/** The share of one core that this process uses while idle, and its memory afterwards. */
 export async function idleFor(
   ms: number,
 ): Promise<{ cpuShare: number; anonymousBytes: number; residentBytes: number }> {

@@ -1,4 +1,4 @@
-/** How long a command takes that does next to nothing, beside the shortest program of Node. */
+/** Compares the startup time of trivial commands with that of an empty Node program. */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { fileURLToPath } from 'node:url';
@@ -9,7 +9,7 @@ const PROGRAM = fileURLToPath(new URL('../bin/hearsay.js', import.meta.url));
 
 export const startup: Group = { name: 'startup', run };
 
-/** What is run: `get` finds nobody at that port, so that it does all it does but to wait for an answer. */
+/** Nothing listens on the port of `get`, so it does all its work except waiting for a response. */
 const COMMANDS: Readonly<Record<'node' | 'version' | 'get', readonly string[]>> = {
   node: ['-e', '0'],
   version: [PROGRAM, '--version'],
@@ -29,7 +29,7 @@ async function* run({ rounds }: Effort): AsyncGenerator<Row> {
   }
 }
 
-/** Medians, taken in turns: what else runs on the machine slows all of them alike. */
+/** The medians of alternating runs, so that other load on the machine affects all commands equally. */
 const startupTimes = (rounds: number): Promise<Record<keyof typeof COMMANDS, Figures>> =>
   inTurns(rounds, {
     node: () => timeOf(COMMANDS.node),

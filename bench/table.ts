@@ -23,7 +23,7 @@ export function tableLine(row: Row): string {
   ]);
 }
 
-/** What is held against the limit, and, where that is a ratio, both figures behind it as lines of their own. */
+/** The figure that the limit applies to. For a ratio, its two inputs follow on their own lines. */
 export function jsonLines(row: Row): string {
   const { name, unit, ours, reference, limit } = row;
   const lines = [
@@ -47,7 +47,7 @@ export function jsonLines(row: Row): string {
 const limitText = (limit: Limit): string =>
   'atLeast' in limit ? `>= ${figure(limit.atLeast)}` : `<= ${figure(limit.atMost)}`;
 
-/** Three digits, or all of a large number. */
+/** Three significant digits, or all digits of a large number. */
 function figure(value: number): string {
   const digits = Math.abs(value) >= 100 || Number.isInteger(value) ? 0 : Math.abs(value) >= 10 ? 1 : 2;
   return value.toLocaleString('en', { maximumFractionDigits: digits, minimumFractionDigits: digits });

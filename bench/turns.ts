@@ -1,10 +1,11 @@
 /**
- * Everybody's turn: no single request, however large, keeps others waiting, and memory follows what is under way.
+ * Checks that no single request blocks the event loop, however large it is, and that memory is bounded by the work in
+ * progress.
  *
- * One node holds a key for each record, a set and a map of as many, and is asked for one thing after the other over HTTP, by this
- * process. Of each request: the longest pause of the node's event loop, the most memory beyond what it had before, and the CPU for each
- * record, which at the greatest size may be little more than at the smallest. What was cleared stays in front of the next key, as deletes
- * that are remembered: the last rows read over them.
+ * One node holds N keys, a set of N elements and a map of N fields. This process sends it one HTTP request after
+ * another. For each request it measures the longest pause of the node's event loop, the peak additional memory, and the
+ * CPU time per record. That CPU time may grow only slightly from the smallest N to the largest. Cleared data leaves
+ * tombstones before the next key, and the last rows measure reads that skip them.
  */
 import { createHistogram, type IntervalHistogram, monitorEventLoopDelay } from 'node:perf_hooks';
 import { open } from '../src/index.ts';
@@ -13,7 +14,7 @@ import { anonymousBytes, start, stop, theStore } from './peer.ts';
 
 const TURNS = import.meta.url;
 const PAUSE_MS = 50;
-/** CPU for each record at the greatest size, against the smallest. */
+/** The limit on the CPU time per record at the largest size, relative to the smallest. */
 const GROWTH_MAX = 1.5;
 const BATCH = 5_000;
 const LARGEST_BATCH = 10_000;
@@ -30,9 +31,9 @@ interface Cost {
 
 interface Asked {
   readonly name: string;
-  /** It reads or writes as many records as there are; else its work has a bound. */
+  /** Whether it reads or writes all records. Otherwise its work is bounded. */
   readonly isOfAll: boolean;
-  /** The app puts it together in one turn, and it is written in the same: it has no parts. */
+  /** The app builds and writes it in a single turn, so it cannot yield. */
   readonly isOneTurn?: boolean;
   readonly ask: (url: string, child: Child) => Promise<unknown>;
 }
@@ -93,7 +94,7 @@ function costs(size: number): Promise<(readonly [Asked, Cost])[]> {
     try {
       await child.call(prepare, dir, size);
       const url = await child.call(serve, dir);
-      // Code is compiled by the first requests, and that is not what is asked here.
+      // Warm up, so that compilation is not measured.
       for (const { ask } of REQUESTS.slice(0, WARMED)) await ask(url, child);
       const all: (readonly [Asked, Cost])[] = [];
       for (const asked of REQUESTS) {
@@ -108,7 +109,7 @@ function costs(size: number): Promise<(readonly [Asked, Cost])[]> {
   });
 }
 
-/** Those that take nothing away. */
+/** The requests that delete nothing. */
 const WARMED = REQUESTS.findIndex(({ isOneTurn }) => isOneTurn === true);
 
 // ---------------------------------------------------------------- in the child
@@ -135,7 +136,7 @@ export async function prepare(dir: string, size: number): Promise<void> {
 export const serve = (dir: string): Promise<string> => start({ dir, durability: 'relaxed' });
 
 export async function writeLargest(): Promise<void> {
-  // A pause is measured from one look to the next, and the first has to be before it.
+  // A pause is measured between two samples, so the first sample must come before it.
   await new Promise((resolve) => setTimeout(resolve, 20));
   const store = theStore();
   await store.batch(() => {
@@ -149,10 +150,10 @@ let cpuBefore = process.cpuUsage();
 let memoryBefore = 0;
 let memoryMost = 0;
 
-/** Begins to watch what a request costs. */
+/** Starts measuring the cost of a request. */
 export async function beginWatch(): Promise<void> {
   globalThis.gc?.();
-  // What the one before has left to be done.
+  // Let the previous request's background work finish.
   await new Promise((resolve) => setTimeout(resolve, 200));
   memoryBefore = memoryMost = anonymousBytes();
   looking = setInterval(() => (memoryMost = Math.max(memoryMost, anonymousBytes())), MEMORY_LOOK_MS);
@@ -174,14 +175,17 @@ export function endWatch(): Cost {
 
 export { stop };
 
-// ---------------------------------------------------------------- asking
+// ---------------------------------------------------------------- requests
 
 async function answerOf(url: string, path: string, body?: object, method?: string): Promise<Response> {
   const posted = { method: 'POST', headers: { 'content-type': 'application/json' }, body: JSON.stringify(body) };
   return fetch(`${url}${path}`, body === undefined ? { method: method ?? 'GET' } : posted);
 }
 
-/** Reads the answer, also a refusal: a set may be too large for one, and a key may be gone. Returns how many bytes it had. */
+/**
+ * Reads the response and returns its size in bytes. A refusal is accepted, because a set may be too large or a key
+ * deleted.
+ */
 async function text(url: string, path: string, body?: object, method?: string): Promise<number> {
   const response = await answerOf(url, path, body, method);
   if (response.status >= 500) throw new Error(`${path}: ${await response.text()}`);
@@ -199,7 +203,7 @@ async function pages(url: string, path: string): Promise<void> {
   }
 }
 
-/** Against a store that has seen nothing. */
+/** Compares with an empty store. */
 async function differences(url: string): Promise<void> {
   const clock = Buffer.from([1, 0]).toString('base64url');
   await text(url, '/v1/differences', { clock, limit: 1_000 });

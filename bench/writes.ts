@@ -1,13 +1,12 @@
 /**
- * Durable writes, against raw lmdb that does as many puts of the same keys and values.
+ * Compares durable writes with raw LMDB putting the same keys and values.
  *
- * Three ways to write: single writes with 256 awaited ones outstanding, batches of 1,000, one awaited after the other, and single writes, each awaited before
- * the next one.
- * Inserts are into a store that is empty at first; overwrites go over all of them again, in the same order of random keys.
+ * There are three ways to write: single writes with 256 outstanding, sequential batches of 1,000, and sequential single
+ * writes. Inserts start from an empty store. Overwrites then visit all keys again, in the same random order.
  *
- * For information, the same against raw lmdb that also keeps an index of what was written when, as every store has to that
- * can say what another lacks without looking at everything: one more put with each write, one more removal with each overwrite.
- * And of large values, against raw lmdb that does to each what the store's format and the fingerprint demand, and nothing else.
+ * Informational rows use two more references. The first is raw LMDB with an index by write order, which any store needs
+ * to find what a peer lacks without a full scan: one more put per write, and one more delete per overwrite. The second,
+ * for large values, is raw LMDB with only the work that the store's format and the fingerprint require.
  */
 import { open as openRaw } from 'lmdb';
 import { Writer as ByteWriter } from '../crdts/bytes.ts';
@@ -27,10 +26,10 @@ import {
 
 const OUTSTANDING = 256;
 const BATCH = 1_000;
-/** Of large values a batch has fewer: it may have 8 MiB. */
+/** A batch of large values has fewer writes, because a batch is limited to 8 MiB. */
 const BATCH_BYTES_MAX = 5_000_000;
 const batchOf = ({ valueBytes }: Shape): number => Math.min(BATCH, Math.floor(BATCH_BYTES_MAX / valueBytes));
-/** Of the writes of the other ways, one in so many: each waits for a sync. */
+/** Sequential single writes each wait for an fsync, so their count is divided by this. */
 const ALONE_SHARE = 20;
 
 export type Way = 'outstanding' | 'batches' | 'alone';
@@ -99,7 +98,7 @@ async function* compare(
   }
 }
 
-/** Nothing of the store runs here: it is what its formats leave of lmdb's speed. */
+/** No store code runs here. It measures how much the store's formats alone slow LMDB down. */
 async function* formatRows(way: Way, count: number, rounds: number): AsyncGenerator<Row> {
   const { plain, hashed } = await inTurns(rounds, {
     plain: () => lmdbWrites(way, count, LARGE, 'records'),
@@ -121,15 +120,15 @@ const lmdbWrites = (way: Way, count: number, shape: Shape, reference: Reference)
 const ourWrites = (way: Way, count: number, shape: Shape): Promise<Figures> =>
   withDirectory((dir) => inChild(WRITES, writeOurs, dir, way, count, shape));
 
-/** Another store that is asked to write as much. */
+/** Another store that makes the same writes. */
 export interface Other {
   readonly name: string;
-  /** What it is, in the column of references. */
+  /** Its name in the reference column. */
   readonly reference: string;
   readonly write: (way: Way, count: number) => Promise<Figures>;
 }
 
-/** For information. `most`: how many writes there are, unless each waits for a sync. */
+/** Informational rows. `most` is the number of writes, unless each waits for an fsync. */
 export async function* writesBeside(other: Other, way: Way, most: number, rounds: number): AsyncGenerator<Row> {
   const count = way === 'alone' ? most / ALONE_SHARE : most;
   const { ours, theirs } = await inTurns(rounds, {
@@ -158,7 +157,7 @@ export async function writeOurs(dir: string, way: Way, count: number, shape: Sha
   return figures;
 }
 
-/** In a child: the same with lmdb alone, as it comes. */
+/** In a child: the same with raw LMDB and its default options. */
 export async function writeLmdb(
   dir: string,
   way: Way,

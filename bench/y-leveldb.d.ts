@@ -1,4 +1,4 @@
-/** Of y-leveldb, whose own types cannot be imported: what the bench calls. */
+/** The types of the y-leveldb functions that the bench calls. Its own types cannot be imported. */
 declare module 'y-leveldb' {
   import type { Doc } from 'yjs';
 

@@ -1,8 +1,9 @@
 /**
- * Our records beside a map of Yjs with as many: written in batches, fetched by an empty replica, and seen one hop away.
+ * Compares hearsay's records with a Yjs map of as many entries: batch writes, the first sync of an empty replica, and
+ * the latency of one hop.
  *
- * y-leveldb keeps the document as it comes, without a sync: what was awaited outlives a process that is killed, but a power cut may
- * take it. Two processes sync over a WebSocket as providers of Yjs do.
+ * y-leveldb stores updates without an fsync, so an awaited write survives a killed process but not a power loss. Two
+ * processes sync over a WebSocket, as Yjs providers do.
  */
 import { once } from 'node:events';
 import type { AddressInfo } from 'node:net';
@@ -127,14 +128,17 @@ export async function fetchYjs(dir: string, port: number): Promise<Fetched> {
   const beginMs = performance.now();
   const doc = await openYjs(dir);
   const socket = new WebSocket(`ws://127.0.0.1:${port}`, { perMessageDeflate: false });
-  // In the same turn: the other's first message may be here already.
+  // Start in the same turn, because the peer's first message may have arrived already.
   await new Promise<void>((resolve) => socket.once('open', () => void sync(doc, socket).then(resolve)));
   const equalMs = performance.now() - beginMs;
   await stored;
   return { equalMs, storedMs: performance.now() - beginMs };
 }
 
-/** Each side says what it has, gets what it lacks, and then every new update. Resolves when this one has what the other had. */
+/**
+ * Each side sends its state vector, and receives what it lacks and then every new update. Resolves when this side has
+ * caught up.
+ */
 function sync(doc: Y.Doc, socket: WebSocket): Promise<void> {
   socket.send(Y.encodeStateVector(doc));
   return new Promise((resolve) => {
