@@ -6,10 +6,10 @@
  */
 import { HearsayError } from '../../../crdts/error.ts';
 import type { AgreedRow, RowKind, RowRange } from '../../core/protocol/agreement.ts';
+import { Task } from '../../platform/system/task.ts';
 import { type CallOptions, checkCall } from './checks.ts';
 import type { Environment, Gateway } from './gateway.ts';
 import { Isolation } from './isolation.ts';
-import { Task } from './task.ts';
 import { Turns } from './turns.ts';
 
 /** How long closing waits for holders to stop and release. What is still held then expires by itself. */

@@ -4,6 +4,7 @@
  */
 import type { AgreementRequest, Answer, RowKind, RowRange, ViewedRows } from '../../core/protocol/agreement.ts';
 import type { Now } from '../../core/protocol/terms.ts';
+import type { TaskEnvironment } from '../../platform/system/task.ts';
 
 /** Every method rejects with the signal's reason when it aborts, and with `StorageClosed` once its owner has closed. */
 export interface Gateway {
@@ -25,16 +26,10 @@ export interface Gateway {
   watch(range: RowRange, signal: AbortSignal): AsyncIterable<ViewedRows>;
 }
 
-export interface Environment {
+export interface Environment extends TaskEnvironment {
   now(): Now;
-  /** Calls back after `ms` of monotonic time. Returns a function that cancels it. */
-  after(ms: number, callback: () => void): () => void;
-  /** 0 <= x < 1, for jitter. */
-  random(): number;
   /** 32 random hexadecimal digits. */
   id(): string;
-  /** Keeps the process running until the returned function is called. */
-  keepAlive?(): () => void;
   /** Reports an error of a worker that has no `onError`. */
   warn?(text: string, error: unknown): void;
 }

@@ -8,10 +8,10 @@
  */
 import { HearsayError } from '../../../crdts/error.ts';
 import type { Operation } from '../../core/protocol/agreement.ts';
+import type { Task } from '../../platform/system/task.ts';
 import { Call } from './call.ts';
 import type { Caller } from './caller.ts';
 import type { Stopwatch } from './stopwatch.ts';
-import type { Task } from './task.ts';
 
 /** ⚑ agreed-margin: the holder's clock may run slower than the leader's. */
 const TRUSTED_SHARE = 0.9;

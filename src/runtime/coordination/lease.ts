@@ -10,12 +10,12 @@
 import { hasCode, HearsayError } from '../../../crdts/error.ts';
 import { checkName } from '../../core/protocol/agreement-check.ts';
 import { afterTicket, type AgreedRow, type LeaseRow, type Outcome } from '../../core/protocol/agreement.ts';
+import type { Task } from '../../platform/system/task.ts';
 import { Call, isOutage, send, TIMEOUT_MS } from './call.ts';
 import type { Caller } from './caller.ts';
 import { type CallOptions, check, checkFunction, checkLabel, checkTtl } from './checks.ts';
 import { Hold } from './hold.ts';
 import type { AgreedReadOptions } from './key.ts';
-import type { Task } from './task.ts';
 
 /** Two thirds of it outlast an election. After a holder crashes, others wait this long. */
 const TTL_MS = 10_000;

@@ -15,11 +15,11 @@ import { decodeValue } from '../../../crdts/types/register.ts';
 import type { Value } from '../../../crdts/value.ts';
 import { fitText } from '../../core/protocol/agreement-check.ts';
 import { CLAIM_EXPIRED, type JobRow, type Operation, TTL_MS_MAX } from '../../core/protocol/agreement.ts';
+import { retryDelayMs, type Task } from '../../platform/system/task.ts';
 import { Call, isOutage, TIMEOUT_MS } from './call.ts';
 import type { Caller } from './caller.ts';
 import { checkFunction, checkInteger, checkLabel, checkTtl } from './checks.ts';
 import { Hold } from './hold.ts';
-import { retryDelayMs, type Task } from './task.ts';
 import type { Turn } from './turns.ts';
 
 const VISIBILITY_MS = 30_000;

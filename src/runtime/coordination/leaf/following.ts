@@ -4,10 +4,10 @@ import { Rows } from '../../../core/agreement/table-rows.ts';
 import { TABLE_BYTES_MAX } from '../../../core/protocol/agreement.ts';
 import type { RowRange, ViewedRows } from '../../../core/protocol/agreement.ts';
 import { backoffMs } from '../../../core/cluster/backoff.ts';
+import { Changes } from '../../../platform/system/changes.ts';
 import type { Channel } from './channel.ts';
 import { isTokenError } from './members.ts';
 import type { Members } from './members.ts';
-import { Changes } from './waiting.ts';
 
 const RETRY_MS = 1_000;
 /** The pause before a member that lags is asked again doubles up to this. */

@@ -3,11 +3,11 @@
  * store's status: a leaf without a sync link is offline, and dials nobody.
  */
 import { HearsayError, hasCode } from '../../../../crdts/error.ts';
+import { Changes } from '../../../platform/system/changes.ts';
 import type { Timers } from '../../../platform/system/timers.ts';
 import type { DialOnce } from '../../../platform/transport/contract.ts';
 import { backoffMs } from '../../../core/cluster/backoff.ts';
 import { Channel, TICK_MS } from './channel.ts';
-import { Changes } from './waiting.ts';
 
 /** The part of a store's status that a leaf's gateway reads. */
 export interface LeafStanding {

@@ -1,6 +1,6 @@
 /** Lets async code wait until some state has changed. */
-import type { Timers } from '../../../platform/system/timers.ts';
-import { onAbort } from '../../../platform/system/abort.ts';
+import type { Timers } from './timers.ts';
+import { onAbort } from './abort.ts';
 
 export class Changes {
   readonly #waiters = new Set<() => void>();

@@ -3,16 +3,25 @@
  * Without it, each way out of a call (an answer, a timeout, an abort, closing) would need its own clean-up.
  */
 import { backoffMs, withJitter } from '../../core/cluster/backoff.ts';
-import type { Environment } from './gateway.ts';
+
+/** The timers and randomness of a task. A simulator supplies its own. */
+export interface TaskEnvironment {
+  /** Calls back after `ms` of monotonic time. Returns a function that cancels it. */
+  after(ms: number, callback: () => void): () => void;
+  /** 0 <= x < 1, for jitter. */
+  random(): number;
+  /** Keeps the process running until the returned function is called. */
+  keepAlive?(): () => void;
+}
 
 export class Task {
-  readonly #environment: Environment;
+  readonly #environment: TaskEnvironment;
   readonly #controller = new AbortController();
   readonly #cleanups = new Set<() => void>();
   readonly signal = this.#controller.signal;
 
   /** The task is in `running` until it ends. It aborts when `parent` does. */
-  constructor(environment: Environment, running: Set<Task>, parent?: AbortSignal) {
+  constructor(environment: TaskEnvironment, running: Set<Task>, parent?: AbortSignal) {
     this.#environment = environment;
     running.add(this);
     const follow = (): void => this.abort(parent?.reason);
@@ -71,5 +80,5 @@ export class Task {
 }
 
 /** The backoff with jitter, in whole milliseconds. `failures` counts from 1. */
-export const retryDelayMs = (environment: Environment, failures: number, firstMs: number, maxMs: number): number =>
+export const retryDelayMs = (environment: TaskEnvironment, failures: number, firstMs: number, maxMs: number): number =>
   Math.ceil(withJitter(backoffMs(failures - 1, firstMs, maxMs), environment.random()));
