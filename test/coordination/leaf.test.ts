@@ -2,7 +2,7 @@
 import { expect, test, vi } from 'vitest';
 import { parseToken } from '../../src/platform/auth/token.ts';
 import type { Gateway } from '../../src/runtime/coordination/gateway.ts';
-import { Channel } from '../../src/runtime/coordination/leaf/channel.ts';
+import { AgreementConnection } from '../../src/runtime/coordination/leaf/connection.ts';
 import { RANGES_MAX, Views } from '../../src/runtime/coordination/leaf/views.ts';
 import { generateKey, type OpenOptions, type Store } from '../../src/index.ts';
 import { AgreementServer } from '../../src/runtime/agreement/server.ts';
@@ -99,9 +99,9 @@ async function connect(member: Store, prefix: string) {
   const self = () => ({ node: new Uint8Array(16).fill(1), cluster: new Uint8Array(0) });
   const dial = Promise.resolve(sealedDial(dialWebSocket, { credentials: { kind: 'leaf', token }, self }));
   const url = syncUrl(member.address as string);
-  const channel = await new Promise<Channel>((resolve, closed) => {
+  const connection = await new Promise<AgreementConnection>((resolve, closed) => {
     const greeted = (): void => resolve(made);
-    const made = new Channel({
+    const made = new AgreementConnection({
       node: member.status().node,
       url,
       dial,
@@ -112,8 +112,8 @@ async function connect(member: Store, prefix: string) {
       closed,
     });
   });
-  later(() => channel.close(null));
-  return (call: LeafCall) => new Promise((resolve) => channel.start(call, resolve));
+  later(() => connection.close(null));
+  return (call: LeafCall) => new Promise((resolve) => connection.start(call, resolve));
 }
 
 test('a member filters watches, separates the request ids of tokens, and limits waits', async () => {

@@ -1,6 +1,6 @@
 /** The checks that a member makes on file connections, with requests that `hearsay/files` itself would not send. */
 import { expect, test } from 'vitest';
-import { Channel } from '../../src/app/files/channel.ts';
+import { FileConnection } from '../../src/app/files/connection.ts';
 import { generateKey, type Store, type TokenOptions } from '../../src/index.ts';
 import { parseToken } from '../../src/platform/auth/token.ts';
 import { encodeFileMessage, FILES_QUERY, type FileRequest, REQUESTS_MAX } from '../../src/core/protocol/files.ts';
@@ -23,7 +23,7 @@ const commit = { ...id, type: 'commit', description } as const;
 async function connect(member: Store, options?: Omit<TokenOptions, 'name'>) {
   const token = options && parseToken(await member.createToken({ name: 'test', ...options }));
   const self = () => ({ node: new Uint8Array(16).fill(1), cluster: new Uint8Array(0) });
-  const channel = new Channel({
+  const connection = new FileConnection({
     node: member.status().node,
     url: syncUrl(member.address as string),
     dial: Promise.resolve(
@@ -32,8 +32,9 @@ async function connect(member: Store, options?: Omit<TokenOptions, 'name'>) {
     isLinked: () => true,
     closed: () => {},
   });
-  later(() => channel.close('The test is over.'));
-  return (request: object, bytes?: Uint8Array) => channel.ask(request as FileRequest, bytes).then(() => 'ok', codeOf);
+  later(() => connection.close('The test is over.'));
+  return (request: object, bytes?: Uint8Array) =>
+    connection.ask(request as FileRequest, bytes).then(() => 'ok', codeOf);
 }
 
 test('each request is checked against the mode, prefixes and revocation of the token', async () => {

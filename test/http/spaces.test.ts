@@ -7,7 +7,7 @@ import { Client, type WatchItem } from '../../src/api/client/index.ts';
 import { createApi, responseOf } from '../../src/api/http/api.ts';
 import type { ApiSpaces } from '../../src/api/types/api-spaces.ts';
 import { ROUTES } from '../../src/api/http/routes.ts';
-import { Tunnel } from '../../src/api/http/spaces/tunnel.ts';
+import { MessagePipe } from '../../src/api/http/spaces/message-pipe.ts';
 import { generateKey, openReadOnly, type Store } from '../../src/index.ts';
 import type { Channel } from '../../src/core/spaces/contract.ts';
 import { Contract, type Document } from '../support/contract.ts';
@@ -376,12 +376,12 @@ describe('forwarding', () => {
     await until(() => holder.spaces.placement().local.loaded === 0);
   });
 
-  test('a tunnel closes if the other side ignores its window', async () => {
+  test('a message pipe closes if the other side ignores its window', async () => {
     const [near, far] = channelPair().ends;
-    const tunnel = new Tunnel(near);
+    const pipe = new MessagePipe(near);
     for (let i = 0; i < 1_000; i++) far.send(Uint8Array.of(2));
     await turn();
-    expect(tunnel.closedAs).toBe('Malformed');
+    expect(pipe.closedAs).toBe('Malformed');
   });
 });
 
@@ -406,9 +406,9 @@ test('a sharded key space stores each key in the space of its CRC-32', async () 
 
 test('a member that closes ends its tunnels, so that nothing waits for them', async () => {
   const [one, other] = await openPair();
-  const tunnel = new Tunnel((one.spaces as ApiSpaces).tunnel(idOf(other), 'http', new Uint8Array()) as Channel);
+  const pipe = new MessagePipe((one.spaces as ApiSpaces).tunnel(idOf(other), 'http', new Uint8Array()) as Channel);
   await one.close();
-  expect(tunnel.closedAs).toBe('Lost');
+  expect(pipe.closedAs).toBe('Lost');
 });
 
 test('tunnels that close with long queues do not cost the members their link', async () => {

@@ -3,7 +3,7 @@ import { expect, test } from 'vitest';
 import { issueToken, issueUserToken } from '../../src/platform/auth/issuer.ts';
 import { parseToken } from '../../src/platform/auth/token.ts';
 import { Client } from '../../src/api/client/index.ts';
-import { Channel } from '../../src/app/files/channel.ts';
+import { FileConnection } from '../../src/app/files/connection.ts';
 import { filesOf } from '../../src/app/files/index.ts';
 import { generateKey, type Store } from '../../src/index.ts';
 import type { FileRequest } from '../../src/core/protocol/files.ts';
@@ -22,23 +22,23 @@ const ANN = { user: 'ann', write: ['user:ann/', 'team:7/ann/'], read: ['team:7/'
 const clientOf = (member: Store, token?: string): Client => new Client(member.address as string, { token });
 const outcomeOf = (work: PromiseLike<unknown>): PromiseLike<unknown> => work.then(() => 'ok', codeOf);
 
-function fileChannel(member: Store, text: string, closed = (): void => {}): Channel {
+function fileConnection(member: Store, text: string, closed = (): void => {}): FileConnection {
   const self = () => ({ node: new Uint8Array(16).fill(1), cluster: new Uint8Array(0) });
-  const channel = new Channel({
+  const connection = new FileConnection({
     node: member.status().node,
     url: syncUrl(member.address as string),
     dial: Promise.resolve(sealedDial(dialWebSocket, { credentials: { kind: 'leaf', token: parseToken(text) }, self })),
     isLinked: () => true,
     closed,
   });
-  later(() => channel.close('The test is over.'));
-  return channel;
+  later(() => connection.close('The test is over.'));
+  return connection;
 }
 
 const hashes = Buffer.from(digestOf(contentsOf(1)), 'hex');
-const beginFile = (channel: Channel, name: string): PromiseLike<unknown> => {
+const beginFile = (connection: FileConnection, name: string): PromiseLike<unknown> => {
   const request = { type: 'begin', key: name, file: 'a'.repeat(32), hash: digestOf(hashes) };
-  return outcomeOf(channel.ask(request as FileRequest, hashes));
+  return outcomeOf(connection.ask(request as FileRequest, hashes));
 };
 
 test('a leaf reads all its prefixes, writes only the writable ones, and stays in sync', async () => {
@@ -120,8 +120,8 @@ test('files can be read under all prefixes, and written only under the writable 
   expect(await digestOfBlob(await files.get('team:7/logo'))).toBe(digestOf(contentsOf(10)));
   await files.put('user:ann/photo', contentsOf(20));
   expect(await outcomeOf(files.put('team:7/logo', contentsOf(1)))).toBe('NotPermitted');
-  const channel = fileChannel(member, token);
-  expect([await beginFile(channel, 'user:ann/b'), await beginFile(channel, 'team:7/b')]).toEqual([
+  const connection = fileConnection(member, token);
+  expect([await beginFile(connection, 'user:ann/b'), await beginFile(connection, 'team:7/b')]).toEqual([
     'ok',
     'NotPermitted',
   ]);
@@ -136,9 +136,9 @@ test('revoking a user ends its links, file connections and watches on every memb
   const [leaf, bob] = [await openLeaf(second.address, { token }), await openLeaf(second.address, { token: bobToken })];
   const headers = { authorization: `Bearer ${token}` };
   const watchEnded = (await fetch(`${second.address}/v1/watch?prefix=team:7/`, { headers })).text();
-  let isChannelClosed = false;
-  const channel = fileChannel(second, token, () => (isChannelClosed = true));
-  expect(await beginFile(channel, 'user:ann/b')).toBe('ok');
+  let isConnectionClosed = false;
+  const connection = fileConnection(second, token, () => (isConnectionClosed = true));
+  expect(await beginFile(connection, 'user:ann/b')).toBe('ok');
   const fromFastClock = issueUserToken(key, ANN, Date.now() + 900).text();
 
   expect(await clientOf(first).revokeUser('ann')).toEqual({ user: 'ann', isRevoked: true });
@@ -147,7 +147,7 @@ test('revoking a user ends its links, file connections and watches on every memb
   const fromKey = issueToken(key, ANN);
   const { token: fromMember } = await clientOf(second).issueToken(ANN);
   await watchEnded;
-  await eventually(() => expect(isChannelClosed).toBe(true));
+  await eventually(() => expect(isConnectionClosed).toBe(true));
   await eventually(() => expect(leaf.status().links).toEqual([]));
   await eventually(() => expect(JSON.stringify(leaf.status().peers.targets)).toMatch(/revoked/i));
   for (const member of [first, second]) {

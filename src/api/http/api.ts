@@ -36,7 +36,7 @@ import { refuse, send } from './server/sending.ts';
 import { type Slot, STRANGER } from './server/slots.ts';
 import { NotRun } from './spaces/dispatch.ts';
 import { type Received, readRequest, writeFailure, writeReply } from './spaces/forwarded.ts';
-import { Tunnel } from './spaces/tunnel.ts';
+import { MessagePipe } from './spaces/message-pipe.ts';
 import { DONE, NOT_RUN } from './spaces/wire.ts';
 
 export type { ApiStore, Logger } from '../types/api-store.ts';
@@ -296,22 +296,22 @@ export function createApi(store: ApiStore, options: ApiOptions = {}): Api {
   // ---------------------------------------------------------------- forwarded by another member
 
   function accept(channel: Channel): void {
-    const tunnel = new Tunnel(channel);
-    const done: Promise<void> = readRequest(tunnel)
+    const pipe = new MessagePipe(channel);
+    const done: Promise<void> = readRequest(pipe)
       .then(
-        (received) => (received === undefined || pipeline.isClosing ? NOT_RUN : serveForwarded(tunnel, received)),
+        (received) => (received === undefined || pipeline.isClosing ? NOT_RUN : serveForwarded(pipe, received)),
         () => NOT_RUN,
       )
       .catch(() => 'Internal')
       .then((code) => {
-        tunnel.close(code);
+        pipe.close(code);
         underWay.delete(done);
       });
     underWay.add(done);
   }
 
   /** Returns the code with which to close the tunnel. The forwarder counts the response in its metrics. */
-  async function serveForwarded(tunnel: Tunnel, { request, body }: Received): Promise<string> {
+  async function serveForwarded(pipe: MessagePipe, { request, body }: Received): Promise<string> {
     const { method, url, headers, token, requestId, traceparent } = request;
     const visit: Visit = {
       method,
@@ -326,19 +326,19 @@ export function createApi(store: ApiStore, options: ApiOptions = {}): Api {
       signal: () => (visit.slot as Slot).controller.signal,
       told: {},
     };
-    if (tunnel.closedAs !== undefined) return NOT_RUN;
+    if (pipe.closedAs !== undefined) return NOT_RUN;
     // The pipeline takes a slot before its first wait.
-    tunnel.onClose = () => visit.slot?.abort(closing());
+    pipe.onClose = () => visit.slot?.abort(closing());
     let [status, code]: [number, string | null] = [200, null];
     try {
       const reply = await pipeline.answer(visit);
       const { controller } = visit.slot as Slot;
-      await writeReply(tunnel, { ...reply, headers: { ...reply.headers, ...visit.told } }, controller);
+      await writeReply(pipe, { ...reply, headers: { ...reply.headers, ...visit.told } }, controller);
     } catch (error) {
       ({ status, code } = problemOf(error));
       if (error instanceof NotRun) return NOT_RUN;
       note(visit, error);
-      await writeFailure(tunnel, error, visit.told);
+      await writeFailure(pipe, error, visit.told);
     } finally {
       if (visit.slot !== undefined) slots.end(visit.slot);
       visit.slot?.abort(closing());

@@ -9,7 +9,7 @@ import type { AskMember, FileAccess } from '../../api/store/features/file-access
 import type { Store } from '../../api/store/store.ts';
 import { backoffMs } from '../../core/cluster/backoff.ts';
 import { pause, unlessAborted } from '../../platform/system/abort.ts';
-import { Channel } from './channel.ts';
+import { FileConnection } from './connection.ts';
 
 /** The pause after all members have failed doubles between these. */
 const RETRY_MS_MIN = 20;
@@ -31,10 +31,10 @@ interface Route {
 export class Members {
   readonly #store: Store;
   readonly #access: FileAccess;
-  readonly #channels = new Map<string, Channel>();
+  readonly #connections = new Map<string, FileConnection>();
   /** The member that last transferred a chunk. An interrupted upload resumes only there. */
   #preferred: string | undefined;
-  /** The token with which the channels were opened. */
+  /** The token with which the connections were opened. */
   #tokenId: string | null | undefined;
   /** When each transfer last made progress. Its chunks are separate attempts, which wait behind each other. */
   readonly #progressMs = new WeakMap<Wait, number>();
@@ -61,7 +61,7 @@ export class Members {
       signal.throwIfAborted();
       for (const route of this.#routes()) {
         try {
-          const ask = this.#access.ask ?? this.#channelTo(route).ask;
+          const ask = this.#access.ask ?? this.#connectionTo(route).ask;
           const result = await work(async (request, bytes) => {
             signal.throwIfAborted();
             const answer = await unlessAborted(ask(request, bytes), signal);
@@ -120,27 +120,27 @@ export class Members {
       .sort((a, b) => Number(b.node === this.#preferred) - Number(a.node === this.#preferred));
   }
 
-  #channelTo({ node, url }: Route): Channel {
+  #connectionTo({ node, url }: Route): FileConnection {
     const self = this.#store.status();
     // A connection keeps the rights and the expiry of the token that opened it.
     if (self.signIn?.tokenId !== this.#tokenId) this.close('The token was renewed.');
     this.#tokenId = self.signIn?.tokenId;
-    const known = this.#channels.get(node);
+    const known = this.#connections.get(node);
     if (known !== undefined) return known;
     const dial = this.#access.dial as NonNullable<FileAccess['dial']>;
-    const channel = new Channel({
+    const connection = new FileConnection({
       node,
       url,
       dial: dial(() => ({ node: unhex(self.node), cluster: unhex(self.cluster ?? '') })),
       isLinked: () => this.#routes().some((route) => route.node === node),
-      closed: () => this.#channels.delete(node),
+      closed: () => this.#connections.delete(node),
     });
-    this.#channels.set(node, channel);
-    return channel;
+    this.#connections.set(node, connection);
+    return connection;
   }
 
   close(reason = 'The store is closed.'): void {
-    for (const channel of this.#channels.values()) channel.close(reason);
+    for (const connection of this.#connections.values()) connection.close(reason);
   }
 }
 

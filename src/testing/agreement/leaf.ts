@@ -1,5 +1,5 @@
 /**
- * A client that reaches the members through the real leaf protocol: the leaf's gateway, channel and saved view, and the
+ * A client that reaches the members through the real leaf protocol: the leaf's gateway, connection and saved view, and the
  * member's session. Only the connections, the sync link's status and the storage are simulated.
  */
 import { LeafGateway } from '../../runtime/coordination/leaf/gateway.ts';

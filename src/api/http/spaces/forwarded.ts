@@ -5,7 +5,7 @@ import { pump } from '../streams/events.ts';
 import { problemOf } from '../problem.ts';
 import { jsonText, type Reply } from '../reply.ts';
 import type { RawBody } from '../request.ts';
-import type { Tunnel } from './tunnel.ts';
+import type { MessagePipe } from './message-pipe.ts';
 import {
   BYTES,
   EVENT,
@@ -25,34 +25,34 @@ export interface Received {
 }
 
 /** Returns undefined if the channel closed first. Throws `Overloaded`. */
-export async function readRequest(tunnel: Tunnel): Promise<Received | undefined> {
-  const first = await tunnel.read();
+export async function readRequest(pipe: MessagePipe): Promise<Received | undefined> {
+  const first = await pipe.read();
   if (first?.type !== REQUEST) return undefined;
   const request = jsonOf<ForwardedRequest>(first);
   if (request.body === undefined) return { request, body: undefined };
-  tunnel.readFor(userOf(request.token));
-  const second = await tunnel.read();
+  pipe.readFor(userOf(request.token));
+  const second = await pipe.read();
   return second && { request, body: { ...request.body, bytes: second.bytes } };
 }
 
 /** Resolves when the response has been written in full or the channel has closed. `gone` stops a stream. */
-export async function writeReply(tunnel: Tunnel, { headers, answer }: Reply, gone: AbortController): Promise<void> {
+export async function writeReply(pipe: MessagePipe, { headers, answer }: Reply, gone: AbortController): Promise<void> {
   const kind = 'events' in answer ? 'events' : 'bytes' in answer ? 'bytes' : 'whole';
-  await writeJson(tunnel, HEAD, { kind, headers } satisfies Head);
+  await writeJson(pipe, HEAD, { kind, headers } satisfies Head);
   if ('events' in answer)
     return pump(answer.events, gone, (each, hasId) =>
-      writeJson(tunnel, EVENT, { event: each.event, data: each.data, id: hasId ? each.id : undefined }),
+      writeJson(pipe, EVENT, { event: each.event, data: each.data, id: hasId ? each.id : undefined }),
     );
   if ('bytes' in answer) {
     for await (const chunk of answer.bytes) {
-      if (!(await tunnel.write(BYTES, chunk))) return;
+      if (!(await pipe.write(BYTES, chunk))) return;
       if (gone.signal.aborted) throw new HearsayError('Closing', 'The holder ended the response. Retry the request.');
     }
     return;
   }
-  if ('raw' in answer || 'shared' in answer) await tunnel.write(BYTES, 'raw' in answer ? answer.raw : answer.shared);
-  else await tunnel.write(BYTES, Buffer.from('text' in answer ? answer.text : jsonText(answer.json)));
+  if ('raw' in answer || 'shared' in answer) await pipe.write(BYTES, 'raw' in answer ? answer.raw : answer.shared);
+  else await pipe.write(BYTES, Buffer.from('text' in answer ? answer.text : jsonText(answer.json)));
 }
 
-export const writeFailure = (tunnel: Tunnel, error: unknown, headers: Failure['headers']): Promise<boolean> =>
-  writeJson(tunnel, FAILURE, { problem: problemOf(error), headers } satisfies Failure);
+export const writeFailure = (pipe: MessagePipe, error: unknown, headers: Failure['headers']): Promise<boolean> =>
+  writeJson(pipe, FAILURE, { problem: problemOf(error), headers } satisfies Failure);

@@ -10,7 +10,7 @@ import { FairShare, userOf } from '../../../core/cluster/fair-share.ts';
 import type { ApiSpaces } from '../../types/api-spaces.ts';
 import type { RawBody } from '../request.ts';
 import { type Answer, type Call, isWrite, type Route, type ServerEvent } from '../route.ts';
-import { type Message, Tunnel } from './tunnel.ts';
+import { type Message, MessagePipe } from './message-pipe.ts';
 import {
   BYTES,
   CANCELLED,
@@ -69,9 +69,9 @@ async function tryEach(forwarding: Forwarding, nodes: readonly string[], body?: 
     signal.throwIfAborted();
     const channel = spaces.tunnel(node, 'http', new Uint8Array());
     if (channel === undefined) continue;
-    const tunnel = new Tunnel(channel);
-    tunnel.readFor(userOf(call.caller.token));
-    const exchange = new Exchange(tunnel, forwarding, signal);
+    const pipe = new MessagePipe(channel);
+    pipe.readFor(userOf(call.caller.token));
+    const exchange = new Exchange(pipe, forwarding, signal);
     // A frozen holder keeps its link for a long time. A read need not wait for that.
     const giveUp = (): void => {
       if (!isWrite(route) && isOvertaken(forwarding, node, nodes.slice(index + 1))) exchange.end();
@@ -108,12 +108,12 @@ function isOvertaken({ spaces, space }: Forwarding, node: string, untried: reado
 class Exchange {
   /** Set when `start` returns no answer. */
   mayHaveRun = false;
-  readonly #tunnel: Tunnel;
+  readonly #pipe: MessagePipe;
   readonly #forwarding: Forwarding;
   readonly #signal: AbortSignal;
 
-  constructor(tunnel: Tunnel, forwarding: Forwarding, signal: AbortSignal) {
-    this.#tunnel = tunnel;
+  constructor(pipe: MessagePipe, forwarding: Forwarding, signal: AbortSignal) {
+    this.#pipe = pipe;
     this.#forwarding = forwarding;
     this.#signal = signal;
     signal.addEventListener('abort', this.end);
@@ -121,7 +121,7 @@ class Exchange {
 
   readonly end = (): void => {
     this.#signal.removeEventListener('abort', this.end);
-    this.#tunnel.close(CANCELLED);
+    this.#pipe.close(CANCELLED);
   };
 
   /** Returns undefined if the channel closed before the response began, or before a whole one was complete. */
@@ -130,7 +130,7 @@ class Exchange {
     try {
       const isSent = await this.#send(body);
       answer = await this.#receive();
-      this.mayHaveRun = isSent && !REFUSALS.has(this.#tunnel.closedAs);
+      this.mayHaveRun = isSent && !REFUSALS.has(this.#pipe.closedAs);
       return answer;
     } finally {
       if (answer === undefined || 'raw' in answer) this.end();
@@ -148,8 +148,8 @@ class Exchange {
       traceparent: call.traceparent,
       body: body && { media: body.media, isRaw: body.isRaw },
     };
-    if (!(await writeJson(this.#tunnel, REQUEST, request))) return false;
-    return body === undefined || this.#tunnel.write(BYTES, body.bytes);
+    if (!(await writeJson(this.#pipe, REQUEST, request))) return false;
+    return body === undefined || this.#pipe.write(BYTES, body.bytes);
   }
 
   async #receive(): Promise<Answer | undefined> {
@@ -159,7 +159,7 @@ class Exchange {
     if (kind === 'bytes') return { bytes: this.#stream(({ bytes }) => bytes, false), headers };
     if (kind === 'events') return { events: this.#stream(eventOf, true) };
     // `Overloaded` would suggest that a write has not run.
-    const whole = await this.#tunnel.read().catch((error: unknown) => {
+    const whole = await this.#pipe.read().catch((error: unknown) => {
       if (!isWrite(this.#forwarding.route)) throw error;
     });
     return whole === undefined ? undefined : { raw: whole.bytes, headers };
@@ -167,7 +167,7 @@ class Exchange {
 
   /** Throws the holder's error. */
   async #next(): Promise<Message | undefined> {
-    const message = await this.#tunnel.read();
+    const message = await this.#pipe.read();
     if (message?.type !== FAILURE) return message;
     const { problem, headers } = jsonOf<Failure>(message);
     Object.assign(this.#forwarding.call.told, headers);
@@ -185,7 +185,7 @@ class Exchange {
         const message = await this.#next();
         if (message !== undefined) return { done: false, value: itemOf(message) };
         if (!endsQuietly) this.#signal.throwIfAborted();
-        if (this.#signal.aborted || this.#tunnel.closedAs === DONE) return await end();
+        if (this.#signal.aborted || this.#pipe.closedAs === DONE) return await end();
         throw spaceUnavailable(this.#forwarding.space, 'Retry the request.');
       } catch (error) {
         this.end();

@@ -12,7 +12,7 @@ import type { TokenClaims } from '../../../platform/auth/token.ts';
 import type { Problem } from '../problem.ts';
 import type { RawBody } from '../request.ts';
 import type { Headers } from '../route.ts';
-import type { Message, Tunnel } from './tunnel.ts';
+import type { Message, MessagePipe } from './message-pipe.ts';
 
 export const [REQUEST, HEAD, BYTES, EVENT, FAILURE] = [2, 3, 4, 5, 6];
 
@@ -42,8 +42,8 @@ export interface Failure {
   readonly headers: Readonly<Record<string, string>>;
 }
 
-export const writeJson = (tunnel: Tunnel, type: number, json: object): Promise<boolean> =>
-  tunnel.write(type, Buffer.from(JSON.stringify(json)));
+export const writeJson = (pipe: MessagePipe, type: number, json: object): Promise<boolean> =>
+  pipe.write(type, Buffer.from(JSON.stringify(json)));
 
 /** The sender is a member, so its fields are trusted. A message of the wrong shape fails only its own request. */
 export const jsonOf = <Shape>({ bytes }: Message): Shape => JSON.parse(bytes.toString()) as Shape;

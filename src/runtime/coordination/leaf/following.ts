@@ -5,7 +5,7 @@ import { TABLE_BYTES_MAX } from '../../../core/protocol/agreement.ts';
 import type { RowRange, ViewedRows } from '../../../core/protocol/agreement.ts';
 import { backoffMs } from '../../../core/cluster/backoff.ts';
 import { Changes } from '../../../platform/system/changes.ts';
-import type { Channel } from './channel.ts';
+import type { AgreementConnection } from './connection.ts';
 import { isTokenError } from './members.ts';
 import type { Members } from './members.ts';
 
@@ -46,21 +46,21 @@ export class Following {
   async #run(members: Members): Promise<void> {
     const { signal } = this.#stopped;
     for (;;) {
-      let channel: Channel | null = null;
+      let connection: AgreementConnection | null = null;
       try {
-        channel = await members.channel(signal, Infinity);
-        await this.#follow(channel!, members);
+        connection = await members.connection(signal, Infinity);
+        await this.#follow(connection!, members);
       } catch (error) {
         // A watch outlasts a sign-in, and a member that has no view yet.
         if (!isTokenError(error) && !hasCode(error, ['TokenRequired', 'NoMajority'])) throw error;
-        if (channel !== null) members.answered(channel, false);
+        if (connection !== null) members.answered(connection, false);
         await members.changes.next(signal, RETRY_MS);
       }
     }
   }
 
   /** Resolves when the connection ends, the following stops, or the watch has to start again. */
-  #follow(channel: Channel, members: Members): Promise<void> {
+  #follow(connection: AgreementConnection, members: Members): Promise<void> {
     const { signal } = this.#stopped;
     const rows = new Rows();
     let lagTimer: unknown;
@@ -76,9 +76,9 @@ export class Following {
       const askAgain = (): void => {
         this.#lagCount++;
         end();
-        members.answered(channel, false);
+        members.answered(connection, false);
       };
-      const cancel = channel.start({ type: 'watch', range: this.#range }, (reply) => {
+      const cancel = connection.start({ type: 'watch', range: this.#range }, (reply) => {
         if (reply.type === 'failed') return end(new HearsayError(reply.code, reply.message));
         if (reply.type !== 'rows') return end();
         members.timers.clearTimeout(lagTimer);

@@ -13,7 +13,7 @@ import type { DialOnce } from '../../../platform/transport/contract.ts';
 import type { SealSelf } from '../../../platform/transport/seal-dialer.ts';
 import { onAbort } from '../../../platform/system/abort.ts';
 import type { Gateway } from '../gateway.ts';
-import type { Channel, Cut } from './channel.ts';
+import type { AgreementConnection, Cut } from './connection.ts';
 import { Following } from './following.ts';
 import { isTokenError, Members } from './members.ts';
 import type { LeafStanding } from './members.ts';
@@ -82,13 +82,13 @@ export class LeafGateway implements Gateway {
   async since(signal: AbortSignal): Promise<number> {
     this.#check(signal);
     if (this.#timers.now() - this.#recent.ms < RECENT_MS) return this.#recent.revision;
-    const channel = await this.#members.channel(signal, CONNECT_MS);
-    if (channel === null) throw new HearsayError('NoMajority', this.#members.reason);
-    const reply = await this.#call(channel, { type: 'since' }, signal);
+    const connection = await this.#members.connection(signal, CONNECT_MS);
+    if (connection === null) throw new HearsayError('NoMajority', this.#members.reason);
+    const reply = await this.#call(connection, { type: 'since' }, signal);
     if (reply.type === 'revision') return this.#learn(reply.revision);
     const error = errorOf(reply);
-    if (error.code === 'NoMajority') this.#members.answered(channel, false);
-    throw this.#isFinal(channel, reply) ? error : new HearsayError('NoMajority', error.message);
+    if (error.code === 'NoMajority') this.#members.answered(connection, false);
+    throw this.#isFinal(connection, reply) ? error : new HearsayError('NoMajority', error.message);
   }
 
   async submit(request: AgreementRequest, signal: AbortSignal): Promise<Answer> {
@@ -99,9 +99,9 @@ export class LeafGateway implements Gateway {
     }
     this.#requestCount++;
     try {
-      const channel = await this.#members.channel(signal, CONNECT_MS);
-      if (channel === null) return { type: 'unavailable', reason: this.#members.reason };
-      return await this.#submitTo(channel, request, signal);
+      const connection = await this.#members.connection(signal, CONNECT_MS);
+      if (connection === null) return { type: 'unavailable', reason: this.#members.reason };
+      return await this.#submitTo(connection, request, signal);
     } catch (error) {
       this.#check(signal);
       if (!(error instanceof HearsayError)) throw error;
@@ -114,16 +114,16 @@ export class LeafGateway implements Gateway {
   async wait(kind: RowKind, name: string, after: number, signal: AbortSignal): Promise<void> {
     this.#check(signal);
     checkRange({ kind, name });
-    const channel = (await this.#members.channel(signal, Infinity))!;
+    const connection = (await this.#members.connection(signal, Infinity))!;
     // The member would refuse it too, but a burst of them could overflow the send buffer first.
     if (this.#waitCount >= OPEN_MAX.wait) {
       const text = `A leaf can wait for at most ${OPEN_MAX.wait} locks, keys and jobs at once. End some first.`;
       throw new HearsayError('Overloaded', text);
     }
     this.#waitCount++;
-    const call = this.#call(channel, { type: 'wait', kind, name, after }, signal);
+    const call = this.#call(connection, { type: 'wait', kind, name, after }, signal);
     const reply = await call.finally(() => this.#waitCount--);
-    if (this.#isFinal(channel, reply)) throw errorOf(reply);
+    if (this.#isFinal(connection, reply)) throw errorOf(reply);
   }
 
   async view(range: RowRange, signal: AbortSignal): Promise<ViewedRows> {
@@ -192,10 +192,10 @@ export class LeafGateway implements Gateway {
     return revision;
   }
 
-  #call(channel: Channel, call: LeafCall, signal: AbortSignal): Promise<Reply | Cut> {
+  #call(connection: AgreementConnection, call: LeafCall, signal: AbortSignal): Promise<Reply | Cut> {
     return new Promise((resolve, reject) => {
       signal.throwIfAborted();
-      const cancel = channel.start(call, (reply) => {
+      const cancel = connection.start(call, (reply) => {
         stopListening();
         if (this.#closed === undefined) resolve(reply);
         else reject(this.#closed);
@@ -208,33 +208,33 @@ export class LeafGateway implements Gateway {
   }
 
   /** Whether the reply is an error that another try cannot help. The end of a token that has been renewed is not. */
-  #isFinal(channel: Channel, reply: Reply | Cut): boolean {
-    return reply.type === 'failed' && !(isTokenError(errorOf(reply)) && this.#members.hasNewerToken(channel));
+  #isFinal(connection: AgreementConnection, reply: Reply | Cut): boolean {
+    return reply.type === 'failed' && !(isTokenError(errorOf(reply)) && this.#members.hasNewerToken(connection));
   }
 
-  async #submitTo(channel: Channel, request: AgreementRequest, signal: AbortSignal): Promise<Answer> {
+  async #submitTo(connection: AgreementConnection, request: AgreementRequest, signal: AbortSignal): Promise<Answer> {
     const { id, operation } = request;
     const isRetry = this.#scopes.has(id);
     // In another scope the member would not recognize the retry, and would execute it again.
-    if (isRetry && this.#scopes.get(id) !== channel.scope)
+    if (isRetry && this.#scopes.get(id) !== connection.scope)
       return { type: 'forgotten', revision: this.#recent.revision };
-    if (operation.type !== 'read') this.#scopes.set(id, channel.scope);
+    if (operation.type !== 'read') this.#scopes.set(id, connection.scope);
     if (this.#scopes.size > 2 * REQUESTS_MAX) this.#scopes.delete(this.#scopes.keys().next().value!);
-    const answer = this.#answerOf(channel, await this.#call(channel, { type: 'submit', request }, signal));
+    const answer = this.#answerOf(connection, await this.#call(connection, { type: 'submit', request }, signal));
     if (answer.type === 'outcome' || (answer.type !== 'lost' && !isRetry)) this.#scopes.delete(id);
     if (answer.type === 'outcome') this.#learn(Math.max(answer.revision, this.#recent.revision));
     if (answer.type === 'forgotten') this.#learn(answer.revision);
-    this.#members.answered(channel, answer.type !== 'unavailable' && answer.type !== 'lost');
+    this.#members.answered(connection, answer.type !== 'unavailable' && answer.type !== 'lost');
     return answer;
   }
 
-  #answerOf(channel: Channel, reply: Reply | Cut): Answer {
+  #answerOf(connection: AgreementConnection, reply: Reply | Cut): Answer {
     if (reply.type === 'answer') return reply.answer;
     const { code, message } = errorOf(reply);
     if (reply.type !== 'failed') {
       return reply.type === 'cut' && !reply.wasSent ? { type: 'unavailable', reason: message } : { type: 'lost' };
     }
-    return this.#isFinal(channel, reply)
+    return this.#isFinal(connection, reply)
       ? { type: 'refused', code, message }
       : { type: 'unavailable', reason: message };
   }

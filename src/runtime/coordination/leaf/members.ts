@@ -1,5 +1,5 @@
 /**
- * Keeps one channel to a member while a leaf needs it, and moves to another member when that one fails. It follows the
+ * Keeps one connection to a member while a leaf needs it, and moves to another member when that one fails. It follows the
  * store's status: a leaf without a sync link is offline, and dials nobody.
  */
 import { HearsayError, hasCode } from '../../../../crdts/error.ts';
@@ -7,7 +7,7 @@ import { Changes } from '../../../platform/system/changes.ts';
 import type { Timers } from '../../../platform/system/timers.ts';
 import type { DialOnce } from '../../../platform/transport/contract.ts';
 import { backoffMs } from '../../../core/cluster/backoff.ts';
-import { Channel, TICK_MS } from './channel.ts';
+import { AgreementConnection, TICK_MS } from './connection.ts';
 
 /** The part of a store's status that a leaf's gateway reads. */
 export interface LeafStanding {
@@ -38,7 +38,7 @@ interface Route {
 /** A silent member is given up after 2 s. Repeated timeouts double that, so that a slow network still works. */
 const PATIENCE_MIN = 4;
 const PATIENCE_MAX = 64;
-/** A member that has failed is avoided for this long. The patience returns to its minimum after a channel this old. */
+/** A member that has failed is avoided for this long. The patience returns to its minimum after a connection this old. */
 const BLAME_MS = 10_000;
 /** The pause before a member that has failed is dialled again doubles between these. */
 const PAUSE_MS_MIN = 50;
@@ -50,18 +50,18 @@ export const isTokenError = (error: unknown): error is HearsayError =>
   hasCode(error, ['TokenExpired', 'TokenRevoked', 'InvalidToken', 'WrongKey']);
 
 export class Members {
-  /** Notified when the channel or the store's status changes. */
+  /** Notified when the connection or the store's status changes. */
   readonly changes: Changes;
   readonly timers: Timers;
   readonly #status: () => LeafStanding;
   readonly #dial: (standing: LeafStanding) => Promise<DialOnce>;
-  /** Includes retired channels. */
-  readonly #channels = new Set<Channel>();
+  /** Includes retired connections. */
+  readonly #connections = new Set<AgreementConnection>();
   /** The last failure of each current member. */
   readonly #failures = new Map<string, { readonly error: HearsayError; readonly ms: number }>();
   #standing: LeafStanding;
   #standingMs: number;
-  #current: { readonly channel: Channel; readonly route: Route } | undefined;
+  #current: { readonly connection: AgreementConnection; readonly route: Route } | undefined;
   #lastRoute: Route | undefined;
   #leaderlessMs: number | undefined;
   #patience = PATIENCE_MIN;
@@ -78,10 +78,10 @@ export class Members {
   }
 
   get isOnline(): boolean {
-    return this.#current?.channel.scope !== undefined || this.#routes().some(({ isLinked }) => isLinked);
+    return this.#current?.connection.scope !== undefined || this.#routes().some(({ isLinked }) => isLinked);
   }
 
-  /** Why the leaf has no channel. */
+  /** Why the leaf has no connection. */
   get reason(): string {
     const failure = this.isOnline ? this.#failures.get(this.#lastRoute?.node ?? '') : undefined;
     return failure?.error.message ?? 'This leaf is not connected to a member.';
@@ -91,7 +91,7 @@ export class Members {
     this.#standing = standing;
     this.#standingMs = this.timers.now();
     // A connection keeps the rights and the expiry of the token that opened it.
-    if (this.#current?.channel.tokenId !== standing.signIn?.tokenId) this.#retire();
+    if (this.#current?.connection.tokenId !== standing.signIn?.tokenId) this.#retire();
     for (const node of this.#failures.keys()) {
       if (!standing.peers.targets.some((target) => target.node === node)) this.#failures.delete(node);
     }
@@ -99,10 +99,10 @@ export class Members {
   }
 
   /**
-   * Resolves with a greeted channel, or with null if there is none after `ms`. Throws `StorageClosed`, `AgreementOff`
+   * Resolves with a greeted connection, or with null if there is none after `ms`. Throws `StorageClosed`, `AgreementOff`
    * if the members are too old, or the reason why the token is refused.
    */
-  async channel(signal: AbortSignal, ms: number): Promise<Channel | null> {
+  async connection(signal: AbortSignal, ms: number): Promise<AgreementConnection | null> {
     const endMs = this.timers.now() + ms;
     for (;;) {
       signal.throwIfAborted();
@@ -110,23 +110,23 @@ export class Members {
       // The renewal of a token is not an event.
       if (this.timers.now() - this.#standingMs > TICK_MS) this.update();
       const pauseMs = this.#current === undefined ? this.#connect() : Infinity;
-      if (this.#current?.channel.scope !== undefined) return this.#current.channel;
+      if (this.#current?.connection.scope !== undefined) return this.#current.connection;
       const leftMs = endMs - this.timers.now();
       if (leftMs <= 0) return null;
       await this.changes.next(signal, Math.min(leftMs, pauseMs));
     }
   }
 
-  /** Whether the store's token has been renewed since `channel` was opened. */
-  hasNewerToken(channel: Channel): boolean {
+  /** Whether the store's token has been renewed since `connection` was opened. */
+  hasNewerToken(connection: AgreementConnection): boolean {
     const tokenId = this.#status().signIn?.tokenId;
-    return typeof tokenId === 'string' && tokenId !== channel.tokenId;
+    return typeof tokenId === 'string' && tokenId !== connection.tokenId;
   }
 
-  /** Notes whether the member behind `channel` reached a leader, and leaves one that keeps failing to. */
-  answered(channel: Channel, hasLeader: boolean): void {
+  /** Notes whether the member behind `connection` reached a leader, and leaves one that keeps failing to. */
+  answered(connection: AgreementConnection, hasLeader: boolean): void {
     const current = this.#current;
-    if (current?.channel !== channel) return;
+    if (current?.connection !== connection) return;
     if (hasLeader) return void (this.#leaderlessMs = undefined);
     const nowMs = this.timers.now();
     if (nowMs - (this.#leaderlessMs ??= nowMs) < LEADERLESS_MS || this.#routes().length < 2) return;
@@ -137,14 +137,14 @@ export class Members {
 
   close(reason: HearsayError): void {
     this.#closed = reason;
-    for (const channel of this.#channels) channel.close(reason);
+    for (const connection of this.#connections) connection.close(reason);
     this.changes.notify();
   }
 
   #retire(): void {
-    const channel = this.#current?.channel;
+    const connection = this.#current?.connection;
     this.#current = undefined;
-    channel?.retire();
+    connection?.retire();
   }
 
   #routes(): Route[] {
@@ -189,7 +189,7 @@ export class Members {
 
   #open(route: Route): void {
     const openedMs = this.timers.now();
-    const channel: Channel = new Channel({
+    const connection: AgreementConnection = new AgreementConnection({
       ...route,
       dial: this.#dial(this.#standing),
       tokenId: this.#standing.signIn?.tokenId,
@@ -197,14 +197,14 @@ export class Members {
       timers: this.timers,
       greeted: () => this.changes.notify(),
       closed: (error) => {
-        this.#channels.delete(channel);
-        if (this.#current?.channel === channel) this.#current = undefined;
+        this.#connections.delete(connection);
+        if (this.#current?.connection === connection) this.#current = undefined;
         this.#ended(route, error, this.timers.now() - openedMs);
         this.changes.notify();
       },
     });
-    this.#channels.add(channel);
-    this.#current = { channel, route };
+    this.#connections.add(connection);
+    this.#current = { connection, route };
     this.#lastRoute = route;
     this.#leaderlessMs = undefined;
   }

@@ -27,7 +27,7 @@ const UNLINKED_MS = 2_000;
 /** The window grows after a faster answer, and shrinks after a slower one. */
 const ANSWER_MS = 1_000;
 
-export interface ChannelParts {
+export interface FileConnectionParts {
   /** The member's id. */
   readonly node: string;
   /** Its sync URL. */
@@ -45,8 +45,8 @@ interface Call {
   sentMs: number;
 }
 
-export class Channel {
-  readonly #parts: ChannelParts;
+export class FileConnection {
+  readonly #parts: FileConnectionParts;
   readonly #queue: Call[] = [];
   readonly #sent = new Map<unknown, Call>();
   readonly #timer = setInterval(() => this.#check(), CHECK_MS);
@@ -56,10 +56,10 @@ export class Channel {
   #failure: HearsayError | undefined;
   #window = 1;
   #lastId = 0;
-  /** When the member was last heard, or the channel last left its idle state. */
+  /** When the member was last heard, or the connection last left its idle state. */
   #movedMs = performance.now();
 
-  constructor(parts: ChannelParts) {
+  constructor(parts: FileConnectionParts) {
     this.#parts = parts;
     const failed = (error: Error): void => this.close(error.message);
     const url = `${parts.url}${parts.url.includes('?') ? '&' : '?'}${FILES_QUERY}`;

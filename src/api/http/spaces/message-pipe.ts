@@ -1,8 +1,8 @@
 /**
- * Messages of any size over a channel to a member, with backpressure. One tunnel carries one HTTP request (wire.ts).
- * Opening a channel takes no round trip, so tunnels are not reused.
+ * Messages of any size over a tunnel to a member, with backpressure. One pipe carries one HTTP request (wire.ts).
+ * Opening a tunnel takes no round trip, so pipes are not reused.
  *
- * A channel delivers whatever is sent, so a slow reader would collect it all. Here a message is cut into pieces, and the
+ * A tunnel delivers whatever is sent, so a slow reader would collect it all. Here a message is cut into pieces, and the
  * sender stops after `WINDOW_BYTES` until the reader returns credit for them.
  *
  *     MORE bytes      a piece of a message
@@ -15,11 +15,11 @@ import type { Channel } from '../../../core/spaces/contract.ts';
 
 const [MORE, CREDIT] = [0, 1];
 const PIECE_BYTES = 16 * 1024;
-/** Unread bytes per tunnel and direction. A tunnel moves at most this much per round trip. */
+/** Unread bytes per pipe and direction. A pipe moves at most this much per round trip. */
 const WINDOW_BYTES = 64 * 1024;
 /** The memory overhead of a piece. It counts against the window, which so limits the number of small pieces too. */
 const OVERHEAD_BYTES = 100;
-/** The limit on messages of several pieces that the tunnels of this process hold for their readers. */
+/** The limit on messages of several pieces that the pipes of this process hold for their readers. */
 const HELD_BYTES_MAX = 64 * 2 ** 20;
 
 const held = new FairShare(HELD_BYTES_MAX);
@@ -30,7 +30,7 @@ export interface Message {
   readonly bytes: Buffer;
 }
 
-export class Tunnel {
+export class MessagePipe {
   /** The code with which either side closed the channel, or undefined while it is open. */
   closedAs: string | undefined;
   /** Called once when the channel closes. */

@@ -23,7 +23,7 @@ const QUIET_MS = 10_000;
 /** The most bytes of unanswered calls. It is a quarter of the transport's send buffer. */
 const SENT_BYTES_MAX = 256 * 1024;
 
-export interface ChannelParts {
+export interface AgreementConnectionParts {
   /** The member's id. */
   readonly node: string;
   /** Its sync URL. */
@@ -35,7 +35,7 @@ export interface ChannelParts {
   readonly patience: number;
   readonly timers: Timers;
   readonly greeted: () => void;
-  /** `error` is null if the channel was no longer needed. */
+  /** `error` is null if the connection was no longer needed. */
   readonly closed: (error: HearsayError | null) => void;
 }
 
@@ -52,11 +52,11 @@ interface Call {
   readonly listener: (reply: Reply | Cut) => void;
 }
 
-export class Channel {
+export class AgreementConnection {
   /** The scope of request ids, or undefined until the member has greeted. */
   scope: string | undefined;
   readonly tokenId: unknown;
-  readonly #parts: ChannelParts;
+  readonly #parts: AgreementConnectionParts;
   readonly #unsent = new Map<number, Call>();
   readonly #sent = new Map<number, Call>();
   #timer: unknown;
@@ -74,7 +74,7 @@ export class Channel {
   /** The ticks since the unanswered dial or ping, or null if there is none. */
   #askedTicks: number | null = 0;
 
-  constructor(parts: ChannelParts) {
+  constructor(parts: AgreementConnectionParts) {
     this.#parts = parts;
     this.tokenId = parts.tokenId;
     this.#tickLater();
@@ -89,7 +89,7 @@ export class Channel {
   }
 
   /**
-   * Starts a call on a channel that has been greeted. Requests beyond the member's limits wait here. `listener` gets one
+   * Starts a call on a connection that has been greeted. Requests beyond the member's limits wait here. `listener` gets one
    * reply, or for a watch all up to `failed` or `cut`, and never synchronously. Returns a function that cancels the call.
    */
   start(call: LeafCall, listener: Call['listener']): () => void {
@@ -111,7 +111,7 @@ export class Channel {
     };
   }
 
-  /** Closes the channel once its requests are answered. Closing it sooner would leave their outcomes unknown. */
+  /** Closes the connection once its requests are answered. Closing it sooner would leave their outcomes unknown. */
   retire(): void {
     this.#isRetired = true;
     if (this.#requestCount === 0) this.close(null);
