@@ -1,4 +1,4 @@
-/** What leaves the tabs of a page, besides the records, when the token stops covering a prefix. */
+/** The data besides records that a page's tabs drop when the token stops covering a prefix. */
 import 'fake-indexeddb/auto';
 import { describe, expect, test, vi } from 'vitest';
 import { WebSocket } from 'ws';

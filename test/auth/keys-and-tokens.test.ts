@@ -1,4 +1,4 @@
-/** The cluster key, the files it lies in, and tokens. */
+/** The cluster key, key files, and tokens. */
 import {
   chmodSync,
   existsSync,

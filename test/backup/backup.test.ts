@@ -1,4 +1,4 @@
-/** Backups: what a file says of a store, and the store that is made of it; broken files; coming back to a cluster. */
+/** Backups: their contents, restoring them, corrupt files, and a restored node that rejoins its cluster. */
 import { createHash } from 'node:crypto';
 import { createWriteStream, existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';

@@ -1,4 +1,4 @@
-/** Taking care of a real store: verify and repair, export and import, compaction; in the library and over HTTP. */
+/** Maintenance of a real store, in the library and over HTTP: verify and repair, export and import, and compaction. */
 import { existsSync, mkdirSync, readdirSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import fc from 'fast-check';

@@ -1,4 +1,4 @@
-/** Text of users stays text, wherever it is shown: on a terminal, in a log, in the metrics. */
+/** Control characters in user text are escaped on a terminal, in logs and in metrics. */
 import { execFileSync } from 'node:child_process';
 import fc from 'fast-check';
 import { expect, test } from 'vitest';

@@ -1,4 +1,4 @@
-/** The progress of long commands: where it is drawn, how often, and that nothing of it stays. */
+/** The progress display of long commands: where and how often it is drawn, and that it is erased at the end. */
 import { describe, expect, test } from 'vitest';
 import { Progress, type Screen } from '../../bin/progress.ts';
 

@@ -1,4 +1,4 @@
-/** Asking for a secret: on a terminal of the test's own, and on a real one where the machine can make one. */
+/** The prompt for a secret, on a fake terminal and on a real one if the machine can provide it. */
 import { execFileSync, spawn } from 'node:child_process';
 import { EventEmitter } from 'node:events';
 import { fileURLToPath } from 'node:url';

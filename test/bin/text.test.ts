@@ -1,4 +1,4 @@
-/** Text as people save it: encodings, marks and line ends, in whatever pieces it comes. */
+/** Reading text files: encodings, byte order marks and line endings, however the input is split. */
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import fc from 'fast-check';

@@ -1,4 +1,4 @@
-/** The cryptography of a web page says byte for byte what Node's says: what one has sealed, the other opens. */
+/** A page's cryptography matches Node's byte for byte: each decrypts what the other has encrypted. */
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { browserPrimitives as page } from '../../src/browser/primitives.ts';

@@ -1,6 +1,6 @@
 /**
- * A leaf's part of the seal as a web page loads it: bundled, small, and run with only what a page has that came over plain HTTP
- * from another machine.
+ * A leaf's encryption code as a web page loads it. The bundle is small, and runs with only the APIs of an insecure
+ * context.
  */
 import { createContext, runInContext } from 'node:vm';
 import { fileURLToPath } from 'node:url';

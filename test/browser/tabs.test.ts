@@ -1,6 +1,6 @@
 /**
- * The tabs of a page, over an IndexedDB in memory and Node's own channels: one store, whoever leads. In a real browser, where tabs
- * crash: test/e2e/browser/store.test.ts.
+ * The tabs of a page share one store, whichever is the leader. These tests use an in-memory IndexedDB and Node's
+ * channels. test/e2e/browser/store.test.ts uses real browsers, where tabs can crash.
  */
 import 'fake-indexeddb/auto';
 import { setMaxListeners } from 'node:events';

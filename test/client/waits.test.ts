@@ -1,4 +1,7 @@
-/** Waits that are longer than an answer may be silent: `hearsay/client` against real nodes, over a `fetch` that gives up soon. */
+/**
+ * Waits that are longer than one request may take: `hearsay/client` against real nodes, over a `fetch` with a short
+ * timeout.
+ */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';

@@ -1,6 +1,6 @@
 /**
- * Everything that the package has, imported as an app does: test/project/package.test.ts compiles it with the strictest settings and
- * without the types of Node.
+ * Imports every export of the package as an app does. test/project/package.test.ts compiles it with the strictest
+ * settings and without Node's types.
  */
 import { type ListenOptions, open, type OpenOptions, type Store } from 'hearsay';
 import { Client } from 'hearsay/client';

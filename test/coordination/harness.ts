@@ -1,4 +1,4 @@
-/** A clock that tests turn by hand, and a gateway over a real table whose answers a test can delay, lose or replace. */
+/** A manual clock, and a gateway over a real table whose answers a test can delay, lose or replace. */
 import { Table, type TableLimits } from '../../src/core/agreement/table.ts';
 import { timeoutOf } from '../../src/core/agreement/table-operations.ts';
 import { type Coordination, coordinate } from '../../src/runtime/coordination/coordination.ts';

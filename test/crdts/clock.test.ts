@@ -1,6 +1,4 @@
-/**
- * Clocks against the naive thing they stand for: a set of "actor:n" strings.
- */
+/** Clocks against a naive model: a set of "actor:n" strings. */
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { Reader, Writer } from '../../crdts/bytes.ts';

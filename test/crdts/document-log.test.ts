@@ -1,4 +1,7 @@
-/** The log of a document (crdts/document-log.ts): chunks that are kept, replaced and damaged. How they travel is the simulator's. */
+/**
+ * The log of a document (crdts/document-log.ts): adding, replacing and corrupting chunks. The simulator covers their
+ * replication.
+ */
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { actorFrom, Replica } from '../../crdts/index.ts';

@@ -1,4 +1,4 @@
-/** The dot index on a disk: whatever is written to it, and however it is grouped, it is the map that it stands for. */
+/** The stored dot index behaves like a map, for any writes and any grouping of entries. */
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { fromByteString } from '../../crdts/bytes.ts';

@@ -1,4 +1,4 @@
-/** What people typed at the same time comes out as it did for them, as a list of characters. */
+/** Replaying traces of concurrent editing into a list of characters gives the expected text. */
 import { expect, test } from 'vitest';
 import { madeUpTrace, realTrace, type Trace, typeAgain } from '../../bench/editing.ts';
 import { isThorough } from '../support/effort.ts';

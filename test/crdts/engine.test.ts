@@ -1,8 +1,8 @@
 /**
  * The engine: records, indexes and clock together, under pushes, rounds and restarts.
  *
- * Three engines live in one store, as three shards do in a node's, under numbers where prefixes are awkward. A model
- * keeps, for each engine and path, which events it knows of there; what those say is what the record must hold.
+ * Three engines share one store, under shard numbers whose key prefixes are easy to confuse. A model tracks the events
+ * that each engine knows for each path, and derives the expected record from them.
  */
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';

@@ -1,4 +1,4 @@
-/** An error is known by its class, whichever copy of the package it comes from. */
+/** `instanceof` recognises an error from any copy of the package. */
 import { expect, test } from 'vitest';
 import { HearsayError } from '../../crdts/error.ts';
 import { MethodNotAllowed } from '../../src/api/http/routes.ts';

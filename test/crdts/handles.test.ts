@@ -1,6 +1,4 @@
-/**
- * Handles: what an app sees. Listing, removing, plain objects of maps, and the errors that say no before anything is written.
- */
+/** The handles that an app uses: listing, deleting, maps as plain objects, and the errors that refuse a write. */
 import fc from 'fast-check';
 import { beforeEach, describe, expect, test } from 'vitest';
 import { dotCountOf } from '../../crdts/clock.ts';

@@ -1,6 +1,6 @@
 /**
- * What is known of a list must be what reading all of it would say, whatever has happened since: a wrong index is worse than a slow one.
- * The model is the value of the map that the list is kept as, which is read whole.
+ * The cached counts of a list must always match a full read, because a wrong index is worse than a slow one. The model
+ * reads the whole map that stores the list.
  */
 import 'fake-indexeddb/auto';
 import fc from 'fast-check';

@@ -1,4 +1,4 @@
-/** Lists: beside an array, on replicas that write at the same time, and where two do things to one item. */
+/** Lists: against an array, with concurrent writers, and with concurrent operations on one item. */
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { actorFrom } from '../../crdts/dot.ts';

@@ -1,4 +1,4 @@
-/** Names of places in a list: order, room, and what people write at one place stays together. */
+/** List positions: their order, room between any two, and that concurrent runs do not interleave. */
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { isPosition, Positions } from '../../crdts/positions.ts';

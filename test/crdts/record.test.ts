@@ -1,8 +1,8 @@
 /**
- * The join, held to its laws over histories that could have happened, and records as bytes.
+ * The laws of the join over reachable states, and the encoding of records.
  *
- * A join is only promised anything for truthful coverage: who says it covers a dot has seen the event. So states are not
- * made up: they are what replicas of one path come to by random events and joins, taken at any moment.
+ * The laws hold only if coverage is truthful: a replica that covers a dot has seen its event. So the states are not
+ * arbitrary. They are snapshots of replicas of one path under random events and joins.
  */
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';

@@ -1,9 +1,9 @@
 /**
- * What each type does when writes are concurrent. First each by its example, small enough to follow by hand.
+ * What each type does with concurrent writes. The first tests are small examples for each type.
  *
- * Then all against a model of their definitions: random histories of operations and merges among a few replicas, late and
- * repeated messages, ghosts forgotten at any moment. At each step each replica answers what the operations that it has
- * seen say, and in the end all of them answer alike. The machinery for that is below the tests.
+ * The others compare all types with a model of their definitions. They run random operations and merges among a few
+ * replicas, delay and duplicate messages, and drop tombstones at any moment. At each step every replica must read what
+ * its observed operations imply, and in the end all must converge. The helpers are below the tests.
  */
 import { isDeepStrictEqual } from 'node:util';
 import fc from 'fast-check';

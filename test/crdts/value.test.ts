@@ -1,6 +1,4 @@
-/**
- * The canonical encoding of values: what comes back, what is equal, what is less, and what is refused.
- */
+/** The canonical encoding of values: round trips, equality, order, and invalid input. */
 import { isDeepStrictEqual } from 'node:util';
 import { runInNewContext } from 'node:vm';
 import fc from 'fast-check';

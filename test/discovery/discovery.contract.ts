@@ -1,4 +1,4 @@
-/** What every discovery must do, written once: run it over each with `discoveryContract(name, openLan)`. */
+/** The contract of every discovery implementation. Run it with `discoveryContract(name, openLan)`. */
 import { afterEach, describe, expect, test } from 'vitest';
 import type { Announcement, Discovery, DiscoveryEvents, Sighting } from '../../src/platform/discovery/contract.ts';
 

@@ -1,7 +1,4 @@
-/**
- * Discovery: the contract over each implementation, what others may put into a packet, interfaces that come and go, and
- * sockets that fail.
- */
+/** Discovery: the contract for each implementation, untrusted packets, changing interfaces, and failing sockets. */
 import { createSocket } from 'node:dgram';
 import type { NetworkInterfaceInfo } from 'node:os';
 import fc from 'fast-check';

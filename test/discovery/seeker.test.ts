@@ -1,4 +1,4 @@
-/** Who is missing is looked for again, and a machine that has woken up, or moved, looks at once. */
+/** A node keeps searching for missing members, and searches at once after a sleep or a network change. */
 import type { NetworkInterfaceInfo } from 'node:os';
 import { describe, expect, test } from 'vitest';
 import { LOOK_MS, watchMachine } from '../../src/platform/discovery/machine.ts';

@@ -1,4 +1,7 @@
-/** `hearsay/automerge`: documents of Automerge in stores. What all documents have in common: yjs.test.ts, document-log.test.ts. */
+/**
+ * `hearsay/automerge`: Automerge documents in stores. yjs.test.ts and document-log.test.ts cover what all documents
+ * share.
+ */
 import * as Automerge from '@automerge/automerge';
 import { afterEach, describe, expect, test } from 'vitest';
 import { type AutomergeDocument, document } from '../../src/app/documents/automerge.ts';

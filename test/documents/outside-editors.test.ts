@@ -1,4 +1,6 @@
-/** Documents of other libraries everywhere else: over HTTP, on the command line, in exports, and where their library is missing. */
+/**
+ * Yjs and Automerge documents outside an editor: over HTTP, on the command line, in exports, and without their library.
+ */
 import { afterEach, describe, expect, test } from 'vitest';
 import * as Y from 'yjs';
 import { DocumentLog } from '../../crdts/document-log.ts';

@@ -1,4 +1,7 @@
-/** `hearsay/presence`: who is there, at one node and several, and who has gone. How cursors look to editors: the awareness of Yjs. */
+/**
+ * `hearsay/presence`: participants that join and leave, on one node and on several, and the Yjs awareness that editors
+ * use.
+ */
 import { afterEach, describe, expect, test, vi } from 'vitest';
 import * as Y from 'yjs';
 import { keyPrefix } from '../../crdts/path.ts';

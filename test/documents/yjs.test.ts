@@ -1,4 +1,4 @@
-/** `hearsay/yjs`: documents of Yjs in stores that write at the same time, are apart, and are opened again. */
+/** `hearsay/yjs`: Yjs documents in stores that write concurrently, are disconnected, and are reopened. */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';

@@ -1,4 +1,6 @@
-/** The HTTP API where it asks other members: quorums, sessions, operations that are repeated, copies, members, tokens, leaving. */
+/**
+ * The HTTP routes that involve other members: quorums, sessions, idempotency keys, copies, members, tokens and leaving.
+ */
 import { once } from 'node:events';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { request } from 'node:http';

@@ -1,4 +1,4 @@
-/** The web app that a node serves: what a browser gets of its directory, what nobody gets, and that the API stays as it is. */
+/** The web app that a node serves: which files a browser gets, which are refused, and that the API is unaffected. */
 import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
 import {

@@ -1,4 +1,6 @@
-/** The routes of `store.inspect()`, on stores in which there is something to tell: each answer is as the document says. */
+/**
+ * The routes of `store.inspect()`, on stores with conflicts and deletes. Each response matches the OpenAPI document.
+ */
 import { beforeAll, afterAll, describe, expect, test } from 'vitest';
 import { Client } from '../../src/api/client/index.ts';
 import { generateKey, open, type Store } from '../../src/index.ts';

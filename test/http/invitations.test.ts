@@ -1,4 +1,4 @@
-/** Invitations to the web app of a node: what a code is good for, for whom, how often and how long. */
+/** Invitations to a node's web app: what a code grants, to whom, how often and for how long. */
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';

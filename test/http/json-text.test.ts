@@ -1,4 +1,4 @@
-/** JSON text, read so that no number changes unseen. */
+/** Parsing JSON so that no number is silently changed. */
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { parseJson } from '../../src/api/http/json.ts';

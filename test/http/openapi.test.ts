@@ -1,4 +1,4 @@
-/** The document at /v1/openapi.json and what a node does are the same thing: its routes, their parameters, their answers. */
+/** The document at /v1/openapi.json matches the node's routes, parameters and responses. */
 import { readFileSync } from 'node:fs';
 import { Validator } from '@seriousme/openapi-schema-validator';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';

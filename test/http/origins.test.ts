@@ -1,6 +1,6 @@
 /**
- * Which web pages may sync with a node, and use its API: those that it serves itself, under whatever name, once they can prove
- * something; and nobody who only made a browser talk to this machine.
+ * Which web pages may sync with a node and use its API. Pages that it serves may, under any host name, once they
+ * authenticate. A foreign page that only directs a browser to this machine may not.
  */
 import { once } from 'node:events';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';

@@ -1,6 +1,6 @@
 /**
- * Whatever one asks, as the OpenAPI document allows it or as it does not: each answer is one that the document has, each
- * refusal has a code of docs/reference/ERRORS.md, nothing is a failure of the node, and the node is well afterwards.
+ * Fuzzes the API with valid and invalid requests. Each response matches the OpenAPI document, each refusal has a code
+ * from docs/reference/ERRORS.md, none is a server error, and the node stays healthy.
  */
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { Agent, type IncomingMessage, request as httpRequest } from 'node:http';

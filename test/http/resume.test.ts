@@ -1,4 +1,7 @@
-/** A reader of events that is cut off anywhere, in the middle of an event too, and resumes with the last id it has: it misses nothing. */
+/**
+ * A reader of the event stream misses nothing if it resumes with its last id, even after a cut in the middle of an
+ * event.
+ */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { request as httpRequest } from 'node:http';
 import { tmpdir } from 'node:os';

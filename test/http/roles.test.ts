@@ -1,4 +1,6 @@
-/** Who may ask what over HTTP: tokens and their modes, prefixes and ends; other machines, proxies, and pages of other origins. */
+/**
+ * Authorisation over HTTP: the modes, prefixes and expiry of tokens, remote machines, proxies, and cross-origin pages.
+ */
 import type { IncomingMessage } from 'node:http';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { callerOf } from '../../src/api/http/server/callers.ts';

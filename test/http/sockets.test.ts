@@ -1,4 +1,4 @@
-/** Watching over a WebSocket, as any client would: what it is told, who is refused and how, and how it ends. */
+/** Watching over a WebSocket with a plain client: the events, refusals, and closing. */
 import { once } from 'node:events';
 import { type IncomingMessage, request } from 'node:http';
 import { connect } from 'node:net';

@@ -1,6 +1,6 @@
 /**
- * The answers of src/core/inspect, held to what is read, dropped and sent: over random histories of all types, in worlds of three
- * replicas whose wires come and go.
+ * Checks the reports of src/core/inspect against what is really read, dropped and sent. It uses random histories of all
+ * types on three replicas whose links open and close.
  */
 import type { ExplainedRecord, FindOptions, Found } from '../../src/core/inspect/reports.ts';
 import { createHash } from 'node:crypto';

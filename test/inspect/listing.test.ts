@@ -1,6 +1,6 @@
 /**
- * Listing and reading whole, as programs elsewhere ask for it: the same as the handles say, in one pass, and with a turn for others every
- * few hundred records.
+ * Listings and whole reads for remote clients. They match the handles, take one pass, and yield every few hundred
+ * records.
  */
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';

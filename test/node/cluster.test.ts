@@ -1,4 +1,7 @@
-/** Real nodes in one process, over real sockets: quorums, sessions, membership, keys. What interleaves is the simulator's. */
+/**
+ * Real nodes in one process, over real sockets: quorums, sessions, membership and keys. The simulator covers
+ * interleavings.
+ */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';

@@ -1,6 +1,6 @@
 /**
- * The mesh: who dials whom, when, at which address. Time is turned by hand and the network is a table, so every figure
- * here is exact.
+ * The mesh: which node dials which, when, and at which address. The clock and the network are fakes, so all times are
+ * exact.
  */
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';

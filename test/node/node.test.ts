@@ -1,5 +1,6 @@
 /**
- * Nodes over real sockets: they converge, survive cuts, strangers and failing disks, and leaves hold what they asked for.
+ * Nodes over real sockets. They converge despite partitions, invalid connections and failing disks, and leaves hold
+ * only their prefixes.
  */
 import { randomBytes } from 'node:crypto';
 import { connect } from 'node:net';

@@ -1,4 +1,7 @@
-/** The file of the voting state: what was reported durable comes back, a torn tail is dropped, other damage is noticed. */
+/**
+ * The file of the voting state: durable entries are read back, a truncated tail is dropped, and other corruption is
+ * detected.
+ */
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { crc32 } from 'node:zlib';

@@ -1,6 +1,7 @@
 /**
- * Holds dist/browser small: a page waits for it, often on a phone. What counts is what is loaded at once to open a store, write, keep it in
- * IndexedDB and sync: index.js, and whatever is imported statically from there. A token needs the seal besides.
+ * Limits the size of dist/browser, because a page waits for it, often on a phone. It counts what a page loads up front
+ * to open a store, write, persist to IndexedDB and sync: index.js and its static imports. A token also needs the
+ * encryption code.
  */
 import { readdirSync, readFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';

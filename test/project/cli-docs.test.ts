@@ -1,9 +1,9 @@
 /**
- * docs/reference/CLI.md has every command of the tree, and no other; its examples run, in the order in which they stand, and what it
- * says of `--json` is so, field by field.
+ * docs/reference/CLI.md documents exactly the existing commands. Its examples run in order, and its description of
+ * `--json` matches each field.
  *
- * The examples run where a cluster stands: ann (the node that is asked, port 7717), bob (whose URL they write as port 7718) and cem, who
- * is killed before he is removed. Their directory is `./.hearsay` for ann, and empty otherwise.
+ * The examples run against a cluster of ann (the node that is asked, port 7717), bob (whose URL they write with port
+ * 7718) and cem, which is killed before it is removed. Their working directory has only ann's `./.hearsay`.
  */
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';

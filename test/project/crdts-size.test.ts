@@ -1,6 +1,6 @@
 /**
- * Holds `hearsay/crdts` small: it is also usable alone, in a web page, where each kilobyte is waited for.
- * The bundle is what a bundler would ship of it when all of it is used. Tree shaking can only make it smaller.
+ * Limits the size of `hearsay/crdts`, which a web page can use on its own. The bundle includes every export, so tree
+ * shaking can only make it smaller.
  */
 
 import { fileURLToPath } from 'node:url';

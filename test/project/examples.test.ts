@@ -1,4 +1,4 @@
-/** The examples are run as a reader would run them, against the built package, and say what they are meant to say. */
+/** Runs the examples against the built package, as a reader would, and checks their output. */
 import { execFile } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';

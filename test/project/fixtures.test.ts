@@ -1,6 +1,6 @@
 /**
- * What released versions have written is read for ever (docs/guides/UPGRADING.md): messages, conversations, stores, and what users
- * keep. Each release has a folder of bytes in test/fixtures, and all of them are read here by the code of now.
+ * Data from released versions stays readable forever (docs/guides/UPGRADING.md): messages, recorded exchanges, stores,
+ * and files that users keep. Each release has a folder in test/fixtures, and the current code reads all of them here.
  */
 import { hex, unhex } from '../../src/core/protocol/terms.ts';
 import { cpSync, readFileSync, writeFileSync } from 'node:fs';

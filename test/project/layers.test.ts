@@ -1,6 +1,6 @@
 /**
- * Holds the layers of docs/ARCHITECTURE.md: imports only go down, no two files import each other, up to the replica all is pure, and
- * what a web page runs needs nothing of Node.
+ * Enforces the layers of docs/ARCHITECTURE.md: imports only go down, there are no import cycles, the core is pure, and
+ * page code does not depend on Node.
  *
  * Without this test a convenient import from the core into an edge, or one `Date.now()` in a state machine, goes
  * unseen, and the simulator stops being exact. Every source file is parsed (vite's parser, the one that runs these

@@ -1,6 +1,6 @@
 /**
- * What is in ops/ is what it says: by the judgement of the tools that read it, where those are installed (systemd-analyze,
- * promtool), and by checks of our own where no such tool is at hand (containers, the dashboard).
+ * Validates the files in ops/, with their own tools if those are installed (systemd-analyze, promtool), and otherwise
+ * with our own checks (containers, the dashboard).
  */
 import { execFile, spawnSync } from 'node:child_process';
 import { cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';

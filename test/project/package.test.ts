@@ -1,6 +1,6 @@
 /**
- * Packs what would be published and uses it as a stranger would: in an empty folder, from JavaScript and from TypeScript,
- * installed from the file and from a clone of the repository.
+ * Packs the package and uses it as a new user would: in an empty folder, from JavaScript and from TypeScript, installed
+ * from the tarball and from a clone of the repository.
  *
  * Tests that import `../src/…` cannot see a wrong `exports`, a file that was not packed, a type that leans on a
  * devDependency, or a `close()` that leaves something open so that the user's program never ends. These can.

@@ -1,6 +1,6 @@
 /**
- * What comments in the source refer to is there: docs/internals/RULES.md has each rule that they name, and the source, or a mutant, each rule that it has; and
- * each file that they name is where they say.
+ * References in source comments are valid. Each rule that they name is in docs/internals/RULES.md, each rule there is
+ * marked in the source or has a mutant, and each file that they name exists.
  */
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';

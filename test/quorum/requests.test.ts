@@ -1,4 +1,7 @@
-/** What waits for members (src/core/quorum/requests.ts), between replicas over real messages; what interleaves is the simulator's. */
+/**
+ * Requests that wait for members (src/core/quorum/requests.ts), between replicas over real messages. The simulator
+ * covers interleavings.
+ */
 import type { Outcome, RequestId } from '../../src/core/protocol/terms.ts';
 import { describe, expect, it } from 'vitest';
 import type { Dot } from '../../crdts/dot.ts';

@@ -1,8 +1,8 @@
 /**
- * Records that the disk has damaged in part: the row can be read, and a value in it, or its name, makes no sense. Nobody takes what is left
- * for the record; nobody has to do without the others.
+ * Partly corrupt records: the row can be read, but a value or its name is invalid. The remainder is never returned as
+ * the record, and other records stay readable.
  *
- * A byte of some texts is made one that no text has, wherever the store has them, as a disk does with a page.
+ * The tests replace one byte of some strings with invalid UTF-8, wherever the store has them, as a corrupt page would.
  */
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';

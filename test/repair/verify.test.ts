@@ -1,4 +1,4 @@
-/** Verify and repair, on replicas over wires: each kind of damage is found for what it is, and healed from a peer alone. */
+/** Verify and repair on connected replicas. Each kind of corruption is identified, and repaired from a peer. */
 import { createHash } from 'node:crypto';
 import { describe, expect, it } from 'vitest';
 import { Reader, Writer } from '../../crdts/bytes.ts';

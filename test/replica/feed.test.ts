@@ -1,6 +1,6 @@
 /**
- * The change feed: whatever happens to the store, and however often its reader stops and resumes, the reader's copy ends
- * up as the store's contents.
+ * The change feed. The reader's copy converges to the store's contents, for any writes and however often it stops and
+ * resumes.
  */
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';

@@ -1,6 +1,6 @@
 /**
- * A leaf that comes to hold other keys while it runs: what is new comes, what was removed stays removed, nothing is let go that no
- * member has, and what it costs is the difference. Rules and states: src/core/replica/holding.ts.
+ * A leaf that changes its prefixes while it runs. It fetches new keys, keeps deletes, evicts nothing that no member
+ * has, and transfers only the difference. Rules and states: src/core/replica/holding.ts.
  */
 import { describe, expect, it } from 'vitest';
 import { MemoryStore } from '../../crdts/memory.ts';

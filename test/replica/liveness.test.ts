@@ -1,4 +1,4 @@
-/** What a replica makes of the failure detector: who is suspect and down, what follows from it, and what status tells. */
+/** How a replica uses the failure detector: suspect and down peers, the consequences, and the status. */
 import { describe, expect, it } from 'vitest';
 import type { MemberReport, ReplicaStatus } from '../../src/core/replica/contract.ts';
 import { World, type WireNode } from '../support/wire.ts';

@@ -1,4 +1,7 @@
-/** Members that come and go, and what reads bring to those who were away: rules that no schedule of the simulator shows. */
+/**
+ * Members that join, leave and return, and reads on members that were offline. No schedule of the simulator covers
+ * these rules.
+ */
 import { describe, expect, it } from 'vitest';
 import type { Clock } from '../../crdts/clock.ts';
 import { MemoryStore } from '../../crdts/memory.ts';

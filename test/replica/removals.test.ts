@@ -1,4 +1,4 @@
-/** Removing much: gone at once for who reads, in slices for who waits, and all or nothing whatever happens meanwhile. */
+/** Large removals take effect at once for readers, run in slices, and are atomic under any fault. */
 import { createWriteStream } from 'node:fs';
 import { join } from 'node:path';
 import { pipeline } from 'node:stream/promises';

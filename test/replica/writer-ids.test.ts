@@ -1,6 +1,6 @@
 /**
- * Leaves that go on in the seat of one before: what many visits leave behind is that of few. Rules and states: src/core/replica/own-writer-id.ts,
- * src/core/replica/writer-ids.ts; under faults the simulator has them (profile `visits`).
+ * Leaves reuse the writer ids of earlier leaves, so that many visits leave few actors. Rules and states:
+ * src/core/replica/own-writer-id.ts and src/core/replica/writer-ids.ts. The simulator's profile `visits` covers faults.
  */
 import { describe, expect, it } from 'vitest';
 import { MemoryStore } from '../../crdts/memory.ts';

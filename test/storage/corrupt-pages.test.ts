@@ -1,6 +1,6 @@
 /**
- * What a disk may do to a data file: each page of one is overwritten, in a way that the seed chooses. LMDB would end this process over many of
- * them, so that it says something, too, that the test comes to its end.
+ * Corrupts each page of a data file, in a way that the seed chooses. Many such pages would crash LMDB, so finishing the
+ * test is itself a check.
  */
 import { closeSync, mkdirSync, openSync, readFileSync, rmSync, writeFileSync, writeSync } from 'node:fs';
 import { join } from 'node:path';

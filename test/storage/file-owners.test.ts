@@ -1,4 +1,4 @@
-/** Whose the files of a store are, and what happens when somebody removes them. */
+/** The owner of a store's files, and what happens when they are removed. */
 import { chownSync, readdirSync, rmSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';

@@ -1,6 +1,6 @@
 /**
- * The storage of browsers, over an IndexedDB in memory: the contract of all storages, and what only browsers do. In real
- * browsers this file runs as well: test/e2e/browser/contracts.test.ts.
+ * The browser storage on an in-memory IndexedDB: the storage contract, and browser-specific behaviour.
+ * test/e2e/browser/contracts.test.ts also runs this file in real browsers.
  */
 import 'fake-indexeddb/auto';
 import fc from 'fast-check';

@@ -1,4 +1,4 @@
-/** Which records a new store has not got: see src/platform/storage/wal/new-rows.ts. */
+/** The filter of keys that a new store does not have (src/platform/storage/wal/new-rows.ts). */
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { NewRows } from '../../src/platform/storage/wal/new-rows.ts';

@@ -1,4 +1,7 @@
-/** A layer of writes in memory (src/platform/storage/wal/pending.ts): however it is packed, ordered and used again, it is the map that it stands for. */
+/**
+ * A layer of writes in memory (src/platform/storage/wal/pending.ts) behaves like a map, however it is packed, sorted
+ * and reused.
+ */
 import { describe, expect, test } from 'vitest';
 import { SortedMap } from '../../crdts/sorted-map.ts';
 import { hashOfKey } from '../../src/platform/storage/wal/key-hash.ts';

@@ -1,7 +1,9 @@
 /**
- * Who reads a directory while a node writes it reads one state, or is told why not: whoever it is, and however long it takes.
+ * A reader of a directory that a node is writing gets a consistent state or an error, for any user and however slowly
+ * it reads.
  *
- * The node writes one number under many keys, all at once, and goes on to the next without pause. So a state is torn where two differ.
+ * The node writes one number to many keys atomically, and then the next number, without pause. A state is inconsistent
+ * if two keys differ.
  */
 import { type SpawnOptions, spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';

@@ -1,5 +1,5 @@
 /**
- * What every storage must do, written once: run it over each implementation with `storageContract(name, open)`.
+ * The contract of every storage. Run it for each implementation with `storageContract(name, open)`.
  *
  * Values are compared as text, because a storage may return any kind of Uint8Array.
  */

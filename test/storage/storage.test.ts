@@ -1,6 +1,4 @@
-/**
- * The storages: the contract over each of them, and what only a disk can do: be full, be locked, be someone else's.
- */
+/** The storage contract for each storage, and the cases of a real disk: full, locked, or holding foreign data. */
 import { type ChildProcess, spawn, spawnSync } from 'node:child_process';
 import {
   chmodSync,

@@ -1,6 +1,7 @@
 /**
- * The log before the tree, over a disk that ends a run at any call: power cuts, kills and failures, again and again on one disk, also in the middle of a
- * recovery. And readers in other processes, for whom log and tree change while they read.
+ * The write-ahead log, on a simulated disk that can end a run at any call. Power losses, kills and I/O errors hit one
+ * disk repeatedly, also during recovery. Other tests cover external readers, for which the log and LMDB change while
+ * they read.
  */
 import { cpSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';

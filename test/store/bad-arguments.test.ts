@@ -1,6 +1,6 @@
 /**
- * Whatever a program hands to the API, the store goes on: a call with nonsense may throw or reject, by a name that says why, and that is all.
- * Found by reflection, so that a new method is tried as soon as it is there.
+ * The store survives any arguments to its API. A call with invalid ones may throw or reject with a specific code, and
+ * has no other effect. Methods are found by reflection, so new ones are covered automatically.
  */
 import 'fake-indexeddb/auto';
 import fc from 'fast-check';

@@ -1,4 +1,4 @@
-/** `store.inspect()` of real stores, on the cases in which people ask why. */
+/** `store.inspect()` on real stores, for the cases that users ask about. */
 import { describe, expect, test, vi } from 'vitest';
 import { memoryStorage } from '../../src/platform/storage/memory.ts';
 import { type ExplainedRecord, type OpenOptions, openReadOnly, type Store } from '../../src/index.ts';

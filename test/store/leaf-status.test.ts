@@ -1,4 +1,4 @@
-/** What a leaf says of where its writes are, and since when nobody is there. */
+/** A leaf's status: where its writes are, and since when it has been offline. */
 import { expect, test } from 'vitest';
 import { open, type Store } from '../../src/index.ts';
 import type { Config } from '../../src/runtime/options/options.ts';

@@ -1,4 +1,4 @@
-/** Looking into a data directory: at rest, and while a node has it open. */
+/** Opening a data directory read-only, while its node is stopped and while it runs. */
 import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';

@@ -1,6 +1,4 @@
-/**
- * One store: options, what a write returns and when it is durable, batches, limits, change feeds, failure, the end.
- */
+/** One store: options, the results and durability of writes, batches, limits, watches, failures and closing. */
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { inspect } from 'node:util';
 import { describe, expect, test } from 'vitest';

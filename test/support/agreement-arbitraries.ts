@@ -1,4 +1,4 @@
-/** Random agreement operations on a few names, so that they meet each other. */
+/** Random agreement operations on a few names, so that they conflict. */
 import fc from 'fast-check';
 import type { Operation } from '../../src/core/protocol/agreement.ts';
 

@@ -1,5 +1,6 @@
 /**
- * What random tests are made of: actors, clocks, values, hostile bytes; and the one question asked of every decoder.
+ * Generators for property tests: actors, clocks, values and arbitrary bytes. It also has the check that every decoder
+ * must pass.
  */
 import fc from 'fast-check';
 import { expect } from 'vitest';

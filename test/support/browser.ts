@@ -1,4 +1,7 @@
-/** A real browser for tests, where there is one: `CHROMIUM` names it, or it is found by its usual names. Another: firefox.ts. */
+/**
+ * Starts Chromium for tests, if it is installed. `CHROMIUM` names the program, or it is found by its usual names. See
+ * also firefox.ts.
+ */
 import { type ChildProcess, type ChildProcessByStdio, spawn } from 'node:child_process';
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http';

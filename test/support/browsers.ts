@@ -1,4 +1,4 @@
-/** The browsers that there may be, for tests that run in each of them. */
+/** The supported browsers, for tests that run in each installed one. */
 import { findBrowser, Profile } from './browser.ts';
 import { findFirefox, Firefox } from './firefox.ts';
 import { findWebKit, WebKit } from './webkit.ts';

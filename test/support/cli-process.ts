@@ -1,4 +1,4 @@
-/** The command `hearsay` as a user runs it: the compiled program, in processes of its own. `npm test` has built it. */
+/** Runs the compiled `hearsay` command in child processes, as a user does. `npm test` builds it first. */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { createInterface } from 'node:readline';

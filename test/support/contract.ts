@@ -1,6 +1,6 @@
 /**
- * Checks answers against the OpenAPI document that a node serves, with a validator that is not ours. Strictly: an answer
- * with a field that the document does not name is wrong too, though clients have to put up with one.
+ * Checks responses against the OpenAPI document that a node serves, with a third-party validator. The check is strict:
+ * an undocumented field is an error, although clients must tolerate one.
  */
 import { Ajv2020, type ValidateFunction } from 'ajv/dist/2020.js';
 

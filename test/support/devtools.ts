@@ -1,6 +1,6 @@
 /**
- * Chromium by its DevTools protocol alone, for what Playwright keeps from happening: it has each page believe that it is in the
- * foreground, and one that is there is never frozen.
+ * Drives Chromium directly through the DevTools protocol. Playwright keeps every page in the foreground, so it cannot
+ * test frozen pages.
  */
 import { WebSocket } from 'ws';
 import { BrowserProcess, chromiumFlags, DEVTOOLS, type Tab } from './browser.ts';

@@ -1,4 +1,4 @@
-/** The dot index of a store, to be looked at or damaged. */
+/** Access to a store's dot index, to inspect or corrupt it. */
 import { DotIndex } from '../../crdts/dot-index.ts';
 import type { OrderedStore } from '../../crdts/store.ts';
 

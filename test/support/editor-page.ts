@@ -1,4 +1,7 @@
-/** A page with an editor on a document in the store: bundled as an app's own code is, by the package's conditions (codemirror.test.ts). */
+/**
+ * A page with CodeMirror on a document in the store, bundled like an app with the package's export conditions
+ * (codemirror.test.ts).
+ */
 import { basicSetup, EditorView } from 'codemirror';
 import { open } from 'hearsay';
 import { HearsayProvider } from 'hearsay/yjs';

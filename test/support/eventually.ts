@@ -1,4 +1,4 @@
-/** Waiting for what comes about by itself. */
+/** Polls until a condition holds. */
 import { vi } from 'vitest';
 
 /** For what never comes: on a busy machine anything may take long. */

@@ -1,4 +1,4 @@
-/** Time that a test turns by hand: what is due runs in order, at its own moment, and what it plans in turn too. */
+/** A manual clock. Timers run in order at their due times, including those that they schedule. */
 import type { Timers } from '../../src/platform/system/timers.ts';
 
 export class FakeTimers implements Timers {

@@ -1,8 +1,8 @@
 /**
- * Firefox for tests, where there is one: `FIREFOX` names it, or it is found by its usual names. It is driven by WebDriver BiDi,
- * of which a tab needs four commands.
+ * Starts Firefox for tests, if it is installed. `FIREFOX` names the program, or it is found by its usual names. It is
+ * driven by WebDriver BiDi, of which a tab needs four commands.
  *
- * Always true: it asks nobody but this machine for anything. It looks up no names, and what would call home is off besides.
+ * The browser contacts only this machine. DNS lookups and features that call external servers are off.
  */
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';

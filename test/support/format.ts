@@ -1,4 +1,4 @@
-/** What the file of a store says that it is, put there as another build would. */
+/** Writes the format marker of a store's file, as another build would. */
 import { open as openRaw } from 'lmdb';
 
 export async function putFormat(dir: string, format: string): Promise<void> {

@@ -1,4 +1,4 @@
-/** Arbitraries from the schemas of an OpenAPI document: what a request may have, and what it may not. */
+/** Generates valid and invalid requests from the schemas of an OpenAPI document. */
 import fc from 'fast-check';
 import type { JsonSchema } from './contract.ts';
 

@@ -1,4 +1,7 @@
-/** A node in a process of its own, for test/e2e/processes/http-load.test.ts: its memory is that of the node alone. Needs --expose-gc. */
+/**
+ * A node in its own process for test/e2e/processes/http-load.test.ts, so that its memory can be measured alone. Needs
+ * --expose-gc.
+ */
 import { open } from '../../src/index.ts';
 
 export type Order =

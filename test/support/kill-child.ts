@@ -1,6 +1,6 @@
 /**
- * The process that test/e2e/processes/kill.test.ts kills: opens a store and writes for ever. Tells what was acknowledged, a line for
- * each: `ready`, then `KEY VALUE DOT`. What it has told has been durable before; what it has not may be.
+ * The process that test/e2e/processes/kill.test.ts kills. It opens a store and writes forever. It prints `ready`, and
+ * then `KEY VALUE DOT` for each acknowledged write. Every printed write is durable, and others may be too.
  */
 import { writeSync } from 'node:fs';
 import { open } from '../../src/index.ts';

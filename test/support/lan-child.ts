@@ -1,7 +1,7 @@
 /**
- * A node in a process of its own, for test/e2e/processes/lan.test.ts: opens a store, and does what the test asks over the channel of
- * messages. `[number, 'name', ...args]` comes in and `[number, result]` or `[number, null, code]` goes out; besides
- * `['acknowledged', key, value]` for each write of its writers, as soon as it is.
+ * A node in its own process, for test/e2e/processes/lan.test.ts. It opens a store, and runs the test's calls over IPC.
+ * `[number, 'name', ...args]` is a call, and `[number, result]` or `[number, null, code]` is its answer. It also sends
+ * `['acknowledged', key, value]` as soon as a write is acknowledged.
  */
 import { readlinkSync } from 'node:fs';
 import { type OpenOptions, open } from '../../src/index.ts';

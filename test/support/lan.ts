@@ -1,12 +1,13 @@
 /**
- * A LAN of its own for tests with real processes: a network namespace for each node, all plugged into one bridge, which is
- * in a further namespace and leads nowhere. Cables can be pulled, packets lost or refused one way, addresses changed.
+ * An isolated LAN for tests with real processes. Each node has a network namespace, and all connect to one bridge in a
+ * further namespace without an uplink. Tests can cut links, drop or refuse packets in one direction, and change
+ * addresses.
  *
  *     test ── holder (unshare: network, mounts, processes) ── bridge ── cables ── node-1, node-2, …
  *
- * Everything hangs on the holder, a `cat` that reads from the test: when the test ends, in whatever way, it reads the end
- * and exits, the kernel kills all processes of its process namespace (stopped ones as well), and with the last of them the
- * networks are gone. Names need not be unique and nothing has to be cleaned up: no other process sees any of it.
+ * The holder is a `cat` that reads from the test, and owns all namespaces. However the test ends, the holder reads EOF
+ * and exits. The kernel then kills all processes in its PID namespace, including stopped ones, and the networks
+ * disappear with them. No other process sees any of this, so names need not be unique and no cleanup is needed.
  */
 import { type ChildProcess, execFile, execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';

@@ -1,6 +1,7 @@
 /**
- * The process that test/e2e/processes/limits.test.ts gives little memory: members, and peers that send what costs more than it weighs. Its argument: `leaf` or
- * `member`, who sends it. Prints a line of JSON for each message: what it was, and why the link was closed.
+ * The process that test/e2e/processes/limits.test.ts runs with a small heap. It has members, and peers that send small
+ * messages that are expensive to decode. Its argument is the sender's role: `leaf` or `member`. It prints one JSON line
+ * per message, with its name and the reason why the link was closed.
  */
 import type { Role } from '../../src/core/protocol/terms.ts';
 import { Writer } from '../../crdts/bytes.ts';

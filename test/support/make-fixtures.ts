@@ -1,11 +1,11 @@
 /**
- * Makes the folder of this version in test/fixtures, as release.ts says what is in it:
+ * Creates this version's folder in test/fixtures, with the contents that release.ts describes:
  *
  *     npx tsx test/support/make-fixtures.ts
  *
- * To be run once for each release (docs/internals/RELEASING.md), by the code of that release. A folder that is there is never written
- * again: it says what was, whatever the code does now. Actors, times and luck are fixed, so that running it twice gives
- * the same bytes, but for the nonce of the challenge, the heads of backups and the file of LMDB.
+ * Run it once per release (docs/internals/RELEASING.md), with the code of that release. An existing folder is never
+ * rewritten, because it records what that release wrote. Actors, times and randomness are fixed, so two runs give the
+ * same bytes, except for the nonce of the challenge, the headers of backups and the LMDB file.
  */
 import { age } from './ageing.ts';
 import { hex, unhex } from '../../src/core/protocol/terms.ts';

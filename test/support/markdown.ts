@@ -1,4 +1,4 @@
-/** Where the text of documents and messages leads: links with their headings, and files that are named. */
+/** Extracts the references in documents and messages: links with their headings, and file names. */
 import { posix } from 'node:path';
 
 /** A relative link of a page, as the path from the top that it leads to. */

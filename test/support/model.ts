@@ -1,9 +1,9 @@
 /**
- * The types by their definitions: what a replica that has seen a set of operations must answer, worked out from those
- * operations and who had seen what, with no dots, clocks or joins.
+ * A reference model of the types. It computes what a replica must read from the operations that it has seen and their
+ * causal order, without dots, clocks or joins.
  *
- * An operation *replaces* another when its replica had seen it (its `past`). What is left of a place's operations are
- * the survivors; each type says what they mean. Slow and obvious on purpose.
+ * An operation *replaces* another if its replica had seen that one (its `past`). The operations at a path that are not
+ * replaced are the *survivors*, and each type defines their meaning. The model is deliberately slow and obvious.
  */
 import type { Value } from '../../crdts/value.ts';
 

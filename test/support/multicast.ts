@@ -1,4 +1,4 @@
-/** What tests of discovery need of this machine's network. */
+/** What the discovery tests need from this machine's network. */
 import { createSocket } from 'node:dgram';
 
 /** A port that nobody uses just now. */

@@ -1,7 +1,8 @@
 /**
- * The package as others get it: packed into a file, or as a repository that npm clones, and installed in a folder of its own.
+ * The package as users get it: packed into a tarball or cloned by npm, and installed in its own folder.
  *
- * It is made from a copy of the working tree: nothing stale in `dist` gets in, and tests that run `dist` meanwhile keep it.
+ * It is built from a copy of the working tree. That keeps stale files in `dist` out, and does not disturb tests that
+ * use `dist`.
  */
 import { execFile } from 'node:child_process';
 import { cpSync, mkdirSync, symlinkSync, writeFileSync } from 'node:fs';

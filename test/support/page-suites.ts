@@ -1,6 +1,6 @@
 /**
- * Runs suites of test/ in a web page, as they are, with vitest's own runner; suite-server.ts has bundled and served this, and
- * is told of each test.
+ * Runs unchanged suites of test/ in a web page, with vitest's own runner. suite-server.ts bundles and serves this file,
+ * and receives the result of each test.
  */
 import fc from 'fast-check';
 import { startTests } from 'vitest/internal/browser';

@@ -1,4 +1,4 @@
-/** A TCP proxy in front of a node: the cable between two real nodes, which a test can pull. */
+/** A TCP proxy between two real nodes, which a test can cut. */
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net';
 import { setTimeout as delay } from 'node:timers/promises';
 

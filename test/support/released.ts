@@ -1,6 +1,6 @@
 /**
- * The last released build, made from the history of the repository: where that is at hand. Nothing is kept in the
- * repository: it is put together in a temporary directory, beside the packages that are installed.
+ * Builds the last release from the repository's history, if that is available. The build goes into a temporary
+ * directory and uses the installed packages. Nothing is stored in the repository.
  */
 import { execFileSync } from 'node:child_process';
 import { existsSync, readFileSync, symlinkSync } from 'node:fs';

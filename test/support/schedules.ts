@@ -1,6 +1,6 @@
 /**
- * The kept schedules: in test/schedules those that once failed, and in its folder `mutants` those that fail as soon as the
- * rule in their name is left out of the source.
+ * The saved schedules. test/schedules has those that once failed. Its folder `mutants` has those that fail if the rule
+ * in their name is removed from the source.
  */
 import { readdirSync, readFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';

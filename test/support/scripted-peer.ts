@@ -1,6 +1,6 @@
 /**
- * A peer of one replica that says what a test wants, also what no honest one says: as a leaf with a token for everything, or as a member.
- * It acknowledges nothing by itself.
+ * A scripted peer of one replica, as a member or as a leaf with a token for all keys. It sends whatever the test wants,
+ * including invalid messages, and acknowledges nothing by itself.
  */
 import { type LinkId, type Role, unhex } from '../../src/core/protocol/terms.ts';
 import type { Grant } from '../../src/core/cluster/grants.ts';

@@ -1,6 +1,6 @@
 /**
- * A store in memory that holds its user to the contract, and counts. Disks are less patient than memory: they forget
- * iterators that are written under, and know no key but bytes.
+ * An in-memory store that enforces the storage contract, and counts accesses. It is as strict as a disk: writes
+ * invalidate open iterators, and keys must be bytes.
  */
 import { MemoryStore } from '../../crdts/memory.ts';
 import type { Key, OrderedStore, RangeOptions } from '../../crdts/store.ts';

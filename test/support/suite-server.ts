@@ -1,4 +1,4 @@
-/** Serves page-suites.ts to a browser, and hears from the page what became of each test. */
+/** Serves page-suites.ts to a browser, and collects the result of each test from the page. */
 import { on } from 'node:events';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';

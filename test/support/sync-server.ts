@@ -1,4 +1,4 @@
-/** Servers that take connections, for tests: each on a free port of this machine. */
+/** Sync servers for tests, each on a free local port. */
 import { createServer, type Server } from 'node:http';
 import type { AddressInfo, Socket } from 'node:net';
 import type { Connection } from '../../src/platform/transport/contract.ts';

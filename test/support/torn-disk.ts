@@ -1,6 +1,6 @@
 /**
- * A disk that loses its power: the files of a log, and a tree beside them, as they may be found afterwards. What was not synced is there, is not, or is
- * there in part, sector by sector, in any order.
+ * Simulates a power loss on a disk with log files and LMDB. Each sector that was not fsynced may or may not survive, in
+ * any order.
  */
 import type { Key } from '../../crdts/store.ts';
 import { MemoryStore } from '../../crdts/memory.ts';

@@ -1,4 +1,6 @@
-/** Two people who write one text at the same time: their real keystrokes, where these lie beside the checkout (bench/editing.ts). */
+/**
+ * The recorded keystrokes of two people who edit one text concurrently, if the trace is available (bench/editing.ts).
+ */
 import { realTrace, type Trace } from '../../bench/editing.ts';
 
 /** null: it is not there. */

@@ -1,7 +1,7 @@
 /**
- * A node of one build or the other, in a process of its own, for test/e2e/processes/upgrade.test.ts: opens a store with the library it is
- * given, and does what the test asks over the channel of messages. `[number, 'name', ...args]` comes in,
- * `[number, result]` or `[number, null, code]` goes out.
+ * A node of either build in its own process, for test/e2e/processes/upgrade.test.ts. It opens a store with the given
+ * library, and runs the test's calls over IPC. `[number, 'name', ...args]` is a call, and `[number, result]` or
+ * `[number, null, code]` is its answer.
  */
 import type * as Hearsay from '../../src/index.ts';
 import type { OpenOptions } from '../../src/index.ts';

@@ -1,7 +1,7 @@
 /**
- * What test/e2e/processes/upgrade.test.ts writes: for each type something that is written, and, later and mostly elsewhere, changed or
- * removed again; with what is there after each of the two. Every write has a key of its own, and is made in a session that
- * has seen what was written before: so what must be there in the end is known exactly.
+ * The writes of test/e2e/processes/upgrade.test.ts. Each type has a first write, and a later change or delete that
+ * mostly runs on another node, each with its expected result. Every write has its own key, and runs in a session that
+ * has seen the earlier writes. The final state is therefore known exactly.
  */
 import type { Session, Store, Write } from '../../src/index.ts';
 

@@ -1,8 +1,8 @@
 /**
- * WebKitGTK for tests, where there are its driver and a screen that nobody sees (`webkit2gtk-driver` and `xvfb` of Debian): what
- * comes closest to Safari without a Mac. It is driven by WebDriver.
+ * Starts WebKitGTK for tests, if its driver and a virtual display are installed (Debian's `webkit2gtk-driver` and
+ * `xvfb`). It is the closest substitute for Safari without a Mac, and is driven by WebDriver.
  *
- * Weakness: while it is driven it keeps nothing beyond its end, and none of its tabs can be made to crash: it is closed.
+ * Limits: under WebDriver it persists nothing after it exits, and a tab cannot be crashed, only closed.
  */
 import { createServer, type AddressInfo } from 'node:net';
 import { setImmediate as nextTurn } from 'node:timers/promises';

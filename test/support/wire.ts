@@ -1,6 +1,6 @@
 /**
- * A few replicas over wires that deliver at once and in order, with a clock that the test turns: for tests of the replica
- * that need no faults. Faults are the simulator's (src/testing).
+ * A few replicas with links that deliver at once and in order, and a manual clock. It serves replica tests that need no
+ * faults. The simulator (src/testing) covers faults.
  */
 import type { Effect, LinkId, Now, Outcome, Role } from '../../src/core/protocol/terms.ts';
 import { createHash } from 'node:crypto';

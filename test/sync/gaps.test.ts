@@ -1,4 +1,7 @@
-/** A first fetch of a store in which much was replaced: until it is complete the clock has a gap for each such event, and nothing else may grow with them. */
+/**
+ * The first sync of a store with many overwrites. Until it completes, the clock has a gap for each overwritten event,
+ * and nothing else may grow with their number.
+ */
 import { describe, expect, test } from 'vitest';
 import { Clock } from '../../crdts/clock.ts';
 import { PATHS_END } from '../../crdts/engine.ts';

@@ -1,4 +1,4 @@
-/** Which of many events are gone, in few bits: what is read is what was written, and no bytes of a peer do harm. */
+/** The compact encoding of removed dots. It round-trips, and is safe on arbitrary input. */
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { Reader, Writer } from '../../crdts/bytes.ts';

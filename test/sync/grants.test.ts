@@ -1,4 +1,4 @@
-/** What a member takes from a leaf, and sends it: honest leaves with tokens, and ones that lie. */
+/** What a member accepts from a leaf and sends to it, for honest leaves with tokens and for malicious ones. */
 import { nodeRecordsOf } from '../support/node-records.ts';
 import { type LinkId, unhex } from '../../src/core/protocol/terms.ts';
 import { describe, expect, it } from 'vitest';

@@ -1,4 +1,4 @@
-/** Which trace an event belongs to, as replicas tell it each other: before the records, to members, in bounds. */
+/** How replicas propagate trace contexts: before the records, only to members, and within limits. */
 import { describe, expect, test } from 'vitest';
 import { Clock } from '../../crdts/clock.ts';
 import { actorFrom, type Dot } from '../../crdts/dot.ts';

@@ -1,4 +1,4 @@
-/** Large messages are walked over before they are read: what is found there has to be what is read then. */
+/** Large messages are scanned before they are decoded. The scan's counts must match the decoded message. */
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { Reader, Writer } from '../../crdts/bytes.ts';

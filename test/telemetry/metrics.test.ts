@@ -1,6 +1,6 @@
 /**
- * The metrics: one list, its names and its document; what a scrape of real stores says; that it is quick, bounded in its
- * labels, and well formed by the judgement of promtool, where that is installed.
+ * The metrics: their list, names and documentation, and scrapes of real stores. A scrape is cheap, has bounded labels,
+ * and passes promtool if that is installed.
  */
 import { spawnSync } from 'node:child_process';
 import { readFileSync, writeFileSync } from 'node:fs';

@@ -1,6 +1,6 @@
 /**
- * Spans: one write followed from a request over its commit and its quorum to the commits of the peers, in one trace; nothing
- * at all without an SDK; and the names of a request in every line that is logged for it.
+ * Spans: one trace follows a write from the request through its commit and quorum to the peers' commits. Without an SDK
+ * there are no spans. Every log line of a request carries its ids.
  */
 import { type Context, type ContextManager, context, ROOT_CONTEXT, trace, TraceFlags } from '@opentelemetry/api';
 import {

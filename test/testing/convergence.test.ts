@@ -1,4 +1,4 @@
-/** `testConvergence`, as the author of an app uses it: with functions of the app, and failures that tell what matters. */
+/** `testConvergence` as an app's author uses it: with the app's own functions, and with useful failure reports. */
 import { describe, expect, test } from 'vitest';
 import { type AppStore, open } from '../../src/index.ts';
 import { type ConvergenceOptions, testConvergence, type TestStore } from '../../src/testing/index.ts';

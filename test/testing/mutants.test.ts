@@ -1,7 +1,7 @@
 /**
- * Whether the simulator would notice: rules of docs/internals/RULES.md are left out of the source, one at a time, and the
- * simulator has to find a schedule that breaks, by the kept schedules or by chance within a small budget. The first
- * failure must be the one that the mutant names.
+ * Mutation tests of the simulator. Each rule of docs/internals/RULES.md is removed from the source in turn, and the
+ * simulator must find a failing schedule, among the saved ones or at random within a small budget. The first failure
+ * must be the one that the mutant names.
  *
  * `npm test` tries a tenth of the mutants, `npm run test:full` all of them. support/mutant-catchers.json names the schedule to
  * run first for each mutant. It only saves time: if that schedule passes, the other kept ones run, then random ones.

@@ -1,4 +1,4 @@
-/** The handshake's cryptography, held to the vectors that its other implementations are held to. */
+/** The handshake's cryptography, against the published test vectors. */
 import { describe, expect, test } from 'vitest';
 import { browserPrimitives } from '../../src/browser/primitives.ts';
 import { FRAMES_MAX, Initiator, Opener, Responder, Sealer } from '../../src/platform/transport/noise.ts';

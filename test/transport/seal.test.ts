@@ -1,6 +1,6 @@
 /**
- * The seal: the transport contract over sealed connections, who is proven to be whom, and what strangers, recorders and
- * those who sit on the wire can do to it, which is to end it.
+ * The seal: the transport contract over encrypted connections, and authentication. Unauthenticated peers, replays and
+ * tampering can only end a connection.
  */
 import { createServer } from 'node:http';
 import type { AddressInfo, Socket } from 'node:net';

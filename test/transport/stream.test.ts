@@ -1,4 +1,4 @@
-/** Connections over streams of bytes: the contract over Node's streams and over hyperswarm's, and what strangers write into one. */
+/** Connections over byte streams: the contract over Node's streams and hyperswarm's, and invalid input. */
 import { Duplex, duplexPair } from 'node:stream';
 import { createRequire } from 'node:module';
 import fc from 'fast-check';

@@ -1,4 +1,4 @@
-/** https and wss: what is wrong with a certificate is said at the start, and nodes meet behind one. */
+/** https and wss: certificate problems are reported at startup, and nodes connect over TLS. */
 import { execFileSync } from 'node:child_process';
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import type { Server } from 'node:http';

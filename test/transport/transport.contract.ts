@@ -1,4 +1,4 @@
-/** What every transport must do, written once: run it over each with `transportContract(name, open)`. */
+/** The contract of every transport. Run it for each with `transportContract(name, open)`. */
 import { afterEach, describe, expect, test } from 'vitest';
 import {
   BUFFER_BYTES_MAX,

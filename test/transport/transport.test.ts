@@ -1,6 +1,4 @@
-/**
- * The transports: the contract over each, what strangers do to a port, and when a lost peer is dialled again.
- */
+/** The transports: the contract for each, invalid connections to a port, and the redial backoff. */
 import { once } from 'node:events';
 import { createServer, type IncomingMessage } from 'node:http';
 import { type AddressInfo, connect as connectTcp, createServer as createTcpServer, type Socket } from 'node:net';

@@ -1,5 +1,5 @@
 /**
- * What a browser does to pages behind their back: it freezes them, and removes their data. In Chromium, whose DevTools have it do so.
+ * The browser freezes background pages and removes their data. These tests trigger both through Chromium's DevTools.
  */
 import { afterEach, describe, expect, test } from 'vitest';
 import type { OpenOptions, Store } from '../../../src/index.ts';

@@ -1,6 +1,6 @@
 /**
- * A real browser: `hearsay/client` in a page of another origin, and the way in for a page that a node serves. Where Chromium is
- * installed (`CHROMIUM` names another).
+ * `hearsay/client` in a cross-origin page, and the sign-in of a page that a node serves. Needs Chromium; `CHROMIUM`
+ * overrides its path.
  */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';

@@ -1,6 +1,6 @@
 /**
- * An editor that people use, CodeMirror, on a Yjs document in the store: two tabs and another browser write one text at the same time, through a
- * node, and see each other's cursors.
+ * CodeMirror on a Yjs document in the store. Two tabs and another browser edit one text concurrently through a node,
+ * and see each other's cursors.
  */
 import { fileURLToPath } from 'node:url';
 import { build } from 'esbuild';

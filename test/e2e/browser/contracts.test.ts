@@ -1,6 +1,6 @@
 /**
- * Suites that Node runs with stand-ins for what a browser has, in browsers: the contract of storages over the real IndexedDB,
- * that of transports over a page's own WebSocket, and the laws of the types. Each test of the page is one here.
+ * Runs suites in real browsers that Node runs with fakes: the storage contract on IndexedDB, the transport contract on
+ * the page's WebSocket, and the laws of the types. Each test in the page is reported as one test here.
  */
 import { describe, expect, test } from 'vitest';
 import { BROWSERS } from '../../support/browsers.ts';

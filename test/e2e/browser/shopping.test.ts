@@ -1,6 +1,6 @@
 /**
- * The shopping list of examples/shopping in a real browser, as a family uses it: where Chromium is installed. Each phone is a profile of its
- * own. That the node is closed is what flight mode is: nobody answers.
+ * examples/shopping in Chromium, as a family uses it. Each phone is a separate browser profile. Closing the node
+ * simulates flight mode.
  */
 import { mkdtempSync } from 'node:fs';
 import { tmpdir } from 'node:os';

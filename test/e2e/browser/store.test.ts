@@ -1,6 +1,6 @@
 /**
- * `hearsay` in real browsers, against real nodes: in those that are installed. What a browser does of itself cannot be had from
- * anything else: tabs that crash, a process that is killed in the middle of a commit, a page that is loaded again.
+ * `hearsay` in each installed browser, against real nodes. These tests cover what fakes cannot: crashed tabs, a process
+ * that is killed during a commit, and reloads.
  */
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';

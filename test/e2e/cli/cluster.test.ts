@@ -1,4 +1,7 @@
-/** The command line with a cluster of three: inviting, quorums, sessions, who is away and why, tokens, removing, leaving. */
+/**
+ * The command line with a cluster of three: invitations, quorums, sessions, unreachable members, tokens, removal and
+ * leaving.
+ */
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';

@@ -1,4 +1,7 @@
-/** The command line, as processes of its own: every command in text and in JSON, its exit codes, and how a node starts and ends. */
+/**
+ * The command line, run as child processes: every command in text and JSON, its exit codes, and starting and stopping a
+ * node.
+ */
 import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:http';
 import { type AddressInfo, connect, createServer as createTcpServer, type Socket } from 'node:net';

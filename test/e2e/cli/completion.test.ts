@@ -1,4 +1,4 @@
-/** Completion as the shells themselves do it, with the script that `hearsay completion` prints. */
+/** Completion in real shells, with the script that `hearsay completion` prints. */
 import { execFileSync } from 'node:child_process';
 import { describe, expect, test } from 'vitest';
 import { completionScript, type Shell } from '../../../bin/commands/completion.ts';

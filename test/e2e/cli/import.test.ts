@@ -1,4 +1,4 @@
-/** `hearsay import` of files as people, editors and shells save them again. */
+/** `hearsay import` of files that were edited or re-encoded by people, editors and shells. */
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';

@@ -1,5 +1,6 @@
 /**
- * The commands that ask why, on a prepared cluster: kitchen and cellar wrote before they met, attic is away and lacks a delete.
+ * The inspection commands on a prepared cluster. kitchen and cellar wrote before they met. attic is offline and lacks a
+ * delete.
  */
 import { once } from 'node:events';
 import { mkdtempSync, rmSync } from 'node:fs';

@@ -1,4 +1,6 @@
-/** Commands for many keys at once, keys on their way from one command to another, and what a command says of what it did not change. */
+/**
+ * Commands with many keys, keys that are piped between commands, and the warnings about what a command did not change.
+ */
 import { join } from 'node:path';
 import fc from 'fast-check';
 import { beforeEach, expect, test } from 'vitest';

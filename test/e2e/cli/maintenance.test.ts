@@ -1,4 +1,4 @@
-/** The commands that take care of data, as they are typed; and looking into a directory in place of asking a node. */
+/** The maintenance commands, and commands that read a data directory instead of asking a node. */
 import { once } from 'node:events';
 import {
   existsSync,

@@ -1,6 +1,6 @@
 /**
- * The commands that look at a node and its cluster, on one of four: `status`, `members`, `top` (in a real terminal, where tmux
- * is installed) and `doctor`. And their insides where a cluster of four is too small, or too well.
+ * The monitoring commands on one of four members: `status`, `members`, `top` (in a real terminal if tmux is installed)
+ * and `doctor`. Larger or unhealthy clusters are covered by calling their functions directly.
  */
 import { execFileSync } from 'node:child_process';
 import { chmodSync, existsSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';

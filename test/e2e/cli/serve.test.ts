@@ -1,4 +1,4 @@
-/** `hearsay start --serve`, as somebody types it: who reaches the app, and at which address. */
+/** `hearsay start --serve`: who can reach the app, and at which address. */
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';

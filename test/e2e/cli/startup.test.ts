@@ -1,4 +1,4 @@
-/** A command must not keep the hand that typed it waiting: it loads no more than it needs. How long that takes is in bench/startup.ts. */
+/** A command loads only the modules that it needs, so that it starts quickly. bench/startup.ts measures the time. */
 import { spawnSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';

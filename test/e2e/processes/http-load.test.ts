@@ -1,4 +1,7 @@
-/** Many clients at once, and hostile ones, against a node in a process of its own: what it costs, and that others are answered. */
+/**
+ * Many clients, including hostile ones, against a node in its own process. Its costs stay bounded, and it keeps serving
+ * others.
+ */
 import { type ChildProcess, fork } from 'node:child_process';
 import { once } from 'node:events';
 import { existsSync, mkdtempSync, readFileSync, rmSync, symlinkSync } from 'node:fs';

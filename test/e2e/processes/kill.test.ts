@@ -1,6 +1,6 @@
 /**
- * kill -9 at any moment: a store that was killed while it wrote opens again, has all that it acknowledged, has batches
- * whole or not at all, and uses no dot twice. Real processes, a real disk, and a loop of kills on one directory.
+ * A store that is killed with SIGKILL during writes reopens with all acknowledged writes, has only whole batches, and
+ * reuses no dot. The test kills real processes repeatedly, on one directory on a real disk.
  */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { symlinkSync } from 'node:fs';

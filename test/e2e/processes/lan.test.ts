@@ -1,9 +1,10 @@
 /**
- * Real processes on a LAN of namespaces (support/lan.ts): what happens to cables, packets, processes, disks and wall clocks
- * in a cluster that is being written to. After each, nothing that was acknowledged by a majority is lost, and all members
- * have the same: clocks and fingerprints are equal.
+ * Real processes on a LAN of network namespaces (support/lan.ts), with faults of links, packets, processes, disks and
+ * wall clocks during writes. After each fault, no write that a majority acknowledged is lost, and all clocks and
+ * fingerprints are equal.
  *
- * With the `fast` detector and short cuts, so that it fits into CI; `npm run soak` takes `lan` and the full lengths.
+ * It uses the `fast` detector and short faults, so that it fits into CI. `npm run soak` uses `lan` and the full
+ * durations.
  */
 import { cpSync, existsSync, lstatSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import type { ChildProcess } from 'node:child_process';

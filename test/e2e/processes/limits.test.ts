@@ -1,4 +1,7 @@
-/** What peers can make a replica keep, or take in, beyond what they send: members with little memory, in processes of their own. */
+/**
+ * Peers cannot make a replica use much more memory than they send. The members run in child processes with a small
+ * heap.
+ */
 import { execFile } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';

@@ -1,7 +1,7 @@
 /**
- * Upgrading one node at a time: a cluster of three processes of the last released build, replaced one by one by this build
- * while it is written to, and then by the released build again. Nothing that was acknowledged is missing, nothing that was
- * removed is back, and all three are equal. Where the released build cannot be made, it says why and is skipped.
+ * A rolling upgrade. Three processes of the last released build are replaced one by one with this build during writes,
+ * and then rolled back. No acknowledged write is lost, nothing deleted returns, and all three converge. If the released
+ * build cannot be built, the test is skipped with the reason.
  */
 import { type ChildProcess, fork } from 'node:child_process';
 import { mkdirSync, rmSync } from 'node:fs';
