@@ -10,7 +10,7 @@ import { type Actor, actorFrom, formatActor } from '../../crdts/dot.ts';
 import { HearsayError } from '../../crdts/error.ts';
 import type { Value } from '../../crdts/value.ts';
 
-/** A few actors with awkward bytes: zeros, 0xff, text, one a neighbour of another. */
+/** A few actors with awkward bytes: zeros, 0xff, text, and two adjacent ids. */
 export const ACTORS: readonly Actor[] = [
   [0, 0, 0, 0, 0, 0, 0, 0],
   [0, 0, 0, 0, 0, 0, 0, 1],
@@ -26,7 +26,7 @@ export const actorOf = (index: number): Actor => {
 
 export const actors = fc.constantFrom(...ACTORS);
 
-/** Clocks of a small universe, so that two of them meet often. */
+/** Clocks over few actors and dots, so that two of them often overlap. */
 export const clocks: fc.Arbitrary<Clock> = fc
   .array(fc.tuple(actors, fc.integer({ min: 1, max: 24 }), fc.integer({ min: 0, max: 4 })), { maxLength: 12 })
   .map((intervals) => {
@@ -35,14 +35,14 @@ export const clocks: fc.Arbitrary<Clock> = fc
     return shown(clock);
   });
 
-/** The clock, such that fast-check prints its intervals in a counterexample. */
+/** Makes fast-check print the clock's intervals in a counterexample. */
 export function shown(clock: Clock): Clock {
   return Object.defineProperty(clock, fc.toStringMethod, { value: () => clockText(clock) });
 }
 
 /**
- * A clock by its intervals: the same text for equal clocks. Never by its dots: a clock that was read from damaged bytes
- * may name 2^53 of them.
+ * Prints a clock as intervals, so equal clocks give equal text. It never lists dots, because a corrupt clock may have
+ * 2^53.
  */
 export function clockText(clock: Clock): string {
   const parts: string[] = [];
@@ -68,7 +68,9 @@ const bigints = fc.oneof(fc.bigInt({ min: -300n, max: 300n }), fc.bigInt({ min: 
 const bytes = fc.oneof(fc.uint8Array({ maxLength: 6 }), fc.uint8Array({ max: 2, maxLength: 6 }));
 const dates = fc.date({ noInvalidDate: true });
 
-/** Values of one type each, for what holds type by type. Numbers are two: safe integers, and all others. */
+/**
+ * One generator per type, for properties that hold within a type. Safe integers and other numbers count as two types.
+ */
 export const valuesByType = { texts, bytes, bigints, dates, numbers };
 
 export const values: fc.Arbitrary<Value> = fc.letrec<{ value: Value }>((tie) => ({
@@ -88,7 +90,7 @@ export const values: fc.Arbitrary<Value> = fc.letrec<{ value: Value }>((tie) => 
   ),
 })).value;
 
-/** Bytes that are not, or nearly, what an encoder wrote: noise, and damaged encodings. */
+/** Random bytes, and corrupted encodings. */
 export const damaged = (encoded: fc.Arbitrary<Uint8Array>): fc.Arbitrary<Uint8Array> =>
   fc.oneof(
     fc.uint8Array({ maxLength: 40 }),
@@ -102,7 +104,7 @@ export const damaged = (encoded: fc.Arbitrary<Uint8Array>): fc.Arbitrary<Uint8Ar
       }),
   );
 
-/** What `read` makes of hostile bytes; undefined when it refuses them, which it may do by `Malformed` alone. */
+/** The result of `read` on arbitrary bytes, or undefined if it throws `Malformed`. Any other error fails the test. */
 export function readOrRefuse<T>(read: () => T): T | undefined {
   try {
     return read();

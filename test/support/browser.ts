@@ -16,7 +16,7 @@ import { findTool } from './tools.ts';
 
 export const findBrowser = (): string | undefined => findTool(process.env['CHROMIUM'], 'chromium', 'google-chrome');
 
-/** Resolves once the folder is gone: those who are killed may write into it for another moment. */
+/** Resolves once the folder is removed. Killed processes may still write into it for a moment. */
 export async function removed(folder: string): Promise<void> {
   for (;;) {
     try {
@@ -42,7 +42,7 @@ export const chromiumFlags = (folder: string): string[] => {
   return [...FLAGS, ...asRoot, `--user-data-dir=${folder}`, 'about:blank'];
 };
 
-/** Where Chromium says that it can be reached. */
+/** Matches the DevTools address in Chromium's output. */
 export const DEVTOOLS = /DevTools listening on (ws:\S+)/;
 
 /** The process of a browser, and its profile, which outlives it. */
@@ -56,13 +56,13 @@ export class BrowserProcess {
   }
 
   run(flags: readonly string[], env = process.env): ChildProcessByStdio<null, null, Readable> {
-    // A group of its own: the browser is many processes.
+    // Its own process group, because a browser has many processes.
     const child = spawn(this.#command, flags, { stdio: ['ignore', 'ignore', 'pipe'], detached: true, env });
     this.#child = child;
     return child;
   }
 
-  /** Resolves with where it can be reached: what `told` finds in the words that it starts with. */
+  /** Resolves with its address, which `told` extracts from its startup output. */
   async launch(flags: readonly string[], told: RegExp): Promise<string> {
     const child = this.run(flags);
     return new Promise<string>((resolve, reject) => {
@@ -76,7 +76,7 @@ export class BrowserProcess {
     });
   }
 
-  /** At once, in the middle of whatever it does. */
+  /** Kills it at once, without a graceful shutdown. */
   async kill(signal: NodeJS.Signals = 'SIGKILL'): Promise<void> {
     const child = this.#child;
     if (child?.pid === undefined || child.exitCode !== null || child.signalCode !== null) return;
@@ -106,12 +106,13 @@ export class Profile extends BrowserProcess {
     const page = await (this.#context as BrowserContext).newPage();
     return {
       goto: (url) => page.goto(url),
-      // Its own `goBack` waits for a page to load, which one that was kept does not. The page answers before it leaves.
+      // Playwright's `goBack` waits for a load event, which a cached page does not fire. The page answers before it
+      // navigates.
       back: () => page.evaluate(() => void setTimeout(() => history.back())),
       reload: () => page.reload(),
       close: () => page.close(),
       evaluate: (act, given) => page.evaluate(act as never, given),
-      // Nothing answers any more.
+      // The call never returns, so it is not awaited.
       crash: async () => void page.goto('chrome://crash').catch(() => {}),
     };
   }
@@ -125,16 +126,16 @@ export class Profile extends BrowserProcess {
   }
 }
 
-/** What tests do with a tab, of whichever browser. */
+/** The operations on a tab, in any browser. */
 export interface Tab {
   readonly goto: (url: string) => Promise<unknown>;
-  /** Begins to go back: the page may be another one a moment later. */
+  /** Starts navigating back, and does not wait for it. */
   readonly back: () => Promise<unknown>;
   readonly reload: () => Promise<unknown>;
   readonly close: () => Promise<unknown>;
-  /** Its process ends, and it has no say in it. */
+  /** Kills the tab's process without warning. */
   readonly crash: () => Promise<unknown>;
-  /** Runs a function in the page, which sees nothing of what is around it here; what goes in and comes out is JSON. */
+  /** Runs a function in the page. It cannot use its closure, and its argument and result are JSON. */
   readonly evaluate: <Result, Given = undefined>(
     act: (given: Given) => Result | Promise<Result>,
     given?: Given,
@@ -149,8 +150,8 @@ export interface Site {
 const BUILD = fileURLToPath(new URL('../../dist/browser/', import.meta.url));
 
 /**
- * Serves an empty page with `hearsay` in it, under a strict content security policy. `hear` is called with what the page fetches
- * below `/told/`, and answers once it has resolved. `app`: a script in the place of one that only loads `hearsay`.
+ * Serves an empty page that loads `hearsay`, under a strict content security policy. `hear` is called for each request
+ * below `/told/`, which is answered once it resolves. `app` replaces the script that only loads `hearsay`.
  */
 export async function serveSite(
   hear: (what: string) => unknown = () => {},
@@ -190,7 +191,7 @@ export async function serveSite(
   };
 }
 
-/** Behind the origin of a site: its page, with a later version that has another format of the store. */
+/** Append it to a site's origin to get its page with a later version, which has another store format. */
 export const NEXT = '?next';
 
 const withNextFormat = (text: string): string =>

@@ -7,7 +7,7 @@ import { fileURLToPath } from 'node:url';
 
 const PROGRAM = fileURLToPath(new URL('../../dist/bin/hearsay.js', import.meta.url));
 
-/** What the tests' own environment could change: colours, the way npm started us, where a node is. */
+/** Omits the variables that could change the output: colours, npm's launch variables, and the node's address. */
 const environment = Object.fromEntries(
   Object.entries(process.env).filter(([name]) => !/^(npm_|NO_COLOR|FORCE_COLOR|HEARSAY_|NODE_)/.test(name)),
 );
@@ -22,7 +22,7 @@ export interface Outcome {
 export interface RunningOptions {
   readonly env?: Readonly<Record<string, string>> | undefined;
   readonly cwd?: string | undefined;
-  /** A shell command to run first, in the shell that becomes the program: for its limits. */
+  /** A shell command to run before the program in the same shell, to set its resource limits. */
   readonly first?: string | undefined;
   /** The path of another copy of the program. */
   readonly program?: string | undefined;
@@ -34,12 +34,12 @@ export interface RunOptions extends RunningOptions {
   readonly input?: string | Uint8Array;
 }
 
-/** An address of this machine, beside the one at which nodes listen that are for it alone. Only Linux has it without being told. */
+/** A loopback address other than the one that local-only nodes listen on. Only Linux has one by default. */
 export const LAN_ADDRESS = process.platform === 'linux' ? '127.0.0.2' : '127.0.0.1';
 
 /**
- * What runs before a program that looks for others on the LAN: loopback is its only network, and looks to it like one with others on it.
- * So what tests say to a LAN stays on this machine, and nobody there answers.
+ * A preload script for programs that use LAN discovery. It presents loopback as the only network, and as a LAN. Test
+ * traffic therefore stays on this machine, and no foreign node answers.
  */
 const LOOPBACK_ALONE = `
   import os from 'node:os';
@@ -76,7 +76,7 @@ async function outcomeOf(child: ChildProcess): Promise<Outcome> {
   return { code, signal, out, err };
 }
 
-/** Before a command is run again, to see whether something has come about: each start keeps a core busy. */
+/** The pause between polls with a command, because each start keeps a core busy. */
 export const pause = (): Promise<void> => sleep(200);
 
 /** Runs a command to its end. */
@@ -87,17 +87,17 @@ export function run(args: readonly string[], { input, ...options }: RunOptions =
   return outcomeOf(child);
 }
 
-/** A command that goes on until it is told to stop. */
+/** A command that runs until it is stopped. */
 export class Running {
   readonly child: ChildProcess;
-  /** When it has ended. */
+  /** Resolves when it has exited. */
   readonly end: Promise<Outcome>;
   readonly #lines: AsyncIterator<string>;
   readonly #errors: AsyncIterator<string>;
 
   constructor(args: readonly string[], options?: RunningOptions) {
     this.child = launch(args, options);
-    // Both listen from now on: what comes before somebody asks for a line is kept.
+    // Read both streams from the start, so that lines are buffered until a test asks for them.
     this.#lines = linesOf(this.child.stdout);
     this.#errors = linesOf(this.child.stderr);
     this.end = outcomeOf(this.child);
@@ -133,7 +133,7 @@ export interface StartedNode extends Running {
   readonly url: string;
   readonly port: number;
   readonly node: string;
-  /** The line that says that it listens. */
+  /** The line that it prints once it listens. */
   readonly introduction: object;
 }
 

@@ -56,7 +56,7 @@ export class Contract {
     );
   }
 
-  /** The operation that a request is of. */
+  /** The operation that matches a request. */
   operationOf(method: string, url: string): Operation {
     const segments = url.split('?')[0]?.split('/') ?? [];
     const isMatch = ({ path }: Operation): boolean => {
@@ -68,7 +68,7 @@ export class Contract {
     return found;
   }
 
-  /** What is wrong with an answer, for people; undefined: nothing. */
+  /** Describes how a response deviates from the document. Undefined if it matches. */
   mismatchOf(operation: Operation, { status, type, json }: Answered): string | undefined {
     const response = operation.responses[status];
     if (response === undefined) return `status ${status} is not in the document: ${JSON.stringify(json)}`;

@@ -6,7 +6,7 @@ import { WebSocket } from 'ws';
 import { BrowserProcess, chromiumFlags, DEVTOOLS, type Tab } from './browser.ts';
 
 export interface RawTab extends Pick<Tab, 'goto' | 'evaluate'> {
-  /** One command about this tab; resolves to what it returns. */
+  /** Sends one command to this tab, and resolves with its result. */
   readonly command: <Result>(method: string, params?: object) => Promise<Result>;
 }
 
@@ -67,9 +67,9 @@ export class RawChromium extends BrowserProcess {
 }
 
 interface Heard {
-  /** Of an answer. */
+  /** Set in a response. */
   readonly id?: number;
-  /** Of an event. */
+  /** Set in an event. */
   readonly method?: string;
   readonly sessionId?: string;
   readonly result?: unknown;

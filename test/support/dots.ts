@@ -4,7 +4,7 @@ import type { OrderedStore } from '../../crdts/store.ts';
 
 export const dotIndexOf = (store: OrderedStore): DotIndex => new DotIndex(store, (letter) => `${letter}\0\0`);
 
-/** Changes it behind the back of its node. */
+/** Changes the dot index without the node's knowledge. */
 export function changeDots(store: OrderedStore, change: (index: DotIndex) => void): void {
   const index = dotIndexOf(store);
   change(index);

@@ -1,9 +1,9 @@
 /** Polls until a condition holds. */
 import { vi } from 'vitest';
 
-/** For what never comes: on a busy machine anything may take long. */
+/** A generous timeout, because anything may take long on a busy machine. */
 const NEVER_MS = 60_000;
 
-/** Asks again until `check` throws nothing, and resolves with what it returned. */
+/** Retries until `check` does not throw, and resolves with its result. */
 export const eventually = <Result>(check: () => Result | Promise<Result>): Promise<Result> =>
   vi.waitFor(check, { timeout: NEVER_MS, interval: 20 });

@@ -20,7 +20,7 @@ export class FakeTimers implements Timers {
     this.#planned.delete(timer as number);
   }
 
-  /** How many wait. */
+  /** The number of pending timers. */
   get size(): number {
     return this.#planned.size;
   }

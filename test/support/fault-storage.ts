@@ -22,14 +22,14 @@ export class FaultStorage implements Storage {
     this.#held ??= [];
   }
 
-  /** The commits that wait go on, one after the other, and later ones do not wait. */
+  /** Runs the waiting commits in order, and stops holding later ones. */
   release(): void {
     const held = this.#held ?? [];
     this.#held = null;
     for (const go of held) go();
   }
 
-  /** Commits fail from now on, also those that wait. */
+  /** Commits fail from now on, including those that wait. */
   fail(code = 'StorageFailed'): HearsayError {
     this.#failure = new HearsayError(code, 'the disk of a test failed');
     this.release();

@@ -14,7 +14,7 @@ import { findTool } from './tools.ts';
 export const findFirefox = (): string | undefined => findTool(process.env['FIREFOX'], 'firefox', 'firefox-esr');
 
 const PREFERENCES: Readonly<Record<string, string | number | boolean>> = {
-  // After it was killed it starts as ever.
+  // Start normally after a kill, without restoring the session.
   'browser.sessionstore.resume_from_crash': false,
   'toolkit.startup.max_resumed_crashes': -1,
   'network.dns.disabled': true,
@@ -66,7 +66,7 @@ export class Firefox extends BrowserProcess {
   async start(): Promise<void> {
     const lines = Object.entries(PREFERENCES).map(([name, value]) => `user_pref("${name}", ${JSON.stringify(value)});`);
     writeFileSync(join(this.folder, 'user.js'), lines.join('\n'));
-    // System access: to know the process of a tab.
+    // System access is needed to find the process of a tab.
     const remote = ['--remote-debugging-port=0', '--remote-allow-system-access'];
     const flags = ['--headless', ...remote, '--profile', this.folder, 'about:blank'];
     const url = await this.launch(flags, /WebDriver BiDi listening on (ws:\S+)/);
@@ -110,7 +110,7 @@ export class Firefox extends BrowserProcess {
         if (window === undefined) return await this.#ask('browsingContext.close', { context });
         const osPid = 'gBrowser.selectedBrowser.browsingContext.currentWindowGlobal.osPid';
         const pid = await this.#evaluate<number>(window.context, osPid);
-        // -1 stands for the browser's own process, and to `kill` for all that there are.
+        // -1 stands for the browser's own process, but `kill` would take it to mean all processes.
         if (!Number.isInteger(pid) || pid <= 1) throw new Error(`this tab has no process of its own: ${pid}`);
         kill(pid, 'SIGKILL');
       },

@@ -4,17 +4,19 @@ import type { JsonSchema } from './contract.ts';
 
 export interface Components {
   readonly schemas: Readonly<Record<string, JsonSchema>>;
-  /** Values of fields by their names, which chance would not find; met as often as others. */
+  /**
+   * Meaningful values by field name, which random generation would not find. They are drawn as often as random ones.
+   */
   readonly known?: Readonly<Record<string, readonly unknown[]>>;
 }
 
-/** Itself, or what it refers to. */
+/** The schema, with its reference resolved if it has one. */
 export function resolved(schema: JsonSchema, { schemas }: Components): JsonSchema {
   const { $ref } = schema;
   return typeof $ref === 'string' ? (schemas[$ref.split('/').at(-1) ?? ''] ?? {}) : schema;
 }
 
-/** Values of the schema. Texts without one in mind are short: what matters is how they are encoded. */
+/** Generates values that match the schema. Free-form strings are short, because only their encoding matters. */
 export function valuesOf(given: JsonSchema, components: Components): fc.Arbitrary<unknown> {
   const schema = resolved(given, components);
   const { type, enum: choices, pattern, anyOf } = schema;
@@ -46,14 +48,14 @@ export function valuesOf(given: JsonSchema, components: Components): fc.Arbitrar
   }
 }
 
-/** Of a field, or a parameter. */
+/** Generates values for a field or a parameter. */
 export function namedValues(name: string, schema: JsonSchema, components: Components): fc.Arbitrary<unknown> {
   const known = components.known?.[name];
   const values = valuesOf(schema, components);
   return known === undefined ? values : fc.oneof(fc.constantFrom(...known), values);
 }
 
-/** Values that are not of the schema, as far as it says enough. */
+/** Generates values that violate the schema, as far as it constrains them. */
 export function othersThan({ type, enum: choices, pattern }: JsonSchema): fc.Arbitrary<unknown> {
   const isOf = (value: unknown): boolean => {
     if (Array.isArray(choices)) return choices.includes(value);
@@ -68,7 +70,7 @@ const ALL_TYPES = ['string', 'number', 'boolean', 'null', 'array', 'object'];
 
 const typeOf = (value: unknown): string => (value === null ? 'null' : Array.isArray(value) ? 'array' : typeof value);
 
-/** Whole characters, of all planes, and those that URLs and JSON have to escape. */
+/** Valid characters from all Unicode planes, including those that URLs and JSON must escape. */
 const textsOf = ({ minLength = 0 }: JsonSchema): fc.Arbitrary<string> =>
   fc.oneof(
     fc.constantFrom('a', 'user:1', 'é', '🦊', 'a/b', '.', '..', '~', '%', '?x=1#y', '+ &=', '"', '\0', '__proto__'),

@@ -6,16 +6,16 @@ import { open } from '../../src/index.ts';
 
 export type Order =
   | { readonly type: 'memory' }
-  /** So many writes of registers of so many bytes, over so many keys, in turn. */
+  /** `count` register writes of the given size, round-robin over `keys` keys. */
   | { readonly type: 'write'; readonly count: number; readonly keys: number; readonly bytes: number };
 
 export interface Memory {
-  /** After a collection. */
+  /** After a garbage collection. */
   readonly heapBytes: number;
   /** Buffers and the like. */
   readonly externalBytes: number;
   readonly rssBytes: number;
-  /** The most that was seen since the last time. */
+  /** The peak since the previous report. */
   readonly rssPeakBytes: number;
 }
 
@@ -41,7 +41,7 @@ async function write({ count, keys, bytes }: Extract<Order, { type: 'write' }>):
   for (let i = 0; i < count; i++) {
     const text = `${++written} `.padEnd(bytes, 'x');
     await store.register(`key:${i % keys}`).set(text);
-    // As fast as others get a turn in between.
+    // Yield, so that requests are served in between.
     await new Promise((resolve) => void setImmediate(resolve));
   }
   return written;

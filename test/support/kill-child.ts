@@ -8,14 +8,14 @@ import { open } from '../../src/index.ts';
 const [dir, run] = process.argv.slice(2) as [string, string];
 const store = await open({ dir });
 
-/** At once, so that nothing is told that the pipe does not have; a killed process takes its buffers along. */
+/** Write synchronously, because a killed process loses its buffers. */
 const tell = (line: string): void => void writeSync(1, `${line}\n`);
 
 async function write(writer: number): Promise<never> {
   for (let i = 0; ; i++) {
     const key = `run ${run} writer ${writer} ${i}`.replaceAll(' ', '-');
     const isBatch = i % 7 === 3;
-    // Overwriting and removing as well: their dots count too, and their rows are rewritten.
+    // Overwrites and deletes are included, because they also use dots and rewrite rows.
     const receipt = await (isBatch
       ? store.batch(() => {
           store.register(key).set(i);

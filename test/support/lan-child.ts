@@ -47,7 +47,7 @@ export const tasks = {
     isWriting = true;
     writers = [writeOn(w, timeoutMs), writeOn(w, timeoutMs)];
   },
-  /** Ends writing; how many writes failed so far, by code. */
+  /** Stops writing, and returns the number of failed writes by code. */
   async rest(): Promise<Record<string, number>> {
     isWriting = false;
     await Promise.all(writers);
@@ -63,12 +63,12 @@ export const tasks = {
       })),
     };
   },
-  /** Of these, what is not here. */
+  /** The entries that this node lacks. */
   lacks(entries: readonly (readonly [string, number])[]): string[] {
     return entries.filter(([key, value]) => store.register(key).get() !== value).map(([key]) => key);
   },
   remove: (node: string): Promise<void> => store.remove(node),
-  /** What the local copy and those of a majority say; the latter is brought here. */
+  /** Reads locally and from a majority, which also updates the local copy. */
   async readAll(): Promise<void> {
     await store.refresh('', { isPrefix: true, r: 'quorum', timeoutMs: 20_000 });
   },
@@ -88,5 +88,5 @@ process.on('message', ([number, name, ...args]: [number, keyof typeof tasks, ...
 });
 process.on('disconnect', () => process.exit());
 
-// Under which id the test knows this process: /proc is that of the test.
+// Report the pid that the test sees. /proc belongs to the test's PID namespace.
 process.send?.(['ready', Number(readlinkSync('/proc/self'))]);

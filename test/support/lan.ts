@@ -20,15 +20,15 @@ const isRoot = process.getuid?.() === 0;
 const HOLDER = ['--mount', '--net', '--pid', '--fork', '--kill-child', ...(isRoot ? [] : ['--map-root-user'])];
 const ENTER = ['--mount', '--net', '--pid', ...(isRoot ? [] : ['--user', '--preserve-credentials'])];
 
-/** The kernel kills it when the test is gone, stopped or not. */
+/** The kernel kills the process when the test exits, even if it is stopped. */
 const MORTAL = ['--pdeathsig', 'KILL'];
 
-/** Tried in a namespace that ends at once. */
+/** A probe, run in a namespace that ends at once. */
 const TRIAL = `mount -t tmpfs tmpfs /run && ip netns add probe && ip link add bridge0 type bridge &&
   ip link add cable0 type veth peer name eth0 netns probe &&
   ip netns exec probe iptables -A INPUT -m statistic --mode random --probability 0.5 -j DROP`;
 
-/** Why there can be no such LAN on this machine; null when there can. */
+/** Why this machine cannot provide such a LAN, or null if it can. */
 export function lanProblem(): string | null {
   if (process.platform !== 'linux') return 'network namespaces are of Linux';
   try {
@@ -78,7 +78,7 @@ export class Lan {
     return this.#addresses.get(name) ?? '';
   }
 
-  /** The node's one address from now on. */
+  /** Replaces the node's address. */
   async setAddress(name: string, address: string): Promise<void> {
     this.#addresses.set(name, address);
     await this.#inside(`ip -n ${name} address flush dev eth0
@@ -91,7 +91,7 @@ export class Lan {
     await this.#inside(`ip link set c-${name} ${isIn ? 'up' : 'down'}`);
   }
 
-  /** What `from` sends does not get to `to` any more; the other way it does. */
+  /** Drops the packets from `from` to `to`, but not those in the other direction. */
   async cutOneWay(from: string, to: string): Promise<void> {
     await this.#inside(`ip netns exec ${to} iptables -A INPUT -s ${this.addressOf(from)} -j DROP`);
   }
@@ -103,7 +103,7 @@ export class Lan {
     );
   }
 
-  /** Nothing is lost or cut at `name` any more. */
+  /** Removes all packet loss and cuts at `name`. */
   async mend(name: string): Promise<void> {
     await this.#inside(`ip netns exec ${name} iptables -F INPUT`);
   }
@@ -112,7 +112,7 @@ export class Lan {
   fork(name: string, args: readonly string[], env: Readonly<Record<string, string>> = {}): ChildProcess {
     const enter = ['--target', String(this.#pid), ...ENTER, 'ip', 'netns', 'exec', name];
     const variables = Object.entries(env).map(([key, value]) => `${key}=${value}`);
-    // It stops when the program in it does, and would then outlive the test, and with it the namespaces.
+    // nsenter stops when its program is stopped. It would then outlive the test, and keep the namespaces alive.
     return spawn('setpriv', [...MORTAL, 'nsenter', ...enter, 'env', ...variables, process.execPath, ...args], {
       stdio: ['ignore', 'inherit', 'inherit', 'ipc'],
     });

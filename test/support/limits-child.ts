@@ -13,7 +13,7 @@ import { ScriptedPeer } from './scripted-peer.ts';
 import { World } from './wire.ts';
 
 const NONE = new Uint8Array(0);
-/** A third of what a message may have. */
+/** A third of the maximum message size. */
 const BYTES = 20_000_000;
 const ACTOR = 'actor 01' as Actor;
 
@@ -24,7 +24,7 @@ function filled(head: (writer: Writer) => void, piece: readonly number[]): Uint8
   const bytes = new Uint8Array(BYTES);
   bytes.set(writer.view());
   bytes.set(piece, writer.length);
-  // What is there is copied behind itself, twice as much each time.
+  // Copy the filled part after itself, which doubles it each time.
   for (let at = writer.length + piece.length; at < bytes.length; at += at - writer.length)
     bytes.copyWithin(at, writer.length, at);
   return bytes;

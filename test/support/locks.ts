@@ -23,7 +23,7 @@ export class FakeLocks {
     granted: Granted,
   ): Promise<void> {
     signal?.throwIfAborted();
-    // Never inside the call.
+    // The callback is never called synchronously.
     await Promise.resolve();
     const holder = this.#held.get(name);
     if (ifAvailable && holder !== undefined) return granted(null);

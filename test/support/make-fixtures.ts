@@ -76,7 +76,7 @@ const GRANT: Grant = {
   expiresMs: null,
 };
 
-/** Bytes as good as random, and always the same. */
+/** Deterministic pseudo-random bytes. */
 function luck(name: string): (count: number) => Uint8Array {
   let drawn = 0;
   return (count) => new Uint8Array(createHash('sha256').update(`${name} ${drawn++}`).digest().subarray(0, count));
@@ -99,7 +99,7 @@ const ADA = actorOf('ada');
 const BEA = actorOf('bea');
 const CY = actorOf('cy');
 
-/** What `edit` makes of nothing, or of `seen`, as a dot of a record. */
+/** The entry that `edit` creates on an empty record, or on `seen`. */
 function entryOf(edit: Edit, actor: Actor, n: number, seen: SentRecord['entries'] = []): SentRecord['entries'][number] {
   const decision = edit.decide(seen, { actor, n });
   if (decision === null) throw new Error('nothing was decided');
@@ -171,7 +171,7 @@ function encodePrefixes(prefixes: readonly string[]): Uint8Array {
   return writer.finish();
 }
 
-/** Each message, and each way in which its items may be there or not. */
+/** Every message type, with each combination of its optional items. */
 function someMessages(): { name: string; number: number; message: Message }[] {
   const bytes = luck('messages');
   const told = encodeClock(clockFrom([ADA, 1, 4], [BEA, 300, 302], [BEA, 310, 310], [CY, 1, 1_000_000]));
@@ -283,7 +283,7 @@ function optionsOf({ name, ...opened }: Opened, luckName = name): Partial<Replic
   return { ...opened, randomBytes: luck(luckName), random: () => 0.5 };
 }
 
-/** One of every value and every type, some of them concurrent with what `other` writes of them. */
+/** Writes every kind of value and every type. Some writes are concurrent with those of another replica. */
 function writeAll(data: Handles<unknown>): void {
   const values: Record<string, Value> = {
     null: null,
@@ -360,11 +360,13 @@ interface Made {
   readonly world: World;
   readonly member: WireNode;
   readonly leaf: WireNode;
-  /** Of the member: a full backup from the middle of it, and an incremental one from its end. */
+  /** The member's backups: a full one from midway, and an incremental one from the end. */
   readonly backups: readonly Uint8Array[];
 }
 
-/** A member and a leaf with all that a store can hold: what was agreed on, what is concurrent, what waits for others. */
+/**
+ * A member and a leaf with every kind of stored data: synced values, conflicts, and state that waits for other members.
+ */
 function makeStores(): Made {
   const world = new World();
   world.beginMs = BEGIN_MS;
@@ -378,7 +380,7 @@ function makeStores(): Made {
   const links = members.flatMap((a, i) => members.slice(i + 1).map((b) => world.connect(a, b)));
   let leafLink = world.connect(delta, alpha, GRANT);
   world.run(3_000);
-  // Forgotten by everyone: it leaves a floor behind.
+  // All members drop this tombstone, which leaves a GC watermark.
   for (const { data } of [alpha, beta]) data.register('forgotten').set(1);
   world.run(1_000);
   alpha.data.register('forgotten').delete();
@@ -398,7 +400,7 @@ function makeStores(): Made {
   delta.data.register('shared:lost').set(1);
   delta.data.register('shared:lost').delete();
   world.run(500);
-  // Gamma stays away: deletes wait for it. Epsilon is removed.
+  // Gamma stays offline, so tombstones wait for it. Epsilon is removed.
   world.connect(alpha, beta);
   leafLink = world.connect(delta, alpha, GRANT);
   alpha.replica.admin.remove(epsilon.replica.node, true, world.now());
@@ -418,7 +420,7 @@ function makeStores(): Made {
   world.settle();
   alpha.data.register('last').set('beside the clock that was folded');
   world.settle();
-  // A removal is under way, of what is gone already.
+  // A large removal is in progress, and its records are gone already.
   alpha.replica.removeUnder(keyPrefix('deleted'), world.now());
   const incremental = backup(alpha, full.header);
   return { world, member: alpha, leaf: delta, backups: [full.bytes, incremental.bytes] };
@@ -437,7 +439,7 @@ function makeOldMember(): WireNode {
   return member;
 }
 
-/** A leaf that came to hold more, and is to let something go, while it met nobody. */
+/** A leaf that added one prefix and dropped another while it was offline. */
 function makeMovedLeaf(): { leaf: WireNode; opened: Opened } {
   const world = new World();
   world.beginMs = BEGIN_MS;
@@ -454,7 +456,7 @@ function makeMovedLeaf(): { leaf: WireNode; opened: Opened } {
   return { leaf, opened };
 }
 
-/** Of what is durable. */
+/** Backs up the durable state. */
 function backup({ store }: WireNode, since: BackupSince | null): { bytes: Uint8Array; header: BackupSince } {
   const writer = new BackupWriter();
   const pieces = [...piecesOf(store, since, sha256)].filter((piece) => piece !== null);
@@ -471,7 +473,10 @@ function noteTokens({ replica }: WireNode, world: World): void {
   replica.admin.revoke(revoked.id, world.now());
 }
 
-/** Records of peers of which this replica does not know all: residue of its own, shared by many records, and of nothing else. */
+/**
+ * Receives records ahead of the clock, which leaves causal context: per record, shared by many records, and in
+ * otherwise empty rows.
+ */
 function knowInPieces({ replica: { engine } }: WireNode): void {
   const record = (key: string, n: number): SentRecord => ({
     path: register(key),
@@ -490,7 +495,7 @@ function knowInPieces({ replica: { engine } }: WireNode): void {
   const visits = counter('counter:large');
   const runs = Array.from({ length: 40 }, (_, i) => entryOf(addToCounter(visits, i), actorOf(`run ${i}`), 1));
   engine.receive([{ path: visits, entries: runs, causalContext: null }], new Clock(), new Clock());
-  // Many runs of long ago, of which nothing is left: the clock is folded into one value.
+  // Many old runs without live records, so that the clock is compacted into one value.
   const ended = new Clock();
   for (let i = 0; i < 80; i++) ended.add(actorOf(`run ${i}`), 1, 1 + i);
   engine.complete(ended);
@@ -502,7 +507,7 @@ function storeFixture(name: string, node: WireNode, opened: Opened, atMs: number
 
 // ---------------------------------------------------------------- conversations
 
-/** What a node with this store says to one that has nothing, from hello until there is nothing to say. */
+/** The messages that a node with this store sends to an empty one, from its hello until both are in sync. */
 function conversation(name: string, from: StoreFixture, to: Opened): ConversationFixture {
   const world = new World();
   world.beginMs = from.atMs;
@@ -591,7 +596,7 @@ function changesFixture(): FilesFixture['changes'] {
 
 const NODE = luck('seal')(16);
 
-/** The two messages before anything is sealed; what follows has fresh keys in it, and is the test of two builds' to read. */
+/** The two unencrypted handshake messages. Later ones contain fresh keys, so the test with two builds covers them. */
 function sealFixture(): FilesFixture['seal'] {
   const token = createToken(KEY, { mode: 'write', prefixes: [...GRANT.prefixes], expiresMs: null }, GRANT.id);
   const challenge = challengeOf(KEY);
@@ -610,7 +615,7 @@ function sealFixture(): FilesFixture['seal'] {
 
 const selfOf = () => ({ node: NODE, cluster: unhex(CLUSTER) });
 
-/** The first thing a listener says. */
+/** The listener's first message. */
 function challengeOf(key: ClusterKey): Uint8Array {
   const { connection, said } = silentConnection();
   const nothing = (): void => {};
@@ -622,7 +627,7 @@ function challengeOf(key: ClusterKey): Uint8Array {
   return said[0] as Uint8Array;
 }
 
-/** What a dialer answers to a challenge; its last 64 bytes are new each time. */
+/** A dialer's answer to a challenge. Its last 64 bytes are random. */
 export function proofOf(challenge: Uint8Array, credentials: Credentials): Uint8Array {
   const { connection, said } = silentConnection();
   const nothing = (): void => {};
@@ -634,7 +639,7 @@ export function proofOf(challenge: Uint8Array, credentials: Credentials): Uint8A
   return proof;
 }
 
-/** One that keeps what is sent. */
+/** A connection that only records what is sent. */
 function silentConnection(): { connection: Connection; said: Uint8Array[] } {
   const said: Uint8Array[] = [];
   const connection: Connection = {
@@ -676,10 +681,10 @@ export function packetOf(json: unknown): unknown {
 
 // ---------------------------------------------------------------- the folder
 
-/** What goes into the folder of a release made now, but for the file of LMDB. */
+/** The contents of a release's folder for the current code, except for the LMDB file. */
 export function makeRelease(): Omit<Release, 'version' | 'storeDir'> {
   const made = makeStores();
-  // Some times to live are over by then.
+  // Some records have expired by then.
   const atMs = made.world.now().wallMs + 120_000;
   const member = storeFixture('a member', made.member, openedAs('alpha'), atMs);
   const leaf = storeFixture('a leaf', made.leaf, openedAs('delta', LEAF), atMs);

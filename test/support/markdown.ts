@@ -1,11 +1,11 @@
 /** Extracts the references in documents and messages: links with their headings, and file names. */
 import { posix } from 'node:path';
 
-/** A relative link of a page, as the path from the top that it leads to. */
+/** A relative link of a page, resolved to a path from the repository's root. */
 export interface Link {
   readonly text: string;
   readonly path: string;
-  /** The heading, as it stands behind `#`; undefined: the whole file. */
+  /** The anchor after `#`. Undefined for a link to the whole file. */
   readonly heading: string | undefined;
 }
 
@@ -20,7 +20,7 @@ export function linksOf(path: string, markdown: string): Link[] {
     });
 }
 
-/** What can stand behind `#` in a link to this page: its headings, as GitHub and most others name them. */
+/** The anchors of a page: its headings, as GitHub spells them. */
 export function headingsOf(markdown: string): string[] {
   return Array.from(withoutCode(markdown).matchAll(/^#+ (.*)$/gm), ([, heading = '']) =>
     heading
@@ -34,7 +34,7 @@ export function headingsOf(markdown: string): string[] {
 export function namedIn(text: string): string[] {
   const folders = 'docs|examples|ops|crdts|src|bin|bench|test';
   const names = text.matchAll(new RegExp(`(?<![\\w./-])(?:${folders})/[\\w-]+(?:[./][\\w-]+)*`, 'g'));
-  // `test/fixtures/vX.Y.Z` is a name for many.
+  // `test/fixtures/vX.Y.Z` is a pattern, not a folder.
   return Array.from(names, ([name]) => name.replace(/\/vX\.Y\.Z$/, ''));
 }
 

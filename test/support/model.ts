@@ -15,7 +15,7 @@ export type Act =
   | { readonly type: 'on' }
   /** A live "off", which only the kinds where off wins have. */
   | { readonly type: 'off' }
-  /** Removes what was seen: the delete of a register, the off of what is on-wins, the reset of a counter. */
+  /** Removes the observed values: the delete of a register, the off of an on-wins type, or the reset of a counter. */
   | { readonly type: 'remove' };
 
 export interface Operation {
@@ -26,7 +26,7 @@ export interface Operation {
   readonly act: Act;
   readonly past: ReadonlySet<number>;
   readonly time: number;
-  /** Whose operation it was: decides between equal times. */
+  /** The replica that made the operation, which breaks ties between equal times. */
   readonly replica: number;
   /** Wall time in ms, 0 = never. */
   readonly expires: number;
@@ -43,7 +43,10 @@ export class World {
     return happened.id;
   }
 
-  /** What is left at `at` for somebody who has seen `seen`: neither replaced nor a removal. */
+  /**
+   * The operations at `at` that survive for a replica that has seen `seen`: those that are neither replaced nor
+   * removals.
+   */
   survivors(at: string, seen: ReadonlySet<number>): Operation[] {
     const here = (this.#byRecord.get(at) ?? []).filter(({ id }) => seen.has(id));
     const isReplaced = (old: Operation): boolean =>
@@ -72,7 +75,7 @@ export class World {
     return left.length > 0 && left.every(({ act }) => act.type === 'on');
   }
 
-  /** Does it count as there, for `has`, `keys` and the map around it? */
+  /** Whether it counts as present for `has`, `keys` and the enclosing map. */
   isPresent(at: string, leaf: Leaf, seen: ReadonlySet<number>, nowMs: number): boolean {
     switch (leaf) {
       case 'register':

@@ -1,7 +1,7 @@
 /** What the discovery tests need from this machine's network. */
 import { createSocket } from 'node:dgram';
 
-/** A port that nobody uses just now. */
+/** A port that is currently free. */
 export async function freeUdpPort(): Promise<number> {
   const socket = createSocket('udp4');
   await new Promise<void>((resolve) => socket.bind(0, '127.0.0.1', resolve));
@@ -10,7 +10,7 @@ export async function freeUdpPort(): Promise<number> {
   return port;
 }
 
-/** Why packets to a group do not come back on this interface of the machine; undefined when they do. */
+/** Why multicast packets do not loop back on this interface. Undefined if they do. */
 export async function multicastProblem(address: string): Promise<string | undefined> {
   const socket = createSocket({ type: 'udp4', reuseAddr: true });
   try {

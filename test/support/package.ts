@@ -22,7 +22,7 @@ export interface Outcome {
   readonly succeeded: boolean;
   /** Standard output; what went to standard error is only in `all`. */
   readonly output: string;
-  /** Everything it printed, behind its command line: what to show when it failed. */
+  /** Its command line and all its output, to show after a failure. */
   readonly all: string;
 }
 
@@ -74,7 +74,7 @@ async function expectRun(cwd: string, command: string, args: readonly string[]):
   return output;
 }
 
-/** Runs a program to its end, however that is; one that does not end within `timeoutMs` is killed, and has failed. */
+/** Runs a program until it exits, with any status. After `timeoutMs` it is killed, which counts as a failure. */
 export function run(cwd: string, command: string, args: readonly string[], timeoutMs = 120_000): Promise<Outcome> {
   return new Promise((resolve) => {
     const limits = { timeout: timeoutMs, maxBuffer: 64 * 2 ** 20 };

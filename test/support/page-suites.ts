@@ -26,8 +26,8 @@ const connect = (path: string): WebSocket => {
 };
 
 /**
- * A page can dial, and nobody can dial it: so the other end of each connection is one that the test process has accepted, and
- * is steered from here. That it calls nobody back inside a call, and copies what it sends, is left to the tests in Node.
+ * A page can dial but cannot listen. So the test process accepts each connection, and the page controls that end
+ * remotely. The tests in Node cover that callbacks are asynchronous and that sent bytes are copied.
  */
 const overSocket: OpenTransport = async (accept) => {
   const farEnd = connect('/far-end');

@@ -3,14 +3,14 @@ import { type AddressInfo, connect, createServer, type Socket } from 'node:net';
 import { setTimeout as delay } from 'node:timers/promises';
 
 export interface Proxy {
-  /** To be joined instead of the node's own. */
+  /** Join this URL instead of the node's. */
   readonly url: string;
   /** Breaks all connections, and refuses new ones until `mend`. */
   cut(): void;
   mend(): void;
-  /** Nothing passes any more, in neither direction, and nobody is told. */
+  /** Silently stops forwarding in both directions. */
   freeze(): void;
-  /** Where new connections go: the port of a node that came back elsewhere. */
+  /** The port for new connections. Change it if the node restarts on another port. */
   targetPort: number;
   readonly connectionCount: number;
   close(): Promise<void>;

@@ -42,53 +42,53 @@ export interface MessageFixture {
   readonly message: unknown;
 }
 
-/** What a replica has to be opened with, besides its store. */
+/** The options that a replica must be opened with, besides its store. */
 export interface Opened {
   readonly name: string;
   readonly role: Role;
   readonly cluster: string;
   readonly interests?: readonly string[];
-  /** Of a leaf: on the side of the member that it is linked with, too. */
+  /** For a leaf: its grant, which its member must know too. */
   readonly grant?: Grant;
 }
 
 export interface ConversationFixture {
   readonly name: string;
-  /** Who spoke, and who listened; both were there before they met. */
+  /** The sender and the receiver. Both existed before they met. */
   readonly speaker: Opened & { readonly node: string };
   readonly listener: Opened;
-  /** When it began; each message is told with how many ms later it came. */
+  /** The start time. Each message has an offset in ms. */
   readonly atMs: number;
   readonly frames: readonly (readonly [afterMs: number, bytes: string])[];
-  /** What the listener then has that the speaker had. */
+  /** The sender's values that the receiver has afterwards. */
   readonly values: readonly unknown[];
 }
 
 export interface StoreFixture {
   readonly name: string;
   readonly opened: Opened;
-  /** When it was written; times to live are looked at as of then. */
+  /** The time of writing. Expiry is evaluated at that time. */
   readonly atMs: number;
   readonly entries: readonly (readonly [key: string, value: string])[];
   readonly holds: Holdings;
 }
 
-/** What a store holds, in words of JSON. */
+/** The contents of a store, as JSON. */
 export type Holdings = ReturnType<typeof holdingsOf>;
 
 export interface FilesFixture {
   readonly cluster: string;
-  /** The text of a key file, and what is derived from it that others see. */
+  /** The text of a key file, and the public tag that is derived from it. */
   readonly key: { readonly text: string; readonly discoveryTag: string };
   readonly tokens: readonly { readonly text: string; readonly claims: unknown }[];
   readonly sessions: readonly { readonly token: string; readonly clock: unknown }[];
   /** `since` of change feeds. */
   readonly positions: readonly { readonly text: string; readonly clock: unknown }[];
-  /** Of `hearsay/crdts`, in the order in which they were made. */
+  /** Changes of `hearsay/crdts`, in the order of their creation. */
   readonly changes: { readonly bytes: readonly string[]; readonly values: readonly unknown[] };
-  /** What a listener challenges a dialer with, and what the dialer says in the open before it proves who it is. */
+  /** A listener's challenge, and the unencrypted part of the dialer's answer. */
   readonly seal: { readonly node: string; readonly challenge: string; readonly member: string; readonly leaf: string };
-  /** An announcement on the LAN, as the DNS packet is decoded; where it came from; what it says. */
+  /** An announcement on the LAN: the decoded DNS packet, its source address, and its meaning. */
   readonly announcement: { readonly packet: unknown; readonly from: string; readonly sighting: unknown };
 }
 
@@ -96,7 +96,7 @@ export interface BackupFixture {
   readonly name: string;
   /** To be restored together, in this order. */
   readonly files: readonly string[];
-  /** What is there then, once short times to live are over. */
+  /** The restored values, after those with a short time to live have expired. */
   readonly values: readonly unknown[];
 }
 
@@ -122,7 +122,7 @@ export interface Release {
 
 export const FIXTURES = fileURLToPath(new URL('../fixtures', import.meta.url));
 
-/** All there are, the oldest first. */
+/** All releases, oldest first. */
 export function releases(): Release[] {
   const folders = readdirSync(FIXTURES).filter((name) => existsSync(`${FIXTURES}/${name}/messages.json`));
   return folders
@@ -148,7 +148,7 @@ function releaseOf(version: string): Release {
 
 // ---------------------------------------------------------------- the meaning of bytes, as JSON
 
-/** What JSON has no word for, in objects of one key. */
+/** Values that JSON cannot represent become objects with one key. */
 export function toJson(value: Value | undefined): unknown {
   if (value === undefined) return { absent: true };
   if (typeof value === 'bigint') return { bigint: `${value}` };
@@ -173,7 +173,7 @@ export function clockJson(clock: Clock): Record<string, string> {
 const clockOf = (bytes: Uint8Array): Record<string, string> =>
   clockJson(bytes.length === 0 ? new Clock() : Clock.read(new Reader(bytes)));
 
-/** The path as byte string, and what it says if it is a user's. */
+/** The path as a byte string, and its parsed form if it is a user's path. */
 function placeJson(path: Path): unknown {
   if (path.startsWith(SYSTEM) || path === '') return { path };
   try {
@@ -204,7 +204,7 @@ const recordsOf = (bytes: Uint8Array): unknown =>
     residue: residue === null ? null : clockJson(residue),
   }));
 
-/** Of `heard`: marks, and the actors that were heard of them. */
+/** Decodes a `heard` message: reset tombstones, and the actors that were heard for each. */
 function heardOf(bytes: Uint8Array): unknown {
   const reader = new Reader(bytes);
   const heard: unknown[] = [];
@@ -225,7 +225,7 @@ function prefixesOf(bytes: Uint8Array): unknown {
 
 const pathOf = (bytes: Uint8Array): unknown => placeJson(toByteString(bytes));
 
-/** Items of messages that are encoded by floor 0 in their turn; of `ask`, they are hashes. */
+/** Message items that crdts/ encodes. In `ask` they are hashes. */
 const INSIDE: Readonly<Record<string, (bytes: Uint8Array) => unknown>> = {
   told: clockOf,
   dots: clockOf,
@@ -241,7 +241,7 @@ const INSIDE: Readonly<Record<string, (bytes: Uint8Array) => unknown>> = {
   end: pathOf,
 };
 
-/** A message with its bytes as hexadecimal digits, and what is in them. */
+/** A message with its bytes in hexadecimal, and their decoded contents. */
 export function messageJson(message: Message): unknown {
   const items = Object.entries(message as unknown as Record<string, unknown>).map(([name, item]) => {
     if (!(item instanceof Uint8Array)) return [name, item];
@@ -253,7 +253,7 @@ export function messageJson(message: Message): unknown {
 
 // ---------------------------------------------------------------- what is in a store
 
-/** All pairs of it, in hexadecimal digits. */
+/** All keys and values, in hexadecimal. */
 export const dump = (store: OrderedStore): [string, string][] =>
   Array.from(store.range('', '\u0100'), ([key, value]) => [hex(fromByteString(key)), hex(value)]);
 
@@ -280,7 +280,7 @@ export function valuesOf(replica: Replica, nowMs: number): unknown[] {
   }));
 }
 
-/** Everything in it, down to the dots, as of `nowMs`. */
+/** The complete contents, including dots, as of `nowMs`. */
 export function holdingsOf(replica: Replica, nowMs: number) {
   const { engine, identity } = replica;
   const now = { monoMs: 0, wallMs: nowMs };

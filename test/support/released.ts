@@ -22,7 +22,7 @@ interface Manifest {
 const git = (...args: string[]): string =>
   execFileSync('git', ['-C', ROOT, ...args], { encoding: 'utf8', stdio: ['ignore', 'pipe', 'pipe'] }).trim();
 
-/** The output, or undefined where git says no, or is not there. */
+/** Git's output, or undefined if git fails or is not installed. */
 function ask(...args: string[]): string | undefined {
   try {
     return git(...args);
@@ -34,11 +34,13 @@ function ask(...args: string[]): string | undefined {
 export const hasCommit = (commit: string): boolean =>
   ask('rev-parse', '--show-cdup') === '' && ask('cat-file', '-e', `${commit}^{commit}`) !== undefined;
 
-/** The last release, by its tag or by the list of test/fixtures; text: why there is none to be built here. */
+/**
+ * The last release, by its tag or by the list in test/fixtures. A string gives the reason why it cannot be built here.
+ */
 export function lastRelease(): Released | string {
-  // Also where this is a directory inside of another repository.
+  // This also catches a directory inside another repository.
   if (ask('rev-parse', '--show-cdup') !== '') return 'there is no history of this repository here';
-  // The one before, where this commit is a release itself.
+  // If this commit is a release itself, take the previous one.
   const tag = ask('describe', '--tags', '--abbrev=0', '--match', 'v[0-9]*', 'HEAD^');
   if (tag !== undefined) return built({ version: tag.slice(1), commit: git('rev-parse', `${tag}^{commit}`) });
   const releases = JSON.parse(readFileSync(`${FIXTURES}/releases.json`, 'utf8')) as Record<string, string>;
@@ -62,7 +64,10 @@ function built(release: Released): Released | string {
   return release;
 }
 
-/** Compiles it in `dir`, which is empty. Its types were checked then, with the packages of then. Takes some seconds. */
+/**
+ * Compiles the release into the empty `dir`, which takes some seconds. It skips the type check, which ran at the
+ * release.
+ */
 export function buildRelease({ commit }: Pick<Released, 'commit'>, dir: string): void {
   const archive = execFileSync('git', ['-C', ROOT, 'archive', '--format=tar', commit], {
     maxBuffer: 256 * 1024 * 1024,

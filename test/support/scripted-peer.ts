@@ -22,10 +22,10 @@ export class ScriptedPeer {
   readonly #replica: WireNode;
   readonly #world: World;
   #said = 0;
-  /** The replica wants to know what this peer has seen. */
+  /** Whether the replica has asked for this peer's clock. */
   #isAsked = false;
 
-  /** `number`: its node id, for several at a time. */
+  /** `number` determines its node id, so that several peers can coexist. */
   constructor(world: World, replica: WireNode, role: Role = 'leaf', number = 1) {
     this.link = world.newLink();
     this.node = number.toString(16).padStart(32, 'e');
@@ -68,7 +68,7 @@ export class ScriptedPeer {
     return this;
   }
 
-  /** Says hello, and what it has seen (default: nothing yet): from here on both may send data. */
+  /** Sends its hello and its clock (default: empty). Both sides may then send data. */
   ready(clock: Uint8Array = NONE): this {
     this.hello();
     this.say({ type: 'ask', shard: 0, clock: NONE, floors: NONE });
@@ -82,7 +82,7 @@ export class ScriptedPeer {
     this.#world.settle();
   }
 
-  /** What comes of it happens with the next `say`, or when the world goes on. */
+  /** Queues a message, which takes effect with the next `say` or when the world advances. */
   saySoon(message: Message): void {
     const isNumbered = message.type !== 'part' && message.type !== 'part-ack' && message.type !== 'beat';
     this.#replica.replica.receive(this.link, encodeMessage(message, isNumbered ? ++this.#said : 0), this.#world.now());
@@ -93,13 +93,13 @@ export class ScriptedPeer {
     this.saySoon({ type: 'beat', wallMs: this.#world.now().wallMs, sent: this.#said, suspects: NONE });
   }
 
-  /** Bytes as a message of their own, in parts of `partBytes`. */
+  /** Sends the bytes as one message, in parts of `partBytes`. */
   sayInParts(whole: Uint8Array, partBytes = 65_000): void {
     for (let at = 0; at < whole.length; at += partBytes)
       this.say({ type: 'part', bytes: whole.subarray(at, at + partBytes), isLast: at + partBytes >= whole.length });
   }
 
-  /** A message that comes in parts, with its number. */
+  /** Sends an encoded message in parts. */
   sayLarge(message: Message): void {
     this.sayInParts(encodeMessage(message, ++this.#said));
   }

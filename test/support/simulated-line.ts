@@ -19,7 +19,7 @@ export class SimulatedLine {
   /** Connections that were opened. */
   connectionCount = 0;
   readonly bytes = { up: 0, down: 0 };
-  /** While true, nothing arrives and nobody is told. */
+  /** While true, messages silently do not arrive. */
   isFrozen = false;
   readonly #freeMs = { up: 0, down: 0 };
 

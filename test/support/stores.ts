@@ -12,7 +12,7 @@ import { sha256 } from '../../src/platform/system/hash.ts';
 
 const undo: (() => unknown)[] = [];
 
-/** Registers what the end of the test undoes, the latest first. Call `afterEachTidy` once in the file. */
+/** Registers a cleanup step. Steps run in reverse order after the test. Call `afterEachTidy` once in the file. */
 export const later = (step: () => unknown): void => void undo.push(step);
 
 export function afterEachTidy(): void {
@@ -38,7 +38,7 @@ export function temporaryDir(): string {
   return dir;
 }
 
-/** Paces that make a test quick: checks and sweeps come at once, and dead peers are noticed soon. */
+/** Short intervals for quick tests: checks and sweeps run at once, and dead peers are detected soon. */
 export const QUICK = { roundDelayMs: 20, checkMs: 100, silenceMs: 1_000, sweepMs: 20 } as const;
 const QUICK_HEARTBEATS = { heartbeatS: 0.05, deviationMinS: 0.02 } as const;
 
@@ -48,7 +48,7 @@ export async function openStore(options: OpenOptions = { storage: 'memory' }): P
   return store;
 }
 
-/** Resolves once `holds`; asked in every turn of the event loop. The test's own timeout is its limit. */
+/** Resolves once `holds` returns true. It polls in every turn of the event loop, until the test times out. */
 export async function until(holds: () => boolean): Promise<void> {
   while (!holds()) await new Promise((resolve) => setTimeout(resolve, 1));
 }
@@ -64,7 +64,7 @@ export function codeThrown(action: () => unknown): unknown {
   return undefined;
 }
 
-/** What `verify` finds wrong in what is stored. */
+/** The findings of `verify` for a store. */
 export function findingsIn(store: OrderedStore): readonly Finding[] {
   const verifying = verify(store, new Engine(store), sha256);
   for (;;) {
@@ -73,7 +73,7 @@ export function findingsIn(store: OrderedStore): readonly Finding[] {
   }
 }
 
-/** As `findingsIn`, of a directory that nobody has open. */
+/** Like `findingsIn`, for a directory that is not open. */
 export async function findingsInDir(dir: string): Promise<readonly Finding[]> {
   const storage = await openLmdb({ dir, readOnly: true });
   const findings = findingsIn(storage);

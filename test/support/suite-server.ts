@@ -14,17 +14,17 @@ export interface Result {
   readonly error: string | null;
 }
 
-/** What the page says. */
+/** A message from the page. */
 export type Told = Result | { readonly begun: string } | 'end';
 
-/** Longer than any test may take. A page that is silent for so long hangs, and nothing in it could say so. */
+/** Longer than any test may take. A page that is silent for this long hangs, and cannot report that itself. */
 const SILENCE_MAX_MS = 120_000;
 
-/** What suites import that no page has, and what they get there. */
+/** Replacements for the modules that suites import and a page lacks. */
 const INSTEAD: Readonly<Record<string, string>> = {
   // The page has the real one.
   'fake-indexeddb/auto': '',
-  // Only spares `expect` the work where all is well.
+  // It is only a shortcut before `expect`, so false is safe.
   'node:util': 'export const isDeepStrictEqual = () => false;',
 };
 const instead: Plugin = {
@@ -45,7 +45,7 @@ async function bundled(): Promise<string> {
     format: 'esm',
     platform: 'browser',
     target: 'es2023',
-    // The usual effort (effort.ts): Node tries more.
+    // The default effort (effort.ts). Thorough runs happen only in Node.
     define: { 'process.env': '{}' },
     plugins: [instead],
     logLevel: 'warning',
@@ -53,13 +53,13 @@ async function bundled(): Promise<string> {
   return outputFiles[0]?.text ?? '';
 }
 
-/** What nobody in it catches ends it. */
+/** An uncaught error ends the run. */
 const PAGE = `<!doctype html><title>x</title><link rel=icon href=data:,><script>
 const report = ({ message, reason }) => fetch('/broken?' + encodeURIComponent(message ?? reason?.stack ?? reason));
 for (const type of ['error', 'unhandledrejection']) addEventListener(type, report);
 </script><script type=module src=/suites.js></script>`;
 
-/** All that the page has to say, once it is through; `visit` opens it in a browser. */
+/** Returns all results once the page has finished. `visit` opens it in a browser. */
 export async function resultsOf(visit: (url: string) => Promise<unknown>): Promise<Result[]> {
   const script = await bundled();
   const server = createServer();
@@ -92,7 +92,7 @@ export async function resultsOf(visit: (url: string) => Promise<unknown>): Promi
   }
 }
 
-/** Until the page is through, or will never be: then the test that it was at has failed. */
+/** Collects results until the page finishes. If it hangs or dies, its current test counts as failed. */
 async function hear(page: WebSocket): Promise<Result[]> {
   const results: Result[] = [];
   let begun = 'the first test';
@@ -111,7 +111,10 @@ async function hear(page: WebSocket): Promise<Result[]> {
   return [...results, { test: begun, error: 'the page was closed, or has said nothing for two minutes' }];
 }
 
-/** Accepts connections, and lets the page have the first of them: text is about it, all else goes through it. */
+/**
+ * Accepts connections, and gives the page control of the first. Text messages are control messages, and binary ones are
+ * relayed.
+ */
 async function serveFarEnd(page: WebSocket): Promise<void> {
   let first: Connection | undefined;
   const transport = await overWs((connection) => {

@@ -17,30 +17,30 @@ interface State {
   readonly note: LogNote | null;
 }
 
-/** What survives the machine. */
+/** The state that survives the end of a run. */
 export interface Platter {
   readonly files: readonly [Buffer, Buffer] | null;
-  /** Where the system goes on: what it has not written yet may still be lost. */
+  /** Set if the operating system keeps running: the fsynced contents. Anything newer may still be lost. */
   readonly synced?: readonly [Buffer, Buffer] | null;
   readonly tree: State;
 }
 
 export const EMPTY: Platter = { files: null, tree: { entries: new Map(), note: null } };
 
-/** What happens at the last call: the power is cut; the process is killed, and the system goes on; or that call fails, and the process goes on. */
+/** How a run ends: a power loss, a killed process on a running system, or a failed call in a running process. */
 export type End = 'power cut' | 'kill' | 'failure';
 
-/** One run of a machine, which ends at the call of a number that is drawn; before that the calls take turns in an order that is drawn, too. */
+/** One run of a machine. It ends at a randomly chosen call, and earlier calls complete in random order. */
 export class TornDisk {
   readonly #random: Random;
   readonly #end: End;
   #callsLeft: number;
   #isOff = false;
-  /** As programs read them, and as they are on the disk. */
+  /** The files as programs read them, and as they are on the disk. */
   #files: [Buffer, Buffer] | null;
   #synced: [Buffer, Buffer] | null;
   #tree: State;
-  /** Transactions that were given and are not on the disk, the first one first. */
+  /** Submitted transactions that are not durable yet, oldest first. */
   readonly #transactions: (() => void)[] = [];
   constructor(platter: Platter, random: Random, end: End, callsLeft: number) {
     this.#random = random;
@@ -109,7 +109,7 @@ export class TornDisk {
       });
       await this.#later();
       this.#call();
-      // All that were given before it, too.
+      // All earlier transactions complete too.
       while (!isDone) this.#transactions.shift()?.();
     },
     refuseFull: () => {},
@@ -118,9 +118,9 @@ export class TornDisk {
     close: async () => {},
   };
 
-  /** What is found when the power is back. */
+  /** The state of the disk after the run has ended. */
   platter(): Platter {
-    // Transactions are in their order, each whole or not at all.
+    // Transactions are atomic, and survive in order.
     for (let count = this.#random.int(this.#transactions.length + 1); count > 0; count--)
       this.#transactions.shift()?.();
     const [files, synced] = [this.#files, this.#synced];

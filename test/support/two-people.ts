@@ -3,18 +3,18 @@
  */
 import { realTrace, type Trace } from '../../bench/editing.ts';
 
-/** null: it is not there. */
+/** Null if the trace is missing. */
 export const TWO_PEOPLE: Trace | null = realTrace('two-people');
 
 export interface Scene {
   /** 0 or 1. */
   readonly agent: number;
-  /** So many scenes of the other one he had seen when he typed this. */
+  /** How many of the other writer's scenes this writer had seen. */
   readonly seen: number;
   readonly patches: Trace['txns'][0]['patches'];
 }
 
-/** One after the other, the first `count` of them. */
+/** Yields the first `count` scenes in order. */
 export function* scenes(count: number): Generator<Scene> {
   const counts = [0, 0];
   const seenBy: (readonly [number, number])[] = [];

@@ -19,7 +19,7 @@ const store = await open(JSON.parse(options) as OpenOptions).catch((error: unkno
 const DEMAND = { w: 'quorum', timeoutMs: 5_000 } as const;
 
 export const tasks = {
-  /** Writes in the session of `token` (null: a new one), to be acknowledged by a quorum. Returns the token from then on. */
+  /** Writes on a quorum, in the session of `token` (null: a new one). Returns the updated token. */
   async write(kind: KindName, step: 'first' | 'second', key: string, token: string | null): Promise<string> {
     const session = await store.session({ ...DEMAND, token: token ?? undefined });
     await KINDS[kind][step]({ session, store, demand: DEMAND }, key);
@@ -32,7 +32,7 @@ export const tasks = {
     const up = members.filter(({ status }) => status === 'up').length;
     return { clock, fingerprint, hasResidue, sync, up, wentBack, counts, state };
   },
-  /** All keys, each with what is there by type. */
+  /** All keys, each with its values by type. */
   contents(): Record<string, Record<string, unknown>> {
     const keys: Record<string, Record<string, unknown>> = {};
     for (const { key, type, value } of store.scan()) (keys[key] ??= {})[type] = value();

@@ -14,7 +14,7 @@ export interface Writer {
 export interface Kind {
   readonly first: (writer: Writer, key: string) => Write;
   readonly second: (writer: Writer, key: string) => Write;
-  /** By type; nothing: there is no such key. */
+  /** The expected values by type. Empty if the key must not exist. */
   readonly afterFirst: Readonly<Record<string, unknown>>;
   readonly afterSecond: Readonly<Record<string, unknown>>;
 }

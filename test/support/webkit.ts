@@ -12,7 +12,7 @@ import { findTool, hasTool } from './tools.ts';
 
 export const findWebKit = (): string | undefined => (hasTool('Xvfb') ? findTool('WebKitWebDriver') : undefined);
 
-/** The driver does not say which port it has taken, so it has to be told one. */
+/** The driver does not report its port, so the test has to choose one. */
 async function freePort(): Promise<number> {
   const server = createServer();
   await listen(server);
@@ -36,11 +36,11 @@ export class WebKit extends BrowserProcess {
     const env = { ...process.env, DISPLAY: `:${display}`, HOME: this.folder, XDG_RUNTIME_DIR: this.folder };
     const child = this.run([`--port=${port}`], env);
     this.#driver = `http://127.0.0.1:${port}`;
-    // Unread words would stop it, once there are many.
+    // Unread output would eventually block it.
     child.stderr.resume();
     for (let answer: unknown; answer === undefined; await nextTurn()) {
       answer = await fetch(`${this.#driver}/status`).catch(() => undefined);
-      // Somebody else may have been quicker to take the port: the answer is his.
+      // Another process may have taken the port first, and answered instead.
       if (child.exitCode !== null) throw new Error('the driver of WebKit has ended');
     }
     const { sessionId } = await this.#ask<{ sessionId: string }>('POST', '/session', { capabilities: {} });
@@ -101,7 +101,7 @@ export class WebKit extends BrowserProcess {
 
   override async kill(): Promise<void> {
     await super.kill();
-    // Gently: it leaves files behind otherwise, which belong to nobody's folder.
+    // Use SIGTERM, because it otherwise leaves files outside the temporary folder.
     await this.#screen.kill('SIGTERM');
   }
 

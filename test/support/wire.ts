@@ -24,7 +24,7 @@ export interface Sent {
 }
 
 export class WireNode {
-  /** What became of requests. */
+  /** The outcomes of requests. */
   readonly outcomes: Outcome[] = [];
   readonly name: string;
   readonly role: Role;
@@ -32,12 +32,12 @@ export class WireNode {
   readonly replica: Replica;
   readonly data: Handles<unknown>;
   readonly links = new Map<LinkId, WireNode>();
-  /** Links with what is no replica: told every message. */
+  /** Links to scripted peers, each with the callback that receives its messages. */
   readonly strangers = new Map<LinkId, (bytes: Uint8Array) => void>();
   readonly closed: string[] = [];
   readonly identified: Extract<Effect, { type: 'identified' }>[] = [];
   readonly traced: Extract<Effect, { type: 'traced' }>[] = [];
-  /** Every verdict, as `node state`. */
+  /** Every change of a peer's liveness state, as `node state`. */
   readonly verdicts: string[] = [];
 
   constructor(world: World, name: string, options: Partial<ReplicaOptions> = {}) {
@@ -77,12 +77,12 @@ export class World {
   readonly random = new Random(nextSeed());
   readonly nodes: WireNode[] = [];
   readonly sent: Sent[] = [];
-  /** Called for every message; what it returns is delivered in its place, nothing if null. */
+  /** Called for every message. Its result is delivered instead, and null drops the message. */
   tap: (sent: Sent) => Uint8Array | null = ({ bytes }) => bytes;
-  /** While true, what is sealed does not become durable. */
+  /** While true, closed batches do not become durable. */
   isDiskStalled = false;
   monoMs = 0;
-  /** The wall time at its beginning. */
+  /** The initial wall time. */
   beginMs = 1_800_000_000_000;
   #links = 0;
   readonly #sealed: { node: WireNode; batch: number }[] = [];
@@ -91,7 +91,7 @@ export class World {
     return { monoMs: this.monoMs, wallMs: this.beginMs + this.monoMs };
   }
 
-  /** Whoever had its store before has ended: nobody else writes to it. */
+  /** Any earlier node on the same store must have ended. */
   node(name: string, options: Partial<ReplicaOptions> = {}): WireNode {
     for (const before of this.nodes.filter(({ store }) => store === options.store)) {
       for (const link of [...before.links.keys()]) this.cut(link);
@@ -132,7 +132,7 @@ export class World {
     return this.sent.reduce((sum, { bytes }) => sum + bytes.length, 0);
   }
 
-  /** Lets everything happen that happens at this moment. Fails when that does not end. */
+  /** Runs everything that is due now. Fails if that never ends. */
   settle(): void {
     for (let i = 0; i < 100_000; i++) if (!this.#settleOnce()) return;
     throw new Error('the replicas do not come to rest');
@@ -178,7 +178,7 @@ export class World {
     if (bytes !== null) to.replica.receive(effect.link, bytes, this.now());
   }
 
-  /** Lets `ms` pass, with everything that is due in them. */
+  /** Advances the time by `ms`, and runs everything that falls due. */
   run(ms: number): void {
     const end = this.monoMs + ms;
     this.settle();

@@ -115,7 +115,7 @@ export function simulateUploads(seed: number, tell?: (line: string) => void): Re
     else if (fault === 'member' && members.length === 1) restart(first);
     else if (fault === 'restart') restart(writer);
     else ruled.disconnect(writer);
-    // A member that the leaf meets next has the verdicts of the one before by then.
+    // By then, the next member that the leaf meets knows the decisions of the previous one.
     if (members.length > 1 && fault !== 'write') cluster.run(1_000);
     attach();
   }
