@@ -7,26 +7,26 @@ import { HearsayError } from './error.ts';
 import type { Path } from './path.ts';
 
 /** The errors that were created in the innermost call of `unlessCorrupt`. */
-let met: HearsayError[] | undefined;
+let collected: HearsayError[] | undefined;
 
 export const corruptRecordError = (path: Path, cause?: unknown): HearsayError => {
   const text = 'This record is corrupt on disk. It will be refetched from the next connected peer.';
   const error = new HearsayError('RecordDamaged', text, { path }, cause);
-  if (met?.length === 0) met.push(error);
+  if (collected?.length === 0) collected.push(error);
   return error;
 };
 
 /** Runs an application's `work`. Throws `RecordDamaged` if it meets a corrupt record, even if it catches that error. */
 export function unlessCorrupt<Result>(work: () => Result): Result {
-  const [outer, errors] = [met, [] as HearsayError[]];
-  met = errors;
+  const [outer, errors] = [collected, [] as HearsayError[]];
+  collected = errors;
   try {
     const result = work();
     if (errors[0] === undefined) return result;
   } catch (error) {
     if (errors[0] === undefined) throw error;
   } finally {
-    met = outer;
+    collected = outer;
   }
   throw errors[0];
 }

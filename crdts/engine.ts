@@ -68,7 +68,7 @@ export interface EngineObserver {
   /** The clock gained the dots `from`–`to` of `actor`. It contained none of them before. */
   learned?(actor: Actor, from: number, to: number): void;
   /** Called instead of `learned` with all dots gained when a round completes, which may be a million intervals. */
-  completed?(news: Clock): void;
+  completed?(gained: Clock): void;
   /** Tombstones of `actor` up to `n` may have been dropped, here or on the peer that advertised the watermark. */
   watermarkRaised?(actor: Actor, n: number): void;
   /** The record at `path` is corrupt on disk. Its remains must not be used. */
@@ -273,20 +273,20 @@ export class Engine extends Records {
   causalContextOf(row: Row, path: Path): Clock | null {
     const own = this.ownCausalContextOf(row);
     const earlier = this.#earlier.at(path);
-    return earlier === null ? own : this.#sum(own, this.#lackingBeside(row, earlier));
+    return earlier === null ? own : this.#sum(own, this.#lackingOutside(row, earlier));
   }
 
   /** Like `causalContextOf`, but considers only the context stored with the row. */
   ownCausalContextOf(row: Row): Clock | null {
     const causalContext = this.#unpruned(row.causalContext);
-    return causalContext && this.#lackingBeside(row, causalContext);
+    return causalContext && this.#lackingOutside(row, causalContext);
   }
 
   /**
    * ⚑ omitted: the result excludes the row's own dots. A peer that receives such a dot without its payload would
    * otherwise treat it as replaced.
    */
-  #lackingBeside(row: Row, causalContext: Clock): Clock {
+  #lackingOutside(row: Row, causalContext: Clock): Clock {
     const lacking = this.#lacking(causalContext);
     const isFew = row instanceof SplitRow && lacking.actorCount < row.head.liveCount;
     const entries = isFew ? [...lacking.actors()].flatMap((actor) => row.liveOf(actor)) : row.entries;
@@ -504,7 +504,7 @@ export class Engine extends Records {
   /** Returns the context that a row keeps after joining `record`. Shared contexts stay in memory, so a unique one is inline. */
   #extendedWide(stored: CausalContext, record: SentRecord, wide: WideContext): CausalContext {
     const name = this.additionTo(wide, record, stored);
-    let kept = wide.made.get(name);
+    let kept = wide.derived.get(name);
     const isShared = name === '' || kept !== undefined;
     if (kept === undefined && name === '') kept = wide.dots;
     else if (kept === undefined) {
@@ -513,7 +513,7 @@ export class Engine extends Records {
       kept = this.#extended(stored, more);
     }
     if (kept instanceof Clock && (isShared || kept.isLarge)) kept = this.#share(kept);
-    wide.made.set(name, kept);
+    wide.derived.set(name, kept);
     return kept;
   }
 
@@ -567,9 +567,9 @@ export class Engine extends Records {
    * contains.
    */
   complete(target: Clock): void {
-    const news = target.minus(this.clock);
-    this.#storedClock.addAll(news);
-    if (!news.isEmpty) this.#observer.completed?.(news);
+    const gained = target.minus(this.clock);
+    this.#storedClock.addAll(gained);
+    if (!gained.isEmpty) this.#observer.completed?.(gained);
     this.prune();
   }
 

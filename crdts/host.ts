@@ -11,7 +11,7 @@ import { type Entry, liveEntries } from './record.ts';
 import type { Edit } from './records.ts';
 import { resetCounter } from './types/counter.ts';
 import { removeRecord } from './types/register.ts';
-import { isOn, turnOffForGood } from './types/toggle.ts';
+import { isOn, turnOffPermanently } from './types/toggle.ts';
 
 export interface Host<W> {
   /** Returns the dots of the record at `path`. */
@@ -132,7 +132,7 @@ export function removalsUnder<W>(host: Host<W>, prefix: Path): Edit[] {
 export function removalOf(path: Path): Edit {
   const type = typeOf(path);
   if (type === 'counter') return resetCounter(path);
-  return type.endsWith('wins') ? turnOffForGood(path) : removeRecord(path);
+  return type.endsWith('wins') ? turnOffPermanently(path) : removeRecord(path);
 }
 
 export function expiryAt<W>(host: Host<W>, options?: TtlOption): number {

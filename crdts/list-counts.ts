@@ -59,7 +59,7 @@ interface Skip {
 const SKIP_MIN = 16;
 
 /** A range of positions, from `from` to the start of the next stretch. */
-export class Stretch {
+export class PositionRange {
   from: string;
   /** Number of items, or null if not counted yet. */
   count: number | null = null;
@@ -105,9 +105,9 @@ const ITEMS = fieldPrefix('', ITEM).slice(0, -1);
 export const MOVES = [TO, AT].map((name) => typed(fieldPrefix('', name), 'map')) as [to: Path, at: Path];
 
 export class ListCounts {
-  readonly stretches: Stretch[] = [new Stretch(BEGIN)];
+  readonly ranges: PositionRange[] = [new PositionRange(BEGIN)];
   /** The stretches whose items are cached, most recently used last. */
-  #known: Stretch[] = [];
+  #known: PositionRange[] = [];
   /** True if some item may have been moved. Undefined until first checked, in which case nothing is counted yet. */
   hasMoves: boolean | undefined;
   /** Changed items that may have been moved. Their current positions must be reread too. */
@@ -117,18 +117,18 @@ export class ListCounts {
   /** Incremented whenever an empty stretch may have gained an item. */
   epoch = 0;
 
-  at(i: number): Stretch {
-    return this.stretches[i] as Stretch;
+  at(i: number): PositionRange {
+    return this.ranges[i] as PositionRange;
   }
 
   endOf(i: number): string {
-    return this.stretches[i + 1]?.from ?? END;
+    return this.ranges[i + 1]?.from ?? END;
   }
 
   /** Returns the index of the stretch that contains `place`, or, with `isBefore`, the positions just before it. */
   indexOf(place: string, isBefore = false): number {
-    const isBehind = ({ from }: Stretch): boolean => from > place || (isBefore && from === place);
-    return firstIndex(this.stretches.length, (i) => isBehind(this.at(i))) - 1;
+    const isBehind = ({ from }: PositionRange): boolean => from > place || (isBefore && from === place);
+    return firstIndex(this.ranges.length, (i) => isBehind(this.at(i))) - 1;
   }
 
   /**
@@ -139,60 +139,60 @@ export class ListCounts {
     const { skip } = this.at(start);
     if (skip?.epoch === this.epoch && skip.sinceMs <= nowMs && nowMs < skip.untilMs) return this.indexOf(skip.to);
     let [i, sinceMs, untilMs] = [start, Number.NEGATIVE_INFINITY, Number.POSITIVE_INFINITY];
-    for (; i < this.stretches.length - 1; i++) {
-      const stretch = this.at(i);
-      if (stretch.count !== 0 || !stretch.isKnownAt(nowMs)) break;
-      sinceMs = Math.max(sinceMs, stretch.sinceMs);
-      untilMs = Math.min(untilMs, stretch.untilMs);
+    for (; i < this.ranges.length - 1; i++) {
+      const range = this.at(i);
+      if (range.count !== 0 || !range.isKnownAt(nowMs)) break;
+      sinceMs = Math.max(sinceMs, range.sinceMs);
+      untilMs = Math.min(untilMs, range.untilMs);
     }
     if (i - start >= SKIP_MIN) this.at(start).skip = { to: this.at(i).from, epoch: this.epoch, sinceMs, untilMs };
     return i;
   }
 
   /** Caches the items of a stretch for as long as it is among the most recently used. */
-  keep(stretch: Stretch, found: Found[]): void {
-    stretch.found = found;
-    if (this.#known.at(-1) === stretch) return;
-    this.#known = this.#known.filter((each) => each !== stretch);
-    if (this.#known.push(stretch) > KNOWN_MAX) this.#known.shift()?.forget();
+  keep(range: PositionRange, found: Found[]): void {
+    range.found = found;
+    if (this.#known.at(-1) === range) return;
+    this.#known = this.#known.filter((each) => each !== range);
+    if (this.#known.push(range) > KNOWN_MAX) this.#known.shift()?.forget();
   }
 
   /** Marks `place` as possibly changed. */
   recount(place: string): void {
-    const { stretches } = this;
+    const { ranges } = this;
     let i = this.indexOf(place);
-    const stretch = this.at(i);
-    if (stretch.count === 0) this.epoch++;
-    if (stretch.found === null || stretch.changed.push(place) > PLACES_MAX) stretch.forget(true);
+    const range = this.at(i);
+    if (range.count === 0) this.epoch++;
+    if (range.found === null || range.changed.push(place) > PLACES_MAX) range.forget(true);
     // Drop empty neighbours. Otherwise a list used as a queue would accumulate them.
-    while (stretches[i + 1]?.isEmpty === true) stretches.splice(i + 1, 1);
-    while (stretches[i - 1]?.isEmpty === true) [{ from: stretch.from }] = stretches.splice(--i, 1) as [Stretch];
+    while (ranges[i + 1]?.isEmpty === true) ranges.splice(i + 1, 1);
+    while (ranges[i - 1]?.isEmpty === true) [{ from: range.from }] = ranges.splice(--i, 1) as [PositionRange];
   }
 
   /** Records an item that has no time to live and has not been moved. */
   #add(id: string): void {
     const i = this.indexOf(id);
-    const stretch = this.at(i);
-    const { found } = stretch;
+    const range = this.at(i);
+    const { found } = range;
     if (found === null) return this.recount(id);
     const at = indexIn(found, id);
     if (found[at]?.place === id) return;
-    if (stretch.count === 0) this.epoch++;
+    if (range.count === 0) this.epoch++;
     found.splice(at, 0, { id, place: id });
-    stretch.count = found.length;
-    stretch.recordCount++;
+    range.count = found.length;
+    range.recordCount++;
     if (found.length > FOUND_MAX) this.#split(i);
   }
 
   #split(i: number): void {
-    const stretch = this.at(i);
-    if (stretch.found === null || stretch.changed.length > 0) return stretch.forget(true);
-    const found = stretch.found.splice(FOUND_MAX / 2);
-    const next = new Stretch((found[0] as Found).place);
-    [next.sinceMs, next.untilMs] = [stretch.sinceMs, stretch.untilMs];
+    const range = this.at(i);
+    if (range.found === null || range.changed.length > 0) return range.forget(true);
+    const found = range.found.splice(FOUND_MAX / 2);
+    const next = new PositionRange((found[0] as Found).place);
+    [next.sinceMs, next.untilMs] = [range.sinceMs, range.untilMs];
     next.count = next.recordCount = found.length;
-    stretch.count = stretch.recordCount = stretch.found.length;
-    this.stretches.splice(i + 1, 0, next);
+    range.count = range.recordCount = range.found.length;
+    this.ranges.splice(i + 1, 0, next);
     this.keep(next, found);
   }
 
@@ -206,7 +206,7 @@ export class ListCounts {
       const end = rest.indexOf('\0');
       const id = rest.slice(ITEMS.length, end);
       const isValue = isSeen && this.hasMoves === false && rest.length === end + 2 && rest.endsWith('r');
-      if (isValue && isThereForGood(versions.at(-1)) && isPosition(id)) this.#add(id);
+      if (isValue && isPermanent(versions.at(-1)) && isPosition(id)) this.#add(id);
       else this.#changedItem(id);
       return;
     }
@@ -226,11 +226,11 @@ export class ListCounts {
     this.recount(id);
     if (this.hasMoves !== true || this.changedItems.add(id).size <= ITEMS_MAX) return;
     this.changedItems.clear();
-    this.stretches.splice(0, this.stretches.length, new Stretch(BEGIN));
+    this.ranges.splice(0, this.ranges.length, new PositionRange(BEGIN));
   }
 }
 
-const isThereForGood = (entries: readonly Entry[] = []): boolean =>
+const isPermanent = (entries: readonly Entry[] = []): boolean =>
   entries.some(({ kind, expires }) => kind === 'live' && expires === 0);
 
 /** The cached counts of the lists in one store. All handles of a list share them. */

@@ -7,7 +7,7 @@
  * original position.
  */
 import { type Host, isPresent, readRecord } from './host.ts';
-import { BEGIN, END, type Found, indexIn, type ListCounts, Lists, MOVES, Stretch } from './list-counts.ts';
+import { BEGIN, END, type Found, indexIn, type ListCounts, Lists, MOVES, PositionRange } from './list-counts.ts';
 import { ITEM } from './list-fields.ts';
 import { endOfName, endOfPrefix, fieldPrefix, PATH_BYTES_MAX, type Path, typed } from './path.ts';
 import { isPosition } from './positions.ts';
@@ -18,7 +18,7 @@ import type { Value } from './value.ts';
 /** Records per stretch. Reading a stretch takes about 50 µs. */
 const RECORDS_MAX = 32;
 /** In a long list, a stretch gets one more record for every this many stretches. */
-const STRETCHES_A_RECORD = 64;
+const RANGES_PER_RECORD = 64;
 /** A scan steps over this many records of an item already known to exist, and then seeks past the item. */
 const PASSED_MAX = 7;
 
@@ -66,7 +66,7 @@ export class ListOrder {
     const counts = this.#counts();
     const nowMs = this.#host.nowMs();
     let length = 0;
-    for (let i = 0; i < counts.stretches.length; i++) {
+    for (let i = 0; i < counts.ranges.length; i++) {
       if (!counts.at(i).isKnownAt(nowMs)) this.#count(counts, i, nowMs, false);
       length += counts.at(i).count ?? 0;
     }
@@ -79,7 +79,7 @@ export class ListOrder {
     const nowMs = this.#host.nowMs();
     const isReverse = index < 0;
     let left = isReverse ? -index - 1 : index;
-    for (let i = isReverse ? counts.stretches.length - 1 : 0; i in counts.stretches; i += isReverse ? -1 : 1) {
+    for (let i = isReverse ? counts.ranges.length - 1 : 0; i in counts.ranges; i += isReverse ? -1 : 1) {
       if (!isReverse && counts.at(i).count === 0) i = counts.skipEmpty(i, nowMs);
       if (!counts.at(i).isKnownAt(nowMs)) i = this.#count(counts, i, nowMs, isReverse);
       const count = counts.at(i).count ?? 0;
@@ -188,12 +188,12 @@ export class ListOrder {
    * `isReverse`) and splits off the rest. Returns the index of the counted stretch.
    */
   #count(counts: ListCounts, i: number, nowMs: number, isReverse: boolean, edge?: string): number {
-    const stretch = counts.at(i);
-    const recordsMax = RECORDS_MAX + counts.stretches.length / STRETCHES_A_RECORD;
-    if (stretch.isSoAt(nowMs) && this.#repair(counts, stretch, 2 * recordsMax)) return i;
-    if (stretch.count === 0) counts.epoch++;
-    stretch.forget(true);
-    const { from } = stretch;
+    const range = counts.at(i);
+    const recordsMax = RECORDS_MAX + counts.ranges.length / RANGES_PER_RECORD;
+    if (range.isSoAt(nowMs) && this.#repair(counts, range, 2 * recordsMax)) return i;
+    if (range.count === 0) counts.epoch++;
+    range.forget(true);
+    const { from } = range;
     const to = counts.endOf(i);
     const span: Span = {
       from: isReverse ? from : (edge ?? from),
@@ -202,8 +202,8 @@ export class ListOrder {
       recordCount: 0,
     };
     const found = this.#found(counts, span, isReverse);
-    if (span.to < to) counts.stretches.splice(i + 1, 0, new Stretch(span.to));
-    if (from < span.from) counts.stretches.splice(++i, 0, new Stretch(span.from));
+    if (span.to < to) counts.ranges.splice(i + 1, 0, new PositionRange(span.to));
+    if (from < span.from) counts.ranges.splice(++i, 0, new PositionRange(span.from));
     const counted = counts.at(i);
     counted.recordCount = span.recordCount;
     this.#settle(counted, found);
@@ -211,38 +211,38 @@ export class ListOrder {
     return i;
   }
 
-  #settle(stretch: Stretch, { length }: readonly Found[]): void {
-    stretch.count = length;
-    stretch.sinceMs = this.#sinceMs;
-    stretch.untilMs = this.#untilMs;
+  #settle(range: PositionRange, { length }: readonly Found[]): void {
+    range.count = length;
+    range.sinceMs = this.#sinceMs;
+    range.untilMs = this.#untilMs;
   }
 
   /**
    * Rereads the changed positions of a stretch. Returns false if the whole stretch must be reread, because it may have
    * become too large or empty.
    */
-  #repair({ hasMoves }: ListCounts, stretch: Stretch, recordsMax: number): boolean {
-    const { found, changed } = stretch;
+  #repair({ hasMoves }: ListCounts, range: PositionRange, recordsMax: number): boolean {
+    const { found, changed } = range;
     if (changed.length === 0 || found === null) return changed.length === 0;
-    [this.#sinceMs, this.#untilMs] = [stretch.sinceMs, stretch.untilMs];
+    [this.#sinceMs, this.#untilMs] = [range.sinceMs, range.untilMs];
     for (const place of changed) {
       const i = indexIn(found, place);
       const item = this.itemAt(place, hasMoves);
       found.splice(i, found[i]?.place === place ? 1 : 0, ...(item === undefined ? [] : [item]));
     }
-    stretch.recordCount += changed.length;
-    stretch.changed = [];
-    this.#settle(stretch, found);
-    return found.length > 0 && stretch.recordCount <= recordsMax;
+    range.recordCount += changed.length;
+    range.changed = [];
+    this.#settle(range, found);
+    return found.length > 0 && range.recordCount <= recordsMax;
   }
 
   /** Returns the items of a counted stretch. */
   #itemsOf(counts: ListCounts, i: number): readonly Found[] {
-    const stretch = counts.at(i);
-    if (stretch.count === 0) return [];
-    const span = { from: stretch.from, to: counts.endOf(i), recordsMax: Number.POSITIVE_INFINITY, recordCount: 0 };
-    const found = stretch.found ?? this.#found(counts, span, false);
-    counts.keep(stretch, found);
+    const range = counts.at(i);
+    if (range.count === 0) return [];
+    const span = { from: range.from, to: counts.endOf(i), recordsMax: Number.POSITIVE_INFINITY, recordCount: 0 };
+    const found = range.found ?? this.#found(counts, span, false);
+    counts.keep(range, found);
     return found;
   }
 

@@ -319,7 +319,9 @@ export class ListHandle<W, T extends Storable<T>, Item extends ItemLike<T>> {
     let isAnyLeft = false;
     for (const { id } of this.#order.from(null)) if ((isAnyLeft = !ids.has(id))) break;
     // Otherwise the moves of deleted items would keep the key of an empty list alive.
-    return this.host.write(edits.concat(ids.size > 0 && !isAnyLeft ? this.#unmoveAll() : this.#keepMoves(moved, ids)));
+    return this.host.write(
+      edits.concat(ids.size > 0 && !isAnyLeft ? this.#removeMoves() : this.#keepMoves(moved, ids)),
+    );
   }
 
   /**
@@ -328,7 +330,7 @@ export class ListHandle<W, T extends Storable<T>, Item extends ItemLike<T>> {
    */
   #keepMoves(moved: readonly string[], deleted: ReadonlySet<string>): Edit[] {
     if (moved.length === 0) return [];
-    const edits = moved.slice(DELETED_MOVES_MAX).flatMap((id) => this.#unmove(id));
+    const edits = moved.slice(DELETED_MOVES_MAX).flatMap((id) => this.#removeMove(id));
     const note = (name: string, value: Value): number =>
       edits.push(setRegister(registerIn(this.#order.to, name), value, 0));
     const [next] = this.#order.movesOf(RING);
@@ -338,19 +340,19 @@ export class ListHandle<W, T extends Storable<T>, Item extends ItemLike<T>> {
       // Replicas that deleted concurrently have written to the same slot, so it may have several ids.
       for (const old of this.#order.movesOf(name))
         if (typeof old === 'string' && isPosition(old) && !deleted.has(old) && !this.#order.has(old))
-          edits.push(...this.#unmove(old));
+          edits.push(...this.#removeMove(old));
       note(name, id);
     }
     note(RING, slot);
     return edits;
   }
 
-  #unmoveAll(): Edit[] {
+  #removeMoves(): Edit[] {
     return [this.#order.to, this.#order.at].flatMap((map) => removalsUnder(this.host, map));
   }
 
   /** Returns the edits that remove the record of an item's move. */
-  #unmove(id: string): Edit[] {
+  #removeMove(id: string): Edit[] {
     const places = this.#order.movesOf(id);
     if (places.length === 0) return [];
     const texts = places.filter((place): place is string => typeof place === 'string');
@@ -389,7 +391,7 @@ export class ListHandle<W, T extends Storable<T>, Item extends ItemLike<T>> {
 
   /** The order of these edits keeps the item visible throughout, even on a member that receives them one at a time. */
   #movesTo(id: string, place: string): Edit[] {
-    const [, ...stale] = this.#unmove(id);
+    const [, ...stale] = this.#removeMove(id);
     return [
       setRegister(registerIn(this.#order.at, place), id, 0),
       setRegister(registerIn(this.#order.to, id), place, 0),

@@ -123,14 +123,14 @@ export function join(
   myCoverage: DotSet,
   theirCoverage: DotSet,
 ): readonly Entry[] {
-  const isNews = (dot: Entry): boolean =>
+  const isNew = (dot: Entry): boolean =>
     dot.kind !== 'omitted' && !(dot.kind === 'ghost' ? myClock : myCoverage).has(dot.actor, dot.n);
   // Fast path for nearly every record that a new replica receives.
-  if (mine.length === 0 && theirs.length === 1 && isNews(theirs[0] as Entry)) return theirs;
+  if (mine.length === 0 && theirs.length === 1 && isNew(theirs[0] as Entry)) return theirs;
   const isMine = finderIn(mine);
   const isTheirs = finderIn(theirs);
   const kept = mine.filter((dot) => dot.kind === 'ghost' || isTheirs(dot) || !theirCoverage.has(dot.actor, dot.n));
-  const added = theirs.filter((dot) => isNews(dot) && !isMine(dot));
+  const added = theirs.filter((dot) => isNew(dot) && !isMine(dot));
   return kept.length === mine.length && added.length === 0 ? mine : [...kept, ...added];
 }
 

@@ -305,9 +305,9 @@ export class Records {
     for (const { actor, n } of dropped) this.raiseWatermark(actor, n);
   }
 
-  /** Removes the dots that `isMeant` selects from a record, and returns them. */
-  #remove(path: Path, before: Row, isMeant: (entry: Entry) => boolean): Entry[] {
-    const removed = before.entries.filter(isMeant);
+  /** Removes the dots that `isSelected` selects from a record, and returns them. */
+  #remove(path: Path, before: Row, isSelected: (entry: Entry) => boolean): Entry[] {
+    const removed = before.entries.filter(isSelected);
     if (removed.length > 0)
       this.write(path, before, { entries: without(before.entries, removed), causalContext: before.causalContext });
     return removed;

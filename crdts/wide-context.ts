@@ -17,7 +17,7 @@ export class WideContext {
   /** What the leaf had seen and the local clock lacked. It includes the dots of the message, and never changes. */
   readonly dots: Clock;
   /** The contexts that the engine has made for this message, by the names of what they add to `dots`. */
-  readonly made = new Map<string, CausalContext>();
+  readonly derived = new Map<string, CausalContext>();
   readonly #clock: Clock;
   #known: Clock | null = null;
   readonly #names = new Map<number, string>();

@@ -41,4 +41,4 @@ export const turnOff = removeRecord;
  * For off-wins: writes a live dot that says off. It does so even if the record is empty, because a concurrent on must
  * lose.
  */
-export const turnOffForGood = (path: Path): Edit => overwrite(path, OFF, 0);
+export const turnOffPermanently = (path: Path): Edit => overwrite(path, OFF, 0);

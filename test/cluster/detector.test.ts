@@ -208,22 +208,27 @@ describe('suspicion', () => {
     expect(world.pass(3_500).stateOf('b')).toBe('suspect');
   });
 
-  test.each(['heartbeat', 'heard', 'reconnected'] as const)('[detector] ends with any sign of life: %s', (sign) => {
-    const world = silenced('b').pass(60_000);
-    for (let i = 0; i < 3; i++) world.detector.dialFailed('b', world.nowMs);
-    expect(world.pass(1_000).stateOf('b')).toBe('down');
-    world.detector[sign]('b', world.nowMs);
-    expect(world.stateOf('b')).toBe('alive');
-    expect(world.detector.nextMs()).toBe(world.nowMs);
-    expect(world.tick()).toMatchObject([{ peer: 'b', before: 'down', state: 'alive', dialFailures: 0, grounds: null }]);
-    expect(world.tick()).toEqual([]);
-  });
+  test.each(['heartbeat', 'recordActivity', 'reconnected'] as const)(
+    '[detector] ends with any sign of life: %s',
+    (sign) => {
+      const world = silenced('b').pass(60_000);
+      for (let i = 0; i < 3; i++) world.detector.dialFailed('b', world.nowMs);
+      expect(world.pass(1_000).stateOf('b')).toBe('down');
+      world.detector[sign]('b', world.nowMs);
+      expect(world.stateOf('b')).toBe('alive');
+      expect(world.detector.nextMs()).toBe(world.nowMs);
+      expect(world.tick()).toMatchObject([
+        { peer: 'b', before: 'down', state: 'alive', dialFailures: 0, grounds: null },
+      ]);
+      expect(world.tick()).toEqual([]);
+    },
+  );
 
   test('[detector] other messages are signs of life and leave the rhythm alone', () => {
     const world = silenced('b');
     const { suspectAtS } = world.detector.statusOf('b', world.nowMs)!;
     for (let i = 0; i < 100; i++) {
-      world.detector.heard('b', world.nowMs);
+      world.detector.recordActivity('b', world.nowMs);
       world.pass(3_000);
       expect(world.stateOf('b')).toBe('alive');
     }
@@ -306,7 +311,7 @@ describe('down', () => {
     for (const peer of ['c', 'd']) world.beating.delete(peer);
     // They live, and send no more heartbeats.
     for (let i = 0; i < 30; i++) {
-      for (const peer of ['c', 'd']) world.detector.heard(peer, world.nowMs);
+      for (const peer of ['c', 'd']) world.detector.recordActivity(peer, world.nowMs);
       world.pass(1_000);
     }
     expect([world.stateOf('b'), world.stateOf('c'), world.stateOf('d')]).toEqual(['suspect', 'alive', 'alive']);
@@ -331,7 +336,7 @@ describe('down', () => {
   test('[detector] failed dials count from the last sign of life', () => {
     const world = silenced('b');
     for (let i = 0; i < 5; i++) world.detector.dialFailed('b', world.nowMs);
-    world.detector.heard('b', world.nowMs);
+    world.detector.recordActivity('b', world.nowMs);
     expect(world.pass(long).stateOf('b')).toBe('suspect');
   });
 });
@@ -522,7 +527,7 @@ describe('any life at all', () => {
     {
       weight: 2,
       arbitrary: fc.record({
-        type: fc.constantFrom('heartbeat' as const, 'heard' as const, 'reconnected' as const),
+        type: fc.constantFrom('heartbeat' as const, 'recordActivity' as const, 'reconnected' as const),
         peer,
       }),
     },

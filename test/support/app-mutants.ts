@@ -18,7 +18,7 @@ export const APP_MUTANTS: readonly AppMutant[] = [
     fault: 'a leaf merges its batches although the member judges them',
     options: {},
     seed: 1,
-    patches: [['core/replica/meeting', 'this.#parts.judges(link)', 'false']],
+    patches: [['core/replica/meeting', 'this.#parts.appliesRules(link)', 'false']],
   },
   {
     law: 'Law1',

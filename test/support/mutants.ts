@@ -170,8 +170,8 @@ export const MUTANTS: readonly Mutant[] = [
     patches: [
       patch(
         'src/core/sync/receiver.ts',
-        '      isSpoilt: message.acked < this.#link.refused,\n    };',
-        '      isSpoilt: message.acked < this.#link.refused,\n    };\n    const early = this.#round;\n    this.#intake.from(this.#link, () => this.#core.engine.complete(early.target.clone()));',
+        '      hasFailed: message.acked < this.#link.refused,\n    };',
+        '      hasFailed: message.acked < this.#link.refused,\n    };\n    const early = this.#round;\n    this.#hooks.from(this.#link, () => this.#core.engine.complete(early.target.clone()));',
       ),
     ],
   },
@@ -179,13 +179,15 @@ export const MUTANTS: readonly Mutant[] = [
     rule: 'complete-last',
     without: 'a complete is ignored when a record of the round was refused',
     failure: 'Wronged',
-    patches: [patch('src/core/sync/receiver.ts', 'if (isRefused) round.isSpoilt = true;', '')],
+    patches: [patch('src/core/sync/receiver.ts', 'if (isRefused) round.hasFailed = true;', '')],
   },
   {
     rule: 'complete-last',
     without: 'a round does not count on a message that was refused before it',
     failure: 'CameBack',
-    patches: [patch('src/core/sync/receiver.ts', 'isSpoilt: message.acked < this.#link.refused,', 'isSpoilt: false,')],
+    patches: [
+      patch('src/core/sync/receiver.ts', 'hasFailed: message.acked < this.#link.refused,', 'hasFailed: false,'),
+    ],
   },
   {
     rule: 'one-instant',
@@ -306,7 +308,7 @@ export const MUTANTS: readonly Mutant[] = [
     patches: [
       patch(
         'src/core/sync/reset-tombstones.ts',
-        "if (node !== null && !this.#hasBrought(actor, nodes)) yield { for: 'leaf', actor, node };",
+        "if (node !== null && !this.#hasUploaded(actor, nodes)) yield { for: 'leaf', actor, node };",
         '',
       ),
     ],
@@ -354,8 +356,8 @@ export const MUTANTS: readonly Mutant[] = [
       ),
       patch(
         'src/core/sync/receiver.ts',
-        '    this.#intake.from(this.#link, () => engine.complete(round.target));',
-        '    engine.raiseWatermarks(this.#trust.watermarksOf(readClock(this.#link, message.floors)));\n    this.#intake.from(this.#link, () => engine.complete(round.target));',
+        '    this.#hooks.from(this.#link, () => engine.complete(round.target));',
+        '    engine.raiseWatermarks(this.#trust.watermarksOf(readClock(this.#link, message.floors)));\n    this.#hooks.from(this.#link, () => engine.complete(round.target));',
       ),
     ],
   },
@@ -404,8 +406,8 @@ export const MUTANTS: readonly Mutant[] = [
       ),
       patch(
         'src/core/sync/round.ts',
-        'this.#sayAlive(scope, this.#alive);',
-        'this.#sayAlive(scope, this.#alive.intersect(this.early));',
+        'this.#sendAlive(scope, this.#alive);',
+        'this.#sendAlive(scope, this.#alive.intersect(this.early));',
       ),
     ],
   },
@@ -746,7 +748,7 @@ export const MUTANTS: readonly Mutant[] = [
     patches: [
       patch(
         'src/core/replica/roster.ts',
-        'return this.#hasBeenTold || (this.#isAlone && this.#areAllKnown());',
+        'return this.#hasReceivedTable || (this.#isAlone && this.#areAllKnown());',
         'return this.#core.identity.isKnown;',
       ),
     ],
@@ -872,7 +874,7 @@ export const MUTANTS: readonly Mutant[] = [
     patches: [
       patch(
         'crdts/engine.ts',
-        'return earlier === null ? own : this.#sum(own, this.#lackingBeside(row, earlier));',
+        'return earlier === null ? own : this.#sum(own, this.#lackingOutside(row, earlier));',
         'return own;',
       ),
     ],
@@ -949,7 +951,11 @@ export const MUTANTS: readonly Mutant[] = [
     failure: 'ReadsLess',
     profile: 'documents',
     patches: [
-      patch('src/core/sync/receiver.ts', 'if (isRefused) good = good', 'if (isRefused && good.length < 0) good = good'),
+      patch(
+        'src/core/sync/receiver.ts',
+        'if (isRefused) valid = valid',
+        'if (isRefused && valid.length < 0) valid = valid',
+      ),
     ],
   },
   {
@@ -1257,7 +1263,7 @@ export const MUTANTS: readonly Mutant[] = [
     failure: 'Miscounted',
     ruled: 'the members of a leaf take turns to refuse a reset, so nobody counts it twice',
     isUploading: true,
-    patches: [patch('src/core/sync/upload/upload.ts', 'if (link.info?.judges !== true) return 0;', 'return 0;')],
+    patches: [patch('src/core/sync/upload/upload.ts', 'if (link.info?.appliesRules !== true) return 0;', 'return 0;')],
   },
   {
     rule: 'upload-spared',

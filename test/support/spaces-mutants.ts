@@ -86,7 +86,7 @@ export const SPACES_MUTANTS: readonly SpacesMutant[] = [
     'floors-travel',
     'sleeping-leaf',
     'Back',
-    ['core/replica/comparing', 'engine.raiseWatermarks(floors?.entries ?? decodeClock(entries.floors))', 'null'],
+    ['core/replica/comparing', 'engine.raiseWatermarks(watermarks?.entries ?? decodeClock(entries.floors))', 'null'],
     ['core/sync/receiver', 'this.#trust.watermarksOf(readClock(this.#link, message.floors))', 'new Clock()'],
   ),
   mutant('leaf-serving', 'forgotten-delete', 'Back', [

@@ -57,7 +57,7 @@ interface Other<T> {
   readonly body: Uint8Array;
   readonly number: number;
   readonly heardMs: number;
-  /** Probes sent since `heardMs`. */
+  /** Probes sent since `lastReceivedMs`. */
   probes: number;
 }
 

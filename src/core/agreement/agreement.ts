@@ -91,7 +91,7 @@ export class Agreement implements AgreementMachine {
   connect(link: LinkId, node: string, now: Now): void {
     this.disconnect(link, now);
     const lane = new Lane(Math.min(this.#member.options.limits?.messageBytes ?? Infinity, FRAME_BYTES_MAX));
-    const peer = { link, node, lane, heardMs: now.monoMs, hasSpoken: false, state: null, advertised: null };
+    const peer = { link, node, lane, lastReceivedMs: now.monoMs, hasSentFrame: false, state: null, advertised: null };
     this.#member.peers.set(link, peer);
   }
 
@@ -106,9 +106,9 @@ export class Agreement implements AgreementMachine {
     const member = this.#member;
     const peer = member.peers.get(link);
     if (peer === undefined) return;
-    const wasSilent = !member.hasHeard(peer, 2);
-    peer.heardMs = member.nowMs;
-    peer.hasSpoken = true;
+    const wasSilent = !member.isResponsive(peer, 2);
+    peer.lastReceivedMs = member.nowMs;
+    peer.hasSentFrame = true;
     try {
       for (const each of peer.lane.receive(bytes)) {
         const body = decode(message, each);
@@ -224,7 +224,8 @@ export class Agreement implements AgreementMachine {
     const lateMs = member.nowMs - this.#beatMs;
     if (lateMs <= member.timeoutMs / BEATS_PER_TIMEOUT) return;
     // This process was paused or busy, and has not read what arrived meanwhile. That time is not its peers' silence.
-    for (const peer of member.peers.values()) peer.heardMs = Math.min(member.nowMs, peer.heardMs + lateMs);
+    for (const peer of member.peers.values())
+      peer.lastReceivedMs = Math.min(member.nowMs, peer.lastReceivedMs + lateMs);
     this.#beatMs = member.nowMs;
   }
 

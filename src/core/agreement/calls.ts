@@ -167,7 +167,7 @@ export class Calls {
   /** Ends the calls that went to a former leader or relay which has fallen silent, and the overdue commands. */
   expire(via: Peer | null): void {
     for (const [peer, forwarded] of this.#forwarded) {
-      if (peer === via || this.#member.hasHeard(peer, 1)) continue;
+      if (peer === via || this.#member.isResponsive(peer, 1)) continue;
       for (const { pending, isRouted } of forwarded.values()) if (isRouted) pending.lose();
     }
     for (const [pending, deadlineMs] of this.#commandDeadlines) {

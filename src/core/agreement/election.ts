@@ -38,22 +38,22 @@ export class Election {
   /** Campaigns since the last leader. Each one waits longer, in case the disks are slower than the timeout. */
   #campaigns = 0;
   #followed: Peer | null = null;
-  #patienceMs: number;
+  #electionTimeoutMs: number;
   #promisedMs = -Infinity;
   #pollMs: number;
 
   constructor(member: Member, onElected: (ballot: Ballot, proposal: Proposal) => void) {
     this.#member = member;
     this.#onElected = onElected;
-    this.#patienceMs = member.randomMs(1, 2);
+    this.#electionTimeoutMs = member.randomMs(1, 2);
     this.#pollMs = member.nowMs + member.randomMs(0.2, 1);
   }
 
   /** When `tick` must be called. */
   get dueMs(): number {
     if (this.#candidacy === null && !this.#isEligible()) return Infinity;
-    const heardMs = Math.max(this.#followed?.heardMs ?? -Infinity, this.#promisedMs);
-    return Math.max(this.#pollMs, heardMs + this.#patienceMs);
+    const heardMs = Math.max(this.#followed?.lastReceivedMs ?? -Infinity, this.#promisedMs);
+    return Math.max(this.#pollMs, heardMs + this.#electionTimeoutMs);
   }
 
   isCampaigningFor(founding: string): boolean {
@@ -72,7 +72,7 @@ export class Election {
     for (const peer of peers.values()) {
       const leader = peer.state?.isLeader === true ? peer.state.leader : null;
       if (leader === null || compareBallots(leader.ballot, voter.promised) < 0) continue;
-      if (this.#followed === null || peer.heardMs > this.#followed.heardMs) this.#followed = peer;
+      if (this.#followed === null || peer.lastReceivedMs > this.#followed.lastReceivedMs) this.#followed = peer;
     }
     if (this.#followed === null && before !== null) this.pollSoon();
     if (this.#followed !== null && this.#followed !== before) this.#settle();
@@ -129,7 +129,7 @@ export class Election {
   onPoll(peer: Peer, { serial, stamp, founding }: MessageOf<'poll'>): void {
     const member = this.#member;
     const { voter } = member;
-    if (this.#followed !== null && member.hasHeard(this.#followed, 1)) return;
+    if (this.#followed !== null && member.isResponsive(this.#followed, 1)) return;
     // The candidate that it has promised needs time to win.
     if (member.nowMs - this.#promisedMs < member.timeoutMs) return;
     if (!member.foundings.admits(founding) || stamp.epoch < voter.promised.epoch || this.#isNewerThan(stamp)) return;
@@ -211,7 +211,7 @@ export class Election {
     if (this.#candidacy?.type === 'polling') this.#candidacy = null;
     this.#campaigns = 0;
     this.#promisedMs = -Infinity;
-    this.#patienceMs = this.#member.randomMs(1, 2);
+    this.#electionTimeoutMs = this.#member.randomMs(1, 2);
     if (this.#candidacy === null) this.#pollMs = this.#member.nowMs;
   }
 }

@@ -16,9 +16,9 @@ export interface Peer {
   readonly node: string;
   readonly lane: Lane;
   /** When its last frame arrived, or the link opened. */
-  heardMs: number;
+  lastReceivedMs: number;
   /** Whether it has sent anything. While agreement is off, a member speaks only when it is spoken to. */
-  hasSpoken: boolean;
+  hasSentFrame: boolean;
   state: State | null;
   /** The last state that it was sent. */
   advertised: State | null;
@@ -74,8 +74,8 @@ export class Member {
   }
 
   /** Whether the peer has sent something within this many timeouts. */
-  hasHeard(peer: Peer, timeouts: number): boolean {
-    return this.nowMs - peer.heardMs < timeouts * this.timeoutMs;
+  isResponsive(peer: Peer, timeouts: number): boolean {
+    return this.nowMs - peer.lastReceivedMs < timeouts * this.timeoutMs;
   }
 
   /** Returns a random duration between `min` and `max` timeouts. */

@@ -50,7 +50,7 @@ export class Replicator {
     const { voter: own, nowMs, timeoutMs } = this.#member;
     const voters = [own.name];
     for (const [peer, { voter, state, sinceMs }] of this.replicas) {
-      if (state !== 'refusing' && nowMs - Math.max(peer.heardMs, sinceMs) < 2 * timeoutMs) voters.push(voter);
+      if (state !== 'refusing' && nowMs - Math.max(peer.lastReceivedMs, sinceMs) < 2 * timeoutMs) voters.push(voter);
     }
     return voters;
   }
@@ -63,7 +63,7 @@ export class Replicator {
 
   /** Whether a table is on its way to a replica that responds. */
   get isTransferring(): boolean {
-    return [...this.replicas.keys()].some((peer) => peer.lane.queuedBytes > 0 && this.#member.hasHeard(peer, 2));
+    return [...this.replicas.keys()].some((peer) => peer.lane.queuedBytes > 0 && this.#member.isResponsive(peer, 2));
   }
 
   /** Notes the table that a replica has. Returns the replica, or null if the answer is from an earlier voter. */
@@ -83,7 +83,7 @@ export class Replicator {
       if (replica.state !== 'idle' || (replica.stamp !== null && compareStamps(replica.stamp, head.stamp) === 0))
         continue;
       // An earlier leadership may have left a table in the lane.
-      if (peer.lane.isCongested && !this.#member.hasHeard(peer, 2)) continue;
+      if (peer.lane.isCongested && !this.#member.isResponsive(peer, 2)) continue;
       // A new replica most likely has the previous table. If not, it answers `behind`.
       const base = replica.stamp ?? voter.previous;
       const bytes: Uint8Array =

@@ -51,8 +51,8 @@ export class Router {
     const member = this.#member;
     const state = this.#currentState(own);
     for (const peer of member.peers.values()) {
-      if (peer.advertised === state || !(member.isOn || peer.hasSpoken)) continue;
-      if (peer.lane.isCongested && !member.hasHeard(peer, 2)) continue;
+      if (peer.advertised === state || !(member.isOn || peer.hasSentFrame)) continue;
+      if (peer.lane.isCongested && !member.isResponsive(peer, 2)) continue;
       member.send(peer, { type: 'state', state: { ...state, view: member.view.position } });
       peer.advertised = state;
     }
@@ -87,14 +87,14 @@ export class Router {
     if (own !== null)
       return member.foundings.isCurrent(own.founding) ? { leader: own, via: null, isRelayed: false } : null;
     const relay = this.route?.isRelayed === true ? this.route.via : null;
-    if (relay !== null && !member.hasHeard(relay, 2) && member.nowMs - this.#routedMs >= 2 * member.timeoutMs) {
-      this.#silent.set(relay, relay.heardMs);
+    if (relay !== null && !member.isResponsive(relay, 2) && member.nowMs - this.#routedMs >= 2 * member.timeoutMs) {
+      this.#silent.set(relay, relay.lastReceivedMs);
     }
     let best: Route | null = null;
     for (const peer of member.peers.values()) {
       const { leader = null, isLeader = false } = peer.state ?? {};
       if (leader === null || !member.foundings.isCurrent(leader.founding)) continue;
-      if (isLeader ? !member.hasHeard(peer, 2) : !this.#canRelay(peer, leader)) continue;
+      if (isLeader ? !member.isResponsive(peer, 2) : !this.#canRelay(peer, leader)) continue;
       const order = best === null ? 1 : compareBallots(leader.ballot, best.leader.ballot);
       if (order > 0 || (order === 0 && best!.isRelayed && (isLeader || peer === relay))) {
         best = { leader, via: peer, isRelayed: !isLeader };
@@ -105,7 +105,7 @@ export class Router {
 
   #canRelay(peer: Peer, leader: LeaderName): boolean {
     // The peer has not heard yet that this member resigned or restarted.
-    return leader.node !== this.#member.options.node && this.#silent.get(peer) !== peer.heardMs;
+    return leader.node !== this.#member.options.node && this.#silent.get(peer) !== peer.lastReceivedMs;
   }
 }
 

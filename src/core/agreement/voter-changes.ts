@@ -59,13 +59,13 @@ export class VoterChanges {
     const wanted = this.#wanted(current, live);
     if (isSame(wanted, current) && this.#isComplete(wanted)) return;
     const set = { voters: wanted, isFounding: false };
-    const obstacle = this.#obstacle({ ...head, sets: [set] }, current, live);
-    if (obstacle === null) this.ready = set;
+    const blocker = this.#blocker({ ...head, sets: [set] }, current, live);
+    if (blocker === null) this.ready = set;
     else if (
       this.#asked !== null &&
-      this.#member.nowMs - this.#asked.sinceMs > obstacle.timeouts * this.#member.timeoutMs
+      this.#member.nowMs - this.#asked.sinceMs > blocker.timeouts * this.#member.timeoutMs
     ) {
-      this.#asked.pending.fail('AgreementRefused', `The voters were not changed: ${obstacle.cause}.`);
+      this.#asked.pending.fail('AgreementRefused', `The voters were not changed: ${blocker.cause}.`);
     }
   }
 
@@ -110,7 +110,7 @@ export class VoterChanges {
     return this.#asked === null || wanted.length === this.#asked.nodes.length;
   }
 
-  #obstacle(
+  #blocker(
     next: Head,
     current: readonly VoterName[],
     live: readonly VoterName[],

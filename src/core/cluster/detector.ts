@@ -122,12 +122,12 @@ const RANGES: { readonly [Name in keyof DetectorOptions]: readonly [least: numbe
 };
 
 /** Resolves a preset name, or individual values that override `lan`. Throws `InvalidOption`. */
-export function detectorOptions(given: keyof typeof DETECTOR_PRESETS | Partial<DetectorOptions>): DetectorOptions {
-  if (typeof given === 'string' && Object.hasOwn(DETECTOR_PRESETS, given)) return DETECTOR_PRESETS[given];
-  if (typeof given !== 'object' || given === null) {
+export function detectorOptions(setting: keyof typeof DETECTOR_PRESETS | Partial<DetectorOptions>): DetectorOptions {
+  if (typeof setting === 'string' && Object.hasOwn(DETECTOR_PRESETS, setting)) return DETECTOR_PRESETS[setting];
+  if (typeof setting !== 'object' || setting === null) {
     throw invalid('detector', `${Object.keys(DETECTOR_PRESETS).join(', ')} or an object`);
   }
-  for (const [name, value] of Object.entries(given)) {
+  for (const [name, value] of Object.entries(setting)) {
     if (!Object.hasOwn(RANGES, name)) {
       throw invalid(`detector.${name}`, `omitted. Valid options: ${Object.keys(RANGES).join(', ')}`);
     }
@@ -136,7 +136,7 @@ export function detectorOptions(given: keyof typeof DETECTOR_PRESETS | Partial<D
     const isWhole = !/^window$|Min$/.test(name) || Number.isInteger(value);
     if (!isPossible || !isWhole) throw invalid(`detector.${name}`, `a number from ${least} to ${most}`);
   }
-  const options = { ...lan, ...given };
+  const options = { ...lan, ...setting };
   if (options.deviationMinS < options.heartbeatS) return options;
   throw invalid('detector.deviationMinS', 'less than detector.heartbeatS');
 }
@@ -173,12 +173,12 @@ export interface PeerStatus {
   /** Failed dials since the peer's last sign of life. */
   readonly dialFailures: number;
   /** The evidence at the time the peer was marked down. Null in other states. */
-  readonly grounds: Grounds | null;
+  readonly grounds: DownEvidence | null;
   /** A human-readable summary. The wording may change. */
   readonly reason: string;
 }
 
-export interface Grounds {
+export interface DownEvidence {
   readonly others: number;
   /**
    * The members that confirmed. If they are too few, the peer was marked down because dials failed and no member heard
@@ -217,9 +217,9 @@ interface Peer {
   sinceMs: number;
   /** When the current suspicion began. Meaningless while the peer is alive. */
   suspectedMs: number;
-  grounds: Grounds | null;
+  grounds: DownEvidence | null;
   /** The state that the last tick reported. */
-  told: PeerState;
+  reportedState: PeerState;
   isHeard: boolean;
   /** The time of the last sign of life. It is in the future during a grace period. */
   signMs: number;
@@ -248,7 +248,7 @@ export class FailureDetector {
   #pausedMs = 0;
   #pausedSinceTickMs = 0;
   /** After a pause, ticks before this time evaluate no peer. */
-  #judgeFromMs = Number.NEGATIVE_INFINITY;
+  #evaluateFromMs = Number.NEGATIVE_INFINITY;
   /** Wall-clock time minus monotonic time at the last tick. */
   #wallAheadMs: number | null = null;
 
@@ -283,7 +283,7 @@ export class FailureDetector {
       sinceMs: this.#awakeMs,
       suspectedMs: this.#awakeMs,
       grounds: null,
-      told: 'alive',
+      reportedState: 'alive',
       isHeard: false,
       signMs: this.#awakeMs,
       heartbeatMs: null,
@@ -312,7 +312,7 @@ export class FailureDetector {
   }
 
   /** Records any other message received directly from the peer. */
-  heard(id: string, nowMs: number): void {
+  recordActivity(id: string, nowMs: number): void {
     this.#advance(nowMs);
     const peer = this.#peers.get(id);
     if (peer !== undefined) this.#sign(peer);
@@ -361,17 +361,17 @@ export class FailureDetector {
     this.#advance(monoMs);
     this.#noticeSleep(wallMs);
     if (this.#pausedSinceTickMs >= PAUSE * this.#intervalMs) {
-      this.#judgeFromMs = this.#nowMs + TICK_AFTER_PAUSE * this.#intervalMs;
+      this.#evaluateFromMs = this.#nowMs + TICK_AFTER_PAUSE * this.#intervalMs;
     }
     this.#pausedSinceTickMs = 0;
-    const mayJudge = this.#nowMs + ROUNDING_MS >= this.#judgeFromMs;
-    if (this.#peers.size > 0) this.#dueMs = mayJudge ? this.#nowMs + TICK * this.#intervalMs : this.#judgeFromMs;
+    const mayEvaluate = this.#nowMs + ROUNDING_MS >= this.#evaluateFromMs;
+    if (this.#peers.size > 0) this.#dueMs = mayEvaluate ? this.#nowMs + TICK * this.#intervalMs : this.#evaluateFromMs;
     const liveness: LivenessState[] = [];
     for (const [id, peer] of this.#peers) {
-      if (mayJudge) this.#judge(id, peer);
-      if (peer.state === peer.told) continue;
-      liveness.push({ ...this.#statusOf(id, peer, this.#awakeMs), before: peer.told });
-      peer.told = peer.state;
+      if (mayEvaluate) this.#evaluate(id, peer);
+      if (peer.state === peer.reportedState) continue;
+      liveness.push({ ...this.#statusOf(id, peer, this.#awakeMs), before: peer.reportedState });
+      peer.reportedState = peer.state;
     }
     return liveness;
   }
@@ -380,14 +380,14 @@ export class FailureDetector {
   nextMs(): number {
     let nextMs = this.#dueMs;
     for (const peer of this.#peers.values()) {
-      if (peer.state !== peer.told) return this.#nowMs;
+      if (peer.state !== peer.reportedState) return this.#nowMs;
       if (peer.state === 'alive') nextMs = Math.min(nextMs, this.#pausedMs + this.#suspectMs(peer));
       // A suspect past its deadline is waiting for evidence, which the regular tick checks.
       const downMs = this.#pausedMs + this.#downMs(peer);
       if (peer.state === 'suspect' && downMs > this.#nowMs) nextMs = Math.min(nextMs, downMs);
     }
     // A deadline that passed during a local pause waits until the sockets have been read.
-    return Math.max(nextMs, Math.min(this.#judgeFromMs, this.#dueMs));
+    return Math.max(nextMs, Math.min(this.#evaluateFromMs, this.#dueMs));
   }
 
   /** Returns null if the peer is not watched. */
@@ -457,12 +457,12 @@ export class FailureDetector {
     if (state === 'alive') peer.grounds = null;
   }
 
-  #judge(id: string, peer: Peer): void {
+  #evaluate(id: string, peer: Peer): void {
     const nowMs = this.#awakeMs + ROUNDING_MS;
     if (peer.state === 'alive' && nowMs >= this.#suspectMs(peer)) {
       this.#enter(peer, 'suspect');
     } else if (peer.state === 'suspect' && nowMs >= this.#downMs(peer)) {
-      peer.grounds = this.#groundsAgainst(id, peer);
+      peer.grounds = this.#downEvidenceOf(id, peer);
       if (peer.grounds === null) return;
       this.#enter(peer, 'down');
       // The gap before the next heartbeat is not a normal interval.
@@ -478,7 +478,7 @@ export class FailureDetector {
     return peer.sinceMs + 1_000 * this.#options.downAfterS;
   }
 
-  #groundsAgainst(id: string, peer: Peer): Grounds | null {
+  #downEvidenceOf(id: string, peer: Peer): DownEvidence | null {
     const { confirming, hearing } = this.#evidenceOn(id, peer, this.#awakeMs);
     const { confirmationsMin, dialFailuresMin } = this.#options;
     const isConfirmed = confirming.length >= confirmationsMin;

@@ -171,7 +171,7 @@ export class LeafRights {
   }
 
   /** Whether the leaf's claims about which dots are alive at `path` are trusted. */
-  maySpeakOf(path: Path): boolean {
+  isTrustedFor(path: Path): boolean {
     if (path.startsWith(SYSTEM)) return path === pathOfNode(this.#node);
     return isUnder(this.#writable, path);
   }
@@ -184,10 +184,11 @@ export class LeafRights {
   /** Throws `NotPermitted`. */
   check(record: SentRecord): void {
     const { path, entries } = record;
-    const isFine = path.startsWith(OPERATIONS)
+    const isAllowed = path.startsWith(OPERATIONS)
       ? entries.every((entry) => entry.kind === 'omitted' || this.#mayBeOwn(entry.actor))
-      : this.maySpeakOf(path) && (path !== pathOfNode(this.#node) || entries.every((entry) => this.#isOwnWord(entry)));
-    if (!isFine) throw notPermitted('a record outside its grant');
+      : this.isTrustedFor(path) &&
+        (path !== pathOfNode(this.#node) || entries.every((entry) => this.#isOwnNodeRecord(entry)));
+    if (!isAllowed) throw notPermitted('a record outside its grant');
     // ⚑ leaf-grant: check before applying. A forged event with the highest possible number would stop this member from
     // writing.
     if (entries.some((entry) => this.#identity.isForged(entry))) throw notPermitted("a forgery of this node's events");
@@ -197,7 +198,7 @@ export class LeafRights {
    * True for a valid version of the leaf's node record. It must not expire, must declare the role leaf, must list the
    * actor that wrote it, and must list no other node's actor.
    */
-  #isOwnWord(entry: Entry): boolean {
+  #isOwnNodeRecord(entry: Entry): boolean {
     if (entry.kind === 'omitted') return true;
     const record = entry.kind === 'live' ? readRecord(this.#node, entry.body) : null;
     return (

@@ -63,7 +63,7 @@ export const LEAF_SPACE_KEY = 'Pb';
 type Intent = Pick<MemberEntry, 'status' | 'addresses'>;
 
 /** The cluster information in a hello. */
-export interface ClusterWord {
+export interface ClusterClaim {
   /** Null if the sender has no cluster yet. */
   readonly cluster: string | null;
   /** True if the sender is the only node in its cluster. */
@@ -114,9 +114,9 @@ export class Identity {
   /** True if the node returned under a new id after removal and has not yet caught up with a current member. */
   #isRejoining: boolean;
   /** True if a member reported that this node was removed. The node may not have the removal record. */
-  #isToldRemoved: boolean;
+  #isReportedRemoved: boolean;
   /** The last name that the user chose. */
-  readonly #givenName: string | undefined;
+  readonly #chosenName: string | undefined;
 
   constructor(engine: Engine, options: IdentityOptions) {
     this.#engine = engine;
@@ -127,7 +127,7 @@ export class Identity {
       saved === undefined ? [] : readIdentity(saved);
     this.#node = node ?? hex(options.randomBytes(16));
     this.#isRejoining = isRejoining ?? false;
-    this.#isToldRemoved = isRemoved ?? false;
+    this.#isReportedRemoved = isRemoved ?? false;
     this.#cluster = cluster ?? options.cluster ?? null;
     if (options.cluster !== undefined && this.#cluster !== options.cluster) {
       throw new HearsayError(
@@ -151,8 +151,8 @@ export class Identity {
     }
     this.#interests = (node === undefined ? (options.interests ?? options.granted) : interests) ?? null;
     this.#disowned = new Set(disowned === undefined ? [] : readActors(disowned));
-    this.#givenName = options.isNameGiven === true ? options.name : name;
-    if (saved === undefined || this.#givenName !== name) this.#save();
+    this.#chosenName = options.isNameGiven === true ? options.name : name;
+    if (saved === undefined || this.#chosenName !== name) this.#save();
     const { status, addresses } = this.self;
     this.#intent = { status, addresses };
   }
@@ -187,9 +187,9 @@ export class Identity {
   #save(): void {
     const { role } = this.#options;
     const interests = this.#interests === null ? null : [...this.#interests];
-    const value: Value[] = [this.#node, this.#cluster, interests, role, this.#isRejoining, this.#isToldRemoved];
-    if (this.#disowned.size > 0 || this.#givenName !== undefined) value.push(packActors(this.#disowned));
-    if (this.#givenName !== undefined) value.push(this.#givenName);
+    const value: Value[] = [this.#node, this.#cluster, interests, role, this.#isRejoining, this.#isReportedRemoved];
+    if (this.#disowned.size > 0 || this.#chosenName !== undefined) value.push(packActors(this.#disowned));
+    if (this.#chosenName !== undefined) value.push(this.#chosenName);
     this.#engine.store.put(IDENTITY_KEY, encodeValue(value));
   }
 
@@ -205,7 +205,7 @@ export class Identity {
    * Returns the cluster information for the hello. A node that accepts connections and has no cluster founds one, so
    * that all nodes that join it agree.
    */
-  introduce(isFounder: boolean): ClusterWord {
+  introduce(isFounder: boolean): ClusterClaim {
     const { founding } = this.#options;
     if (this.#cluster === null && (isFounder || founding !== undefined)) this.#belongTo(founding ?? this.#node);
     return { cluster: this.#cluster, isLone: this.isLone };
@@ -219,10 +219,10 @@ export class Identity {
    * ⚑ anew: if our own hello is out of date, decide nothing and repeat the handshake, because the peer bases its
    * decision on that hello.
    */
-  agreeOnCluster(peer: ClusterWord, peerNode: string, told: ClusterWord): 'agreed' | 'other' | 'anew' | 'wait' {
+  agreeOnCluster(peer: ClusterClaim, peerNode: string, advertised: ClusterClaim): 'agreed' | 'other' | 'anew' | 'wait' {
     const mine = this.#cluster;
     const theirs = peer.cluster;
-    if (told.cluster !== mine || (told.isLone && !this.isLone && mine !== theirs)) return 'anew';
+    if (advertised.cluster !== mine || (advertised.isLone && !this.isLone && mine !== theirs)) return 'anew';
     if (mine === theirs && mine !== null) return 'agreed';
     if (theirs === null) {
       if (mine !== null) return 'agreed';
@@ -230,9 +230,9 @@ export class Identity {
       this.#belongTo(this.#node);
       return 'anew';
     }
-    const isPeers = peer.isLone && (!told.isLone || this.#node < peerNode);
+    const isPeers = peer.isLone && (!advertised.isLone || this.#node < peerNode);
     if (mine !== null && isPeers) return 'agreed';
-    if (mine !== null && !told.isLone && mine !== peerNode) return theirs === this.#node ? 'agreed' : 'other';
+    if (mine !== null && !advertised.isLone && mine !== peerNode) return theirs === this.#node ? 'agreed' : 'other';
     this.#belongTo(theirs);
     return 'agreed';
   }
@@ -255,7 +255,7 @@ export class Identity {
   rejoin(): void {
     if (!this.isRemoved) throw new HearsayError('NotRemoved', 'This node was not removed, so it needs no rejoin.', {});
     this.#isRejoining = true;
-    this.#isToldRemoved = false;
+    this.#isReportedRemoved = false;
     this.#node = hex(this.#options.randomBytes(16));
     this.#intent = { ...this.#intent, status: 'joining' };
     this.#save();
@@ -274,13 +274,13 @@ export class Identity {
 
   /** True if an operator has removed this node. */
   get isRemoved(): boolean {
-    return this.#isToldRemoved || this.self.status === 'removed';
+    return this.#isReportedRemoved || this.self.status === 'removed';
   }
 
   /** Records a member's report that this node was removed. */
-  toldRemoved(): void {
-    if (this.#isToldRemoved) return;
-    this.#isToldRemoved = true;
+  markRemoved(): void {
+    if (this.#isReportedRemoved) return;
+    this.#isReportedRemoved = true;
     this.#save();
   }
 
@@ -318,7 +318,7 @@ export class Identity {
   }
 
   /** True if the table's entry for this node differs from what the node advertises, and so must be refuted. */
-  get isMisrepresented(): boolean {
+  get needsRefutation(): boolean {
     const { self } = this;
     return this.isKnown && self.status !== 'removed' && !this.#isIntended(self);
   }

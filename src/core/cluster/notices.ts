@@ -85,7 +85,7 @@ export interface StoredNotice extends Notice {
 }
 
 /** What the records of a refused batch have in common. */
-export interface Verdict extends Pick<Notice, 'reason' | 'atMs' | 'batchSize'> {
+export interface BatchRefusal extends Pick<Notice, 'reason' | 'atMs' | 'batchSize'> {
   /** More than 1 if several batches were combined. */
   readonly batchCount: number;
   /** Records that were dropped at a limit. */
@@ -103,17 +103,20 @@ export interface RefusedRecord extends Pick<Notice, 'key' | 'fields' | 'type'> {
   readonly isDropped: boolean;
 }
 
-export interface RefusedBatch extends Verdict {
+export interface RefusedBatch extends BatchRefusal {
   readonly dots: Clock;
   /** Never empty. */
   readonly records: readonly RefusedRecord[];
 }
 
-export function writeVerdict(writer: Writer, { reason, atMs, batchSize, batchCount, missingCount }: Verdict): void {
+export function writeBatchRefusal(
+  writer: Writer,
+  { reason, atMs, batchSize, batchCount, missingCount }: BatchRefusal,
+): void {
   writer.blob(encodeValue([reason, atMs, batchSize, batchCount, missingCount]));
 }
 
-export function readVerdict(reader: Reader): Verdict {
+export function readBatchRefusal(reader: Reader): BatchRefusal {
   const items = decodeValue(reader.blob()) as [string, number, number, number, number];
   const [reason, atMs, batchSize, batchCount, missingCount] = items;
   return { reason, atMs, batchSize, batchCount, missingCount };
@@ -134,7 +137,7 @@ export function readRecord(reader: Reader): RefusedRecord {
 
 export function encodeBatch(batch: RefusedBatch): Uint8Array {
   const writer = new Writer();
-  writeVerdict(writer, batch);
+  writeBatchRefusal(writer, batch);
   writer.varint(batch.records.length);
   for (const record of batch.records) writeRecord(writer, record);
   batch.dots.write(writer);
@@ -144,10 +147,10 @@ export function encodeBatch(batch: RefusedBatch): Uint8Array {
 /** Throws `Malformed`. */
 export function decodeBatch(bytes: Uint8Array): RefusedBatch {
   const reader = new Reader(bytes);
-  const verdict = readVerdict(reader);
+  const refusal = readBatchRefusal(reader);
   const records: RefusedRecord[] = [];
   for (let left = reader.varint(); left > 0; left--) records.push(readRecord(reader));
-  return { ...verdict, records, dots: Clock.read(reader) };
+  return { ...refusal, records, dots: Clock.read(reader) };
 }
 
 /** Combines batches into one that only says how much was refused, and names the last record. */

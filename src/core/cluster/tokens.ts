@@ -19,7 +19,7 @@ import type { Grant } from './grants.ts';
 import { REVOCATION_MS, REVOKED } from './revocations.ts';
 
 export { REVOKED };
-export const MADE: Path = `${SYSTEM}T`;
+export const CREATED_TOKENS: Path = `${SYSTEM}T`;
 
 /** The maximum number of listed tokens. Each is a record of at least a hundred bytes on every member. */
 const TOKENS_MAX = 10_000;
@@ -65,21 +65,21 @@ export class Tokens {
     const tokens = this.list();
     for (const { id: old, expiresMs: endMs } of tokens) {
       if (endMs === null || endMs + KEPT_MS > wallMs) continue;
-      apply(removeRecord(MADE + old));
+      apply(removeRecord(CREATED_TOKENS + old));
       if (this.isRevoked(old)) apply(removeRecord(REVOKED + old));
     }
     if (tokens.length >= TOKENS_MAX) {
       const text = `The limit of ${TOKENS_MAX} tokens is reached. Tokens with an expiry are dropped 30 days after it.`;
       throw new HearsayError('TooManyTokens', text, { limit: TOKENS_MAX });
     }
-    apply(setRegister(MADE + id, [name, mode, [...prefixes], expiresMs, Math.floor(createdMs)], 0));
+    apply(setRegister(CREATED_TOKENS + id, [name, mode, [...prefixes], expiresMs, Math.floor(createdMs)], 0));
   }
 
   /** Returns the tokens, oldest first. */
   list(): ListedToken[] {
     const tokens: ListedToken[] = [];
-    for (const [path, row] of this.#engine.storedRows(MADE, endOfPrefix(MADE))) {
-      const id = path.slice(MADE.length);
+    for (const [path, row] of this.#engine.storedRows(CREATED_TOKENS, endOfPrefix(CREATED_TOKENS))) {
+      const id = path.slice(CREATED_TOKENS.length);
       const token = row === null ? null : readToken(id, row);
       if (token !== null) tokens.push({ ...token, isRevoked: this.isRevoked(id) });
     }

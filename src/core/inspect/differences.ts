@@ -13,7 +13,7 @@ import { type Path, parsePath, SYSTEM } from '../../../crdts/path.ts';
 import type { Entry } from '../../../crdts/record.ts';
 import type { Differences, DifferingDot, DifferingRecord, PageOptions } from './reports.ts';
 import { type ReadRecord, readRecords } from './dot-page.ts';
-import { toldOf } from './explain.ts';
+import { reportedPayloadOf } from './explain.ts';
 import { dotOfToken, dotToken, LIMIT_DEFAULT, pathToken, placeOf, ValueBudget, VALUES_BYTES } from './place.ts';
 import { namedDot, type Subject } from './subject.ts';
 
@@ -79,10 +79,10 @@ function differingRecord(subject: Subject, { path, row, entries }: ReadRecord, b
 
 function differingDot(subject: Subject, path: Path, entry: Entry, budget: ValueBudget): DifferingDot {
   const { kind, body } = entry;
-  const isTold = kind === 'live' && !path.startsWith(SYSTEM);
+  const showsValue = kind === 'live' && !path.startsWith(SYSTEM);
   return {
     ...namedDot(subject, entry),
     kind: kind === 'live' ? 'value' : body.length > 0 ? 'mark' : 'ghost',
-    ...(isTold && toldOf(parsePath(path).type, entry, budget)),
+    ...(showsValue && reportedPayloadOf(parsePath(path).type, entry, budget)),
   };
 }

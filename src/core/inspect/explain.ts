@@ -20,7 +20,7 @@ import { wallMsOf } from '../../../crdts/timestamp.ts';
 import type { Value } from '../../../crdts/value.ts';
 import { isMark } from '../sync/reset-tombstones.ts';
 import type { ExplainOptions, ExplainedDot, ExplainedRecord, Explanation } from './reports.ts';
-import { type Judged, judge, marksOf, RULES } from './outcome.ts';
+import { type DotOutcome, outcomesOf, marksOf, RULES } from './outcome.ts';
 import {
   DOT_BYTES,
   DOTS_MAX,
@@ -33,7 +33,7 @@ import {
   VALUES_BYTES,
 } from './place.ts';
 import { plainNumber, valueOf } from './reading.ts';
-import { soundRows } from './sound.ts';
+import { validatedRows } from './sound.ts';
 import { duration, isAhead, nameOf, namedDot, type Subject, writerOf } from './subject.ts';
 
 /** The maximum number of replaced values per record. */
@@ -55,7 +55,7 @@ export function explain(
   const items: ExplainedRecord[] = [];
   let last: Path | null = null;
   let next: string | null = null;
-  for (const [path, row] of rowsToTell(subject, start < whole ? whole : start, endOfPrefix(whole))) {
+  for (const [path, row] of rowsToExplain(subject, start < whole ? whole : start, endOfPrefix(whole))) {
     if (last !== null && (items.length === limit || budget.isPageFull)) {
       next = pathToken(last);
       break;
@@ -73,9 +73,9 @@ export function explain(
 }
 
 /** Yields the stored rows, and an empty row for each path that exists only in the journal. */
-function* rowsToTell({ engine, journal }: Subject, start: Path, end: Path): Generator<readonly [Path, Row]> {
+function* rowsToExplain({ engine, journal }: Subject, start: Path, end: Path): Generator<readonly [Path, Row]> {
   let gone = journal.firstPath(start, end);
-  for (const [path, row] of soundRows(engine, start, end)) {
+  for (const [path, row] of validatedRows(engine, start, end)) {
     for (; gone !== null && gone <= path; gone = journal.firstPath(endOfPrefix(gone), end))
       if (gone < path) yield [gone, EMPTY_ROW];
     yield [path, row];
@@ -91,7 +91,7 @@ export function explainRecord(subject: Subject, path: Path, row: Row, budget: Va
   const expires = expiryOf(entries);
   const causalContext = engine.causalContextOf(row, path);
   budget.read(row);
-  const all = judge(type, entries, nowMs, (actor) => writerOf(subject, actor));
+  const all = outcomesOf(type, entries, nowMs, (actor) => writerOf(subject, actor));
   const listed = budget.first(all, DOT_BYTES + MEMBER_BYTES * subject.members.length);
   // The reset tombstones of a record share one limit on the chains that they list.
   const chainsMax = Math.ceil(DOTS_MAX / listed.filter(({ entry }) => isMark(entry)).length);
@@ -101,7 +101,7 @@ export function explainRecord(subject: Subject, path: Path, row: Row, budget: Va
     ...(value !== undefined && { value }),
     rule: RULES[type],
     ...(expires !== 0 && { expiresMs: expires }),
-    dots: listed.map((judged) => explainDot(subject, type, judged, budget, chainsMax)),
+    dots: listed.map((explained) => explainDot(subject, type, explained, budget, chainsMax)),
     ...(listed.length < all.length && { dotCount: all.length }),
     residue: causalContext === null ? 0 : dotCountOf(causalContext.minus(engine.clock)),
     replaced: journal.of(path, REPLACED_MAX).map(({ entry, replacedBy, atMs }) => {
@@ -112,7 +112,7 @@ export function explainRecord(subject: Subject, path: Path, row: Row, budget: Va
         node,
         name,
         timeMs,
-        ...toldOf(type, entry, budget),
+        ...reportedPayloadOf(type, entry, budget),
         replacedBy: by,
         replacedByName: replacedBy === null ? null : nameOfActor(subject, replacedBy.actor),
         atMs,
@@ -124,7 +124,7 @@ export function explainRecord(subject: Subject, path: Path, row: Row, budget: Va
 function explainDot(
   subject: Subject,
   type: ParsedPath['type'],
-  { entry, outcome, why, sum }: Judged,
+  { entry, outcome, why, sum }: DotOutcome,
   budget: ValueBudget,
   chainsMax: number,
 ): ExplainedDot {
@@ -153,7 +153,11 @@ export function payloadOf(type: ParsedPath['type'], entry: Entry): Value {
 }
 
 /** Like `payloadOf`, but returns only the size if the budget is spent or the payload is corrupt. */
-export function toldOf(type: ParsedPath['type'], entry: Entry, budget: ValueBudget): ReturnType<ValueBudget['value']> {
+export function reportedPayloadOf(
+  type: ParsedPath['type'],
+  entry: Entry,
+  budget: ValueBudget,
+): ReturnType<ValueBudget['value']> {
   const bytes = entry.body.length;
   try {
     return budget.value(bytes, () => payloadOf(type, entry));

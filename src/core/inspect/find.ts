@@ -81,11 +81,11 @@ function* findInRecords(subject: Subject, options: FindOptions): Generator<void,
 
 /** A corrupt record is always reported. It might match, and it needs attention anyway. */
 function corruptAt(path: Path): FoundRecord {
-  const told = { bytes: 0, isDamaged: true } as const;
+  const corrupt = { bytes: 0, isDamaged: true } as const;
   try {
-    return { ...placeOf(path), ...told };
+    return { ...placeOf(path), ...corrupt };
   } catch {
-    return { ...placeOfCorrupt(path), ...told };
+    return { ...placeOfCorrupt(path), ...corrupt };
   }
 }
 

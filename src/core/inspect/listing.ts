@@ -38,7 +38,7 @@ import { contentsOf } from './contents.ts';
 import { LIMIT_DEFAULT, nameOfCorrupt, prefixOf } from './place.ts';
 import { readableRows } from './readable.ts';
 import { valueOf } from './reading.ts';
-import { soundRows } from './sound.ts';
+import { validatedRows } from './sound.ts';
 import type { Subject } from './subject.ts';
 
 /** Records or bytes to read between yields: about 2 ms of work. */
@@ -100,7 +100,7 @@ class Cursor {
     const [start, end, reverse, corrupt] = [this.#start, this.#end, this.#reverse, this.#corrupt];
     const rows =
       corrupt === undefined
-        ? soundRows(this.#engine, start, end, reverse)
+        ? validatedRows(this.#engine, start, end, reverse)
         : readableRows(this.#engine, { start, end, reverse, corrupt });
     this.#rows = rows[Symbol.iterator]();
     return this.next();

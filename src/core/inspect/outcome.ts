@@ -22,7 +22,7 @@ import { wallMsOf } from '../../../crdts/timestamp.ts';
 import type { Outcome } from './reports.ts';
 import { duration } from './subject.ts';
 
-export interface Judged {
+export interface DotOutcome {
   readonly entry: Entry;
   readonly outcome: Outcome;
   /** A human-readable explanation. */
@@ -45,30 +45,30 @@ export const RULES: Readonly<Record<ParsedPath['type'], string>> = {
  * Explains every dot, starting with those that determine the value. `nameOf` returns the display name of an actor's
  * node.
  */
-export function judge(
+export function outcomesOf(
   type: ParsedPath['type'],
   entries: readonly Entry[],
   nowMs: number,
   nameOf: (actor: Actor) => string,
-): Judged[] {
+): DotOutcome[] {
   const isSurvived = entries.some(({ kind }) => kind === 'live');
-  const tombstones = ofKind(entries, 'ghost').map((entry) => judgeTombstone(entry, isSurvived, nameOf));
-  const live = isExpired(entries, nowMs) ? judgeExpired(entries, nowMs) : judgeLive(type, entries, nowMs);
+  const tombstones = ofKind(entries, 'ghost').map((entry) => tombstoneOutcome(entry, isSurvived, nameOf));
+  const live = isExpired(entries, nowMs) ? expiredOutcomes(entries, nowMs) : liveOutcomes(type, entries, nowMs);
   return [...live, ...tombstones];
 }
 
-function judgeLive(type: ParsedPath['type'], entries: readonly Entry[], nowMs: number): Judged[] {
-  if (type === 'register') return judgeRegister(entries, nowMs);
-  if (type === 'counter') return judgeCounter(entries);
-  return judgeToggle(type, entries, nowMs);
+function liveOutcomes(type: ParsedPath['type'], entries: readonly Entry[], nowMs: number): DotOutcome[] {
+  if (type === 'register') return registerOutcomes(entries, nowMs);
+  if (type === 'counter') return counterOutcomes(entries);
+  return toggleOutcomes(type, entries, nowMs);
 }
 
-function judgeExpired(entries: readonly Entry[], nowMs: number): Judged[] {
+function expiredOutcomes(entries: readonly Entry[], nowMs: number): DotOutcome[] {
   const why = `expired ${duration(nowMs - expiryOf(entries))} ago, so reads do not return it`;
   return ofKind(entries, 'live').map((entry) => ({ entry, outcome: 'expired', why }));
 }
 
-function judgeTombstone(entry: Entry, isSurvived: boolean, nameOf: (actor: Actor) => string): Judged {
+function tombstoneOutcome(entry: Entry, isSurvived: boolean, nameOf: (actor: Actor) => string): DotOutcome {
   const writer = nameOf(entry.actor);
   const why =
     entry.body.length > 0
@@ -79,11 +79,11 @@ function judgeTombstone(entry: Entry, isSurvived: boolean, nameOf: (actor: Actor
 
 // ---------------------------------------------------------------- register
 
-function judgeRegister(entries: readonly Entry[], nowMs: number): Judged[] {
+function registerOutcomes(entries: readonly Entry[], nowMs: number): DotOutcome[] {
   const [winner, ...others] = liveEntries(entries, nowMs).toSorted(byPrecedence);
   if (winner === undefined) return [];
   const losers = others.map(
-    (entry): Judged => ({ entry, outcome: 'loses', why: `concurrent with the winner, ${behind(entry, winner)}` }),
+    (entry): DotOutcome => ({ entry, outcome: 'loses', why: `concurrent with the winner, ${behind(entry, winner)}` }),
   );
   const why =
     others[0] === undefined
@@ -117,20 +117,20 @@ const count = (n: number, what: string): string => `${n} ${what}${n === 1 ? '' :
 
 const IS_SET: ReadonlySet<string> = new Set(['set', 'set-remove-wins']);
 
-function judgeToggle(type: ParsedPath['type'], entries: readonly Entry[], nowMs: number): Judged[] {
+function toggleOutcomes(type: ParsedPath['type'], entries: readonly Entry[], nowMs: number): DotOutcome[] {
   const live = liveEntries(entries, nowMs);
   const on = isOn(entries, nowMs);
   const [enable, disable] = IS_SET.has(type) ? ['add', 'removal'] : ['enable', 'disable'];
   const offs = live.filter(isOff).length;
-  const judged = live.map((entry): Judged => {
-    const says = !isOff(entry);
-    if (says !== on)
+  const outcomes = live.map((entry): DotOutcome => {
+    const isSetOn = !isOff(entry);
+    if (isSetOn !== on)
       return {
         entry,
         outcome: 'loses',
         why: `concurrent with ${count(offs, disable)}, and a ${disable} wins for this type`,
       };
-    if (!says)
+    if (!isSetOn)
       return {
         entry,
         outcome: 'wins',
@@ -144,8 +144,8 @@ function judgeToggle(type: ParsedPath['type'], entries: readonly Entry[], nowMs:
     };
   });
   return [
-    ...judged.filter(({ outcome }) => outcome === 'wins'),
-    ...judged.filter(({ outcome }) => outcome === 'loses'),
+    ...outcomes.filter(({ outcome }) => outcome === 'wins'),
+    ...outcomes.filter(({ outcome }) => outcome === 'loses'),
   ];
 }
 
@@ -154,7 +154,7 @@ function judgeToggle(type: ParsedPath['type'], entries: readonly Entry[], nowMs:
 const keyOf = ({ actor, begin }: Chain): string => `${actor}${begin}`;
 
 /** Chains are independent: the counter is the sum of each chain's totals minus what reset tombstones record for it. */
-function judgeCounter(entries: readonly Entry[]): Judged[] {
+function counterOutcomes(entries: readonly Entry[]): DotOutcome[] {
   const chains = new Map<string, { readonly dots: Entry[]; readonly marks: Entry[] }>();
   for (const entry of ofKind(entries, 'live')) {
     const key = keyOf(chainOf(entry));

@@ -66,7 +66,7 @@ function nodeOf({ identity }: Subject, wait: Wait): string | null {
 function whyOf(subject: Subject, wait: Wait): string {
   switch (wait.for) {
     case 'member':
-      return wait.isMet
+      return wait.hasConnected
         ? `${memberText(subject, wait.node)} is not known to have it${stateOf(subject, wait.node)}`
         : `${memberText(subject, wait.node)} has not been reached since this node started, so its state is unknown`;
     case 'residue':

@@ -13,7 +13,7 @@ import { widthOf } from '../../../crdts/records.ts';
 import type { Value } from '../../../crdts/value.ts';
 import { OPERATIONS } from '../cluster/grants.ts';
 import { NOTICES } from '../cluster/notices.ts';
-import { MADE, REVOKED } from '../cluster/tokens.ts';
+import { CREATED_TOKENS, REVOKED } from '../cluster/tokens.ts';
 import { NODES, REMOVALS } from '../cluster/node-record.ts';
 import { MARKERS } from '../sync/clock-bases.ts';
 import type { RecordPlace } from './reports.ts';
@@ -33,7 +33,7 @@ const ABOUT: readonly (readonly [prefix: Path, what: string])[] = [
   [NOTICES, 'refused write of node'],
   [OPERATIONS, 'operation'],
   [REVOKED, 'revoked token'],
-  [MADE, 'token'],
+  [CREATED_TOKENS, 'token'],
   [MARKERS, 'clock marker'],
 ];
 

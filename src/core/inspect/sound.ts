@@ -6,7 +6,12 @@ import type { Row } from '../../../crdts/record.ts';
 import { isLegible } from './corruption.ts';
 
 /** Like `engine.rows`. Throws `RecordDamaged`, also if a row decodes but its path or a value is invalid. */
-export function* soundRows(engine: Engine, start: Path, end: Path, reverse = false): Generator<readonly [Path, Row]> {
+export function* validatedRows(
+  engine: Engine,
+  start: Path,
+  end: Path,
+  reverse = false,
+): Generator<readonly [Path, Row]> {
   for (const row of engine.rows(start, end, reverse)) {
     if (!isLegible(...row)) throw corruptRecordError(row[0]);
     yield row;

@@ -26,14 +26,14 @@ export interface Subject {
   readonly members: readonly string[];
   readonly journal: Journal;
   /** What peers have advertised. Null for a read-only store. */
-  readonly told: Told | null;
+  readonly told: Advertised | null;
   /** See `ReplicaOptions.hash`. */
   readonly hash: (bytes: Uint8Array) => Uint8Array;
   /** Wall-clock time. */
   readonly nowMs: number;
 }
 
-export interface Told {
+export interface Advertised {
   /** Returns a member's last known clock, or undefined if it has not been reached in this run. */
   clockOf(node: string): PeerClock | undefined;
   /** Returns what a tombstone is waiting for. */

@@ -334,10 +334,10 @@ class Verification {
       if (count % (4 * STEP) === 0) yield this.#progress('indexes');
     }
     if (count === expected) return;
-    let looked = 0;
+    let checkedCount = 0;
     for (const [key, value] of read()) {
       check(key, value);
-      if (++looked % STEP === 0) yield this.#progress('indexes');
+      if (++checkedCount % STEP === 0) yield this.#progress('indexes');
     }
   }
 

@@ -86,7 +86,7 @@ export class Operations {
   earlier(id: string, edits: readonly Edit[], nowMs: number): Try | null {
     const entries = liveEntries(this.#engine.read(pathOf(id)).entries, nowMs);
     const tries = entries
-      .filter((entry) => this.#isHeeded(entry))
+      .filter((entry) => this.#isTrustedId(entry))
       .map((entry) => {
         const dots = eventsOf(entry);
         return { dots, isHere: this.#areHere(dots, edits) };
@@ -98,7 +98,7 @@ export class Operations {
    * ⚑ leaf-names: ignores ids from other leaves. Otherwise a leaf could claim an id first and block another caller's
    * write.
    */
-  #isHeeded({ actor }: Entry): boolean {
+  #isTrustedId({ actor }: Entry): boolean {
     const identity = this.#identity;
     return identity.isOwn(actor) || identity.nodes().get(identity.nodeOf(actor) ?? '')?.entry.role === 'member';
   }

@@ -268,7 +268,7 @@ export class Requests {
   // ---------------------------------------------------------------- events
 
   /** Called after each message from a member, whose known clock may have grown. Cheap if no write is pending. */
-  heard(node: string): void {
+  peerAdvanced(node: string): void {
     for (const pending of this.#writes.values()) {
       const isCounted = pending.missing.has(node) || pending.quorum?.isSloppy !== undefined;
       if (isCounted && this.#acknowledge(pending, node)) this.#settleWrite(pending);
@@ -397,9 +397,9 @@ export class Requests {
       pending.aliveCounts.set(node, this.#aliveCount);
       const start = bytesOf(pending.range.start);
       const end = bytesOf(pending.range.end);
-      const told = link.takeUnadvertised(now.monoMs);
+      const advertised = link.takeUnadvertised(now.monoMs);
       const { shard } = this.#core.engine;
-      link.say({ type: 'fetch', shard, told, request: pending.id, start, end }, this.#core.batch());
+      link.say({ type: 'fetch', shard, told: advertised, request: pending.id, start, end }, this.#core.batch());
       this.#core.count('read: member asked');
     }
   }
@@ -445,7 +445,7 @@ export class Requests {
     const isReached = isReachedBy(pending);
     if (isReached === undefined) return;
     this.#writes.delete(pending.id);
-    this.#tell(pending, isReached);
+    this.#report(pending, isReached);
   }
 
   #settleRead(pending: PendingRead, durable: number, now: Now): void {
@@ -454,13 +454,13 @@ export class Requests {
     if (isReached === undefined) return;
     if (!isReached) {
       this.#reads.delete(pending.id);
-      return this.#tell(pending, false);
+      return this.#report(pending, false);
     }
     if (pending.batch === null && pending.clock !== null && !this.#core.engine.clock.contains(pending.clock)) return;
     pending.batch ??= this.#core.batch();
     if (durable < pending.batch) return;
     this.#reads.delete(pending.id);
-    this.#tell(pending, true);
+    this.#report(pending, true);
   }
 
   #settleClock(pending: PendingClock, durable: number): void {
@@ -468,10 +468,10 @@ export class Requests {
     pending.batch ??= this.#core.batch();
     if (durable < pending.batch) return;
     this.#clocks.delete(pending.id);
-    this.#tell(pending, true);
+    this.#report(pending, true);
   }
 
-  #tell({ id, quorum, acknowledged, missing }: Pending, isReached: boolean): void {
+  #report({ id, quorum, acknowledged, missing }: Pending, isReached: boolean): void {
     const outcome: Outcome = {
       request: id,
       isReached,
@@ -498,7 +498,7 @@ export class Requests {
         for (const node of (pending as Partial<PendingRead>).asked?.keys() ?? [])
           if (!pending.acknowledged.has(node)) this.#unanswered(node, now);
         this.#core.count('quorum: not reached in time');
-        this.#tell(pending, false);
+        this.#report(pending, false);
       }
     }
     for (const pending of this.#reads.values()) {

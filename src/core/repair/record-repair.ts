@@ -15,9 +15,9 @@
  * so their repair can never be proven.
  *
  * During the repair, peers resend events that this replica had seen but no longer holds. Such an event may have been
- * lost in the same incident, and then it explains part of `owed`. Or it may have been replaced here by a write that the
+ * lost in the same incident, and then it explains part of `deficit`. Or it may have been replaced here by a write that the
  * peers have not seen, and then it explains nothing. The two cases look alike, so the proof is tried twice: with all
- * resent events subtracted from `owed`, and with none. If a corrupt record changes in another way during the repair,
+ * resent events subtracted from `deficit`, and with none. If a corrupt record changes in another way during the repair,
  * for example by an overwrite, no proof is possible and nothing is repaired.
  *
  * The state of a repair is stored beside the fingerprint until the repair ends. It must survive a restart, because
@@ -48,7 +48,7 @@ export class RecordRepair {
   readonly #engine: Engine;
   readonly #hash: (bytes: Uint8Array) => Uint8Array;
   /** The running sum minus the sum over the records. */
-  readonly owed: Fingerprint;
+  readonly deficit: Fingerprint;
   /** The sum of the events in `known` that were not held and have since been resent. */
   readonly #returned: Fingerprint;
   /** The clock when the corruption was found. */
@@ -57,17 +57,17 @@ export class RecordRepair {
   readonly #candidates = new Map<Link, Map<string, Candidate>>();
   #isReplacing = false;
 
-  /** `owed` must not be zero. Takes ownership of `owed`, `known` and `returned`. */
+  /** `deficit` must not be zero. Takes ownership of `deficit`, `known` and `returned`. */
   constructor(
     engine: Engine,
     hash: (bytes: Uint8Array) => Uint8Array,
-    owed: Fingerprint,
+    deficit: Fingerprint,
     known: Clock,
     returned = new Fingerprint(hash),
   ) {
     this.#engine = engine;
     this.#hash = hash;
-    this.owed = owed;
+    this.deficit = deficit;
     this.#returned = returned;
     this.known = known;
   }
@@ -76,9 +76,9 @@ export class RecordRepair {
   static restored(engine: Engine, hash: (bytes: Uint8Array) => Uint8Array, stored: Uint8Array): RecordRepair | null {
     try {
       const reader = new Reader(stored);
-      const [owed, returned] = [reader.bytes(FINGERPRINT_BYTES), reader.bytes(FINGERPRINT_BYTES)];
+      const [deficit, returned] = [reader.bytes(FINGERPRINT_BYTES), reader.bytes(FINGERPRINT_BYTES)];
       const known = Clock.read(reader);
-      return new RecordRepair(engine, hash, new Fingerprint(hash, owed), known, new Fingerprint(hash, returned));
+      return new RecordRepair(engine, hash, new Fingerprint(hash, deficit), known, new Fingerprint(hash, returned));
     } catch {
       return null;
     }
@@ -86,7 +86,7 @@ export class RecordRepair {
 
   bytes(): Uint8Array {
     const writer = new Writer();
-    writer.bytes(this.owed.bytes());
+    writer.bytes(this.deficit.bytes());
     writer.bytes(this.#returned.bytes());
     this.known.write(writer);
     return writer.finish();
@@ -94,10 +94,10 @@ export class RecordRepair {
 
   /** True once the whole difference is accounted for. */
   get isDone(): boolean {
-    return this.owed.isZero || this.owed.equals(this.#returned.bytes());
+    return this.deficit.isZero || this.deficit.equals(this.#returned.bytes());
   }
 
-  /** Called when a record changes. Tracks resent events, which may be part of `owed`. */
+  /** Called when a record changes. Tracks resent events, which may be part of `deficit`. */
   changed(path: Path, before: Row, after: Row): void {
     if (this.#isReplacing) return;
     const come = without(after.entries, before.entries).filter(({ actor, n }) => this.known.has(actor, n));
@@ -133,15 +133,15 @@ export class RecordRepair {
   #repairProven(candidates: Candidate[]): number {
     const repaired = this.#provenOf(candidates);
     for (const candidate of repaired) this.#replace(candidate);
-    if (repaired.length > 0) this.owed.clear();
+    if (repaired.length > 0) this.deficit.clear();
     return repaired.length;
   }
 
   #provenOf(candidates: readonly Candidate[]): readonly Candidate[] {
     if (this.isDone) return [];
-    const rest = new Fingerprint(this.#hash, this.owed.bytes());
+    const rest = new Fingerprint(this.#hash, this.deficit.bytes());
     rest.subtract(this.#returned);
-    const isProof = (change: Fingerprint): boolean => [this.owed, rest].some((sum) => change.equals(sum.bytes()));
+    const isProof = (change: Fingerprint): boolean => [this.deficit, rest].some((sum) => change.equals(sum.bytes()));
     const proven = candidates.find(({ change }) => isProof(change));
     if (proven !== undefined) return [proven];
     const together = new Fingerprint(this.#hash);

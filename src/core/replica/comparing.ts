@@ -129,16 +129,16 @@ export class Comparing {
     const decoded = (bit: number, mine: Clock, bytes: Uint8Array): ClockDifference | null | undefined =>
       sketches & bit ? readSketch(mine, bytes, SKETCH_CELLS_MAX) : undefined;
     const clock = decoded(CLOCK_SKETCH, engine.clock, entries.clock);
-    const floors = decoded(WATERMARKS_SKETCH, engine.watermarks, entries.floors);
-    if (clock === null || floors === null) return this.#retry(link);
+    const watermarks = decoded(WATERMARKS_SKETCH, engine.watermarks, entries.floors);
+    if (clock === null || watermarks === null) return this.#retry(link);
     if (clock !== undefined) link.peer.differBy(clock);
     else if (clockBuckets !== null)
       link.peer.replace(readWholeClock(link, entries.clock), (actor) => isInBuckets(actor, clockBuckets));
     checkAhead(link);
     checkGaps(link, this.#core.links.values());
     // Raising GC watermarks early costs at most a full round. A leaf's must wait until its own actors are known.
-    if (isLeaf(link)) link.earlyWatermarks = floors?.entries ?? readClock(link, entries.floors);
-    else engine.raiseWatermarks(floors?.entries ?? decodeClock(entries.floors));
+    if (isLeaf(link)) link.earlyWatermarks = watermarks?.entries ?? readClock(link, entries.floors);
+    else engine.raiseWatermarks(watermarks?.entries ?? decodeClock(entries.floors));
     this.#compared(link);
   }
 
@@ -156,7 +156,7 @@ export class Comparing {
   }
 
   /** Adds the advertised dots to the peer's clock and returns them. Throws `Malformed` or `ClockTooLarge`. */
-  told(link: Link, advertised: Uint8Array): Clock {
+  addAdvertised(link: Link, advertised: Uint8Array): Clock {
     // By now the comparison has succeeded in both directions. Resetting earlier could make the two sides fail in turns.
     if (this.#retries.size > 0 && link.isReady) this.#retries.delete(link.info?.node ?? '');
     const dots = readClock(link, advertised);
@@ -168,7 +168,7 @@ export class Comparing {
   /** Advertises new dots on a ready link when that is due. */
   tick(link: Link, { monoMs }: Now): void {
     if (monoMs < this.nextMs(link)) return;
-    link.sayUnadvertised(this.#core.engine.shard, this.#core.batch(), monoMs);
+    link.advertise(this.#core.engine.shard, this.#core.batch(), monoMs);
   }
 
   nextMs(link: Link): number {

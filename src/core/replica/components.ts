@@ -42,7 +42,7 @@ import { Leaves } from './leaves.ts';
 import { LinkTimers } from './link-timers.ts';
 import { Links } from './links.ts';
 import { Liveness } from './liveness.ts';
-import { Meeting } from './meeting.ts';
+import { HelloExchange } from './meeting.ts';
 import { OwnEvents } from './own-events.ts';
 import type { Peer } from './peer.ts';
 import { Reach } from './reach.ts';
@@ -64,13 +64,13 @@ const PACE: Pace = {
 
 export interface ComponentEvents extends Required<EngineObserver> {
   /** Where the receivers of all links report incoming records. */
-  readonly intake: Intake;
+  readonly receiveHooks: Intake;
   /** An event was written here. */
   written(path: Path, dot: Dot): void;
   /** The holders or this node's id have changed. */
   tableChanged(): void;
   /** The peer is identified and the link is accepted. */
-  met(link: Link, hello: Hello): void;
+  linkAccepted(link: Link, hello: Hello): void;
   /** The peer's clock is known. */
   compared(link: Link): void;
   /** Both sides know each other's clocks. */
@@ -98,7 +98,7 @@ export class Components extends Inputs {
   /** The links hold on to this array, so it is never replaced. */
   readonly effects: Effect[] = [];
   readonly effect = (effect: Effect): unknown => this.effects.push(effect);
-  readonly hangUp = (link: Link, code: string, reason: string): void => this.meeting.hangUp(link, code, reason);
+  readonly hangUp = (link: Link, code: string, reason: string): void => this.helloExchange.hangUp(link, code, reason);
   readonly touched = (): unknown => (this.batches.isDirty = true);
   readonly #clockOf = (node: string): PeerClock | undefined => this.tombstones.clockOf(node);
   readonly #ensureActor = (): void => this.writing.ensureActor();
@@ -176,7 +176,7 @@ export class Components extends Inputs {
     ensureActor: this.#ensureActor,
     declare: () => this.writing.declare(),
     isRemoving: this.#isRemoving,
-    mayTell: (path) => this.reach.mayTell(path),
+    maySend: (path) => this.reach.maySend(path),
     touched: this.touched,
   });
   readonly reach: Reach = new Reach(this.core, this.holding);
@@ -245,7 +245,7 @@ export class Components extends Inputs {
     roleHooks: this.roleHooks,
     options: this.core.detector,
     clockOf: this.#clockOf,
-    owedTo: (clock) => this.replicationBacklog.owedTo(clock),
+    backlogOf: (clock) => this.replicationBacklog.backlogOf(clock),
     hangUp: this.hangUp,
     effect: this.effect,
   });
@@ -264,7 +264,7 @@ export class Components extends Inputs {
     effects: this.effects,
     backlog: { queued: 0, asked: 0 },
     heartbeatMs: 1_000 * this.core.detector.heartbeatS,
-    mayTell: (path) => this.reach.mayTell(path),
+    maySend: (path) => this.reach.maySend(path),
   };
   /** Messages that are arriving in parts. */
   readonly messageParts = new Parts();
@@ -281,7 +281,7 @@ export class Components extends Inputs {
     asked: (link) => this.events.ready(link),
     hangUp: this.hangUp,
   });
-  readonly meeting: Meeting = new Meeting({
+  readonly helloExchange: HelloExchange = new HelloExchange({
     core: this.core,
     comparing: this.comparing,
     cluster: this.cluster,
@@ -291,10 +291,10 @@ export class Components extends Inputs {
     liveness: this.liveness,
     name: this.options.name,
     nonce: this.#nonce,
-    judges: (link) => this.roleHooks.rules?.applyTo(link.proven?.grant ?? null) === true,
+    appliesRules: (link) => this.roleHooks.rules?.applyTo(link.proven?.grant ?? null) === true,
     effect: this.effect,
-    met: (link, hello) => this.events.met(link, hello),
-    parted: (link) => this.events.closed(link),
+    linkAccepted: (link, hello) => this.events.linkAccepted(link, hello),
+    linkClosed: (link) => this.events.closed(link),
   });
   readonly linkTimers: LinkTimers = new LinkTimers(this);
 

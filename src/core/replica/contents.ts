@@ -59,7 +59,7 @@ export class Contents {
   #isChanged = false;
   /** Null if no repair is pending. */
   #recordRepair: RecordRepair | null;
-  #isOwedStored: boolean;
+  #isDeficitStored: boolean;
 
   constructor(parts: ContentsParts, nowMs: number) {
     this.#parts = parts;
@@ -67,9 +67,9 @@ export class Contents {
     const { engine } = parts.core;
     this.#fingerprint = new Fingerprint(parts.hash, engine.store.get(this.#key));
     this.#difference = new Fingerprint(parts.hash);
-    const owed = engine.store.get(this.#owedKey);
-    this.#recordRepair = owed === undefined ? null : RecordRepair.restored(engine, parts.hash, owed);
-    this.#isOwedStored = owed !== undefined;
+    const deficit = engine.store.get(this.#deficitKey);
+    this.#recordRepair = deficit === undefined ? null : RecordRepair.restored(engine, parts.hash, deficit);
+    this.#isDeficitStored = deficit !== undefined;
     this.guard = new Guard(
       parts.core,
       parts.hash,
@@ -94,7 +94,7 @@ export class Contents {
   }
 
   /** Key of the fingerprint's deficit, which is stored until a corrupt value is repaired. */
-  get #owedKey(): Key {
+  get #deficitKey(): Key {
     return `${this.#key}o`;
   }
 
@@ -114,9 +114,9 @@ export class Contents {
     const { store } = this.#core.engine;
     store.put(this.#key, this.#fingerprint.bytes());
     this.#isChanged = false;
-    if (this.#recordRepair !== null) store.put(this.#owedKey, this.#recordRepair.bytes());
-    else if (this.#isOwedStored) store.delete(this.#owedKey);
-    this.#isOwedStored = this.#recordRepair !== null;
+    if (this.#recordRepair !== null) store.put(this.#deficitKey, this.#recordRepair.bytes());
+    else if (this.#isDeficitStored) store.delete(this.#deficitKey);
+    this.#isDeficitStored = this.#recordRepair !== null;
   }
 
   // ---------------------------------------------------------------- comparing
@@ -126,10 +126,10 @@ export class Contents {
     const { pace, random } = this.#core;
     if (monoMs < link.checkMs) return;
     link.checkMs = monoMs + jittered(pace.checkMs, 0.2, random) * (link.heartbeat.isResting ? RESTING_CHECKS : 1);
-    if (link.unadvertised.isEmpty && sender.isIdle && link.queue.isEmpty) this.sayCheck(link, receiver.hasRound);
+    if (link.unadvertised.isEmpty && sender.isIdle && link.queue.isEmpty) this.sendCheck(link, receiver.hasRound);
   }
 
-  sayCheck(link: Link, hasRound: boolean): void {
+  sendCheck(link: Link, hasRound: boolean): void {
     const { engine, role } = this.#core;
     const isWhole = role === 'member' && link.info?.role === 'member';
     const isComparable = isWhole && this.#isComparable && !hasRound && !this.guard.isBusy;
@@ -181,7 +181,7 @@ export class Contents {
     // ⚑ damage-first: unreadable data is not lost yet, but the steps below would lose it.
     file.refuseDamaged?.();
     const sum = new Fingerprint(hash);
-    const owed = this.#fingerprint;
+    const deficit = this.#fingerprint;
     const known = engine.clock.clone();
     // A member finds what the dot index does not show by comparing contents with another member.
     const canCompare = role === 'member' && holders.listed().size > 1;
@@ -189,16 +189,16 @@ export class Contents {
     engine.shrinkToHeld(
       (path, row) => sum.addRow(path, row),
       isRepair ? (path, row) => corruptionOf(engine, path, row) !== null : undefined,
-      (lost) => !lost.isEmpty || canCompare || sum.equals(owed.bytes()),
+      (lost) => !lost.isEmpty || canCompare || sum.equals(deficit.bytes()),
     );
     identity.forget();
-    owed.subtract(sum);
+    deficit.subtract(sum);
     // Carry over an unfinished earlier repair, because the fingerprint has excluded its deficit since then.
     if (this.#recordRepair !== null) {
-      owed.add(this.#recordRepair.owed);
+      deficit.add(this.#recordRepair.deficit);
       known.addAll(this.#recordRepair.known);
     }
-    this.#recordRepair = owed.isZero ? null : new RecordRepair(engine, hash, owed, known);
+    this.#recordRepair = deficit.isZero ? null : new RecordRepair(engine, hash, deficit, known);
     this.#fingerprint = sum;
     this.#isChanged = true;
     touched();

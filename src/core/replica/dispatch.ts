@@ -22,7 +22,7 @@ import { TABLE_REQUEST } from './roster.ts';
 /** Never throws. Returns false for a parked leaf's routine heartbeat or check, which has changed nothing. */
 export function dispatch(parts: Components, peer: Peer, bytes: Uint8Array, now: Now): boolean {
   const { link } = peer;
-  link.heard(bytes.length, now.monoMs);
+  link.recordActivity(bytes.length, now.monoMs);
   try {
     const frame = decodeFrame(bytes);
     takeFrame(parts, peer, frame, bytes.length, now);
@@ -33,7 +33,7 @@ export function dispatch(parts: Components, peer: Peer, bytes: Uint8Array, now: 
   }
   if (link.state !== 'closed') parts.ownEvents.checkActor(link);
   parts.liveness.taken(link, now);
-  if (link.info?.role === 'member') parts.requests.heard(link.info.node);
+  if (link.info?.role === 'member') parts.requests.peerAdvanced(link.info.node);
   parts.links.noteIdentity(link);
   return true;
 }
@@ -41,7 +41,7 @@ export function dispatch(parts: Components, peer: Peer, bytes: Uint8Array, now: 
 function takeFrame(parts: Components, peer: Peer, frame: Frame, byteCount: number, now: Now): void {
   if (frame.message?.type !== 'part') return takeWhole(parts, peer, frame, now);
   checkNumber(peer, frame.number);
-  parts.liveness.heard(peer.link, now);
+  parts.liveness.recordActivity(peer.link, now);
   const whole = parts.messageParts.take(peer.link, frame.message, byteCount, now.monoMs);
   if (whole !== null) takeWhole(parts, peer, decodeFrame(whole), now);
 }
@@ -53,12 +53,12 @@ function checkNumber(peer: Peer, number: number): void {
 function takeWhole(parts: Components, peer: Peer, { number, message }: Frame, now: Now): void {
   const { link, sender } = peer;
   checkNumber(peer, number);
-  if (message?.type !== 'beat') parts.liveness.heard(link, now);
+  if (message?.type !== 'beat') parts.liveness.recordActivity(link, now);
   if (message === null) return parts.counts.count('ignored: unknown type of message');
   if (link.state === 'hello' && message.type !== 'hello' && message.type !== 'bye')
     throw new HearsayError('HelloExpected', 'The first message must be a hello.');
-  parts.links.parking?.heard(link, message, now.monoMs);
-  if ('told' in message) sender.advertised(parts.comparing.told(link, message.told), now.monoMs);
+  parts.links.parking?.beforeMessage(link, message, now.monoMs);
+  if ('told' in message) sender.advertised(parts.comparing.addAdvertised(link, message.told), now.monoMs);
   handle(parts, peer, message, number, now);
 }
 
@@ -66,7 +66,7 @@ function handle(parts: Components, peer: Peer, message: Message, number: number,
   const { link, sender } = peer;
   switch (message.type) {
     case 'hello':
-      return parts.meeting.greeted(link, message, now);
+      return parts.helloExchange.greeted(link, message, now);
     case 'ask':
       return parts.comparing.asked(link, message);
     case 'entries':
@@ -97,7 +97,7 @@ function handle(parts: Components, peer: Peer, message: Message, number: number,
     case 'refusal':
       checkIsMember(link);
       (link.refusalDots ??= new Clock()).addAll(decodeClock(message.dots));
-      return parts.roleHooks.refusals?.heard(link);
+      return parts.roleHooks.refusals?.check(link);
     case 'check':
       return parts.contents.checked(peer, message);
     case 'heard':
@@ -124,16 +124,16 @@ function handle(parts: Components, peer: Peer, message: Message, number: number,
     case 'trace':
       return parts.roleHooks.handle(peer, message, now);
     case 'beat':
-      if (!link.hasHeardAll(message.sent)) throw new HearsayError('MessageLost', 'A message was lost on this link.');
-      link.heardTime(message.wallMs, now);
-      parts.heartbeats.heard(peer, message, now);
+      if (!link.hasReceivedAll(message.sent)) throw new HearsayError('MessageLost', 'A message was lost on this link.');
+      link.recordPeerTime(message.wallMs, now);
+      parts.heartbeats.onBeat(peer, message, now);
       return parts.liveness.heartbeat(link, message.suspects, now);
     case 'presence':
-      return parts.presence.heard(link, message, now);
+      return parts.presence.receive(link, message, now);
     case 'part-ack':
-      return link.queue.partArrived(link.heardMs);
+      return link.queue.partArrived(link.lastReceivedMs);
     case 'bye':
-      return parts.meeting.dismissed(link, message.code, message.reason);
+      return parts.helloExchange.dismissed(link, message.code, message.reason);
     case 'part':
       throw new HearsayError('Malformed', 'Message parts cannot be nested.');
     default:

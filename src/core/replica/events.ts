@@ -76,19 +76,19 @@ export class Events implements ComponentEvents {
   }
 
   /** Like `learned`, for many dots at once. */
-  completed(news: Clock): void {
+  completed(gained: Clock): void {
     const { bases, batches, counts, links, now, tombstones } = this.#parts;
     batches.isDirty = true;
-    counts.learned += dotCountOf(news);
-    bases.learnedAll(news);
-    links.completed(news, now);
-    for (const peer of tombstones.clocks()) if (!links.updates(peer)) peer.learnedAll(news);
+    counts.learned += dotCountOf(gained);
+    bases.learnedAll(gained);
+    links.completed(gained, now);
+    for (const peer of tombstones.clocks()) if (!links.updates(peer)) peer.learnedAll(gained);
   }
 
   watermarkRaised(actor: Actor, n: number): void {
     const { batches, links, reach } = this.#parts;
     batches.isDirty = true;
-    if (reach.speaksFor(actor)) links.watermarkRaised(actor, n);
+    if (reach.isAuthorityFor(actor)) links.watermarkRaised(actor, n);
   }
 
   isJoining(): boolean {
@@ -101,13 +101,13 @@ export class Events implements ComponentEvents {
 
   // ---------------------------------------------------------------- link states
 
-  met(link: Link, hello: Hello): void {
+  linkAccepted(link: Link, hello: Hello): void {
     const parts = this.#parts;
     const { core, links, space } = parts;
     if (hello.role === 'member') links.members.add(link);
-    else parts.leaves.met(link, links.to(link.info?.node ?? ''), parts.now.monoMs);
+    else parts.leaves.linkAccepted(link, links.to(link.info?.node ?? ''), parts.now.monoMs);
     parts.roleHooks.met(link);
-    space?.met(link);
+    space?.linkAccepted(link);
     parts.comparing.begin(link, hello);
     if (core.role === 'member' && !space && !parts.identity.isKnown) parts.writing.ensureActor();
   }
@@ -132,7 +132,7 @@ export class Events implements ComponentEvents {
   /** This replica has everything that the peer has. */
   #caughtUp(link: Link): void {
     const parts = this.#parts;
-    parts.roster.told(link);
+    parts.roster.tableReceived(link);
     parts.holding.caughtUp(link);
     parts.roleHooks.caughtUp(link);
     parts.cluster.caughtUp(link);
@@ -160,7 +160,7 @@ export class Events implements ComponentEvents {
     const peer = parts.links.get(link.id);
     if (peer === undefined) return;
     // Classify the replication backlog while the link is still available.
-    if (link.isReady) parts.replicationBacklog.arePaid(link);
+    if (link.isReady) parts.replicationBacklog.isDelivered(link);
     link.close();
     parts.links.delete(peer);
     parts.messageParts.closed(link, parts.now.monoMs);
@@ -175,7 +175,7 @@ export class Events implements ComponentEvents {
 
   // ---------------------------------------------------------------- incoming records
 
-  readonly intake: Intake = {
+  readonly receiveHooks: Intake = {
     arriving: (records) => this.#parts.removals.settleRecords(records),
     from: (source, work) => this.#parts.links.from(source, work),
     taken: (source, records) => this.#taken(source, records),

@@ -41,8 +41,8 @@ export class ExpiryTurns {
     }
     const isAgreed = 2 * agreeing >= all;
     if (isAgreed && all > 0) this.#agreedMs = aheadMs;
-    const isSure = this.#core.holders.listed().size <= 1 || Math.abs(this.#agreedMs - aheadMs) <= SKEW_MAX_MS;
-    const graceMs = isSure ? this.#core.pace.expiryGraceMs * (1 + this.#rank()) : LONE_GRACE_MS;
+    const isTimeAgreed = this.#core.holders.listed().size <= 1 || Math.abs(this.#agreedMs - aheadMs) <= SKEW_MAX_MS;
+    const graceMs = isTimeAgreed ? this.#core.pace.expiryGraceMs * (1 + this.#rank()) : LONE_GRACE_MS;
     return { dueMs: wallMs - graceMs, isAgreed };
   }
 

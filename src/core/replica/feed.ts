@@ -104,7 +104,7 @@ type Phase =
       readonly missing: Clock;
       readonly remaining: Clock;
       /** Paths that the walk has found and not yet reported. */
-      met: Path[];
+      found: Path[];
     }
   | { readonly type: 'listing'; readonly target: Clock; cursor: Path; hasBegun: boolean };
 
@@ -228,7 +228,7 @@ export class Feed {
     this.#unsettled = this.#source.hasCausalContext ? target : null;
     this.#phase = missing.isEmpty
       ? LIVE
-      : { type: 'walking', target, from, missing, remaining: missing.clone(), met: [] };
+      : { type: 'walking', target, from, missing, remaining: missing.clone(), found: [] };
   }
 
   #list(): void {
@@ -255,18 +255,18 @@ export class Feed {
     const { target, missing, remaining } = phase;
     // The walk misses a tombstone that is dropped ahead of it. Only the list of changed paths has that delete, so the
     // position must not advance until it has been reported.
-    const isForgetful = this.#isBelowWatermark(missing);
-    if (isForgetful && this.#hasOverflowed) {
+    const mayMissDeletes = this.#isBelowWatermark(missing);
+    if (mayMissDeletes && this.#hasOverflowed) {
       this.#list();
       return this.read(limit, bytesMax);
     }
-    if (phase.met.length === 0) {
+    if (phase.found.length === 0) {
       const paths = new Set(this.#source.walk(remaining, limit).map(({ path }) => path));
-      phase.met = [...paths].filter((path) => path >= this.#start && path < this.#end);
+      phase.found = [...paths].filter((path) => path >= this.#start && path < this.#end);
     }
     const items: FeedItem[] = [];
     let bytes = 0;
-    for (const path of phase.met) {
+    for (const path of phase.found) {
       if (bytes > bytesMax) break;
       this.#changed.delete(path);
       const item = this.#state(path);
@@ -275,19 +275,19 @@ export class Feed {
       // The other dots of a wide record would lead to it again on each later page.
       if (item.entries.length >= WIDE_DOTS) for (const { actor, n } of item.entries) remaining.remove(actor, n);
     }
-    phase.met = phase.met.slice(items.length);
+    phase.found = phase.found.slice(items.length);
     // The walk is ahead of the reported items, so the position stays until they catch up.
-    if (phase.met.length > 0) return this.#page(items, this.#position);
-    if (remaining.isEmpty) return this.#page(items, this.#goLive(isForgetful ? this.#position : target));
-    return this.#page(items, isForgetful ? this.#position : this.#progress(phase));
+    if (phase.found.length > 0) return this.#page(items, this.#position);
+    if (remaining.isEmpty) return this.#page(items, this.#goLive(mayMissDeletes ? this.#position : target));
+    return this.#page(items, mayMissDeletes ? this.#position : this.#progress(phase));
   }
 
   /** Returns the position after the dots walked so far, or the current one if that would be too large. */
   #progress({ from, missing, remaining }: Phase & { type: 'walking' }): Clock {
     if (missing.actorCount - remaining.actorCount > POSITION_INTERVALS_MAX) return this.#position;
-    const told = missing.minus(remaining);
-    told.addAll(from);
-    return told.intervalCount > POSITION_INTERVALS_MAX ? this.#position : told;
+    const reported = missing.minus(remaining);
+    reported.addAll(from);
+    return reported.intervalCount > POSITION_INTERVALS_MAX ? this.#position : reported;
   }
 
   #readListing(phase: Phase & { type: 'listing' }, limit: number, bytesMax: number): FeedPage {
@@ -310,12 +310,12 @@ export class Feed {
   }
 
   /**
-   * Switches to live mode and returns the new position. Everything in `told` was reported, and later changes are in the
+   * Switches to live mode and returns the new position. Everything in `reported` was reported, and later changes are in the
    * list unless it overflowed.
    */
-  #goLive(told: Clock): Clock {
+  #goLive(reported: Clock): Clock {
     this.#phase = LIVE;
-    return this.#changed.size === 0 && !this.#hasOverflowed ? this.#positions.position() : told;
+    return this.#changed.size === 0 && !this.#hasOverflowed ? this.#positions.position() : reported;
   }
 
   #state(path: Path): StateItem {

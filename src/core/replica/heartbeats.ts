@@ -43,12 +43,18 @@ export class Heartbeats {
   }
 
   /** The time at which the link is closed unless the peer is heard. */
-  silentMs({ heartbeat, heardMs }: Link): number {
-    return heartbeat.expectedMs(heardMs) + this.#core.pace.silenceMs;
+  silentMs({ heartbeat, lastReceivedMs }: Link): number {
+    return heartbeat.expectedMs(lastReceivedMs) + this.#core.pace.silenceMs;
   }
 
   #isBusy({ link, sender, receiver }: Peer, nowMs: number): boolean {
-    if (!link.isReady || link.heartbeat.isHurried(nowMs) || !link.queue.isEmpty || !sender.isIdle || receiver.hasRound)
+    if (
+      !link.isReady ||
+      link.heartbeat.isKeptActive(nowMs) ||
+      !link.queue.isEmpty ||
+      !sender.isIdle ||
+      receiver.hasRound
+    )
       return true;
     return this.#core.role === 'leaf' && (this.#parts.isWaiting() || !link.peer.ahead.isEmpty);
   }
@@ -73,7 +79,7 @@ export class Heartbeats {
     const restMs = Math.ceil(Math.min(REST_MS_MAX, REST_HEARTBEATS * this.#intervalMs));
     const isResting = link.heartbeat.mayRest && restMs > this.#intervalMs && !this.#isBusy(peer, monoMs);
     const delayMs = isResting ? restMs * (1 - random() / 5) : heartbeatDelayMs(detector, random());
-    link.heartbeat.sent(isResting, delayMs, link.heardMs, monoMs);
+    link.heartbeat.sent(isResting, delayMs, link.lastReceivedMs, monoMs);
     link.beat(wallMs, link.info?.role === 'member' ? this.#parts.suspects() : [], isResting ? restMs : 0);
     // Causal context is pruned only when the clock grows.
     if (role === 'leaf' && (this.#parts.isWaiting() || (isResting && engine.hasCausalContext))) this.askForClock(link);
@@ -87,7 +93,7 @@ export class Heartbeats {
   }
 
   /** Handles the peer's heartbeat. */
-  heard(peer: Peer, { restMs = 0 }: Beat, now: Now): void {
+  onBeat(peer: Peer, { restMs = 0 }: Beat, now: Now): void {
     const { link } = peer;
     if (!link.heartbeat.mayRest) return;
     link.heartbeat.received(Math.min(restMs, PEER_REST_MS_MAX));

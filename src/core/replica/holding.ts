@@ -61,7 +61,7 @@ export interface HoldingParts {
   /** Whether a bulk removal is in progress. */
   readonly isRemoving: () => boolean;
   /** Whether records of that path may be sent. */
-  readonly mayTell: (path: Path) => boolean;
+  readonly maySend: (path: Path) => boolean;
   readonly touched: () => void;
 }
 
@@ -79,7 +79,7 @@ export class Holding {
    */
   #leaving: Prefixes | undefined;
   /** Links on which the member has sent everything that it had when it connected. */
-  readonly #met = new WeakSet<Link>();
+  readonly #caughtUpLinks = new WeakSet<Link>();
   /** Links whose member's clock has been searched for writes that may not be sent. */
   readonly #searched = new WeakSet<Link>();
   #isEvicting = false;
@@ -91,7 +91,7 @@ export class Holding {
     this.#wanted = saved[0] === undefined ? parts.core.identity.interests : saved[0];
     this.#leaving = saved[2] === true ? (saved[1] ?? null) : undefined;
     this.#asked = saved[3];
-    this.withholding = new Withholding(parts.core, () => this.#meetAnew());
+    this.withholding = new Withholding(parts.core, () => this.#reconnect());
   }
 
   get wanted(): Prefixes {
@@ -129,7 +129,7 @@ export class Holding {
     const isChosen = holdsAll(granted, this.#wanted) && !holdsAll(this.#wanted, granted);
     const asked = interests ?? (this.#asked === undefined && isChosen ? this.#wanted : (this.#asked ?? null));
     this.grant = grant;
-    this.#meetAnew();
+    this.#reconnect();
     if (!holdsAll(granted, before)) {
       const paths = pathsOf(granted);
       const isKept = (path: Path): boolean => paths.some((prefix) => path.startsWith(prefix));
@@ -165,7 +165,7 @@ export class Holding {
     if (this.#leaving === undefined && holdsAll(before, wanted) && this.#isNothingBut(wanted)) {
       this.#wanted = wanted;
       this.#shrink(wanted);
-      return this.#meetAnew();
+      return this.#reconnect();
     }
     const held = holdsAll(before, wanted) ? before : eitherOf(before, wanted);
     if (held !== null && held.length > PREFIXES_MAX) {
@@ -181,7 +181,7 @@ export class Holding {
   #widen(held: Prefixes, emptied?: readonly Path[]): void {
     const { engine, identity } = this.#core;
     // This also ends a write-off, during which disowned actors count as own.
-    this.#meetAnew();
+    this.#reconnect();
     // Finish the pending eviction first, so that stale records are not mistaken for synced ones.
     this.#letAllGo();
     engine.widen(pathsOf(identity.interests), (actor) => identity.isOwn(actor), emptied);
@@ -189,18 +189,18 @@ export class Holding {
     engine.widened(this.#parts.declare());
   }
 
-  #meetAnew(): void {
+  #reconnect(): void {
     for (const link of [...this.#core.links.values()]) this.#parts.hangUp(link, ...CHANGED);
   }
 
   /** Records that everything the peer had when it connected is here. */
   caughtUp(link: Link): void {
-    this.#met.add(link);
+    this.#caughtUpLinks.add(link);
   }
 
   #hasCaughtUp(link: Link): boolean {
     // After a refused record, everything may have arrived by pushes without any round completing.
-    return this.#met.has(link) || (link.isReady && link.peer.ahead.isEmpty);
+    return this.#caughtUpLinks.has(link) || (link.isReady && link.peer.ahead.isEmpty);
   }
 
   /**
@@ -208,13 +208,13 @@ export class Holding {
    * so each sent record would need its own causal context. The member's first round makes nearly all of that
    * unnecessary.
    */
-  isMute(link: Link, { monoMs }: Now): boolean {
-    if (link.isMuted || this.withholding.isMute(link)) return true;
-    return this.#core.engine.isWidened && !this.#hasCaughtUp(link) && monoMs < this.muteUntilMs(link);
+  isSendPostponed(link: Link, { monoMs }: Now): boolean {
+    if (link.isMuted || this.withholding.isSendPostponed(link)) return true;
+    return this.#core.engine.isWidened && !this.#hasCaughtUp(link) && monoMs < this.postponedUntilMs(link);
   }
 
-  muteUntilMs(link: Link): number {
-    return link.isMuted || this.withholding.isMute(link)
+  postponedUntilMs(link: Link): number {
+    return link.isMuted || this.withholding.isSendPostponed(link)
       ? Number.POSITIVE_INFINITY
       : link.openedMs + this.#core.pace.silenceMs;
   }
@@ -242,10 +242,10 @@ export class Holding {
     this.#searched.add(link);
     if (this.grant === undefined) return false;
     this.withholding.check(link, LACKING);
-    const paths = this.withholding.withhold(link.peer.behind, this.#parts.mayTell, LACKING);
+    const paths = this.withholding.withhold(link.peer.behind, this.#parts.maySend, LACKING);
     if (paths.length === 0) return false;
-    this.#parts.history?.withhold(this.#parts.mayTell);
-    this.#meetAnew();
+    this.#parts.history?.withhold(this.#parts.maySend);
+    this.#reconnect();
     this.withholding.owe();
     this.#disown();
     this.#widen(this.#core.identity.interests, paths);
@@ -254,12 +254,12 @@ export class Holding {
 
   /** ⚑ narrow-safe: whether the member has everything durably. */
   #hasAll(link: Link): boolean {
-    const isMet = link.isReady && link.info?.role === 'member' && this.#hasCaughtUp(link);
-    return isMet && this.#parts.replicationBacklog.arePaid(link);
+    const isCaughtUp = link.isReady && link.info?.role === 'member' && this.#hasCaughtUp(link);
+    return isCaughtUp && this.#parts.replicationBacklog.isDelivered(link);
   }
 
   #narrow(): void {
-    this.#meetAnew();
+    this.#reconnect();
     this.#leaving = this.#core.identity.interests;
     this.#shrink(this.#wanted);
     this.#disown();

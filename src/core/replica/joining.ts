@@ -65,14 +65,14 @@ export class ClusterState {
     this.#identity = parts.core.identity;
     this.#catchUp = new CatchUp(parts.core, parts.roster);
     this.#leaving =
-      this.#core.role === 'leaf' ? null : new Leaving({ ...parts, say: (status) => this.#say({ status }) });
+      this.#core.role === 'leaf' ? null : new Leaving({ ...parts, announce: (status) => this.#announce({ status }) });
   }
 
   // ---------------------------------------------------------------- this node's entry
 
   /** Sets this node's addresses, and rewrites its entry if they changed. */
   announce(addresses: readonly string[]): void {
-    this.#say({ addresses });
+    this.#announce({ addresses });
   }
 
   /** Stops waiting for other members, because an operator says so or there are none to contact. */
@@ -83,7 +83,7 @@ export class ClusterState {
     else this.#identity.intend({ status: 'up' });
   }
 
-  #say(intent: Parameters<Identity['intend']>[0]): void {
+  #announce(intent: Parameters<Identity['intend']>[0]): void {
     if (this.#core.role === 'leaf' || this.#identity.isRemoved || !this.#identity.intend(intent)) return;
     this.#write();
   }
@@ -100,7 +100,7 @@ export class ClusterState {
   /** Whether this node must not send any data yet. */
   get isSilent(): boolean {
     // A node that has just written `left` must still send that to the others.
-    return !this.isAlone && !this.#leaving?.isUnderWay && this.#identity.isReturning;
+    return !this.isAlone && !this.#leaving?.isInProgress && this.#identity.isReturning;
   }
 
   get isBehind(): boolean {
@@ -121,13 +121,13 @@ export class ClusterState {
     const { self, isReturning } = this.#identity;
     // ⚑ leave-heard: a node that has just left must not write `up`. That would be its last write, and no member would
     // get it.
-    if (this.#core.role === 'leaf' || this.#leaving?.isUnderWay || this.#leaving?.hasLeft) return;
+    if (this.#core.role === 'leaf' || this.#leaving?.isInProgress || this.#leaving?.hasLeft) return;
     const isStale = self.status === 'joining' || self.status === 'left' || isReturning;
     // Only an established member counts, because a new one may know as little. If all members are new, any counts.
     if (!isStale || (link !== null && !this.#parts.roster.isIn(link))) return;
     this.#core.count(isReturning ? 'member: returned' : 'member: up');
     this.#identity.caughtUp();
-    this.#say({ status: 'up' });
+    this.#announce({ status: 'up' });
   }
 
   // ---------------------------------------------------------------- leaving
@@ -201,11 +201,11 @@ export class ClusterState {
   /** Acts on pending changes. It is cheap if there are none. */
   advance(): void {
     this.#leaving?.advance();
-    if (!this.#catchUp.isDone) this.#lookAround();
+    if (!this.#catchUp.isDone) this.#checkCaughtUpPeers();
     if (!this.#isTableChanged) return;
     this.#isTableChanged = false;
     this.#parts.effect({ type: 'members' });
-    this.#parts.roster.look();
+    this.#parts.roster.checkPeers();
     if (this.#identity.isRemoved) return this.#removed();
     for (const link of [...this.#core.links.values()]) {
       const refusal = link.info === null ? null : this.refusalOf(link.info);
@@ -217,14 +217,14 @@ export class ClusterState {
   }
 
   /** Checks for peers whose data has all arrived without a round. */
-  #lookAround(): void {
+  #checkCaughtUpPeers(): void {
     for (const link of [...this.#core.memberLinks]) if (link.isReady && link.peer.ahead.isEmpty) this.caughtUp(link);
   }
 
   /** Call when a member closes a link because this node was removed. */
-  toldRemoved(): void {
+  markRemoved(): void {
     if (this.#identity.isRemoved) return;
-    this.#identity.toldRemoved();
+    this.#identity.markRemoved();
     this.#core.count('member: told that it was removed');
     this.#parts.effect({ type: 'members' });
     this.#removed();
@@ -251,7 +251,7 @@ export class ClusterState {
 
   /** Rewrites this node's entry if the table has it wrong. Called once per sweep. */
   sweep(): void {
-    if (this.#core.role === 'leaf' || !this.#identity.isMisrepresented) return;
+    if (this.#core.role === 'leaf' || !this.#identity.needsRefutation) return;
     this.#core.count('member: refuted');
     this.#write();
   }

@@ -31,7 +31,7 @@ export class LeafRole implements RoleHooks {
 
   constructor(parts: RoleParts) {
     this.#core = parts.core;
-    this.#uploads = parts.history && { history: parts.history, judge: null };
+    this.#uploads = parts.history && { history: parts.history, validatingLink: null };
     this.#writerId = new OwnWriterId(parts);
     this.refusals = new RefusalInbox(parts.core);
     this.refusals.open();
@@ -42,9 +42,9 @@ export class LeafRole implements RoleHooks {
     return null;
   }
 
-  newPeer(link: Link, intake: Intake, nowMs: number): Peer {
+  newPeer(link: Link, receiveHooks: Intake, nowMs: number): Peer {
     const sender = new Sender(this.#core, link, nowMs, this.answers, this.#uploads);
-    return { link, sender, receiver: new Receiver(this.#core, link, intake, null), traces: null };
+    return { link, sender, receiver: new Receiver(this.#core, link, receiveHooks, null), traces: null };
   }
 
   takeWriterId(): WriterId | null {
@@ -52,12 +52,12 @@ export class LeafRole implements RoleHooks {
   }
 
   handle({ link }: Peer, message: RoleMessage): void {
-    if (message.type === 'seat') this.#writerId.given(link, message);
+    if (message.type === 'seat') this.#writerId.onOffer(link, message);
   }
 
   caughtUp(link: Link): void {
     this.#writerId.caughtUp(link);
-    this.refusals.heard(link, true);
+    this.refusals.check(link, true);
     // A short run may end before its first sweep.
     this.sweep();
   }

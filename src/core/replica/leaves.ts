@@ -58,9 +58,9 @@ export class Leaves {
    * Call when a leaf's link is accepted. If its node has `others`, one of the links is dead or leads to a copy of its
    * store. They all then get frequent heartbeats, which show that.
    */
-  met(link: Link, others: readonly Link[], nowMs: number): void {
+  linkAccepted(link: Link, others: readonly Link[], nowMs: number): void {
     if (others.length === 0) return;
-    for (const { heartbeat } of [link, ...others]) heartbeat.hurry(nowMs + this.#parts.core.pace.silenceMs);
+    for (const { heartbeat } of [link, ...others]) heartbeat.keepActive(nowMs + this.#parts.core.pace.silenceMs);
   }
 
   #isRevoked({ rights }: Link): boolean {

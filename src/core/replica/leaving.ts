@@ -14,7 +14,7 @@ import type { Link } from '../sync/link.ts';
 export interface LeavingParts {
   readonly core: Core;
   /** Writes this node's status to the membership table. */
-  readonly say: (status: MemberStatus) => void;
+  readonly announce: (status: MemberStatus) => void;
   /** Whether a bulk removal is in progress. A leaving node must hand over those deletes too. */
   readonly isRemoving: () => boolean;
   readonly effect: (effect: Effect) => void;
@@ -25,14 +25,14 @@ export class Leaving {
   readonly #core: Core;
   #phase: 'staying' | 'handing over' | 'announcing' | 'left' = 'staying';
   /** The clock at the last step. Other members must contain it before the next one. */
-  #owed: Clock | null = null;
+  #clockToHandOver: Clock | null = null;
 
   constructor(parts: LeavingParts) {
     this.#parts = parts;
     this.#core = parts.core;
   }
 
-  get isUnderWay(): boolean {
+  get isInProgress(): boolean {
     return this.#phase === 'handing over' || this.#phase === 'announcing';
   }
 
@@ -44,15 +44,15 @@ export class Leaving {
   /** The effect `left` follows once other members have all data of this node and know that it left. */
   begin(): void {
     this.#phase = this.hasLeft ? 'announcing' : 'handing over';
-    this.#owed = null;
-    this.#parts.say('leaving');
+    this.#clockToHandOver = null;
+    this.#parts.announce('leaving');
     this.#core.count('member: leaving');
   }
 
   cancel(): void {
-    if (!this.isUnderWay) return;
+    if (!this.isInProgress) return;
     this.forget();
-    this.#parts.say('up');
+    this.#parts.announce('up');
   }
 
   /** Call when this node takes a new id. */
@@ -68,14 +68,14 @@ export class Leaving {
    * for each other when they return.
    */
   advance(): void {
-    if (!this.isUnderWay || this.#parts.isRemoving()) return;
+    if (!this.isInProgress || this.#parts.isRemoving()) return;
     const links = [...this.#core.memberLinks].filter((link) => link.isReady);
     if (!links.some((link) => this.#isStaying(link)) || !links.every((link) => this.#hasAll(link))) return;
-    this.#owed = null;
+    this.#clockToHandOver = null;
     const { status } = this.#core.identity.self;
     if (status === 'leaving') {
       this.#phase = 'announcing';
-      this.#parts.say('left');
+      this.#parts.announce('left');
     } else if (status === 'left') {
       this.#phase = 'left';
       this.#core.count('member: left');
@@ -85,8 +85,8 @@ export class Leaving {
 
   #hasAll({ peer }: Link): boolean {
     const { actor, clock } = this.#core.engine;
-    this.#owed ??= clock.clone();
-    return peer.hasAll(this.#owed) && (actor === null || peer.behind.max(actor) === 0);
+    this.#clockToHandOver ??= clock.clone();
+    return peer.hasAll(this.#clockToHandOver) && (actor === null || peer.behind.max(actor) === 0);
   }
 
   #isStaying({ info }: Link): boolean {

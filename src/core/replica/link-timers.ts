@@ -14,8 +14,8 @@ import type { Leaves } from './leaves.ts';
 import type { Links } from './links.ts';
 import type { Peer } from './peer.ts';
 
-/** The interval that a crowd shares (`Links.isCrowded`). It is well below the delay of a round. */
-const CROWD_TICK_MS = 50;
+/** The interval that a crowd shares (`Links.usesSharedTimer`). It is well below the delay of a round. */
+const SHARED_TICK_MS = 50;
 
 export interface LinkTimersParts {
   readonly core: Core;
@@ -53,7 +53,7 @@ export class LinkTimers {
     if (dueMs >= heartbeats.silentMs(link)) return hangUp(link, 'Silence', 'The peer was silent for too long.');
     if (!link.isReady && dueMs >= link.readyByMs(core.pace.silenceMs))
       return hangUp(link, 'Silence', 'The peer did not compare clocks in time.');
-    if (link.heartbeat.isHurried(now.monoMs)) heartbeats.advance(peer, now.monoMs);
+    if (link.heartbeat.isKeptActive(now.monoMs)) heartbeats.advance(peer, now.monoMs);
     heartbeats.tick(peer, now);
     if (!link.isReady || link.parking !== null) return;
     if (this.#mayAdvertise(link, now)) comparing.tick(link, now);
@@ -67,13 +67,14 @@ export class LinkTimers {
   /** The monotonic time at which a link next has work. */
   nextMs(now: Now): number {
     const { core, links, comparing, heartbeats, holding } = this.#parts;
-    const { awake, isCrowded, members, parking } = links;
+    const { awake, usesSharedTimer, members, parking } = links;
     const isSilent = core.isSilent();
     let next = parking?.nextMs() ?? Number.POSITIVE_INFINITY;
-    if (isCrowded || this.isAdvanceDue) next = Math.min(next, this.#tickedMs + CROWD_TICK_MS);
-    for (const { link, sender } of isCrowded ? Array.from(members, ({ id }) => links.get(id) as Peer) : awake) {
+    if (usesSharedTimer || this.isAdvanceDue) next = Math.min(next, this.#tickedMs + SHARED_TICK_MS);
+    for (const { link, sender } of usesSharedTimer ? Array.from(members, ({ id }) => links.get(id) as Peer) : awake) {
       next = Math.min(next, link.queue.bytesSent > 0 ? link.heartbeat.dueMs : next, heartbeats.silentMs(link));
-      if (!isSilent) next = Math.min(next, holding.isMute(link, now) ? holding.muteUntilMs(link) : sender.nextMs());
+      if (!isSilent)
+        next = Math.min(next, holding.isSendPostponed(link, now) ? holding.postponedUntilMs(link) : sender.nextMs());
       if (!link.isReady) continue;
       next = Math.min(next, link.checkMs, this.#mayAdvertise(link, now) ? comparing.nextMs(link) : next);
     }

@@ -16,7 +16,7 @@ import type { Parking } from './parking.ts';
 import type { Peer } from './peer.ts';
 
 /** With more active links to leaves than this, they share one timer and are not visited after each other's messages. */
-const CROWD_LINKS = 16;
+const SHARED_TIMER_LINKS = 16;
 
 /** The time that each awake link in a crowd adds to the limit of silence of the others. */
 const GRACE_MS_A_LINK = 10;
@@ -97,8 +97,8 @@ export class Links {
     return this.#byActor.has(actor);
   }
 
-  get isCrowded(): boolean {
-    return this.awake.size - this.members.size + (this.parking?.busy.size ?? 0) > CROWD_LINKS;
+  get usesSharedTimer(): boolean {
+    return this.awake.size - this.members.size + (this.parking?.busy.size ?? 0) > SHARED_TIMER_LINKS;
   }
 
   /**
@@ -106,7 +106,9 @@ export class Links {
    * late ones would only make them start again.
    */
   graceMs(link: Link): number {
-    return this.isCrowded && link.parking === null && !this.members.has(link) ? GRACE_MS_A_LINK * this.awake.size : 0;
+    return this.usesSharedTimer && link.parking === null && !this.members.has(link)
+      ? GRACE_MS_A_LINK * this.awake.size
+      : 0;
   }
 
   /** The links that may hold the key at this path. */
@@ -150,11 +152,11 @@ export class Links {
   }
 
   /** Like `learned`, for many dots at once. */
-  completed(news: Clock, now: Now): void {
-    this.parking?.completed(news, this.source);
+  completed(gained: Clock, now: Now): void {
+    this.parking?.completed(gained, this.source);
     for (const { link, sender } of this.awake) {
-      link.peer.learnedAll(news);
-      if (link !== this.source) link.unadvertised.addAll(news);
+      link.peer.learnedAll(gained);
+      if (link !== this.source) link.unadvertised.addAll(gained);
       sender.learned(now);
     }
   }

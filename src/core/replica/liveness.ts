@@ -3,7 +3,7 @@
  * the failure detector (src/core/cluster/detector.ts):
  *
  *     a heartbeat on a ready link    → `heartbeat`, and `suspectedBy` with the members that the sender suspects
- *     any other message on one       → `heard`: a sign of life
+ *     any other message on one       → `recordActivity`: a sign of life
  *     a link becomes ready           → `reconnected`
  *     all dials to a member failed   → `dialFailed`
  *     the membership table changed   → `watch`, `forget`
@@ -37,13 +37,13 @@ export interface LivenessParts {
   readonly options: DetectorOptions;
   readonly clockOf: (node: string) => PeerClock | undefined;
   /** Returns the number of events that this replica has yet to send to the peer with that clock. */
-  readonly owedTo: (clock: PeerClock) => number;
+  readonly backlogOf: (clock: PeerClock) => number;
   readonly hangUp: (link: Link, code: string, reason: string) => void;
   readonly effect: (effect: Effect) => void;
 }
 
 /** What is known of one member in this run. */
-interface Acquaintance {
+interface MemberState {
   /** The nonce of its process, from the last link that became ready. */
   nonce: string | null;
   /** It has never connected, and dialling all its addresses failed. */
@@ -59,9 +59,9 @@ export class Liveness {
   readonly #core: Core;
   #detector: FailureDetector | null;
   #self: string;
-  #acquaintances = new Map<string, Acquaintance>();
+  #memberStates = new Map<string, MemberState>();
   /** The links that the detector was notified of. */
-  readonly #met = new WeakSet<Link>();
+  readonly #watchedLinks = new WeakSet<Link>();
   #isTableChanged = true;
 
   constructor(parts: LivenessParts) {
@@ -92,38 +92,39 @@ export class Liveness {
       this.#detector = this.#newDetector();
     }
     const members = holders.listed();
-    for (const node of this.#acquaintances.keys()) if (!members.has(node) || node === this.#self) this.#forget(node);
+    for (const node of this.#memberStates.keys()) if (!members.has(node) || node === this.#self) this.#forget(node);
     const isWatchingAll = members.size <= FULL_MESH_MAX;
     for (const node of members) {
       if (node === this.#self) continue;
-      const known = this.#acquaintances.get(node) ?? {
+      const known = this.#memberStates.get(node) ?? {
         nonce: null,
         isAbsent: false,
         equalMs: null,
         bytesSent: 0,
         bytesReceived: 0,
       };
-      this.#acquaintances.set(node, known);
+      this.#memberStates.set(node, known);
       if (role === 'member' && (isWatchingAll || known.nonce !== null)) this.#detector?.watch(node, now.monoMs);
     }
-    for (const link of this.#core.memberLinks) if (link.isReady) this.#meet(link, now);
+    for (const link of this.#core.memberLinks) if (link.isReady) this.#watchLink(link, now);
   }
 
   #forget(node: string): void {
-    this.#acquaintances.delete(node);
+    this.#memberStates.delete(node);
     this.#detector?.forget(node);
   }
 
   /** A link has become ready. */
   ready(link: Link, now: Now): void {
-    this.#meet(link, now);
+    this.#watchLink(link, now);
   }
 
   /** Takes effect once per link. A link may become ready before its node is in the table, so this is retried. */
-  #meet(link: Link, now: Now): void {
-    const known = link.info === null || this.#met.has(link) ? undefined : this.#acquaintances.get(link.info.node);
+  #watchLink(link: Link, now: Now): void {
+    const known =
+      link.info === null || this.#watchedLinks.has(link) ? undefined : this.#memberStates.get(link.info.node);
     if (known === undefined || link.info === null) return;
-    this.#met.add(link);
+    this.#watchedLinks.add(link);
     const { node, nonce } = link.info;
     if (this.#core.role === 'member') this.#detector?.watch(node, now.monoMs);
     this.#detector?.reconnected(node, now.monoMs, known.nonce !== null && known.nonce !== nonce);
@@ -132,8 +133,8 @@ export class Liveness {
   }
 
   /** Call for each message other than a heartbeat. */
-  heard(link: Link, now: Now): void {
-    if (link.isReady && link.info?.role === 'member') this.#detector?.heard(link.info.node, now.monoMs);
+  recordActivity(link: Link, now: Now): void {
+    if (link.isReady && link.info?.role === 'member') this.#detector?.recordActivity(link.info.node, now.monoMs);
   }
 
   /** `suspects` is a sequence of 16-byte node ids. */
@@ -145,7 +146,7 @@ export class Liveness {
   }
 
   dialFailed(node: string, now: Now): void {
-    const known = this.#acquaintances.get(node);
+    const known = this.#memberStates.get(node);
     if (known !== undefined) known.isAbsent = known.nonce === null;
     this.#detector?.dialFailed(node, now.monoMs);
   }
@@ -153,12 +154,12 @@ export class Liveness {
   /** Call after handling a message. Records the time if the clocks are equal. */
   taken({ isReady, info, peer }: Link, now: Now): void {
     if (!isReady || info === null || !peer.isEqual) return;
-    const known = this.#acquaintances.get(info.node);
+    const known = this.#memberStates.get(info.node);
     if (known !== undefined) known.equalMs = now.monoMs;
   }
 
   closed({ info, queue, bytesReceived }: Link): void {
-    const known = info === null ? undefined : this.#acquaintances.get(info.node);
+    const known = info === null ? undefined : this.#memberStates.get(info.node);
     if (known === undefined) return;
     known.bytesSent += queue.bytesSent;
     known.bytesReceived += bytesReceived;
@@ -180,7 +181,7 @@ export class Liveness {
   /** Closes only silent links. A link that has just opened is about to show that the member is up. */
   #endLinks(node: string, reason: string, { monoMs }: Now): void {
     for (const link of [...this.#core.links.values()]) {
-      const isSilent = monoMs - link.heardMs >= 1_000 * this.#parts.options.downAfterS;
+      const isSilent = monoMs - link.lastReceivedMs >= 1_000 * this.#parts.options.downAfterS;
       if (isSilent && link.info?.node === node) this.#parts.hangUp(link, 'Down', reason);
     }
   }
@@ -200,7 +201,7 @@ export class Liveness {
   isDoubtful(link: Link, now: Now): boolean {
     const status = link.info === null ? undefined : this.#detector?.statusOf(link.info.node, now.monoMs);
     if (status && (status.state !== 'alive' || status.isDeaf)) return true;
-    return now.monoMs - link.heardMs > SILENT_HEARTBEATS * 1_000 * this.#parts.options.heartbeatS;
+    return now.monoMs - link.lastReceivedMs > SILENT_HEARTBEATS * 1_000 * this.#parts.options.heartbeatS;
   }
 
   /** The members that are suspect or down. */
@@ -212,7 +213,7 @@ export class Liveness {
 
   /** Returns null unless `node` is another current member. */
   reportOf(node: string, links: readonly LinkStatus[], now: Now): PeerReport | null {
-    const known = this.#acquaintances.get(node);
+    const known = this.#memberStates.get(node);
     if (known === undefined) return null;
     const status = this.#detector?.statusOf(node, now.monoMs);
     const own = links.filter((link) => link.node === node);
@@ -225,7 +226,7 @@ export class Liveness {
       silenceS: status?.silenceS ?? null,
       reason: status?.reason ?? null,
       link: own.at(-1)?.state ?? null,
-      eventsToSend: clock === undefined ? null : this.#parts.owedTo(clock),
+      eventsToSend: clock === undefined ? null : this.#parts.backlogOf(clock),
       eventsToReceive: clock === undefined ? null : dotCountOf(clock.ahead),
       secondsSinceEqual: sinceEqualMs === null ? null : sinceEqualMs / 1_000,
       bytesSent: own.reduce((sum, link) => sum + link.bytesSent, known.bytesSent),
@@ -236,10 +237,10 @@ export class Liveness {
   sync(links: readonly LinkStatus[], now: Now): SyncState {
     const ready = links.filter(({ role, state }) => role === 'member' && (state === 'equal' || state === 'syncing'));
     if (ready.length === 0)
-      return this.#core.space?.unlinkedState() ?? (this.#acquaintances.size === 0 ? 'in sync' : 'cut off');
+      return this.#core.space?.unlinkedState() ?? (this.#memberStates.size === 0 ? 'in sync' : 'cut off');
     if (ready.some(({ state }) => state !== 'equal')) return 'catching up';
     const linked = new Set(ready.map(({ node }) => node));
-    for (const [node, { isAbsent }] of this.#acquaintances) {
+    for (const [node, { isAbsent }] of this.#memberStates) {
       // Do not wait for a member that has been unreachable since this node started. Its disk may have been replaced.
       if (isAbsent || linked.has(node)) continue;
       const status = this.#detector?.statusOf(node, now.monoMs);

@@ -22,7 +22,7 @@ import type { Actor } from '../../../crdts/dot.ts';
 import { PATHS_END } from '../../../crdts/engine.ts';
 import { HearsayError } from '../../../crdts/error.ts';
 import { endOfPrefix, SYSTEM } from '../../../crdts/path.ts';
-import type { ClusterWord } from '../cluster/identity.ts';
+import type { ClusterClaim } from '../cluster/identity.ts';
 import { type Hello, VERSION_MAX, VERSION_MIN } from '../protocol/messages.ts';
 import type { Core, Now } from '../sync/core.ts';
 import type { Link, PeerInfo } from '../sync/link.ts';
@@ -66,7 +66,7 @@ export interface Expected {
   readonly isJoin: boolean;
 }
 
-export interface MeetingParts {
+export interface HelloExchangeParts {
   readonly core: Core;
   readonly comparing: Comparing;
   readonly cluster: ClusterState;
@@ -79,25 +79,25 @@ export interface MeetingParts {
   /** 8 bytes that identify this process, to distinguish a connection to itself from one to a copy. */
   readonly nonce: string;
   /** Whether this node would judge the writes of a leaf on this link. */
-  readonly judges: (link: Link) => boolean;
+  readonly appliesRules: (link: Link) => boolean;
   readonly effect: (effect: Effect) => void;
   /** Called when the peer is identified and the link is accepted. */
-  readonly met: (link: Link, hello: Hello) => void;
+  readonly linkAccepted: (link: Link, hello: Hello) => void;
   /** Called when either side has closed the link. */
-  readonly parted: (link: Link) => void;
+  readonly linkClosed: (link: Link) => void;
 }
 
-export class Meeting {
-  readonly #parts: MeetingParts;
+export class HelloExchange {
+  readonly #parts: HelloExchangeParts;
   readonly #core: Core;
   /** Links that this side has opened. */
   readonly #dialled = new WeakSet<Link>();
   /** Links on which this side says hello only after it has checked the peer's. */
   readonly #expected = new WeakMap<Link, Expected>();
   /** What this side's hello said about its cluster. */
-  readonly #introductions = new WeakMap<Link, ClusterWord>();
+  readonly #introductions = new WeakMap<Link, ClusterClaim>();
 
-  constructor(parts: MeetingParts) {
+  constructor(parts: HelloExchangeParts) {
     this.#parts = parts;
     this.#core = parts.core;
   }
@@ -135,7 +135,7 @@ export class Meeting {
       readsPartial: true,
       rests: true,
       ...(role === 'member' && { agrees: true, readsSpaces: true, readsUploads: true }),
-      ...(this.#parts.judges(link) && { judges: true }),
+      ...(this.#parts.appliesRules(link) && { judges: true }),
       ...(role === 'leaf' && { keepsRefusals: true }),
       ...(identity.hasSpaces && { hasSpaces: true }),
       ...(introduction.isLone && this.#hasKeys() && { hasKeys: true }),
@@ -163,9 +163,9 @@ export class Meeting {
     const exclusion = this.#parts.cluster.refusalOf({ node, role: hello.role });
     if (exclusion !== null) return this.hangUp(link, ...exclusion);
     const nonce = toByteString(hello.nonce);
-    const doubt = this.#doubtOf(link, node, hello.role);
-    if (doubt !== null) return this.hangUp(link, 'NotAsProven', doubt);
-    if (node === this.#core.identity.node) return this.#metOwnId(link, nonce);
+    const problem = this.#identityProblemOf(link, node, hello.role);
+    if (problem !== null) return this.hangUp(link, 'NotAsProven', problem);
+    if (node === this.#core.identity.node) return this.#onOwnId(link, nonce);
     link.info = {
       node,
       name: hello.name,
@@ -176,13 +176,13 @@ export class Meeting {
       readsSketches: hello.readsSketches === true,
       readsPartial: hello.readsPartial === true,
       readsUploads: hello.readsUploads === true,
-      judges: hello.judges === true,
+      appliesRules: hello.judges === true,
       keepsRefusals: hello.keepsRefusals === true,
     };
     const refused = this.#parts.leaves.admit(link);
     if (refused !== null) return this.hangUp(link, ...refused);
     link.actor = hello.actor.length === 0 ? null : (toByteString(hello.actor) as Actor);
-    link.heardTime(hello.wallMs, now);
+    link.recordPeerTime(hello.wallMs, now);
     // Report this even for a duplicate link. Otherwise the dialler never learns which node has the address, and keeps
     // dialling.
     const { role, agrees, readsSpaces, hasSpaces } = hello;
@@ -190,7 +190,7 @@ export class Meeting {
     if (!this.#isKept(link, link.info, now))
       return this.hangUp(link, 'Duplicate', 'The two nodes already have a link.');
     if (hello.rests === true && hello.role !== this.#core.role) link.heartbeat.allowRest();
-    this.#parts.met(link, hello);
+    this.#parts.linkAccepted(link, hello);
   }
 
   // ---------------------------------------------------------------- refusals
@@ -213,9 +213,9 @@ export class Meeting {
     if (hello.shard !== engine.shard) return ['ShardUnknown', `This node holds no shard ${hello.shard}.`];
     const theirs = hello.cluster.length === 0 ? null : hex(hello.cluster);
     const before = identity.cluster;
-    const word = { cluster: theirs, isLone: hello.isLone };
-    const agreement = identity.agreeOnCluster(word, hex(hello.node), this.#introductions.get(link) as ClusterWord);
-    if (before !== null && before !== identity.cluster) this.#meetAnew(link);
+    const claim = { cluster: theirs, isLone: hello.isLone };
+    const agreement = identity.agreeOnCluster(claim, hex(hello.node), this.#introductions.get(link) as ClusterClaim);
+    if (before !== null && before !== identity.cluster) this.#reconnectOthers(link);
     if (agreement === 'anew') return FOUNDED;
     if (agreement === 'wait') return 'wait';
     if (agreement === 'other') {
@@ -228,12 +228,12 @@ export class Meeting {
   }
 
   /** Closes the other links after this store has changed clusters, so that those peers can reconnect and follow. */
-  #meetAnew(except: Link): void {
+  #reconnectOthers(except: Link): void {
     for (const link of [...this.#core.links.values()]) if (link !== except) this.hangUp(link, ...FOUNDED);
   }
 
   /** Returns the reason why the peer's claimed identity is impossible, or null. */
-  #doubtOf({ proven }: Link, node: string, role: Role): string | null {
+  #identityProblemOf({ proven }: Link, node: string, role: Role): string | null {
     if (proven !== null && (proven.node !== node || proven.role !== role))
       return `The peer claims to be ${role} ${node} but proved ${proven.role} ${proven.node}.`;
     return node === this.#core.identity.node && role !== this.#core.role
@@ -263,7 +263,7 @@ export class Meeting {
   }
 
   /** The peer has this node's id. It is this process, or runs on a copy of its directory; then one takes a new id. */
-  #metOwnId(link: Link, nonce: string): void {
+  #onOwnId(link: Link, nonce: string): void {
     if (nonce === this.#parts.nonce) return this.hangUp(link, 'SelfConnection', 'The node dialled itself.');
     this.#core.count('identity: a copy of this store is running');
     this.hangUp(link, 'SameNode', 'A copy of this store is running with the same id. One of them takes a new id.');
@@ -285,11 +285,12 @@ export class Meeting {
   }
 
   /** Detects two processes running on copies of one directory: two lasting links with one node id. Closes the newer. */
-  lookForClones({ monoMs }: Now): void {
+  detectClones({ monoMs }: Now): void {
     const byNode = new Map<string, Link>();
     const settledMs = CLONE_HEARTBEATS * 1_000 * this.#core.detector.heartbeatS;
     for (const link of [...this.#core.links.values()]) {
-      if (link.info === null || monoMs - link.openedMs < settledMs || monoMs - link.heardMs > settledMs) continue;
+      if (link.info === null || monoMs - link.openedMs < settledMs || monoMs - link.lastReceivedMs > settledMs)
+        continue;
       if (byNode.has(link.info.node))
         this.hangUp(link, 'CloneSeen', 'Another process uses the same node id. Take a new one.');
       else byNode.set(link.info.node, link);
@@ -304,7 +305,7 @@ export class Meeting {
     link.sayNow({ type: 'bye', code, reason });
     this.#parts.effect({ type: 'close', link: link.id, code, reason });
     this.#core.count(`link: closed, ${code}`);
-    this.#parts.parted(link);
+    this.#parts.linkClosed(link);
   }
 
   /** Handles the peer's `bye`. */
@@ -316,11 +317,11 @@ export class Meeting {
     });
     this.#core.count(`link: closed by the peer, ${code.slice(0, 32)}`);
     this.#parts.effect({ type: 'close', link: link.id, code, reason });
-    this.#parts.parted(link);
+    this.#parts.linkClosed(link);
     // Only a member's close code triggers an action.
     if (link.info?.role !== 'member') return;
     if (code === 'CloneSeen') this.#renew();
-    if (code === 'Removed') this.#parts.cluster.toldRemoved();
+    if (code === 'Removed') this.#parts.cluster.markRemoved();
   }
 }
 

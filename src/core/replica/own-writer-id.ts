@@ -38,7 +38,7 @@ export interface OwnWriterIdParts {
   readonly hangUp: (link: Link, code: string, reason: string) => void;
 }
 
-interface Given extends WriterId {
+interface OfferedId extends WriterId {
   readonly link: Link;
   /** The prefixes held at the time of the offer, and how often the clock had fallen back. */
   readonly interests: Prefixes;
@@ -51,7 +51,7 @@ export class OwnWriterId {
   readonly #parts: OwnWriterIdParts;
   readonly #core: Core;
   /** The writer id that was offered and is not used yet. */
-  #given: Given | null = null;
+  #offered: OfferedId | null = null;
 
   constructor(parts: OwnWriterIdParts) {
     this.#parts = parts;
@@ -61,47 +61,47 @@ export class OwnWriterId {
   /** Asks for the writer id that this leaf returned on this link. On a new link, the member offers it unasked. */
   ask(link: Link): void {
     const { engine, identity } = this.#core;
-    if (link.isReady && engine.actor === null && this.#given === null && identity.isKnown)
-      this.#say(link, { node: identity.node, actor: '' as Actor });
+    if (link.isReady && engine.actor === null && this.#offered === null && identity.isKnown)
+      this.#send(link, { node: identity.node, actor: '' as Actor });
   }
 
   /** Handles a member's offer. It follows the hello, so a caller that waits for sync has the id before it writes. */
-  given(link: Link, { node, actor }: SeatMessage): void {
+  onOffer(link: Link, { node, actor }: SeatMessage): void {
     const lacking = link.state === 'ready' ? link.peer.ahead.clone() : null;
     const { interests } = this.#core.identity;
     const { fallCount } = this.#core.engine;
-    this.#given = { node: hex(node), actor: toByteString(actor) as Actor, link, interests, fallCount, lacking };
+    this.#offered = { node: hex(node), actor: toByteString(actor) as Actor, link, interests, fallCount, lacking };
   }
 
   /** Call when a round of the member completes, or the clock comparison shows that nothing is missing. */
   caughtUp(link: Link): void {
-    if (this.#given?.link !== link) return;
+    if (this.#offered?.link !== link) return;
     // An offer made before the clock comparison precedes every round, so nothing is lacking.
-    if (this.#given.lacking === null) this.#given = { ...this.#given, lacking: new Clock() };
+    if (this.#offered.lacking === null) this.#offered = { ...this.#offered, lacking: new Clock() };
     // This leaf has taken a new actor meanwhile, so return the id for other leaves to use.
-    if (this.#core.engine.actor !== null && link.isReady) this.#returnGiven();
+    if (this.#core.engine.actor !== null && link.isReady) this.#returnOffered();
   }
 
   /** Adopts the offered writer id for the first write. Returns null if the leaf needs a new actor instead. */
   take(): WriterId | null {
-    const given = this.#given;
-    if (given === null) return null;
+    const offered = this.#offered;
+    if (offered === null) return null;
     // ⚑ whole-seat
-    const isWhole = given.lacking !== null && this.#core.engine.clock.contains(given.lacking);
-    if (!isWhole || !this.#fits(given)) {
-      this.#returnGiven();
+    const isWhole = offered.lacking !== null && this.#core.engine.clock.contains(offered.lacking);
+    if (!isWhole || !this.#fits(offered)) {
+      this.#returnOffered();
       return null;
     }
-    this.#given = null;
+    this.#offered = null;
     const { identity, links } = this.#core;
     for (const link of [...links.values()]) {
-      if (link === given.link) this.#say(link, given);
-      else if (given.node !== identity.node) this.#parts.hangUp(link, 'Renamed', 'This leaf has a new id.');
+      if (link === offered.link) this.#send(link, offered);
+      else if (offered.node !== identity.node) this.#parts.hangUp(link, 'Renamed', 'This leaf has a new id.');
     }
-    return given;
+    return offered;
   }
 
-  #fits({ node, actor, interests, fallCount }: Given): boolean {
+  #fits({ node, actor, interests, fallCount }: OfferedId): boolean {
     const { engine, identity } = this.#core;
     // ⚑ whole-seat: if the prefixes changed, the leaf has not seen all of the new ones, or cannot send writes to the
     // old.
@@ -123,29 +123,29 @@ export class OwnWriterId {
   /** Returns the writer id, used or not. A later write needs another one or a new actor. */
   end(): void {
     const { engine, identity, links } = this.#core;
-    this.#returnGiven();
+    this.#returnOffered();
     const link = [...links.values()].find((each) => each.isReady);
     if (engine.actor === null || link === undefined) return;
     this.#return({ node: identity.node, actor: engine.actor }, link);
     engine.end();
   }
 
-  #say(link: Link, { node, actor }: WriterId): void {
+  #send(link: Link, { node, actor }: WriterId): void {
     const { shard } = this.#core.engine;
     link.say({ type: 'seat', shard, node: unhex(node), actor: fromByteString(actor) }, this.#core.batch());
   }
 
-  #returnGiven(): void {
-    const given = this.#given;
-    this.#given = null;
-    if (given !== null) this.#return(given, given.link);
+  #returnOffered(): void {
+    const offered = this.#offered;
+    this.#offered = null;
+    if (offered !== null) this.#return(offered, offered.link);
   }
 
   #return({ node, actor }: WriterId, link: Link): void {
     if (!link.isReady) return;
     const { shard } = this.#core.engine;
     const writerId = { node: unhex(node), actor: fromByteString(actor), isFree: this.#parts.isEphemeral };
-    link.sayUnadvertised(shard, this.#core.batch());
+    link.advertise(shard, this.#core.batch());
     link.say({ type: 'seat-left', shard, ...writerId }, this.#core.batch());
   }
 }

@@ -7,7 +7,7 @@
  *       ▲                                                                     │
  *       └──a record that it holds changes; it asks; a refresh is due──────────┘
  *
- * A link is *owed* the local clock (`Link.isOwed`) from such a change until the clock is next advertised on it. A link
+ * A link is *owed* the local clock (`Link.mayHaveChanges`) from such a change until the clock is next advertised on it. A link
  * is not parked while it is owed, or while the leaf lacks an advertised dot. A leaf therefore never waits for a round,
  * or keeps causal context, because of parking.
  *
@@ -57,7 +57,7 @@ interface Parked {
   readonly prefixes: readonly Path[];
   refreshMs: number;
   /** The dots in the log that came from this leaf. */
-  brought: Clock | null;
+  receivedDots: Clock | null;
 }
 
 export interface ParkingParts {
@@ -97,8 +97,8 @@ export class Parking implements ParkingHooks {
     if (link.rights === null || !link.isReady || !sender.isIdle || sender.answers?.isIdle === false) return false;
     const { ahead, behind } = link.peer;
     if (receiver.hasRound || !ahead.isEmpty || this.#isKeptAwake(link, nowMs)) return false;
-    if (behind.isEmpty) link.isOwed = false;
-    if (link.isOwed || behind.actorCount > BEHIND_INTERVALS_MAX || behind.intervalCount > BEHIND_INTERVALS_MAX)
+    if (behind.isEmpty) link.mayHaveChanges = false;
+    if (link.mayHaveChanges || behind.actorCount > BEHIND_INTERVALS_MAX || behind.intervalCount > BEHIND_INTERVALS_MAX)
       return false;
     if (!link.unadvertised.contains(behind)) return false;
     this.#advertiseShared(link);
@@ -111,7 +111,7 @@ export class Parking implements ParkingHooks {
     );
     for (const prefix of prefixes) this.#index.add(prefix, link);
     const refreshMs = nowMs + REFRESH_MS * (1 + (link.id % 100) / 100);
-    this.#parked.set(link, { peer, position: this.#log.open(), prefixes, refreshMs, brought: null });
+    this.#parked.set(link, { peer, position: this.#log.open(), prefixes, refreshMs, receivedDots: null });
     this.#parts.awake.delete(peer);
     if (!link.queue.isEmpty) this.busy.add(peer);
     this.#core.count('link: parked');
@@ -127,7 +127,7 @@ export class Parking implements ParkingHooks {
    * advertisement needs another round, and under constant writing its link would never be parked.
    */
   mayAdvertise(link: Link, nowMs: number): boolean {
-    return link.rights === null || link.isOwed || this.#isKeptAwake(link, nowMs) || !link.peer.ahead.isEmpty;
+    return link.rights === null || link.mayHaveChanges || this.#isKeptAwake(link, nowMs) || !link.peer.ahead.isEmpty;
   }
 
   /** Advertises the dots that the leaf has from another member, so that it does not send them here. */
@@ -160,11 +160,11 @@ export class Parking implements ParkingHooks {
     const { dots, watermarks, readCount } = this.#log.since(parked.position);
     this.#stepLeft -= readCount + WAKE_INTERVALS;
     this.closed(link);
-    if (parked.brought !== null) dots.removeAll(parked.brought);
+    if (parked.receivedDots !== null) dots.removeAll(parked.receivedDots);
     link.peer.learnedAll(dots);
     link.unadvertised.addAll(dots);
     link.unadvertisedWatermarks.addAll(watermarks);
-    if (!link.isOwed) {
+    if (!link.mayHaveChanges) {
       dots.addAll(link.peer.behind);
       link.unrelated = dots;
     }
@@ -194,14 +194,14 @@ export class Parking implements ParkingHooks {
   }
 
   /** Has a round bring the leaf up to date. A parked link is woken by a later step. */
-  #owe(link: Link): void {
-    link.isOwed = true;
+  #requireRound(link: Link): void {
+    link.mayHaveChanges = true;
     link.unrelated = null;
     if (link.parking !== null) this.#waiting.add(link);
   }
 
   /** Call before handling a message. Wakes the link unless the message can be handled with an old clock. */
-  heard(link: Link, message: Message, nowMs: number): void {
+  beforeMessage(link: Link, message: Message, nowMs: number): void {
     if (link.rights === null) return;
     // A leaf that waits for a session may need dots that arrive here later. Older builds do not repeat their request.
     const isWaiting = link.heartbeat.mayRest
@@ -226,12 +226,12 @@ export class Parking implements ParkingHooks {
       case 'bye':
         return false;
       case 'complete':
-        return link.isOwed;
+        return link.mayHaveChanges;
       case 'begin':
       case 'records':
       case 'upload':
       case 'told':
-        if (link.isOwed || (message.type === 'begin' && message.slow)) return true;
+        if (link.mayHaveChanges || (message.type === 'begin' && message.slow)) return true;
         return !readClock(link, message.told).intersect(this.#core.engine.clock).isEmpty;
       default:
         return true;
@@ -250,11 +250,11 @@ export class Parking implements ParkingHooks {
     for (const link of isForAll ? this.#parked.keys() : this.#index.at(path)) {
       if (link === source || !link.wants(path)) continue;
       if (!isForAll && this.#hasRoomToWake()) this.wake(link);
-      else this.#owe(link);
+      else this.#requireRound(link);
     }
     for (const { link } of this.#parts.awake) {
       if (link === source || link.rights === null || !link.wants(path)) continue;
-      link.isOwed = true;
+      link.mayHaveChanges = true;
       if (!isAdded) link.unrelated = null;
       for (const { actor, n } of after.entries) link.unrelated?.remove(actor, n);
     }
@@ -280,24 +280,26 @@ export class Parking implements ParkingHooks {
     this.#log.learned(actor, from, to);
     if (source?.parking !== this) return;
     source.peer.learned(actor, from, to);
-    this.#broughtBy(source).add(actor, from, to);
+    this.#receivedFrom(source).add(actor, from, to);
   }
 
   /** Like `learned`, for the dots that a round has completed. */
-  completed(news: Clock, source: Link | null): void {
-    for (const { link } of this.busy) if (link !== source && !link.peer.ahead.intersect(news).isEmpty) this.wake(link);
+  completed(gained: Clock, source: Link | null): void {
+    for (const { link } of this.busy)
+      if (link !== source && !link.peer.ahead.intersect(gained).isEmpty) this.wake(link);
     // These may be deletes whose tombstones never came here. Any leaf may hold what they removed.
-    if (isBelow(news, this.#core.engine.watermarks))
-      for (const link of this.#core.links.values()) if (link.rights !== null && link !== source) this.#owe(link);
-    this.#log.learnedAll(news);
+    if (isBelow(gained, this.#core.engine.watermarks))
+      for (const link of this.#core.links.values())
+        if (link.rights !== null && link !== source) this.#requireRound(link);
+    this.#log.learnedAll(gained);
     if (source?.parking !== this) return;
-    source.peer.learnedAll(news);
-    this.#broughtBy(source).addAll(news);
+    source.peer.learnedAll(gained);
+    this.#receivedFrom(source).addAll(gained);
   }
 
-  #broughtBy(link: Link): Clock {
+  #receivedFrom(link: Link): Clock {
     const parked = this.#parked.get(link) as Parked;
-    return (parked.brought ??= new Clock());
+    return (parked.receivedDots ??= new Clock());
   }
 
   watermarkRaised(actor: Actor, n: number): void {
@@ -318,7 +320,7 @@ export class Parking implements ParkingHooks {
       for (const parked of this.#parked.values()) {
         const isOld = monoMs >= parked.refreshMs;
         if (isOld) parked.refreshMs += REFRESH_MS;
-        if (surplus-- > 0 || (isOld && !this.#log.isAtEnd(parked.position))) this.#owe(parked.peer.link);
+        if (surplus-- > 0 || (isOld && !this.#log.isAtEnd(parked.position))) this.#requireRound(parked.peer.link);
         visit(parked.peer);
       }
     }

@@ -55,14 +55,15 @@ export class Progress {
     const { link, sender } = peer;
     if (link.state === 'closed') return;
     try {
-      if (!isSilent && !links.parking?.park(peer, now.monoMs) && !holding.isMute(link, now)) sender.advance(now);
+      if (!isSilent && !links.parking?.park(peer, now.monoMs) && !holding.isSendPostponed(link, now))
+        sender.advance(now);
     } catch (error) {
       this.#survive(error);
     }
     link.pump(batches.durable, now.monoMs);
     links.parking?.pumped(peer);
     heartbeats.advance(peer, now.monoMs);
-    if (link.queue.isClogged(link.rights !== null, now.monoMs))
+    if (link.queue.isSlowConsumer(link.rights !== null, now.monoMs))
       hangUp(link, 'TooSlow', 'Slow consumer: its send queue is backed up.');
   }
 
@@ -94,7 +95,7 @@ export class Progress {
     const { core, roleHooks } = parts;
     this.#sweepMs = now.monoMs + core.pace.sweepMs;
     if (parts.tombstones.sweep(now)) this.#sweepMs = now.monoMs + core.pace.sweepMs / 20;
-    parts.meeting.lookForClones(now);
+    parts.helloExchange.detectClones(now);
     const late = parts.messageParts.late(now.monoMs);
     if (late !== null) parts.hangUp(late, 'TooSlow', 'A multi-part message blocked other peers.');
     parts.cluster.sweep();

@@ -50,7 +50,7 @@ export class Reach {
   }
 
   /** Whether records of that path may be sent from here. */
-  mayTell(path: Path): boolean {
+  maySend(path: Path): boolean {
     if (this.#core.role === 'member') return true;
     if (path.startsWith(OPERATIONS)) return this.#grant?.mode !== 'read';
     if (path.startsWith(SYSTEM)) return path === pathOfNode(this.#core.identity.node);
@@ -66,7 +66,7 @@ export class Reach {
       throw new HearsayError('OutsideInterests', text, { interests: this.#holding.wanted });
     }
     // Operation records are exempt: they accompany other writes, and must expire even if the leaf may no longer write.
-    if (paths.some((path) => !path.startsWith(OPERATIONS) && !this.mayTell(path))) {
+    if (paths.some((path) => !path.startsWith(OPERATIONS) && !this.maySend(path))) {
       const text = "This leaf's token is read-only or does not cover the key. Request one that does.";
       throw new HearsayError('NotPermitted', text, { mode: this.#grant?.mode });
     }
@@ -77,7 +77,7 @@ export class Reach {
     checkHeld(this.#grant, prefixes);
   }
 
-  speaksFor(actor: Actor): boolean {
+  isAuthorityFor(actor: Actor): boolean {
     return this.#core.role === 'member' || this.#core.identity.isOwn(actor);
   }
 

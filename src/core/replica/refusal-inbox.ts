@@ -168,7 +168,7 @@ export class RefusalInbox {
   // ---------------------------------------------------------------- announced refusals
 
   /** Call when the link's member has announced a refusal, or when this leaf has all that the member has. */
-  heard({ info, refusalDots }: Link, isCaughtUp = false): void {
+  check({ info, refusalDots }: Link, isCaughtUp = false): void {
     const node = info?.node ?? '';
     // A member that was restored from a backup may have lost what it announced on an earlier link.
     if (isCaughtUp) this.#announced.delete(node);

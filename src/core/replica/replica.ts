@@ -113,10 +113,10 @@ export class Replica implements ReplicaCore {
   }
 
   connect(id: LinkId, now: Now, isDialer = false, proven: Proven | null = null, expected?: Expected): void {
-    const { batches, events, linkParts, links, meeting, roleHooks } = this.#parts.enter(now);
+    const { batches, events, linkParts, links, helloExchange, roleHooks } = this.#parts.enter(now);
     const link = new Link(linkParts, id, proven, now.monoMs);
-    links.add(roleHooks.newPeer(link, events.intake, now.monoMs));
-    meeting.opened(link, isDialer, now, expected);
+    links.add(roleHooks.newPeer(link, events.receiveHooks, now.monoMs));
+    helloExchange.opened(link, isDialer, now, expected);
     link.pump(batches.durable, now.monoMs);
   }
 
@@ -126,7 +126,7 @@ export class Replica implements ReplicaCore {
     if (peer === undefined) return true;
     if (!dispatch(parts, peer, bytes, now)) return false;
     // Visiting every link after each leaf's message would take quadratic time.
-    this.#progress.advance(now, parts.links.isCrowded && peer.link.info?.role !== 'member' ? peer : undefined);
+    this.#progress.advance(now, parts.links.usesSharedTimer && peer.link.info?.role !== 'member' ? peer : undefined);
     return true;
   }
 
@@ -134,11 +134,11 @@ export class Replica implements ReplicaCore {
     const { core, heartbeats, links, liveness } = this.#parts;
     const peer = links.get(id);
     if (peer === undefined) return;
-    peer.link.heard(0, now.monoMs);
+    peer.link.recordActivity(0, now.monoMs);
     // The peer's heartbeats are stuck behind this message, so it cannot ask for an answer.
-    peer.link.heartbeat.hurry(now.monoMs + core.pace.silenceMs);
+    peer.link.heartbeat.keepActive(now.monoMs + core.pace.silenceMs);
     heartbeats.advance(peer, now.monoMs);
-    liveness.heard(peer.link, now);
+    liveness.recordActivity(peer.link, now);
   }
 
   disconnect(id: LinkId, now: Now): void {

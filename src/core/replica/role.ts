@@ -68,7 +68,7 @@ export interface RoleHooks extends Pick<Core, 'assign' | 'inPathOrder' | 'packBa
   /** Returns null in a web page. */
   newDetector(self: string): FailureDetector | null;
   /** Creates the state for a new link. */
-  newPeer(link: Link, intake: Intake, nowMs: number): Peer;
+  newPeer(link: Link, receiveHooks: Intake, nowMs: number): Peer;
   /** Returns the rights of a leaf that connects here, or null if this node serves no leaves. */
   rightsOf(node: string, grant: Grant | null): LeafRights | null;
   /** Returns an earlier writer id that this node may write under, if it has one. */

@@ -39,9 +39,9 @@ export class Roster {
   readonly #core: Core;
   readonly #questions = new Map<Link, Question>();
   /** Links whose peer's table is here. */
-  readonly #told = new Set<Link>();
+  readonly #linksWithTable = new Set<Link>();
   #isAlone = false;
-  #hasBeenTold = false;
+  #hasReceivedTable = false;
 
   constructor(core: Core) {
     this.#core = core;
@@ -49,7 +49,7 @@ export class Roster {
 
   /** Whether all current members are known, except those that joined after the table was received. */
   get isKnown(): boolean {
-    return this.#hasBeenTold || (this.#isAlone && this.#areAllKnown());
+    return this.#hasReceivedTable || (this.#isAlone && this.#areAllKnown());
   }
 
   /** Treats this node as the whole cluster until it meets another member. */
@@ -59,8 +59,8 @@ export class Roster {
 
   /** Resets to the state after a start. Call it when this node takes a new id. */
   forget(): void {
-    this.#hasBeenTold = false;
-    this.#told.clear();
+    this.#hasReceivedTable = false;
+    this.#linksWithTable.clear();
   }
 
   /** Fetches the table from a peer once clocks have been compared. */
@@ -68,12 +68,16 @@ export class Roster {
     const core = this.#core;
     // A space has a holder list instead.
     if (core.space) return;
-    if (this.#hasBeenTold || core.role === 'leaf' || link.info?.role !== 'member' || this.#questions.has(link)) return;
+    if (this.#hasReceivedTable || core.role === 'leaf' || link.info?.role !== 'member' || this.#questions.has(link))
+      return;
     this.#questions.set(link, { left: TABLE.length, refused: link.refused });
     for (const prefix of TABLE) {
-      const told = link.takeUnadvertised(nowMs);
+      const advertised = link.takeUnadvertised(nowMs);
       const [start, end] = [bytesOf(prefix), bytesOf(endOfPrefix(prefix))];
-      link.say({ type: 'fetch', shard: core.engine.shard, told, request: TABLE_REQUEST, start, end }, core.batch());
+      link.say(
+        { type: 'fetch', shard: core.engine.shard, told: advertised, request: TABLE_REQUEST, start, end },
+        core.batch(),
+      );
     }
     core.count('members: table asked for');
   }
@@ -84,25 +88,25 @@ export class Roster {
     const question = this.#questions.get(link);
     if (question === undefined || --question.left > 0) return;
     // A refused record may belong to the table. In that case, wait for a round to deliver it.
-    if (question.refused === link.refused) this.told(link);
+    if (question.refused === link.refused) this.tableReceived(link);
   }
 
   /** Records that the peer's whole table is here. */
-  told(link: Link): void {
-    if (this.#hasBeenTold || link.info?.role !== 'member') return;
-    this.#told.add(link);
-    this.look();
+  tableReceived(link: Link): void {
+    if (this.#hasReceivedTable || link.info?.role !== 'member') return;
+    this.#linksWithTable.add(link);
+    this.checkPeers();
   }
 
   /** Checks whether a peer whose table is here belongs to the cluster. It is cheap once one does. */
-  look(): void {
-    if (this.#hasBeenTold) return;
-    for (const link of this.#told) if (this.isIn(link)) this.#hasBeenTold = true;
+  checkPeers(): void {
+    if (this.#hasReceivedTable) return;
+    for (const link of this.#linksWithTable) if (this.isIn(link)) this.#hasReceivedTable = true;
   }
 
   closed(link: Link): void {
     this.#questions.delete(link);
-    this.#told.delete(link);
+    this.#linksWithTable.delete(link);
   }
 
   /** Whether the peer's table is authoritative: the peer is established, or all members are new. */

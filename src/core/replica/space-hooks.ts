@@ -45,7 +45,7 @@ export interface SpaceHooks {
   /** A record has changed to `after`. */
   changed(after: Row): void;
   /** A link was accepted, after the peer's hello. */
-  met(link: Link): void;
+  linkAccepted(link: Link): void;
   /** The peer's clock and GC watermarks are known. */
   compared(link: Link): void;
   /** Called after most events, before the links send. */

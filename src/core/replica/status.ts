@@ -105,7 +105,7 @@ export class Status {
 
   #statusOf(link: Link): LinkStatus {
     const { info, peer } = link;
-    const isInSync = link.isReady && link.toCome.isEmpty && this.#parts.replicationBacklog.arePaid(link);
+    const isInSync = link.isReady && link.toCome.isEmpty && this.#parts.replicationBacklog.isDelivered(link);
     const beginning = link.state === 'hello' ? 'hello' : 'comparing';
     return {
       link: link.id,

@@ -14,11 +14,11 @@ import { NO_BYTES } from '../../../crdts/record.ts';
 import type { Key, OrderedStore } from '../../../crdts/store.ts';
 import {
   readRecord,
-  readVerdict,
+  readBatchRefusal,
   type RefusedRecord,
-  type Verdict,
+  type BatchRefusal,
   writeRecord,
-  writeVerdict,
+  writeBatchRefusal,
 } from '../cluster/notices.ts';
 import { readChecksummed, withChecksum } from '../sync/checksummed.ts';
 
@@ -27,7 +27,7 @@ export const REFUSAL_STATE: Key = 'h\0\0s';
 /** An id that starts with this is not listed, by any release. */
 export const UNLISTED = '~';
 
-export interface StoredRefusal extends RefusedRecord, Verdict {}
+export interface StoredRefusal extends RefusedRecord, BatchRefusal {}
 
 export interface RefusalState {
   /** Counts the changes to the stored refusals. */
@@ -45,9 +45,9 @@ const CORRUPT: Omit<StoredRefusal, 'id'> = {
   ...{ reason: 'A refused write is corrupt on this device.', atMs: 0, batchSize: 1, batchCount: 1, missingCount: 0 },
 };
 
-export function encodeRefusal(verdict: Verdict, record: RefusedRecord): Uint8Array {
+export function encodeRefusal(batchRefusal: BatchRefusal, record: RefusedRecord): Uint8Array {
   const writer = new Writer();
-  writeVerdict(writer, verdict);
+  writeBatchRefusal(writer, batchRefusal);
   writeRecord(writer, record);
   return withChecksum(writer.finish());
 }
@@ -63,7 +63,7 @@ export function* refusalsIn(
     yield readChecksummed(bytes, readRefusal) ?? { ...CORRUPT, id: key.slice(REFUSED.length) };
 }
 
-const readRefusal = (reader: Reader): StoredRefusal => ({ ...readVerdict(reader), ...readRecord(reader) });
+const readRefusal = (reader: Reader): StoredRefusal => ({ ...readBatchRefusal(reader), ...readRecord(reader) });
 
 export const stateIn = (store: OrderedStore): RefusalState =>
   readChecksummed(store.get(REFUSAL_STATE), readState) ?? { version: 0, bytes: 0, time: 0, runs: [] };

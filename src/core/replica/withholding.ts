@@ -48,7 +48,7 @@ const ASK_MS = 100;
 
 export class Withholding {
   readonly #core: Core;
-  readonly #meetAnew: () => void;
+  readonly #reconnect: () => void;
   #debt: Clock;
   /** The members that have vouched since the last loss. */
   readonly #vouched = new Set<string | undefined>();
@@ -56,9 +56,9 @@ export class Withholding {
   #settling: Link | undefined;
   #askMs = 0;
 
-  constructor(core: Core, meetAnew: () => void) {
+  constructor(core: Core, reconnect: () => void) {
     this.#core = core;
-    this.#meetAnew = meetAnew;
+    this.#reconnect = reconnect;
     const stored = core.engine.store.get(DEBT);
     this.#debt = stored === undefined ? new Clock() : Clock.read(new Reader(stored));
   }
@@ -103,7 +103,7 @@ export class Withholding {
   }
 
   /** Whether sending waits. A link's rounds never return to dots that they have passed as another writer's. */
-  isMute(link: Link): boolean {
+  isSendPostponed(link: Link): boolean {
     return this.#settling === undefined ? this.#vouched.has(link.info?.node) : link !== this.#settling;
   }
 
@@ -142,7 +142,7 @@ export class Withholding {
   stable(link: Link, dots: Clock): void {
     if (this.#debt.isEmpty || this.#vouched.has(link.info?.node) || !dots.contains(this.#nodeRecord())) return;
     this.#vouched.add(link.info?.node);
-    this.#meetAnew();
+    this.#reconnect();
   }
 
   closed(link: Link): void {

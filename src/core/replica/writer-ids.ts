@@ -53,7 +53,7 @@ export class WriterIds {
   /** Leaves that have no actor and could use a writer id. */
   readonly #asking = new Set<Link>();
   /** Ids that were offered and are not used yet. */
-  readonly #given = new Map<Link, ReturnedId>();
+  readonly #offered = new Map<Link, ReturnedId>();
   #fallCount = 0;
 
   constructor(core: Core) {
@@ -75,7 +75,7 @@ export class WriterIds {
     const { info, rights } = link;
     if (info === null || rights === null) throw notPermitted('a leaf-only message');
     if (actor.length === 0) return this.#asks(link);
-    const writerId = this.#takeGiven(link, { node: hex(node), actor: toByteString(actor) as Actor });
+    const writerId = this.#takeOffered(link, { node: hex(node), actor: toByteString(actor) as Actor });
     if (writerId === null) throw notPermitted('a writer id that it was not given');
     link.info = { ...info, node: writerId.node };
     link.actor = writerId.actor;
@@ -85,12 +85,12 @@ export class WriterIds {
   /** Handles a leaf that returns its writer id, or declines the offered one. Throws `NotPermitted`. */
   left(link: Link, message: WriterIdLeft): void {
     const writerId = { node: hex(message.node), actor: toByteString(message.actor) as Actor };
-    const given = this.#takeGiven(link, writerId);
-    if (given === null && writerId.node !== link.info?.node) throw notPermitted("another node's writer id");
+    const offered = this.#takeOffered(link, writerId);
+    if (offered === null && writerId.node !== link.info?.node) throw notPermitted("another node's writer id");
     const runs = this.#core.identity.nodes().get(writerId.node)?.runs ?? [];
     // Its node may have begun another run, elsewhere.
     if (runs.at(-1)?.actor !== writerId.actor) return;
-    if (given !== null) return this.#keep(given);
+    if (offered !== null) return this.#keep(offered);
     // The next holder would continue only the newest run, and no leaf would complete rounds for the earlier ones.
     if (message.isFree && runs.length > 1) return;
     // ⚑ whole-seat
@@ -99,7 +99,7 @@ export class WriterIds {
 
   closed(link: Link): void {
     this.#asking.delete(link);
-    this.#given.delete(link);
+    this.#offered.delete(link);
   }
 
   /** Removes the returned ids and returns them, oldest first. Call it when the replica of a space is unloaded. */
@@ -116,7 +116,7 @@ export class WriterIds {
   }
 
   #asks(link: Link): void {
-    if (this.#given.has(link)) return;
+    if (this.#offered.has(link)) return;
     this.#forgetOld();
     const own = this.#left.get(link.info?.node ?? '');
     const writerId = own ?? [...this.#left.values()].find((each) => isFor(each, link));
@@ -148,19 +148,19 @@ export class WriterIds {
     // ⚑ one-seat
     this.#left.delete(writerId.node);
     this.#asking.delete(link);
-    this.#given.set(link, writerId);
+    this.#offered.set(link, writerId);
     const [node, actor] = [unhex(writerId.node), fromByteString(writerId.actor)];
     const { shard } = this.#core.engine;
     // ⚑ whole-seat
-    link.sayUnadvertised(shard, this.#core.batch());
+    link.advertise(shard, this.#core.batch());
     link.say({ type: 'seat', shard, node, actor }, this.#core.batch());
     this.#core.count('seat: given');
   }
 
-  #takeGiven(link: Link, { node, actor }: WriterId): ReturnedId | null {
-    const writerId = this.#given.get(link);
+  #takeOffered(link: Link, { node, actor }: WriterId): ReturnedId | null {
+    const writerId = this.#offered.get(link);
     if (writerId?.node !== node || writerId.actor !== actor) return null;
-    this.#given.delete(link);
+    this.#offered.delete(link);
     return writerId;
   }
 }

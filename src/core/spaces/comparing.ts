@@ -26,7 +26,7 @@ export class Comparing {
   }
 
   /** Sends a summary now: to one member, or to all. */
-  hurry(peers: readonly Peer[] = this.#parts.peers.all()): void {
+  sendSummaryNow(peers: readonly Peer[] = this.#parts.peers.all()): void {
     for (const peer of peers) peer.summaryMs = 0;
     this.#nextMs = 0;
   }
@@ -43,7 +43,7 @@ export class Comparing {
       if (monoMs >= peer.summaryMs) {
         peer.summaryMs = monoMs + jittered(context.limits.compareMs, 0.2, context.options.random);
         const sums = this.#sumOf(this.#sharedWith(peer));
-        context.afterDurable(() => peer.say({ type: 'summary', ...settings, lists: hashes, sums }));
+        context.afterDurable(() => peer.sendControl({ type: 'summary', ...settings, lists: hashes, sums }));
       }
       this.#nextMs = Math.min(this.#nextMs, peer.summaryMs);
     }
@@ -67,12 +67,13 @@ export class Comparing {
     const { directory, lists, owners } = this.#parts;
     owners.merge(summary);
     const differs = lists.hashes().map((hash, group) => hash !== summary.lists[group]);
-    const doubted = lists.slots.filter(({ number }) => differs[number % LIST_GROUPS]);
-    lists.repair(peer, doubted);
+    const differing = lists.slots.filter(({ number }) => differs[number % LIST_GROUPS]);
+    lists.repair(peer, differing);
     const shared = this.#sharedWith(peer);
     if (!differs.includes(true) && this.#sumOf(shared) === summary.sums)
       for (const slot of shared) lists.compared(slot, peer.node);
-    else peer.say({ type: 'sums', sums: shared.map(({ number }) => [number, directory.sums[number] as bigint]) });
+    else
+      peer.sendControl({ type: 'sums', sums: shared.map(({ number }) => [number, directory.sums[number] as bigint]) });
   }
 
   summed(peer: Peer, { sums }: Extract<ControlMessage, { type: 'sums' }>): void {

@@ -30,10 +30,10 @@ export class Copies {
   readonly #recent = new Set<Copy>();
   readonly #bySlot = new Map<Slot, Set<Copy>>();
   /** The copies to advance at once, and those to advance at intervals. A pinned, idle copy is in neither. */
-  readonly #stirred = new Set<Copy>();
-  readonly #awake = new Set<Copy>();
+  readonly #scheduled = new Set<Copy>();
+  readonly #active = new Set<Copy>();
   readonly #failed = new Map<Copy, HearsayError>();
-  #lookMs = 0;
+  #nextPollMs = 0;
   #holdCount = 0;
 
   constructor(parts: CopiesParts) {
@@ -42,14 +42,14 @@ export class Copies {
       ...parts,
       run: toByteString(randomBytes(8)),
       stir: (copy) => {
-        this.#stirred.add(copy);
+        this.#scheduled.add(copy);
         wake();
       },
       used: (copy) => {
         if (this.#loaded.get(copy.name) !== copy) return;
         this.#recent.delete(copy);
         if (copy.pinCount === 0) this.#recent.add(copy);
-        this.#awake.add(copy);
+        this.#active.add(copy);
       },
       deleted: (name) => this.delete(name),
       failed: (copy, error) => {
@@ -85,7 +85,7 @@ export class Copies {
     const copy = new Copy(this.#parts, name, row);
     this.#loaded.set(name, copy);
     this.#recent.add(copy);
-    this.#awake.add(copy);
+    this.#active.add(copy);
     this.#bySlot.set(copy.slot, (this.#bySlot.get(copy.slot) ?? new Set<Copy>()).add(copy));
     context.count(`load: ${reason}`);
     return copy;
@@ -174,7 +174,7 @@ export class Copies {
   #unload(copy: Copy, error: HearsayError | null): void {
     if (copy.isEnded) return;
     this.#loaded.delete(copy.name);
-    for (const set of [this.#recent, this.#awake, this.#stirred, this.#bySlot.get(copy.slot)]) set?.delete(copy);
+    for (const set of [this.#recent, this.#active, this.#scheduled, this.#bySlot.get(copy.slot)]) set?.delete(copy);
     copy.end(error);
   }
 
@@ -232,13 +232,13 @@ export class Copies {
   listChanged(slot: Slot): void {
     for (const copy of [...(this.#bySlot.get(slot) ?? [])]) {
       if (!slot.isSettled) copy.holdersChanged();
-      this.#stirred.add(copy);
+      this.#scheduled.add(copy);
     }
   }
 
   /** A member has connected, or is suspected. */
   peersChanged(): void {
-    for (const copy of this.#loaded.values()) if (copy.isGuest || this.#awake.has(copy)) this.#stirred.add(copy);
+    for (const copy of this.#loaded.values()) if (copy.isGuest || this.#active.has(copy)) this.#scheduled.add(copy);
   }
 
   /** This member has a new id, so no copy may continue its actor. */
@@ -251,22 +251,22 @@ export class Copies {
   advance(): void {
     const { now, limits } = this.#parts.context;
     this.#unloadFailed();
-    if (this.#awake.size > 0 && now.monoMs >= this.#lookMs) {
-      this.#lookMs = now.monoMs + limits.retryMs;
-      for (const copy of this.#awake) this.#stirred.add(copy);
+    if (this.#active.size > 0 && now.monoMs >= this.#nextPollMs) {
+      this.#nextPollMs = now.monoMs + limits.retryMs;
+      for (const copy of this.#active) this.#scheduled.add(copy);
     }
-    for (const copy of [...this.#stirred]) {
-      const isAwake = !copy.isEnded && copy.advance();
-      this.#stirred.delete(copy);
+    for (const copy of [...this.#scheduled]) {
+      const isActive = !copy.isEnded && copy.advance();
+      this.#scheduled.delete(copy);
       if (copy.isEnded) continue;
-      if (!isAwake && copy.isSpare) this.#unload(copy, null);
-      else if (isAwake || !copy.isPinned) this.#awake.add(copy);
-      else this.#awake.delete(copy);
+      if (!isActive && copy.isSpare) this.#unload(copy, null);
+      else if (isActive || !copy.isPinned) this.#active.add(copy);
+      else this.#active.delete(copy);
     }
   }
 
   nextMs(): number {
-    if (this.#stirred.size > 0 || this.#failed.size > 0) return this.#parts.context.now.monoMs;
-    return this.#awake.size > 0 ? this.#lookMs : Number.POSITIVE_INFINITY;
+    if (this.#scheduled.size > 0 || this.#failed.size > 0) return this.#parts.context.now.monoMs;
+    return this.#active.size > 0 ? this.#nextPollMs : Number.POSITIVE_INFINITY;
   }
 }

@@ -32,7 +32,7 @@ import {
   encodeSlotRow,
   keyOfRow,
   keyOfSlotRow,
-  legibleName,
+  readableName,
   NO_WORK,
   type Reading,
   type Row,
@@ -223,7 +223,7 @@ export class Directory {
   /** The space whose work is due first. An entry that does not match its row is dropped. */
   firstDue(): { readonly name: string; readonly dueMs: number } | undefined {
     for (let key = this.#firstKey(DUE); key !== undefined; key = this.#firstKey(DUE)) {
-      const [name, dueMs] = [legibleName(key.slice(NUMBER_BYTES)), numberOfKey(key.slice(0, NUMBER_BYTES))];
+      const [name, dueMs] = [readableName(key.slice(NUMBER_BYTES)), numberOfKey(key.slice(0, NUMBER_BYTES))];
       if (name !== undefined && this.get(name)?.dueMs === dueMs) return { name, dueMs };
       this.#parts.delete(DUE + key);
     }

@@ -5,7 +5,7 @@
  * A slot is fetched from one holder at a time, so the next one finds most rows equal. A fetch counts only under the
  * holder list that it began with.
  *
- * A pending holder that has brought rows of its own (`Slot.bringsRows`) then gives an owner the spaces that it lacks.
+ * A pending holder that has brought rows of its own (`Slot.hasOwnRows`) then gives an owner the spaces that it lacks.
  */
 import { isSpaceName } from '../cluster/space-name.ts';
 import { type Answer, type HolderList, type Question, type RowDigest, ROWS_MAX } from '../protocol/spaces.ts';
@@ -37,7 +37,7 @@ interface Pull {
   /** The names that the peer has listed. Null if this member has nothing to give it. */
   readonly theirs: Set<string> | null;
   /** All pages are fetched, and `todo` and `syncing` have the spaces that the peer lacks. */
-  isGiving: boolean;
+  isPushing: boolean;
 }
 
 export interface FetchingParts extends CopiesParts {
@@ -100,8 +100,8 @@ export class Fetching {
       isWhole: true,
       todo: [],
       syncing: new Set<Copy>(),
-      theirs: slot.bringsRows === true && owners.of(slot.number).includes(node) ? new Set<string>() : null,
-      isGiving: false,
+      theirs: slot.hasOwnRows === true && owners.of(slot.number).includes(node) ? new Set<string>() : null,
+      isPushing: false,
     };
     this.#pulls.set(slot, pull);
     this.#ask(pull, '');
@@ -135,7 +135,7 @@ export class Fetching {
     const { context, copies, directory } = this.#parts;
     const { peer, syncing, todo } = pull;
     const isSynced = (copy: Copy): boolean =>
-      pull.isGiving ? copy.running.isContainedBy(peer.node) : copy.hasCaughtUpWith(peer.node);
+      pull.isPushing ? copy.running.isContainedBy(peer.node) : copy.hasCaughtUpWith(peer.node);
     for (const copy of syncing) {
       const isDone = copy.isEnded ? directory.get(copy.name)?.isDeleted === true : isSynced(copy);
       if (isDone || copy.isEnded || context.now.monoMs >= copy.movedMs + context.limits.stallMs) {
@@ -160,27 +160,27 @@ export class Fetching {
     if (syncing.size > 0) return true;
     if (todo.length > 0 || pull.isAsking) return false;
     if (pull.after !== null) this.#ask(pull, pull.after);
-    else if (pull.theirs === null || pull.isGiving) this.#end(pull, pull.isWhole);
+    else if (pull.theirs === null || pull.isPushing) this.#end(pull, pull.isWhole);
     else {
-      this.#beginGiving(pull, pull.theirs);
+      this.#beginPush(pull, pull.theirs);
       return this.#advance(pull, mayTransfer);
     }
     return false;
   }
 
-  #beginGiving(pull: Pull, theirs: ReadonlySet<string>): void {
-    pull.isGiving = true;
+  #beginPush(pull: Pull, theirs: ReadonlySet<string>): void {
+    pull.isPushing = true;
     const pageAfter = (after: string): RowDigest[] => this.#parts.directory.page(pull.slot.number, after, ROWS_MAX);
     for (let page = pageAfter(''); page.length > 0; page = pageAfter((page.at(-1) as RowDigest).name))
       for (const { name } of page) if (!theirs.has(name)) pull.todo.push({ name, digest: null });
   }
 
-  #end({ slot, peer, syncing, isVerified, isGiving }: Pull, isWhole: boolean): void {
+  #end({ slot, peer, syncing, isVerified, isPushing }: Pull, isWhole: boolean): void {
     this.#pulls.delete(slot);
     for (const copy of syncing) this.#parts.copies.letGo(copy);
     if (isWhole) this.#parts.lists.compared(slot, peer.node);
     if (isWhole && isVerified) slot.fetched.add(peer.node);
-    if (isWhole && isGiving) slot.given.add(peer.node);
+    if (isWhole && isPushing) slot.pushedTo.add(peer.node);
     this.#parts.ended(slot, isWhole && isVerified);
   }
 
@@ -189,10 +189,10 @@ export class Fetching {
     const { context, directory, lists } = this.#parts;
     const { id } = question;
     const slot = lists.at(question.slot);
-    if (!lists.merge(peer, question) || !lists.isListed(slot)) return peer.say({ ...REFUSED, id });
+    if (!lists.merge(peer, question) || !lists.isListed(slot)) return peer.sendControl({ ...REFUSED, id });
     const rows = directory.page(slot.number, question.after, ROWS_MAX);
     // The only serving holder stays verified when this newcomer becomes the second.
     const isVerified = (slot.isVerified = lists.isVerified(slot));
-    context.afterDurable(() => peer.say({ ...ACCEPTED, id, isVerified, rows }));
+    context.afterDurable(() => peer.sendControl({ ...ACCEPTED, id, isVerified, rows }));
   }
 }

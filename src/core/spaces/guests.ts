@@ -167,9 +167,10 @@ export class Guests {
     const { context, copies, directory, lists } = this.#parts;
     const { id, slot } = offer;
     const isValid = offer.rows.every(({ name }) => isSpaceName(name) && context.slotOf(name) === slot);
-    if (!isValid || !lists.merge(peer, offer) || !lists.isListed(lists.at(slot))) return peer.say({ ...REFUSED, id });
+    if (!isValid || !lists.merge(peer, offer) || !lists.isListed(lists.at(slot)))
+      return peer.sendControl({ ...REFUSED, id });
     for (const { name, isDeleted } of offer.rows) if (isDeleted) copies.delete(name);
     const rows = offer.rows.flatMap(({ name }) => directory.get(name) ?? []);
-    context.afterDurable(() => peer.say({ ...ACCEPTED, id, rows }));
+    context.afterDurable(() => peer.sendControl({ ...ACCEPTED, id, rows }));
   }
 }

@@ -23,7 +23,7 @@ export interface HandOverParts extends CopiesParts {
 
 export class HandOver {
   readonly #parts: HandOverParts;
-  readonly #stirred = new Set<Slot>();
+  readonly #scheduled = new Set<Slot>();
   /** The slots whose step waits for other members. */
   readonly #waiting = new Set<Slot>();
   /** Per slot: the holders whose turn has ended without success. The others are tried first. */
@@ -35,26 +35,26 @@ export class HandOver {
   }
 
   /** Takes the next step for one slot, or for all. */
-  stir(slot?: Slot): void {
-    for (const each of slot === undefined ? this.#parts.lists.slots : [slot]) this.#stirred.add(each);
+  schedule(slot?: Slot): void {
+    for (const each of slot === undefined ? this.#parts.lists.slots : [slot]) this.#scheduled.add(each);
   }
 
   /** A holder list has changed, or has become durable. */
   listChanged(slot: Slot): void {
     this.#waiting.delete(slot);
     this.#tried.delete(slot);
-    this.stir(slot);
+    this.schedule(slot);
   }
 
   advance(): void {
     const { now, limits } = this.#parts.context;
     if (now.monoMs >= this.#retryMs) {
       this.#retryMs = now.monoMs + RETRY_FACTOR * limits.retryMs;
-      for (const slot of this.#waiting) this.stir(slot);
+      for (const slot of this.#waiting) this.schedule(slot);
       this.#waiting.clear();
     }
-    for (const slot of this.#stirred) {
-      this.#stirred.delete(slot);
+    for (const slot of this.#scheduled) {
+      this.#scheduled.delete(slot);
       if (slot.quorums !== null && slot.isSettled) this.#step(slot, slot.quorums);
       else if (slot.quorums === null) this.#takeIfAlone(slot);
     }
@@ -71,7 +71,7 @@ export class HandOver {
   }
 
   nextMs(): number {
-    if (this.#stirred.size > 0) return this.#parts.context.now.monoMs;
+    if (this.#scheduled.size > 0) return this.#parts.context.now.monoMs;
     return this.#waiting.size > 0 ? this.#retryMs : Number.POSITIVE_INFINITY;
   }
 
@@ -93,11 +93,11 @@ export class HandOver {
           theirs !== 'released' && (owners.statusOf(node) === 'removed' || own?.noted.includes(node)),
       )
       .map(({ node }) => node);
-    const hasNews = state !== 'released' && noted.some((node) => !own?.noted.includes(node));
-    const next = hasNews ? state : this.#nextState(slot, quorums, state);
-    slot.bringsRows = next === 'pending' ? this.#bringsRows(slot) : undefined;
-    if (next === state && !hasNews) return;
-    if (next === 'released') slot.doubt();
+    const hasNewRemovals = state !== 'released' && noted.some((node) => !own?.noted.includes(node));
+    const next = hasNewRemovals ? state : this.#nextState(slot, quorums, state);
+    slot.hasOwnRows = next === 'pending' ? this.#hasOwnRows(slot) : undefined;
+    if (next === state && !hasNewRemovals) return;
+    if (next === 'released') slot.markUnverified();
     else if (state === 'pending' && next === 'ready') slot.isVerified = true;
     lists.declare(slot, { state: next, noted });
   }
@@ -123,17 +123,17 @@ export class HandOver {
     return state;
   }
 
-  #bringsRows(slot: Slot): boolean {
-    return slot.bringsRows ?? this.#parts.directory.counts[slot.number] !== 0;
+  #hasOwnRows(slot: Slot): boolean {
+    return slot.hasOwnRows ?? this.#parts.directory.counts[slot.number] !== 0;
   }
 
   /** The reachable owners that may lack rows that this member has brought. A settled slot would read as empty there. */
   #lacking(slot: Slot, { listed }: Quorums): string[] {
     const { owners, peers } = this.#parts;
-    if (!this.#bringsRows(slot)) return [];
+    if (!this.#hasOwnRows(slot)) return [];
     return owners
       .of(slot.number)
-      .filter((node) => listed.has(node) && peers.isReachable(node) && !slot.given.has(node));
+      .filter((node) => listed.has(node) && peers.isReachable(node) && !slot.pushedTo.has(node));
   }
 
   #catchUp(slot: Slot, { serving }: Quorums, sources: readonly string[]): void {

@@ -46,9 +46,9 @@ export class Slot {
    * Whether this member had rows in the slot when it began to catch up, as after a restore. Undefined unless it is
    * catching up.
    */
-  bringsRows: boolean | undefined;
+  hasOwnRows: boolean | undefined;
   /** The owners that have been given those rows under this list. */
-  readonly given = new Set<string>();
+  readonly pushedTo = new Set<string>();
   /** The serving holders with which this member has compared the slot since it started. */
   readonly compared = new Set<string>();
   /** See `Lists.isVerified`. */
@@ -63,7 +63,7 @@ export class Slot {
   }
 
   /** This member can no longer vouch for the slot. */
-  doubt(): void {
+  markUnverified(): void {
     this.isVerified = false;
     this.compared.clear();
   }
@@ -178,7 +178,7 @@ export class Lists {
   /** A peer has an entry of this member that is missing here, so this disk was rolled back. It must catch up again. */
   #refute(slot: Slot, list: HolderList, { state, noted }: HolderEntry): void {
     this.#context.count('slot: rolled back');
-    slot.doubt();
+    slot.markUnverified();
     this.declare(slot, { state: state === 'released' ? state : 'pending', noted }, list);
   }
 
@@ -201,7 +201,7 @@ export class Lists {
     slot.isSettled = false;
     slot.confirmed.clear();
     slot.fetched.clear();
-    slot.given.clear();
+    slot.pushedTo.clear();
     this.#parts.changed(slot);
     context.afterDurable(() => {
       if (slot.list !== list) return;
@@ -249,23 +249,23 @@ export class Lists {
           slots.delete(slot);
           this.#exchanged.get(peer)?.set(slot, slot.list);
         }
-        say(peer, due, isAsked);
+        sendLists(peer, due, isAsked);
       }
       if (slots.size === 0 || peer.isClosed) this.#unsent.delete(peer);
     }
   }
 }
 
-function say(peer: Peer, slots: readonly Slot[], isAsked: boolean): void {
+function sendLists(peer: Peer, slots: readonly Slot[], isAsked: boolean): void {
   let lists: Fence[] = [];
   let byteCount = 0;
   for (const slot of slots) {
     if (lists.length > 0 && byteCount + slot.byteCount > MESSAGE_BYTES) {
-      peer.say({ type: 'lists', isAsked, lists });
+      peer.sendControl({ type: 'lists', isAsked, lists });
       [lists, byteCount] = [[], 0];
     }
     lists.push(slot.fence);
     byteCount += slot.byteCount;
   }
-  if (lists.length > 0) peer.say({ type: 'lists', isAsked, lists });
+  if (lists.length > 0) peer.sendControl({ type: 'lists', isAsked, lists });
 }

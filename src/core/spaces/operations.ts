@@ -119,9 +119,9 @@ export class Operations {
 
   proposed(peer: Peer, { id }: Question): void {
     const { directory, lists, owners } = this.#parts;
-    if (owners.copies !== null || !this.#promise(peer.node)) return peer.say({ ...REFUSED, id });
+    if (owners.copies !== null || !this.#promise(peer.node)) return peer.sendControl({ ...REFUSED, id });
     const slots = lists.slots.map(({ number }) => number).filter((number) => directory.counts[number] !== 0);
-    peer.say({ ...ACCEPTED, id, ...(slots.length > 0 && { slots }) });
+    peer.sendControl({ ...ACCEPTED, id, ...(slots.length > 0 && { slots }) });
   }
 
   // ---------------------------------------------------------------- listing
@@ -146,7 +146,7 @@ export class Operations {
   askedNames(peer: Peer, { id, prefix, after }: Extract<Question, { type: 'ask-names' }>): void {
     const { context, directory } = this.#parts;
     const rows = directory.rows.named(prefix, after, ROWS_MAX);
-    context.afterDurable(() => peer.say({ ...ACCEPTED, id, rows }));
+    context.afterDurable(() => peer.sendControl({ ...ACCEPTED, id, rows }));
   }
 
   // ---------------------------------------------------------------- deleting

@@ -21,7 +21,7 @@ import type { KnownMember } from './contract.ts';
 import { written } from './directory.ts';
 import { nextVersion } from './holder-list.ts';
 import { SETTINGS, SLOT_COUNT } from './keys.ts';
-import type { Standing } from './summary.ts';
+import type { Eligibility } from './summary.ts';
 
 export interface OwnersParts {
   readonly context: Context;
@@ -72,7 +72,7 @@ export class Owners {
     return this.#statuses.get(node);
   }
 
-  standingOf(node: string): Standing {
+  eligibilityOf(node: string): Eligibility {
     const [status, participant] = [this.#statuses.get(node), this.#participants.get(node)];
     if (status === 'removed') return 'removed';
     if (participant === undefined) return 'unaware';

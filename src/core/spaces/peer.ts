@@ -92,7 +92,7 @@ export class Peer {
     this.#nextId = context.node < node ? 0 : 1;
   }
 
-  say(message: ControlMessage): void {
+  sendControl(message: ControlMessage): void {
     this.enqueue(this.#control, message);
   }
 

@@ -85,7 +85,7 @@ export class Peers {
   ask(peer: Peer, question: Unnumbered<Question>, answered: Asked['answered']): void {
     const id = ++this.#lastId;
     this.#asked.set(id, { peer, deadlineMs: this.#context.now.monoMs + this.#context.limits.stallMs, answered });
-    peer.say({ ...question, id });
+    peer.sendControl({ ...question, id });
   }
 
   answered(peer: Peer, answer: Answer): void {

@@ -29,7 +29,7 @@ export interface QuorumRows {
 }
 
 /** Keeps a borrowed copy in the store. */
-export interface Loan {
+export interface BorrowedCopy {
   /** Call once. Tick afterwards. */
   release(): void;
 }
@@ -49,7 +49,7 @@ export interface QuorumReadsParts extends CopiesParts {
 export class QuorumReads {
   readonly #parts: QuorumReadsParts;
   readonly #reads = new Set<Read>();
-  #lookMs = 0;
+  #nextPollMs = 0;
 
   constructor(parts: QuorumReadsParts) {
     this.#parts = parts;
@@ -109,7 +109,7 @@ export class QuorumReads {
    * Calls back once the copy is durable. The deadline moves while data arrives. Fails with `QuorumNotReached`,
    * `SpaceDeleted`, `Overloaded`, or the error of a copy that cannot be loaded.
    */
-  borrow(name: string, timeoutMs: number, done: Done<Loan>): void {
+  borrow(name: string, timeoutMs: number, done: Done<BorrowedCopy>): void {
     const { context, copies, directory, lists } = this.#parts;
     const slot = lists.of(name);
     const { list } = slot;
@@ -150,7 +150,7 @@ export class QuorumReads {
 
   advance(): void {
     const { now, limits } = this.#parts.context;
-    if (now.monoMs >= this.#lookMs) this.#lookMs = now.monoMs + limits.retryMs;
+    if (now.monoMs >= this.#nextPollMs) this.#nextPollMs = now.monoMs + limits.retryMs;
     for (const read of this.#reads) {
       read.step();
       if (now.monoMs >= read.deadlineMs && this.#reads.delete(read)) read.fail(this.#noQuorum(read.slot));
@@ -158,7 +158,7 @@ export class QuorumReads {
   }
 
   nextMs(): number {
-    return this.#reads.size > 0 ? this.#lookMs : Number.POSITIVE_INFINITY;
+    return this.#reads.size > 0 ? this.#nextPollMs : Number.POSITIVE_INFINITY;
   }
 
   /** Fails all reads, because the member stops. */

@@ -56,7 +56,7 @@ export function reportOf(parts: CopiesParts, copies: CopyCount): PlacementReport
   const { context, lists, owners, peers } = parts;
   const none = (node: string): { -readonly [Field in keyof MemberPlacement]: MemberPlacement[Field] } => ({
     node,
-    standing: owners.standingOf(node),
+    standing: owners.eligibilityOf(node),
     isReachable: node === context.node || peers.isReachable(node),
     owned: 0,
     ready: 0,

@@ -98,7 +98,7 @@ export class Rows {
       const entries = [...this.#store.range(from, end, { limit: wanted })];
       isMore = entries.length === wanted;
       for (const [key, value] of entries) {
-        const name = legibleName(key.slice(nameAt));
+        const name = readableName(key.slice(nameAt));
         if (name === undefined) this.#corrupt(key);
         const row = name === undefined ? undefined : read(name, value);
         if (row !== undefined) rows.push(row);
@@ -110,7 +110,7 @@ export class Rows {
 }
 
 /** Returns undefined if the bytes are not UTF-8. */
-export function legibleName(key: Key): string | undefined {
+export function readableName(key: Key): string | undefined {
   try {
     return nameOfKey(key);
   } catch {

@@ -6,7 +6,7 @@
  */
 import type { Actor } from '../../../crdts/dot.ts';
 import type { Engine } from '../../../crdts/engine.ts';
-import { type ClusterWord, Identity, type IdentityOptions } from '../cluster/identity.ts';
+import { type ClusterClaim, Identity, type IdentityOptions } from '../cluster/identity.ts';
 import type { MemberEntry } from '../cluster/membership.ts';
 import type { SpaceHost } from './space-holders.ts';
 
@@ -16,7 +16,7 @@ export class LeafIdentity extends Identity {
     return this.cluster === null;
   }
 
-  override toldRemoved(): void {}
+  override markRemoved(): void {}
 }
 
 export class CopyIdentity extends Identity {
@@ -52,12 +52,12 @@ export class CopyIdentity extends Identity {
     return false;
   }
 
-  override introduce(): ClusterWord {
+  override introduce(): ClusterClaim {
     return { cluster: this.cluster, isLone: false };
   }
 
   /** A leaf that has this node's id as its cluster met it before it joined another one. That leaf follows it. */
-  override agreeOnCluster({ cluster }: ClusterWord): 'agreed' | 'other' {
+  override agreeOnCluster({ cluster }: ClusterClaim): 'agreed' | 'other' {
     return cluster === null || cluster === this.cluster || cluster === this.node ? 'agreed' : 'other';
   }
 
@@ -73,7 +73,7 @@ export class CopyIdentity extends Identity {
     return false;
   }
 
-  override get isMisrepresented(): boolean {
+  override get needsRefutation(): boolean {
     return false;
   }
 
@@ -81,5 +81,5 @@ export class CopyIdentity extends Identity {
     return false;
   }
 
-  override toldRemoved(): void {}
+  override markRemoved(): void {}
 }

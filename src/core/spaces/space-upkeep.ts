@@ -75,7 +75,7 @@ export class SpaceUpkeep implements SpaceHooks {
 
   // ---------------------------------------------------------------- channels
 
-  met(link: Link): void {
+  linkAccepted(link: Link): void {
     if (this.#isLeaf || link.info?.role !== 'member') return;
     link.isChannel = true;
     link.checkMs = NEVER;
@@ -109,7 +109,7 @@ export class SpaceUpkeep implements SpaceHooks {
     }
     if (now.monoMs < checking.dueMs) return;
     checking.dueMs = NEVER;
-    this.parts.contents.sayCheck(link, false);
+    this.parts.contents.sendCheck(link, false);
     // With causal context, fingerprints can be compared only once the clocks of all holders are known.
     if (!this.#isComparable) this.holders.demand();
   }

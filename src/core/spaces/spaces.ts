@@ -32,7 +32,7 @@ import { type NamesPage, Operations } from './operations.ts';
 import { Owners } from './owners.ts';
 import type { Peer } from './peer.ts';
 import { Peers, REFUSED } from './peers.ts';
-import { type Loan, QuorumReads, type QuorumRows } from './quorum-reads.ts';
+import { type BorrowedCopy, QuorumReads, type QuorumRows } from './quorum-reads.ts';
 import { type PlacementReport, reportOf, type SlotReport, slotReportOf } from './report.ts';
 import { repairDirectory } from './repair.ts';
 import { Upkeep } from './upkeep.ts';
@@ -71,8 +71,8 @@ export class Spaces {
     const peers = new Peers(context);
     const owners: Owners = new Owners({
       context,
-      changed: () => this.#handOver.stir(),
-      declared: () => this.#comparing.hurry(),
+      changed: () => this.#handOver.schedule(),
+      declared: () => this.#comparing.sendSummaryNow(),
       copiesChanged: () => lists.reset(),
     });
     const lists: Lists = new Lists({
@@ -83,11 +83,15 @@ export class Spaces {
         this.#copies.listChanged(slot);
         this.#handOver.listChanged(slot);
       },
-      confirmed: (slot) => this.#handOver.stir(slot),
+      confirmed: (slot) => this.#handOver.schedule(slot),
     });
     const parts = (this.#parts = { context, peers, owners, lists, directory: new Directory(context) });
     const copies = (this.#copies = new Copies(parts));
-    const fetching = (this.#fetching = new Fetching({ ...parts, copies, ended: (slot) => this.#handOver.stir(slot) }));
+    const fetching = (this.#fetching = new Fetching({
+      ...parts,
+      copies,
+      ended: (slot) => this.#handOver.schedule(slot),
+    }));
     this.#comparing = new Comparing({ ...parts, fetching });
     this.#handOver = new HandOver({ ...parts, fetching });
     this.#guests = new Guests({ ...parts, copies });
@@ -175,7 +179,7 @@ export class Spaces {
         // The new id is in no holder list, so every copy becomes a guest copy.
         context.node = node;
         this.#copies.renamed();
-        for (const slot of lists.slots) slot.doubt();
+        for (const slot of lists.slots) slot.markUnverified();
         lists.reset();
       }
       owners.setMembers(members);
@@ -192,7 +196,7 @@ export class Spaces {
   /** A lane to a member that supports spaces has opened. */
   opened(link: LinkId, node: string, now: Now): void {
     this.#run(now, () => {
-      this.#comparing.hurry([this.#parts.peers.opened(link, node)]);
+      this.#comparing.sendSummaryNow([this.#parts.peers.opened(link, node)]);
       this.#copies.peersChanged();
     });
   }
@@ -201,7 +205,7 @@ export class Spaces {
     this.#run(now, () => {
       this.#parts.peers.closed(link);
       // Another link to the same member may take over.
-      this.#comparing.hurry([]);
+      this.#comparing.sendSummaryNow([]);
     });
   }
 
@@ -261,7 +265,7 @@ export class Spaces {
       case 'ask-rows':
       case 'offer':
       case 'ask-names':
-        if (isOff || context.waitingCount > WAITING_MAX) return peer.say({ ...REFUSED, id: message.id });
+        if (isOff || context.waitingCount > WAITING_MAX) return peer.sendControl({ ...REFUSED, id: message.id });
         if (message.type === 'ask-names') return this.#operations.askedNames(peer, message);
         return message.type === 'offer' ? this.#guests.offered(peer, message) : this.#fetching.asked(peer, message);
       default:
@@ -345,7 +349,7 @@ export class Spaces {
     this.#run(now, () => this.#reads.rows(this.#parts.lists.at(slot), after, now.monoMs + timeoutMs, done));
   }
 
-  borrow(name: string, timeoutMs: number, now: Now, done: Done<Loan>): void {
+  borrow(name: string, timeoutMs: number, now: Now, done: Done<BorrowedCopy>): void {
     this.#run(now, () => this.#reads.borrow(name, timeoutMs, done));
   }
 

@@ -9,11 +9,11 @@
  * Whether a member can own slots. Only an `active` one can. An `unaware` member has not learned that spaces are enabled:
  * it runs an older version, or has not connected since.
  */
-export type Standing = 'active' | 'joining' | 'leaving' | 'removed' | 'unaware';
+export type Eligibility = 'active' | 'joining' | 'leaving' | 'removed' | 'unaware';
 
 export interface MemberPlacement {
   readonly node: string;
-  readonly standing: Standing;
+  readonly standing: Eligibility;
   /** Whether this member can reach it about spaces. */
   readonly isReachable: boolean;
   /** Numbers of slots. */

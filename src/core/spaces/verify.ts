@@ -26,7 +26,7 @@ import {
   SLOT_ROWS,
   SLOT_SUMS,
 } from './keys.ts';
-import { keyOfRow, keyOfSlotRow, legibleName, type Row } from './rows.ts';
+import { keyOfRow, keyOfSlotRow, readableName, type Row } from './rows.ts';
 import type { StoredSpaces } from './stored.ts';
 import { rowOfStored } from './stored-row.ts';
 
@@ -87,7 +87,7 @@ class SpacesVerification {
       if (key.startsWith(CREATED)) continue;
       const isSlotRow = key.startsWith(SLOT_ROWS);
       const nameAt = isSlotRow ? SLOT_ROWS.length + SLOT_BYTES : letter === ROWS ? ROWS.length : null;
-      const space = nameAt === null ? undefined : legibleName(key.slice(nameAt));
+      const space = nameAt === null ? undefined : readableName(key.slice(nameAt));
       const what = key.startsWith(LISTS) || key === SETTINGS ? 'holders-corrupt' : 'directory-corrupt';
       if (checkedBytes(key, value) === null) this.#found(what, { storageKey: key, space });
       else if (isSlotRow && space !== undefined && store.get(keyOfRow(space)) === undefined)

@@ -72,7 +72,7 @@ export class Answers {
     if (this.#answers.length >= limit) {
       throw new HearsayError('TooManyRequests', 'The peer has too many open requests.', { limit });
     }
-    const ranges = this.#link.askable(boundOf(question.start), boundOf(question.end));
+    const ranges = this.#link.permittedRanges(boundOf(question.start), boundOf(question.end));
     ranges.forEach(({ start, end }, i) => {
       const isLast = i === ranges.length - 1;
       const bytes = start.length + end.length;

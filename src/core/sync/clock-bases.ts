@@ -95,9 +95,9 @@ export class ClockBases {
     if (this.#recent.length > 0) this.#tail.add(actor, from, to);
   }
 
-  learnedAll(news: Clock): void {
+  learnedAll(gained: Clock): void {
     this.#position = null;
-    if (this.#recent.length > 0) this.#tail.addAll(news);
+    if (this.#recent.length > 0) this.#tail.addAll(gained);
   }
 
   /** Call before every commit. */

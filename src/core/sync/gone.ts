@@ -37,7 +37,7 @@ interface Coder {
 }
 
 /** Adaptive probability of yes for one question. The counts start with a small prior for each answer. */
-class Odds {
+class BitModel {
   #yes = 0.4;
   #all = 0.8;
 
@@ -54,14 +54,14 @@ class Odds {
 
 /** The model for one kind of run length. Lengths are 0 or more. */
 class Lengths {
-  readonly #isLonger = Array.from({ length: LENGTH_BITS_MAX }, () => new Odds());
-  readonly #isInUpperHalf = Array.from({ length: LENGTH_BITS_MAX }, () => new Odds());
+  readonly #isLonger = Array.from({ length: LENGTH_BITS_MAX }, () => new BitModel());
+  readonly #isInUpperHalf = Array.from({ length: LENGTH_BITS_MAX }, () => new BitModel());
 
   /** Encodes and returns `length`, or decodes and returns the next length. */
   code(coder: Coder, length: number): number {
     const wanted = length + 1;
     let bits = 0;
-    while ((this.#isLonger[bits] as Odds).code(coder, wanted >= 2 ** (bits + 1)))
+    while ((this.#isLonger[bits] as BitModel).code(coder, wanted >= 2 ** (bits + 1)))
       if (++bits === LENGTH_BITS_MAX) throw malformed('removed dots exceed their scope');
     let coded = 1;
     for (let bit = bits - 1; bit >= 0; bit--) {
@@ -69,7 +69,7 @@ class Lengths {
       // After the first bit, both values are about equally likely.
       const isFirst = bit === bits - 1;
       const isUpper = isFirst
-        ? (this.#isInUpperHalf[bits] as Odds).code(coder, answer)
+        ? (this.#isInUpperHalf[bits] as BitModel).code(coder, answer)
         : coder.code(CERTAIN / 2, answer);
       coded = 2 * coded + Number(isUpper);
     }

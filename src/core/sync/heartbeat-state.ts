@@ -1,6 +1,6 @@
 /**
  * The heartbeat schedule of one link. src/core/replica/heartbeats.ts explains resting, and decides when a link rests. Other
- * code only asks for frequent heartbeats, with `hurry`.
+ * code only asks for frequent heartbeats, with `keepActive`.
  */
 
 export class HeartbeatState {
@@ -11,7 +11,7 @@ export class HeartbeatState {
   #peerRestMs = 0;
   /** When this side sent the first ordinary heartbeat after it last heard the peer. */
   #pingedMs = Number.NEGATIVE_INFINITY;
-  #hurriedUntilMs = Number.NEGATIVE_INFINITY;
+  #activeUntilMs = Number.NEGATIVE_INFINITY;
 
   constructor(firstMs: number) {
     this.#dueMs = firstMs;
@@ -47,19 +47,19 @@ export class HeartbeatState {
   }
 
   /** Keeps this side from resting before `untilMs`. */
-  hurry(untilMs: number): void {
-    this.#hurriedUntilMs = untilMs;
+  keepActive(untilMs: number): void {
+    this.#activeUntilMs = untilMs;
   }
 
-  isHurried(nowMs: number): boolean {
-    return nowMs < this.#hurriedUntilMs;
+  isKeptActive(nowMs: number): boolean {
+    return nowMs < this.#activeUntilMs;
   }
 
   /** Records a heartbeat from this side. The next one is due after `delayMs`. */
-  sent(isRest: boolean, delayMs: number, heardMs: number, nowMs: number): void {
+  sent(isRest: boolean, delayMs: number, lastReceivedMs: number, nowMs: number): void {
     this.#dueMs = nowMs + delayMs;
     this.#restUntilMs = isRest ? this.#dueMs : null;
-    if (!isRest && this.#pingedMs <= heardMs) this.#pingedMs = nowMs;
+    if (!isRest && this.#pingedMs <= lastReceivedMs) this.#pingedMs = nowMs;
   }
 
   /** Makes the next heartbeat due by `dueMs` at the latest. */
@@ -77,9 +77,9 @@ export class HeartbeatState {
     this.#peerRestMs = restMs;
   }
 
-  /** The time from which the peer's silence counts, if it was last heard at `heardMs`. */
-  expectedMs(heardMs: number): number {
-    const restEndMs = heardMs + this.#peerRestMs;
-    return this.#pingedMs > heardMs ? Math.min(this.#pingedMs, restEndMs) : restEndMs;
+  /** The time from which the peer's silence counts, if it was last heard at `lastReceivedMs`. */
+  expectedMs(lastReceivedMs: number): number {
+    const restEndMs = lastReceivedMs + this.#peerRestMs;
+    return this.#pingedMs > lastReceivedMs ? Math.min(this.#pingedMs, restEndMs) : restEndMs;
   }
 }

@@ -68,25 +68,25 @@ export class LeafTrust implements Trust {
     this.#core = core;
     this.#link = link;
     this.#rights = rights;
-    link.rewrites = this.#rewrites = new RewriteBudget(accounts, link.info?.node ?? '', () => link.heardMs);
+    link.rewrites = this.#rewrites = new RewriteBudget(accounts, link.info?.node ?? '', () => link.lastReceivedMs);
   }
 
   get causalContextBytesMax(): number {
     return leafClockBytesMax(this.#link);
   }
 
-  mayAfford(records: readonly SentRecord[]): boolean {
+  isWithinBudget(records: readonly SentRecord[]): boolean {
     return this.#rewrites.allows(records);
   }
 
-  mayAffordFullRound(): boolean {
+  hasBudgetForFullRound(): boolean {
     return !this.#rewrites.isSpent;
   }
 
   walk(remaining: Clock, limit: number): HeldDot[] {
     const held = this.#core.engine.walk(remaining, limit);
     this.#rewrites.chargeWalk(held.length);
-    return held.filter(({ path }) => this.#link.isHeldThere(path) && this.#rights.maySpeakOf(path));
+    return held.filter(({ path }) => this.#link.isHeldThere(path) && this.#rights.isTrustedFor(path));
   }
 
   mayKeep(record: SentRecord, heldCount: number | null, covered: DotSet, asSent = record.entries): boolean {
@@ -137,7 +137,7 @@ export class LeafTrust implements Trust {
     );
   }
 
-  affordable(records: SentRecord[], ahead: Clock): SentRecord[] {
+  recordsWithinBudget(records: SentRecord[], ahead: Clock): SentRecord[] {
     const { engine } = this.#core;
     const wide = WideContext.of(records, ahead, engine.clock);
     if (wide === null) return records;
@@ -198,9 +198,9 @@ export class LeafTrust implements Trust {
   }
 
   deadOf(dead: Clock): Clock {
-    const heeded = new Clock();
-    while (!dead.isEmpty) for (const { actor, n } of this.walk(dead, WALK_DOTS)) heeded.add(actor, n);
-    return heeded;
+    const trusted = new Clock();
+    while (!dead.isEmpty) for (const { actor, n } of this.walk(dead, WALK_DOTS)) trusted.add(actor, n);
+    return trusted;
   }
 
   checkScopes(scopes: Clock): void {

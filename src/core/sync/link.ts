@@ -16,7 +16,7 @@ import { type Message, SUSPECTS_MAX } from '../protocol/messages.ts';
 import { HeartbeatState } from './heartbeat-state.ts';
 import { PeerClock } from './peer-clock.ts';
 import type { RewriteBudget } from './rewrite-budget.ts';
-import { type Backlog, type Said, SendQueue } from './send-queue.ts';
+import { type Backlog, type QueuedInfo, SendQueue } from './send-queue.ts';
 import { encodeClock } from './wire-clock.ts';
 
 /**
@@ -44,7 +44,7 @@ export interface PeerInfo {
   readonly readsPartial: boolean;
   /** See `Hello.readsUploads` and `Hello.judges`. */
   readonly readsUploads: boolean;
-  readonly judges: boolean;
+  readonly appliesRules: boolean;
   /** See `Hello.keepsRefusals`. */
   readonly keepsRefusals: boolean;
 }
@@ -78,7 +78,7 @@ export interface LinkParts {
   readonly backlog: Backlog;
   readonly heartbeatMs: number;
   /** Selects the paths whose records this side may send. */
-  readonly mayTell: (path: Path) => boolean;
+  readonly maySend: (path: Path) => boolean;
 }
 
 export class Link {
@@ -136,7 +136,7 @@ export class Link {
   /** Set while the link is parked. `peer` and `unadvertised` then omit the dots that are unrelated to the leaf. */
   parking: ParkingHooks | null = null;
   /** For a leaf: a record that it holds may have changed since the local clock was last advertised. */
-  isOwed = true;
+  mayHaveChanges = true;
   /** For a leaf: dots that were learned while the link was parked, and that changed none of its records. */
   unrelated: Clock | null = null;
 
@@ -149,13 +149,13 @@ export class Link {
   checkMs: number;
 
   // This file
-  heardMs: number;
+  lastReceivedMs: number;
   advertisedMs: number;
   bytesReceived = 0;
   skewMs: number | null = null;
   /** The peer's last reported wall clock minus the local monotonic clock. */
   wallAheadMs = Number.NaN;
-  #heard = 0;
+  #receivedCount = 0;
   readonly #parts: LinkParts;
 
   constructor(parts: LinkParts, id: LinkId, proven: Proven | null, nowMs: number) {
@@ -166,12 +166,12 @@ export class Link {
     // The hello carries the wall clock, so it counts as the first heartbeat.
     this.heartbeat = new HeartbeatState(nowMs + parts.heartbeatMs);
     this.peer = new PeerClock(parts.clock);
-    this.openedMs = this.heardMs = this.checkMs = this.advertisedMs = nowMs;
+    this.openedMs = this.lastReceivedMs = this.checkMs = this.advertisedMs = nowMs;
   }
 
   /** Records a sign of life. `byteCount` is the size of a whole message, or 0 for a part of one. */
-  heard(byteCount: number, nowMs: number): void {
-    this.heardMs = nowMs;
+  recordActivity(byteCount: number, nowMs: number): void {
+    this.lastReceivedMs = nowMs;
     this.bytesReceived += byteCount;
   }
 
@@ -182,7 +182,7 @@ export class Link {
 
   /** Whether the link is parked, and its leaf has every record that it holds. */
   get isSettled(): boolean {
-    return this.parking !== null && !this.isOwed;
+    return this.parking !== null && !this.mayHaveChanges;
   }
 
   /** The part of `dots` that may have changed a record that the peer holds. */
@@ -191,7 +191,7 @@ export class Link {
   }
 
   /** Records the wall clock that the peer reported. */
-  heardTime(wallMs: number, now: Now): void {
+  recordPeerTime(wallMs: number, now: Now): void {
     this.skewMs = wallMs - now.wallMs;
     this.wallAheadMs = wallMs - now.monoMs;
   }
@@ -211,7 +211,7 @@ export class Link {
 
   /** Whether a record at this path may be sent to the peer. */
   wants(path: string): boolean {
-    return this.#parts.mayTell(path) && this.isHeldThere(path) && (this.rights?.mayRead(path) ?? true);
+    return this.#parts.maySend(path) && this.isHeldThere(path) && (this.rights?.mayRead(path) ?? true);
   }
 
   /** Whether the path lies under the prefixes that the peer holds. */
@@ -226,7 +226,7 @@ export class Link {
    * ⚑ leaf-range: an answer reveals the paths at which its pages end, even of records that are not sent. A leaf
    * therefore gets answers only for keys under its prefixes.
    */
-  askable(start: Path, end: Path): { start: Path; end: Path }[] {
+  permittedRanges(start: Path, end: Path): { start: Path; end: Path }[] {
     if (this.rights === null) return [{ start, end }];
     const keys = keyRange('');
     const ranges = (this.info?.interests ?? [keys.start]).map((prefix) => ({
@@ -238,22 +238,22 @@ export class Link {
   }
 
   /** Queues a message to be sent once `batch` is durable. `isData` means that the peer will acknowledge it. */
-  say(message: Message, batch: number, isData = false): Said {
-    const said = this.queue.add(message, batch, isData);
+  say(message: Message, batch: number, isData = false): QueuedInfo {
+    const queued = this.queue.add(message, batch, isData);
     this.parking?.queued(this);
-    return said;
+    return queued;
   }
 
   /** Sends a message immediately, bypassing the queue. Use it only for messages that say nothing about data. */
   sayNow(message: Message): void {
-    this.queue.sayNow(message);
+    this.queue.sendNow(message);
   }
 
   /** Checks the sequence number. Returns false if a message was lost or repeated, which makes the link unusable. */
   isNext(number: number): boolean {
     if (number === 0) return true;
-    this.#heard++;
-    return number === this.#heard;
+    this.#receivedCount++;
+    return number === this.#receivedCount;
   }
 
   /**
@@ -262,11 +262,11 @@ export class Link {
    */
   acknowledge(shard: number, upTo: number, refused: boolean, batch: number): void {
     // A parked leaf that heard of unrelated dots would need a round to complete them.
-    const told = this.parking === null ? this.unadvertised : new Clock();
-    if (told.intervalCount + this.queue.ackIntervalCount > ACK_INTERVALS_MAX) this.sayUnadvertised(shard, batch);
-    if (this.queue.addAck(shard, upTo, refused, this.taken, told, batch)) this.parking?.queued(this);
-    told.clear();
-    if (this.parking === null) this.isOwed = false;
+    const advertised = this.parking === null ? this.unadvertised : new Clock();
+    if (advertised.intervalCount + this.queue.ackIntervalCount > ACK_INTERVALS_MAX) this.advertise(shard, batch);
+    if (this.queue.addAck(shard, upTo, refused, this.taken, advertised, batch)) this.parking?.queued(this);
+    advertised.clear();
+    if (this.parking === null) this.mayHaveChanges = false;
   }
 
   /** Bytes of records received from the peer that are not yet durable here. */
@@ -301,12 +301,12 @@ export class Link {
   }
 
   /** Returns false if the number in the peer's heartbeat differs from the number of messages received. */
-  hasHeardAll(sent: number): boolean {
-    return sent === this.#heard;
+  hasReceivedAll(sent: number): boolean {
+    return sent === this.#receivedCount;
   }
 
   /** Advertises the unadvertised dots to the peer, if there are any. */
-  sayUnadvertised(shard: number, batch: number, nowMs = this.advertisedMs): void {
+  advertise(shard: number, batch: number, nowMs = this.advertisedMs): void {
     this.parking?.wake(this);
     if (!this.unadvertised.isEmpty) this.say({ type: 'told', shard, told: this.takeUnadvertised(nowMs) }, batch);
   }
@@ -314,7 +314,7 @@ export class Link {
   /** Returns the unadvertised dots, encoded, and marks them as advertised. */
   takeUnadvertised(nowMs: number): Uint8Array {
     this.parking?.wake(this);
-    this.isOwed = false;
+    this.mayHaveChanges = false;
     this.advertisedMs = nowMs;
     return this.#take(this.unadvertised);
   }

@@ -192,27 +192,27 @@ export class Outbox {
 
   /** Sends a data message. Once the peer acknowledges it, the peer's clock contains `target`. */
   send(message: Message, target: Clock | null = null): void {
-    this.#say(message, new Clock(), false, target);
+    this.#enqueue(message, new Clock(), false, target);
   }
 
   /** Sends a message that gives the peer these dots. */
   sendDots(message: Message, dots: Clock, isPush: boolean): void {
     this.dots.addAll(dots);
-    this.#say(message, dots, isPush, null);
+    this.#enqueue(message, dots, isPush, null);
   }
 
-  #say(message: Message, dots: Clock, isPush: boolean, target: Clock | null): void {
-    const said = this.#link.say(message, this.#core.batch(), true);
+  #enqueue(message: Message, dots: Clock, isPush: boolean, target: Clock | null): void {
+    const queued = this.#link.say(message, this.#core.batch(), true);
     // A message sent in parts counts as one frame here, because parts have their own window.
-    const bytes = Math.min(said.bytes, FRAME_BYTES_MAX);
+    const bytes = Math.min(queued.bytes, FRAME_BYTES_MAX);
     this.#bytes += bytes;
     this.#heldBytes += bytes;
-    this.#flight.push({ number: said.number, bytes, hasArrived: false, isPush, dots, target });
+    this.#flight.push({ number: queued.number, bytes, hasArrived: false, isPush, dots, target });
   }
 
   /** The peer has applied all messages up to `upTo`, but they are not durable yet. */
   arrived(upTo: number): void {
-    this.#link.queue.arrived(upTo, this.#link.heardMs);
+    this.#link.queue.arrived(upTo, this.#link.lastReceivedMs);
     for (const message of this.#flight) {
       // A message larger than the window keeps its space until it is acknowledged. Otherwise the next edit of a
       // document would send all of it again (document-whole), which takes minutes on a slow connection.
@@ -232,7 +232,7 @@ export class Outbox {
    */
   acknowledged(upTo: number, isRefused: boolean): readonly Readonly<InFlight>[] {
     this.#acked = upTo;
-    this.#link.queue.arrived(upTo, this.#link.heardMs);
+    this.#link.queue.arrived(upTo, this.#link.lastReceivedMs);
     let count = 0;
     for (const message of this.#flight) {
       if (message.number > upTo) break;

@@ -24,7 +24,7 @@ const ROWS_AT_ONCE = 64;
 
 interface Frame {
   readonly records: readonly SentRecord[];
-  readonly lookCount: number;
+  readonly scannedCount: number;
   readonly isOver: boolean;
 }
 
@@ -69,14 +69,14 @@ export class PathOrder {
    * skip it. `isOver` is true when the scan has finished.
    */
   frame(
-    looksMax: number,
+    scannedMax: number,
     bytesMax: number,
     wanted: Clock,
     recordOf: (path: Path, row: Row) => SentRecord | null,
   ): Frame {
     const records: SentRecord[] = [];
     let bytes = 0;
-    for (let lookCount = 0; lookCount < looksMax; ) {
+    for (let scannedCount = 0; scannedCount < scannedMax; ) {
       let isFull = false;
       const count = this.#visit(ROWS_AT_ONCE, (path, row) => {
         const record = row.entries.some(({ actor, n }) => wanted.has(actor, n)) ? recordOf(path, row) : null;
@@ -87,22 +87,22 @@ export class PathOrder {
         else records.push(record);
         return !isFull;
       });
-      lookCount += ROWS_AT_ONCE;
-      if (isFull) return { records, lookCount, isOver: false };
+      scannedCount += ROWS_AT_ONCE;
+      if (isFull) return { records, scannedCount, isOver: false };
       if (count === ROWS_AT_ONCE) continue;
       this.#begin();
-      return { records, lookCount, isOver: true };
+      return { records, scannedCount, isOver: true };
     }
-    return { records, lookCount: looksMax, isOver: false };
+    return { records, scannedCount: scannedMax, isOver: false };
   }
 
   /** Reads the next records and adds their dots that are in `seen` to `held`. */
-  addHeld(looksMax: number, seen: Clock, held: Clock): Omit<Frame, 'records'> {
-    const lookCount = this.#visit(looksMax, (_, { entries }) => {
+  addHeld(scannedMax: number, seen: Clock, held: Clock): Omit<Frame, 'records'> {
+    const scannedCount = this.#visit(scannedMax, (_, { entries }) => {
       for (const { actor, n } of entries) if (seen.has(actor, n)) held.add(actor, n);
       return true;
     });
-    return { lookCount, isOver: lookCount < looksMax };
+    return { scannedCount, isOver: scannedCount < scannedMax };
   }
 
   /**

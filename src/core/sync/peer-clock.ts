@@ -58,17 +58,17 @@ export class PeerClock implements DotSet {
     this.ahead.remove(actor, from, to);
   }
 
-  learnedAll(news: Clock): void {
-    this.behind.addAll(news.minus(this.ahead));
-    this.ahead.removeAll(news);
+  learnedAll(gained: Clock): void {
+    this.behind.addAll(gained.minus(this.ahead));
+    this.ahead.removeAll(gained);
   }
 
   /** Records that the peer's clock contains these dots. */
   gainedAll(clock: Clock): void {
     if (clock.isEmpty) return;
-    const news = clock.minus(this.#mine);
-    this.ahead.addAll(news);
-    this.#steadyCover?.addAll(news);
+    const gained = clock.minus(this.#mine);
+    this.ahead.addAll(gained);
+    this.#steadyCover?.addAll(gained);
     this.behind.removeAll(clock);
     this.#cover?.addAll(clock);
   }

@@ -45,34 +45,34 @@ export class Presence {
   }
 
   /** Sends an update to all peers that hold its key. */
-  share(word: PresenceWord, now: Now): void {
-    this.#isNew(word, now);
-    this.#tell(word, null, now);
+  share(update: PresenceWord, now: Now): void {
+    this.#isNew(update, now);
+    this.#broadcast(update, null, now);
   }
 
-  heard(link: Link, word: PresenceWord, now: Now): void {
-    const path = toByteString(word.path);
-    const isMeant = this.#core.isHeldHere(path) && (link.rights?.maySpeakOf(path) ?? true);
-    if (!isMeant || !this.#hasRoom(link, word, now)) return this.#core.count('presence: passed over');
-    link.heartbeat.hurry(now.monoMs + this.#core.pace.silenceMs);
-    if (!this.#isNew(word, now)) return;
-    this.#effect({ type: 'presence', word });
+  receive(link: Link, update: PresenceWord, now: Now): void {
+    const path = toByteString(update.path);
+    const isAccepted = this.#core.isHeldHere(path) && (link.rights?.isTrustedFor(path) ?? true);
+    if (!isAccepted || !this.#hasRoom(link, update, now)) return this.#core.count('presence: passed over');
+    link.heartbeat.keepActive(now.monoMs + this.#core.pace.silenceMs);
+    if (!this.#isNew(update, now)) return;
+    this.#effect({ type: 'presence', word: update });
     // Forward it, because some peers are connected only to this member.
-    if (this.#core.role === 'member') this.#tell(word, link, now);
+    if (this.#core.role === 'member') this.#broadcast(update, link, now);
   }
 
-  #tell(word: PresenceWord, source: Link | null, { monoMs }: Now): void {
-    const path: Path = toByteString(word.path);
-    const author = toByteString(word.author) + path;
+  #broadcast(update: PresenceWord, source: Link | null, { monoMs }: Now): void {
+    const path: Path = toByteString(update.path);
+    const author = toByteString(update.author) + path;
     const silentMs = SILENT_BEATS * 1_000 * this.#core.detector.heartbeatS;
     // An idle space has no channels to its other holders. They get the author's next repeat.
     if (this.#core.role === 'member') this.#core.space?.demand();
     for (const link of this.#linksAt(path)) {
       if (!link.isReady || !link.wants(path)) continue;
       // Users see each other, so a dead link must be noticed quickly.
-      link.heartbeat.hurry(monoMs + this.#core.pace.silenceMs);
-      if (link !== source && link.hasRoom && monoMs - link.heardMs < silentMs + link.heartbeat.peerRestMs)
-        link.queue.sayPresence(author, word, monoMs);
+      link.heartbeat.keepActive(monoMs + this.#core.pace.silenceMs);
+      if (link !== source && link.hasRoom && monoMs - link.lastReceivedMs < silentMs + link.heartbeat.peerRestMs)
+        link.queue.sendPresence(author, update, monoMs);
     }
   }
 

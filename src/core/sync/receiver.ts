@@ -82,7 +82,7 @@ interface Round {
   readonly passed: Clock;
   /** The last message that the sender knew to be acknowledged. */
   readonly acked: number;
-  isSpoilt: boolean;
+  hasFailed: boolean;
 }
 
 /** The replica's hooks around incoming records. */
@@ -136,7 +136,7 @@ export class Receiver {
   readonly gate: Gate | undefined;
   readonly #core: Core;
   readonly #link: Link;
-  readonly #intake: Intake;
+  readonly #hooks: Intake;
   /** The number of the message being processed. */
   #number = 0;
   /** The number of the last earlier message that was not of type `records`. */
@@ -150,11 +150,11 @@ export class Receiver {
   #chosenTrust: Trust | null = null;
 
   /** `leafParts` is null if no leaf can connect to this node. */
-  constructor(core: Core, link: Link, intake: Intake, leafParts: LeafParts | null) {
+  constructor(core: Core, link: Link, hooks: Intake, leafParts: LeafParts | null) {
     this.gate = leafParts?.gate;
     this.#core = core;
     this.#link = link;
-    this.#intake = intake;
+    this.#hooks = hooks;
     this.#leafParts = leafParts;
   }
 
@@ -175,7 +175,7 @@ export class Receiver {
   take(message: DataMessage, number: number): void {
     this.#number = number;
     this.#take(message);
-    if (message.type === 'records' || message.type === 'upload') this.#tellArrived(message.records.length);
+    if (message.type === 'records' || message.type === 'upload') this.#sendArrived(message.records.length);
     else this.#before = number;
   }
 
@@ -183,7 +183,7 @@ export class Receiver {
    * During a bulk transfer, confirms arrival before the data is durable so that the peer keeps sending. Stops
    * confirming while the disk is far behind.
    */
-  #tellArrived(bytes: number): void {
+  #sendArrived(bytes: number): void {
     const link = this.#link;
     link.taken += bytes;
     this.#silentBytes += bytes;
@@ -216,38 +216,38 @@ export class Receiver {
   #records(message: Records): void {
     checkWeight(message.records, this.#trust.causalContextBytesMax);
     const all = readRecords(new Reader(message.records), PATH_BYTES_MAX, true);
-    let good = (this.#isBlocked ? [] : this.#goodOf(all)).map((each) =>
+    let valid = (this.#isBlocked ? [] : this.#validOf(all)).map((each) =>
       each.isPartial ? withChainContext(each) : each,
     );
-    good = this.#trust.affordable(good, this.#link.peer.ahead);
-    const isRefused = good.length < all.length;
+    valid = this.#trust.recordsWithinBudget(valid, this.#link.peer.ahead);
+    const isRefused = valid.length < all.length;
     // ⚑ document-whole: the refused record may be part of a document.
-    if (isRefused) good = good.filter(({ path }) => documentsAt(path) === null);
-    this.#trust.checkRecords(good);
+    if (isRefused) valid = valid.filter(({ path }) => documentsAt(path) === null);
+    this.#trust.checkRecords(valid);
     const apply: Apply = (records, mayBeRefused = isRefused) => this.#apply(records, mayBeRefused);
-    if (this.gate) this.gate.records(good, this.#number, message.records.length, apply);
-    else apply(good);
+    if (this.gate) this.gate.records(valid, this.#number, message.records.length, apply);
+    else apply(valid);
     const round = this.#round;
     if (isRefused) this.#link.refused = this.#number;
     if (round !== null) {
-      if (isRefused) round.isSpoilt = true;
+      if (isRefused) round.hasFailed = true;
       if (round.whole !== null && round.sent.intervalCount < SENT_INTERVALS_MAX) {
-        for (const { entries } of good) for (const { actor, n } of entries) round.sent.add(actor, n);
+        for (const { entries } of valid) for (const { actor, n } of entries) round.sent.add(actor, n);
       }
     }
     this.#acknowledge(isRefused);
   }
 
   #apply(records: readonly SentRecord[], mayBeRefused: boolean, seen?: Seen): void {
-    this.#intake.arriving(records);
+    this.#hooks.arriving(records);
     this.#learn(mayBeRefused, () => this.#trust.join(records, seen));
-    this.#intake.taken(this.#link, records);
+    this.#hooks.taken(this.#link, records);
   }
 
   /** The peer concludes nothing from a partly refused frame, so the accepted dots must be advertised to it. */
   #learn(mayBeRefused: boolean, work: () => void): void {
     if (mayBeRefused) work();
-    else this.#intake.from(this.#link, work);
+    else this.#hooks.from(this.#link, work);
   }
 
   #upload(message: Upload): void {
@@ -257,27 +257,27 @@ export class Receiver {
       core: this.#core,
       link,
       trust: this.#trust,
-      isJudged: leafParts.gate.isJudged,
+      hasRules: leafParts.gate.isJudged,
       take: (batch, seen, isOneOfMany) =>
         leafParts.gate.batch(batch, seen, (records, isOpen = isOneOfMany) => this.#apply(records, isOpen, seen)),
       complete: (dots, isOneOfMany) => this.#learn(isOneOfMany, () => this.#core.engine.complete(dots)),
     };
     this.#isBlocked = !leafParts.receiveUpload(parts, message);
     if (this.#isBlocked) link.refused = this.#number;
-    if (this.#isBlocked && this.#round !== null) this.#round.isSpoilt = true;
+    if (this.#isBlocked && this.#round !== null) this.#round.hasFailed = true;
     this.#acknowledge(this.#isBlocked);
   }
 
   /** Returns the records of a message that are not refused. */
-  #goodOf(all: readonly SentRecord[]): SentRecord[] {
+  #validOf(all: readonly SentRecord[]): SentRecord[] {
     // Each occurrence of a path would read and write its whole record.
     refuseUnless(all.length < 2 || new Set(all.map(({ path }) => path)).size === all.length, 'a repeated path');
-    if (this.#trust.mayAfford(all)) return all.filter((record) => this.#isGood(record));
+    if (this.#trust.isWithinBudget(all)) return all.filter((record) => this.#isValid(record));
     this.#core.count('refused: large record changed too often');
     return [];
   }
 
-  #isGood(record: SentRecord): boolean {
+  #isValid(record: SentRecord): boolean {
     if (
       !this.#trust.mayKeep(record, this.gate?.heldCountAt(record.path) ?? null, this.#link.peer) ||
       !isWellFormed(record)
@@ -295,10 +295,10 @@ export class Receiver {
     const actors = message.actors === null ? null : readActors(message.actors);
     this.#trust.checkRound(actors);
     if (message.acked >= this.#link.refused) this.#isBlocked = false;
-    const isMeant = (actor: Actor): boolean => actors === null || actors.has(actor);
+    const isIncluded = (actor: Actor): boolean => actors === null || actors.has(actor);
     if (this.#round !== null) this.#core.count('round: begun before the last was complete');
     this.#round = {
-      target: filtered(peer.ahead, isMeant),
+      target: filtered(peer.ahead, isIncluded),
       whole: message.slow ? this.#wholeClock() : null,
       scopes: new Clock(),
       dead: new Clock(),
@@ -307,16 +307,16 @@ export class Receiver {
       acked: message.acked,
       // The round skips dots in flight in earlier messages. It fails if one was refused and the sender did not know
       // yet.
-      isSpoilt: message.acked < this.#link.refused,
+      hasFailed: message.acked < this.#link.refused,
     };
     if (message.slow) this.#failIfTooCostly(this.#round);
     this.#acknowledge(false);
   }
 
   #failIfTooCostly(round: Round): void {
-    if (this.#trust.mayAffordFullRound()) return;
+    if (this.#trust.hasBudgetForFullRound()) return;
     this.#core.count('refused: full rounds too often');
-    round.isSpoilt = true;
+    round.hasFailed = true;
   }
 
   #wholeClock(): Clock {
@@ -331,7 +331,7 @@ export class Receiver {
     const dead = this.#deadIn(scope, message);
     // A round that did not begin as a full one has not been checked yet.
     if (round?.whole === null) this.#failIfTooCostly(round);
-    if (round !== null && !round.isSpoilt) {
+    if (round !== null && !round.hasFailed) {
       // Only the first list about a dot counts, so that a round walks it once.
       dead.removeAll(round.scopes);
       round.scopes.addAll(scope);
@@ -381,7 +381,7 @@ export class Receiver {
     // Always apply the GC watermarks, because the sender considers them advertised. Watermarks that are too high only
     // cause extra full rounds.
     engine.raiseWatermarks(this.#trust.watermarksOf(readClock(this.#link, message.floors)));
-    if (round === null || this.gate?.mayComplete(round.target, round.acked) === false || round.isSpoilt) {
+    if (round === null || this.gate?.mayComplete(round.target, round.acked) === false || round.hasFailed) {
       this.#core.count('round: complete ignored');
       this.#round = null;
       return this.#acknowledge(true);
@@ -401,13 +401,13 @@ export class Receiver {
     if (this.gate?.mayRemove(round.dead) === false) return this.#acknowledge(true);
     if (!round.scopes.isEmpty) this.#core.count('round: alive applied');
     engine.removeDead(heldOf(engine, round.dead), new Clock());
-    this.#intake.from(this.#link, () => engine.complete(round.target));
+    this.#hooks.from(this.#link, () => engine.complete(round.target));
     if (message.bases !== undefined && this.#link.info?.role === 'member')
       this.#core.count(
         this.#core.bases.adopt(message.bases, this.#link.peer.behind) ? 'base: adopted' : 'base: ignored',
       );
     this.#acknowledge(false);
-    this.#intake.completed(this.#link);
+    this.#hooks.completed(this.#link);
   }
 
   /** ⚑ accounted: returns dots held here that the sender has seen, but this round has neither sent nor listed. */
@@ -430,10 +430,10 @@ export class Receiver {
     if (this.#core.role === 'leaf') return this.#acknowledge(false);
     checkWeight(message.records, this.#trust.causalContextBytesMax);
     const all = readRecords(new Reader(message.records), PATH_BYTES_MAX);
-    const good = this.#goodOf(all);
-    this.#intake.arriving(good);
-    this.#intake.copied(this.#link, good);
-    const copied = this.#core.engine.copy(good);
+    const valid = this.#validOf(all);
+    this.#hooks.arriving(valid);
+    this.#hooks.copied(this.#link, valid);
+    const copied = this.#core.engine.copy(valid);
     if (copied > 0) this.#core.count('guard: dots copied');
     this.#acknowledge(false);
   }
@@ -453,10 +453,10 @@ function heldOf(engine: Engine, dots: Clock): Clock {
   return held;
 }
 
-function filtered(clock: Clock, isMeant: (actor: Actor) => boolean): Clock {
+function filtered(clock: Clock, isIncluded: (actor: Actor) => boolean): Clock {
   const part = new Clock();
   clock.forEach((actor, from, to) => {
-    if (isMeant(actor)) part.add(actor, from, to);
+    if (isIncluded(actor)) part.add(actor, from, to);
   });
   return part;
 }

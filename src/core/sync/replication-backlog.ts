@@ -12,7 +12,7 @@ import type { Link } from './link.ts';
 import type { PeerClock } from './peer-clock.ts';
 
 /** Events looked up at a time. The search stops at the first one that must be sent. */
-const EVENTS_A_LOOK = 64;
+const EVENTS_PER_LOOKUP = 64;
 
 export class ReplicationBacklog {
   readonly #core: Core;
@@ -24,7 +24,7 @@ export class ReplicationBacklog {
   }
 
   /** Whether the peer has everything that it can get from here. `noted` limits the check to an earlier local clock. */
-  arePaid(link: Link, noted?: Clock): boolean {
+  isDelivered(link: Link, noted?: Clock): boolean {
     if (link.parking !== null) return link.isSettled;
     const { behind } = link.peer;
     if (behind.isEmpty) return true;
@@ -34,7 +34,7 @@ export class ReplicationBacklog {
   }
 
   /** The number of events in the backlog. Events that have not been examined yet are included. */
-  owedTo(peer: PeerClock): number {
+  backlogOf(peer: PeerClock): number {
     const notOurs = this.#notOurs.get(peer);
     return dotCountOf(notOurs === undefined ? peer.behind : peer.behind.minus(notOurs));
   }
@@ -49,7 +49,7 @@ export class ReplicationBacklog {
       const held = new Clock();
       rest.forEach((actor, from, to) => identity.isOwn(actor) === isOwn && held.add(actor, from, to));
       while (!held.isEmpty)
-        for (const { actor, n, path } of engine.walk(held, EVENTS_A_LOOK)) {
+        for (const { actor, n, path } of engine.walk(held, EVENTS_PER_LOOKUP)) {
           if (link.wants(path)) return false;
           notOurs.add(actor, n);
           rest.remove(actor, n, n);

@@ -69,7 +69,7 @@ export type MayWrite =
   | 'unknown';
 
 /** The evidence used to decide whether the actors of a reset tombstone were heard. */
-export type Grounds =
+export type Evidence =
   /** A member has dropped the tombstone and the local clock contains that member's clock, so all actors were heard. */
   | 'vouched'
   /** What this replica has heard. Starts tracking the tombstone if it is untracked and a slot is free. */
@@ -119,7 +119,7 @@ export class ResetTombstones {
   readonly #named = new Set<string | null>();
   #sweeps = 0;
   /** Newly heard actors per reset tombstone, not yet reported to other members. */
-  readonly #news = new Map<string, { mark: Dot; actors: Set<Actor> }>();
+  readonly #unreported = new Map<string, { mark: Dot; actors: Set<Actor> }>();
 
   /**
    * `dropVouched` is called when a member has dropped tombstones and the local clock contains that member's clock.
@@ -137,7 +137,7 @@ export class ResetTombstones {
   /** Forgets what was heard. */
   forget(): void {
     this.#waiting.clear();
-    this.#news.clear();
+    this.#unreported.clear();
   }
 
   // ---------------------------------------------------------------- reasons to keep a reset tombstone
@@ -146,14 +146,14 @@ export class ResetTombstones {
    * Yields the reasons to keep a reset tombstone that every member has. It may be dropped if there are none. The
    * generator is lazy, so tracking starts only when nothing else keeps the tombstone.
    */
-  *waits(row: Row, mark: Entry, grounds: Grounds): Generator<MarkWait> {
+  *waits(row: Row, mark: Entry, evidence: Evidence): Generator<MarkWait> {
     const key = formatDot(mark.actor, mark.n);
     // A large tombstone is usually kept for the same chain as last time, so the search resumes there.
-    const isResumed = this.#core.role === 'member' && grounds === 'heard' && mark.body.length >= LARGE_MARK_BYTES;
+    const isResumed = this.#core.role === 'member' && evidence === 'heard' && mark.body.length >= LARGE_MARK_BYTES;
     const last = isResumed ? this.#keptFor.get(key) : undefined;
-    if (last !== undefined) yield* this.#waitsOf(row, mark, [last], grounds);
+    if (last !== undefined) yield* this.#waitsOf(row, mark, [last], evidence);
     const chains = readMark(mark.body);
-    for (const wait of this.#waitsOf(row, mark, chains, grounds)) {
+    for (const wait of this.#waitsOf(row, mark, chains, evidence)) {
       if (isResumed) {
         if (this.#keptFor.size >= MARKS_MAX) this.#keptFor.clear();
         this.#keptFor.set(
@@ -165,15 +165,15 @@ export class ResetTombstones {
     }
   }
 
-  *#waitsOf(row: Row, mark: Entry, chains: readonly Chain[], grounds: Grounds): Generator<MarkWait> {
+  *#waitsOf(row: Row, mark: Entry, chains: readonly Chain[], evidence: Evidence): Generator<MarkWait> {
     for (const { actor, begin } of chains) {
       if (this.#holdsChain(row, actor, begin)) yield { for: 'chain', actor };
     }
-    if (grounds === 'vouched') return;
+    if (evidence === 'vouched') return;
     if (this.#core.role === 'leaf') return yield { for: 'word' };
-    const heard = grounds === 'heard' ? this.#waitingFor(mark) : this.#heardOf(mark);
+    const heard = evidence === 'heard' ? this.#waitingFor(mark) : this.#heardOf(mark);
     if (heard === null) return yield { for: 'turn' };
-    if (grounds === 'heard') for (const { actor } of chains) this.#named.add(this.#core.identity.nodeOf(actor));
+    if (evidence === 'heard') for (const { actor } of chains) this.#named.add(this.#core.identity.nodeOf(actor));
     for (const { actor } of chains) yield* this.#unheard(actor, heard);
   }
 
@@ -194,11 +194,11 @@ export class ResetTombstones {
   }
 
   /** Stops tracking a tombstone that was dropped. */
-  dropped({ actor: by, n, body }: Entry, grounds: Grounds): void {
+  dropped({ actor: by, n, body }: Entry, evidence: Evidence): void {
     if (this.#core.role === 'leaf') return;
     const key = formatDot(by, n);
     const heard = this.#waiting.get(key)?.actors;
-    if (grounds !== 'vouched' && heard !== undefined)
+    if (evidence !== 'vouched' && heard !== undefined)
       for (const { actor } of readMark(body))
         if (actor !== this.#core.engine.actor && !heard.has(actor))
           this.#core.count('ghost: ended actor heard of all members');
@@ -233,14 +233,14 @@ export class ResetTombstones {
       return yield { for: 'actor', actor, node, reason: 'unknown' };
     for (const member of holders.listed())
       if (member !== identity.node && !nodes.has(member)) yield { for: 'clock', actor, node: member };
-    if (node !== null && !this.#hasBrought(actor, nodes)) yield { for: 'leaf', actor, node };
+    if (node !== null && !this.#hasUploaded(actor, nodes)) yield { for: 'leaf', actor, node };
   }
 
   /**
    * ⚑ ended-heard: a leaf may be the only holder of what it wrote before a restart. The local clock must contain the
    * leaf's clock, or all of the actor's events up to its recorded end.
    */
-  #hasBrought(actor: Actor, nodes: ReadonlySet<string>): boolean {
+  #hasUploaded(actor: Actor, nodes: ReadonlySet<string>): boolean {
     const { identity, engine } = this.#core;
     const record = identity.nodes().get(identity.nodeOf(actor) ?? '');
     if (record?.entry.role !== 'leaf' || nodes.has(record.entry.node)) return true;
@@ -296,7 +296,7 @@ export class ResetTombstones {
     }
     if (this.#waiting.size >= MARKS_MAX) this.#forgetReplaced();
     if (this.#waiting.size === 0) this.#named.clear();
-    if (this.#waiting.size > 0 || this.#claims.size > 0) this.#hear();
+    if (this.#waiting.size > 0 || this.#claims.size > 0) this.#processClaims();
   }
 
   /** Frees the slots of reset tombstones that a later reset has replaced. */
@@ -306,13 +306,13 @@ export class ResetTombstones {
   }
 
   /** Files a claim for each link whose clock contains tracked reset tombstones, and applies the claims that are due. */
-  #hear(): void {
+  #processClaims(): void {
     for (const link of this.#core.links.values()) {
       if (!link.isReady || link.info === null) continue;
       this.#settle(link);
       const { node } = link.info;
       // The clock of a parked link is out of date while it is owed.
-      if (link.parking !== null && (link.isOwed || !this.#named.has(node))) continue;
+      if (link.parking !== null && (link.mayHaveChanges || !this.#named.has(node))) continue;
       const { actor } = link;
       const marks = [...this.#waiting.values()].filter(
         (mark) =>
@@ -329,9 +329,9 @@ export class ResetTombstones {
     if (mark.actors.has(actor)) return;
     mark.actors.add(actor);
     const key = formatDot(mark.actor, mark.n);
-    const news = this.#news.get(key) ?? { mark, actors: new Set() };
+    const news = this.#unreported.get(key) ?? { mark, actors: new Set() };
     news.actors.add(actor);
-    this.#news.set(key, news);
+    this.#unreported.set(key, news);
   }
 
   /**
@@ -376,16 +376,16 @@ export class ResetTombstones {
    * Reports newly heard actors to members that cannot hear them directly: in a partial mesh, or for a leaf attached
    * here.
    */
-  tellNews(now: Now): void {
-    if (this.#news.size === 0) return;
+  reportHeard(now: Now): void {
+    if (this.#unreported.size === 0) return;
     const writer = new Writer();
-    for (const { mark, actors } of this.#news.values()) {
+    for (const { mark, actors } of this.#unreported.values()) {
       writer.byteString(mark.actor);
       writer.varint(mark.n);
       writer.varint(actors.size);
       for (const actor of actors) writer.byteString(actor);
     }
-    this.#news.clear();
+    this.#unreported.clear();
     const heard = writer.finish();
     const { shard } = this.#core.engine;
     for (const link of this.#core.links.values()) {

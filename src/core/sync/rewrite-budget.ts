@@ -116,15 +116,15 @@ export class RewriteBudget {
 
   /** Charges for one copy of a causal context. Returns false, and charges nothing, if the copy must be refused. */
   payForCopy(intervalCount: number): boolean {
-    return this.#pay(intervalCount / INTERVALS_A_DOT);
+    return this.#charge(intervalCount / INTERVALS_A_DOT);
   }
 
   /** Like `payForCopy`, for storing payloads that the leaf did not send. */
-  payForPayloads(bytes: number): boolean {
-    return this.#pay(bytes / VALUE_BYTES_A_DOT);
+  chargeForPayloads(bytes: number): boolean {
+    return this.#charge(bytes / VALUE_BYTES_A_DOT);
   }
 
-  #pay(dots: number): boolean {
+  #charge(dots: number): boolean {
     if (dots <= FREE_DOTS) return true;
     if (this.isSpent) return false;
     this.#spend(dots);

@@ -46,12 +46,12 @@ import { sizeOf } from './sizes.ts';
 /** Dots read from the index at a time, at most. */
 const WALK_DOTS = 512;
 /** Events and records examined before yielding: about 10 ms. A leaf may want only one record in a million. */
-const LOOKS_A_TURN = 8_192;
+const SCANS_PER_TURN = 8_192;
 /**
  * Records scanned in path order before switching to the dot index. With 100,000, a leaf's sync took three times as
  * long.
  */
-const LOOKS_BY_PATH_MAX = 8_192;
+const PATH_SCANS_MAX = 8_192;
 /**
  * The round keeps waiting for other nodes while they deliver at least this many dots per delay. More: small differences
  * are sent twice more often. Fewer: a round may wait long for nodes that barely reach the peer.
@@ -79,19 +79,19 @@ type Phase =
   | 'withheld';
 
 /** The per-peer objects that a round uses. */
-export interface Way {
+export interface RoundPeer {
   readonly link: Link;
   readonly outbox: Outbox;
 }
 
 /** Begins a round. `target` is what the peer lacks. `changedMax` limits the paths that may change ahead of the walk. */
-export function beginRound(core: Core, way: Way, target: Clock, changedMax: number, now: Now): Round {
-  const { link, outbox } = way;
+export function beginRound(core: Core, roundPeer: RoundPeer, target: Clock, changedMax: number, now: Now): Round {
+  const { link, outbox } = roundPeer;
   const { engine, identity, role } = core;
   const actors = role === 'leaf' ? [...target.actors()].filter((actor) => identity.isOwn(actor)) : null;
   const isSlow = isBelow(actors === null ? link.related(target) : only(target, actors), engine.watermarks);
   if (isSlow) core.count('round: slow');
-  const round = new Round(core, way, target, isSlow, changedMax, now);
+  const round = new Round(core, roundPeer, target, isSlow, changedMax, now);
   core.count('round: begun');
   outbox.send({
     type: 'begin',
@@ -145,8 +145,8 @@ export class Round {
    * For a leaf that holds some prefixes and lacks much: the scan that replaces the dot index, and the rows it has read.
    */
   #paths: PathOrder | null;
-  #pathLooks = 0;
-  #looksLeft = 0;
+  #pathScanCount = 0;
+  #scansLeft = 0;
   /** Dots read per step. It shrinks for large records, because dots that do not fit the frame must be read again. */
   #walkDots = WALK_DOTS;
   /**
@@ -155,7 +155,14 @@ export class Round {
    */
   #deferred: Dot | null = null;
 
-  constructor(core: Core, { link, outbox }: Way, target: Clock, isSlow: boolean, changedMax: number, { monoMs }: Now) {
+  constructor(
+    core: Core,
+    { link, outbox }: RoundPeer,
+    target: Clock,
+    isSlow: boolean,
+    changedMax: number,
+    { monoMs }: Now,
+  ) {
     this.target = target;
     this.#core = core;
     this.#link = link;
@@ -214,7 +221,7 @@ export class Round {
 
   /** The monotonic time at which `advance` next has work, unless an event comes first. */
   nextMs(): number {
-    if (this.#looksLeft <= 0 && this.#phase !== 'completing' && this.#outbox.hasRoom) return 0;
+    if (this.#scansLeft <= 0 && this.#phase !== 'completing' && this.#outbox.hasRoom) return 0;
     // With a full window, the round waits for an acknowledgement and needs no timer.
     const isWaiting = this.#own.isEmpty && !this.#others.isEmpty && this.#outbox.hasRoom;
     return isWaiting ? this.#othersMs : Number.POSITIVE_INFINITY;
@@ -245,7 +252,7 @@ export class Round {
 
   /** Continues as far as the window allows, and returns the current phase. */
   advance(now: Now): Phase {
-    this.#looksLeft = LOOKS_A_TURN;
+    this.#scansLeft = SCANS_PER_TURN;
     if (this.#phase === 'walking') this.#phase = this.#walk(now);
     if (this.#phase === 'listing') this.#phase = this.#list();
     return this.#phase;
@@ -272,7 +279,7 @@ export class Round {
   }
 
   get #mayGoOn(): boolean {
-    return this.#looksLeft > 0 && this.#outbox.hasRoom;
+    return this.#scansLeft > 0 && this.#outbox.hasRoom;
   }
 
   /**
@@ -305,9 +312,9 @@ export class Round {
     const records: SentRecord[] = [];
     const visited = new Set<Path>();
     let bytes = 0;
-    while (!remaining.isEmpty && bytes < this.#link.queue.recordsBytes && this.#looksLeft > 0) {
+    while (!remaining.isEmpty && bytes < this.#link.queue.recordsBytes && this.#scansLeft > 0) {
       const found = this.#takeDeferred(remaining) ?? engine.walk(remaining, this.#walkDots);
-      this.#looksLeft -= found.length;
+      this.#scansLeft -= found.length;
       for (const { actor, n, path } of found) {
         if (visited.has(path)) continue;
         if (!this.#link.wants(path)) {
@@ -362,16 +369,16 @@ export class Round {
   /** Like `#walkSome`, but in path order. Dots that remain after the scan are at no path that the peer may read. */
   #readSome(paths: PathOrder, remaining: Clock, now: Now): void {
     const { recordsBytes } = this.#link.queue;
-    const { records, lookCount, isOver } = paths.frame(this.#looksLeft, recordsBytes, remaining, (path, row) => {
+    const { records, scannedCount, isOver } = paths.frame(this.#scansLeft, recordsBytes, remaining, (path, row) => {
       // ⚑ skip-known
       const isKnown = !this.#changed.has(path) && row.entries.every((entry) => this.#outbox.willHave(entry));
       return isKnown || !this.#link.wants(path) ? null : this.#outbox.recordOf(path, row);
     });
-    this.#looksLeft -= lookCount;
-    this.#pathLooks += lookCount;
+    this.#scansLeft -= scannedCount;
+    this.#pathScanCount += scannedCount;
     if (isOver) remaining.clear();
     // Path order leaves a gap beside each dot in the leaf's clock, so switch to the index. It skips what the leaf has.
-    else if (this.#pathLooks >= LOOKS_BY_PATH_MAX) this.#paths = null;
+    else if (this.#pathScanCount >= PATH_SCANS_MAX) this.#paths = null;
     if (records.length > 0) this.#outbox.sendRecords(records, now.monoMs);
   }
 
@@ -407,11 +414,11 @@ export class Round {
   #listSome(unlisted: Clock): void {
     const before = unlisted.clone();
     const alive = this.#core.engine.walk(unlisted, ALIVE_DOTS);
-    this.#looksLeft -= alive.length;
+    this.#scansLeft -= alive.length;
     for (const { actor, n } of alive) this.#alive.add(actor, n);
     this.#scope.addAll(before.minus(unlisted));
-    if (unlisted.isEmpty || !this.#saysGone || this.#alive.intervalCount >= ALIVE_INTERVALS)
-      this.#sayListed(this.#scope);
+    if (unlisted.isEmpty || !this.#sendsGone || this.#alive.intervalCount >= ALIVE_INTERVALS)
+      this.#sendListed(this.#scope);
   }
 
   /**
@@ -419,36 +426,36 @@ export class Round {
    * prefixes.
    */
   #listByPaths(paths: PathOrder, unlisted: Clock): void {
-    const { lookCount, isOver } = paths.addHeld(this.#looksLeft, unlisted, this.#alive);
-    this.#looksLeft -= lookCount;
+    const { scannedCount, isOver } = paths.addHeld(this.#scansLeft, unlisted, this.#alive);
+    this.#scansLeft -= scannedCount;
     if (!isOver) return;
-    this.#sayListed(unlisted);
+    this.#sendListed(unlisted);
   }
 
-  #sayListed(scope: Clock): void {
-    this.#sayAlive(scope, this.#alive);
+  #sendListed(scope: Clock): void {
+    this.#sendAlive(scope, this.#alive);
     scope.clear();
     this.#alive.clear();
   }
 
-  get #saysGone(): boolean {
+  get #sendsGone(): boolean {
     return this.#core.role === 'member' && this.#link.info?.readsGone === true;
   }
 
-  #sayAlive(scope: Clock, held: Clock): void {
+  #sendAlive(scope: Clock, held: Clock): void {
     const { shard } = this.#core.engine;
     held.addAll(this.#spared.intersect(scope));
-    if (this.#sayRelative(scope, held)) return;
-    const gone = this.#saysGone ? this.#core.packGone(scope, held) : null;
-    const said = { type: 'alive', shard, scope: encodeClock(scope) } as const;
-    this.#outbox.send(gone === null ? { ...said, held: encodeClock(held) } : { ...said, held: NO_BYTES, gone });
+    if (this.#sendRelative(scope, held)) return;
+    const gone = this.#sendsGone ? this.#core.packGone(scope, held) : null;
+    const header = { type: 'alive', shard, scope: encodeClock(scope) } as const;
+    this.#outbox.send(gone === null ? { ...header, held: encodeClock(held) } : { ...header, held: NO_BYTES, gone });
   }
 
   /**
    * A scope is often the whole clock but for a few actors. It is then sent as those exceptions, so that a device that has
    * missed a delete does not receive the clock again. Returns false if that would not be shorter.
    */
-  #sayRelative(scope: Clock, held: Clock): boolean {
+  #sendRelative(scope: Clock, held: Clock): boolean {
     const whole = this.#whole;
     if (whole === null || !whole.clock.contains(scope)) return false;
     const except = whole.clock.minus(scope);
@@ -487,7 +494,7 @@ export class Round {
     const held = new Clock();
     for (const { actor, n } of engine.walk(scope.clone(), Number.POSITIVE_INFINITY)) held.add(actor, n);
     this.#core.count('round: named dots answered');
-    this.#sayAlive(scope, held);
+    this.#sendAlive(scope, held);
     this.#complete();
   }
 }

@@ -25,7 +25,7 @@ import type { Link } from './link.ts';
 export class SecondHop {
   readonly #identity: Identity;
   /** The members that each peer reaches. A peer that reaches all members has no entry. */
-  readonly #heard = new WeakMap<Link, ReadonlySet<string>>();
+  readonly #reachedBy = new WeakMap<Link, ReadonlySet<string>>();
   /** The suspects in each peer's last heartbeat, as encoded ids. They are only displayed. */
   readonly #suspects = new WeakMap<Link, Uint8Array>();
   readonly #caughtUp = new WeakSet<Link>();
@@ -36,13 +36,13 @@ export class SecondHop {
 
   /** Handles a peer's report of the members that it can reach. */
   told(link: Link, { members }: Linked): void {
-    if (members.length === 0) this.#heard.delete(link);
-    else this.#heard.set(link, readIds(members));
+    if (members.length === 0) this.#reachedBy.delete(link);
+    else this.#reachedBy.set(link, readIds(members));
   }
 
   /** Whether the peer on `link` can reach the member `node`. True until it reports otherwise. */
   reaches(link: Link, node: string): boolean {
-    return this.#heard.get(link)?.has(node) ?? true;
+    return this.#reachedBy.get(link)?.has(node) ?? true;
   }
 
   /** Handles the suspects in a peer's heartbeat. */
@@ -73,12 +73,12 @@ export class SecondHop {
     if (from.info?.role !== 'member') return [];
     const identity = this.#identity;
     const source = from.info.node;
-    const heard = this.#heard.get(to);
-    if (heard === undefined || heard.has(source) || !this.#caughtUp.has(from)) return [];
-    const between = [...heard].filter((node) => this.#heard.get(from)?.has(node) ?? true).sort();
+    const reached = this.#reachedBy.get(to);
+    if (reached === undefined || reached.has(source) || !this.#caughtUp.has(from)) return [];
+    const between = [...reached].filter((node) => this.#reachedBy.get(from)?.has(node) ?? true).sort();
     if ((between.find((node) => node > source) ?? between[0]) !== identity.node) return [];
     const isMissed = (writer: string | null): boolean =>
-      to.info?.role === 'leaf' ? !heard.has(writer ?? '') : writer === source;
+      to.info?.role === 'leaf' ? !reached.has(writer ?? '') : writer === source;
     return records.filter(({ entries }) =>
       entries.some(({ kind, actor }) => kind !== 'omitted' && isMissed(identity.nodeOf(actor))),
     );

@@ -41,7 +41,7 @@ const WAITING_BYTES = 200;
  */
 const QUEUE_BYTES_MAX = { leaf: 1024 * 1024, member: 16 * 1024 * 1024 } as const;
 /** A leaf that acknowledges no outstanding part for this long is disconnected to free the memory. */
-const STANDSTILL_MS = 3 * 60_000;
+const STALL_TIMEOUT_MS = 3 * 60_000;
 
 /** Memory in bytes held for one link, or for all links. */
 export interface Backlog {
@@ -74,7 +74,7 @@ interface Acknowledgement {
 }
 
 /** A message that was queued: its number on this link, and its size on the wire. */
-export interface Said {
+export interface QueuedInfo {
   readonly number: number;
   readonly bytes: number;
 }
@@ -89,7 +89,7 @@ export class SendQueue {
   readonly #link: LinkId;
   readonly #effects: Effect[];
   readonly #queue: Queued[] = [];
-  #said = 0;
+  #queuedCount = 0;
   /** Sizes of the parts in flight, oldest first, and their sum. */
   readonly #parts: number[] = [];
   #partBytes = 0;
@@ -119,8 +119,8 @@ export class SendQueue {
   // ---------------------------------------------------------------- queueing
 
   /** See `Link.say`. */
-  add(message: Message, batch: number, isData: boolean): Said {
-    const number = ++this.#said;
+  add(message: Message, batch: number, isData: boolean): QueuedInfo {
+    const number = ++this.#queuedCount;
     const bytes = encodeMessage(message, number);
     this.#enqueue({ bytes, ack: null, batch, number, isData });
     return { number, bytes: bytes.length };
@@ -136,7 +136,7 @@ export class SendQueue {
       ack.told.addAll(told);
       return false;
     }
-    const number = ++this.#said;
+    const number = ++this.#queuedCount;
     const acknowledgement = { number, taken, shard, upTo, told: told.clone(), refused };
     this.#enqueue({ bytes: null, ack: acknowledgement, batch, number, isData: false });
     return true;
@@ -199,13 +199,13 @@ export class SendQueue {
   }
 
   /** Whether the peer is a slow consumer: the queue is over its limit, or the peer is a leaf that has stalled. */
-  isClogged(isToLeaf: boolean, nowMs: number): boolean {
+  isSlowConsumer(isToLeaf: boolean, nowMs: number): boolean {
     if (this.#queueBytes > QUEUE_BYTES_MAX[isToLeaf ? 'leaf' : 'member']) return true;
     if (this.#parts.length === 0 || this.#arrivedCount !== this.#movedCount) {
       this.#movedCount = this.#arrivedCount;
       this.#movedMs = nowMs;
     }
-    return isToLeaf && nowMs - this.#movedMs >= STANDSTILL_MS;
+    return isToLeaf && nowMs - this.#movedMs >= STALL_TIMEOUT_MS;
   }
 
   // ---------------------------------------------------------------- the send window
@@ -237,23 +237,23 @@ export class SendQueue {
   // ---------------------------------------------------------------- sending
 
   /** See `Link.sayNow`. */
-  sayNow(message: Message): void {
+  sendNow(message: Message): void {
     if (!this.#isClosed) this.#send(encodeMessage(message));
   }
 
   /** Sends presence, bypassing the queue. While the connection is busy, only the latest update per `author` is kept. */
-  sayPresence(author: string, word: PresenceWord, nowMs: number): void {
+  sendPresence(author: string, update: PresenceWord, nowMs: number): void {
     const held = this.#heldPresence;
-    if (held.size < HELD_PRESENCE_MAX || held.has(author)) held.set(author, word);
+    if (held.size < HELD_PRESENCE_MAX || held.has(author)) held.set(author, update);
     this.#pumpPresence(nowMs);
   }
 
   #pumpPresence(nowMs: number): void {
     const pacer = this.#pacer;
-    for (const [author, word] of this.#heldPresence) {
+    for (const [author, update] of this.#heldPresence) {
       if (pacer !== null && pacer.presenceLoad >= 1) return;
       this.#heldPresence.delete(author);
-      const bytes = encodeMessage({ ...word, type: 'presence' });
+      const bytes = encodeMessage({ ...update, type: 'presence' });
       pacer?.sentPresence(bytes.length);
       // Every peer acknowledges parts, so sending this as a single part frees the presence allowance. If another
       // message is being sent in parts, its next part does that instead.

@@ -36,16 +36,16 @@ export class SyncMark {
     this.#core.space?.demand();
     const links = [...this.#core.links.values()].filter(({ isMuted }) => !isMuted);
     // Check every link without short-circuiting, so that the first call records all their clocks.
-    return links.length > 0 && links.map((link) => this.#isMet(link)).every(Boolean);
+    return links.length > 0 && links.map((link) => this.#isReachedBy(link)).every(Boolean);
   }
 
-  #isMet(link: Link): boolean {
+  #isReachedBy(link: Link): boolean {
     if (!link.isReady) return false;
     const theirs = this.#theirs.get(link) ?? link.peer.ahead.clone();
     this.#theirs.set(link, theirs);
     const { clock } = this.#core.engine;
     const isHere = clock.contains(theirs) || link.notToCome?.contains(theirs.minus(clock)) === true;
-    if (!isHere || !this.#replicationBacklog.arePaid(link, this.#mine)) return false;
+    if (!isHere || !this.#replicationBacklog.isDelivered(link, this.#mine)) return false;
     if (!this.#refusals.has(link)) this.#refusals.set(link, link.refusalDots?.clone());
     const refusals = this.#refusals.get(link);
     if (refusals === undefined) return true;

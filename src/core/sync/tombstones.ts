@@ -22,7 +22,7 @@ import { isWide } from '../../../crdts/records.ts';
 import type { Core, Now } from './core.ts';
 import type { Link } from './link.ts';
 import { decodeClock, encodeClock } from './wire-clock.ts';
-import { type Grounds, isMark, ResetTombstones, type MarkWait } from './reset-tombstones.ts';
+import { type Evidence, isMark, ResetTombstones, type MarkWait } from './reset-tombstones.ts';
 import type { PeerClock } from './peer-clock.ts';
 
 /** Tombstones examined per sweep. The next sweep continues from there. */
@@ -35,8 +35,8 @@ const WAITS_MAX = 100;
 
 /** A reason to keep a tombstone. */
 export type Wait =
-  /** This member's clock is not known to contain it. `isMet` is false if the member has not connected in this run. */
-  | { readonly for: 'member'; readonly node: string; readonly isMet: boolean }
+  /** This member's clock is not known to contain it. `hasConnected` refers to this run. */
+  | { readonly for: 'member'; readonly node: string; readonly hasConnected: boolean }
   /** Its record has causal context, which is pruned when a round completes. */
   | { readonly for: 'residue' }
   | MarkWait;
@@ -132,7 +132,7 @@ export class Tombstones {
     }
     this.#count(page.length - droppedCount, blockedCount);
     this.marks.askAbout(marks);
-    this.marks.tellNews(now);
+    this.marks.reportHeard(now);
     return droppedCount > 0 && this.#after !== undefined;
   }
 
@@ -171,7 +171,7 @@ export class Tombstones {
     if (role === 'member')
       for (const other of others)
         if (!isKnownTo([other], tombstone))
-          waits.push({ for: 'member', node: other.node, isMet: other.clock !== undefined });
+          waits.push({ for: 'member', node: other.node, hasConnected: other.clock !== undefined });
     const end = waits.length + WAITS_MAX;
     for (const wait of this.#waits(found, role === 'leaf' ? 'vouched' : 'looked at'))
       if (waits.push(wait) === end) break;
@@ -200,13 +200,13 @@ export class Tombstones {
    * Drops a stable tombstone, unless its record has causal context or it is a reset tombstone that must still wait. Does
    * the same, in the same write, for the record's other tombstones that `isStable` selects.
    */
-  #dropIfFree(tombstone: Dot, grounds: Grounds = 'heard', isStable = (_: Dot): boolean => false): void {
+  #dropIfFree(tombstone: Dot, evidence: Evidence = 'heard', isStable = (_: Dot): boolean => false): void {
     const found = this.#find(tombstone);
     if (found === null) return;
     const free: Entry[] = [];
     for (const entry of found.tombstones.values()) {
       if (entry !== found.entry && !isStable(entry)) continue;
-      const [wait] = this.#waits({ ...found, entry }, grounds);
+      const [wait] = this.#waits({ ...found, entry }, evidence);
       if (wait?.for === 'residue') return this.#core.count('ghost: kept for residue');
       if (wait !== undefined) this.#core.count('ghost: mark kept');
       else if (this.#core.space?.keeps(entry) !== true) free.push(entry);
@@ -215,16 +215,16 @@ export class Tombstones {
     const names = namesOf(free);
     this.#core.engine.dropTombstones(found.path, found.row, { has: (actor, n) => names.has(actor + n) });
     for (const entry of free) {
-      this.marks.dropped(entry, grounds);
+      this.marks.dropped(entry, evidence);
       this.#core.count('ghost: dropped');
     }
   }
 
   /** Like `#dropIfFree` for each of these stable tombstones, with one write per record. */
-  #dropAll(tombstones: readonly Dot[], grounds: Grounds): void {
+  #dropAll(tombstones: readonly Dot[], evidence: Evidence): void {
     for (const dots of this.#core.engine.byPath(tombstones).values()) {
       const first = [...dotsOf(dots)].find((dot) => this.#find(dot) !== null);
-      if (first !== undefined) this.#dropIfFree(first, grounds, ({ actor, n }) => dots.has(actor, n));
+      if (first !== undefined) this.#dropIfFree(first, evidence, ({ actor, n }) => dots.has(actor, n));
     }
   }
 
@@ -238,11 +238,11 @@ export class Tombstones {
   }
 
   /** Yields the reasons to keep a tombstone that every member has. It may be dropped if there are none. */
-  *#waits({ path, row: whole, entry }: HeldTombstone, grounds: Grounds): Generator<Wait> {
+  *#waits({ path, row: whole, entry }: HeldTombstone, evidence: Evidence): Generator<Wait> {
     // Whether there is causal context does not depend on the record's dots, and subtracting them is slow.
     const row = { entries: [], causalContext: whole.causalContext };
     if (this.#core.engine.causalContextOf(row, path) !== null) yield { for: 'residue' };
-    if (isMark(entry)) yield* this.marks.waits(whole, entry, grounds);
+    if (isMark(entry)) yield* this.marks.waits(whole, entry, evidence);
   }
 
   /** Returns the first dots of a question or its answer, with those of one record next to each other. */

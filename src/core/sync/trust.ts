@@ -25,9 +25,9 @@ export interface Trust {
   /** Size limit for the causal context of one record. */
   readonly causalContextBytesMax: number;
   /** Returns false to refuse a whole message for now, because of the work that it would cause. */
-  mayAfford(records: readonly SentRecord[]): boolean;
+  isWithinBudget(records: readonly SentRecord[]): boolean;
   /** Returns false if a full round that begins now must fail, because of the work that the peer has caused. */
-  mayAffordFullRound(): boolean;
+  hasBudgetForFullRound(): boolean;
   /**
    * Returns false to refuse this record without refusing the others in its message. `heldCount` is the number of dots at
    * its path that wait for the verdict of write rules, or null if the peer's writes are not judged. `covered` is as in `Seen`.
@@ -35,7 +35,7 @@ export interface Trust {
    */
   mayKeep(record: SentRecord, heldCount: number | null, covered: DotSet, asSent?: readonly Entry[]): boolean;
   /** Returns the records whose causal context the peer can pay for. The others are refused for now. */
-  affordable(records: SentRecord[], ahead: Clock): SentRecord[];
+  recordsWithinBudget(records: SentRecord[], ahead: Clock): SentRecord[];
   /** Called before any of these records is applied. */
   checkRecords(records: readonly SentRecord[]): void;
   /** Applies records, using the trusted part of `seen` as their coverage. It defaults to the peer's clock. */
@@ -85,11 +85,11 @@ export class MemberTrust implements Trust {
     return watermarks;
   }
 
-  mayAfford(): boolean {
+  isWithinBudget(): boolean {
     return true;
   }
 
-  affordable(records: SentRecord[]): SentRecord[] {
+  recordsWithinBudget(records: SentRecord[]): SentRecord[] {
     return records;
   }
 
@@ -97,7 +97,7 @@ export class MemberTrust implements Trust {
     return true;
   }
 
-  mayAffordFullRound(): boolean {
+  hasBudgetForFullRound(): boolean {
     return true;
   }
 

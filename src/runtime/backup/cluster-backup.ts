@@ -11,7 +11,7 @@
  */
 import type { HearsayError } from '../../../crdts/error.ts';
 import type { ClusterSource } from '../spaces/contract.ts';
-import type { Loan, QuorumRow } from '../../core/spaces/quorum-reads.ts';
+import type { BorrowedCopy, QuorumRow } from '../../core/spaces/quorum-reads.ts';
 import { StoredSpaces } from '../../core/spaces/stored.ts';
 import { sha256 } from '../../platform/system/hash.ts';
 import { Streaming } from './backup.ts';
@@ -20,7 +20,7 @@ import type { BackupPiece } from './format.ts';
 import { deletionPiece, piecesOfRow } from './spaces-backup.ts';
 
 const SLOTS_AT_ONCE = 32;
-const LOANS_MAX = 8;
+const BORROWED_MAX = 8;
 
 export async function* clusterBackupOf(
   source: ClusterSource,
@@ -48,15 +48,15 @@ export async function* clusterBackupOf(
   for await (const rows of rowsOfCluster(source, signal)) {
     const others: string[] = [];
     yield* fromSnapshot((spaces) => currentOnes(spaces, rows, others));
-    for (let at = 0; at < others.length; at += LOANS_MAX) {
-      const names = others.slice(at, at + LOANS_MAX);
-      const loans = await Promise.allSettled(names.map((name) => source.borrow(name)));
+    for (let at = 0; at < others.length; at += BORROWED_MAX) {
+      const names = others.slice(at, at + BORROWED_MAX);
+      const borrowed = await Promise.allSettled(names.map((name) => source.borrow(name)));
       try {
-        for (const loan of loans)
-          if (loan.status === 'rejected' && (loan.reason as HearsayError).code !== 'SpaceDeleted') throw loan.reason;
-        yield* fromSnapshot((spaces) => borrowedOnes(spaces, names, loans));
+        for (const copy of borrowed)
+          if (copy.status === 'rejected' && (copy.reason as HearsayError).code !== 'SpaceDeleted') throw copy.reason;
+        yield* fromSnapshot((spaces) => borrowedOnes(spaces, names, borrowed));
       } finally {
-        for (const loan of loans) if (loan.status === 'fulfilled') loan.value.release();
+        for (const copy of borrowed) if (copy.status === 'fulfilled') copy.value.release();
       }
     }
   }
@@ -96,11 +96,11 @@ function* currentOnes(
 function* borrowedOnes(
   spaces: StoredSpaces,
   names: readonly string[],
-  loans: readonly PromiseSettledResult<Loan>[],
+  borrowed: readonly PromiseSettledResult<BorrowedCopy>[],
 ): Generator<BackupPiece | null> {
   for (const [i, name] of names.entries()) {
     const row = spaces.rows.get(name);
-    if (loans[i]?.status === 'rejected') yield deletionPiece(name);
+    if (borrowed[i]?.status === 'rejected') yield deletionPiece(name);
     else if (row !== undefined) yield* piecesOfRow(spaces, row);
   }
 }

@@ -23,7 +23,7 @@ import {
   SLOT_ROWS,
   SLOT_SUMS,
 } from '../../core/spaces/keys.ts';
-import { encodeRow, keyOfRow, legibleName, type Row } from '../../core/spaces/rows.ts';
+import { encodeRow, keyOfRow, readableName, type Row } from '../../core/spaces/rows.ts';
 import { StoredSpaces } from '../../core/spaces/stored.ts';
 import { rowOfStored } from '../../core/spaces/stored-row.ts';
 import { verifySpaces } from '../../core/spaces/verify.ts';
@@ -99,7 +99,7 @@ class Salvage {
     const { store, rows } = this.#spaces;
     for (const [key, value] of this.#entries(letter)) {
       const isValid = key.startsWith(CREATED) || checkedBytes(key, value) !== null;
-      const name = key.startsWith(SLOT_ROWS) ? legibleName(key.slice(SLOT_ROWS.length + SLOT_BYTES)) : undefined;
+      const name = key.startsWith(SLOT_ROWS) ? readableName(key.slice(SLOT_ROWS.length + SLOT_BYTES)) : undefined;
       const row = name === undefined ? undefined : rows.get(name);
       if (row !== undefined) store.put(keyOfRow(row.name), withChecksum(keyOfRow(row.name), encodeRow(row)));
       if (!isValid || [SLOT_ROWS, SLOT_SUMS, DUE].some((prefix) => key.startsWith(prefix))) store.delete(key);

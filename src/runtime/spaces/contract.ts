@@ -3,7 +3,7 @@ import type { Proven } from '../../core/cluster/grants.ts';
 import type { SpacesWait } from './operator.ts';
 import type { LinkId } from '../../core/protocol/terms.ts';
 import type { CopyParts, RunningCopy, SpacesLimits } from '../../core/spaces/contract.ts';
-import type { Loan, QuorumRows } from '../../core/spaces/quorum-reads.ts';
+import type { BorrowedCopy, QuorumRows } from '../../core/spaces/quorum-reads.ts';
 import type { Snapshot, Storage } from '../../platform/storage/contract.ts';
 import type { Connection } from '../../platform/transport/contract.ts';
 import type { Logger } from '../node/logger.ts';
@@ -51,7 +51,7 @@ export interface ClusterSource {
   unreachableSlots(): readonly number[];
   rows(slot: number, after: string): Promise<QuorumRows>;
   /** Reads a space from a quorum. Also rejects with `SpaceDeleted`. */
-  borrow(name: string): Promise<Loan>;
+  borrow(name: string): Promise<BorrowedCopy>;
 }
 
 /** The code that runs spaces. */

@@ -13,7 +13,7 @@ import type { Now } from '../../core/protocol/terms.ts';
 import type { Channel, Done } from '../../core/spaces/contract.ts';
 import type { Quorums } from '../../core/spaces/holder-list.ts';
 import type { NamesPage } from '../../core/spaces/operations.ts';
-import type { Loan } from '../../core/spaces/quorum-reads.ts';
+import type { BorrowedCopy } from '../../core/spaces/quorum-reads.ts';
 import type { SlotReport } from '../../core/spaces/report.ts';
 import type { Spaces } from '../../core/spaces/spaces.ts';
 import type { Connection } from '../../platform/transport/contract.ts';
@@ -323,13 +323,20 @@ export class MemberSpaces<Handle = unknown> implements SpacesOperator {
     yield* this.#options.backup(source, signal);
   }
 
-  async #borrow(driver: Driver, name: string, timeoutMs: number, signal: AbortSignal | undefined): Promise<Loan> {
+  async #borrow(
+    driver: Driver,
+    name: string,
+    timeoutMs: number,
+    signal: AbortSignal | undefined,
+  ): Promise<BorrowedCopy> {
     // This wait takes no signal, because a loan that nobody receives would never be returned.
-    const loan = await this.running.ask<Loan>(driver, (machine, at, done) => machine.borrow(name, timeoutMs, at, done));
+    const borrowed = await this.running.ask<BorrowedCopy>(driver, (machine, at, done) =>
+      machine.borrow(name, timeoutMs, at, done),
+    );
     const release = (): void =>
       driver.run((machine, at) => {
         machine.setNow(at);
-        loan.release();
+        borrowed.release();
       });
     try {
       // The loan has the GC watermarks, but it may rest on channels that are older than the backup.

@@ -10,7 +10,7 @@ import { type Host, Place, removalsUnder } from '../../../crdts/handles.ts';
 import { elementPath, fieldPrefix, keyPrefix, keyRange, type Path, type TypeName, typed } from '../../../crdts/path.ts';
 import { addToCounter, resetCounter } from '../../../crdts/types/counter.ts';
 import { removeRecord, setRegister } from '../../../crdts/types/register.ts';
-import { turnOff, turnOffForGood, turnOn } from '../../../crdts/types/toggle.ts';
+import { turnOff, turnOffPermanently, turnOn } from '../../../crdts/types/toggle.ts';
 import type { Value } from '../../../crdts/value.ts';
 import { changeEdits, compactEdits } from './documents.ts';
 import { unreachable } from '../../core/protocol/unreachable.ts';
@@ -135,12 +135,12 @@ export function editsOf(op: Operation, host: Host<unknown>): readonly Edit[] {
       return [turnOn(typed(prefixOf(op.at), op.wins === 'off' ? 'flag-disable-wins' : 'flag'), expiryOf(host, op))];
     case 'disable':
       return op.wins === 'off'
-        ? [turnOffForGood(typed(prefixOf(op.at), 'flag-disable-wins'))]
+        ? [turnOffPermanently(typed(prefixOf(op.at), 'flag-disable-wins'))]
         : [turnOff(typed(prefixOf(op.at), 'flag'))];
     case 'insert':
       return pathsOf(op).map((path) => turnOn(path, expiryOf(host, op)));
     case 'remove':
-      return pathsOf(op).map(op.wins === 'off' ? turnOffForGood : turnOff);
+      return pathsOf(op).map(op.wins === 'off' ? turnOffPermanently : turnOff);
     case 'clear':
       return removalsUnder(host, typed(prefixOf(op.at), setType(op)));
     case 'list':

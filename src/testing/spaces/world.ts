@@ -9,7 +9,7 @@ import { checkedBytes } from '../../core/spaces/checked.ts';
 import type { SpacesLimits } from '../../core/spaces/contract.ts';
 import { isServing, mergeLists, stateOf } from '../../core/spaces/holder-list.ts';
 import { keyOfSlot, LISTS } from '../../core/spaces/keys.ts';
-import type { Loan } from '../../core/spaces/quorum-reads.ts';
+import type { BorrowedCopy } from '../../core/spaces/quorum-reads.ts';
 import { Timeline } from '../agreement/timeline.ts';
 import type { Backup } from '../core/disk.ts';
 import { failure } from '../kit/failure.ts';
@@ -358,7 +358,7 @@ export class World implements Platform {
   borrow(member: Member, space: string): void {
     if ((member.spaces?.copies ?? null) === null) return;
     const check = this.ledgerOf(space).beginRead(member.name);
-    const read = (loan: Loan): void => {
+    const read = (loan: BorrowedCopy): void => {
       if (this.doQuorumsOverlap) check(new Engine(member.machine.disk.copyOf(space)));
       this.timeline.count('spaces borrowed');
       member.machine.after(0, () =>

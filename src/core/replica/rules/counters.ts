@@ -18,7 +18,7 @@ import type { Engine } from '../../../../crdts/engine.ts';
 import type { Path } from '../../../../crdts/path.ts';
 import { type Entry, ofKind } from '../../../../crdts/record.ts';
 import { type Chain, chainOf, isCounterPresent, readMark, type Totals } from '../../../../crdts/types/counter.ts';
-import { type Copy, isSameDot, type Notes, type Stretch, type Write } from './notes.ts';
+import { type Copy, isSameDot, type Notes, type ChainSegment, type Write } from './notes.ts';
 import type { Change } from './rule.ts';
 import { byDot, CORRECTION_TIME, except } from './values.ts';
 
@@ -36,7 +36,7 @@ const above = (a: Totals, b: Totals): Totals => each(a, b, (x, y) => Math.max(0,
 const most = (a: Totals, b: Totals): Totals => each(a, b, Math.max);
 const least = (a: Totals, b: Totals): Totals => each(a, b, Math.min);
 const sizeOf = ({ plus, minus }: Totals): number => plus + minus;
-const lengthOf = ({ from, to }: Stretch): Totals => above(to, from);
+const lengthOf = ({ from, to }: ChainSegment): Totals => above(to, from);
 
 const firstDotOf = ({ actor, begin }: Chain): Dot => ({ actor, n: begin });
 
@@ -70,7 +70,7 @@ const marksIn = (entries: readonly Entry[]): Chains =>
   new Chains(ofKind(entries, 'ghost').flatMap(({ body }) => readMark(body)));
 
 /** An amount that must be added again. */
-type Loss = Pick<Copy, 'original' | 'generation'> & { readonly stretch: Stretch };
+type Loss = Pick<Copy, 'original' | 'generation'> & { readonly segment: ChainSegment };
 
 export class CounterCorrections {
   readonly #engine: Engine;
@@ -103,29 +103,29 @@ export class CounterCorrections {
     });
     const unwanted = ofKind(added, 'live').filter((entry) => !had.has(chainOf(entry)));
     const isGone = isCounterPresent(before) && !isCounterPresent(except(entries, unwanted));
-    const kept = losses.filter(({ stretch }, at) => sizeOf(lengthOf(stretch)) > 0 || (isGone && at === 0));
+    const kept = losses.filter(({ segment }, at) => sizeOf(lengthOf(segment)) > 0 || (isGone && at === 0));
     for (const loss of merged(kept)) this.#copy(path, loss, refused);
     this.#subtract(path, marks.all, unwanted);
   }
 
   /** A copy that is lost again keeps its original. Its member may have added to it since. */
-  #lossesOf(chain: Chain, stretch: Stretch): Loss[] {
+  #lossesOf(chain: Chain, segment: ChainSegment): Loss[] {
     const original = firstDotOf(chain);
     const copy = this.#notes.copyAt(original);
-    if (copy === undefined || copy.stretch === null) return [{ original, generation: 1, stretch }];
-    const copied = lengthOf(copy.stretch);
-    const start = copy.stretch.from;
-    const inner = { from: sum(start, least(stretch.from, copied)), to: sum(start, least(stretch.to, copied)) };
+    if (copy === undefined || copy.segment === null) return [{ original, generation: 1, segment }];
+    const copied = lengthOf(copy.segment);
+    const start = copy.segment.from;
+    const inner = { from: sum(start, least(segment.from, copied)), to: sum(start, least(segment.to, copied)) };
     if (sizeOf(lengthOf(inner)) >= sizeOf(copied)) this.#notes.forget(original);
     return [
-      { original: copy.original, generation: copy.generation + 1, stretch: inner },
-      { original, generation: 1, stretch: { from: most(stretch.from, copied), to: most(stretch.to, copied) } },
+      { original: copy.original, generation: copy.generation + 1, segment: inner },
+      { original, generation: 1, segment: { from: most(segment.from, copied), to: most(segment.to, copied) } },
     ];
   }
 
   #copy(path: Path, loss: Loss, refused: Dot | null): void {
     this.#notes.announce([{ path, refused, ...loss }]);
-    const { plus, minus } = lengthOf(loss.stretch);
+    const { plus, minus } = lengthOf(loss.segment);
     this.#write({
       path,
       decide(keep, { n }) {
@@ -158,22 +158,22 @@ export class CounterCorrections {
     const copies: (readonly [Chain, Copy & Loss])[] = [];
     for (const chain of liveIn(entries).all) {
       const seen = reset.of(chain);
-      if (reset.has(chain)) due.raise(chain, sum(seen, lengthAbove(this.#notes.stretchesOf(firstDotOf(chain)), seen)));
+      if (reset.has(chain)) due.raise(chain, sum(seen, lengthAbove(this.#notes.segmentsOf(firstDotOf(chain)), seen)));
       const copy = this.#notes.copyAt(firstDotOf(chain));
-      if (!copy?.stretch) continue;
+      if (!copy?.segment) continue;
       const refused = judged.some((entry) => isSameDot(entry, copy.refused)) ? null : copy.refused;
-      copies.push([chain, { ...copy, refused, stretch: copy.stretch }]);
+      copies.push([chain, { ...copy, refused, segment: copy.segment }]);
     }
     copies.sort(
       ([a, ofA], [b, ofB]) =>
-        sizeOf(ofB.stretch.to) - sizeOf(ofA.stretch.to) ||
+        sizeOf(ofB.segment.to) - sizeOf(ofA.segment.to) ||
         ofB.generation - ofA.generation ||
         byDot(firstDotOf(a), firstDotOf(b)),
     );
     const cancelled: Chain[] = [];
     for (const [at, [chain, copy]] of copies.entries()) {
       const isSpare = copies.slice(0, at).some(([, other]) => overlaps(copy, other));
-      const amount = isSpare ? lengthOf(copy.stretch) : resetOf(copy, resets);
+      const amount = isSpare ? lengthOf(copy.segment) : resetOf(copy, resets);
       if (amount === null) continue;
       due.raise(chain, amount);
       if (sizeOf(above(chain, amount)) === 0) cancelled.push(chain);
@@ -206,32 +206,32 @@ function bodyOf(marks: readonly Chain[]): Uint8Array {
 function merged(losses: readonly Loss[]): readonly Loss[] {
   const [first] = losses.toSorted((a, b) => byDot(a.original, b.original));
   if (first === undefined || losses.length <= COPIES_MAX) return losses;
-  const { from } = first.stretch;
-  return [{ ...first, stretch: { from, to: losses.map(({ stretch }) => lengthOf(stretch)).reduce(sum, from) } }];
+  const { from } = first.segment;
+  return [{ ...first, segment: { from, to: losses.map(({ segment }) => lengthOf(segment)).reduce(sum, from) } }];
 }
 
 function overlaps(a: Loss, b: Loss): boolean {
   if (!isSameDot(a.original, b.original)) return false;
-  const shared = above(least(a.stretch.to, b.stretch.to), most(a.stretch.from, b.stretch.from));
-  return sizeOf(shared) > 0 || sizeOf(lengthOf(a.stretch)) === 0;
+  const shared = above(least(a.segment.to, b.segment.to), most(a.segment.from, b.segment.from));
+  return sizeOf(shared) > 0 || sizeOf(lengthOf(a.segment)) === 0;
 }
 
 /** Returns how much of a copy the resets have seen in its original, or null if they have seen none of it. */
-function resetOf({ original, stretch, refused }: Copy & Loss, resets: readonly Entry[]): Totals | null {
+function resetOf({ original, segment, refused }: Copy & Loss, resets: readonly Entry[]): Totals | null {
   const others = resets.filter((reset) => !isSameDot(reset, refused));
   const marks = marksIn(others);
   // A reset does not list the chains of its own actor, or those that their actor has followed with a newer one.
   const isAfter = ({ actor, n }: Dot): boolean => actor === original.actor && n > original.n;
-  if (others.some(isAfter) || marks.all.map(firstDotOf).some(isAfter)) return lengthOf(stretch);
-  const seen = least(above(marks.of({ actor: original.actor, begin: original.n }), stretch.from), lengthOf(stretch));
+  if (others.some(isAfter) || marks.all.map(firstDotOf).some(isAfter)) return lengthOf(segment);
+  const seen = least(above(marks.of({ actor: original.actor, begin: original.n }), segment.from), lengthOf(segment));
   return sizeOf(seen) > 0 ? seen : null;
 }
 
 /** Returns the length of the union of the stretches, as far as it lies above `floor`. */
-function lengthAbove(stretches: readonly Stretch[], floor: Totals): Totals {
+function lengthAbove(segments: readonly ChainSegment[], floor: Totals): Totals {
   let length = ZERO;
   let reached = floor;
-  for (const { from, to } of stretches.toSorted((a, b) => sizeOf(a.from) - sizeOf(b.from))) {
+  for (const { from, to } of segments.toSorted((a, b) => sizeOf(a.from) - sizeOf(b.from))) {
     length = sum(length, above(to, most(from, reached)));
     reached = most(reached, to);
   }

@@ -13,7 +13,7 @@ import { registerValue, removeRecord, setRegister } from '../../../../crdts/type
 import type { Value } from '../../../../crdts/value.ts';
 
 const COPIES: Path = `${SYSTEM}e`;
-const STRETCHES: Path = `${SYSTEM}E`;
+const SEGMENTS: Path = `${SYSTEM}E`;
 
 /** A delete that is concurrent with a refusal is recognised if it reaches a member within this time. */
 export const NOTE_MS = 90 * 86_400_000;
@@ -24,7 +24,7 @@ const NOTES_A_SWEEP = 200;
 export type Write = (edit: Edit, time?: number) => void;
 
 /** The part of a chain between two totals. */
-export interface Stretch {
+export interface ChainSegment {
   readonly from: Totals;
   readonly to: Totals;
 }
@@ -40,10 +40,10 @@ export interface Copy {
   /** For a value: the refused events that caused this copy and those before it. Absent in the notes of earlier releases. */
   readonly causes?: readonly Dot[];
   /** For a counter: the part of the original chain that the copy stands for. */
-  readonly stretch: Stretch | null;
+  readonly segment: ChainSegment | null;
 }
 
-export const isNote = (path: Path): boolean => path.startsWith(COPIES) || path.startsWith(STRETCHES);
+export const isNote = (path: Path): boolean => path.startsWith(COPIES) || path.startsWith(SEGMENTS);
 
 export const isSameDot = (a: Dot, b: Dot | null): boolean => a.actor === b?.actor && a.n === b.n;
 
@@ -63,7 +63,7 @@ export class Notes {
   }
 
   get isEmpty(): boolean {
-    return [COPIES, STRETCHES].every((prefix) => !this.#engine.hasRows(prefix, endOfPrefix(prefix)));
+    return [COPIES, SEGMENTS].every((prefix) => !this.#engine.hasRows(prefix, endOfPrefix(prefix)));
   }
 
   /** Removes some expired notes. */
@@ -94,18 +94,19 @@ export class Notes {
   }
 
   /** Returns the refused stretches of the chain that begins with this dot. */
-  stretchesOf({ actor, n }: Dot): Stretch[] {
-    const prefix = STRETCHES + nameOf(actor, n);
+  segmentsOf({ actor, n }: Dot): ChainSegment[] {
+    const prefix = SEGMENTS + nameOf(actor, n);
     return [...this.#engine.rows(prefix, endOfPrefix(prefix))].flatMap(([, { entries }]) =>
-      entries.flatMap((entry) => (registerValue([entry], 0) as Stretch | undefined) ?? []),
+      entries.flatMap((entry) => (registerValue([entry], 0) as ChainSegment | undefined) ?? []),
     );
   }
 
   /** Extends the stretch that ends where this one begins, so that a series of refusals needs one note. */
-  refuse(path: Path, chain: Dot, stretch: Stretch): void {
-    const isBefore = ({ to }: Stretch): boolean => to.plus === stretch.from.plus && to.minus === stretch.from.minus;
-    const { from } = this.stretchesOf(chain).find(isBefore) ?? stretch;
-    this.#put(`${STRETCHES}${nameOf(chain.actor, chain.n)}${from.plus}.${from.minus}`, { path, from, to: stretch.to });
+  refuse(path: Path, chain: Dot, segment: ChainSegment): void {
+    const isBefore = ({ to }: ChainSegment): boolean =>
+      to.plus === segment.from.plus && to.minus === segment.from.minus;
+    const { from } = this.segmentsOf(chain).find(isBefore) ?? segment;
+    this.#put(`${SEGMENTS}${nameOf(chain.actor, chain.n)}${from.plus}.${from.minus}`, { path, from, to: segment.to });
   }
 
   #read(path: Path): unknown {

@@ -72,7 +72,7 @@ export class ValueCorrections {
       const generation = (earlier?.generation ?? 0) + 1;
       const others = earlier?.causes?.filter((each) => each.actor !== cause?.actor) ?? [];
       const causes = others.concat(cause ?? []).slice(-CAUSES_MAX);
-      return { path, original: earlier?.original ?? { actor, n }, generation, refused, causes, stretch: null };
+      return { path, original: earlier?.original ?? { actor, n }, generation, refused, causes, segment: null };
     });
     this.#notes.announce(copies);
     // A write for each of many values would store the record as many times.
@@ -82,21 +82,21 @@ export class ValueCorrections {
   }
 
   /** Call after a record was joined. Removes the copies whose original somebody else has replaced. */
-  follow(meeting: Meeting): void {
-    const { path } = meeting;
+  follow(preJoinState: Meeting): void {
+    const { path } = preJoinState;
     const { entries } = this.#engine.read(path);
     if (this.#copiesIn(entries).length === 0) return;
-    const outdated = this.outdatedAmong(entries, meeting);
+    const outdated = this.outdatedAmong(entries, preJoinState);
     if (outdated.length > 0) this.#remove(path, outdated);
     this.settle(path);
   }
 
   /** Returns the copies that `follow` removes, if the join has left `entries`. */
-  outdatedAmong(entries: readonly Entry[], meeting: Meeting): Entry[] {
+  outdatedAmong(entries: readonly Entry[], preJoinState: Meeting): Entry[] {
     const copies = this.#copiesIn(entries);
     if (copies.length === 0) return [];
-    const added = namesOf(meeting.added);
-    const [here, there] = [this.#replacedHere(meeting, entries), this.#replacedThere(meeting)];
+    const added = namesOf(preJoinState.added);
+    const [here, there] = [this.#replacedHere(preJoinState, entries), this.#replacedThere(preJoinState)];
     return copies
       .filter(([entry, copy]) => (added.has(nameOf(entry)) ? here : there)(entry, copy))
       .map(([entry]) => entry);

@@ -22,7 +22,7 @@ export interface UploadParts {
   readonly core: Core;
   readonly link: Link;
   readonly trust: Trust;
-  readonly isJudged: boolean;
+  readonly hasRules: boolean;
   /** Joins or reverts a batch. Returns false if it is postponed. With `isOneOfMany`, a later one may be. */
   readonly take: (batch: Batch, seen: Seen, isOneOfMany: boolean) => boolean;
   /** Adds the dots to the local clock. */
@@ -40,7 +40,7 @@ export function receiveUpload(parts: UploadParts, message: Upload): boolean {
   if (message.acked < link.refused) return false;
   checkWeight(message.records, trust.causalContextBytesMax);
   const { batches, copiedBytes, shortened } = readBatches(message);
-  if (copiedBytes > 0 && link.rewrites?.payForPayloads(copiedBytes) === false)
+  if (copiedBytes > 0 && link.rewrites?.chargeForPayloads(copiedBytes) === false)
     return refuse('large record changed too often');
   const unsent = readClock(link, message.unsent);
   const later = unsent.clone();
@@ -49,22 +49,22 @@ export function receiveUpload(parts: UploadParts, message: Upload): boolean {
   const seen = { covered, ahead: peer.ahead.minus(unsent) };
   const all = batches.flatMap(({ records }) => records);
   if (!all.every(isWellFormed)) return refuse('record');
-  if (!trust.mayAfford(all)) return refuse('large record changed too often');
+  if (!trust.isWithinBudget(all)) return refuse('large record changed too often');
   trust.checkRecords(all);
-  const heldCount = parts.isJudged ? 0 : null;
+  const heldCount = parts.hasRules ? 0 : null;
   const isOneOfMany = batches.length > 1;
   return batches.every((batch, index) => {
     const { actor, from, to, isSplit } = batch;
     const records = batch.records.map((each) => (each.isPartial ? withChainContext(each) : each));
     later.remove(actor, 1, to);
     refuseUnless(new Set(records.map(({ path }) => path)).size === records.length, 'a repeated path');
-    if (!trust.mayAfford(records)) return refuse('large record changed too often');
+    if (!trust.isWithinBudget(records)) return refuse('large record changed too often');
     if (!batch.records.every((each) => trust.mayKeep(each, heldCount, covered, shortened.get(each))))
       return refuse('record');
     // Each batch stores its own copy of what the leaf had seen. As in any message, one copy is free.
     if (index > 0 && link.rewrites?.payForCopy(seen.ahead.intervalCount) === false)
       return refuse('too many causal contexts');
-    if (trust.affordable(records, seen.ahead).length < records.length) return false;
+    if (trust.recordsWithinBudget(records, seen.ahead).length < records.length) return false;
     const range = new Clock();
     range.add(actor, from, to);
     // The first event of an actor writes the node record that makes it the leaf's own.

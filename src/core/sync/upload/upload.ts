@@ -38,7 +38,7 @@ const BYTES_MAX = MESSAGE_BYTES_MAX / 2;
 export interface Uploads {
   readonly history: History;
   /** The link to the member that judges the leaf's writes. */
-  judge: Link | null;
+  validatingLink: Link | null;
 }
 
 /** How long the member has lacked the same event first. */
@@ -135,15 +135,15 @@ export class Upload {
   #turnMs(first: Dot, nowMs: number): number {
     const link = this.#link;
     const uploads = this.#uploads;
-    if (link.info?.judges !== true) return 0;
-    if (uploads.judge?.isReady !== true) uploads.judge = link;
-    if (uploads.judge === link || this.#hasTurn) return 0;
+    if (link.info?.appliesRules !== true) return 0;
+    if (uploads.validatingLink?.isReady !== true) uploads.validatingLink = link;
+    if (uploads.validatingLink === link || this.#hasTurn) return 0;
     const turnMs = (this.#turn = waitFor(first, this.#turn, nowMs)).sinceMs + TURN_MS;
     if (nowMs < turnMs) return turnMs;
     this.#core.count('upload: turn taken');
     // If the judge has the batch, the two members cannot reach each other. This one is then only brought up to date.
-    if (uploads.judge.peer.has(first.actor, first.n)) this.#hasTurn = true;
-    else uploads.judge = link;
+    if (uploads.validatingLink.peer.has(first.actor, first.n)) this.#hasTurn = true;
+    else uploads.validatingLink = link;
     return 0;
   }
 
@@ -157,7 +157,7 @@ export class Upload {
     let position = first;
     let isGap = false;
     while (!reader.isSpent) {
-      const batch = reader.next(link.info?.judges === true ? 0 : Math.max(1, recordsBytes - writer.byteCount));
+      const batch = reader.next(link.info?.appliesRules === true ? 0 : Math.max(1, recordsBytes - writer.byteCount));
       isGap = batch === 'gap';
       if (typeof batch === 'object' && batch.records.length > 0) {
         const checked = this.#withVerdicts(batch, writer);
@@ -169,7 +169,8 @@ export class Upload {
     }
     this.#position = position;
     const isLast = history.runs.firstFrom(position) === null;
-    if (writer.batches.length > 0 && !this.#say(writer, isLast, nowMs)) this.#turnOff('upload: batch too large');
+    if (writer.batches.length > 0 && !this.#sendMessage(writer, isLast, nowMs))
+      this.#turnOff('upload: batch too large');
     if (this.#isOff) return true;
     if (isGap) return this.#atGap(position, nowMs);
     if (!isLast) this.dueMs = nowMs;
@@ -184,7 +185,7 @@ export class Upload {
     const { undos } = this.#uploads.history;
     const { info, refusalDots } = this.#link;
     const first = { actor: batch.actor, n: batch.from };
-    if (info?.judges !== true || undos?.startsAt(first) !== true) return batch;
+    if (info?.appliesRules !== true || undos?.startsAt(first) !== true) return batch;
     if (writer.batches.length > 0 || !this.#outbox.isEmpty) return null;
     if (refusalDots !== null && !this.#core.engine.clock.contains(refusalDots)) return null;
     return undos.isSurplus(first) ? { ...batch, isSurplus: true } : batch;
@@ -193,7 +194,7 @@ export class Upload {
   /** Another member may have the forgotten events. If they arrive soon, the later batches are still judged one by one. */
   #atGap(position: Dot, nowMs: number): boolean {
     const endMs = (this.#gap = waitFor(position, this.#gap, nowMs)).sinceMs + TURN_MS;
-    if (this.#link.info?.judges === true && nowMs < endMs) this.dueMs = this.#retryMs = nowMs + RETRY_MS_MIN;
+    if (this.#link.info?.appliesRules === true && nowMs < endMs) this.dueMs = this.#retryMs = nowMs + RETRY_MS_MIN;
     else this.#turnOff('upload: gap in the history');
     return this.#isOff;
   }
@@ -205,7 +206,7 @@ export class Upload {
   }
 
   /** Returns false if the message is too large. */
-  #say(writer: BatchWriter, isLast: boolean, nowMs: number): boolean {
+  #sendMessage(writer: BatchWriter, isLast: boolean, nowMs: number): boolean {
     const packed = writer.finish();
     if (packed.records.length > BYTES_MAX) return false;
     const dots = new Clock();
@@ -226,7 +227,7 @@ export class Upload {
     } as const;
     this.#burstCount = (this.#outbox.isEmpty ? 0 : this.#burstCount) + writer.batches.length;
     // A member judges all that has arrived before it serves anyone else, and a window holds thousands of keystrokes.
-    const isEnough = this.#link.info?.judges === true && this.#burstCount >= BATCHES_MAX;
+    const isEnough = this.#link.info?.appliesRules === true && this.#burstCount >= BATCHES_MAX;
     this.#outbox.sendDots({ ...head, ...packed }, dots, isLast || isEnough);
     return true;
   }
