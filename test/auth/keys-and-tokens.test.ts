@@ -220,12 +220,12 @@ describe('a token', () => {
     ['no prefixes', { prefixes: [] }],
     ['too many prefixes', { prefixes: Array.from({ length: 101 }, (_, i) => `${i}`) }],
     ['too long prefixes', { prefixes: ['x'.repeat(CLAIMS_BYTES_MAX)] }],
-    ['half a character', { prefixes: ['\ud800'] }],
-    ['what is no text', { prefixes: [7 as unknown as string] }],
-    ['an expiry in the past of all pasts', { expiresMs: 0 }],
-    ['an expiry that is no number', { expiresMs: Number.NaN }],
-    ['an expiry beyond all years', { expiresMs: Number.MAX_SAFE_INTEGER }],
-    ['another mode', { mode: 'all' as 'read' }],
+    ['a lone surrogate', { prefixes: ['\ud800'] }],
+    ['a prefix that is not a string', { prefixes: [7 as unknown as string] }],
+    ['an expiry of 0', { expiresMs: 0 }],
+    ['an expiry that is not a number', { expiresMs: Number.NaN }],
+    ['an expiry that is too large', { expiresMs: Number.MAX_SAFE_INTEGER }],
+    ['an unknown mode', { mode: 'all' as 'read' }],
   ])('cannot be created with %s', (_, wrong) => {
     const good = { mode: 'read', expiresMs: null, prefixes: ['a'] } as const;
     expect(errorOf(() => createToken(generateKey(), { ...good, ...wrong })).code).toBe('InvalidToken');

@@ -435,7 +435,7 @@ describe('[BACKUP] a restored node in its cluster', () => {
   }
 
   for (const keepId of [false, true]) {
-    test(`${keepId ? 'as the node that is gone' : 'beside the node it is of'}: it catches up before it sends, digests are equal, and no dot is used twice`, async () => {
+    test(`${keepId ? 'in place of the lost node' : 'beside the original node'}: it catches up before it sends, digests are equal, and no dot is used twice`, async () => {
       const dir = temporaryDir();
       const { a, b } = await pair(dir);
       const full = await save(b, join(dir, 'full'));

@@ -503,7 +503,7 @@ describe('a server that is not a working node', () => {
     await expect(slow.status()).rejects.toMatchObject({ code: 'Unreachable' });
   });
 
-  test('a request without a timeout keeps waiting', async () => {
+  test('silenceMs may be Infinity', async () => {
     expect(await new Client(store.address ?? '', { silenceMs: Infinity }).health()).toEqual({ status: 'ok' });
   });
 

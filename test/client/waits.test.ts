@@ -170,8 +170,12 @@ describe('a wait that is longer than one request may take', () => {
   });
 
   test.each([
-    ['is shorter where a node takes no more names, and the write is made without one', OPERATIONS_MAX, 2],
-    ['is no reason to write again where too many wait for copies', 10_000, 1],
+    [
+      'is shortened, and the write is sent without an idempotency key, if the node accepts no more keys',
+      OPERATIONS_MAX,
+      2,
+    ],
+    ['does not repeat the write if too many requests wait for a quorum', 10_000, 1],
   ])('%s', async (_, limit, count) => {
     const answers: [number, object][] = [
       [503, { code: 'Overloaded', detail: 'too many', facts: { limit } }],

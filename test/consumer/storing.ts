@@ -1,7 +1,7 @@
 /**
- * What the types take and refuse to store, in the words of an app: a program that test/project/package.test.ts compiles against the
- * installed package and runs. Each `@ts-expect-error` stands over something that cannot be stored: the compiler complains
- * when it would take it.
+ * Which values the types accept for storing. test/project/package.test.ts compiles this program against the installed
+ * package, and runs it. Each `@ts-expect-error` marks a value that cannot be stored, so compilation fails if the types
+ * accept it.
  */
 import { open, type RegisterHandle, type Storable, type Value, type Write } from 'hearsay';
 import { Client } from 'hearsay/client';

@@ -160,18 +160,42 @@ describe('the join, case by case', () => {
   const none = clock();
 
   test.each<[string, Entry[], Entry[], Clock, Clock, Clock, string[]]>([
-    ['held by both stays', [dot(1)], [dot(1)], clock(1), clock(1), clock(1), ['live 1']],
-    ['held here, covered there: removed there', [dot(1)], [], clock(1), clock(1), clock(1), []],
-    ['held here, unknown there: news from here', [dot(1)], [], clock(1), clock(1), none, ['live 1']],
-    ['held there, covered here: removed here', [], [dot(1)], clock(1), clock(1), clock(1), []],
-    ['held there, covered here by residue alone: removed here', [], [dot(1)], none, clock(1), clock(1), []],
-    ['held there, unknown here: news', [], [dot(1)], none, none, clock(1), ['live 1']],
-    ['my ghost, covered there and gone: stays', [dot(1, 'ghost')], [], clock(1), clock(1), clock(1), ['ghost 1']],
-    ['your ghost, not in my clock: added', [], [dot(1, 'ghost')], none, none, clock(1), ['ghost 1']],
-    ['your ghost, in my residue only: added', [], [dot(1, 'ghost')], none, clock(1), clock(1), ['ghost 1']],
-    ['your ghost, in my clock: I dropped it', [], [dot(1, 'ghost')], clock(1), clock(1), clock(1), []],
-    ['omitted, held here: stays', [dot(1)], [dot(1, 'omitted')], clock(1), clock(1), clock(1), ['live 1']],
-    ['omitted, not held here: never added', [], [dot(1, 'omitted')], none, none, clock(1), []],
+    ['a dot that both sides hold stays', [dot(1)], [dot(1)], clock(1), clock(1), clock(1), ['live 1']],
+    ['a local dot that the peer covers and lacks is removed', [dot(1)], [], clock(1), clock(1), clock(1), []],
+    ['a local dot that the peer has not seen stays', [dot(1)], [], clock(1), clock(1), none, ['live 1']],
+    ['a remote dot that is covered here is not added', [], [dot(1)], clock(1), clock(1), clock(1), []],
+    ['a remote dot that only the causal context covers is not added', [], [dot(1)], none, clock(1), clock(1), []],
+    ['an unseen remote dot is added', [], [dot(1)], none, none, clock(1), ['live 1']],
+    [
+      'a local tombstone that the peer has dropped stays',
+      [dot(1, 'ghost')],
+      [],
+      clock(1),
+      clock(1),
+      clock(1),
+      ['ghost 1'],
+    ],
+    ['a remote tombstone that is not in the clock is added', [], [dot(1, 'ghost')], none, none, clock(1), ['ghost 1']],
+    [
+      'a remote tombstone that is only in the causal context is added',
+      [],
+      [dot(1, 'ghost')],
+      none,
+      clock(1),
+      clock(1),
+      ['ghost 1'],
+    ],
+    [
+      'a remote tombstone that was dropped here is not added again',
+      [],
+      [dot(1, 'ghost')],
+      clock(1),
+      clock(1),
+      clock(1),
+      [],
+    ],
+    ['an omitted dot that is held here stays', [dot(1)], [dot(1, 'omitted')], clock(1), clock(1), clock(1), ['live 1']],
+    ['an omitted dot that is not held here is never added', [], [dot(1, 'omitted')], none, none, clock(1), []],
   ])('[join] %s', (_, mine, theirs, myClock, myCoverage, theirCoverage, expected) => {
     const result = join(mine, theirs, myClock, myCoverage, theirCoverage);
     expect(result.map(({ kind, n }) => `${kind} ${n}`)).toEqual(expected);
@@ -362,22 +386,19 @@ describe('validation of received records', () => {
     ['a removed register', record('register', ghost(NO_BYTES))],
     ['a counter', record('counter', entry({ body: Uint8Array.of(1, 5, 0) }))],
     ['a counter that was reset', record('counter', ghost(mark))],
-    ['a counter whose mark names none', record('counter', ghost(NO_BYTES))],
+    ['a counter with an empty reset tombstone', record('counter', ghost(NO_BYTES))],
     ['a flag', record('flag', entry())],
-    ['a flag that is off for good', record('flag-disable-wins', entry({ body: Uint8Array.of(0) }))],
+    ['a disable-wins flag that is off', record('flag-disable-wins', entry({ body: Uint8Array.of(0) }))],
     ['omitted dots, whatever the type', record('counter', entry({ kind: 'omitted' }))],
-    [
-      'a record of the store itself',
-      { ...record('flag'), path: '\x01actor', entries: [entry({ body: encodeValue('a') })] },
-    ],
+    ['a system record', { ...record('flag'), path: '\x01actor', entries: [entry({ body: encodeValue('a') })] }],
   ])('[check] accepts: %s', (_, sent) => {
     expect(codeOf(() => checkRecord(sent))).toBeUndefined();
   });
 
   test.each<[string, SentRecord]>([
-    ['a path of nothing', { ...record('flag'), path: '' }],
+    ['an empty path', { ...record('flag'), path: '' }],
     ['a path without a type', { ...record('flag'), path: keyPrefix('key') }],
-    ['a path that goes on', { ...record('flag'), path: `${typed(keyPrefix('key'), 'flag')}x` }],
+    ['a path with trailing bytes', { ...record('flag'), path: `${typed(keyPrefix('key'), 'flag')}x` }],
     ['a map as a record', record('map', entry())],
     ['a register without a value', record('register', entry())],
     ['a register with more than a value', record('register', entry({ body: Uint8Array.of(2, 2) }))],
@@ -385,10 +406,10 @@ describe('validation of received records', () => {
     ['a counter without totals', record('counter', entry())],
     ['a counter with more than totals', record('counter', entry({ body: Uint8Array.of(1, 5, 0, 0) }))],
     ['a counter with a time to live', record('counter', entry({ body: Uint8Array.of(1, 5, 0), expires: 9 }))],
-    ['half a mark', record('counter', ghost(mark.subarray(0, 9)))],
+    ['a truncated reset tombstone', record('counter', ghost(mark.subarray(0, 9)))],
     ['a flag with a payload', record('flag', entry({ body: Uint8Array.of(0, 0) }))],
     ['a removed flag with a payload', record('flag', ghost(Uint8Array.of(0)))],
-    ['a dot twice', record('flag', entry(), entry({ kind: 'ghost' }))],
+    ['a duplicate dot', record('flag', entry(), entry({ kind: 'ghost' }))],
   ])('[check] refuses: %s', (_, sent) => {
     expect(codeOf(() => checkRecord(sent))).toBe('Malformed');
   });

@@ -72,7 +72,7 @@ describe('an example for each type', () => {
     for (const replica of [a, b]) expect(replica.counter('n').exact()).toBe(BigInt(Number.MAX_SAFE_INTEGER));
   });
 
-  test('[counter] after a thousand resets the reset tombstone lists only the actors that may still add', () => {
+  test('[counter] the state stays small after a thousand resets', () => {
     const { a, b, sync } = pair();
     for (let i = 0; i < 1_000; i++) {
       a.counter('n').add(1);

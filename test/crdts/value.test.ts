@@ -194,7 +194,7 @@ describe('unusual values', () => {
     ['a symbol', Symbol('s'), 'InvalidValue'],
     ['a function in a field', { a: () => 1 }, 'InvalidValue'],
     ['a hole in an array', [1, , 3], 'InvalidValue'], // oxlint-disable-line no-sparse-arrays -- that is the case
-    ['a huge array of nothing', new Array(2 ** 32 - 1), 'InvalidValue'],
+    ['a huge sparse array', new Array(2 ** 32 - 1), 'InvalidValue'],
     ['undefined in an array', [undefined], 'InvalidValue'],
     ['a lone high surrogate', 'a\ud800', 'InvalidValue'],
     ['a lone low surrogate', '\udc00a', 'InvalidValue'],
@@ -256,12 +256,12 @@ describe('arbitrary bytes', () => {
     ['a bigint with a zero in front', [0x23, 0, 0, 0, 2, 0, 5]],
     ['a bigint of a zero', [0x23, 0, 0, 0, 1, 0]],
     ['a negative 0n', [0x22, 255, 255, 255, 255]],
-    ['an escape of nothing', [0x30, 1, 3, 0]],
+    ['an invalid escape', [0x30, 1, 3, 0]],
     ['an escape at the end', [0x30, 1, 0]],
-    ['a bigint that promises 4 GB', [0x23, 255, 255, 255, 255, 1]],
+    ['a bigint with a length of 4 GB', [0x23, 255, 255, 255, 255, 1]],
     ['a date between milliseconds', [0x25, 0xbf, 0xf8, 0, 0, 0, 0, 0, 0]],
-    ['a date that is none', [0x25, 0xff, 0xf8, 0, 0, 0, 0, 0, 0]],
-    ['a date beyond the last', [0x25, 0xff, 0xe0, 0, 0, 0, 0, 0, 0]],
+    ['an invalid date', [0x25, 0xff, 0xf8, 0, 0, 0, 0, 0, 0]],
+    ['a date beyond the maximum', [0x25, 0xff, 0xe0, 0, 0, 0, 0, 0, 0]],
     ['keys out of order', [0x41, 0x30, 0x62, 0, 1, 0x30, 0x61, 0, 1, 0]],
     ['a key twice', [0x41, 0x30, 0x61, 0, 1, 0x30, 0x61, 0, 1, 0]],
     ['a key that is not text', [0x41, 0x15, 1, 1, 0]],
@@ -275,7 +275,7 @@ describe('arbitrary bytes', () => {
       `arrays ${DEPTH_MAX + 1} deep`,
       [...new Array<number>(DEPTH_MAX + 1).fill(0x40), ...new Array<number>(DEPTH_MAX + 1).fill(0)],
     ],
-    ['a tower of arrays', new Array<number>(1_000_000).fill(0x40)],
+    ['deeply nested arrays', new Array<number>(1_000_000).fill(0x40)],
   ])('[value] refused: %s', (_, bytes) => {
     expect(codeOf(() => readValue(new Reader(Uint8Array.from(bytes))))).toBe('Malformed');
   });

@@ -124,13 +124,13 @@ describe('a packet', () => {
   });
 
   test.each([
-    ['a tag that is none', packetOf({ txt: { ...textOf(announcement('a')), c: 'XYZ' } })],
+    ['an invalid tag', packetOf({ txt: { ...textOf(announcement('a')), c: 'XYZ' } })],
     ['no tag', packetOf({ txt: { n: NODE, v: '1' } })],
     ['another id than its name', packetOf({ txt: textOf(announcement('b')) })],
-    ['a version that is none', packetOf({ txt: { ...textOf(announcement('a')), v: '-1' } })],
+    ['an invalid version', packetOf({ txt: { ...textOf(announcement('a')), v: '-1' } })],
     ['port 0', packetOf({ port: 0 })],
     ['a port that is text', packetOf({ port: '7717' })],
-    ['a name that is no node id', { answers: [{ name: SERVICE_NAME, type: 'PTR', ttl: 1, data: 'x'.repeat(32) }] }],
+    ['a name that is not a node id', { answers: [{ name: SERVICE_NAME, type: 'PTR', ttl: 1, data: 'x'.repeat(32) }] }],
     ['data of another kind', { answers: [{ name: SERVICE_NAME, type: 'PTR', ttl: 1, data: { a: 1 } }] }],
     ['nothing but the pointer', { answers: [{ name: SERVICE_NAME, type: 'PTR', ttl: 1, data: INSTANCE }] }],
   ])('with %s is refused and counted', (_, packet) => {
@@ -313,7 +313,7 @@ describe('mDNS', () => {
     expect(machine.logged().filter((line) => line === 'ask 10.0.0.1')).toHaveLength(10);
   });
 
-  test('queries at once when a node is missing, until it is stopped', async () => {
+  test('queries at once on request, but not after it is stopped', async () => {
     const machine = new Machine();
     machine.timers.advance(10 * ASK_MAX_MS);
     machine.logged();

@@ -471,7 +471,7 @@ describe('watching', () => {
     events.close();
   });
 
-  test('an invalid clock is refused with an HTTP status before the stream starts', async () => {
+  test('an invalid clock is refused with status 400', async () => {
     expectProblem(await node.ask('/v1/watch?since=tomorrow'), 400, 'InvalidClock');
   });
 
@@ -873,8 +873,8 @@ describe('limits', () => {
   });
 
   test.each([
-    ['no HTTP', 'nonsense\r\n\r\n', 'InvalidRequest'],
-    ['a broken length', 'GET / HTTP/1.1\r\nhost: localhost\r\ncontent-length: x\r\n\r\n', 'InvalidRequest'],
+    ['not HTTP', 'nonsense\r\n\r\n', 'InvalidRequest'],
+    ['an invalid length', 'GET / HTTP/1.1\r\nhost: localhost\r\ncontent-length: x\r\n\r\n', 'InvalidRequest'],
     ['huge headers', `GET / HTTP/1.1\r\nhost: localhost\r\nx: ${'x'.repeat(100_000)}\r\n\r\n`, 'HeadersTooLarge'],
   ])('an error of the HTTP parser has a code too: %s', async (_what, text, code) => {
     expect(await allOf(node.raw(text))).toContain(`"code":"${code}"`);

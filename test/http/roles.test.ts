@@ -104,9 +104,9 @@ describe('a token', () => {
   test.each([
     ['of another cluster', `Bearer ${foreign}`, 'TokenRefused'],
     ['that has expired', `Bearer ${expired}`, 'TokenExpired'],
-    ['that was cut', `Bearer ${foreign.slice(0, -2)}`, 'TokenRefused'],
+    ['that is truncated', `Bearer ${foreign.slice(0, -2)}`, 'TokenRefused'],
     ['that is a key', `Bearer ${key.text()}`, 'TokenRefused'],
-    ['that is none', 'Bearer x', 'TokenRefused'],
+    ['that is malformed', 'Bearer x', 'TokenRefused'],
     ['of two words', 'Bearer x y', 'TokenRefused'],
     ['of another scheme', 'Basic YTpi', 'TokenRefused'],
     ['that is empty', 'Bearer ', 'TokenRefused'],

@@ -116,11 +116,8 @@ describe('GET /v1/watch, upgraded', () => {
       'an upgrade that is refused',
       'GET /v1/watch HTTP/1.1\r\nhost: localhost\r\nconnection: upgrade\r\nupgrade: websocket',
     ],
-    [
-      'an upgrade that nobody speaks',
-      'GET /healthz HTTP/1.1\r\nhost: localhost\r\nconnection: upgrade\r\nupgrade: h2c',
-    ],
-    ['what is no HTTP', 'hello'],
+    ['an unknown upgrade', 'GET /healthz HTTP/1.1\r\nhost: localhost\r\nconnection: upgrade\r\nupgrade: h2c'],
+    ['data that is not HTTP', 'hello'],
   ])('%s: a client that leaves its side open after the answer holds no connection', async (_, text) => {
     const { port } = new URL(store.address ?? '');
     const socket = connect({ port: Number(port), host: '127.0.0.1', allowHalfOpen: true });

@@ -50,7 +50,7 @@ async function unreachable(): Promise<string[]> {
 const idOf = (store: Store): string => store.status().node;
 const NAMES = Array.from({ length: 200 }, (_, i) => `team:${i}`);
 
-test('with a space per user, a later device receives as many bytes as the third one, and the default space does not grow', async () => {
+test('with a space per user, a new device receives no more bytes as users are added, and the default space does not grow', async () => {
   const [member] = await cluster();
   await member.register('shared').set('default');
   const clock = async (): Promise<unknown> => (await member.session()).token();

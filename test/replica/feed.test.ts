@@ -439,8 +439,8 @@ describe('a position', () => {
   test.each([
     ['nothing', []],
     ['another format', [2, 0]],
-    ['a clock that goes on', [1, 0, 0]],
-    ['half a clock', [1, 1, 1, 2, 3]],
+    ['a clock with trailing bytes', [1, 0, 0]],
+    ['a truncated clock', [1, 1, 1, 2, 3]],
   ])('that is %s is refused', (_, bytes) => {
     expect(() => decodePosition(Uint8Array.from(bytes))).toThrow(expect.objectContaining({ code: 'InvalidClock' }));
   });

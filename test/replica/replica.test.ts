@@ -269,8 +269,8 @@ describe('two replicas', () => {
   });
 
   it.each([
-    ['of a release that reads no list of what is gone', false],
-    ['of today', true],
+    ['of a release without lists of removed dots', false],
+    ['of this release', true],
   ])('[DELETE] a member sends a delete to a peer %s in a format that the peer reads', (_, isOfToday) => {
     const world = new World();
     const [a, b] = [world.node('a'), world.node('b')];

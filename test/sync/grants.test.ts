@@ -427,7 +427,7 @@ describe('input from a leaf', () => {
   it.each<Message>([
     { type: 'seat', ...seat },
     { type: 'seat-left', ...seat, isFree: true },
-  ])('[GRANT] cannot use the writer id of another leaf: $type', (message) => {
+  ])('[GRANT] closes the link if it names a writer id that is not its own: $type', (message) => {
     const { world, member, last } = cluster();
     new Liar(world, member, WRITE).compare().say(message);
     expect(last()).toBe('NotPermitted');
@@ -453,8 +453,8 @@ describe('input from a leaf', () => {
   });
 
   it.each([
-    ['the one it is attached to', 0],
-    ['one that hears of it from another', 1],
+    ["the leaf's own member", 0],
+    ['a member that receives it indirectly', 1],
   ])(
     "[GRANT] that forges a member's highest possible dot does not stop that member from writing: %s",
     (_which, victim) => {
@@ -472,7 +472,7 @@ describe('input from a leaf', () => {
 });
 
 describe('a leaf that has an event and does not send it', () => {
-  it('[MARKS] costs a member no more resources while it stays connected', () => {
+  it("[MARKS] does not overflow the member's stack, however long a reset tombstone waits for it", () => {
     const world = new World();
     const [member, other] = [world.node('member', { cluster: CLUSTER }), world.node('other', { cluster: CLUSTER })];
     world.connect(member, other);
@@ -559,7 +559,7 @@ describe('the clock that a leaf claims', () => {
     expect(other.data.register('app/mine').get()).toBe(1);
   });
 
-  it('[LIMITS] stays bounded while the leaf lists its live dots', () => {
+  it('[LIMITS] closes the link once its lists of live dots exceed the limit', () => {
     const { world, member, last } = cluster();
     member.replica.engine.complete(clockOf([OWN, 1, 1_000_000]));
     const liar = new Liar(world, member, READ).compare();

@@ -38,14 +38,17 @@ describe('a vacuous test', () => {
   test.each([
     ['a misspelt option', { actions, read, invariants: () => false }],
     ['no runs', { actions, read, runs: 0 }],
-    ['runs that are no number', { actions, read, runs: Number.NaN }],
+    ['runs that are not a number', { actions, read, runs: Number.NaN }],
     ['a seed that is text', { actions, read, seed: '42' as never }],
     ['a seed that is a bigint', { actions, read, seed: 42n as never }],
     ['a misspelt profile', { actions, read, profile: 'partition' as never }],
     ['no function to read', { actions, read: undefined as never }],
-    ['an action that is no function', { actions: { add: 3 as never }, read }],
-    ['an invariant that answers later', { actions, read, invariant: (async () => false) as never }],
-    ['nothing that is read', { actions, read: (store: TestStore) => store.register('none').get() as never, runs: 1 }],
+    ['an action that is not a function', { actions: { add: 3 as never }, read }],
+    ['an asynchronous invariant', { actions, read, invariant: (async () => false) as never }],
+    [
+      'a read function that returns nothing',
+      { actions, read: (store: TestStore) => store.register('none').get() as never, runs: 1 },
+    ],
   ])('is refused: %s', (_what, options) => {
     expect(() => testConvergence(options)).toThrow(expect.objectContaining({ code: 'InvalidOption' }));
   });

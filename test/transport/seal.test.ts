@@ -287,14 +287,20 @@ describe('[seal] authentication', () => {
   test.each([
     ['WrongKey: the cluster is the same', 'WrongKey', asMember(generateKey()), CLUSTER, 'WrongKey'],
     [
-      'ClusterMismatch: the id and the key are others',
+      'ClusterMismatch: both the id and the key differ',
       'ClusterMismatch',
       asMember(generateKey()),
       nodeOf(9),
       'ClusterMismatch',
     ],
     ['WrongKey: this one has no cluster yet', 'WrongKey', asMember(generateKey()), new Uint8Array(0), 'WrongKey'],
-    ['ClusterMismatch: a leaf with the id of another', 'ClusterMismatch', asLeaf(), nodeOf(9), 'ClusterMismatch'],
+    [
+      'ClusterMismatch: a leaf with the id of another cluster',
+      'ClusterMismatch',
+      asLeaf(),
+      nodeOf(9),
+      'ClusterMismatch',
+    ],
     ['WrongKey: a token of another cluster', 'WrongKey', asLeaf(tokenOf({}, generateKey())), CLUSTER, 'WrongKey'],
   ])('is refused with %s', (_, code, credentials, cluster, told) => {
     const meeting = meet({ credentials, dialerSelf: selfOf(1, cluster) });

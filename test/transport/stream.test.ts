@@ -97,7 +97,7 @@ describe('over a stream', () => {
 
   test.each([
     ['a message that is too long', frame(Buffer.alloc(MESSAGE_BYTES_MAX + 1)).subarray(0, 10)],
-    ['the longest that can be written', Buffer.from([0x7f, 0xff, 0xff, 0xff])],
+    ['the largest encodable length', Buffer.from([0x7f, 0xff, 0xff, 0xff])],
     ['a close that is too long', Buffer.from([0x80, 0x01, 0, 0])],
     ['text', Buffer.from('GET / HTTP/1.1\r\n\r\n')],
   ])('%s ends the connection before it is read', async (_, bytes) => {

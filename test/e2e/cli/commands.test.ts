@@ -1004,7 +1004,7 @@ describe('helper functions', () => {
     expect(stopSignals('win32')).toEqual(['SIGINT', 'SIGBREAK', 'SIGHUP']);
   });
 
-  test('output that PowerShell has decoded with the wrong code page', () => {
+  test('redirected output on Windows counts as recoded by PowerShell', () => {
     expect([isRecoded(false, 'win32'), isRecoded(true, 'win32'), isRecoded(false, 'linux')]).toEqual([
       true,
       false,
