@@ -421,6 +421,25 @@ describe.each(Object.keys(DEVICES) as Device[])('on %s', { timeout: 120_000 }, (
   });
 });
 
+describe.each(['first', undefined])("another user's change back to %s is not taken for a correction", (old) => {
+  test.each(['a write', 'an undo'])('after %s', async (last) => {
+    const { member, store, history, settle, offline } = await setUp('a leaf in Node');
+    const [own, other] = [store.register('r'), member.register('r')];
+    await own.set('earliest');
+    await (old === undefined ? own.delete() : own.set(old));
+    await offline(() => {
+      void store.batch(() => [own.set('draft'), store.register('s').set('bad')]);
+      void own.set('second');
+    });
+    await own.set('draft');
+    if (last === 'an undo') await Promise.all([own.set('third'), history.undo()]);
+    await settle();
+    await (old === undefined ? other.delete() : other.set(old));
+    await until(() => own.get() === old);
+    expect([history.undo(), own.get()]).toEqual([undefined, old]);
+  });
+});
+
 test("somebody else's refused write leaves this user's steps as they are", async () => {
   const { member, store, history, settle } = await setUp('a leaf in Node');
   await store.batch(() => [store.register('r').set(1), store.counter('n').add(2), store.set('s').add('x')]);

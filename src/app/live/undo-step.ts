@@ -119,6 +119,7 @@ export class Step {
         final: to,
         amount: isCounter(path) ? counterValue(after) - counterValue(was) : 0n,
         isTyping: typeOf(path) === 'register' && from !== undefined && to !== undefined && !isBoolean(to),
+        isInverse: false,
         isRefused: false,
       };
       this.changes.push(change);

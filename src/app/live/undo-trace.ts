@@ -50,6 +50,8 @@ export interface Change {
   amount: bigint;
   /** For a register: true if the write replaced one value with another, as typing does. */
   readonly isTyping: boolean;
+  /** True if the write is an undo or redo. */
+  isInverse: boolean;
   isRefused: boolean;
 }
 
@@ -172,7 +174,9 @@ class ValueTrace extends Trace {
       const last = this.changes.at(-1);
       // The tombstone of a correction may be collected before this check.
       const isCorrected = tombstones.length > 0 || (last?.isRefused === true && last.before === undefined);
-      return own === undefined || (isCorrected && tombstones.every(isCorrection)) || this.#isRepair(own, undefined);
+      if (own === undefined || (isCorrected && tombstones.every(isCorrection))) return true;
+      const deletes = tombstones.filter((entry) => !isCorrection(entry));
+      return deletes.length > 0 && deletes.every((entry) => this.#isRepair(own, entry));
     }
     // A real dot becomes a placeholder if the leader tab loses the store before the write is durable.
     const isOwn = (entry: Entry): boolean =>
@@ -186,9 +190,15 @@ class ValueTrace extends Trace {
     return true;
   }
 
-  /** Whether the store would make this change, because an undo has restored a refused value (src/api/store/space/undo-log.ts). */
-  #isRepair(from: Entry | undefined, to: Entry | undefined): boolean {
-    return this.changes.some(({ seen, before }) => !isSame(seen, before) && isSame(seen, from) && isSame(before, to));
+  /**
+   * Whether this device's store wrote `entry` over `own`, because the last undo or redo has restored a refused value
+   * (src/api/store/space/undo-log.ts). `entry` may be a tombstone.
+   */
+  #isRepair(own: Entry | undefined, entry: Entry): boolean {
+    if (own === undefined || this.changes.at(-1)?.isInverse !== true) return false;
+    if (entry.actor !== own.actor && !isPlaceholder(own) && !isPlaceholder(entry)) return false;
+    const to = entry.kind === 'ghost' ? undefined : entry;
+    return this.changes.some(({ seen, before }) => !isSame(seen, before) && isSame(seen, own) && isSame(before, to));
   }
 
   /** Whether the entry is a copy of a value that this tab has replaced. */
