@@ -53,7 +53,8 @@ export class MemberRole implements RoleHooks {
     const { core, links, now, writing } = parts;
     this.#parts = parts;
     this.#core = core;
-    this.rules = new Rules({ core, now, links, writing, shown: parts.shown }, rules);
+    const corrupt = (path: Path): void => parts.contents.guard.corrupt(path);
+    this.rules = new Rules({ core, now, links, writing, corrupt, shown: parts.shown }, rules);
     this.expiryTurns = new ExpiryTurns(core);
     this.wallClock = new WallClock(core);
     this.#baseMaker = new BaseMaker(core, (edit) => writing.applyWhole([edit]), parts.baseIntervals);

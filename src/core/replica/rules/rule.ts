@@ -1,5 +1,7 @@
 /** What a write rule is given and may answer, and how the change of one record is put to it. */
 import { documentsAt } from '../../../../crdts/chunk-path.ts';
+import { corruptRecordError, readStored } from '../../../../crdts/corruption.ts';
+import { hasCode } from '../../../../crdts/error.ts';
 import { parsePath, type ParsedPath, type Path } from '../../../../crdts/path.ts';
 import { type Entry, liveEntries } from '../../../../crdts/record.ts';
 import { counterValue, isCounterPresent } from '../../../../crdts/types/counter.ts';
@@ -106,6 +108,30 @@ export function writesOf({ path, before, after, added }: Change, token: Grant | 
   // Removing the *off* of a flag or set in which off wins may turn it on.
   const isTurnedOn = !isRegister && oldValue === undefined && isOn(after, nowMs);
   return [{ ...place, oldValue, newValue: isTurnedOn || undefined }];
+}
+
+/**
+ * Like `writesOf`, for rules. Throws `RecordDamaged`. A write that replaces a corrupt value heals it, so then only reading
+ * its `oldValue` throws.
+ */
+export function proposedWrites(change: Change, { token, space, reader }: ProposedBatch): ProposedWrite[] {
+  const { path, before, after } = change;
+  const read = (each: Change): ProposedWrite[] =>
+    readStored(path, () => writesOf(each, token, reader.records.nowMs())).map((write) =>
+      space === undefined ? write : { ...write, space },
+    );
+  try {
+    return read(change);
+  } catch (error) {
+    const isHealing = !isCounter(path) && liveEntries(before, 0).every((entry) => !after.includes(entry));
+    if (!isHealing || !hasCode(error, ['RecordDamaged'])) throw error;
+    return read({ ...change, before: [] }).map((write) => ({
+      ...write,
+      get oldValue(): never {
+        throw corruptRecordError(path);
+      },
+    }));
+  }
 }
 
 const sumOf = (entries: readonly Entry[]): number | undefined =>

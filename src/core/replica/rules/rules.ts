@@ -32,6 +32,7 @@ import {
   type Change,
   isCounter,
   type ProposedBatch,
+  proposedWrites,
   type Question,
   type Refusal,
   writesOf,
@@ -57,6 +58,8 @@ export interface RulesParts {
   readonly writing: { readonly apply: Write; readonly addAll: AddAll; ensureActor(): void };
   /** See `RemovalNotes.shown`. */
   readonly shown: (path: Path, row: Row) => readonly Entry[];
+  /** Tells the consistency guard of a corrupt record. */
+  readonly corrupt: (path: Path) => void;
 }
 
 export class Rules {
@@ -74,6 +77,8 @@ export class Rules {
   readonly #usage: Usage;
   /** The gates that hold records. */
   readonly #holding = new Set<LinkGate>();
+  /** The corrupt records that were reported, until they change. A recovery closes all links, so each gets only one. */
+  readonly #reported = new Set<Path>();
   #hasNotes: boolean | undefined;
   #isJudging = false;
 
@@ -116,6 +121,7 @@ export class Rules {
 
   /** Call for every change to a record. */
   changed(path: Path, before: Row, after: Row): void {
+    this.#reported.delete(path);
     if (path[0] !== SYSTEM) this.#usage.changed(path, before.entries, after.entries);
     else if (isNote(path)) this.#hasNotes = true;
     else if (path.startsWith(NOTICES)) this.#notices.changed(path, after);
@@ -151,11 +157,26 @@ export class Rules {
 
   /** Returns null if the whole batch is allowed. `leaf` is the id of the node that sends it. Throws `RecordDamaged`. */
   judge(changes: readonly Change[], token: Grant | null, leaf?: string): Refusal | null {
-    return (
-      (this.#rules.length === 0 ? null : this.#askRules(changes, token, leaf)) ??
-      (token?.quotaBytes === undefined ? null : this.#checkQuota(changes, token, token.quotaBytes)) ??
-      this.#barriers.check(changes)
-    );
+    try {
+      const refusal =
+        (this.#rules.length === 0 ? null : this.#askRules(changes, token, leaf)) ??
+        (token?.quotaBytes === undefined ? null : this.#checkQuota(changes, token, token.quotaBytes)) ??
+        this.#barriers.check(changes);
+      // A refusal restores the old values, so none of them may be corrupt.
+      for (const change of refusal === null ? [] : changes)
+        readStored(change.path, () => writesOf(change, null, this.#parts.now().wallMs));
+      return refusal;
+    } catch (error) {
+      if (isCorruptionError(error)) this.#report((error as HearsayError).facts['path']);
+      throw error;
+    }
+  }
+
+  /** The engine reports a row that it cannot decode, but does not look into payloads. */
+  #report(path: unknown): void {
+    if (typeof path !== 'string' || this.#reported.has(path) || !this.#core.engine.storedRow(path)) return;
+    this.#reported.add(path);
+    this.#parts.corrupt(path);
   }
 
   /**
@@ -204,11 +225,10 @@ export class Rules {
 
   /** The rules per record come first, so a rule for the batch sees only records that they allow. */
   *#questionsOf(batch: ProposedBatch): Generator<Question> {
-    const { token, space, changes, reader } = batch;
+    const { changes, reader } = batch;
     const perRecord = this.#rules.filter((rule) => typeof rule === 'function');
     for (const change of perRecord.length === 0 ? [] : changes) {
-      for (const each of readStored(change.path, () => writesOf(change, token, reader.records.nowMs()))) {
-        const write = space === undefined ? each : { ...each, space };
+      for (const write of proposedWrites(change, batch)) {
         for (const rule of perRecord) yield { path: change.path, ask: () => rule(write, reader) };
       }
     }
