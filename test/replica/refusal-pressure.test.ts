@@ -1,9 +1,10 @@
 /** A member postpones refusals while their notices are on the way. That must not make the leaf give up its upload. */
 import { expect, test } from 'vitest';
+import { corruptRecordError } from '../../crdts/corruption.ts';
 import { keyPrefix, typed } from '../../crdts/path.ts';
 import { setRegister } from '../../crdts/types/register.ts';
 import { roleInNodeWith } from '../../src/core/replica/roles.ts';
-import type { Rule } from '../../src/core/replica/rules/rule.ts';
+import type { ReadingRule, Rule } from '../../src/core/replica/rules/rule.ts';
 import { refusalsIn } from '../../src/core/replica/stored-refusals.ts';
 import { World } from '../support/wire.ts';
 
@@ -50,3 +51,23 @@ test('an upload waits for a large notice on a slow link', () => {
   expect([leaf.closed, member.closed, member.count('rules: postponed') > 0]).toEqual([[], [], true]);
   expect([leaf.count('upload: stalled'), leaf.data.register('title').get()]).toEqual([0, 'good']);
 }, 60_000);
+
+test('a round does not judge a batch while an earlier one waits for the rules', () => {
+  const world = new World();
+  let isCorrupt = true;
+  const rule: ReadingRule = ({ key }, reader) => {
+    if (key === 'parent' && isCorrupt) throw corruptRecordError(typed(keyPrefix('owner'), 'register'));
+    return key === 'parent' || reader.register('parent').get() !== undefined;
+  };
+  const member = world.node('member', { makeRole: roleInNodeWith([rule]) });
+  // Without a history, a leaf cannot upload.
+  const leaf = world.node('leaf', { role: 'leaf', historyBytes: 0 });
+  for (const key of ['parent', 'child']) leaf.data.register(key).set(1);
+  world.connect(leaf, member);
+  world.run(1_000);
+  expect(member.count('rules: postponed')).toBeGreaterThan(0);
+  isCorrupt = false;
+  if (leaf.links.size === 0) world.connect(leaf, member);
+  world.run(30_000);
+  expect([member.count('rules: refused'), member.data.register('child').get()]).toEqual([0, 1]);
+});

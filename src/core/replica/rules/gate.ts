@@ -13,7 +13,8 @@
  * ⚑ refusal-once: a leaf pushes a write to all of its members, and would add up their copies of a counter. So they take
  * turns to refuse a reset. An upload goes to one member.
  *
- * A batch is also postponed while the rules' reads have spent the leaf's budget (src/core/sync/rewrite-budget.ts).
+ * A batch is also postponed while the rules' reads have spent the leaf's budget (src/core/sync/rewrite-budget.ts), or
+ * if they meet a corrupt record. The held batches after it may depend on it, so they are postponed with it.
  */
 import { Clock, clockOf, type DotSet } from '../../../../crdts/clock.ts';
 import type { Dot } from '../../../../crdts/dot.ts';
@@ -126,6 +127,8 @@ export class LinkGate implements Gate {
   #wait: { readonly awaited: Clock; readonly events: Clock; readonly sinceMs: number } | null = null;
   /** The leaf's unsent events when a refusal was first left to another member. */
   #turn: { readonly events: Clock; readonly sinceMs: number } | null = null;
+  /** How often a batch was postponed because the rules could not judge it. */
+  #unjudgedCount = 0;
 
   constructor(parts: GateParts) {
     this.#parts = parts;
@@ -277,11 +280,12 @@ export class LinkGate implements Gate {
       if (batches.get(name)?.push(arrival) === undefined) batches.set(name, [arrival]);
     }
     const isUndone = this.#undoneElsewhere();
+    const unjudgedCount = this.#unjudgedCount;
     this.#held = [];
     for (const batch of batches.values()) {
       if (isKept(batch)) this.#held = this.#held.concat(batch);
       else {
-        const isPostponed = isUndone(batch) || !this.#decide(batch, 'held');
+        const isPostponed = this.#unjudgedCount > unjudgedCount || isUndone(batch) || !this.#decide(batch, 'held');
         for (const arrival of batch) this.#done(arrival, isPostponed);
       }
     }
@@ -349,6 +353,7 @@ export class LinkGate implements Gate {
       if (!isCorruptionError(error)) throw error;
       // The consistency guard repairs the record, and the leaf sends the batch again.
       this.#core.count('rules: postponed');
+      this.#unjudgedCount++;
       return false;
     }
     const isEarly =
@@ -421,6 +426,7 @@ export class LinkGate implements Gate {
   #mayAskRules(): boolean {
     if (this.#link.rewrites?.allowsRules() !== false) return true;
     this.#core.count('refused: rules read too much');
+    this.#unjudgedCount++;
     return false;
   }
 
