@@ -119,10 +119,10 @@ export class Work {
     return [...this.#items].some(([{ key, value }, { actor, n }]) => {
       const last = own.findIndex(({ entry }) => entry.actor === actor && entry.n === n);
       if (key !== write.key || last < index) return false;
-      const { path, after, isReset } = own[last] as Write;
+      const { path, entry, after, isReset } = own[last] as Write;
       if (isDocument(path)) return true;
-      // After a concurrent addition, a refused reset may be listed as the amount that it would have removed.
-      if (isCounter(path) && isReset) return true;
+      // A reset has no value, unless its batch also adds to the counter.
+      if (isCounter(path) && isReset) return value === undefined || entry.kind === 'live';
       if (isCounter(path)) return sumsOf(own.slice(0, last + 1), write).includes(Number(value));
       if (typeOf(path) !== 'register') return true;
       return after === (value === undefined ? NOTHING : textOfBody(encodeValue(value)));

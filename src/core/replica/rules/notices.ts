@@ -273,8 +273,10 @@ function recordsOf(changes: readonly Change[], nowMs: number): RefusedRecord[] {
     const write = writesOf(change, null, nowMs).at(-1);
     if (event === undefined || write === undefined) return [];
     const { key, fields, type, element, oldValue, newValue } = write;
-    const isAddition = type === 'counter' && newValue !== undefined;
-    const value = isAddition ? Number(newValue) - Number(oldValue ?? 0) : newValue;
+    // A reset has no value, even if concurrent additions outlast it.
+    const written = type === 'counter' && event.kind === 'ghost' ? undefined : newValue;
+    const isAddition = type === 'counter' && written !== undefined;
+    const value = isAddition ? Number(newValue) - Number(oldValue ?? 0) : written;
     const chunk = type === 'document' ? ofKind(change.added, 'live').at(-1)?.body : undefined;
     return [
       {
