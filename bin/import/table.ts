@@ -1,4 +1,4 @@
-/** The rows that the CSV and JSON readers produce, and the limits and checks that both share (docs/guides/IMPORT.md). */
+/** The rows that the CSV and JSON readers produce, and the limits and checks that both share (docs/reference/FORMATS.md). */
 import type { ExportedItem, Value } from '../../src/index.ts';
 import { jsonText } from '../controls.ts';
 import { EXIT, Failure } from '../failure.ts';

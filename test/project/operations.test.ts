@@ -1,6 +1,6 @@
 /**
- * docs/guides/OPERATIONS.md, followed: its commands exist, and what it tells to do about dead machines and lost clusters comes out as
- * it says, with processes that are killed and directories that are gone.
+ * Checks the guides for operators. Their commands and flags exist, and their procedures for dead machines, leaked keys
+ * and lost clusters work on real processes.
  */
 import { copyFileSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -44,7 +44,9 @@ async function until(
 const inSync = ({ out }: Outcome): boolean => (JSON.parse(out) as { sync: string }).sync === 'in sync';
 
 describe('the commands that it names', () => {
-  const text = readFileSync(new URL('../../docs/guides/OPERATIONS.md', import.meta.url), 'utf8');
+  const text = ['OPERATIONS', 'RECOVERY', 'PLACEMENT', 'VOTERS', 'BACKUP', 'CLUSTER', 'SECURITY', 'DISCOVERY']
+    .map((name) => readFileSync(new URL(`../../docs/guides/${name}.md`, import.meta.url), 'utf8'))
+    .join('\n');
   const inline = Array.from(text.matchAll(/`(hearsay [^`]+)`/g), ([, command]) => command as string);
   const blocks = Array.from(text.matchAll(/^```\w+\n(.*?)^```/gms), ([, block]) => block as string);
   const lines = blocks.flatMap((block) =>

@@ -1,5 +1,5 @@
 /**
- * Checks that a backup or an export has arrived in full (formats: docs/guides/BACKUP.md).
+ * Checks that a backup or an export has arrived in full (formats: docs/reference/FORMATS.md).
  *
  * The end of a response proves nothing. nginx speaks HTTP/1.0 to the node by default, where a closed connection is the
  * normal end, so it passes a truncated response on as a complete one. Only the content's own end marker tells them apart.

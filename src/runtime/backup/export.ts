@@ -1,5 +1,5 @@
 /**
- * Exports values as JSON Lines (docs/guides/BACKUP.md), to move data between clusters or to other databases. Unlike a
+ * Exports values as JSON Lines (docs/reference/FORMATS.md), to move data between clusters or to other databases. Unlike a
  * backup, an export omits deletes, losing concurrent values and clocks. import.ts reads the same items.
  *
  *     {"key":"user:1","fields":["name"],"type":"register","value":"Ann"}

@@ -1,6 +1,6 @@
 /**
  * The backup file format. A backup holds the state of a store at one instant, in *pieces* that can be streamed.
- * docs/guides/BACKUP.md describes it for users. A file has four types of piece between two fixed lines:
+ * docs/reference/FORMATS.md describes it for users. A file has four types of piece between two fixed lines:
  *
  *     "hearsay backup 1\n"
  *     header   { id, cluster, node, name, role, interests, createdMs, clock, floors, since, removals? }

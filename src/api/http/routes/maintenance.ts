@@ -92,7 +92,7 @@ export const CARE_ROUTES: readonly Route[] = [
     answer: {
       type: 'bytes',
       media: 'application/jsonl',
-      description: 'JSON Lines; see docs/guides/BACKUP.md. The export is complete only if its last line says so.',
+      description: 'JSON Lines; see docs/guides/IMPORT.md. The export is complete only if its last line says so.',
     },
     codes: ['InvalidValue', 'PathTooLong', 'RecordDamaged'],
     handle: ({ store, query, signal }) => ({
