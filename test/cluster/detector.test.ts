@@ -38,7 +38,7 @@ describe('φ', () => {
     expect(Math.abs(phiOf(z) / phi - 1)).toBeLessThan(1e-7);
   });
 
-  test('[phi] grows with silence, however long, and stays finite', () => {
+  test('[phi] grows with any length of silence, and stays finite', () => {
     const zs = fc.oneof(
       fc.double({ min: -30, max: 80, noNaN: true }),
       fc.double({ min: 2.999, max: 3.001, noNaN: true }),
@@ -61,13 +61,13 @@ describe('φ', () => {
   });
 });
 
-describe('the window of a peer', () => {
+describe('the heartbeat window of a peer', () => {
   const rhythm = { intervalMs: 1_000, window: 20, deviationMinMs: 250, pauseMs: 2_000 };
   const intervals = fc.array(fc.oneof(fc.nat(5_000), fc.integer({ min: 900, max: 1_100 }), fc.nat(1e9)), {
     maxLength: 100,
   });
 
-  test('[window] has the mean and the deviation of its newest intervals, exactly, for ever', () => {
+  test('[window] keeps the exact mean and deviation of its newest intervals, without drift', () => {
     fc.assert(
       fc.property(intervals, (all) => {
         const window = new HeartbeatWindow(rhythm);
@@ -85,7 +85,7 @@ describe('the window of a peer', () => {
     );
   });
 
-  test('[window] nothing that a peer sends makes us less patient than agreed, nor patient without bound', () => {
+  test('[window] the tolerated silence stays between its lower and upper bound for any intervals', () => {
     fc.assert(
       fc.property(intervals, fc.double({ min: 0, max: 8, noNaN: true }), (all, z) => {
         const window = new HeartbeatWindow(rhythm);
@@ -97,7 +97,7 @@ describe('the window of a peer', () => {
     );
   });
 
-  test('[window] is no number for what is none', () => {
+  test('[window] tolerates intervals that are NaN, negative or infinite', () => {
     const window = new HeartbeatWindow(rhythm);
     for (const ms of [Number.NaN, -1, Number.NEGATIVE_INFINITY]) window.add(ms);
     expect(window.silenceAt(0)).toBe(3_000);
@@ -184,7 +184,7 @@ function silenced(silent: string, others: readonly string[] = [], options: Detec
 }
 
 describe('suspicion', () => {
-  test('[detector] begins when φ is 8, in the tick that nextMs names, and says why', () => {
+  test('[detector] begins when φ reaches 8, at the time that nextMs returns, with a reason', () => {
     const world = silenced('b');
     expect(world.pass(SUSPECT_MS - 10).stateOf('b')).toBe('alive');
     expect(world.pass(20).stateOf('b')).toBe('suspect');
@@ -201,7 +201,7 @@ describe('suspicion', () => {
     expect(world.detector.suspects()).toEqual(['b']);
   });
 
-  test('[detector] falls on a peer that was never heard too, as soon', () => {
+  test('[detector] begins equally soon for a peer that was never heard from', () => {
     const world = new World(['b']);
     world.beating.delete('b');
     expect(world.pass(1_000).reasonOf('b')).toBe('not heard yet, watched for 1.0 s (φ 0.0)');
@@ -224,7 +224,7 @@ describe('suspicion', () => {
     },
   );
 
-  test('[detector] other messages are signs of life and leave the rhythm alone', () => {
+  test('[detector] other messages count as signs of life, but not as heartbeat intervals', () => {
     const world = silenced('b');
     const { suspectAtS } = world.detector.statusOf('b', world.nowMs)!;
     for (let i = 0; i < 100; i++) {
@@ -236,15 +236,15 @@ describe('suspicion', () => {
   });
 });
 
-describe('down', () => {
+describe('marking a peer down', () => {
   const long = 60_000;
 
-  test('[detector] has no grounds in silence alone', () => {
+  test('[detector] needs more than silence', () => {
     expect(silenced('b', ['c', 'd', 'e']).pass(long).stateOf('b')).toBe('suspect');
     expect(silenced('b').pass(long).stateOf('b')).toBe('suspect');
   });
 
-  test('[detector] two others that confirm are grounds, 10 s after the suspicion', () => {
+  test('[detector] happens 10 s after the suspicion if two other members confirm it', () => {
     const world = silenced('b', ['c', 'd', 'e']).pass(5_000);
     for (const peer of ['c', 'd']) world.beating.set(peer, new Set(['b']));
     world.pass(9_000);
@@ -267,13 +267,13 @@ describe('down', () => {
     });
   });
 
-  test('[detector] one that confirms is not enough', () => {
+  test('[detector] needs more than one confirmation', () => {
     const world = silenced('b', ['c', 'd']).pass(5_000);
     world.beating.set('c', new Set(['b']));
     expect(world.pass(long).stateOf('b')).toBe('suspect');
   });
 
-  test('[detector] who is suspect confirms nothing', () => {
+  test('[detector] ignores a confirmation from a suspected member', () => {
     const world = silenced('b', ['c', 'd']).pass(5_000);
     for (const peer of ['c', 'd']) world.beating.set(peer, new Set(['b']));
     world.pass(2_000);
@@ -281,7 +281,7 @@ describe('down', () => {
     expect(world.pass(long).stateOf('b')).toBe('suspect');
   });
 
-  test('[detector] who does not hear us either confirms nothing', () => {
+  test('[detector] ignores a confirmation from a member that also suspects this node', () => {
     const world = silenced('b', ['c', 'd']).pass(5_000);
     world.beating.set('c', new Set(['b']));
     world.beating.set('d', new Set(['b', 'me']));
@@ -290,7 +290,7 @@ describe('down', () => {
     expect(world.reasonOf('d')).toContain('it does not hear this node');
   });
 
-  test('[detector] what was said before the suspicion confirms nothing', () => {
+  test('[detector] ignores a confirmation from before the suspicion', () => {
     const world = silenced('b', ['c', 'd'], { ...lan, downAfterS: 0.1 }).pass(3_500);
     // They were sooner, and may have heard it since.
     for (const peer of ['c', 'd']) {
@@ -304,7 +304,7 @@ describe('down', () => {
     expect(world.pass(600).stateOf('b')).toBe('down');
   });
 
-  test('[detector] what was said long ago confirms nothing', () => {
+  test('[detector] ignores a stale confirmation', () => {
     const world = silenced('b', ['c', 'd']).pass(5_000);
     for (const peer of ['c', 'd']) world.beating.set(peer, new Set(['b']));
     world.pass(1_000);
@@ -317,7 +317,7 @@ describe('down', () => {
     expect([world.stateOf('b'), world.stateOf('c'), world.stateOf('d')]).toEqual(['suspect', 'alive', 'alive']);
   });
 
-  test('[detector] three failed dials are grounds while nobody says that it hears the peer', () => {
+  test('[detector] happens after three failed dials, unless another member still hears the peer', () => {
     const alone = silenced('b').pass(5_000);
     const heardByOne = silenced('b', ['c']).pass(5_000);
     for (const world of [alone, heardByOne]) {
@@ -341,9 +341,9 @@ describe('down', () => {
   });
 });
 
-describe("this node's own troubles", () => {
+describe('local pauses and clock jumps', () => {
   test.each(['tick', 'messages'] as const)(
-    '[detector] its pauses convict nobody, nor count in the rhythm (%s first)',
+    '[detector] a local pause causes no suspicion, and does not count as an interval (%s first)',
     (first) => {
       fc.assert(
         fc.property(fc.array(fc.tuple(fc.nat(30_000), fc.nat(4_900)), { maxLength: 20 }), (times) => {
@@ -357,7 +357,7 @@ describe("this node's own troubles", () => {
     },
   );
 
-  test('[detector] the tick that notices a pause judges nobody, the next one does', () => {
+  test("[detector] the tick that detects a pause changes no peer's state, but the next one does", () => {
     const world = silenced('b').pass(SUSPECT_MS - 100);
     world.freeze(0);
     world.nowMs += 2_000;
@@ -367,7 +367,7 @@ describe("this node's own troubles", () => {
     expect(world.verdicts).toHaveLength(1);
   });
 
-  test('[detector] a pause is silence of nobody: a peer that is gone is suspected as much later', () => {
+  test('[detector] a pause does not count as silence: it delays a suspicion by its length', () => {
     const world = silenced('b').pass(2_000);
     // It counts from the tick on that was due in it: up to half an interval of it passes for silence.
     world.freeze(3_000).pass(SUSPECT_MS - 2_000 - 510);
@@ -376,7 +376,7 @@ describe("this node's own troubles", () => {
     expect(world.pass(520).stateOf('b')).toBe('suspect');
   });
 
-  test('[detector] on waking everybody is as just heard, with some seconds more', () => {
+  test('[detector] after a sleep every peer counts as just heard, with a grace period', () => {
     const world = silenced('b', ['c']).pass(6_000);
     expect(world.stateOf('b')).toBe('suspect');
     // The monotonic clock stood still.
@@ -391,7 +391,7 @@ describe("this node's own troubles", () => {
     expect([world.stateOf('b'), world.stateOf('c')]).toEqual(['suspect', 'suspect']);
   });
 
-  test('[detector] who was down stays down when this node wakes up, and the time to find each other is no rhythm', () => {
+  test('[detector] a peer that was down stays down after a sleep, and the time to reconnect is not an interval', () => {
     const world = silenced('b', ['c']).pass(5_000);
     world.beating.set('c', new Set(['b']));
     for (let i = 0; i < 3; i++) world.detector.dialFailed('b', world.nowMs);
@@ -406,12 +406,12 @@ describe("this node's own troubles", () => {
     expect(world.detector.statusOf('c', world.nowMs)).toMatchObject({ suspectAtS });
   });
 
-  test('[detector] who asks in a pause is told of no more silence than there was before', () => {
+  test('[detector] a status read during a pause does not count the pause as silence', () => {
     const world = silenced('b').pass(400);
     expect(world.detector.statusOf('b', world.nowMs + 60_000)).toMatchObject({ state: 'alive', silenceS: 0.5 });
   });
 
-  test('[detector] a pause as long as a sleep is one', () => {
+  test('[detector] a long pause is treated as a sleep', () => {
     const world = new World(['b']).pass(10_000);
     world.beating.clear();
     world.freeze(30_000);
@@ -419,7 +419,7 @@ describe("this node's own troubles", () => {
     expect(world.pass(9_000).verdicts).toEqual([]);
   });
 
-  test('[detector] a wall clock that jumps again and again hides nobody: three times, no more', () => {
+  test('[detector] repeated wall-clock jumps delay a suspicion at most three times', () => {
     const world = silenced('b');
     for (let i = 0; i < 20; i++) {
       world.wallMs += 86_400_000;
@@ -439,7 +439,7 @@ describe("this node's own troubles", () => {
   });
 });
 
-describe('heartbeats as they come', () => {
+describe('heartbeat arrivals', () => {
   /** Heartbeats at these times, and a tick whenever one is due. */
   function arriving(
     arrivals: readonly number[],
@@ -457,7 +457,7 @@ describe('heartbeats as they come', () => {
     return { detector, verdicts };
   }
 
-  test('[detector] a burst is one arrival: many of them do not shrink, nor spread, what is expected', () => {
+  test('[detector] a burst counts as one arrival, so bursts do not distort the expected interval', () => {
     // Every ten seconds three seconds' worth arrives at once.
     const arrivals = Array.from(
       { length: 2_000 },
@@ -471,7 +471,7 @@ describe('heartbeats as they come', () => {
     expect(suspectAtS).toBeLessThan(8);
   });
 
-  test('[detector] a clock that is a little fast or slow convicts nobody', () => {
+  test('[detector] a slightly fast or slow clock causes no suspicion', () => {
     for (const rate of [0.9, 0.99, 1.01, 1.1]) {
       const arrivals = Array.from({ length: 1_000 }, (_, i) => i * 1_000 * rate + (i % 7) * 10);
       const { detector, verdicts } = arriving(arrivals);
@@ -480,14 +480,14 @@ describe('heartbeats as they come', () => {
     }
   });
 
-  test('[detector] a long silence does not make the next one last as long', () => {
+  test('[detector] one long silence does not raise the suspicion timeout', () => {
     const before = Array.from({ length: 100 }, (_, i) => i * 1_000);
     const after = Array.from({ length: 20 }, (_, i) => 3_700_000 + i * 1_000);
     const { detector } = arriving([...before, ...after]);
     expect(detector.statusOf('b', after.at(-1)!)?.suspectAtS).toBeLessThan(4.6);
   });
 
-  test('[detector] a peer that has started again is learned anew', () => {
+  test('[detector] the intervals of a restarted peer are measured afresh', () => {
     const irregular = Array.from({ length: 200 }, (_, i) => i * 1_000 + (i % 3) * 900);
     const { detector } = arriving(irregular);
     const nowMs = irregular.at(-1)!;
@@ -503,14 +503,14 @@ describe('heartbeats as they come', () => {
     expect(detector.statusOf('b', nowMs)?.suspectAtS).toBeCloseTo(4.403, 3);
   });
 
-  test('[detector] heartbeats are sent in time ± 10 %', () => {
+  test('[detector] heartbeats are sent at their interval ± 10 %', () => {
     expect(heartbeatDelayMs(lan, 0)).toBeCloseTo(900);
     expect(heartbeatDelayMs(lan, 0.5)).toBe(1_000);
     expect(heartbeatDelayMs(DETECTOR_PRESETS.fast, 0.999_999)).toBeCloseTo(275);
   });
 });
 
-describe('any life at all', () => {
+describe('random histories', () => {
   const peers = ['a', 'b', 'c', 'me', 'stranger'];
   const peer = fc.constantFrom(...peers);
   const steps = fc.oneof(
@@ -542,7 +542,7 @@ describe('any life at all', () => {
     },
   );
 
-  test('[detector] each change is told once, along the arrows; it never spins, and never explains itself with nonsense', () => {
+  test('[detector] each state change is valid and reported once with a sensible reason, and ticks never spin', () => {
     let downs = 0;
     fc.assert(
       fc.property(fc.array(steps, { maxLength: 200, size: 'max' }), (life) => {
@@ -624,7 +624,7 @@ describe('any life at all', () => {
     }
   });
 
-  test('[detector] without peers there is nothing to do, however long', () => {
+  test('[detector] without peers no tick is needed', () => {
     const detector = new FailureDetector('me');
     expect(detector.nextMs()).toBe(Infinity);
     detector.watch('b', 0);
@@ -637,8 +637,8 @@ describe('any life at all', () => {
   });
 });
 
-describe('its options', () => {
-  test('[detector] are a preset, or values over those of lan', () => {
+describe('options', () => {
+  test('[detector] are a preset, or overrides of the lan preset', () => {
     expect(detectorOptions('wan')).toBe(DETECTOR_PRESETS.wan);
     expect(detectorOptions({ pauseS: 3 })).toEqual({ ...lan, pauseS: 3 });
     for (const preset of Object.values(DETECTOR_PRESETS)) expect(detectorOptions(preset)).toEqual(preset);
@@ -669,7 +669,7 @@ describe('traces', () => {
   const run = (trace: Trace, pairDays: number): Simulation['found'] =>
     new Simulation(trace, lan, seed).runFor(pairDays / (trace.members * (trace.members - 1)));
 
-  test('[detector] nobody is found down in 5 pair-days with 2-s pauses on either side', { timeout: 60_000 }, () => {
+  test('[detector] no peer is marked down in 5 pair-days with 2-s pauses on either side', { timeout: 60_000 }, () => {
     const found = run(named(QUIET, 'LAN, 2-s pauses on either side'), 5);
     console.log(`detector, seed ${seed}: ${found.wrongSuspects} suspects, ${found.wrongDowns} downs in 5 pair-days`);
     expect(found.pairDays).toBeCloseTo(5);
@@ -690,7 +690,7 @@ describe('traces', () => {
     },
   );
 
-  test.each(['SIGSTOP 3 s', 'one does not hear it'])('[detector] %s: nobody is found down', (name) => {
+  test.each(['SIGSTOP 3 s', 'one does not hear it'])('[detector] %s: no peer is marked down', (name) => {
     const found = run(named(FAULTS, name), 1);
     expect(found.chances).toBeGreaterThan(20);
     expect([found.downS, found.wrongDowns], `seed ${seed}`).toEqual([[], 0]);

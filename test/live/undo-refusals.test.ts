@@ -187,7 +187,7 @@ describe.each(Object.keys(DEVICES) as Device[])('on %s', { timeout: 120_000 }, (
     await fc.assert(property, { numRuns: runs(8) });
   });
 
-  test('after any writes, undos and redos ahead of their verdicts, undoing everything leaves nothing', async () => {
+  test('after any writes, undos and redos that members have not judged yet, undoing everything leaves nothing', async () => {
     const { store, history, settle } = await setUp(device);
     let value = 0;
     const property = fc.asyncProperty(storyFor(store), async (steps) => {
@@ -275,47 +275,50 @@ describe.each(Object.keys(DEVICES) as Device[])('on %s', { timeout: 120_000 }, (
     ['do! undo? reset', -7],
     ['do! undo? reset!', 0],
     ['do! undo? reset! add reset', -7],
-  ])('"%s" changes a counter by %i, also if the device restarts before the verdicts', async (story, change) => {
-    const steps = story.split(' ');
-    let judged: string[] = [];
-    // Each batch changes the counter once, so its number tells whether it is marked.
-    let batchCount = Number.NEGATIVE_INFINITY;
-    const validate: Rule = ({ type }) => type !== 'counter' || judged[batchCount++]?.endsWith('!') !== true;
-    for (const way of ['marked', 'marked, restarting', 'unmarked, restarting']) {
-      const [isMarked, restarts] = [way.startsWith('marked'), way.endsWith('restarting')];
-      // As in a leaf without its history, the undo is then judged and accepted, and the leaf corrects it.
-      if (!isMarked) {
-        const spy = vi.spyOn(UndoLog.prototype, 'startsAt').mockReturnValue(false);
-        later(() => spy.mockRestore());
+  ])(
+    '"%s" changes a counter by %i, even if the device restarts before the writes are judged',
+    async (story, change) => {
+      const steps = story.split(' ');
+      let judged: string[] = [];
+      // Each batch changes the counter once, so its number tells whether it is marked.
+      let batchCount = Number.NEGATIVE_INFINITY;
+      const validate: Rule = ({ type }) => type !== 'counter' || judged[batchCount++]?.endsWith('!') !== true;
+      for (const way of ['marked', 'marked, restarting', 'unmarked, restarting']) {
+        const [isMarked, restarts] = [way.startsWith('marked'), way.endsWith('restarting')];
+        // As in a leaf without its history, the undo is then judged and accepted, and the leaf corrects it.
+        if (!isMarked) {
+          const spy = vi.spyOn(UndoLog.prototype, 'startsAt').mockReturnValue(false);
+          later(() => spy.mockRestore());
+        }
+        judged = steps.filter((step) => !isMarked || !step.endsWith('?'));
+        pageCount++;
+        batchCount = Number.NEGATIVE_INFINITY;
+        const { member, proxy } = await openProxied({ key, validate, pace: QUICK, spaces: spacesOption() });
+        if (device === 'a named space') await member.spaces.enable({ copies: 1 });
+        const place = device === 'a follower tab' ? {} : { storage: undefined, dir: temporaryDir() };
+        const options = { ...place, join: [proxy.url], token: tokenOf('ann') };
+        let store = await DEVICES[device](options);
+        const count = store.counter('n');
+        await count.add(7);
+        await store.synced();
+        const { undo, redo } = undoHistory(store);
+        const acts = { undo, redo, do: () => count.add(5), add: () => count.add(1), reset: () => count.reset() };
+        proxy.cut();
+        batchCount = 0;
+        for (const step of steps) await acts[step.replace(/[!?]/, '') as 'do']();
+        await store.flush();
+        if (restarts) {
+          for (const each of [store, ...tabs.splice(0)]) await each.close();
+          store = await DEVICES[device](options);
+        }
+        proxy.mend();
+        for (const _ of [1, 2]) await store.synced();
+        expect(store.counter('n').get()).toBe(7 + change);
+        // No correction was written, which a rule could have refused.
+        if (isMarked) expect(batchCount).toBe(judged.length);
       }
-      judged = steps.filter((step) => !isMarked || !step.endsWith('?'));
-      pageCount++;
-      batchCount = Number.NEGATIVE_INFINITY;
-      const { member, proxy } = await openProxied({ key, validate, pace: QUICK, spaces: spacesOption() });
-      if (device === 'a named space') await member.spaces.enable({ copies: 1 });
-      const place = device === 'a follower tab' ? {} : { storage: undefined, dir: temporaryDir() };
-      const options = { ...place, join: [proxy.url], token: tokenOf('ann') };
-      let store = await DEVICES[device](options);
-      const count = store.counter('n');
-      await count.add(7);
-      await store.synced();
-      const { undo, redo } = undoHistory(store);
-      const acts = { undo, redo, do: () => count.add(5), add: () => count.add(1), reset: () => count.reset() };
-      proxy.cut();
-      batchCount = 0;
-      for (const step of steps) await acts[step.replace(/[!?]/, '') as 'do']();
-      await store.flush();
-      if (restarts) {
-        for (const each of [store, ...tabs.splice(0)]) await each.close();
-        store = await DEVICES[device](options);
-      }
-      proxy.mend();
-      for (const _ of [1, 2]) await store.synced();
-      expect(store.counter('n').get()).toBe(7 + change);
-      // No correction was written, which a rule could have refused.
-      if (isMarked) expect(batchCount).toBe(judged.length);
-    }
-  });
+    },
+  );
 
   test('an undo that follows a refused addition at once is refused too, so it needs no correction', async () => {
     pageCount++;
@@ -345,7 +348,7 @@ describe.each(Object.keys(DEVICES) as Device[])('on %s', { timeout: 120_000 }, (
     ['1 2 undo', 1],
     ['-! 2 undo 3 -', undefined],
     ['- 1! 2 undo', undefined],
-  ])('"%s" leaves the value %s, also if the device restarts before the verdicts', async (story, expected) => {
+  ])('"%s" leaves the value %s, even if the device restarts before the writes are judged', async (story, expected) => {
     pageCount++;
     const validate: Rule = ({ newValue }) => newValue !== 'bad';
     const { member, proxy } = await openProxied({ key, validate, pace: QUICK, spaces: spacesOption() });

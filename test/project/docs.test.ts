@@ -76,7 +76,7 @@ describe('TypeScript in the documents', () => {
     ['docs/internals/TESTING.md', null],
   ];
 
-  test('is all run here', () => {
+  test('is all covered by these tests', () => {
     expect(snippets('ts').map(({ document }) => document)).toEqual(expected.map(([document]) => document));
   });
 
@@ -97,7 +97,7 @@ describe('TypeScript in the documents', () => {
     30_000,
   );
 
-  test('has the types it is written with', async () => {
+  test('type-checks', async () => {
     const files = snippets('ts').map(({ text }, i) => {
       writeFileSync(join(app, `${i}.ts`), text);
       return `${i}.ts`;
@@ -123,7 +123,7 @@ describe('commands in the documents', () => {
     await Promise.all(nodes.map((node) => node.stop()));
   });
 
-  test('npm scripts are there', () => {
+  test('the npm scripts exist', () => {
     const { scripts } = JSON.parse(readFileSync(join(repository, 'package.json'), 'utf8')) as { scripts: object };
     const named = lines.flatMap((line) => Array.from(line.matchAll(/\bnpm (?:run )?(\w+)/g), ([, name]) => name));
     expect(named).not.toEqual([]);
@@ -157,7 +157,7 @@ describe('commands in the documents', () => {
     60_000,
   );
 
-  test('no command is of another kind', () => {
+  test('every command is of a kind that these tests cover', () => {
     expect(lines.filter((line) => !/^(npm|npx hearsay|curl) /.test(line))).toEqual([]);
   });
 

@@ -43,7 +43,7 @@ async function until(
 
 const inSync = ({ out }: Outcome): boolean => (JSON.parse(out) as { sync: string }).sync === 'in sync';
 
-describe('the commands that it names', () => {
+describe('the commands in the operations guide', () => {
   const text = ['OPERATIONS', 'RECOVERY', 'PLACEMENT', 'VOTERS', 'BACKUP', 'CLUSTER', 'SECURITY', 'DISCOVERY']
     .map((name) => readFileSync(new URL(`../../docs/guides/${name}.md`, import.meta.url), 'utf8'))
     .join('\n');
@@ -54,7 +54,7 @@ describe('the commands that it names', () => {
   );
   const named = [...new Set([...inline, ...lines].map((command) => command.replaceAll('\n', ' ').trim()))];
 
-  test('are many', () => {
+  test('are found in the text', () => {
     expect(named.length).toBeGreaterThan(15);
   });
 
@@ -94,7 +94,7 @@ describe('a cluster of three', () => {
     await Promise.all([ann, bob, dan].map((node) => node.stop()));
   });
 
-  test('a key that has leaked is replaced on one node after the other, and all are equal again', async () => {
+  test('a leaked key is replaced node by node, and all nodes converge again', async () => {
     const restarted = (name: string, ...args: string[]): Promise<StartedNode> => start(name, args, '');
     const ann = await start('keyed', ['--new'], key);
     const bob = await start('keyed-too', ['--join', ann.url], key);
@@ -118,7 +118,7 @@ describe('a cluster of three', () => {
     await Promise.all([annAgain, bobAgain].map((node) => node.stop()));
   });
 
-  test('a cluster that is gone comes back from a backup, on one machine first', async () => {
+  test('a lost cluster is restored from a backup, starting with one machine', async () => {
     const ann = await start('first', ['--new'], key);
     const bob = await start('second', ['--join', ann.url], key);
     await until(ann, ['set', 'x', '1', '--w', '2'], ({ code }) => code === 0);

@@ -19,7 +19,7 @@ function offline() {
   return { world, member, leaf };
 }
 
-test('more refusals than fit in transit take no accepted batch with them', () => {
+test('more refusals than fit in transit do not cause the loss of an accepted batch', () => {
   const { world, member, leaf } = offline();
   const keys = Array.from({ length: 600 }, (_, n) => `k/${n}`);
   for (const key of keys) for (const value of ['good', 'bad']) leaf.data.register(key).set(value);
