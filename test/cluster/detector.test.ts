@@ -1,6 +1,7 @@
 /**
- * The failure detector: φ against the definition, the window against a naive one, each guard by itself, and laws over random
- * lives. What whole clusters make of it under lossy links and pauses is measured by bench/detector.ts; a slice of it is here.
+ * The failure detector: φ against its definition, the window against a naive one, each safeguard, and properties of
+ * random histories. bench/detector.ts measures whole clusters with lossy links and pauses, and a short part of it runs
+ * here.
  */
 import type { PeerState } from '../../src/core/protocol/terms.ts';
 import fc from 'fast-check';

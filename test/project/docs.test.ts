@@ -1,6 +1,6 @@
 /**
- * The documents say what is so: every snippet in them is run, or is a script of this package. A new one fails here until it is
- * told what to expect of it.
+ * Every snippet in the documents is run here, or is a script of this package. A new snippet fails until its expected
+ * result is added.
  */
 import { execFile, spawn } from 'node:child_process';
 import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';

@@ -1,8 +1,8 @@
 /**
- * Rules of docs/internals/RULES.md that are left out of the source, one at a time: the simulator has to notice.
+ * Mutants: each removes one rule of docs/internals/RULES.md from the source, and the simulator must detect it.
  *
- * A patch is exact text and what replaces it; one that no longer applies is an error, so that a rule which moved takes its
- * mutant along. Shipped code has no switch for any of this.
+ * A patch is an exact text and its replacement. A patch that no longer applies is an error, so a mutant must move with
+ * its rule. The shipped code has no switches for mutants.
  */
 import type { ProfileName } from '../../src/testing/index.ts';
 
@@ -16,12 +16,12 @@ export interface Patch {
 export interface Mutant {
   /** Its name in docs/internals/RULES.md. */
   readonly rule: string;
-  /** What does not hold any more. */
+  /** The guarantee that the mutant breaks. */
   readonly without: string;
   /** The code of the simulator's failure. A mutant that fails in another way, for example by crashing, is not caught. */
   readonly failure: string;
   readonly patches: readonly Patch[];
-  /** Where chance finds it soonest, should the kept schedules miss it; absent: anywhere. */
+  /** The profile in which random runs find it soonest, if the saved schedules miss it. Absent: any profile. */
   readonly profile?: ProfileName;
   /** For a law of write rules: the script of test/support/rules/scripts.ts that has to fail, or a seed of `simulateRules`. */
   readonly ruled?: string | number;
@@ -91,7 +91,7 @@ export const MUTANTS: readonly Mutant[] = [
     ],
   },
   {
-    // No honest sender omits what the peer lacks. So one that counts on what is under way makes the difference.
+    // No honest sender omits what the peer lacks. So the mutant also needs a sender that counts on messages in flight.
     rule: 'omitted',
     without: 'an omitted dot is never added, nor learned',
     failure: 'EqualClocks',
