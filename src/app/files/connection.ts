@@ -14,7 +14,8 @@ import {
   type FileRequest,
   REQUESTS_MAX,
 } from '../../core/protocol/files.ts';
-import type { Connection, Dial, DialOnce } from '../../platform/transport/contract.ts';
+import type { Connection } from '../../platform/transport/contract.ts';
+import { MemberDial, type MemberDialParts } from '../../platform/transport/member-dial.ts';
 
 const CHECK_MS = 1_000;
 const IDLE_MS = 5_000;
@@ -27,12 +28,7 @@ const UNLINKED_MS = 2_000;
 /** The window grows after a faster answer, and shrinks after a slower one. */
 const ANSWER_MS = 1_000;
 
-export interface FileConnectionParts {
-  /** The member's id. */
-  readonly node: string;
-  /** Its sync URL. */
-  readonly url: string;
-  readonly dial: Promise<DialOnce>;
+export interface FileConnectionParts extends MemberDialParts {
   readonly isLinked: () => boolean;
   readonly closed: () => void;
 }
@@ -50,8 +46,7 @@ export class FileConnection {
   readonly #queue: Call[] = [];
   readonly #sent = new Map<unknown, Call>();
   readonly #timer = setInterval(() => this.#check(), CHECK_MS);
-  #dial: Dial | undefined;
-  #connection: Connection | undefined;
+  readonly #dial: MemberDial;
   #isGreeted = false;
   #failure: HearsayError | undefined;
   #window = 1;
@@ -62,12 +57,7 @@ export class FileConnection {
   constructor(parts: FileConnectionParts) {
     this.#parts = parts;
     const failed = (error: Error): void => this.close(error.message);
-    const url = `${parts.url}${parts.url.includes('?') ? '&' : '?'}${FILES_QUERY}`;
-    parts.dial
-      .then((dial) => {
-        if (this.#failure === undefined) this.#dial = dial(url, (connection) => this.#opened(connection), failed);
-      })
-      .catch(failed);
+    this.#dial = new MemberDial(parts, FILES_QUERY, (connection) => this.#opened(connection), failed);
   }
 
   /** Rejects with the member's error, or with `FileUnavailable` if the connection ends. */
@@ -84,7 +74,6 @@ export class FileConnection {
   }
 
   #opened(connection: Connection): void {
-    this.#connection = connection;
     connection.onClose = (code, reason) => this.close(`The connection closed (${code}: ${reason})`);
     connection.onMessage = (message) => {
       this.#movedMs = performance.now();
@@ -118,7 +107,7 @@ export class FileConnection {
       if (call === undefined) return;
       call.sentMs = performance.now();
       this.#sent.set(++this.#lastId, call);
-      this.#connection?.send(encodeFileMessage({ ...call.request, id: this.#lastId }, call.bytes));
+      this.#dial.send(encodeFileMessage({ ...call.request, id: this.#lastId }, call.bytes));
     }
   }
 
@@ -138,8 +127,7 @@ export class FileConnection {
     if (this.#failure !== undefined) return;
     this.#failure = new HearsayError('FileUnavailable', reason);
     clearInterval(this.#timer);
-    this.#dial?.cancel();
-    this.#connection?.close('Closing', 'The file connection is not needed.');
+    this.#dial.close('The file connection is not needed.');
     for (const { reject } of [...this.#sent.values(), ...this.#queue.splice(0)]) reject(this.#failure);
     this.#sent.clear();
     this.#parts.closed();

@@ -9,6 +9,7 @@ import type { AskMember, FileAccess } from '../../api/store/features/file-access
 import type { Store } from '../../api/store/store.ts';
 import { backoffMs } from '../../core/cluster/backoff.ts';
 import { pause, unlessAborted } from '../../platform/system/abort.ts';
+import { type MemberRoute, routesTo } from '../../platform/transport/member-dial.ts';
 import { FileConnection } from './connection.ts';
 
 /** The pause after all members have failed doubles between these. */
@@ -21,11 +22,6 @@ export interface Wait {
   readonly signal: AbortSignal;
   /** Whether the file has been deleted or replaced, so that its contents will not become available. */
   readonly isOutdated?: () => boolean;
-}
-
-interface Route {
-  readonly node: string;
-  readonly url: string;
 }
 
 export class Members {
@@ -110,17 +106,14 @@ export class Members {
     );
   }
 
-  #routes(): Route[] {
-    if (this.#access.ask !== undefined) return [{ node: '', url: '' }];
-    return this.#store
-      .status()
-      .peers.targets.flatMap(({ node, state, addresses: [url] }) =>
-        state === 'linked' && node !== null && url !== undefined ? [{ node, url }] : [],
-      )
+  #routes(): MemberRoute[] {
+    if (this.#access.ask !== undefined) return [{ node: '', url: '', isLinked: true }];
+    return routesTo(this.#store.status().peers.targets)
+      .filter(({ isLinked }) => isLinked)
       .sort((a, b) => Number(b.node === this.#preferred) - Number(a.node === this.#preferred));
   }
 
-  #connectionTo({ node, url }: Route): FileConnection {
+  #connectionTo({ node, url }: MemberRoute): FileConnection {
     const self = this.#store.status();
     // A connection keeps the rights and the expiry of the token that opened it.
     if (self.signIn?.tokenId !== this.#tokenId) this.close('The token was renewed.');

@@ -1,6 +1,5 @@
 /**
- * Serves file connections on a member (src/core/protocol/files.ts). They arrive at the sync URL, pass the same origin check
- * and handshake as a sync link, and never reach the replica.
+ * Serves the file connections of leaves on a member (src/core/protocol/files.ts).
  *
  * The member sends its node id first. It then checks each request against the leaf's token, including its expiry and
  * revocation, so a connection cannot outlive its rights. The connection of a user token is also closed when the token
@@ -8,7 +7,6 @@
  */
 import { HearsayError } from '../../../crdts/error.ts';
 import type { ClusterKey } from '../../platform/auth/key.ts';
-import { FairShare, userOf } from '../../core/cluster/fair-share.ts';
 import { type Grant, writableOf } from '../../core/cluster/grants.ts';
 import {
   decodeFileMessage,
@@ -21,7 +19,7 @@ import {
 import { idle } from '../../platform/system/timers.ts';
 import type { Connection } from '../../platform/transport/contract.ts';
 import type { FileContents } from './contents.ts';
-import { LeafAdmission } from '../leaves/leaf-admission.ts';
+import { FeatureServer, type FeatureSession } from '../leaves/feature-server.ts';
 import type { Logger } from '../node/logger.ts';
 import type { Node } from '../node/node.ts';
 
@@ -32,52 +30,40 @@ const SILENCE_MS = 90_000;
 /** The interval between checks of the user token of an idle connection. */
 const TOKEN_CHECK_MS = 1_000;
 
-export class FileServer {
+export class FileServer extends FeatureServer {
   readonly #node: Node;
   readonly #contents: FileContents;
   readonly #logger: Logger;
-  readonly #admission: LeafAdmission;
-  readonly #connections = new Set<Connection>();
-  /** Includes closed connections whose requests are still running, because those hold memory too. */
-  readonly #room = new FairShare(CONNECTIONS_MAX);
 
   constructor(node: Node, contents: FileContents, key: ClusterKey | null, logger: Logger) {
+    super(node, key, logger, {
+      connectionsMax: CONNECTIONS_MAX,
+      tooMany: 'Too many file transfers.',
+      open: (connection, grant, ended) => this.#open(connection, grant, ended),
+    });
     this.#node = node;
     this.#contents = contents;
     this.#logger = logger;
-    this.#admission = new LeafAdmission(node, key, logger, (connection, grant) => this.#serve(connection, grant));
   }
 
-  /** Takes ownership of the connection. */
-  accept(connection: Connection): void {
-    this.#admission.accept(connection);
-  }
-
-  close(): void {
-    this.#admission.close();
-    for (const connection of this.#connections) connection.close('Closing', 'This node is shutting down.');
-  }
-
-  #serve(connection: Connection, grant: Grant | undefined): void {
-    const refuse = (): void => connection.close('Refused', 'Too many file transfers.');
-    const claim = this.#room.claim(userOf(grant), refuse);
-    if (!claim.take()) return refuse();
+  /** The session ends when the connection is closed and its requests have finished, because those hold memory too. */
+  #open(connection: Connection, grant: Grant | undefined, ended: () => void): FeatureSession {
     const silence = idle(setTimeout(() => connection.close('Silence', 'No file request arrived.'), SILENCE_MS));
     const closeIfEnded = (): boolean => {
-      const refusal = grant?.user === undefined ? undefined : this.#admission.refusalOf(grant);
+      const refusal = grant?.user === undefined ? undefined : this.refusalOf(grant);
       if (refusal !== undefined) connection.close(refusal.code, refusal.message);
       return refusal !== undefined;
     };
     const checks = grant?.user === undefined ? undefined : idle(setInterval(closeIfEnded, TOKEN_CHECK_MS));
     let requestCount = 0;
+    let isClosed = false;
     const release = (): void => {
-      if (requestCount === 0 && !this.#connections.has(connection)) claim.release();
+      if (requestCount === 0 && isClosed) ended();
     };
-    this.#connections.add(connection);
     connection.onClose = () => {
       clearTimeout(silence);
       clearInterval(checks);
-      this.#connections.delete(connection);
+      isClosed = true;
       release();
     };
     connection.onMessage = (message) => {
@@ -93,6 +79,7 @@ export class FileServer {
       });
     };
     connection.send(encodeFileMessage({ node: this.#node.id }));
+    return { close: (code, reason) => connection.close(code, reason) };
   }
 
   /** Never rejects. Returns null if the message is malformed. */
@@ -120,7 +107,7 @@ export class FileServer {
     const request = requestIn(header);
     if (request === undefined) throw new HearsayError('InvalidRequest', 'Invalid or unknown file request.');
     if (grant === undefined) return request;
-    const refusal = this.#admission.refusalOf(grant);
+    const refusal = this.refusalOf(grant);
     if (refusal !== undefined) throw refusal;
     const isRead = request.type === 'hashes' || request.type === 'read' || request.type === 'current';
     const prefixes = isRead ? grant.prefixes : writableOf(grant);

@@ -1,6 +1,6 @@
 /**
- * Admits the connections of leaves that bypass the replica: those for files and for agreement. They pass the same
- * handshake as a sync link. The server then checks the token again as it goes, so a connection cannot outlive its rights.
+ * Admits the connections of leaves that bypass the default space's replica: those for files, agreement and named spaces.
+ * They pass the same handshake as a sync link. The server then checks the token again with `refusalOf`.
  */
 import { HearsayError } from '../../../crdts/error.ts';
 import { refusalOf, type TokenCheck } from '../../platform/auth/issuer.ts';

@@ -14,7 +14,8 @@ import {
 } from '../../../core/protocol/agreement-leaf.ts';
 import type { LeafCall, LeafMessage, MemberMessage, Reply } from '../../../core/protocol/agreement-leaf.ts';
 import type { Timers } from '../../../platform/system/timers.ts';
-import type { Connection, Dial, DialOnce } from '../../../platform/transport/contract.ts';
+import type { Connection } from '../../../platform/transport/contract.ts';
+import { MemberDial, type MemberDialParts } from '../../../platform/transport/member-dial.ts';
 
 export const TICK_MS = 500;
 const IDLE_TICKS = 60;
@@ -23,12 +24,7 @@ const QUIET_MS = 10_000;
 /** The most bytes of unanswered calls. It is a quarter of the transport's send buffer. */
 const SENT_BYTES_MAX = 256 * 1024;
 
-export interface AgreementConnectionParts {
-  /** The member's id. */
-  readonly node: string;
-  /** Its sync URL. */
-  readonly url: string;
-  readonly dial: Promise<DialOnce>;
+export interface AgreementConnectionParts extends MemberDialParts {
   /** Identifies the token that `dial` uses. */
   readonly tokenId: unknown;
   /** How many ticks the member has to answer a dial or a ping. */
@@ -60,8 +56,7 @@ export class AgreementConnection {
   readonly #unsent = new Map<number, Call>();
   readonly #sent = new Map<number, Call>();
   #timer: unknown;
-  #dial: Dial | undefined;
-  #connection: Connection | undefined;
+  readonly #dial: MemberDial;
   #failure: HearsayError | undefined;
   #isRetired = false;
   #lastId = 0;
@@ -80,12 +75,7 @@ export class AgreementConnection {
     this.#tickLater();
     const failed = ({ code, message }: Error & { code?: unknown }): void =>
       this.#fail(typeof code === 'string' ? code : 'DialFailed', message);
-    const url = `${parts.url}${parts.url.includes('?') ? '&' : '?'}${AGREEMENT_QUERY}`;
-    parts.dial
-      .then((dial) => {
-        if (this.#failure === undefined) this.#dial = dial(url, (connection) => this.#opened(connection), failed);
-      })
-      .catch(failed);
+    this.#dial = new MemberDial(parts, AGREEMENT_QUERY, (connection) => this.#opened(connection), failed);
   }
 
   /**
@@ -123,8 +113,7 @@ export class AgreementConnection {
     const error = cause ?? new HearsayError('Closing', 'The connection to the member was replaced.');
     this.#failure = error;
     this.#parts.timers.clearTimeout(this.#timer);
-    this.#dial?.cancel();
-    this.#connection?.close('Closing', 'The agreement connection is not needed.');
+    this.#dial.close('The agreement connection is not needed.');
     this.#parts.closed(cause);
     for (const calls of [this.#sent, this.#unsent]) {
       const open = [...calls.values()];
@@ -138,7 +127,6 @@ export class AgreementConnection {
   }
 
   #opened(connection: Connection): void {
-    this.#connection = connection;
     connection.onClose = (code, reason) => this.#fail(code, `The member closed the connection (${code}: ${reason})`);
     connection.onProgress = () => this.#heard();
     connection.onMessage = (bytes) => {
@@ -201,12 +189,12 @@ export class AgreementConnection {
   #send(id: number, call: Call): void {
     this.#sent.set(id, call);
     this.#saidMs = this.#parts.timers.now();
-    this.#connection?.send(call.bytes);
+    this.#dial.send(call.bytes);
   }
 
   #say(message: LeafMessage): void {
     this.#saidMs = this.#parts.timers.now();
-    this.#connection?.send(encodeLeafMessage(message));
+    this.#dial.send(encodeLeafMessage(message));
   }
 
   #tickLater(): void {

@@ -7,6 +7,7 @@ import { Changes } from '../../../platform/system/changes.ts';
 import type { Timers } from '../../../platform/system/timers.ts';
 import type { DialOnce } from '../../../platform/transport/contract.ts';
 import { backoffMs } from '../../../core/cluster/backoff.ts';
+import { type MemberRoute, type MemberTarget, routesTo } from '../../../platform/transport/member-dial.ts';
 import { AgreementConnection, TICK_MS } from './connection.ts';
 
 /** The part of a store's status that a leaf's gateway reads. */
@@ -14,25 +15,13 @@ export interface LeafStanding {
   readonly state: string;
   readonly node: string;
   readonly cluster: string | null;
-  readonly peers: {
-    readonly targets: readonly {
-      readonly node: string | null;
-      readonly state: string;
-      readonly addresses: readonly string[];
-    }[];
-  };
+  readonly peers: { readonly targets: readonly MemberTarget[] };
   readonly signIn?: {
     readonly isNeeded: boolean;
     readonly reason: string | null;
     readonly tokenId: string | null;
     readonly read: readonly string[];
   };
-}
-
-interface Route {
-  readonly node: string;
-  readonly url: string;
-  readonly isLinked: boolean;
 }
 
 /** A silent member is given up after 2 s. Repeated timeouts double that, so that a slow network still works. */
@@ -61,8 +50,8 @@ export class Members {
   readonly #failures = new Map<string, { readonly error: HearsayError; readonly ms: number }>();
   #standing: LeafStanding;
   #standingMs: number;
-  #current: { readonly connection: AgreementConnection; readonly route: Route } | undefined;
-  #lastRoute: Route | undefined;
+  #current: { readonly connection: AgreementConnection; readonly route: MemberRoute } | undefined;
+  #lastRoute: MemberRoute | undefined;
   #leaderlessMs: number | undefined;
   #patience = PATIENCE_MIN;
   #failureCount = 0;
@@ -147,18 +136,16 @@ export class Members {
     connection?.retire();
   }
 
-  #routes(): Route[] {
-    return this.#standing.peers.targets.flatMap(({ node, state, addresses: [url] }) =>
-      node !== null && url !== undefined ? [{ node, url, isLinked: state === 'linked' }] : [],
-    );
+  #routes(): MemberRoute[] {
+    return routesTo(this.#standing.peers.targets);
   }
 
   /**
    * Prefers a linked member that has not failed lately. Otherwise it alternates between all members and the linked
    * ones: the sync link takes longer to give up a silent member, but the others may be unreachable from here.
    */
-  #choose(): Route | undefined {
-    const failedMs = ({ node }: Route): number => this.#failures.get(node)?.ms ?? -BLAME_MS;
+  #choose(): MemberRoute | undefined {
+    const failedMs = ({ node }: MemberRoute): number => this.#failures.get(node)?.ms ?? -BLAME_MS;
     const routes = this.#routes().sort((a, b) => failedMs(a) - failedMs(b));
     const linked = routes.find(({ isLinked }) => isLinked);
     if (linked === undefined || failedMs(linked) + BLAME_MS <= this.timers.now()) return linked;
@@ -187,7 +174,7 @@ export class Members {
     return leftMs <= 0 ? Infinity : leftMs;
   }
 
-  #open(route: Route): void {
+  #open(route: MemberRoute): void {
     const openedMs = this.timers.now();
     const connection: AgreementConnection = new AgreementConnection({
       ...route,
@@ -209,7 +196,7 @@ export class Members {
     this.#leaderlessMs = undefined;
   }
 
-  #ended({ node }: Route, error: HearsayError | null, ageMs: number): void {
+  #ended({ node }: MemberRoute, error: HearsayError | null, ageMs: number): void {
     if (ageMs > BLAME_MS + this.#patience * TICK_MS) [this.#patience, this.#failureCount] = [PATIENCE_MIN, 0];
     if (error === null) return;
     // The first timeout of a member is more likely its death than a slow network.

@@ -13,6 +13,7 @@ import {
 } from '../../../core/protocol/space-preamble.ts';
 import { unhex } from '../../../core/protocol/terms.ts';
 import type { Connection, DialOnce } from '../../../platform/transport/contract.ts';
+import { withQuery } from '../../../platform/transport/member-dial.ts';
 
 export type Ending = readonly [code: string, reason: string];
 
@@ -78,7 +79,7 @@ export function spaceDial(dial: DialOnce, { begin, ended }: SpaceDialParts): Dia
       };
       inner.send(encodeRequest(preamble.request));
     };
-    const attempt = dial(`${url}${url.includes('?') ? '&' : '?'}${SPACE_QUERY}`, connected, (error) =>
+    const attempt = dial(withQuery(url, SPACE_QUERY), connected, (error) =>
       fail([(error as HearsayError).code ?? 'DialFailed', error.message]),
     );
     return {

@@ -1,0 +1,81 @@
+/**
+ * Serves one kind of feature connection on a member. Such connections arrive at the sync URL, pass the same origin
+ * check and handshake as a sync link, and never reach the replica. Users share the limit on their number.
+ *
+ * The feature supplies a *session* for each connection. The session checks the leaf's token with `refusalOf` as it goes,
+ * so that a connection cannot outlive its rights.
+ */
+import type { HearsayError } from '../../../crdts/error.ts';
+import { FairShare, userOf } from '../../core/cluster/fair-share.ts';
+import type { Grant } from '../../core/cluster/grants.ts';
+import type { ClusterKey } from '../../platform/auth/key.ts';
+import { idle, type Timer } from '../../platform/system/timers.ts';
+import type { Connection } from '../../platform/transport/contract.ts';
+import type { Logger } from '../node/logger.ts';
+import type { Node } from '../node/node.ts';
+import { LeafAdmission } from './leaf-admission.ts';
+
+export interface FeatureSession {
+  /** Called every `checkMs`. */
+  check?(): void;
+  /** Idempotent. */
+  close(code: string, reason: string): void;
+}
+
+export interface SessionKind {
+  readonly connectionsMax: number;
+  /** The reason with which a connection over the limit is closed. */
+  readonly tooMany: string;
+  /** If set, one timer checks all sessions at this interval. It runs only while there are any. */
+  readonly checkMs?: number;
+  /**
+   * Takes ownership of an admitted connection. `grant` is undefined if the leaf needed no token. The session counts
+   * against the limit until it calls `ended`, which it must not do before this returns.
+   */
+  open(connection: Connection, grant: Grant | undefined, ended: () => void): FeatureSession;
+}
+
+export class FeatureServer {
+  readonly #kind: SessionKind;
+  readonly #admission: LeafAdmission;
+  readonly #room: FairShare;
+  readonly #sessions = new Set<FeatureSession>();
+  #timer: Timer | undefined;
+
+  constructor(node: Node, key: ClusterKey | null, logger: Logger, kind: SessionKind) {
+    this.#kind = kind;
+    this.#room = new FairShare(kind.connectionsMax);
+    this.#admission = new LeafAdmission(node, key, logger, (connection, grant) => this.#serve(connection, grant));
+  }
+
+  /** Takes ownership of the connection. */
+  accept(connection: Connection): void {
+    this.#admission.accept(connection);
+  }
+
+  /** Returns an error if the token has expired or was revoked. */
+  refusalOf(grant: Grant): HearsayError | undefined {
+    return this.#admission.refusalOf(grant);
+  }
+
+  close(): void {
+    this.#admission.close();
+    for (const session of this.#sessions) session.close('Closing', 'This node is shutting down.');
+  }
+
+  #serve(connection: Connection, grant: Grant | undefined): void {
+    const { tooMany, checkMs } = this.#kind;
+    const claim = this.#room.claim(userOf(grant), () => session.close('Refused', tooMany));
+    if (!claim.take()) return connection.close('Refused', tooMany);
+    const session: FeatureSession = this.#kind.open(connection, grant, () => {
+      this.#sessions.delete(session);
+      claim.release();
+      if (this.#sessions.size > 0) return;
+      clearInterval(this.#timer);
+      this.#timer = undefined;
+    });
+    this.#sessions.add(session);
+    if (checkMs === undefined) return;
+    this.#timer ??= idle(setInterval(() => this.#sessions.forEach((each) => each.check?.()), checkMs));
+  }
+}
