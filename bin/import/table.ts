@@ -111,7 +111,7 @@ export const emptyKey = (line: number, column: string): Failure =>
     'Fill it in, remove the row, or choose another column with --key.',
   );
 
-/** The limits of the store (docs/reference/VALUES.md). Checking them here keeps a node from refusing half a file. */
+/** The limits of the store (docs/reference/LIMITS.md). Checking them here keeps a node from refusing half a file. */
 const PATH_BYTES_MAX = 1_024;
 const VALUE_BYTES_MAX = 2 ** 20;
 export const DEPTH_MAX = 32;

@@ -57,9 +57,8 @@ describe('TypeScript in the documents', () => {
     ['README.md', "hello [ 'milk' ]"],
     ['docs/guides/AGREEMENT.md', 'true false'],
     ['docs/guides/AGREEMENT.md', null],
-    ['docs/guides/APPS.md', '[ 0, 2 ]'],
     ['docs/guides/APPS.md', "[ 'Rice', 'Tea' ]"],
-    ['docs/guides/APPS.md', 'tea'],
+    ['docs/guides/APPS.md', '[ 0, 2 ]'],
     ['docs/guides/APPS.md', null],
     ['docs/guides/CLIENT.md', "greeting register { at: 1970-01-01T00:00:00.000Z, text: 'hello' }"],
     ['docs/guides/DOCUMENTS.md', null],
@@ -73,6 +72,7 @@ describe('TypeScript in the documents', () => {
     ['docs/guides/LIBRARY.md', 'user:1'],
     ['docs/guides/LIBRARY.md', 'true'],
     ['docs/guides/SPACES.md', 'Kitchen'],
+    ['docs/guides/UNDO.md', 'tea'],
     ['docs/internals/TESTING.md', null],
   ];
 
