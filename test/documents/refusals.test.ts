@@ -230,7 +230,7 @@ describe.each(Object.entries(LIBRARIES))('%s', (name, library) => {
     expect(read(await device())).toEqual(['one ', false]);
   });
 
-  test.each([0, 1])('an editor in tab %i stops, and the other tab has its text and can go on', async (index) => {
+  test.each([0, 1])('an editor in tab %i stops, and the other tab has its text and can keep editing', async (index) => {
     const { validate, arm } = onceRule();
     const member = await openStore({ storage: 'memory', listen: { port: 0 }, validate });
     const options = { name: `refused ${name} ${index}`, join: [member.address as string] };

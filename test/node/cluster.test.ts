@@ -525,7 +525,7 @@ describe('status', () => {
   test.each<[string, (readiness: Readiness) => unknown]>([
     ['nobody watched', (readiness) => readiness.moved(false)],
     ['only a reader of the status saw', (readiness) => readiness.status()],
-  ])('a watcher is told of the return to a reported state after a change that %s', (_, notice) => {
+  ])('a watcher is notified when the status returns to a reported state, after a change that %s', (_, notice) => {
     const link = { link: 1, role: 'member', state: 'equal' };
     const node = { status: () => ({ role: 'member', links: [link], members: [] }) };
     const readiness = new Readiness({ alone: true } as never, node as never);

@@ -150,7 +150,7 @@ describe('a leaf of an old store', () => {
   });
 });
 
-test('a new member stores the clock of an old store once, not with every message, while writes go on', () => {
+test('a new member stores the clock of an old store once, not with every message, during constant writes', () => {
   const { world, member } = aged(OLD);
   const store = new CountingStore();
   const joiner = world.node('joiner', { store });
