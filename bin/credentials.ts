@@ -94,15 +94,16 @@ export async function credentialsOf(options: CredentialOptions, env = process.en
       'Add --role leaf, or start a member with the cluster key.',
     );
   }
-  const given = await givenKey(options, env);
+  const provided = await keyFromOptions(options, env);
   const saved = existsSync(keyFileOf(options.dir)) ? keyIn(keyFileOf(options.dir)) : undefined;
-  if (given !== undefined && saved !== undefined && given.text() !== saved.text()) throw otherKey(options.dir);
+  if (provided !== undefined && saved !== undefined && provided.text() !== saved.text()) throw otherKey(options.dir);
   const { dir, join: urls = [] } = options;
   // With --join, an interrupted attempt to create a cluster is not resumed.
   const isBegun = existsSync(foundingFileOf(dir)) && (options.new === true || urls.length === 0);
-  const key = given ?? saved ?? (isBegun ? keyIn(foundingFileOf(dir)) : undefined);
+  const key = provided ?? saved ?? (isBegun ? keyIn(foundingFileOf(dir)) : undefined);
   if (key !== undefined) {
-    if (isBegun || (options.new === true && !(await holdsStore(dir)))) return founding(dir, key, given === undefined);
+    if (isBegun || (options.new === true && !(await holdsStore(dir))))
+      return founding(dir, key, provided === undefined);
     return { ...NOTHING, key, ...(saved === undefined && { keep: () => keepKey(dir, key) }) };
   }
   if (options.keyNeeded === undefined && options.new !== true) return NOTHING;
@@ -121,7 +122,7 @@ function keyIn(file: string): ClusterKey | undefined {
   }
 }
 
-async function givenKey({ keyFile, askKey, dir }: CredentialOptions, env: NodeJS.ProcessEnv) {
+async function keyFromOptions({ keyFile, askKey, dir }: CredentialOptions, env: NodeJS.ProcessEnv) {
   if (askKey !== true) {
     const inVariable = env['HEARSAY_KEY'] !== undefined && keyFile === undefined ? loadKey({ env }) : undefined;
     delete env['HEARSAY_KEY'];

@@ -28,7 +28,7 @@ const program = createProgram(version, isJson).hook('preAction', (_, command) =>
 process.stdout.on('error', (error: NodeJS.ErrnoException) => {
   if (running?.name() === 'start') return;
   if (error.code === 'EPIPE') process.exit(EXIT.ok);
-  process.exit(tell(new Failure(EXIT.failed, 'OutputFailed', `Cannot write the output (${error.message}).`)));
+  process.exit(printError(new Failure(EXIT.failed, 'OutputFailed', `Cannot write the output (${error.message}).`)));
 });
 // There is nowhere to report a failure of stderr.
 process.stderr.on('error', () => {});
@@ -36,10 +36,10 @@ process.stderr.on('error', () => {});
 try {
   await program.parseAsync();
 } catch (error) {
-  process.exitCode = tell(error);
+  process.exitCode = printError(error);
 }
 
 /** Prints the error to stderr and returns the exit code. */
-function tell(error: unknown): number {
+function printError(error: unknown): number {
   return report(error, isJson, running?.opts()['logLevel'] === 'debug');
 }

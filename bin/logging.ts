@@ -39,8 +39,8 @@ function writePretty(line: string): void {
 export function prettyLine({ time, level, msg, ...fields }: Fields): string {
   const colour = COLOURS[level as keyof typeof COLOURS] ?? 'dim';
   const facts = Object.entries(fields).map(([name, value]) => `${name}=${factText(value)}`);
-  const moment = new Date(String(time)).toTimeString().slice(0, 8);
-  const head = `${paint(moment, 'dim', process.stderr)} ${paint(String(level).padEnd(5), colour, process.stderr)} ${factText(msg)}`;
+  const timeOfDay = new Date(String(time)).toTimeString().slice(0, 8);
+  const head = `${paint(timeOfDay, 'dim', process.stderr)} ${paint(String(level).padEnd(5), colour, process.stderr)} ${factText(msg)}`;
   return facts.length === 0 ? head : `${head}  ${paint(facts.join(' '), 'dim', process.stderr)}`;
 }
 

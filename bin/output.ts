@@ -138,4 +138,4 @@ function widthOf(text: string): number {
 }
 
 /** Formats an error with its stack and fields, for `--log-level debug`. */
-export const insides = (error: unknown): string => inspect(error, { depth: 4, colors: hasColour(process.stderr) });
+export const errorDetails = (error: unknown): string => inspect(error, { depth: 4, colors: hasColour(process.stderr) });

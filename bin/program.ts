@@ -6,11 +6,11 @@ import { Command } from 'commander';
 import { harmless } from './controls.ts';
 import { defineAgreement } from './definitions/agreement.ts';
 import { defineApp } from './definitions/app.ts';
-import { defineCare } from './definitions/maintenance.ts';
+import { defineMaintenance } from './definitions/maintenance.ts';
 import { defineCluster } from './definitions/cluster.ts';
 import { examples } from './definitions/common.ts';
 import { defineData } from './definitions/data.ts';
-import { defineLook } from './definitions/monitor.ts';
+import { defineMonitor } from './definitions/monitor.ts';
 import { defineNode } from './definitions/node.ts';
 import { defineShell } from './definitions/shell.ts';
 import { defineSpaces } from './definitions/spaces.ts';
@@ -42,8 +42,8 @@ export function createProgram(version: string, isJson = false): Command {
     .enablePositionalOptions()
     .showHelpAfterError(isJson ? false : '(add --help for usage)')
     .configureOutput({
-      outputError: (given, write) => {
-        const text = given.replace(/unknown option '--space(=.*)?'\n.*/s, NO_SPACE);
+      outputError: (provided, write) => {
+        const text = provided.replace(/unknown option '--space(=.*)?'\n.*/s, NO_SPACE);
         write(isJson ? jsonError('Usage', text.replace(/^error: /, '').trim()) : harmless(text));
       },
     })
@@ -61,13 +61,13 @@ export function createProgram(version: string, isJson = false): Command {
   program.commandsGroup('Compare-and-set, locks and queues:');
   defineAgreement(program);
   program.commandsGroup('Monitoring:');
-  defineLook(program);
+  defineMonitor(program);
   program.commandsGroup('Debugging:');
   defineWhy(program);
   program.commandsGroup('Managing the cluster:');
   defineCluster(program);
   defineSpaces(program);
   program.commandsGroup('Maintenance:');
-  defineCare(program);
+  defineMaintenance(program);
   return program;
 }

@@ -9,9 +9,9 @@ import { EXIT, Failure } from './failure.ts';
 export interface Terminal {
   readonly isTTY?: boolean | undefined;
   setRawMode(isRaw: boolean): unknown;
-  on(event: 'data', heard: (data: Buffer) => void): unknown;
+  on(event: 'data', onData: (data: Buffer) => void): unknown;
   on(event: 'end', ended: () => void): unknown;
-  off(event: 'data', heard: (data: Buffer) => void): unknown;
+  off(event: 'data', onData: (data: Buffer) => void): unknown;
   off(event: 'end', ended: () => void): unknown;
   resume(): unknown;
   pause(): unknown;
@@ -36,7 +36,7 @@ export function promptHidden(
   return new Promise((resolve, reject) => {
     let typed: string[] = [];
     const finish = (settle: () => void): void => {
-      input.off('data', heard);
+      input.off('data', onData);
       input.off('end', ended);
       input.setRawMode(false);
       input.pause();
@@ -44,7 +44,7 @@ export function promptHidden(
       settle();
     };
     const ended = (): void => finish(() => reject(new Failure(EXIT.failed, 'Cancelled', 'The prompt was cancelled.')));
-    const heard = (data: Buffer): void => {
+    const onData = (data: Buffer): void => {
       for (const character of data.toString('utf8')) {
         switch (character) {
           case '\r':
@@ -67,7 +67,7 @@ export function promptHidden(
     };
     // Disable echo before printing the prompt, so that early input is hidden too.
     input.setRawMode(true);
-    input.on('data', heard);
+    input.on('data', onData);
     input.on('end', ended);
     write(question);
     input.resume();

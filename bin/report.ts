@@ -2,7 +2,7 @@
 import { CommanderError } from 'commander';
 import { harmlessLine } from './controls.ts';
 import { EXIT, failureOf, jsonError } from './failure.ts';
-import { insides, note, paint } from './output.ts';
+import { errorDetails, note, paint } from './output.ts';
 
 /** Prints the error to stderr and returns the exit code. Commander has already printed its own errors. */
 export function report(error: unknown, isJson: boolean, isDebug = false): number {
@@ -16,6 +16,6 @@ export function report(error: unknown, isJson: boolean, isDebug = false): number
     );
     if (hint !== undefined) note(hint);
   }
-  if (isDebug) process.stderr.write(`${insides(cause ?? error)}\n`);
+  if (isDebug) process.stderr.write(`${errorDetails(cause ?? error)}\n`);
   return exitCode;
 }

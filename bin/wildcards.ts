@@ -10,11 +10,11 @@ export function wildcardHint(text: string, again: string): string | undefined {
   const at = text.search(/[*%]/);
   if (at < 0) return undefined;
   const beginning = text.slice(0, at);
-  const way = `${again}${beginning === '' ? '' : ` ${shellWord(beginning)}`}`;
-  return `Wildcards are not supported: ${shellWord(text)} is matched literally. To match by prefix: ${way}`;
+  const suggestion = `${again}${beginning === '' ? '' : ` ${shellWord(beginning)}`}`;
+  return `Wildcards are not supported: ${shellWord(text)} is matched literally. To match by prefix: ${suggestion}`;
 }
 
-export function tellOfWildcards(text: string, again: string): void {
+export function warnOfWildcards(text: string, again: string): void {
   const hint = wildcardHint(text, again);
   if (hint !== undefined) note(hint);
 }

@@ -21,7 +21,7 @@ export interface RecoverOptions extends NodeOptions {
   readonly yes?: boolean;
 }
 
-const CAUTIOUS = `A restarted voter might be an old copy, so it counts only when a majority of the others, or every voter, is running.
+const RESTART_NOTE = `A restarted voter might be an old copy, so it counts only when a majority of the others, or every voter, is running.
 With one of three voters away, restarting another stops agreement until the third returns or you run "hearsay agreement recover".
 The alternative, "init --trust-disks", counts it at once, as etcd does, but is unsafe if a voter ever starts from a copy or a snapshot.`;
 
@@ -33,8 +33,8 @@ const LOSSES = `Recovery continues from the newest table or view that the connec
 - Held leases and claims cannot be renewed, and every key gets a new version.
 - If the absent members still run with a majority, both sides grant the same locks. Stop them first.`;
 
-const idsOf = (members: readonly Member[], given: readonly string[]): string[] => [
-  ...new Set(given.map((each) => memberOf(members, each).node)),
+const idsOf = (members: readonly Member[], names: readonly string[]): string[] => [
+  ...new Set(names.map((each) => memberOf(members, each).node)),
 ];
 
 function votersText({ voters }: AgreementReport, members: readonly Member[]): string {
@@ -43,7 +43,7 @@ function votersText({ voters }: AgreementReport, members: readonly Member[]): st
 }
 
 /** `done` says what happened. */
-async function tell(report: AgreementReport, client: Client, done: string, json = false): Promise<void> {
+async function printReport(report: AgreementReport, client: Client, done: string, json = false): Promise<void> {
   await (json ? printJson(report) : print(`${done} Voters: ${votersText(report, await client.members())}.`));
   if (report.voters.length < 3) note('With fewer than three voters, agreement stops whenever one of them is down.');
 }
@@ -51,13 +51,13 @@ async function tell(report: AgreementReport, client: Client, done: string, json 
 export async function init({ json, voters, trustDisks, ...options }: InitOptions): Promise<void> {
   const client = connect(options);
   const report = await client.agreement.init({ voters: voters && idsOf(await client.members(), voters), trustDisks });
-  await tell(report, client, 'Agreement is on.', json);
-  note(...(report.trustDisks ? TRUSTING : CAUTIOUS).split('\n'));
+  await printReport(report, client, 'Agreement is on.', json);
+  note(...(report.trustDisks ? TRUSTING : RESTART_NOTE).split('\n'));
 }
 
-export async function setVoters(given: readonly string[], { json, ...options }: NodeOptions): Promise<void> {
+export async function setVoters(names: readonly string[], { json, ...options }: NodeOptions): Promise<void> {
   const client = connect(options);
-  await tell(await client.agreement.setVoters(idsOf(await client.members(), given)), client, 'Done.', json);
+  await printReport(await client.agreement.setVoters(idsOf(await client.members(), names)), client, 'Done.', json);
 }
 
 export async function recover({ json, yes, above, ...options }: RecoverOptions): Promise<void> {
@@ -81,7 +81,12 @@ export async function recover({ json, yes, above, ...options }: RecoverOptions):
       note('Agreement is working. To replace a voter without these losses, use: hearsay agreement voters');
   }
   if (!yes) await confirm('Recovery', 'recover');
-  await tell(await client.agreement.recover({ absent, voters, above }), client, 'Agreement has recovered.', json);
+  await printReport(
+    await client.agreement.recover({ absent, voters, above }),
+    client,
+    'Agreement has recovered.',
+    json,
+  );
 }
 
 export async function status({ json, ...options }: NodeOptions): Promise<void> {

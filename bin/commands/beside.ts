@@ -30,25 +30,27 @@ const CHANGES: Readonly<Record<string, (place: string) => string>> = {
 };
 
 /** Includes the space, so that a suggested command changes the same key. */
-const placeText = (key: string, way: readonly string[], { space }: PlaceOptions): string =>
-  [key, ...way.flatMap((field) => ['--field', field]), ...(space ? ['--space', space] : [])].map(shellWord).join(' ');
+const placeText = (key: string, fieldPath: readonly string[], { space }: PlaceOptions): string =>
+  [key, ...fieldPath.flatMap((field) => ['--field', field]), ...(space ? ['--space', space] : [])]
+    .map(shellWord)
+    .join(' ');
 
 /** Returns each map on the path to `fields`, and the target itself, with the type that the write changes there. */
-const waysTo = (fields: readonly string[], type: string): { way: readonly string[]; expected: string }[] => [
-  ...fields.map((field, depth) => ({ way: fields.slice(0, depth), expected: isOfList(field) ? 'list' : 'map' })),
-  { way: fields, expected: type },
+const stepsTo = (fields: readonly string[], type: string): { fieldPath: readonly string[]; expected: string }[] => [
+  ...fields.map((field, depth) => ({ fieldPath: fields.slice(0, depth), expected: isOfList(field) ? 'list' : 'map' })),
+  { fieldPath: fields, expected: type },
 ];
 
 /** Throws `TypeMismatch` if the write would give a list its first ordinary field, or a map its first list item. */
 export async function refuseMixing(key: string, type: string, options: PlaceOptions): Promise<void> {
-  for (const { way, expected } of waysTo(options.field ?? [], type)) {
+  for (const { fieldPath, expected } of stepsTo(options.field ?? [], type)) {
     // A field that is named like an item may be one, or an ordinary field.
-    const isField = way.length < (options.field?.length ?? 0);
+    const isField = fieldPath.length < (options.field?.length ?? 0);
     if (expected !== 'map' && (isField || expected !== 'list')) continue;
     const other = expected === 'map' ? 'list' : 'map';
-    const types = await typesAt(key, way, options).catch((): string[] => []);
+    const types = await typesAt(key, fieldPath, options).catch((): string[] => []);
     if (!types.includes(other) || types.includes(expected)) continue;
-    const place = placeText(key, way, options);
+    const place = placeText(key, fieldPath, options);
     const lacks = other === 'list' ? 'named fields' : 'list items';
     const hint = `Use another key, or change the ${other} with: ${CHANGES[other]?.(place)}`;
     throw new Failure(EXIT.failed, 'TypeMismatch', `${place} is a ${other}, which has no ${lacks}.`, { hint });
@@ -59,20 +61,22 @@ export async function refuseMixing(key: string, type: string, options: PlaceOpti
  * Starts the lookup and returns a function that prints the warnings. Call that function after the write. `value` is the
  * register's new value. Does nothing with `--json`, which is meant for programs.
  */
-export function besides(key: string, type: string, options: PlaceOptions, value?: Json): () => Promise<void> {
+export function checkOtherTypes(key: string, type: string, options: PlaceOptions, value?: Json): () => Promise<void> {
   if (options.json) return async () => {};
   // Writing a field also changes every enclosing map, so check each level.
-  const looks = waysTo(options.field ?? [], type).map(async ({ way, expected }) => ({
-    way,
+  const lookups = stepsTo(options.field ?? [], type).map(async ({ fieldPath, expected }) => ({
+    fieldPath,
     expected,
-    types: await typesAt(key, way, options).catch((): string[] => []),
+    types: await typesAt(key, fieldPath, options).catch((): string[] => []),
   }));
   return async () => {
-    for (const { way, expected, types } of await Promise.all(looks)) {
+    for (const { fieldPath, expected, types } of await Promise.all(lookups)) {
       for (const other of types.filter((each) => each !== expected)) {
-        const place = placeText(key, way, options);
-        const meant = await meantBy({ key, way, place, type: expected, other, value }, options).catch(() => undefined);
-        const advice = meant ?? adviceOn(other, place);
+        const place = placeText(key, fieldPath, options);
+        const suggestion = await suggestionFor({ key, fieldPath, place, type: expected, other, value }, options).catch(
+          () => undefined,
+        );
+        const advice = suggestion ?? adviceOn(other, place);
         note(
           `${place} also holds a ${other}, which is unchanged. This command changed its ${expected}.`,
           `${advice}${deletionOf(other, place)}`,
@@ -94,9 +98,9 @@ function deletionOf(type: string, place: string): string {
   return `. To delete it: hearsay del ${place} --type ${type}`;
 }
 
-interface Beside {
+interface TypeConflict {
   readonly key: string;
-  readonly way: readonly string[];
+  readonly fieldPath: readonly string[];
   readonly place: string;
   readonly type: string;
   readonly other: string;
@@ -104,19 +108,19 @@ interface Beside {
 }
 
 /** Suggests the right `incr` if the user set a number and then incremented it, or the reverse. */
-async function meantBy(
-  { key, way, place, type, other, value }: Beside,
+async function suggestionFor(
+  { key, fieldPath, place, type, other, value }: TypeConflict,
   options: PlaceOptions,
 ): Promise<string | undefined> {
   const isCounted = type === 'counter' && other === 'register';
   const isSet = type === 'register' && other === 'counter' && isWhole(value);
   if (!isCounted && !isSet) return undefined;
-  const there = await valueAt(key, way, other, options);
+  const there = await valueAt(key, fieldPath, other, options);
   if (!isWhole(there)) return undefined;
   const missing = isSet ? value - there : there;
   if (missing === 0) return undefined;
-  const aim = isSet ? `To set the counter to ${value}` : `To continue counting from ${there}`;
-  return `${aim}: hearsay incr ${place} ${missing}`;
+  const goal = isSet ? `To set the counter to ${value}` : `To continue counting from ${there}`;
+  return `${goal}: hearsay incr ${place} ${missing}`;
 }
 
 const isWhole = (value: Json | undefined): value is number => Number.isSafeInteger(value);

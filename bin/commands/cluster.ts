@@ -11,7 +11,7 @@ import { isLoopbackHost, ownCommand } from '../platform.ts';
 import { appUrlOf, inviteUrl, qrLines } from '../qr.ts';
 import { sourceOf, type NodeOptions } from '../source.ts';
 import { counted } from '../spaces-text.ts';
-import { tellOfWildcards } from '../wildcards.ts';
+import { warnOfWildcards } from '../wildcards.ts';
 
 export async function members({ json, ...options }: NodeOptions): Promise<void> {
   await using source = await sourceOf(options);
@@ -149,10 +149,10 @@ export interface RemoveOptions extends NodeOptions {
   readonly yes?: boolean;
 }
 
-export async function removeMember(given: string, { json, force, yes, ...options }: RemoveOptions): Promise<void> {
+export async function removeMember(argument: string, { json, force, yes, ...options }: RemoveOptions): Promise<void> {
   const client = connect(options);
   const status = await client.status();
-  const { node, name, isSelf } = memberOf(status.members, given);
+  const { node, name, isSelf } = memberOf(status.members, argument);
   const alone = status.spaces?.members.find((member) => member.node === node)?.alone ?? 0;
   if (alone > 0 && !isSelf) {
     if (!json)
@@ -174,19 +174,19 @@ export async function removeMember(given: string, { json, force, yes, ...options
 const PREFIX_MIN = 4;
 
 /** Finds a member by id, id prefix or name. Throws unless exactly one matches. */
-export function memberOf(items: readonly Member[], given: string): Member {
-  const isMeant = ({ node, name }: Member): boolean =>
-    name === given || node === given || (given.length >= PREFIX_MIN && node.startsWith(given));
-  const meant = items.filter((item) => item.status !== 'removed' && isMeant(item));
-  const [member, ...others] = meant;
+export function memberOf(items: readonly Member[], argument: string): Member {
+  const isMatch = ({ node, name }: Member): boolean =>
+    name === argument || node === argument || (argument.length >= PREFIX_MIN && node.startsWith(argument));
+  const matches = items.filter((item) => item.status !== 'removed' && isMatch(item));
+  const [member, ...others] = matches;
   if (member === undefined) {
-    const isGone = items.some((item) => isMeant(item));
-    const text = isGone ? `'${oneLine(given)}' was already removed.` : `No member matches '${oneLine(given)}'.`;
+    const isGone = items.some((item) => isMatch(item));
+    const text = isGone ? `'${oneLine(argument)}' was already removed.` : `No member matches '${oneLine(argument)}'.`;
     throw new Failure(EXIT.failed, 'MemberUnknown', text, { hint: 'See: hearsay members' });
   }
   if (others.length === 0) return member;
-  const list = meant.map(({ node, name }) => `${oneLine(name)} ${node}`).join(', ');
-  throw usageFailure(`'${oneLine(given)}' matches several members: ${list}.`, 'Use the node id.');
+  const list = matches.map(({ node, name }) => `${oneLine(name)} ${node}`).join(', ');
+  throw usageFailure(`'${oneLine(argument)}' matches several members: ${list}.`, 'Use the node id.');
 }
 
 // ---------------------------------------------------------------- keys and tokens
@@ -218,7 +218,7 @@ export async function createToken(name: string, { json, mode, prefix, ttl, ...op
       ? `Created token ${answer.id}. It is shown only once. Anyone who has it has full access.`
       : `Created token ${answer.id}. It is shown only once. Give each leaf its own: hearsay start --role leaf --token-file FILE --join …`,
   );
-  for (const each of prefix ?? []) tellOfWildcards(each, '--prefix');
+  for (const each of prefix ?? []) warnOfWildcards(each, '--prefix');
   await print(answer.token);
 }
 
@@ -263,8 +263,8 @@ export async function issueToken(
   });
   if (json) return printJson(answer);
   note(`Issued token ${answer.id}. It expires at ${new Date(answer.expiresMs).toISOString()}, and is not listed.`);
-  for (const each of read ?? []) tellOfWildcards(each, '--read');
-  for (const each of write ?? []) tellOfWildcards(each, '--write');
+  for (const each of read ?? []) warnOfWildcards(each, '--read');
+  for (const each of write ?? []) warnOfWildcards(each, '--write');
   await print(answer.token);
 }
 
@@ -307,26 +307,26 @@ export async function listTokens({ json, ...options }: NodeOptions): Promise<voi
   if (items.length === 0) note('No tokens.');
 }
 
-export async function revokeToken(given: string, { json, ...options }: NodeOptions): Promise<void> {
+export async function revokeToken(argument: string, { json, ...options }: NodeOptions): Promise<void> {
   const client = connect(options);
-  const id = /^([0-9a-f]{8}){2,3}$/.test(given) ? given : await idOfToken(client, given);
+  const id = /^([0-9a-f]{8}){2,3}$/.test(argument) ? argument : await idOfToken(client, argument);
   const answer = await client.revokeToken(id);
   if (json) return printJson(answer);
   note(`Revoked token ${id}. This node rejects it immediately, and other members do once they have synced.`);
 }
 
-async function idOfToken(client: Client, given: string): Promise<string> {
-  const isMeant = ({ id, name }: ListedToken): boolean =>
-    name === given || (given.length >= PREFIX_MIN && id.startsWith(given));
-  const meant = (await client.tokens()).filter((token) => !token.isRevoked && isMeant(token));
-  const [token, ...others] = meant;
+async function idOfToken(client: Client, argument: string): Promise<string> {
+  const isMatch = ({ id, name }: ListedToken): boolean =>
+    name === argument || (argument.length >= PREFIX_MIN && id.startsWith(argument));
+  const matches = (await client.tokens()).filter((token) => !token.isRevoked && isMatch(token));
+  const [token, ...others] = matches;
   if (token !== undefined && others.length === 0) return token.id;
   if (token === undefined) {
-    const text = `No active token matches '${oneLine(given)}'.`;
+    const text = `No active token matches '${oneLine(argument)}'.`;
     throw new Failure(EXIT.failed, 'NotFound', text, { hint: 'See: hearsay token list' });
   }
   throw usageFailure(
-    `'${oneLine(given)}' matches several tokens: ${meant.map(({ id }) => id).join(', ')}.`,
+    `'${oneLine(argument)}' matches several tokens: ${matches.map(({ id }) => id).join(', ')}.`,
     'Use the token id.',
   );
 }

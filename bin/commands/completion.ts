@@ -117,12 +117,12 @@ function zshScript(nodes: readonly Node[]): string {
     return `compadd -- ${value.words.map(quoted).join(' ')}`;
   };
   const described = nodes.map(({ path, commands, options, choices }) => {
-    const told = [
+    const lines = [
       ...commands.map((each) => [each.name(), each.description()] as const),
       ...choices.map((choice) => [choice, ''] as const),
       ...options.flatMap((option) => flagsOf(option).map((flag) => [flag, option.description] as const)),
     ];
-    const items = told.map(([word, text]) => quoted(`${word}:${text.replaceAll('\\n', ' ')}`));
+    const items = lines.map(([word, text]) => quoted(`${word}:${text.replaceAll('\\n', ' ')}`));
     return `    ${quoted(path)}) told=(${items.join(' ')}) ;;`;
   });
   return `#compdef hearsay

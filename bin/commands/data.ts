@@ -10,7 +10,7 @@ import { isTerminal, type Json, note, oneLine, print, printJson, table, valueCel
 import { SessionFile } from '../session-file.ts';
 import { type Source, sourceOf, type NodeOptions } from '../source.ts';
 import { typesOf } from '../types-at.ts';
-import { tellOfWildcards, wildcardHint } from '../wildcards.ts';
+import { warnOfWildcards, wildcardHint } from '../wildcards.ts';
 
 /** Quorum and session options. */
 interface AskingOptions {
@@ -110,7 +110,7 @@ export async function get(key: string, options: GetOptions): Promise<void> {
     const query = { ...placeQuery(options, 'set'), element };
     const answer = await ask<{ value: boolean; ttlMs?: number }>(options, 'GET', key, query);
     await (options.json ? printJson(answer) : print(String(answer.value)));
-    if (!options.json) tellTtl('element', answer.ttlMs);
+    if (!options.json) printTtl('element', answer.ttlMs);
     if (!answer.value) process.exitCode = EXIT.failed;
     return;
   }
@@ -140,12 +140,12 @@ export async function get(key: string, options: GetOptions): Promise<void> {
         await print(label('document') + valueText(documentText(document)));
     if (conflicts !== undefined)
       note(`This value won among ${conflicts.length} concurrent values. Use --json to see them all.`);
-    tellTtl(values.length > 1 ? type : 'value', thing.ttlMs);
+    printTtl(values.length > 1 ? type : 'value', thing.ttlMs);
   }
 }
 
 /** Prints to standard error, so that standard output has only the value. */
-function tellTtl(what: string, ttlMs: number | undefined): void {
+function printTtl(what: string, ttlMs: number | undefined): void {
   if (ttlMs !== undefined) note(`The ${what} expires in ${secondsText(Math.max(0.1, ttlMs / 1_000))}.`);
 }
 
@@ -225,7 +225,7 @@ export async function list(prefix: string, options: ListOptions): Promise<void> 
   const count = await printListing(pages, 'KEY', options);
   if (count > 0 || options.json) return;
   note('No keys.');
-  tellOfWildcards(prefix, 'hearsay ls');
+  warnOfWildcards(prefix, 'hearsay ls');
 }
 
 /** The default for `--limit`. */

@@ -66,9 +66,9 @@ export class DemoCluster {
   /** Cuts or restores both directions. */
   setCut(one: DemoId, other: DemoId, isCut: boolean): void {
     for (const { from, to, link } of this.#links) {
-      const isMeant = (from === one && to === other) || (from === other && to === one);
-      if (isMeant && isCut) link.cut();
-      else if (isMeant) link.restore();
+      const isMatch = (from === one && to === other) || (from === other && to === one);
+      if (isMatch && isCut) link.cut();
+      else if (isMatch) link.restore();
     }
   }
 

@@ -47,9 +47,9 @@ function openBrowser(url: string): void {
   const openers: Partial<Record<NodeJS.Platform, string>> = { darwin: 'open', win32: 'explorer.exe' };
   // Detached, so that Ctrl-C does not close the browser.
   const child = spawn(openers[process.platform] ?? 'xdg-open', [url], { stdio: 'ignore', detached: true });
-  const tellFailed = (): void => note('Could not open a browser. Open the address of the console in one.');
-  child.on('error', tellFailed);
+  const warnNoBrowser = (): void => note('Could not open a browser. Open the address of the console in one.');
+  child.on('error', warnNoBrowser);
   // explorer.exe exits with 1 even if it succeeds.
-  child.on('exit', (code) => code !== 0 && process.platform !== 'win32' && tellFailed());
+  child.on('exit', (code) => code !== 0 && process.platform !== 'win32' && warnNoBrowser());
   child.unref();
 }

@@ -90,12 +90,12 @@ const ANSWER_MS = 5_000;
 
 /** Both fields are null if nothing responds. `refusal` is set if something responds but does not return a status. */
 async function statusOf(options: NodeOptions): Promise<{ status: Status | null; refusal: Failure | null }> {
-  const impatience = AbortSignal.timeout(ANSWER_MS);
+  const timeout = AbortSignal.timeout(ANSWER_MS);
   try {
-    return { status: await connect(options).status({ signal: impatience }), refusal: null };
+    return { status: await connect(options).status({ signal: timeout }), refusal: null };
   } catch (error) {
     const failure = failureOf(error);
-    const isAbsent = impatience.aborted || failure.code === 'Unreachable';
+    const isAbsent = timeout.aborted || failure.code === 'Unreachable';
     return { status: null, refusal: isAbsent ? null : failure };
   }
 }
@@ -294,7 +294,7 @@ function canConnect(address: string): Promise<boolean> {
 const MDNS_GROUP = '224.0.0.251';
 const MDNS_PORT = 5353;
 /** Local multicast is immediate. This timeout allows for a busy machine. */
-const HEAR_MS = 1_500;
+const MULTICAST_TIMEOUT_MS = 1_500;
 
 /** Sends a query to the mDNS group from each address of this machine, and checks that it is received. */
 async function checkMulticast(): Promise<Found[]> {
@@ -303,33 +303,33 @@ async function checkMulticast(): Promise<Found[]> {
     .filter(({ internal, family }) => !internal && family === 'IPv4')
     .map(({ address }) => address);
   if (addresses.length === 0) return [skipped('This machine has no IPv4 network address.')];
-  return Promise.all(addresses.map(async (address) => heardFinding(address, await isHeard(address))));
+  return Promise.all(addresses.map(async (address) => multicastFinding(address, await isMulticastReceived(address))));
 }
 
-function heardFinding(address: string, heard: boolean | Error): Found {
-  if (heard === true) return good(`Multicast from ${address} works (UDP port ${MDNS_PORT}).`);
-  const why = heard === false ? 'the test packet was not received' : heard.message;
+function multicastFinding(address: string, received: boolean | Error): Found {
+  if (received === true) return good(`Multicast from ${address} works (UDP port ${MDNS_PORT}).`);
+  const why = received === false ? 'the test packet was not received' : received.message;
   return warning(
     `Multicast from ${address} does not work (${why}).`,
     `Nodes cannot discover each other on that network. Allow multicast and UDP port ${MDNS_PORT} in the firewall, or use --join.`,
   );
 }
 
-function isHeard(address: string): Promise<boolean | Error> {
+function isMulticastReceived(address: string): Promise<boolean | Error> {
   const name = `hearsay-doctor-${randomBytes(6).toString('hex')}`;
   return new Promise((settle) => {
     const listener = createSocket({ type: 'udp4', reuseAddr: true });
     const sender = createSocket('udp4');
-    const end = (heard: boolean | Error): void => {
+    const end = (received: boolean | Error): void => {
       clearTimeout(timer);
       for (const socket of [listener, sender])
         socket
           .removeAllListeners()
           .on('error', () => {})
           .close();
-      settle(heard);
+      settle(received);
     };
-    const timer = setTimeout(() => end(false), HEAR_MS);
+    const timer = setTimeout(() => end(false), MULTICAST_TIMEOUT_MS);
     for (const socket of [listener, sender]) socket.once('error', end);
     listener.on('message', (bytes) => {
       if (bytes.includes(name)) end(true);

@@ -39,7 +39,7 @@ export async function explain(key: string, { json, ...options }: ExplainOptions)
   }
   if (count > 0) return;
   const before = journal === null ? '' : ', and no earlier value in its journal';
-  tellNothing(`This node has no record of ${jsonText(key)}${before}.`, json);
+  printNoRecord(`This node has no record of ${jsonText(key)}${before}.`, json);
 }
 
 const recordsOf = (
@@ -70,7 +70,7 @@ function* lines(record: Explained, names: ReadonlyMap<string, string>, isFurther
   for (const dot of dots) {
     const head = [
       SIGNS[dot.outcome],
-      saysText(type, dot),
+      payloadText(type, dot),
       `by ${writerText(dot)}`,
       timeText(dot.timeMs),
       dim(dotText(dot.dot)),
@@ -91,7 +91,7 @@ function* lines(record: Explained, names: ReadonlyMap<string, string>, isFurther
   if (replaced.length > 0) yield dim('  before:');
   for (const was of replaced) {
     const by = was.replacedBy === null ? '' : ` by ${oneLine(was.replacedByName ?? dotText(was.replacedBy))}`;
-    yield `    ${saysText(type, { ...was, kind: 'value' })}  by ${oneLine(was.name ?? was.node?.slice(0, 8) ?? dotText(was.dot))}  ${timeText(was.timeMs)}  replaced ${timeText(was.atMs)}${by}`;
+    yield `    ${payloadText(type, { ...was, kind: 'value' })}  by ${oneLine(was.name ?? was.node?.slice(0, 8) ?? dotText(was.dot))}  ${timeText(was.timeMs)}  replaced ${timeText(was.atMs)}${by}`;
   }
 }
 
@@ -106,7 +106,7 @@ function readsText(type: string, isPresent: boolean, value: unknown): string {
   return isPresent ? `is ${paint(valueText({ value }), 'bold')}` : paint('has no value', 'bold');
 }
 
-function saysText(type: string, dot: Pick<Dot, 'kind' | 'value' | 'valueBytes' | 'added'>): string {
+function payloadText(type: string, dot: Pick<Dot, 'kind' | 'value' | 'valueBytes' | 'added'>): string {
   if (dot.kind === 'mark') return 'reset';
   const isOn = dot.kind === 'value' && dot.value === true;
   if (isOfSet(type)) return isOn ? 'add' : 'removal';
@@ -144,7 +144,7 @@ export async function versions(key: string, { json, ...options }: ExplainOptions
         await printJson({ key, fields, type, element, value, valueBytes, dot, node, name, timeMs, outcome });
     } else {
       const rows = live.map((dot) => [
-        saysText(record.type, dot),
+        payloadText(record.type, dot),
         dot.outcome,
         writerText(dot),
         timeText(dot.timeMs),
@@ -156,11 +156,11 @@ export async function versions(key: string, { json, ...options }: ExplainOptions
     }
   }
   if (count > 0) return;
-  tellNothing(`There is no value at ${jsonText(key)}.`, json);
+  printNoRecord(`There is no value at ${jsonText(key)}.`, json);
 }
 
 /** Reports that nothing was found: as a note, or as a `NotFound` error with `--json`. The exit code is 1. */
-function tellNothing(text: string, json: boolean | undefined): void {
+function printNoRecord(text: string, json: boolean | undefined): void {
   if (json) throw new Failure(EXIT.failed, 'NotFound', text);
   process.exitCode = EXIT.failed;
   note(text);

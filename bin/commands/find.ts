@@ -5,7 +5,7 @@ import { note, print, printJson } from '../output.ts';
 import { Progress } from '../progress.ts';
 import { itemsOf, jsonCell, type PageOptions, placeText, rowsText, timeText } from '../records.ts';
 import { sourceOf, type NodeOptions } from '../source.ts';
-import { tellOfWildcards } from '../wildcards.ts';
+import { warnOfWildcards } from '../wildcards.ts';
 
 export interface FindOptions extends NodeOptions, PageOptions {
   readonly prefix?: string;
@@ -34,7 +34,7 @@ export async function find(what: string, { json, prefix, bytes, within, ...optio
   for (const line of rowsText(['WHERE', 'TYPE', 'SIZE', HEADS[what] ?? ''], rows)) await print(line);
   if (rows.length > 0) return;
   note(`No matches in ${scanned.toLocaleString('en-US')} records.`);
-  tellOfWildcards(prefix ?? '', 'hearsay find --prefix');
+  warnOfWildcards(prefix ?? '', 'hearsay find --prefix');
 }
 
 const HEADS: Readonly<Record<string, string>> = { conflicts: 'VALUES', expiring: 'EXPIRES' };

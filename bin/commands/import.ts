@@ -159,13 +159,13 @@ async function importExport(
     [items, chars] = [[], 0];
     progress.show(bytes, total);
   };
-  const tellDone = (): void => {
+  const printSummary = (): void => {
     progress.end();
     // Report progress, so that the user can resume instead of starting over.
     if (doneCount > 0) note(`The first ${count(doneCount)} lines were imported. To resume, use --skip ${doneCount}`);
   };
   const interrupt = (): void => {
-    tellDone();
+    printSummary();
     // The handler ran once and is gone, so this signal terminates the process as the parent expects.
     process.kill(process.pid, 'SIGINT');
   };
@@ -200,7 +200,7 @@ async function importExport(
     if (fault !== undefined) throw isCut ? cutOff(lineCount, fault) : fault;
     if (openCount > 0) throw truncated(lineCount);
   } catch (error) {
-    tellDone();
+    printSummary();
     throw error;
   } finally {
     process.off('SIGINT', interrupt);

@@ -18,7 +18,7 @@ import { checkHolder, sourceOf, type NodeOptions } from '../source.ts';
 import { counted } from '../spaces-text.ts';
 import { syncDirectory } from '../sync-directory.ts';
 import { textLines } from '../text.ts';
-import { tellOfWildcards } from '../wildcards.ts';
+import { warnOfWildcards } from '../wildcards.ts';
 
 const count = (number: number): string => number.toLocaleString('en-US');
 
@@ -93,8 +93,8 @@ function placeText({ key, fields = [], type, element, about, bytes, dot }: Verif
   if (bytes !== undefined) return `bytes ${bytes}${event}`;
   if (about !== undefined) return `${about}${event}`;
   if (typeof key !== 'string') return 'the store';
-  const way = [key, ...fields].map(jsonText).join(' › ');
-  return `${type ?? ''} ${way}${element === undefined ? '' : ` ${valueCell(element as never)}`}${event}`;
+  const location = [key, ...fields].map(jsonText).join(' › ');
+  return `${type ?? ''} ${location}${element === undefined ? '' : ` ${valueCell(element as never)}`}${event}`;
 }
 
 const summary = ({ isGood, records, dots, ghosts, bytes, spaces, fingerprint }: VerifyReport): string =>
@@ -119,7 +119,7 @@ export async function backup(file: string, { json, since, cluster, ...options }:
       hint: 'Choose another file name. A restore needs both the earlier backup and the new one.',
     });
   await using source = await sourceOf(options);
-  if (!cluster && !options.space && !json) await tellOfLackingSlots(source.client);
+  if (!cluster && !options.space && !json) await reportMissingSlots(source.client);
   const chunks = await source.data.backup({ ...body, cluster });
   let bytes = 0;
   using progress = new Progress('backup', '', { textOf: bytesText });
@@ -145,7 +145,7 @@ export async function backup(file: string, { json, since, cluster, ...options }:
   note(`It has this node's view of agreement (${tableText(agreement)}), but no voting state.`);
 }
 
-async function tellOfLackingSlots(client: Client): Promise<void> {
+async function reportMissingSlots(client: Client): Promise<void> {
   const { node, spaces } = await client.status();
   const own = spaces?.members.find((member) => member.node === node);
   if (spaces === undefined || own === undefined || own.ready + own.draining === spaces.slots) return;
@@ -229,7 +229,7 @@ export async function restoreFiles(
     `Start it with: ${start} --dir ${shellWord(dir)} --join URL`,
     'Add --key-file FILE if the cluster has a key. The node catches up with another member before it sends anything. If all other members are permanently gone, add --alone.',
   );
-  if (restored.spaces !== undefined) tellOfSpaces(restored.spaces);
+  if (restored.spaces !== undefined) reportSpaces(restored.spaces);
   if (restored.hasAgreementView !== true) return;
   note(
     'It has a view of agreed keys, leases and queues, but no vote. To make it a voter: hearsay agreement voters',
@@ -237,7 +237,7 @@ export async function restoreFiles(
   );
 }
 
-function tellOfSpaces({ count: spaceCount, copies, missingSlots }: RestoredSpaces): void {
+function reportSpaces({ count: spaceCount, copies, missingSlots }: RestoredSpaces): void {
   const enable = `hearsay spaces enable${copies === null ? '' : ` --copies ${copies}`}`;
   note(
     `It has ${counted(spaceCount, 'space')} to hand over to the cluster that it joins. If all old members are gone, remove them and run: ${enable}`,
@@ -282,8 +282,8 @@ export async function exportValues(prefix: string, { out, json, format, ...optio
   if (target === undefined) await pipeline(seen, process.stdout, { end: false });
   else await whole(target, (part) => pipeline(seen, createWriteStream(part)));
   progress.end();
-  tellOfMissing(tail);
-  if (lines === 1 && !json) tellOfWildcards(prefix, 'hearsay export');
+  reportMissing(tail);
+  if (lines === 1 && !json) warnOfWildcards(prefix, 'hearsay export');
   if (target === undefined) return;
   if (json) await printJson({ file: out, items: lines - 1 });
   else note(`${out}: ${count(lines - 1)} items`);
@@ -314,8 +314,8 @@ async function exportCsv(
   if (target === undefined) await pipeline(Readable.from([text]), process.stdout, { end: false });
   else await whole(target, (part) => writeFile(part, text));
   for (const warning of sheet.warnings()) note(warning);
-  tellOfMissing(`${last}\n`);
-  if (itemCount === 0 && !json) tellOfWildcards(prefix, 'hearsay export');
+  reportMissing(`${last}\n`);
+  if (itemCount === 0 && !json) warnOfWildcards(prefix, 'hearsay export');
   if (target === undefined) return;
   if (json) await printJson({ file: out, rows: rowCount, leftOut: sheet.leftOutCount });
   else note(`${out}: ${count(rowCount)} ${rowCount === 1 ? 'row' : 'rows'}`);
@@ -324,7 +324,7 @@ async function exportCsv(
 /** The end line can be long, because it lists some of the keys that have corrupt records. */
 const LAST_LINE_CHARS = 64 * 1024;
 
-function tellOfMissing(tail: string): void {
+function reportMissing(tail: string): void {
   const last = JSON.parse(tail.slice(tail.lastIndexOf('\n', tail.length - 2) + 1)) as {
     readonly missing?: { readonly damaged: number; readonly keys: readonly string[] };
   };

@@ -27,15 +27,15 @@ const NAME_LENGTH_MAX = 64;
 /** npm leaves .gitignore out of packages, so it cannot come from the example. */
 const GITIGNORE = 'node_modules/\ndist/\n.hearsay*/\n';
 
-export async function newApp(given: string, { template, json }: NewOptions): Promise<void> {
+export async function newApp(argument: string, { template, json }: NewOptions): Promise<void> {
   // An empty value usually comes from an unset shell variable and must not mean the current directory.
-  if (given === '') throw usageFailure('The directory name is empty.', 'Pass a name, as in: hearsay new my-app');
-  const dir = resolve(given);
+  if (argument === '') throw usageFailure('The directory name is empty.', 'Pass a name, as in: hearsay new my-app');
+  const dir = resolve(argument);
   checkEmpty(dir);
   const name = nameOf(basename(dir));
   write(dir, filesOf(template, name));
   if (json) return printJson({ dir, name, template });
-  const cd = dir === process.cwd() ? [] : [`cd ${oneLine(shellWord(given))}`];
+  const cd = dir === process.cwd() ? [] : [`cd ${oneLine(quotePath(argument))}`];
   await print(`Created ${name} in ${oneLine(dir)}. To start it:\n`);
   for (const command of [...cd, 'npm install', 'npm run dev']) await print(`  ${command}`);
 }
@@ -103,7 +103,7 @@ const failure = (dir: string, why: string, cause?: unknown): Failure =>
   });
 
 /** Quotes a path for `cd`, in a POSIX shell or in PowerShell. */
-function shellWord(path: string): string {
+function quotePath(path: string): string {
   const word = path.startsWith('-') ? `./${path}` : path;
   if (/^[\w./-]+$/.test(word)) return word;
   return `'${word.replaceAll("'", process.platform === 'win32' ? "''" : "'\\''")}'`;

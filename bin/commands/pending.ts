@@ -30,8 +30,9 @@ export async function pending({ json, ...options }: PendingOptions): Promise<voi
 function lines(item: PendingDeletes['items'][number]): string[] {
   const { type, kind, timeMs, waitsFor } = item;
   const [where, by, when] = [placeText(item), writerText(item), timeText(timeMs)];
-  const whys = waitsFor === null ? ['unknown: only a running node can tell'] : waitsFor.map(({ why }) => oneLine(why));
-  if (whys.length === 0) whys.push('nothing: it will be pruned within a second');
-  if (!isTerminal) return whys.map((why) => [where, type, kind, by, when, why].join('\t'));
-  return [`${paint(where, 'bold')}  ${type}  ${kind} by ${by}, ${when}`, ...whys.map((why) => `    ${why}`)];
+  const reasons =
+    waitsFor === null ? ['unknown: only a running node can tell'] : waitsFor.map(({ why }) => oneLine(why));
+  if (reasons.length === 0) reasons.push('nothing: it will be pruned within a second');
+  if (!isTerminal) return reasons.map((why) => [where, type, kind, by, when, why].join('\t'));
+  return [`${paint(where, 'bold')}  ${type}  ${kind} by ${by}, ${when}`, ...reasons.map((why) => `    ${why}`)];
 }

@@ -62,7 +62,7 @@ export class MoveProgress implements Disposable {
   readonly #isQuiet: boolean;
   #total = 0;
   #lineMs = performance.now();
-  #toldProblem = '';
+  #reportedProblem = '';
 
   /** With `--json`, standard error has only JSON. */
   constructor(label: string, isQuiet = false) {
@@ -79,8 +79,8 @@ export class MoveProgress implements Disposable {
     this.#lineMs = performance.now();
     if (process.stderr.isTTY !== true) note(`${this.#label}: ${unfinishedText(status.spaces) ?? 'finishing'}`);
     const [problem = ''] = spacesProblemLines(status);
-    if (problem === this.#toldProblem) return;
-    this.#toldProblem = problem;
+    if (problem === this.#reportedProblem) return;
+    this.#reportedProblem = problem;
     this.#bar.end();
     if (problem !== '') note(problem);
   }

@@ -27,13 +27,15 @@ export async function shell({ keepGoing = false, ...target }: ShellOptions, crea
   const { dir } = target;
   const runner = new Runner(create, target, dir === undefined ? undefined : { dir, client: source.client });
   try {
-    process.exitCode = await (process.stdin.isTTY ? converse(runner, source, target) : runScript(runner, keepGoing));
+    process.exitCode = await (process.stdin.isTTY
+      ? runInteractive(runner, source, target)
+      : runScript(runner, keepGoing));
   } finally {
     runner.close();
   }
 }
 
-async function converse(runner: Runner, { client }: Source, { url, dir }: SourceOptions): Promise<number> {
+async function runInteractive(runner: Runner, { client }: Source, { url, dir }: SourceOptions): Promise<number> {
   const history = new History();
   const program = runner.program();
   const terminal = new Terminal(history, (text) =>

@@ -8,7 +8,7 @@ import { namerOf, shellWord } from '../format.ts';
 import { isTerminal, note, print, printJson, table, visible } from '../output.ts';
 import { type NodeOptions, sourceOf } from '../source.ts';
 import { copiesText, counted } from '../spaces-text.ts';
-import { tellOfWildcards } from '../wildcards.ts';
+import { warnOfWildcards } from '../wildcards.ts';
 
 export interface EnableOptions extends NodeOptions {
   readonly copies?: number | 'all';
@@ -57,7 +57,7 @@ export async function list(
   if (after !== null) note(`More results are available. Use --after ${shellWord(after ?? '')}, or --all.`);
   if (count > 0 || json) return;
   note('No spaces. A space is created by its first write.');
-  tellOfWildcards(prefix, 'hearsay spaces list');
+  warnOfWildcards(prefix, 'hearsay spaces list');
 }
 
 export async function where(name: string, { json, ...options }: NodeOptions): Promise<void> {

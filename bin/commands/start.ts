@@ -68,13 +68,13 @@ type Settings = StartOptions & { readonly host: string };
 const STOP_MS = 9_000;
 
 /** How long to wait before warning that no member has responded. */
-const LONELY_MS = 5_000;
+const NO_PEERS_WARNING_MS = 5_000;
 
 /** The maximum number of other clusters to warn about. */
-const STRANGERS_MAX = 16;
+const OTHER_CLUSTERS_MAX = 16;
 
-export async function start(given: StartOptions, version: string): Promise<void> {
-  const options = settingsOf(given);
+export async function start(flags: StartOptions, version: string): Promise<void> {
+  const options = settingsOf(flags);
   const logger = createLogger(options.logLevel);
   for (const prefix of options.prefix ?? []) {
     const hint = wildcardHint(prefix, '--prefix');
@@ -91,7 +91,7 @@ export async function start(given: StartOptions, version: string): Promise<void>
     process.stderr.write(`${paint('error:', 'red', process.stderr)} ${harmless(error.message)} [${error.code}]\n`);
     note('Until it is restarted, this node serves reads but rejects writes and does not sync.');
   });
-  tellOfStrangers(store, logger);
+  warnOfOtherClusters(store, logger);
   await store.flush();
   endFounding(options.dir, credentials);
   await (options.json
@@ -99,36 +99,36 @@ export async function start(given: StartOptions, version: string): Promise<void>
     : introduce(store, options, credentials, version));
   if (!(await isReadyAtLast(store, logger))) return;
   credentials.keep();
-  await tellReady(store, options);
+  await printReady(store, options);
 }
 
-function settingsOf(given: StartOptions): Settings {
+function settingsOf(flags: StartOptions): Settings {
   // An empty value usually comes from an unset shell variable and must not mean the current directory.
-  if (given.dir === '') throw usageFailure('--dir is empty.', 'Pass a directory, or omit --dir.');
-  if ((given.tlsCert === undefined) !== (given.tlsKey === undefined)) {
+  if (flags.dir === '') throw usageFailure('--dir is empty.', 'Pass a directory, or omit --dir.');
+  if ((flags.tlsCert === undefined) !== (flags.tlsKey === undefined)) {
     throw usageFailure(
       '--tls-cert and --tls-key must be used together.',
       'Pass the PEM files of both the certificate and its private key.',
     );
   }
-  if (given.space !== undefined && given.role !== 'leaf')
+  if (flags.space !== undefined && flags.role !== 'leaf')
     throw usageFailure('--space requires --role leaf.', 'A member holds its share of all spaces.');
-  if (given.qr === true && given.serve === undefined) throw usageFailure('--qr requires --serve.');
-  if (given.consolePort !== undefined && given.console === false) {
+  if (flags.qr === true && flags.serve === undefined) throw usageFailure('--qr requires --serve.');
+  if (flags.consolePort !== undefined && flags.console === false) {
     throw usageFailure('--console-port cannot be used with --no-console.');
   }
-  if (given.consolePort === given.port && given.port !== 0)
+  if (flags.consolePort === flags.port && flags.port !== 0)
     throw usageFailure('--console-port must differ from --port.');
-  if (given.lanPort !== undefined && given.lan !== true) throw usageFailure('--lan-port requires --lan.');
+  if (flags.lanPort !== undefined && flags.lan !== true) throw usageFailure('--lan-port requires --lan.');
   // Check this early, before a cluster is created for the app.
-  if (given.serve !== undefined && !isFolder(given.serve)) {
+  if (flags.serve !== undefined && !isFolder(flags.serve)) {
     throw usageFailure(
-      `Cannot serve ${oneLine(given.serve)}: no such directory.`,
+      `Cannot serve ${oneLine(flags.serve)}: no such directory.`,
       'Pass the directory that contains index.html.',
     );
   }
   // Use an absolute path, because `hearsay status` and logs show it outside the working directory.
-  return { ...given, dir: resolve(given.dir), host: given.host ?? (isForOthers(given) ? '0.0.0.0' : '127.0.0.1') };
+  return { ...flags, dir: resolve(flags.dir), host: flags.host ?? (isForOthers(flags) ? '0.0.0.0' : '127.0.0.1') };
 }
 
 /** A web app is meant for other devices on the LAN, but a leaf has no key to authenticate them with. */
@@ -226,11 +226,11 @@ function stop(store: Store, logger: Logger): void {
 // ---------------------------------------------------------------- output
 
 /** Warns once about each other cluster on the network, because a second cluster is usually a mistake. */
-function tellOfStrangers(store: Store, logger: Logger): void {
-  const told = new Set<string>();
+function warnOfOtherClusters(store: Store, logger: Logger): void {
+  const warned = new Set<string>();
   store.on('stranger', ({ tag, name, urls: [url] }: Sighting) => {
-    if (told.has(tag) || told.size >= STRANGERS_MAX) return;
-    told.add(tag);
+    if (warned.has(tag) || warned.size >= OTHER_CLUSTERS_MAX) return;
+    warned.add(tag);
     logger.warn(
       { name, url },
       'found another cluster with a different key on this network; to join it, start with its key in a new directory',
@@ -349,27 +349,27 @@ function joinLine(store: Store, options: Settings, { key, isNewKey }: Credential
  * reported elsewhere.
  */
 async function isReadyAtLast(store: Store, logger: Logger): Promise<boolean> {
-  const lonely = setTimeout(() => tellLonely(store, logger), LONELY_MS);
-  lonely.unref();
+  const noPeersTimer = setTimeout(() => warnNoPeers(store, logger), NO_PEERS_WARNING_MS);
+  noPeersTimer.unref();
   try {
     await store.ready();
     return true;
   } catch {
     return false;
   } finally {
-    clearTimeout(lonely);
+    clearTimeout(noPeersTimer);
   }
 }
 
-async function tellReady(store: Store, options: Settings): Promise<void> {
+async function printReady(store: Store, options: Settings): Promise<void> {
   const { node, cluster, links } = store.status();
   const peers = links.flatMap(({ name }) => (name === null ? [] : [name]));
   if (options.json) return printJson({ event: 'ready', node, cluster, peers });
-  const met = peers.length === 0 ? 'not waiting for any peer' : `connected to ${peers.map(oneLine).join(', ')}`;
-  await print(`  ${paint('ready'.padEnd(10), 'green')} ${met}`);
+  const peersText = peers.length === 0 ? 'not waiting for any peer' : `connected to ${peers.map(oneLine).join(', ')}`;
+  await print(`  ${paint('ready'.padEnd(10), 'green')} ${peersText}`);
 }
 
-function tellLonely(store: Store, logger: Logger): void {
+function warnNoPeers(store: Store, logger: Logger): void {
   const { isRemoved, peers } = store.status();
   // The removal has already been reported, with a hint.
   if (isRemoved) return;

@@ -158,12 +158,12 @@ function networkText({ listening, role, peers: { discovery, refusedProofs, swarm
   const refused = Object.entries(refusedProofs ?? {}).map(([code, count]) => `${count} × ${code}`);
   if (refused.length > 0) parts.push(`rejected: ${refused.join(', ')}`);
   if (discovery === null) parts.push('LAN discovery off');
-  else parts.push(`LAN ${discovery.state}, ${heardText(discovery.sightings)}`);
+  else parts.push(`LAN ${discovery.state}, ${sightingsText(discovery.sightings)}`);
   if (swarmConnections !== null) parts.push(`${swarmConnections} hyperswarm connections`);
   return parts.join('; ');
 }
 
-function heardText(sightings: readonly { readonly isOurs: boolean }[]): string {
+function sightingsText(sightings: readonly { readonly isOurs: boolean }[]): string {
   const ours = sightings.filter(({ isOurs }) => isOurs).length;
   const others = sightings.length - ours;
   return `found ${ours} of this cluster${others === 0 ? '' : `, ${others} of other clusters`}`;

@@ -24,7 +24,7 @@ export interface TopOptions extends NodeOptions {
 }
 
 /** One sample. */
-export interface Look {
+export interface Sample {
   readonly timeMs: number;
   readonly status: Status;
   /** The node's metrics by name, summed over all labels. Empty if metrics are unavailable. */
@@ -51,8 +51,8 @@ export async function top({ json, interval, count = Number.POSITIVE_INFINITY, ..
   }
   await using source = await sourceOf(options);
   const { client } = source;
-  const first = await lookAt(client);
-  await (json ? printLooks(client, first, { interval, count }) : draw(client, first, { interval, count }));
+  const first = await takeSample(client);
+  await (json ? printSamples(client, first, { interval, count }) : draw(client, first, { interval, count }));
 }
 
 interface Pace {
@@ -62,7 +62,7 @@ interface Pace {
 
 // ---------------------------------------------------------------- sampling
 
-async function lookAt(client: Client, signal?: AbortSignal): Promise<Look> {
+async function takeSample(client: Client, signal?: AbortSignal): Promise<Sample> {
   const [status, totals] = await Promise.all([client.status({ signal }), totalsOf(client, signal)]);
   return { timeMs: Date.now(), status, totals };
 }
@@ -88,7 +88,7 @@ export function sumsOf(text: string): Map<string, number> {
   return sums;
 }
 
-export function ratesOf(before: Look | null, now: Look): Rates {
+export function ratesOf(before: Sample | null, now: Sample): Rates {
   const difference = (name: string): number | null => {
     const [from, to] = [before?.totals.get(`hearsay_${name}`), now.totals.get(`hearsay_${name}`)];
     return from === undefined || to === undefined || to < from ? null : to - from;
@@ -112,11 +112,11 @@ export function ratesOf(before: Look | null, now: Look): Rates {
 
 // ---------------------------------------------------------------- JSON output
 
-async function printLooks(client: Client, first: Look, { interval, count }: Pace): Promise<void> {
-  let before: Look | null = null;
-  let look = first;
+async function printSamples(client: Client, first: Sample, { interval, count }: Pace): Promise<void> {
+  let before: Sample | null = null;
+  let sample = first;
   for (let left = count; ; ) {
-    const { timeMs, status } = look;
+    const { timeMs, status } = sample;
     const { node, name, sync } = status;
     const members = othersOf(status.members).map(({ node: id, name: called, peer }) => ({
       node: id,
@@ -125,11 +125,11 @@ async function printLooks(client: Client, first: Look, { interval, count }: Pace
       eventsToSend: peer?.eventsToSend ?? null,
       eventsToReceive: peer?.eventsToReceive ?? null,
     }));
-    await printJson({ timeMs, node, name, sync, rates: ratesOf(before, look), members });
+    await printJson({ timeMs, node, name, sync, rates: ratesOf(before, sample), members });
     if (--left <= 0) return;
     await sleep(interval, undefined, { signal: shellSession()?.signal });
-    before = look;
-    look = await lookAt(client);
+    before = sample;
+    sample = await takeSample(client);
   }
 }
 
@@ -138,27 +138,27 @@ async function printLooks(client: Client, first: Look, { interval, count }: Pace
 const ENTER = '\u001b[?1049h\u001b[?25l';
 const LEAVE = '\u001b[?25h\u001b[?1049l';
 
-async function draw(client: Client, first: Look, { interval, count }: Pace): Promise<void> {
+async function draw(client: Client, first: Sample, { interval, count }: Pace): Promise<void> {
   const { stdin, stdout } = process;
   const view = new View(first, interval);
   let end = (_error?: unknown): void => {};
   const ended = new Promise<unknown>((resolve) => void (end = resolve));
   // A request that is in flight when the user quits must not delay the exit or trigger a redraw.
-  const looking = new AbortController();
+  const sampling = new AbortController();
   const redraw = (): void => void stdout.write(view.frame(stdout.columns || 80, stdout.rows || 24));
   let timer: NodeJS.Timeout | undefined;
   let left = count;
   const next = (): void => {
     clearTimeout(timer);
     if (--left <= 0) return end();
-    timer = setTimeout(() => void look(), interval);
+    timer = setTimeout(() => void sample(), interval);
   };
-  const look = async (): Promise<void> => {
+  const sample = async (): Promise<void> => {
     try {
-      view.look(await lookAt(client, looking.signal));
-      if (looking.signal.aborted) return;
+      view.sample(await takeSample(client, sampling.signal));
+      if (sampling.signal.aborted) return;
     } catch (error) {
-      if (looking.signal.aborted) return;
+      if (sampling.signal.aborted) return;
       const failure = failureOf(error);
       // An unreachable node may come back, but a rejected request would be rejected again.
       if (failure.exitCode !== EXIT.unreachable) return end(error);
@@ -171,10 +171,10 @@ async function draw(client: Client, first: Look, { interval, count }: Pace): Pro
   const press = (key: string): void => {
     const action = KEYS[key];
     if (action === 'quit') return quit();
-    if (action === 'look') {
+    if (action === 'refresh') {
       left++;
       clearTimeout(timer);
-      return void look();
+      return void sample();
     }
     if (action !== undefined) view.scroll(action, stdout.rows || 24);
     redraw();
@@ -191,7 +191,7 @@ async function draw(client: Client, first: Look, { interval, count }: Pace): Pro
     const error = await ended;
     if (error !== undefined) throw error;
   } finally {
-    looking.abort();
+    sampling.abort();
     clearTimeout(timer);
     stdout.off('resize', redraw);
     stdin.off('data', keys).setRawMode(false).pause();
@@ -204,10 +204,10 @@ const KEY = /\u001b\[[\d;]*[^\d;]|[^]/g;
 
 type Scroll = 'up' | 'down' | 'page up' | 'page down';
 
-const KEYS: Readonly<Record<string, Scroll | 'quit' | 'look'>> = {
+const KEYS: Readonly<Record<string, Scroll | 'quit' | 'refresh'>> = {
   q: 'quit',
   '\u0003': 'quit',
-  ' ': 'look',
+  ' ': 'refresh',
   k: 'up',
   j: 'down',
   '\u001b[A': 'up',
@@ -221,20 +221,20 @@ const PROBLEMS_MAX = 3;
 
 /** The screen's state and layout. */
 export class View {
-  #before: Look | null = null;
-  #now: Look;
+  #before: Sample | null = null;
+  #now: Sample;
   readonly #intervalMs: number;
   #lost: string | null = null;
   #scrolled = 0;
 
-  constructor(first: Look, intervalMs: number) {
+  constructor(first: Sample, intervalMs: number) {
     this.#now = first;
     this.#intervalMs = intervalMs;
   }
 
-  look(look: Look): void {
+  sample(sample: Sample): void {
     this.#before = this.#now;
-    this.#now = look;
+    this.#now = sample;
     this.#lost = null;
   }
 
@@ -300,7 +300,7 @@ export class View {
   }
 }
 
-function factLines({ status, totals }: Look): string[] {
+function factLines({ status, totals }: Sample): string[] {
   const { node, role, isReady, links, storage, fingerprint } = status;
   const equal = links.filter(({ state }) => state === 'equal').length;
   const events = totals.get('hearsay_events');

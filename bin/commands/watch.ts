@@ -5,7 +5,7 @@ import { connect } from '../client.ts';
 import { jsonText } from '../controls.ts';
 import { kindOf } from '../documents.ts';
 import { note, oneLine, paint, print, valueCell } from '../output.ts';
-import { tellOfWildcards } from '../wildcards.ts';
+import { warnOfWildcards } from '../wildcards.ts';
 
 export interface WatchOptions extends NodeOptions {
   readonly since?: string;
@@ -21,7 +21,7 @@ export async function watch(
   process.once('SIGINT', () => stopping.abort());
   process.once('SIGTERM', () => stopping.abort());
   let left = count;
-  if (!json) tellOfWildcards(prefix, 'hearsay watch');
+  if (!json) warnOfWildcards(prefix, 'hearsay watch');
   const items = dataOf(connect(options), options.space).watch(prefix, {
     since,
     signal: stopping.signal,

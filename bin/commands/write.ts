@@ -6,8 +6,8 @@ import { keysFromInput } from '../keys.ts';
 import { type Json, note, print, printJson, valueText } from '../output.ts';
 import { shellSession } from '../shell/session.ts';
 import { typesAt } from '../types-at.ts';
-import { tellOfWildcards } from '../wildcards.ts';
-import { besides, refuseMixing } from './beside.ts';
+import { warnOfWildcards } from '../wildcards.ts';
+import { checkOtherTypes, refuseMixing } from './beside.ts';
 import { ask, type PlaceOptions, placeQuery } from './data.ts';
 
 export interface WriteOptions extends PlaceOptions {
@@ -33,12 +33,12 @@ export async function set(key: string, text: string, options: WriteOptions): Pro
   if (type === 'map' && kindOf(value) !== 'a JSON object')
     throw usageFailure(`A map needs a JSON object, but the value is ${kindOf(value)}.`, `Example: '{"name":"Ann"}'`);
   await refuseMixing(key, type, options);
-  const tellOthers = besides(key, type, options, value);
+  const warnOfOtherTypes = checkOtherTypes(key, type, options, value);
   const query = { ...placeQuery(options, type), merge: merge ? 'true' : undefined };
-  await tell(options, await ask(options, 'PUT', key, query, { value, ttlMs: options.ttl }));
+  await printWritten(options, await ask(options, 'PUT', key, query, { value, ttlMs: options.ttl }));
   // The user did not see piped input, and cannot tell how it was read.
   if (text === '-' && !options.json && !options.string) note(`Stored ${type === 'map' ? 'a map' : kindOf(value)}.`);
-  await tellOthers();
+  await warnOfOtherTypes();
 }
 
 const TAGGED: Readonly<Record<string, string>> = {
@@ -58,12 +58,12 @@ function kindOf(value: Json): string {
 
 export async function incr(key: string, amount: number, options: PlaceOptions): Promise<void> {
   await refuseMixing(key, 'counter', options);
-  const tellOthers = besides(key, 'counter', options);
+  const warnOfOtherTypes = checkOtherTypes(key, 'counter', options);
   const query = placeQuery(options, 'counter');
   const answer = await ask<Written>(options, 'POST', key, query, { op: 'add', amount });
   if (!options.json && answer.value !== undefined) await print(valueText(answer.value));
-  await tell(options, answer);
-  await tellOthers();
+  await printWritten(options, answer);
+  await warnOfOtherTypes();
 }
 
 /** `add` and `remove`: sends one request per element. If one fails, others may still have been written. */
@@ -76,9 +76,9 @@ export async function changeSet(
   const query = placeQuery(options, 'set');
   const values = texts.map((text) => parseValue(text, options.string === true));
   if (op === 'add') await refuseMixing(key, 'set', options);
-  const tellOthers = besides(key, options.type ?? 'set', options);
+  const warnOfOtherTypes = checkOtherTypes(key, options.type ?? 'set', options);
   await forEach(values, options, (value) => ask(options, 'POST', key, query, { op, value, ttlMs: options.ttl }));
-  await tellOthers();
+  await warnOfOtherTypes();
 }
 
 /** `hearsay list`: sends the changes one after another, because their order matters. */
@@ -86,9 +86,9 @@ export async function changeList(key: string, changes: readonly object[], option
   // Nodes of every release accept `map`, and scripts read it in the answer.
   const query = placeQuery(options, 'map');
   await refuseMixing(key, 'list', options);
-  const tellOthers = besides(key, 'list', options);
-  for (const change of changes) await tell(options, await ask<Written>(options, 'POST', key, query, change));
-  await tellOthers();
+  const warnOfOtherTypes = checkOtherTypes(key, 'list', options);
+  for (const change of changes) await printWritten(options, await ask<Written>(options, 'POST', key, query, change));
+  await warnOfOtherTypes();
 }
 
 export function insertions(texts: readonly string[], index: number | undefined, options: WriteOptions): object[] {
@@ -104,14 +104,14 @@ export async function setFlags(value: boolean, keys: readonly string[], options:
   const [key] = keys;
   const isPiped = await arePiped(keys, options);
   const isMany = key === undefined || keys.length > 1 || isPiped;
-  const tellOthers = isMany ? nothing : besides(key, options.type ?? 'flag', options);
+  const warnOfOtherTypes = isMany ? nothing : checkOtherTypes(key, options.type ?? 'flag', options);
   for await (const some of isPiped ? keysFromInput() : [keys]) {
     await forEach(some, options, async (each) => {
       if (value) await refuseMixing(each, 'flag', options);
       return ask(options, 'PUT', each, placeQuery(options, 'flag'), { value, ttlMs: options.ttl });
     });
   }
-  await tellOthers();
+  await warnOfOtherTypes();
 }
 
 export async function del(keys: readonly string[], options: PlaceOptions): Promise<void> {
@@ -124,7 +124,7 @@ export async function del(keys: readonly string[], options: PlaceOptions): Promi
     });
   }
   const [key] = keys;
-  if (dotCount === 0 && key !== undefined && !options.json) tellOfWildcards(key, 'hearsay ls --keys --all');
+  if (dotCount === 0 && key !== undefined && !options.json) warnOfWildcards(key, 'hearsay ls --keys --all');
 }
 
 const nothing = async (): Promise<void> => {};
@@ -149,14 +149,14 @@ async function forEach<Item>(
 ): Promise<void> {
   const size = options.session === undefined ? AT_A_TIME : 1;
   for (let at = 0; at < items.length; at += size) {
-    for (const answer of await Promise.all(items.slice(at, at + size).map(write))) await tell(options, answer);
+    for (const answer of await Promise.all(items.slice(at, at + size).map(write))) await printWritten(options, answer);
   }
 }
 
 /** The commands that have reported a sloppy write, by their options. One command may write thousands of keys. */
 const warned = new WeakSet<PlaceOptions>();
 
-function tell(options: PlaceOptions, answer: Partial<Written>): Promise<void> | undefined {
+function printWritten(options: PlaceOptions, answer: Partial<Written>): Promise<void> | undefined {
   if (options.json) return printJson(answer);
   if (answer.isSloppy !== true || warned.has(options)) return undefined;
   warned.add(options);

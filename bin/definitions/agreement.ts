@@ -6,7 +6,7 @@ import type { InitOptions, RecoverOptions } from '../commands/agreement.ts';
 import type { LockOptions } from '../commands/lock.ts';
 import type { QueueOptions } from '../commands/queue.ts';
 import type { NodeOptions } from '../source.ts';
-import { addressCommand, examples, lookCommand, nodeCommand, VALUES, withoutSpace } from './common.ts';
+import { addressCommand, examples, readOnlyCommand, nodeCommand, VALUES, withoutSpace } from './common.ts';
 
 const agreed = () => import('../commands/agreed.ts');
 const queue = () => import('../commands/queue.ts');
@@ -195,7 +195,7 @@ ${examples('hearsay agreement init', 'hearsay agreement init --voters ann bob ce
     )
     .action(async (options: InitOptions) => (await agreement()).init(options));
 
-  lookCommand(commands, 'status', 'Show the voters, the leader, held leases and queue depths.')
+  readOnlyCommand(commands, 'status', 'Show the voters, the leader, held leases and queue depths.')
     .addHelpText('after', examples('hearsay agreement status', 'hearsay agreement status --json'))
     .action(async (options: NodeOptions) => (await agreement()).status(options));
 

@@ -5,7 +5,7 @@ import { parseCount, parseDuration, parseTimeout } from '../arguments.ts';
 import type { InviteOptions, IssueOptions, RemoveOptions, TokenOptions } from '../commands/cluster.ts';
 import type { LeaveOptions } from '../commands/leave.ts';
 import { usageFailure } from '../failure.ts';
-import { examples, lookCommand, nodeCommand } from './common.ts';
+import { examples, readOnlyCommand, nodeCommand } from './common.ts';
 
 const cluster = () => import('../commands/cluster.ts');
 
@@ -22,7 +22,7 @@ export function defineCluster(program: Command): void {
       options.app === true ? (await cluster()).inviteToApp(options) : (await cluster()).invite(options),
     );
 
-  const memberCommands = lookCommand(program, 'members', 'List the members of the cluster, or remove one.')
+  const memberCommands = readOnlyCommand(program, 'members', 'List the members of the cluster, or remove one.')
     .enablePositionalOptions()
     .hook('preAction', (members, acting) => {
       if (acting === members) return;

@@ -45,7 +45,7 @@ export function addressCommand(parent: Command, name: string, description: strin
 }
 
 /** A read-only command. It queries a running node, or a data directory even if a node has it open (source.ts). */
-export function lookCommand(parent: Command, name: string, description: string): Command {
+export function readOnlyCommand(parent: Command, name: string, description: string): Command {
   return withDir(nodeCommand(parent, name, description));
 }
 

@@ -6,7 +6,7 @@ import type { DiffOptions } from '../commands/diff.ts';
 import type { ExplainOptions } from '../commands/explain.ts';
 import type { FindOptions } from '../commands/find.ts';
 import type { PendingOptions } from '../commands/pending.ts';
-import { examples, lookCommand, nodeCommand, TYPES, withSpace } from './common.ts';
+import { examples, readOnlyCommand, nodeCommand, TYPES, withSpace } from './common.ts';
 
 const COUNT_MAX = 1_000_000_000;
 
@@ -20,7 +20,11 @@ const withCursor = (command: Command, what: string): Command =>
 export function defineWhy(program: Command): void {
   withCursor(
     withSpace(
-      lookCommand(program, 'explain', "Explain a key's value: each write, which one wins, and which members have it."),
+      readOnlyCommand(
+        program,
+        'explain',
+        "Explain a key's value: each write, which one wins, and which members have it.",
+      ),
     ),
     'records',
   )
@@ -63,7 +67,11 @@ export function defineWhy(program: Command): void {
 
   withCursor(
     withSpace(
-      lookCommand(program, 'pending', 'List the tombstones that the node still keeps, and what each one waits for.'),
+      readOnlyCommand(
+        program,
+        'pending',
+        'List the tombstones that the node still keeps, and what each one waits for.',
+      ),
     ),
     'deletes',
   )
@@ -71,7 +79,7 @@ export function defineWhy(program: Command): void {
     .action(async (options: PendingOptions) => (await import('../commands/pending.ts')).pending(options));
 
   withCursor(
-    withSpace(lookCommand(program, 'clock', "Print the node's clock: the events it has seen, by actor and node.")),
+    withSpace(readOnlyCommand(program, 'clock', "Print the node's clock: the events it has seen, by actor and node.")),
     'actors',
   )
     .option('--diff <url>', 'print the events that only one of the two nodes has seen; exit code 1 if there are any')
@@ -82,7 +90,7 @@ export function defineWhy(program: Command): void {
     .action(async (options: ClockOptions) => (await import('../commands/clock.ts')).clock(options));
 
   withCursor(
-    withSpace(lookCommand(program, 'find', 'Find records that have concurrent values, are large, or expire soon.')),
+    withSpace(readOnlyCommand(program, 'find', 'Find records that have concurrent values, are large, or expire soon.')),
     'records',
   )
     .addArgument(new Argument('[what]').choices(['conflicts', 'large', 'expiring']).default('conflicts'))

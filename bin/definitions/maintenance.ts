@@ -10,9 +10,9 @@ import type {
 } from '../commands/maintenance.ts';
 import type { DoctorOptions } from '../commands/doctor.ts';
 import type { ImportOptions } from '../commands/import.ts';
-import { examples, lookCommand, nodeCommand, withSpace } from './common.ts';
+import { examples, readOnlyCommand, nodeCommand, withSpace } from './common.ts';
 
-const care = () => import('../commands/maintenance.ts');
+const maintenance = () => import('../commands/maintenance.ts');
 
 /** `restore` checks the range. */
 function parsePart(text: string): [number, number] {
@@ -21,7 +21,7 @@ function parsePart(text: string): [number, number] {
   throw new InvalidArgumentError('It must be two numbers, such as 2/3 for the second of three machines.');
 }
 
-export function defineCare(program: Command): void {
+export function defineMaintenance(program: Command): void {
   nodeCommand(program, 'doctor', 'Check this machine, the node and its members for problems, and suggest fixes.')
     .option('--dir <directory>', 'data directory to check if no node is running here', './.hearsay')
     .option('--lan', 'test multicast even if no node with LAN discovery is running')
@@ -30,12 +30,12 @@ export function defineCare(program: Command): void {
       (await import('../commands/doctor.ts')).doctor(options, program.version() ?? ''),
     );
 
-  withSpace(lookCommand(program, 'verify', 'Read all stored data and report any corruption.'))
+  withSpace(readOnlyCommand(program, 'verify', 'Read all stored data and report any corruption.'))
     .option('--repair', 'fetch corrupt records again from other members')
     .addHelpText('after', examples('hearsay verify', 'hearsay verify --repair', 'hearsay verify --dir ./.hearsay'))
-    .action(async (options: VerifyOptions) => (await care()).verify(options));
+    .action(async (options: VerifyOptions) => (await maintenance()).verify(options));
 
-  withSpace(lookCommand(program, 'backup', "Write a snapshot of the node's data to a file."))
+  withSpace(readOnlyCommand(program, 'backup', "Write a snapshot of the node's data to a file."))
     .argument('<file>', 'the file to write; - is standard output')
     .option('--since <file>', 'write only the changes since this backup')
     .addOption(
@@ -50,7 +50,7 @@ export function defineCare(program: Command): void {
         'hearsay backup all.backup --cluster',
       ),
     )
-    .action(async (file: string, options: BackupOptions) => (await care()).backup(file, options));
+    .action(async (file: string, options: BackupOptions) => (await maintenance()).backup(file, options));
 
   program
     .command('restore')
@@ -73,9 +73,9 @@ export function defineCare(program: Command): void {
         'hearsay start --dir restored --join http://nas.lan:7717',
       ),
     )
-    .action(async (files: string[], options: RestoreOptions) => (await care()).restoreFiles(files, options));
+    .action(async (files: string[], options: RestoreOptions) => (await maintenance()).restoreFiles(files, options));
 
-  withSpace(lookCommand(program, 'export', 'Print the stored values as JSON Lines or CSV, for other programs.'))
+  withSpace(readOnlyCommand(program, 'export', 'Print the stored values as JSON Lines or CSV, for other programs.'))
     .argument('[prefix]', 'export only keys with this prefix; default: all keys', '')
     .option('-o, --out <file>', 'write to this file')
     .addOption(new Option('--format <format>', 'default: jsonl').choices(['jsonl', 'csv']))
@@ -83,7 +83,7 @@ export function defineCare(program: Command): void {
       'after',
       examples('hearsay export > all.jsonl', 'hearsay export people/ --format csv --out people.csv'),
     )
-    .action(async (prefix: string, options: ExportOptions) => (await care()).exportValues(prefix, options));
+    .action(async (prefix: string, options: ExportOptions) => (await maintenance()).exportValues(prefix, options));
 
   withSpace(
     nodeCommand(program, 'import', 'Write values from CSV, JSON or an export, skipping those that are up to date.'),
@@ -131,5 +131,5 @@ export function defineCare(program: Command): void {
     .option('--salvage', 'drop corrupt data; other members send it again')
     .option('--json', 'print the result as one line of JSON')
     .addHelpText('after', examples('hearsay compact', 'hearsay compact --dir /var/lib/hearsay'))
-    .action(async (options: CompactOptions) => (await care()).compactStore(options));
+    .action(async (options: CompactOptions) => (await maintenance()).compactStore(options));
 }

@@ -5,10 +5,10 @@ import { parseCount, parseInterval } from '../arguments.ts';
 import type { ListOptions } from '../commands/data.ts';
 import type { TopOptions } from '../commands/top.ts';
 import type { WatchOptions } from '../commands/watch.ts';
-import { examples, lookCommand, nodeCommand, withPages, withSpace } from './common.ts';
+import { examples, readOnlyCommand, nodeCommand, withPages, withSpace } from './common.ts';
 
-export function defineLook(program: Command): void {
-  lookCommand(program, 'status', 'Show the state of the node, its peers and their replication lag.')
+export function defineMonitor(program: Command): void {
+  readOnlyCommand(program, 'status', 'Show the state of the node, its peers and their replication lag.')
     .addHelpText('after', examples('hearsay status', 'hearsay status --url http://127.0.0.1:7718 --json'))
     .action(async (options: NodeOptions) => (await import('../commands/status.ts')).status(options));
 
@@ -21,7 +21,7 @@ export function defineLook(program: Command): void {
     .action(async (options: TopOptions) => (await import('../commands/top.ts')).top(options));
 
   withPages(
-    withSpace(lookCommand(program, 'ls', 'List the keys that start with a prefix, with their types and values.')),
+    withSpace(readOnlyCommand(program, 'ls', 'List the keys that start with a prefix, with their types and values.')),
     'keys',
   )
     .argument('[prefix]', 'default: all keys', '')

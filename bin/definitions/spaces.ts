@@ -4,7 +4,7 @@ import { parseCount, parseDuration, parseSpace, parseTimeout } from '../argument
 import type { PlacementOptions } from '../commands/placement.ts';
 import type { DeleteSpaceOptions, EnableOptions, ListSpacesOptions } from '../commands/spaces.ts';
 import type { NodeOptions } from '../source.ts';
-import { examples, lookCommand, nodeCommand } from './common.ts';
+import { examples, readOnlyCommand, nodeCommand } from './common.ts';
 
 const spaces = () => import('../commands/spaces.ts');
 
@@ -26,7 +26,7 @@ export function defineSpaces(program: Command): void {
     .addHelpText('after', examples('hearsay spaces enable --copies 3'))
     .action(async (options: EnableOptions) => (await spaces()).enable(options));
 
-  lookCommand(commands, 'list', "List the cluster's spaces, or those stored in a directory.")
+  readOnlyCommand(commands, 'list', "List the cluster's spaces, or those stored in a directory.")
     .argument('[start]', 'list only the names that start with this text', '')
     .option('-n, --limit <names>', 'print at most this many names; default: 100', parseCount(1, 1_000_000_000))
     .option('--all', 'print all names, fetching them page by page')

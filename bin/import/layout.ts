@@ -28,23 +28,25 @@ const SAMPLE_LINES = 50;
 
 export function layoutOf(text: string, options: TableOptions): Layout {
   const [declaration, declared] = /^"?sep=(.)"?[,;\t ]*\n/i.exec(text) ?? [];
-  const given = delimiterOf(options.delimiter) ?? declared;
+  const explicit = delimiterOf(options.delimiter) ?? declared;
   const first = options.headerLine ?? (declaration === undefined ? 1 : 2);
   const start = skipLines(text, 0, first - 1);
   const sample = text.slice(start, skipLines(text, start, SAMPLE_LINES));
-  const guesses = (given === undefined ? DELIMITERS : [given]).map((each) => guessOf(sample, first, each, options));
+  const guesses = (explicit === undefined ? DELIMITERS : [explicit]).map((each) =>
+    guessOf(sample, first, each, options),
+  );
   const best = Math.max(...guesses.map(({ rank }) => rank));
   const [guess, rival] = guesses.filter(({ rank }) => rank === best) as [Guess, Guess?];
-  const { delimiter, line, rivalLine } = guess;
+  const { delimiter, line, otherHeaderLine } = guess;
   if (rival !== undefined && guess.isSplit)
     throw refusal(
       `Line ${line}: both ${quoted(delimiter)} and ${quoted(rival.delimiter)} could be the delimiter.`,
       `Choose one, such as --delimiter ${rival.delimiter === '\t' ? 'tab' : `"${rival.delimiter}"`}`,
     );
-  if (rivalLine !== undefined)
+  if (otherHeaderLine !== undefined)
     throw refusal(
-      `Both line ${rivalLine} and line ${line} could be the header.`,
-      `Choose one: --header-line ${line}, or --header-line ${rivalLine}`,
+      `Both line ${otherHeaderLine} and line ${line} could be the header.`,
+      `Choose one: --header-line ${line}, or --header-line ${otherHeaderLine}`,
     );
   const [header, ...records] = recordsOf(text.slice(skipLines(text, 0, line - 1)), line, delimiter);
   if (header === undefined) throw refusal(`There is no header at or after line ${line}.`, 'Check the file.');
@@ -84,7 +86,7 @@ interface Guess {
   /** The line of the header. */
   readonly line: number;
   /** An earlier line that could also be the header. */
-  readonly rivalLine: number | undefined;
+  readonly otherHeaderLine: number | undefined;
   readonly isSplit: boolean;
   /** Higher is more plausible. */
   readonly rank: number;
@@ -110,7 +112,7 @@ function guessOf(sample: string, first: number, delimiter: string, { key, header
     named[0] ??
     candidates.find((record) => filledIn(record) > widest / 2 && filledIn(record) > 1) ??
     candidates[0];
-  if (header === undefined) return { delimiter, line: first, rivalLine: undefined, isSplit: false, rank: 0 };
+  if (header === undefined) return { delimiter, line: first, otherHeaderLine: undefined, isSplit: false, rank: 0 };
   const at = records.indexOf(header);
   const isSplit = header.cells.length > 1;
   const below = records.slice(at + 1);
@@ -118,7 +120,7 @@ function guessOf(sample: string, first: number, delimiter: string, { key, header
   return {
     delimiter,
     line: header.line,
-    rivalLine: records.slice(0, at).find((record) => couldName(record, header))?.line,
+    otherHeaderLine: records.slice(0, at).find((record) => couldName(record, header))?.line,
     isSplit,
     rank: (named.length > 0 ? 4 : 0) + (isSplit ? 1 + Number(isRegular) : 0),
   };
@@ -137,8 +139,8 @@ function recordsOf(text: string, first: number, delimiter: string, isRelaxed = f
     throw unclosed(position.line + blankCount);
   }
   // The relaxed parser lets a stray opening quote swallow the following rows.
-  const swallowing = isRelaxed && records.find(({ cells }) => cells.some((cell) => /^"[^\n]*\n/.test(cell)));
-  if (swallowing) throw unclosed(swallowing.line);
+  const unclosedQuote = isRelaxed && records.find(({ cells }) => cells.some((cell) => /^"[^\n]*\n/.test(cell)));
+  if (unclosedQuote) throw unclosed(unclosedQuote.line);
   return records;
 }
 

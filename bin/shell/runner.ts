@@ -64,7 +64,7 @@ export class Runner {
     try {
       const [name = ''] = words;
       if (OUTSIDE.has(name)) throw outside(name);
-      const program = this.program(isJson).hook('preAction', (_, command) => this.#aim(command));
+      const program = this.program(isJson).hook('preAction', (_, command) => this.#applyTarget(command));
       await program.parseAsync(words, { from: 'user' });
       exitCode = Number(process.exitCode ?? EXIT.ok);
     } catch (error) {
@@ -87,7 +87,7 @@ export class Runner {
   }
 
   /** Points a command at the shell's space, and its node or directory, unless the line names its own. */
-  #aim(command: Command): void {
+  #applyTarget(command: Command): void {
     const chain = command.parent === null ? [command] : [command, command.parent];
     if (OUTSIDE.has(command.name())) throw outside(command.name());
     if (command.name() === 'import' && command.args.includes('-')) refuseInputInShell();

@@ -19,7 +19,7 @@ import { soon } from '../platform/system/timers.ts';
  */
 const SILENCE_MS = { locks: 5_000, none: 1_200 } as const;
 /** Interval between checks on the leader while this tab is visible. A hidden tab can wait until it is shown. */
-const LOOK_MS = 400;
+const CHECK_MS = 400;
 /** How long a starting tab waits for a leader to answer. */
 const FIRST_ANSWER_MS = 250;
 
@@ -45,9 +45,9 @@ export class Election {
   /** True if this tab has finished becoming a follower and is only waiting for its turn. */
   #isWaiting = false;
   #isOver = false;
-  #heardMs = 0;
-  #lookedMs = 0;
-  #looks: ReturnType<typeof setInterval> | undefined;
+  #answeredMs = 0;
+  #checkedMs = 0;
+  #checkTimer: ReturnType<typeof setInterval> | undefined;
   #firstAnswer: (() => void) | undefined;
   /** Aborts the wait for the lock. */
   #queue = new AbortController();
@@ -115,7 +115,7 @@ export class Election {
   #lead(): void {
     this.#isLeading = true;
     this.#isWaiting = false;
-    clearInterval(this.#looks);
+    clearInterval(this.#checkTimer);
     this.#queue.abort();
     this.#parts.lead();
   }
@@ -123,10 +123,10 @@ export class Election {
   #follow(): void {
     this.#isLeading = false;
     this.#isWaiting = false;
-    this.#heardMs = performance.now();
-    this.#lookedMs = this.#heardMs;
-    clearInterval(this.#looks);
-    this.#looks = setInterval(() => this.#look(), LOOK_MS);
+    this.#answeredMs = performance.now();
+    this.#checkedMs = this.#answeredMs;
+    clearInterval(this.#checkTimer);
+    this.#checkTimer = setInterval(() => this.#check(), CHECK_MS);
     void this.#parts.follow().then(() => this.#waitForLock());
   }
 
@@ -143,25 +143,25 @@ export class Election {
 
   /** Records that the leader has answered. */
   heard(): void {
-    this.#heardMs = performance.now();
+    this.#answeredMs = performance.now();
     this.#firstAnswer?.();
     this.#firstAnswer = undefined;
   }
 
-  #look(): void {
+  #check(): void {
     const nowMs = performance.now();
     // If this tab was paused, the silence says nothing about the leader.
-    if (nowMs - this.#lookedMs > 3 * LOOK_MS) this.#heardMs = nowMs;
-    this.#lookedMs = nowMs;
+    if (nowMs - this.#checkedMs > 3 * CHECK_MS) this.#answeredMs = nowMs;
+    this.#checkedMs = nowMs;
     const isHidden = globalThis.document?.visibilityState === 'hidden';
-    if (isHidden && !this.#parts.isWaiting()) return void (this.#heardMs = nowMs);
+    if (isHidden && !this.#parts.isWaiting()) return void (this.#answeredMs = nowMs);
     // Read queued messages first: this thread may have been the slow one.
     if (this.#isLeaderSilent) soon(() => this.#isLeaderSilent && this.free());
     else this.#parts.ask();
   }
 
   get #isLeaderSilent(): boolean {
-    return performance.now() - this.#heardMs > SILENCE_MS[this.#locks === undefined ? 'none' : 'locks'];
+    return performance.now() - this.#answeredMs > SILENCE_MS[this.#locks === undefined ? 'none' : 'locks'];
   }
 
   /** Called when there is no leader. This tab takes over if it is the first to claim the store. */
@@ -169,7 +169,7 @@ export class Election {
     if (this.#isLeading || this.#isOver) return;
     // With locks, the next tab in the queue takes over, unless the leader hangs.
     if (this.#locks === undefined) return this.#lead();
-    if (performance.now() - this.#heardMs <= SILENCE_MS.locks) return;
+    if (performance.now() - this.#answeredMs <= SILENCE_MS.locks) return;
     void this.#request({ steal: true }, () => {
       if (!this.#isLeading) this.#lead();
       return this.#held();
@@ -196,7 +196,7 @@ export class Election {
   /** Leaves the election permanently. */
   end(): void {
     this.#isOver = true;
-    clearInterval(this.#looks);
+    clearInterval(this.#checkTimer);
     this.#queue.abort();
     this.#release?.();
   }

@@ -201,7 +201,7 @@ export class Following implements WritingHost, Successor {
     }
   }
 
-  #order(edits: readonly Edit[], what: Order['what'], demand: Demand, given?: Write, settled?: () => void): Write {
+  #order(edits: readonly Edit[], what: Order['what'], demand: Demand, existing?: Write, settled?: () => void): Write {
     if (this.#end !== undefined) throw this.#end;
     const { w, signal } = demand;
     signal?.throwIfAborted();
@@ -211,7 +211,7 @@ export class Following implements WritingHost, Successor {
       throw new HearsayError('Overloaded', text, { pendingBytes: this.#pendingBytes, limit: PENDING_BYTES_MAX });
     }
     const seen = this.#isRepeated(demand) ? [] : edits;
-    const { order, write } = this.#take(this.nextNumber(), seen, what, demand, given, settled);
+    const { order, write } = this.#take(this.nextNumber(), seen, what, demand, existing, settled);
     this.#overlay?.add(seen);
     if (this.#outbox.length === 0) soon(() => this.sendOutbox());
     this.#outbox.push(order);
@@ -233,19 +233,19 @@ export class Following implements WritingHost, Successor {
     edits: readonly Edit[],
     what: Order['what'],
     { w, timeoutMs, operationId, signal }: Demand,
-    given?: Write,
+    existing?: Write,
     settled?: () => void,
   ): { readonly order: Order; readonly write: Write } {
     let settle = settled ?? ((): void => {});
-    const write = given ?? new Write(this.#replicate, new Promise((resolve) => (settle = resolve)));
+    const write = existing ?? new Write(this.#replicate, new Promise((resolve) => (settle = resolve)));
     const order: Order = { number, what, w, timeoutMs, operationId };
     const bytes = sizeOf(what);
     this.#pendingBytes += bytes;
     let isOver = false;
-    const over = (tell: () => void): void => {
+    const over = (notify: () => void): void => {
       if (isOver) return;
       isOver = true;
-      tell();
+      notify();
       settle();
     };
     const done = (answer: Done): void => {

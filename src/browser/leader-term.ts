@@ -10,7 +10,7 @@
 import type { HearsayError } from '../../crdts/error.ts';
 import type { Storage } from '../platform/storage/contract.ts';
 import { type IndexedDbStorage, openIndexedDb } from '../platform/storage/indexeddb/indexeddb.ts';
-import type { Birth } from '../platform/storage/indexeddb/indexeddb-frames.ts';
+import type { StoreId } from '../platform/storage/indexeddb/indexeddb-frames.ts';
 import { soon } from '../platform/system/timers.ts';
 import type { Node } from '../runtime/node/node.ts';
 import type { Config, TokenFunction } from '../runtime/options/options.ts';
@@ -46,7 +46,7 @@ export interface TermParts {
   /** See `FromLeader`. */
   readonly leader: string;
   /** The store that this tab has read so far, if any. */
-  readonly birth: Birth | undefined;
+  readonly birth: StoreId | undefined;
   readonly openStore: OpenStore;
   readonly options: ConnectionOptions;
   readonly signIn: TabSignIn;

@@ -10,7 +10,7 @@ import type { Dot } from '../../crdts/dot.ts';
 import type { HearsayError } from '../../crdts/error.ts';
 import { soon } from '../platform/system/timers.ts';
 import type { IndexedDbStorage } from '../platform/storage/indexeddb/indexeddb.ts';
-import type { Birth } from '../platform/storage/indexeddb/indexeddb-frames.ts';
+import type { StoreId } from '../platform/storage/indexeddb/indexeddb-frames.ts';
 import type { Frame } from '../platform/storage/indexeddb/rolling-log.ts';
 import type { Node } from '../runtime/node/node.ts';
 import type { ReplicatedOptions, Write } from '../runtime/node/write.ts';
@@ -31,7 +31,7 @@ import {
   leaderChannel,
   type Order,
   type Question,
-  toldOf,
+  serializeError,
   type ToLeader,
 } from './tabs.ts';
 
@@ -44,15 +44,15 @@ const TABS_MAX = 32;
 const RECENT_MAX = 1_000;
 
 /** The mark that holds when a member was last connected. Marks whose names start with a space belong to no tab. */
-const MET = ' met';
+const LAST_CONNECTED = ' met';
 /** Interval at which the leader checks the connection and looks for writes left by closed tabs. */
 const REMEMBER_MS = 5_000;
 /** Precision of the "offline since" time if the tab was killed rather than closed. */
-const MET_EXACT_MS = 60_000;
+const LAST_CONNECTED_PRECISION_MS = 60_000;
 
 /** Returns what the store has saved about its last contact with a member. */
 export function memoryIn({ marks }: IndexedDbStorage): LeafMemory {
-  return { metMs: marks.get(MET) };
+  return { metMs: marks.get(LAST_CONNECTED) };
 }
 
 /** Methods after which the caller expects its reads to show the result. */
@@ -103,8 +103,8 @@ export class Leading {
     storage.committing = (marks) => {
       const number = parts.own.committing(storage.last + 1);
       if (number !== undefined) this.#mark(parts.tab, number);
-      const { linkCount, partedMs = marks.get(MET) } = parts.node;
-      marks.set(MET, linkCount > 0 ? Date.now() : partedMs);
+      const { linkCount, partedMs = marks.get(LAST_CONNECTED) } = parts.node;
+      marks.set(LAST_CONNECTED, linkCount > 0 ? Date.now() : partedMs);
     };
     this.#last = parts.storage.last;
     this.#channel = leaderChannel(parts.name, (message) => this.#received(message));
@@ -113,14 +113,14 @@ export class Leading {
       await this.#tryRecover();
       parts.mergeOptions(json);
       // Any tab may be the next leader, so all need the options.
-      this.#sayWhoLeads();
+      this.#announceLeader();
     };
     const renewToken = (tab: string): void => {
       parts.renew(tab);
-      this.#sayWhoLeads();
+      this.#announceLeader();
     };
     this.#answers = { ...answersOf(parts), give: mergeOptions, renewToken, destroy: this.destroy };
-    this.#sayWhoLeads();
+    this.#announceLeader();
   }
 
   /**
@@ -128,9 +128,9 @@ export class Leading {
    * other tabs would wait for it. While a dialog is open, Firefox still delivers messages to a tab but runs no promise
    * callbacks. In a frozen tab, Chromium delivers messages and runs promise callbacks too.
    */
-  readonly #tellStatus = (): void => void Promise.resolve().then(() => soon(() => this.#sayWhoLeads()));
+  readonly #broadcastStatus = (): void => void Promise.resolve().then(() => soon(() => this.#announceLeader()));
 
-  #sayWhoLeads(): void {
+  #announceLeader(): void {
     const { store, node, connectionOptions, storage } = this.#parts;
     const { memberCount } = node.quorum;
     const applied = new Map(storage.marks.names.map((tab) => [tab, storage.marks.get(tab)]));
@@ -150,7 +150,7 @@ export class Leading {
   }
 
   /** See `DatabaseOptions`. */
-  get birth(): Birth | undefined {
+  get birth(): StoreId | undefined {
     return this.#parts.storage.birth;
   }
 
@@ -171,12 +171,12 @@ export class Leading {
     if (birth && birth !== this.birth) return;
     // Subscribe to status only while there are followers, because it checks all links in every turn.
     if (tab !== this.#parts.tab || !this.#hasArrived) {
-      if (this.#tabs.size === 0) this.#parts.store.on('status', this.#tellStatus);
+      if (this.#tabs.size === 0) this.#parts.store.on('status', this.#broadcastStatus);
       this.#tabs.add(tab);
     }
     switch (message.type) {
       case 'who':
-        return this.#tellStatus();
+        return this.#broadcastStatus();
       case 'write':
         this.#isStatusStale = true;
         for (const order of message.orders) void this.#carryOut(tab, order);
@@ -191,7 +191,7 @@ export class Leading {
 
   #forget(tab: string): void {
     this.#tabs.delete(tab);
-    if (this.#tabs.size === 0) this.#parts.store.off('status', this.#tellStatus);
+    if (this.#tabs.size === 0) this.#parts.store.off('status', this.#broadcastStatus);
   }
 
   /** Called when this tab stops following and starts to read the store directly. */
@@ -217,10 +217,10 @@ export class Leading {
     } catch (error) {
       // The tab will resend the order to the next leader.
       if (isOfRole(error)) return;
-      done = { number, error: toldOf(error) };
+      done = { number, error: serializeError(error) };
     }
     // The tab stops counting the write as unsent when it is done, so the status must count it by then.
-    if (this.#isStatusStale) this.#sayWhoLeads();
+    if (this.#isStatusStale) this.#announceLeader();
     this.#send({ type: 'done', tab, done: [done], last: this.#last });
   }
 
@@ -235,7 +235,7 @@ export class Leading {
           this.#begin(tab, order);
         } catch (error) {
           // The copy stays for the next attempt.
-          if (/^(Storage|Overloaded)/.test(toldOf(error).code)) throw error;
+          if (/^(Storage|Overloaded)/.test(serializeError(error).code)) throw error;
           console.warn('A write from a closed tab was rejected:', error);
         }
       }
@@ -307,7 +307,7 @@ export class Leading {
       if (SEEN_AFTER.has(method)) await this.#parts.store.flush();
       this.#send({ type: 'answer', tab, id, value, last: this.#last });
     } catch (error) {
-      if (!isOfRole(error)) this.#send({ type: 'answer', tab, id, error: toldOf(error) });
+      if (!isOfRole(error)) this.#send({ type: 'answer', tab, id, error: serializeError(error) });
     }
   }
 
@@ -318,8 +318,8 @@ export class Leading {
     const { marks } = storage;
     if (leaf === undefined || leaf.offlineSinceMs !== null || node.linkCount === 0) return;
     // Pending writes are committed by the node, together with its clock and this mark.
-    if (storage.pendingBytes > 0 || Date.now() - (marks.get(MET) ?? 0) < MET_EXACT_MS) return;
-    marks.set(MET, Date.now());
+    if (storage.pendingBytes > 0 || Date.now() - (marks.get(LAST_CONNECTED) ?? 0) < LAST_CONNECTED_PRECISION_MS) return;
+    marks.set(LAST_CONNECTED, Date.now());
     storage.commit().catch(() => {});
   }
 
@@ -330,9 +330,9 @@ export class Leading {
   async contest(): Promise<void> {
     const { storage } = this.#parts;
     // A commit checks ownership, and setting a mark forces a commit.
-    storage.marks.set(MET, storage.marks.get(MET));
+    storage.marks.set(LAST_CONNECTED, storage.marks.get(LAST_CONNECTED));
     await storage.commit();
-    this.#sayWhoLeads();
+    this.#announceLeader();
   }
 
   /** Records that another tab has taken the store, so that `end` does not announce it as free. */
@@ -352,8 +352,8 @@ export class Leading {
    */
   end(failure?: HearsayError): void {
     clearInterval(this.#remembering);
-    this.#parts.store.off('status', this.#tellStatus);
-    if (!this.#isTaken) this.#send({ type: 'free', failure: failure && toldOf(failure) });
+    this.#parts.store.off('status', this.#broadcastStatus);
+    if (!this.#isTaken) this.#send({ type: 'free', failure: failure && serializeError(failure) });
     this.#channel.close();
   }
 }

@@ -15,7 +15,7 @@ import type { Key } from '../../crdts/store.ts';
 import type { Snapshot } from '../platform/storage/contract.ts';
 import { MemorySnapshot } from '../platform/storage/memory.ts';
 import {
-  type Birth,
+  type StoreId,
   Database,
   type DatabaseOptions,
   isCleared,
@@ -35,7 +35,7 @@ export class Mirror {
   readonly #database: Database;
   readonly #changed: (paths: readonly Path[] | null) => void;
   readonly lists = new Lists();
-  #memory = new NotingStore(this.lists);
+  #memory = new TrackingStore(this.lists);
   #log = new RollingLog();
   #engine: Engine | undefined;
   #bases: ClockBases | undefined;
@@ -50,7 +50,7 @@ export class Mirror {
   }
 
   /** See `DatabaseOptions`. */
-  get birth(): Birth | undefined {
+  get birth(): StoreId | undefined {
     return this.#database.birth;
   }
 
@@ -106,7 +106,7 @@ export class Mirror {
   take(frames: readonly Pick<Frame, 'number' | 'bytes'>[]): boolean {
     if (this.#reading !== undefined || (frames[0]?.number ?? 0) > this.#log.next) return false;
     for (const { number, bytes } of frames) if (number === this.#log.next) this.#load(number, bytes);
-    this.#tell();
+    this.#notify();
     return true;
   }
 
@@ -138,18 +138,18 @@ export class Mirror {
       // The log has rolled past the next frame that the mirror needs, so reload everything.
       const before = this.#memory;
       try {
-        await this.#database.again(() => this.#readAnew());
+        await this.#database.again(() => this.#reload());
       } catch (error) {
         this.#memory = before;
         throw this.#database.failureOf(error);
       }
       this.#memory.changed = null;
     }
-    this.#tell();
+    this.#notify();
   }
 
-  async #readAnew(): Promise<void> {
-    this.#memory = new NotingStore(this.lists);
+  async #reload(): Promise<void> {
+    this.#memory = new TrackingStore(this.lists);
     this.#log = new RollingLog();
     await this.#readFrom(0);
   }
@@ -159,7 +159,7 @@ export class Mirror {
     this.#log.loaded();
   }
 
-  #tell(): void {
+  #notify(): void {
     this.#engine = undefined;
     this.#bases = undefined;
     this.#notes = undefined;
@@ -204,7 +204,7 @@ export const watchedIn = (mirror: Mirror): Watched => ({
 });
 
 /** Tracks which records have changed. The log also repeats unchanged entries. */
-class NotingStore extends MemoryStore implements KeyHook {
+class TrackingStore extends MemoryStore implements KeyHook {
   declare changing: KeyHook['changing'];
   changed: Set<Path> | null = new Set();
   /** True if the notes of removals in progress have changed. */

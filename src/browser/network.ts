@@ -35,7 +35,7 @@ export class PageNetwork implements Network {
   readonly #config: Config;
   readonly #node: Node;
   readonly #mesh: Mesh;
-  readonly #look = (): void => this.#mesh.kickAll();
+  readonly #retryAll = (): void => this.#mesh.kickAll();
   /** A store in memory ends with its page. Closing the replica hands its writer id back, and the store stays readable. */
   readonly #unload = (event: Event): void => {
     if (!(event as { persisted?: boolean }).persisted) this.#node.change((replica, at) => replica.close(at));
@@ -64,7 +64,7 @@ export class PageNetwork implements Network {
   start(): void {
     for (const url of this.#config.join) this.#mesh.join(url);
     this.membersChanged();
-    for (const hint of HINTS) globalThis.addEventListener?.(hint, this.#look);
+    for (const hint of HINTS) globalThis.addEventListener?.(hint, this.#retryAll);
     if (this.#config.storage === 'memory') globalThis.addEventListener?.('pagehide', this.#unload);
   }
 
@@ -78,7 +78,7 @@ export class PageNetwork implements Network {
   }
 
   redial(): void {
-    this.#look();
+    this.#retryAll();
   }
 
   membersChanged(): void {
@@ -103,7 +103,7 @@ export class PageNetwork implements Network {
   }
 
   async stop(): Promise<void> {
-    for (const hint of HINTS) globalThis.removeEventListener?.(hint, this.#look);
+    for (const hint of HINTS) globalThis.removeEventListener?.(hint, this.#retryAll);
     globalThis.removeEventListener?.('pagehide', this.#unload);
     this.#mesh.stop();
   }

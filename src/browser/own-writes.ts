@@ -54,7 +54,7 @@ export class OwnWrites implements WritingHost {
   /** Oldest first. */
   #kept: Kept[] = [];
   /** Frames being committed, each with the number of its last write. */
-  readonly #underWay: { readonly frame: number; readonly number: number }[] = [];
+  readonly #inFlight: { readonly frame: number; readonly number: number }[] = [];
   #composing: { readonly edits: Edit[]; write: Write | undefined } | null = null;
   #end: (successor: ((kept: Kept, write: Write) => Write) | null) => void = () => {};
   /** Resolves to null if the tab is closed, in which case the remaining writes are not forwarded. */
@@ -152,15 +152,15 @@ export class OwnWrites implements WritingHost {
   /** Returns the number of the last write in this frame, or undefined if the frame has no new write. */
   committing(frame: number): number | undefined {
     const number = this.#kept.at(-1)?.number;
-    if (number === undefined || number === this.#underWay.at(-1)?.number) return undefined;
-    this.#underWay.push({ frame, number });
+    if (number === undefined || number === this.#inFlight.at(-1)?.number) return undefined;
+    this.#inFlight.push({ frame, number });
     return number;
   }
 
   /** Called when this frame and all earlier ones are durable. */
   durable(frame: number): void {
     let done = 0;
-    while ((this.#underWay[0]?.frame ?? Number.POSITIVE_INFINITY) <= frame) done = this.#underWay.shift()?.number ?? 0;
+    while ((this.#inFlight[0]?.frame ?? Number.POSITIVE_INFINITY) <= frame) done = this.#inFlight.shift()?.number ?? 0;
     const next = this.#kept.findIndex(({ number }) => number > done);
     this.#kept.splice(0, next < 0 ? this.#kept.length : next);
   }

@@ -19,7 +19,7 @@
  * rest are left out.
  */
 import { fromByteString, toByteString } from '../../crdts/bytes.ts';
-import type { Birth } from '../platform/storage/indexeddb/indexeddb-frames.ts';
+import type { StoreId } from '../platform/storage/indexeddb/indexeddb-frames.ts';
 import { soon } from '../platform/system/timers.ts';
 import type { Order } from './tabs.ts';
 
@@ -30,12 +30,12 @@ export interface Rescued {
   readonly remove: () => void;
 }
 
-type Copy = [[birth: Birth, tab: string], ...Order[]];
+type Copy = [[birth: StoreId, tab: string], ...Order[]];
 
 export interface RescueParts {
   readonly name: string;
   readonly tab: string;
-  readonly birth: () => Birth | undefined;
+  readonly birth: () => StoreId | undefined;
   /** This tab's writes that are not known to be durable, oldest first. */
   readonly pending: () => readonly Order[];
   /** Settles when no writes are pending. */
@@ -128,7 +128,7 @@ export class Rescue {
  * Returns the copies that tabs other than `ownTab` have left. Removes those that are corrupt or belong to a deleted
  * store.
  */
-export function rescued(name: string, birth: Birth | undefined, ownTab: string): Rescued[] {
+export function rescued(name: string, birth: StoreId | undefined, ownTab: string): Rescued[] {
   const prefix = prefixOf(name);
   return keys().flatMap((key) => {
     if (!key.startsWith(prefix) || key.startsWith(prefix + ownTab)) return [];

@@ -10,7 +10,7 @@
 import { HearsayError } from '../../crdts/error.ts';
 import type { Dot } from '../../crdts/dot.ts';
 import type { Path } from '../../crdts/path.ts';
-import type { Birth } from '../platform/storage/indexeddb/indexeddb-frames.ts';
+import type { StoreId } from '../platform/storage/indexeddb/indexeddb-frames.ts';
 import type { Frame } from '../platform/storage/indexeddb/rolling-log.ts';
 import type { Level } from '../core/quorum/levels.ts';
 import type { StoreStatus } from '../api/store/status.ts';
@@ -31,7 +31,7 @@ export interface Order {
   note?: UndoNote<Runs | number>;
 }
 
-export interface Told {
+export interface SerializedError {
   readonly code: string;
   readonly message: string;
   readonly facts: Readonly<Record<string, unknown>>;
@@ -41,7 +41,7 @@ export type Done = { readonly number: number } & (
   | { readonly dots: readonly Dot[]; readonly acknowledged: readonly string[]; readonly isNoted?: boolean }
   /** An earlier leader applied the order but could not reply. */
   | { readonly isRepeated: true }
-  | { readonly error: Told }
+  | { readonly error: SerializedError }
 );
 
 export type Question = { readonly id: number; readonly method: string; readonly values: readonly unknown[] };
@@ -49,7 +49,7 @@ export type Question = { readonly id: number; readonly method: string; readonly 
 export type ToLeader = {
   readonly tab: string;
   /** In `write` and `ask`: the store that the message is for. Earlier versions omit it. */
-  readonly birth?: Birth | undefined;
+  readonly birth?: StoreId | undefined;
 } & (
   | { readonly type: 'who' }
   | { readonly type: 'write'; readonly orders: readonly Order[] }
@@ -82,14 +82,14 @@ export type FromLeader = {
       readonly tab: string;
       readonly id: number;
       readonly value?: unknown;
-      readonly error?: Told;
+      readonly error?: SerializedError;
       /** As in `done`: the frame that the calling tab must have read before it continues. */
       readonly last?: number;
     }
   /** From any tab: all must close and forget the store. It is sent again, with `isErased`, once the disk is clear. */
   | { readonly type: 'destroy'; readonly isErased?: boolean | undefined }
   /** The leader resigns. A `failure` of the store applies to all tabs. */
-  | { readonly type: 'free'; readonly failure: Told | undefined }
+  | { readonly type: 'free'; readonly failure: SerializedError | undefined }
 );
 
 export class Channel<Sent, Received> {
@@ -123,9 +123,9 @@ export const leaderChannel = (store: string, receive: (message: ToLeader) => voi
 export const tabChannel = (store: string, receive: (message: FromLeader) => void): Channel<ToLeader, FromLeader> =>
   new Channel(nameFor(store, 'leader'), nameFor(store, 'tabs'), receive);
 
-export function toldOf(error: unknown): Told {
+export function serializeError(error: unknown): SerializedError {
   const { code = 'Internal', message, facts = {} } = error as Partial<HearsayError> & Error;
-  return { code, message, facts: plain(facts) as Told['facts'] };
+  return { code, message, facts: plain(facts) as SerializedError['facts'] };
 }
 
 /** Makes the facts cloneable. They may include a call's arguments, which can be of any type. */
@@ -152,7 +152,8 @@ export const isOfRole = (error: unknown): error is HearsayError =>
  * Returns true if the former leader failed because a newer tab upgraded the store's format. The newer tab may then
  * lead. The first versions reported this only in the browser's own error text.
  */
-export const isOutdated = ({ code, message }: Told): boolean =>
+export const isOutdated = ({ code, message }: SerializedError): boolean =>
   code === 'FormatTooNew' || / failed \(.*\bversion\b/.test(message);
 
-export const errorOf = ({ code, message, facts }: Told): HearsayError => new HearsayError(code, message, facts);
+export const errorOf = ({ code, message, facts }: SerializedError): HearsayError =>
+  new HearsayError(code, message, facts);

@@ -22,7 +22,7 @@ export class TokenRelay {
   preferred: string | undefined;
   readonly #channel: BroadcastChannel;
   readonly #own: TokenFunction | undefined;
-  #hear = (_: Message): void => {};
+  #receive = (_: Message): void => {};
   #isClosed = false;
 
   constructor(name: string, tab: string, own: TokenFunction | undefined) {
@@ -30,7 +30,7 @@ export class TokenRelay {
     this.#channel = new BroadcastChannel(`hearsay: ${name} (tokens)`);
     this.#channel.onmessage = async ({ data }: MessageEvent<Message>) => {
       const { type, id } = data;
-      if (type === 'here' || type === 'result') return this.#hear(data);
+      if (type === 'here' || type === 'result') return this.#receive(data);
       if (own === undefined || (data.tab ?? tab) !== tab) return;
       // A frozen tab may get messages, but runs no timers.
       if (type === 'who') return void setTimeout(() => this.#send({ type: 'here', id, tab }));
@@ -49,7 +49,7 @@ export class TokenRelay {
     const { id } = offer;
     this.#send({ ...offer, type: 'call' });
     return new Promise((resolve) => {
-      this.#hear = (message) => message.id === id && message.type === 'result' && resolve(message.text as string);
+      this.#receive = (message) => message.id === id && message.type === 'result' && resolve(message.text as string);
     });
   };
 
@@ -58,7 +58,7 @@ export class TokenRelay {
     this.#send({ type: 'who', id, tab });
     return new Promise((resolve) => {
       setTimeout(() => resolve(undefined), OFFER_MS);
-      this.#hear = (message) => message.id === id && resolve(message);
+      this.#receive = (message) => message.id === id && resolve(message);
     });
   }
 

@@ -39,15 +39,15 @@ export function App(): VNode {
   const [attempt, setAttempt] = useState(() => ({ token: takeLinkedToken() ?? savedToken() }));
   const [refused, setRefused] = useState<{ attempt: object; problem: string }>();
   const { token } = attempt;
-  const signIn = (given: string | undefined): void => setAttempt({ token: given });
+  const signIn = (entered: string | undefined): void => setAttempt({ token: entered });
 
   useEffect(() => {
-    const look = (): void => {
+    const refresh = (): void => {
       const linked = takeLinkedToken();
       if (linked !== undefined) signIn(linked);
     };
-    addEventListener('hashchange', look);
-    return () => removeEventListener('hashchange', look);
+    addEventListener('hashchange', refresh);
+    return () => removeEventListener('hashchange', refresh);
   }, []);
 
   const isRefused = refused?.attempt === attempt;

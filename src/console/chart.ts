@@ -22,13 +22,13 @@ export interface ChartProps {
   /** In pixels. Default: 160. */
   readonly height?: number;
   /** A sparkline, without axes and legend. */
-  readonly isBare?: boolean;
+  readonly isSparkline?: boolean;
 }
 
 const token = (name: string): string => getComputedStyle(document.documentElement).getPropertyValue(name).trim();
 
 export function Chart(props: ChartProps): VNode {
-  const { label, times, series, format = formatCount, height = 160, isBare = false } = props;
+  const { label, times, series, format = formatCount, height = 160, isSparkline = false } = props;
   const host = useRef<HTMLDivElement>(null);
   const plot = useRef<uPlot | null>(null);
   const formatter = useRef(format);
@@ -37,7 +37,7 @@ export function Chart(props: ChartProps): VNode {
 
   useEffect(() => {
     const element = host.current as HTMLDivElement;
-    const options = optionsOf(series, (value) => formatter.current(value), isBare);
+    const options = optionsOf(series, (value) => formatter.current(value), isSparkline);
     const made = new uPlot({ ...options, width: element.clientWidth, height }, data, element);
     plot.current = made;
     const resizes = new ResizeObserver(() => made.setSize({ width: element.clientWidth, height }));
@@ -49,20 +49,20 @@ export function Chart(props: ChartProps): VNode {
       resizes.disconnect();
       made.destroy();
     };
-  }, [JSON.stringify(series.map((each) => each.label)), height, isBare]);
+  }, [JSON.stringify(series.map((each) => each.label)), height, isSparkline]);
   useEffect(() => plot.current?.setData(data));
 
-  return html`<div class="chart" role=${isBare ? 'img' : 'group'} aria-label=${label} ref=${host} />`;
+  return html`<div class="chart" role=${isSparkline ? 'img' : 'group'} aria-label=${label} ref=${host} />`;
 }
 
-function optionsOf(series: readonly Series[], format: (value: number) => string, isBare: boolean) {
-  const axis = { show: !isBare, stroke: () => token('--muted'), font: '11px system-ui', ticks: { show: false } };
+function optionsOf(series: readonly Series[], format: (value: number) => string, isSparkline: boolean) {
+  const axis = { show: !isSparkline, stroke: () => token('--muted'), font: '11px system-ui', ticks: { show: false } };
   const clock = (ms: number): string => new Date(ms).toLocaleTimeString(undefined, { hourCycle: 'h23' });
   return {
     ms: 1,
-    padding: isBare ? [2, 0, 2, 0] : [10, 24, 0, 0],
-    legend: { show: !isBare },
-    cursor: { show: !isBare, y: false, drag: { x: false } },
+    padding: isSparkline ? [2, 0, 2, 0] : [10, 24, 0, 0],
+    legend: { show: !isSparkline },
+    cursor: { show: !isSparkline, y: false, drag: { x: false } },
     scales: { y: { range: (_, __, max) => [0, max > 0 ? max * 1.1 : 1] } },
     axes: [
       { ...axis, size: 26, space: 90, grid: { show: false }, values: (_, ticks) => ticks.map(clock) },

@@ -27,10 +27,10 @@ export function routeOf(hash: string): Route {
  */
 export function hrefOf(page: string, params: Params = {}): string {
   const { space } = routeOf(globalThis.location?.hash ?? '').params;
-  const given = Object.entries({ space, ...params }).filter(
+  const defined = Object.entries({ space, ...params }).filter(
     (entry): entry is [string, string] => entry[1] !== undefined,
   );
-  return `#/${page}${given.length === 0 ? '' : `?${new URLSearchParams(given).toString()}`}`;
+  return `#/${page}${defined.length === 0 ? '' : `?${new URLSearchParams(defined).toString()}`}`;
 }
 
 /** `isReplacing` adds no history entry, which suits a filter that changes with each keystroke. */

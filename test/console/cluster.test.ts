@@ -152,11 +152,11 @@ describe('the safety sentence', () => {
 test('from 1 to 50 members, every mark is inside the drawing and none overlap', () => {
   for (let count = 1; count <= 50; count++) {
     for (const hasHub of [true, false]) {
-      const { spots, radius, width, height } = layoutOf(count, hasHub);
-      expect(spots).toHaveLength(count);
-      const gaps = spots.flatMap((a, i) => spots.slice(i + 1).map((b) => Math.hypot(a.x - b.x, a.y - b.y)));
+      const { positions, radius, width, height } = layoutOf(count, hasHub);
+      expect(positions).toHaveLength(count);
+      const gaps = positions.flatMap((a, i) => positions.slice(i + 1).map((b) => Math.hypot(a.x - b.x, a.y - b.y)));
       expect(Math.min(...gaps)).toBeGreaterThan(2 * radius + 2);
-      expect(spots.every(({ x, y }) => Math.abs(x) + 40 < width / 2 && Math.abs(y) + 40 < height / 2)).toBe(true);
+      expect(positions.every(({ x, y }) => Math.abs(x) + 40 < width / 2 && Math.abs(y) + 40 < height / 2)).toBe(true);
     }
   }
 });

@@ -14,7 +14,7 @@ import { readPacket, SERVICE_NAME, textOf } from '../../src/platform/discovery/d
 import { ASK_MAX_MS, openMdns, POLL_MS, RETRY_MS } from '../../src/platform/discovery/mdns.ts';
 import { memoryLan } from '../support/memory-discovery.ts';
 import { openResponder, type Responder, type ResponderEvents } from '../../src/platform/discovery/responder.ts';
-import { SEEN_AGAIN_MS, SIGHTING_LASTS_MS, Sightings, SIGHTINGS_MAX } from '../../src/platform/discovery/sightings.ts';
+import { SEEN_AGAIN_MS, SIGHTING_TTL_MS, Sightings, SIGHTINGS_MAX } from '../../src/platform/discovery/sightings.ts';
 import { announcement, discoveryContract, Ear, OTHER_TAG, TAG } from './discovery.contract.ts';
 import { FakeTimers } from '../support/fake-timers.ts';
 import { freeUdpPort, multicastProblem } from '../support/multicast.ts';
@@ -196,30 +196,30 @@ describe('the table of sightings', () => {
 
   test('reports new and changed nodes, and unchanged ones only after a while', () => {
     const table = new Sightings();
-    expect(table.hear(sighting(1), TAG, 0)).toBe('report');
-    expect(table.hear(sighting(1), TAG, SEEN_AGAIN_MS - 1)).toBe('pass');
-    expect(table.hear({ ...sighting(1), urls: ['http://x'] }, TAG, SEEN_AGAIN_MS - 1)).toBe('report');
-    expect(table.hear({ ...sighting(1), urls: ['http://x'] }, TAG, SEEN_AGAIN_MS + 10)).toBe('pass');
-    expect(table.hear({ ...sighting(1), urls: ['http://x'] }, TAG, 2 * SEEN_AGAIN_MS)).toBe('report');
+    expect(table.record(sighting(1), TAG, 0)).toBe('report');
+    expect(table.record(sighting(1), TAG, SEEN_AGAIN_MS - 1)).toBe('pass');
+    expect(table.record({ ...sighting(1), urls: ['http://x'] }, TAG, SEEN_AGAIN_MS - 1)).toBe('report');
+    expect(table.record({ ...sighting(1), urls: ['http://x'] }, TAG, SEEN_AGAIN_MS + 10)).toBe('pass');
+    expect(table.record({ ...sighting(1), urls: ['http://x'] }, TAG, 2 * SEEN_AGAIN_MS)).toBe('report');
   });
 
   test('has a limit: nodes of this cluster displace foreign ones, and foreign ones displace none', () => {
     const table = new Sightings();
-    for (let i = 0; i < SIGHTINGS_MAX; i++) expect(table.hear(sighting(i, OTHER_TAG), TAG, i)).toBe('report');
-    expect(table.hear(sighting(1_000, OTHER_TAG), TAG, 0)).toBe('refuse');
-    for (let i = 0; i < SIGHTINGS_MAX; i++) expect(table.hear(sighting(2_000 + i), TAG, i)).toBe('report');
+    for (let i = 0; i < SIGHTINGS_MAX; i++) expect(table.record(sighting(i, OTHER_TAG), TAG, i)).toBe('report');
+    expect(table.record(sighting(1_000, OTHER_TAG), TAG, 0)).toBe('refuse');
+    for (let i = 0; i < SIGHTINGS_MAX; i++) expect(table.record(sighting(2_000 + i), TAG, i)).toBe('report');
     expect([...table]).toHaveLength(SIGHTINGS_MAX);
     expect([...table].every(({ tag }) => tag === TAG)).toBe(true);
-    expect(table.hear(sighting(9_999), TAG, 0)).toBe('refuse');
-    expect(table.hear(sighting(2_000), TAG, SIGHTING_LASTS_MS)).toBe('report');
+    expect(table.record(sighting(9_999), TAG, 0)).toBe('refuse');
+    expect(table.record(sighting(2_000), TAG, SIGHTING_TTL_MS)).toBe('report');
   });
 
   test('forgets nodes that have been silent for a long time', () => {
     const table = new Sightings();
-    table.hear(sighting(1), TAG, 0);
-    table.hear(sighting(2), TAG, 1_000);
-    expect(table.expire(SIGHTING_LASTS_MS - 1)).toEqual([]);
-    expect(table.expire(SIGHTING_LASTS_MS)).toEqual(['1']);
+    table.record(sighting(1), TAG, 0);
+    table.record(sighting(2), TAG, 1_000);
+    expect(table.expire(SIGHTING_TTL_MS - 1)).toEqual([]);
+    expect(table.expire(SIGHTING_TTL_MS)).toEqual(['1']);
     expect([...table].map(({ node }) => node)).toEqual(['2']);
   });
 });
@@ -317,13 +317,13 @@ describe('mDNS', () => {
     const machine = new Machine();
     machine.timers.advance(10 * ASK_MAX_MS);
     machine.logged();
-    machine.ear.discovery.look();
+    machine.ear.discovery.search();
     expect(machine.logged()).toEqual(['ask 10.0.0.1']);
     const stopped = machine.ear.discovery.stop();
     machine.timers.advance(1_000);
     await stopped;
     machine.logged();
-    machine.ear.discovery.look();
+    machine.ear.discovery.search();
     expect([machine.logged(), machine.timers.size]).toEqual([[], 0]);
   });
 
@@ -351,12 +351,12 @@ describe('mDNS', () => {
   test('a node that is silent for minutes is dropped; garbage and floods are counted and bounded', () => {
     const machine = new Machine();
     const events = machine.ears.get('10.0.0.1') as ResponderEvents;
-    events.heard(packetOf(), '10.0.0.7');
-    events.heard(packetOf(), '10.0.0.7');
+    events.onResponse(packetOf(), '10.0.0.7');
+    events.onResponse(packetOf(), '10.0.0.7');
     expect(machine.ear.seen).toHaveLength(1);
     events.garbage();
-    events.heard({ answers: 'x' }, '10.0.0.7');
-    events.heard(packetOf({ port: 0 }), '10.0.0.7');
+    events.onResponse({ answers: 'x' }, '10.0.0.7');
+    events.onResponse(packetOf({ port: 0 }), '10.0.0.7');
     expect(machine.ear.discovery.status.refused).toBe(2);
     for (let i = 0; i < 2_000; i++) {
       const node = i.toString(16).padStart(32, '0');
@@ -367,11 +367,11 @@ describe('mDNS', () => {
           return (value as { type?: string } | null)?.type === 'Buffer' ? Buffer.from(value as Buffer) : value;
         },
       ) as unknown;
-      events.heard(renamed, '10.0.0.8');
+      events.onResponse(renamed, '10.0.0.8');
     }
     expect(machine.ear.discovery.status.sightings).toHaveLength(SIGHTINGS_MAX);
     expect(machine.ear.discovery.status.refused).toBe(2 + 2_000 + 1 - SIGHTINGS_MAX);
-    machine.timers.advance(SIGHTING_LASTS_MS + POLL_MS);
+    machine.timers.advance(SIGHTING_TTL_MS + POLL_MS);
     expect(machine.ear.discovery.status.sightings).toEqual([]);
     expect(machine.ear.gone).toContain(NODE);
   });
@@ -416,7 +416,7 @@ describe('mDNS', () => {
     let count = 0;
     const done = new Promise<void>((resolve) => {
       const responder = openResponder('127.0.0.1', port, {
-        heard: () => {},
+        onResponse: () => {},
         failed: (error) => expect.fail(error.message),
         garbage: () => ++count === 3 && resolve(),
       });

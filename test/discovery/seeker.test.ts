@@ -1,8 +1,8 @@
 /** A node keeps searching for missing members, and searches at once after a sleep or a network change. */
 import type { NetworkInterfaceInfo } from 'node:os';
 import { describe, expect, test } from 'vitest';
-import { LOOK_MS, watchMachine } from '../../src/platform/discovery/machine.ts';
-import { PAUSE_MAX_MS, PAUSE_NEWS_MS, Seeker } from '../../src/platform/discovery/seeker.ts';
+import { POLL_MS, watchMachine } from '../../src/platform/discovery/machine.ts';
+import { PAUSE_MAX_MS, RESTART_INTERVAL_MS, Seeker } from '../../src/platform/discovery/seeker.ts';
 import { FakeTimers } from '../support/fake-timers.ts';
 
 /** A seeker, and when it has looked. */
@@ -14,7 +14,7 @@ class Search {
 
   constructor(luck: number) {
     this.seeker = new Seeker({
-      look: () => this.looks.push(this.timers.now()),
+      search: () => this.looks.push(this.timers.now()),
       missingCount: () => this.missingCount,
       random: () => luck,
       timers: this.timers,
@@ -68,7 +68,7 @@ describe('the search for missing members', () => {
     for (let i = 0; i < 100; i++) search.seeker.again();
     expect(search.looks).toHaveLength(count + 1);
     expect(search.after(2_500)).toEqual([750, 2_250]);
-    search.after(PAUSE_NEWS_MS);
+    search.after(RESTART_INTERVAL_MS);
     search.seeker.again();
     expect(search.looks.at(-1)).toBe(search.timers.now());
   });
@@ -97,18 +97,18 @@ describe('monitoring the local machine', () => {
       wallMs: () => timers.now() + sleptMs,
       timers,
     });
-    timers.advance(10 * LOOK_MS);
+    timers.advance(10 * POLL_MS);
     expect(changes).toBe(0);
     interfaces = at('10.0.0.2');
-    timers.advance(2 * LOOK_MS);
+    timers.advance(2 * POLL_MS);
     expect(changes).toBe(1);
     // Monotonic time has stood still meanwhile.
     sleptMs = 3_600_000;
-    timers.advance(2 * LOOK_MS);
+    timers.advance(2 * POLL_MS);
     expect(changes).toBe(2);
     interfaces = {};
-    machine.look();
-    timers.advance(2 * LOOK_MS);
+    machine.poll();
+    timers.advance(2 * POLL_MS);
     expect(changes).toBe(3);
     machine.stop();
     expect(timers.size).toBe(0);
@@ -121,7 +121,7 @@ describe('monitoring the local machine', () => {
       throw new Error('not permitted');
     };
     watchMachine({ changed: () => changes++, interfaces: refuse, wallMs: () => timers.now(), timers });
-    timers.advance(10 * LOOK_MS);
+    timers.advance(10 * POLL_MS);
     expect(changes).toBe(0);
   });
 });

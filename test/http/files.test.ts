@@ -241,7 +241,7 @@ test('clients that disconnect at any moment free their slots', async () => {
     await Promise.all(closed);
   }
   expect((await get('/data.bin')).status).toBe(200);
-  await expect.poll(() => files.underWay).toBe(0);
+  await expect.poll(() => files.inProgress).toBe(0);
 });
 
 describe('the server refuses', () => {

@@ -809,7 +809,7 @@ describe('limits', () => {
       const addresses = Array.from({ length: 100 }, (_, at) => `fake:x${i}.${at}`);
       world.mesh.sighted(member(`f${i}`, ...addresses));
       if (i === 5_000) world.mesh.setMembers([member('9', 'fake:9')]);
-      if (i > 100) world.mesh.unsighted(`f${i - 100}`);
+      if (i > 100) world.mesh.forgetSighting(`f${i - 100}`);
       world.timers.advance(1);
     }
     // 128 at once and 16 a second, for ten seconds, and at most 8 addresses of each.
@@ -979,7 +979,7 @@ describe('under random events', () => {
     if (action.type === 'place') world.places.set(action.url, action.place);
     if (action.type === 'members') mesh.setMembers(action.members);
     if (action.type === 'sighted') mesh.sighted(action);
-    if (action.type === 'unsighted') mesh.unsighted(action.node);
+    if (action.type === 'unsighted') mesh.forgetSighting(action.node);
     if (action.type === 'incoming') world.links.push({ node: action.node, ...world.incoming(action.node) });
     if (action.type === 'suspected') mesh.setSuspected(action.node, action.is);
     if (action.type === 'join') mesh.join(action.url);
@@ -1192,7 +1192,7 @@ class TinyNode {
       tag: null,
       events: {
         seen: ({ node: other, urls }) => this.mesh.sighted({ node: other, addresses: urls }),
-        gone: (other) => this.mesh.unsighted(other),
+        gone: (other) => this.mesh.forgetSighting(other),
         changed: () => this.mesh.kickAll(),
         warned: () => {},
       },

@@ -81,7 +81,7 @@ describe('a layer', () => {
           keys.map((key) => textOf(layer.get(key))),
           `seed ${seed}`,
         ).toEqual(keys.map((key) => textOf(map.get(key))));
-        expect(linesOf(layer.lent()), `seed ${seed}`).toEqual(linesOf(map.range('', KEYS_END)));
+        expect(linesOf(layer.entryViews()), `seed ${seed}`).toEqual(linesOf(map.range('', KEYS_END)));
         expect(layer.tryClear()).toBe(true);
         map = new SortedMap();
       }

@@ -63,7 +63,7 @@ class MemoryDiscovery implements Discovery {
     for (const other of this.#lan) this.tell(other);
   }
 
-  look(): void {
+  search(): void {
     if (!this.#isStopped) for (const other of this.#lan) other.tell(this);
   }
 
@@ -79,7 +79,7 @@ class MemoryDiscovery implements Discovery {
   #hear(sighting: Sighting): void {
     if (this.#isStopped) return;
     const tag = this.#tag;
-    const decision = this.#sightings.hear(sighting, tag, performance.now());
+    const decision = this.#sightings.record(sighting, tag, performance.now());
     if (decision === 'refuse') this.#refused++;
     if (decision === 'report') this.#options.events.seen(sighting, sighting.tag === tag);
   }

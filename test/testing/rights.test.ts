@@ -62,7 +62,7 @@ describe('a crash at any commit of a change of rights and its write-off loses no
       SCHEDULE.steps.forEach((step, i) => takeStep(cluster, step, i));
       const last = node.run.batchClosed + commits;
       takeStep(cluster, { do: 'regrant', node: LEAF, write: ['a'], read }, 0);
-      const isOver = (): boolean => !hasDebt(leaf) && [...withheldIn(leaf.disk)].length > 0 && cluster.isCalm;
+      const isOver = (): boolean => !hasDebt(leaf) && [...withheldIn(leaf.disk)].length > 0 && cluster.isQuiescent;
       while (node.run.batchClosed < last && !isOver()) cluster.runToNext();
       hasCrashed = node.run.batchClosed >= last;
       if (hasCrashed) cluster.disasters.crash(node, kept);

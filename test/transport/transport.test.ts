@@ -9,7 +9,7 @@ import { dialSocket } from '../../src/browser/socket.ts';
 import { memoryNetwork } from '../support/memory-transport.ts';
 import {
   ended,
-  LASTING_MS,
+  STABLE_MS,
   NEVER_DIALLED,
   opened,
   REDIAL_CAP_MS,
@@ -374,9 +374,9 @@ describe('redialling', () => {
 
   test('only a long-lived connection resets the backoff', () => {
     const afterFive = { failures: 5, openedMs: null };
-    const short = ended(opened(afterFive, 1_000), 1_000 + LASTING_MS - 1, 1);
+    const short = ended(opened(afterFive, 1_000), 1_000 + STABLE_MS - 1, 1);
     expect(short).toEqual({ redial: { failures: 6, openedMs: null }, delayMs: 8_000 });
-    const lasting = ended(opened(afterFive, 1_000), 1_000 + LASTING_MS, 1);
+    const lasting = ended(opened(afterFive, 1_000), 1_000 + STABLE_MS, 1);
     expect(lasting).toEqual({ redial: { failures: 1, openedMs: null }, delayMs: 250 });
   });
 

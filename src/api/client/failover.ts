@@ -44,7 +44,7 @@ export class Failover {
   /** The node that gets the next request, unless it turns out to be down. */
   current: Endpoint;
   /** When each node last responded. A node is absent if its last request got no response. */
-  readonly #heardMs = new Map<Endpoint, number>();
+  readonly #respondedMs = new Map<Endpoint, number>();
   readonly #probes = new Map<Endpoint, Promise<void>>();
 
   /** Throws `InvalidUrl` if there are no nodes. */
@@ -59,7 +59,7 @@ export class Failover {
   async send<Result>(kind: RequestKind, signal: AbortSignal | undefined, attempt: Attempt<Result>): Promise<Result> {
     if (this.nodes.length === 1) return attempt(this.current);
     const failed = new Set<Endpoint>();
-    let node = kind === 'read' && this.#heardMs.has(this.current) ? this.current : await this.choose(signal);
+    let node = kind === 'read' && this.#respondedMs.has(this.current) ? this.current : await this.choose(signal);
     for (;;) {
       try {
         const result = await this.#watched(node, kind, failed, attempt);
@@ -107,7 +107,7 @@ export class Failover {
     const timer = setInterval(() => void check(), FRESH_MS);
     try {
       const result = await attempt(node, cancel.signal);
-      this.#heardMs.set(node, performance.now());
+      this.#respondedMs.set(node, performance.now());
       return result;
     } catch (error) {
       this.#note(node, error);
@@ -156,7 +156,7 @@ export class Failover {
 
   /** Resolves if the node is up. Concurrent calls share one request. */
   async #probe(node: Endpoint): Promise<void> {
-    if (performance.now() - (this.#heardMs.get(node) ?? Number.NEGATIVE_INFINITY) < FRESH_MS) return;
+    if (performance.now() - (this.#respondedMs.get(node) ?? Number.NEGATIVE_INFINITY) < FRESH_MS) return;
     const probe = this.#probes.get(node) ?? this.#ask(node).finally(() => this.#probes.delete(node));
     this.#probes.set(node, probe);
     await probe;
@@ -166,7 +166,7 @@ export class Failover {
   async #ask(node: Endpoint): Promise<void> {
     try {
       await node.ask('GET', '/v1/rights', { silenceMs: Math.min(PROBE_MS, node.options.silenceMs ?? PROBE_MS) });
-      this.#heardMs.set(node, performance.now());
+      this.#respondedMs.set(node, performance.now());
     } catch (error) {
       if (!this.#note(node, error)) throw error instanceof ClientError ? error : node.unreachable(undefined, error);
     }
@@ -175,8 +175,8 @@ export class Failover {
   /** Records whether `error` is the response of a node that is up, and returns that. */
   #note(node: Endpoint, error: unknown): boolean {
     const isUp = error instanceof ClientError && error.status !== null && !hasCode(error, [...DOWN, 'AnswerInvalid']);
-    if (isUp) this.#heardMs.set(node, performance.now());
-    else this.#heardMs.delete(node);
+    if (isUp) this.#respondedMs.set(node, performance.now());
+    else this.#respondedMs.delete(node);
     return isUp;
   }
 

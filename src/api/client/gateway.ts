@@ -39,14 +39,14 @@ const IN_DOUBT = ['AnswerInvalid', 'Internal', 'Unreachable'] as const;
 
 type RowJson = Readonly<Record<string, Json>>;
 
-const made = new WeakMap<Sender, Coordination>();
+const coordinations = new WeakMap<Sender, Coordination>();
 
 /** Returns the same one for each client. It closes when the client's signal aborts. */
 export function coordinationOf(sender: Sender): Coordination {
-  const known = made.get(sender);
+  const known = coordinations.get(sender);
   if (known !== undefined) return known;
   const coordination = coordinate(new HttpGateway(sender), systemEnvironment);
-  made.set(sender, coordination);
+  coordinations.set(sender, coordination);
   if (sender.signal?.aborted) void coordination.close();
   sender.signal?.addEventListener('abort', () => void coordination.close(), { once: true });
   return coordination;

@@ -218,28 +218,28 @@ export class Endpoint {
       },
       ...(body !== undefined && { body: sendable(() => JSON.stringify(body)) }),
     };
-    const patience = new Patience(
+    const idleTimeout = new IdleTimeout(
       [signal, cancelled, this.options.signal],
       options.silenceMs ?? silenceMs + (waitMs > 0 ? waitMs : 0),
     );
     let response: FetchResponse;
     try {
-      patience.signal.throwIfAborted();
+      idleTimeout.signal.throwIfAborted();
       response = await this.#fetch(url, {
         ...request,
-        signal: patience.signal,
+        signal: idleTimeout.signal,
         redirect: 'error',
         cache: 'no-store',
         credentials: 'omit',
       });
     } catch (error) {
-      patience.end();
+      idleTimeout.end();
       // `fetch` reports an invalid request, such as a non-Latin header, like a network failure. Tell the two apart.
       sendable(() => typeof Request === 'function' && new Request(url, request));
-      throw this.#failure(error, patience);
+      throw this.#failure(error, idleTimeout);
     }
-    patience.heard();
-    const chunks = this.#chunksOf(response, patience);
+    idleTimeout.reset();
+    const chunks = this.#chunksOf(response, idleTimeout);
     if (response.status >= 200 && response.status < 300) {
       return { url, status: response.status, headers: response.headers, chunks };
     }
@@ -248,37 +248,37 @@ export class Endpoint {
 
   #fetch(url: string, init: FetchInit): Promise<FetchResponse> {
     // Call it without a receiver, because a browser's `fetch` throws if it is called as a method.
-    const given = this.options.fetch;
-    return given === undefined ? fetch(url, init) : given(url, init);
+    const provided = this.options.fetch;
+    return provided === undefined ? fetch(url, init) : provided(url, init);
   }
 
-  async *#chunksOf({ body }: FetchResponse, patience: Patience): AsyncGenerator<Uint8Array, void> {
+  async *#chunksOf({ body }: FetchResponse, idleTimeout: IdleTimeout): AsyncGenerator<Uint8Array, void> {
     try {
-      for await (const chunk of body === null ? [] : iterated(body, patience.signal)) {
-        patience.pause();
+      for await (const chunk of body === null ? [] : iterated(body, idleTimeout.signal)) {
+        idleTimeout.pause();
         yield chunk;
-        patience.heard();
+        idleTimeout.reset();
       }
-      patience.signal.throwIfAborted();
+      idleTimeout.signal.throwIfAborted();
     } catch (error) {
-      throw this.#brokenOff(error, patience);
+      throw this.#brokenOff(error, idleTimeout);
     } finally {
-      patience.end();
+      idleTimeout.end();
     }
   }
 
-  #failure(error: unknown, patience: Patience): unknown {
+  #failure(error: unknown, idleTimeout: IdleTimeout): unknown {
     if (error instanceof ClientError) return error;
-    if (patience.isLost) return this.unreachable(`no response in ${patience.ms / 1_000} s`, error);
-    if (patience.signal.aborted) return patience.signal.reason;
+    if (idleTimeout.isLost) return this.unreachable(`no response in ${idleTimeout.ms / 1_000} s`, error);
+    if (idleTimeout.signal.aborted) return idleTimeout.signal.reason;
     return this.unreachable(reasonOf(error), error);
   }
 
   /** Maps an error that occurs while reading the body. Errors of an in-process store pass through unchanged. */
-  #brokenOff(error: unknown, patience: Patience): unknown {
+  #brokenOff(error: unknown, idleTimeout: IdleTimeout): unknown {
     if (error instanceof HearsayError) return error;
-    const failure = this.#failure(error, patience);
-    if (!(failure instanceof ClientError) || patience.isLost) return failure;
+    const failure = this.#failure(error, idleTimeout);
+    if (!(failure instanceof ClientError) || idleTimeout.isLost) return failure;
     return truncated(this.base.href, reasonOf(error), error);
   }
 
@@ -369,7 +369,7 @@ const inBrackets = (text: string | undefined): string => (text === undefined ? '
 const TIMER_MS_MAX = 2 ** 31 - 1;
 
 /** An idle timeout. Its signal is aborted after `ms` without data, or when a signal in `outer` is aborted. */
-class Patience {
+class IdleTimeout {
   readonly ms: number;
   readonly #controller = new AbortController();
   readonly #stopListening: () => void;
@@ -380,14 +380,14 @@ class Patience {
   constructor(outer: readonly (AbortSignal | undefined)[], ms: number) {
     this.ms = Math.min(ms, TIMER_MS_MAX);
     this.#stopListening = abortWith(this.#controller, ...outer);
-    this.heard();
+    this.reset();
   }
 
   get signal(): AbortSignal {
     return this.#controller.signal;
   }
 
-  heard(): void {
+  reset(): void {
     this.pause();
     if (!this.signal.aborted) this.#timer = setTimeout(() => this.#lose(), this.ms);
   }

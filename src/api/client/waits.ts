@@ -58,12 +58,12 @@ export async function ask<Answer extends object>(
   if (timeoutMs === undefined || !(timeoutMs > waitMaxMs) || !isRepeatable)
     return sender.ask<Answer>(method, path, options);
   // Header names ignore case.
-  const given = Object.fromEntries(
+  const defined = Object.fromEntries(
     Object.entries(options.headers ?? {}).map(([name, value]) => [name.toLowerCase(), value]),
   );
   const headers: Record<string, string> = {
     ...(isWrite && { [OPERATION_HEADER]: newName(), [SESSION_HEADER]: NEW_SESSION }),
-    ...given,
+    ...defined,
   };
   let refusal: ClientError | undefined;
   for (let leftMs = timeoutMs; leftMs >= 1; leftMs -= waitMaxMs) {
@@ -77,13 +77,13 @@ export async function ask<Answer extends object>(
       // If the node has no room for another key, or a removal exceeds one batch, retry without a key and wait only
       // once.
       const cannotBeNamed = code === 'BatchTooLarge' || (code === 'Overloaded' && facts?.['limit'] === NAMES_MAX);
-      if (refusal === undefined && cannotBeNamed && given[OPERATION_HEADER] === undefined)
+      if (refusal === undefined && cannotBeNamed && defined[OPERATION_HEADER] === undefined)
         return sender.ask<Answer>(method, path, piece);
       // The write is done, and only the token failed, which the caller did not ask for. The key fetches the receipt.
-      if (code === 'SessionTooLarge' && isWrite && given[SESSION_HEADER] === undefined)
+      if (code === 'SessionTooLarge' && isWrite && defined[SESSION_HEADER] === undefined)
         return sender.ask<Answer>(method, path, {
           ...piece,
-          headers: { ...given, [OPERATION_HEADER]: headers[OPERATION_HEADER] as string },
+          headers: { ...defined, [OPERATION_HEADER]: headers[OPERATION_HEADER] as string },
         });
       // Once the write is applied, the quorum error says so, and no later error may hide that.
       if (!isWrite || refusal?.code !== 'QuorumNotReached' || code === 'QuorumNotReached') refusal = error;
@@ -100,8 +100,8 @@ export async function ask<Answer extends object>(
 
 /** Returns the request's `timeoutMs`. It is in the body for `/v1/leave`, and otherwise in the query. */
 function timeoutOf(path: string, { query, body }: SendOptions): number | undefined {
-  const told = path === '/v1/leave' ? (body as { timeoutMs?: unknown } | undefined) : query;
-  const timeoutMs = told?.timeoutMs;
+  const parameters = path === '/v1/leave' ? (body as { timeoutMs?: unknown } | undefined) : query;
+  const timeoutMs = parameters?.timeoutMs;
   return typeof timeoutMs === 'number' ? timeoutMs : undefined;
 }
 

@@ -166,8 +166,8 @@ function overEvents(sender: Sender, query: Query): Connect {
 
 // ---------------------------------------------------------------- WebSocket
 
-function overSocket(sender: Sender, query: Query, given: SocketClass | undefined): Connect {
-  const socketClass = given ?? (globalThis as { WebSocket?: SocketClass }).WebSocket;
+function overSocket(sender: Sender, query: Query, provided: SocketClass | undefined): Connect {
+  const socketClass = provided ?? (globalThis as { WebSocket?: SocketClass }).WebSocket;
   if (socketClass === undefined) {
     throw new ClientError(
       'DependencyMissing',
@@ -219,7 +219,7 @@ class Inbox {
     socket.onclose = this.#leave;
     socket.onerror = this.#leave;
     signal.addEventListener('abort', this.#leave);
-    this.#hear();
+    this.#resetTimer();
     if (signal.aborted) this.#end();
   }
 
@@ -245,7 +245,7 @@ class Inbox {
 
   #take(data: unknown): void {
     if (this.#isEnded) return;
-    this.#hear();
+    this.#resetTimer();
     if (typeof data !== 'string') return this.#end();
     this.#unread.push(data);
     this.#unreadCharacters += data.length;
@@ -254,7 +254,7 @@ class Inbox {
     if (this.#unread.length >= UNREAD_MAX || this.#unreadCharacters > UNREAD_CHARACTERS_MAX) this.#end();
   }
 
-  #hear(): void {
+  #resetTimer(): void {
     clearTimeout(this.#silence);
     this.#silence = setTimeout(this.#leave, SILENCE_MS);
   }

@@ -33,7 +33,7 @@ import { BodyReader, invalidRequest, segmentsOf } from './request.ts';
 import type { Body, Context, Headers } from './route.ts';
 import { isOfApi } from './routes.ts';
 import { refuse, send } from './server/sending.ts';
-import { type Slot, STRANGER } from './server/slots.ts';
+import { type Slot, ANONYMOUS } from './server/slots.ts';
 import { NotRun } from './spaces/dispatch.ts';
 import { type Received, readRequest, writeFailure, writeReply } from './spaces/forwarded.ts';
 import { MessagePipe } from './spaces/message-pipe.ts';
@@ -138,9 +138,9 @@ export function createApi(store: ApiStore, options: ApiOptions = {}): Api {
   });
   const { slots } = pipeline;
   const bodies = new BodyReader();
-  const underWay = new Set<Promise<void>>();
+  const inProgress = new Set<Promise<void>>();
   meter?.attach({
-    underWay: () => slots.count('request'),
+    inProgress: () => slots.count('request'),
     streams: () => slots.count('stream'),
     bodyBytes: () => bodies.bytes,
     unreadBytes: () => slots.unread.used,
@@ -160,9 +160,9 @@ export function createApi(store: ApiStore, options: ApiOptions = {}): Api {
         .catch(() => void response.destroy())
         .finally(() => {
           turn.end();
-          underWay.delete(done);
+          inProgress.delete(done);
         });
-      underWay.add(done);
+      inProgress.add(done);
     };
 
   async function serve(request: IncomingMessage, response: ServerResponse, turn: Turn, pages: Pages): Promise<void> {
@@ -179,8 +179,8 @@ export function createApi(store: ApiStore, options: ApiOptions = {}): Api {
       beginMs,
       body: (bytesMax) => bodies.read(request, (visit.slot as Slot).user, () => response.writeContinue(), bytesMax),
       signal: () => signalOf(visit.slot as Slot, response),
-      turn: turn.comes,
-      told: { 'x-request-id': requestId, ...corsHeaders(request, cors) },
+      turn: turn.ready,
+      responseHeaders: { 'x-request-id': requestId, ...corsHeaders(request, cors) },
     };
     let code: string | null = null;
     try {
@@ -188,7 +188,7 @@ export function createApi(store: ApiStore, options: ApiOptions = {}): Api {
     } catch (error) {
       code = error instanceof HearsayError ? error.code : 'Internal';
       note(visit, error);
-      await refuse(request, response, error, visit.told, slots.unread, visit.slot?.user ?? STRANGER);
+      await refuse(request, response, error, visit.responseHeaders, slots.unread, visit.slot?.user ?? ANONYMOUS);
     } finally {
       answered(visit, response.headersSent ? response.statusCode : null, code);
     }
@@ -202,17 +202,17 @@ export function createApi(store: ApiStore, options: ApiOptions = {}): Api {
   ): Promise<void> {
     const preflight = preflightHeaders(request, cors);
     if (preflight !== undefined) {
-      response.writeHead(204, { ...visit.told, ...preflight });
+      response.writeHead(204, { ...visit.responseHeaders, ...preflight });
       return ended(response);
     }
     const page = visit.method === 'GET' || visit.method === 'HEAD' ? pages(visit) : undefined;
     if (page !== undefined) {
       if (pipeline.isClosing) throw closing();
-      return (await page).answer(`/${segmentsOf(visit.url).join('/')}`, request, response, visit.told);
+      return (await page).answer(`/${segmentsOf(visit.url).join('/')}`, request, response, visit.responseHeaders);
     }
     try {
       const reply = await pipeline.answer(visit);
-      const headers = { ...reply.headers, ...visit.told };
+      const headers = { ...reply.headers, ...visit.responseHeaders };
       await send(response, { ...reply, headers }, visit.slot as Slot, slots.unread);
     } finally {
       if (visit.slot !== undefined) slots.end(visit.slot);
@@ -226,9 +226,9 @@ export function createApi(store: ApiStore, options: ApiOptions = {}): Api {
     meter?.answered(route?.method ?? null, path, status, ms / 1_000);
     endSpan(span, status, code);
     // Avoid object spread on this hot path: it took a tenth of the time of a small request.
-    const told = { requestId, method, route: path, status, code, ms };
+    const responseHeaders = { requestId, method, route: path, status, code, ms };
     const isTraced = visit.traceparent !== undefined;
-    logger?.debug(isTraced ? { ...logFieldsOf(visit), ...told } : told, 'request completed');
+    logger?.debug(isTraced ? { ...logFieldsOf(visit), ...responseHeaders } : responseHeaders, 'request completed');
   }
 
   // ---------------------------------------------------------------- over a WebSocket
@@ -246,7 +246,7 @@ export function createApi(store: ApiStore, options: ApiOptions = {}): Api {
       beginMs: performance.now(),
       body: () => ({ json: {} }),
       signal: () => (visit.slot as Slot).controller.signal,
-      told: {},
+      responseHeaders: {},
     };
     const leave = (): void => {
       if (visit.slot === undefined) return;
@@ -268,7 +268,7 @@ export function createApi(store: ApiStore, options: ApiOptions = {}): Api {
   // ---------------------------------------------------------------- in process
 
   async function ask({ method = 'GET', url, headers = {}, body, signal }: Asked): Promise<Reply> {
-    const told: Record<string, string> = {};
+    const responseHeaders: Record<string, string> = {};
     const visit: Visit = {
       method,
       url,
@@ -279,17 +279,17 @@ export function createApi(store: ApiStore, options: ApiOptions = {}): Api {
       beginMs: performance.now(),
       body: () => ({ json: objectOf(body) }),
       signal: () => signal ?? new AbortController().signal,
-      told,
+      responseHeaders,
     };
     try {
       if (pipeline.isClosing) throw closing();
       const reply = await pipeline.answer(visit);
       if ('json' in reply.answer) reply.answer.after?.();
-      return { ...reply, headers: { ...reply.headers, ...told } };
+      return { ...reply, headers: { ...reply.headers, ...responseHeaders } };
     } catch (error) {
       note(visit, error);
       const reply = refusalOf(error);
-      return { ...reply, headers: { ...reply.headers, ...told } };
+      return { ...reply, headers: { ...reply.headers, ...responseHeaders } };
     }
   }
 
@@ -305,9 +305,9 @@ export function createApi(store: ApiStore, options: ApiOptions = {}): Api {
       .catch(() => 'Internal')
       .then((code) => {
         pipe.close(code);
-        underWay.delete(done);
+        inProgress.delete(done);
       });
-    underWay.add(done);
+    inProgress.add(done);
   }
 
   /** Returns the code with which to close the tunnel. The forwarder counts the response in its metrics. */
@@ -324,7 +324,7 @@ export function createApi(store: ApiStore, options: ApiOptions = {}): Api {
       beginMs: performance.now(),
       body: () => body ?? { json: {} },
       signal: () => (visit.slot as Slot).controller.signal,
-      told: {},
+      responseHeaders: {},
     };
     if (pipe.closedAs !== undefined) return NOT_RUN;
     // The pipeline takes a slot before its first wait.
@@ -333,12 +333,12 @@ export function createApi(store: ApiStore, options: ApiOptions = {}): Api {
     try {
       const reply = await pipeline.answer(visit);
       const { controller } = visit.slot as Slot;
-      await writeReply(pipe, { ...reply, headers: { ...reply.headers, ...visit.told } }, controller);
+      await writeReply(pipe, { ...reply, headers: { ...reply.headers, ...visit.responseHeaders } }, controller);
     } catch (error) {
       ({ status, code } = problemOf(error));
       if (error instanceof NotRun) return NOT_RUN;
       note(visit, error);
-      await writeFailure(pipe, error, visit.told);
+      await writeFailure(pipe, error, visit.responseHeaders);
     } finally {
       if (visit.slot !== undefined) slots.end(visit.slot);
       visit.slot?.abort(closing());
@@ -360,7 +360,7 @@ export function createApi(store: ApiStore, options: ApiOptions = {}): Api {
     ask,
     askFor,
     accept,
-    close: () => pipeline.close(underWay),
+    close: () => pipeline.close(inProgress),
   };
 }
 
@@ -374,8 +374,8 @@ function signalOf(slot: Slot, response: ServerResponse): AbortSignal {
   return slot.controller.signal;
 }
 
-const requestIdOf = (given: string | readonly string[] | undefined): string =>
-  typeof given === 'string' && REQUEST_ID.test(given) ? given : randomUUID();
+const requestIdOf = (header: string | readonly string[] | undefined): string =>
+  typeof header === 'string' && REQUEST_ID.test(header) ? header : randomUUID();
 
 /** Returns undefined if the header is missing or malformed. */
 function traceparentOf(headers: Headers): string | undefined {

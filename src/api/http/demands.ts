@@ -100,12 +100,12 @@ export const DEMAND_CODES = [
 
 type Asking = Pick<
   Call,
-  'store' | 'space' | 'query' | 'headers' | 'signal' | 'caller' | 'requestId' | 'traceparent' | 'told'
+  'store' | 'space' | 'query' | 'headers' | 'signal' | 'caller' | 'requestId' | 'traceparent' | 'responseHeaders'
 >;
 
 /** The work to run once the preconditions are met. Its result becomes the response's `json`. */
-type Work = (places: ApiPlaces) => Told | Promise<Told>;
-type Told = Json | object;
+type Work = (places: ApiPlaces) => ResponseBody | Promise<ResponseBody>;
+type ResponseBody = Json | object;
 
 /**
  * Waits for the session and the read quorum, then reads. Throws `InvalidSession`, `Timeout`, `QuorumNotReached`,
@@ -136,18 +136,18 @@ export async function writing(asking: Asking, write: Work): Promise<Answer> {
   });
 }
 
-async function inSession(asking: Asking, work: () => Told | Promise<Told>): Promise<Answer> {
+async function inSession(asking: Asking, work: () => ResponseBody | Promise<ResponseBody>): Promise<Answer> {
   const session = await sessionOf(asking);
-  const tell = async (): Promise<void> => {
-    if (session !== undefined) asking.told[SESSION_HEADER] = await session.token();
+  const report = async (): Promise<void> => {
+    if (session !== undefined) asking.responseHeaders[SESSION_HEADER] = await session.token();
   };
   try {
     const answer = { json: await work() };
-    await tell();
+    await report();
     return answer;
   } catch (error) {
     // If the session token fails too, report the original error.
-    await tell().catch(() => {});
+    await report().catch(() => {});
     throw error;
   }
 }

@@ -213,7 +213,7 @@ const isDigit = (code: number): boolean => code >= 0x30 && code <= 0x39;
 
 function checkNumber(text: string): void {
   const isWhole = WHOLE.test(text);
-  if (isWhole ? comesBack(text) : Number.isFinite(Number(text))) return;
+  if (isWhole ? roundTrips(text) : Number.isFinite(Number(text))) return;
   const number = text.length > NUMBER_CHARS_MAX ? `${text.slice(0, NUMBER_CHARS_MAX)}…` : text;
   const what = isWhole
     ? `${number} has too many digits for a JSON number. Write {"$bigint": "${number}"} or a string.`
@@ -225,7 +225,7 @@ function checkNumber(text: string): void {
 const WHOLE_CHARS_MAX = 310;
 
 /** Returns true if the nearest double prints with the same digits. */
-function comesBack(text: string): boolean {
+function roundTrips(text: string): boolean {
   if (text.length < LONG) return true;
   if (text.length > WHOLE_CHARS_MAX) return false;
   const [digits = ''] = Number(text).toExponential().split('e');

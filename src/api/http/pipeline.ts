@@ -24,18 +24,18 @@ import {
   parseTarget,
   Query,
   type RawBody,
-  STRANGERS_BODY_BYTES_MAX,
+  ANONYMOUS_BODY_BYTES_MAX,
 } from './request.ts';
 import type { Body, Caller, Context, Headers, Route } from './route.ts';
 import { findRoute } from './routes.ts';
 import { spacesOf } from './routes/spaces.ts';
 import { answerInSpace } from './spaces/dispatch.ts';
-import { type Kind, Slot, Slots, STRANGER } from './server/slots.ts';
+import { type Kind, Slot, Slots, ANONYMOUS } from './server/slots.ts';
 
 /** How long waits for other members may continue after the node starts closing. Most finish sooner. */
 const FINISH_MS = 1_000;
 /** The interval between checks of the tokens of open streams. A check takes a few microseconds per stream. */
-const TOKENS_LOOK_MS = 1_000;
+const TOKEN_CHECK_MS = 1_000;
 
 const REMOVED_WARNING =
   'This node was removed from its cluster. Writes will not reach other nodes until it is started with --rejoin.';
@@ -62,7 +62,7 @@ export interface Visit {
   /** Resolves when the earlier requests on this connection have finished. Undefined if there are none. */
   readonly turn?: Promise<unknown> | undefined;
   /** Headers for any response, including errors. They all go to `writeHead`, because `setHeader` is much slower. */
-  readonly told: Record<string, string>;
+  readonly responseHeaders: Record<string, string>;
 
   route?: Route;
   span?: Span | null;
@@ -86,7 +86,7 @@ export class Pipeline {
   readonly slots = new Slots();
   readonly #parts: PipelineParts;
   readonly #context: Context;
-  #looks: NodeJS.Timeout | undefined;
+  #tokenTimer: NodeJS.Timeout | undefined;
   #isClosing = false;
 
   constructor(parts: PipelineParts) {
@@ -112,15 +112,15 @@ export class Pipeline {
     const isForwarded = visit.forwardedFor !== undefined;
     if (visit.request !== null || isForwarded) this.#letIn(visit, route, caller);
     if (visit.turn !== undefined) await this.#waitFor(visit.turn, visit);
-    const { headers, signal, requestId, traceparent, told, slot } = visit;
+    const { headers, signal, requestId, traceparent, responseHeaders, slot } = visit;
     checkHeaders(headers, route.headers);
-    const sent = route.body && (await visit.body(route.needs === 'nobody' ? STRANGERS_BODY_BYTES_MAX : undefined));
+    const sent = route.body && (await visit.body(route.needs === 'nobody' ? ANONYMOUS_BODY_BYTES_MAX : undefined));
     if (sent !== undefined && 'bytes' in sent && slot !== undefined) this.slots.holdBody(slot, sent.bytes.length);
     const body = sent === undefined ? {} : 'json' in sent ? sent.json : decodeBody(sent);
     if (route.body !== undefined) checkBody(body, route.body);
     const { store, isRemoved, hasRules } = this.#parts;
     const mayWrite = route.method !== 'GET' && (route.needs === 'write' || route.needs === 'admin');
-    if (mayWrite && isRemoved?.() === true) told['hearsay-warning'] = REMOVED_WARNING;
+    if (mayWrite && isRemoved?.() === true) responseHeaders['hearsay-warning'] = REMOVED_WARNING;
     const context = this.#context;
     const from = visit.request?.socket.remoteAddress ?? '';
     const call = {
@@ -135,7 +135,7 @@ export class Pipeline {
       from,
       requestId,
       traceparent,
-      told,
+      responseHeaders,
       context,
     };
     if (route.scope !== 'space' || space === undefined) return replyOf(await route.handle(call), mediaOf(route));
@@ -159,9 +159,9 @@ export class Pipeline {
     // A stream that only reads can be resumed or repeated.
     const isRevocable = kind === 'stream' && route.method === 'GET';
     visit.slot =
-      route.needs === 'nobody' ? new Slot(kind, caller, STRANGER) : this.slots.take(kind, caller, isRevocable);
+      route.needs === 'nobody' ? new Slot(kind, caller, ANONYMOUS) : this.slots.take(kind, caller, isRevocable);
     if (kind === 'stream' && caller.token !== null) {
-      this.#looks ??= setInterval(() => this.#endStreams(), TOKENS_LOOK_MS).unref();
+      this.#tokenTimer ??= setInterval(() => this.#endStreams(), TOKEN_CHECK_MS).unref();
     }
   }
 
@@ -189,20 +189,20 @@ export class Pipeline {
       else count++;
     }
     if (count > 0) return;
-    clearInterval(this.#looks);
-    this.#looks = undefined;
+    clearInterval(this.#tokenTimer);
+    this.#tokenTimer = undefined;
   }
 
-  /** Ends streams, rejects new requests, and resolves when `underWay` has finished. Cancels waits after `FINISH_MS`. */
-  async close(underWay: Iterable<Promise<void>>): Promise<void> {
+  /** Ends streams, rejects new requests, and resolves when `inProgress` has finished. Cancels waits after `FINISH_MS`. */
+  async close(inProgress: Iterable<Promise<void>>): Promise<void> {
     this.#isClosing = true;
-    clearInterval(this.#looks);
+    clearInterval(this.#tokenTimer);
     for (const slot of this.slots.all()) if (slot.kind === 'stream') slot.abort();
-    const impatience = setTimeout(() => {
+    const timeout = setTimeout(() => {
       for (const slot of this.slots.all()) slot.abort(closing());
     }, FINISH_MS);
-    await Promise.all(underWay);
-    clearTimeout(impatience);
+    await Promise.all(inProgress);
+    clearTimeout(timeout);
   }
 }
 

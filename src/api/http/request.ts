@@ -23,7 +23,7 @@ const PLAIN_BYTES_MAX = 2 * 2 ** 20;
 const ELEMENTS_MAX = 2 ** 20;
 
 /** The body size limit for unauthenticated requests. */
-export const STRANGERS_BODY_BYTES_MAX = 1_024;
+export const ANONYMOUS_BODY_BYTES_MAX = 1_024;
 
 /** How much of a rejected body is read and discarded, so that the client can read the error response. */
 const DISCARDED_BYTES_MAX = 16 * 2 ** 20;

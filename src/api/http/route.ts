@@ -93,7 +93,7 @@ export interface Call {
   /** Aborted when the client disconnects, or shortly after the node starts closing. */
   readonly signal: () => AbortSignal;
   /** Lower-case headers for any response, including errors. Routes may add to it. */
-  readonly told: Record<string, string>;
+  readonly responseHeaders: Record<string, string>;
   readonly context: Context;
 }
 

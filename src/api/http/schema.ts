@@ -80,7 +80,7 @@ export function mismatchOf(schema: Schema, value: unknown, where: string): strin
     minimum = -Infinity,
     maximum = Infinity,
   } = schema;
-  const isFine =
+  const isValid =
     hasType(schema, value) &&
     (choices === undefined || choices.includes(value as string)) &&
     (typeof value !== 'number' || (value >= minimum && value <= maximum)) &&
@@ -88,7 +88,7 @@ export function mismatchOf(schema: Schema, value: unknown, where: string): strin
       (value.length >= minLength &&
         value.length <= maxLength &&
         (pattern === undefined || regexOf(pattern).test(value))));
-  if (!isFine) return `${where} must be ${expected(schema)}${value === undefined ? '' : `, not ${shown(value)}`}`;
+  if (!isValid) return `${where} must be ${expected(schema)}${value === undefined ? '' : `, not ${shown(value)}`}`;
   if (Array.isArray(value)) return mismatchOfItems(schema, value, where);
   return typeof value === 'object' && value !== null ? mismatchOfFields(schema, value, where) : undefined;
 }

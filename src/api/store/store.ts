@@ -231,7 +231,7 @@ export class Store extends Handles<Write> {
       config,
       node,
       signIn,
-      stranger: (sighting) => this.#emitter.emitSafely('stranger', sighting),
+      otherClusterSeen: (sighting) => this.#emitter.emitSafely('stranger', sighting),
       changed: (error) => {
         if (error) this.#readiness.end(error);
         this.#emitter.emitSafely('status', this.status());

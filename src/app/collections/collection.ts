@@ -161,16 +161,16 @@ export class Collection<F extends Fields> {
    */
   readonly insert = (values: Input<F>, { after }: Placement = {}): Write & { readonly id: string } => {
     const { definition } = this;
-    const given = (values as { readonly id?: unknown } | null)?.id;
-    const id = given ?? newId();
+    const provided = (values as { readonly id?: unknown } | null)?.id;
+    const id = provided ?? newId();
     if (!isId(id)) throw invalidRow(definition, [{ field: 'id', message: 'expected text without a slash' }]);
     const map = this.#table.pathOf(id);
     const edits = [setRegister(map + ID_SUFFIX, id, 0), ...insertEdits(definition, map, values)];
-    if (id === given && this.#table.current(id) !== undefined)
+    if (id === provided && this.#table.current(id) !== undefined)
       throw new HearsayError('RowExists', `${definition.name} already has a row ${id}. Use update().`, { id });
     if (definition.isOrdered || after !== undefined) for (const edit of this.#place(id, after)) edits.push(edit);
     // An earlier row with this id may have left fields behind.
-    const write = this.#host.write(id === given ? removalsUnder(this.#host, map).concat(edits) : edits);
+    const write = this.#host.write(id === provided ? removalsUnder(this.#host, map).concat(edits) : edits);
     // Inside a batch, all writes are one object, which cannot hold every id.
     const result = new Proxy(write, {
       get: (_, name: keyof Write | 'id') => {

@@ -64,9 +64,9 @@ function editsOf(definition: Definition, target: Target, values: Parts, mode: Mo
     .map((field) => ({ field, message: 'no such field' }));
   const edits: Edit[] = [];
   for (const column of definition.columns.values()) {
-    const isGiven = Object.hasOwn(values, column.name);
-    if (!isGiven && mode !== 'insert') continue;
-    const value = isGiven ? values[column.name] : undefined;
+    const isProvided = Object.hasOwn(values, column.name);
+    if (!isProvided && mode !== 'insert') continue;
+    const value = isProvided ? values[column.name] : undefined;
     for (const edit of EDITORS[column.type]({ target, column, path: pathOf(target, column), value, mode, issues }))
       edits.push(edit);
   }
@@ -132,9 +132,9 @@ function counterEdits({ target, column, path, value, issues }: Request): Edit[] 
   const shown = Number(counterValue(target.records.entries(path)));
   if (value === shown) return [];
   const isAddition = isChange(value, ['add']);
-  const given = validate(column, isAddition ? value.add : unwrapped(value), issues) as number | undefined;
-  if (given === undefined) return [];
-  const amount = isAddition ? given : given - shown;
+  const provided = validate(column, isAddition ? value.add : unwrapped(value), issues) as number | undefined;
+  if (provided === undefined) return [];
+  const amount = isAddition ? provided : provided - shown;
   return amount === 0 ? [] : [addToCounter(path, amount)];
 }
 
@@ -169,15 +169,15 @@ function setEdits({ target, column, path, value, issues }: Request): Edit[] {
     const reading = readingOf(column, input);
     return reading && byOutput.get(keyOf(reading.output));
   };
-  const removed = remove.flatMap((given) => {
-    const element = unwrapped(given);
-    return byOutput.get(keyOf(given)) ?? byInput.get(keyOf(element)) ?? shownAs(element) ?? [];
+  const removed = remove.flatMap((provided) => {
+    const element = unwrapped(provided);
+    return byOutput.get(keyOf(provided)) ?? byInput.get(keyOf(element)) ?? shownAs(element) ?? [];
   });
   const added = new Set<Path>();
-  for (const given of add) {
-    let paths = byOutput.get(keyOf(given));
+  for (const provided of add) {
+    let paths = byOutput.get(keyOf(provided));
     if (paths === undefined) {
-      const input = inputFor(column, unwrapped(given), undefined, issues);
+      const input = inputFor(column, unwrapped(provided), undefined, issues);
       if (issues.length > 0) continue;
       paths = shownAs(input) ?? [elementPath(path, input as Value)];
     }

@@ -1,7 +1,7 @@
 /** The fields of a collection's schema, and the types of rows that follow from them. */
 import type { Storable, Value } from '../../../crdts/value.ts';
 import type { Parts } from './equality.ts';
-import type { InputOf, OutputOf, Validator, Verdict } from './validator.ts';
+import type { InputOf, OutputOf, Validator, ValidationResult } from './validator.ts';
 
 export interface CounterField {
   readonly kind: 'counter';
@@ -25,7 +25,7 @@ export type Field = PlainField | RenamedField;
 
 export type Fields = { readonly [name: string]: Field };
 
-export const schemaOf = <In, Out>(validate: (value: unknown) => Verdict<Out>): Validator<In, Out> => ({
+export const schemaOf = <In, Out>(validate: (value: unknown) => ValidationResult<Out>): Validator<In, Out> => ({
   '~standard': { version: 1, vendor: 'hearsay', validate },
 });
 

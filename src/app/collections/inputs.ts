@@ -21,17 +21,17 @@ import { type Issue, isValid, type Reading, readingOf, validate } from './valida
 import type { Validator } from './validator.ts';
 
 /**
- * Returns the value to store for `given`, which is undefined for the default. `shown` is the valid reading that it
- * replaces, if any. Adds to `issues` if `given` is invalid.
+ * Returns the value to store for `provided`, which is undefined for the default. `shown` is the valid reading that it
+ * replaces, if any. Adds to `issues` if `provided` is invalid.
  */
-export function inputFor(column: Column, given: unknown, shown: Reading | undefined, issues: Issue[]): unknown {
-  if (given === undefined) return defaultInput(column, issues);
-  if (shown === undefined || isSame(shown.input, shown.output) || !(isPlain(given) || Array.isArray(given)))
-    return newInput(column, given, issues);
+export function inputFor(column: Column, provided: unknown, shown: Reading | undefined, issues: Issue[]): unknown {
+  if (provided === undefined) return defaultInput(column, issues);
+  if (shown === undefined || isSame(shown.input, shown.output) || !(isPlain(provided) || Array.isArray(provided)))
+    return newInput(column, provided, issues);
   const base = { input: inputOf(column, shown), output: shown.output };
-  const input = newInput(column, withUnchangedInputs(column, given, base), issues);
+  const input = newInput(column, withUnchangedInputs(column, provided, base), issues);
   const output = readingOf(column, input)?.output;
-  const whole = withDefaults(column, merge(given, base, true), output);
+  const whole = withDefaults(column, merge(provided, base, true), output);
   // A key that the output lacks may have been renamed instead of stripped. Keeping it then changes the output.
   return shows(column, whole, output) ? whole : input;
 }
@@ -46,12 +46,12 @@ export function shows(column: Column, input: unknown, output: unknown): boolean 
   return reading !== undefined && isSame(reading.output, output);
 }
 
-function newInput(column: Column, given: unknown, issues: Issue[]): unknown {
+function newInput(column: Column, provided: unknown, issues: Issue[]): unknown {
   const found: Issue[] = [];
-  const output = validate(column, given, found);
-  if (found.length === 0) return withDefaults(column, given, output);
+  const output = validate(column, provided, found);
+  if (found.length === 0) return withDefaults(column, provided, output);
   // The app may give an output, such as a Date for a field that is stored as text.
-  for (const encode of ENCODINGS) if (shows(column, encode(given), given)) return encode(given);
+  for (const encode of ENCODINGS) if (shows(column, encode(provided), provided)) return encode(provided);
   for (const issue of found) issues.push(issue);
   return undefined;
 }
@@ -158,34 +158,36 @@ function isData(value: unknown): boolean {
 
 // ---------------------------------------------------------------- edits of a part
 
-/** Replaces the parts of `given` that equal the shown ones by their inputs, so that they are not transformed again. */
-function withUnchangedInputs(column: Column, given: unknown, shown: Reading): unknown {
-  if (shows(column, shown.output, shown.output) && isValid(column, given)) return given;
-  const merged = withDefaults(column, merge(given, shown, false), given);
+/** Replaces the parts of `provided` that equal the shown ones by their inputs, so that they are not transformed again. */
+function withUnchangedInputs(column: Column, provided: unknown, shown: Reading): unknown {
+  if (shows(column, shown.output, shown.output) && isValid(column, provided)) return provided;
+  const merged = withDefaults(column, merge(provided, shown, false), provided);
   const reading = readingOf(column, merged);
   // An invalid value is returned for its issues. A transform that moves parts defeats the merge.
-  if (reading === undefined) return isValid(column, given) ? given : merged;
-  return keepsUnchanged(reading.output, given, shown.output) ? merged : given;
+  if (reading === undefined) return isValid(column, provided) ? provided : merged;
+  return keepsUnchanged(reading.output, provided, shown.output) ? merged : provided;
 }
 
-/** Applies the difference between `output` and `given` to `input`. */
-function merge(given: unknown, { input, output }: Reading, keepsStripped: boolean): unknown {
+/** Applies the difference between `output` and `provided` to `input`. */
+function merge(provided: unknown, { input, output }: Reading, keepsStripped: boolean): unknown {
   const mergeAt = (part: unknown, key: string | number): unknown =>
     merge(part, { input: own(input, key), output: own(output, key) }, keepsStripped);
-  if (isSame(given, output)) return input;
-  if (isPlain(given) && isPlain(input) && isPlain(output)) {
+  if (isSame(provided, output)) return input;
+  if (isPlain(provided) && isPlain(input) && isPlain(output)) {
     const stripped = Object.entries(input).filter(([key]) => keepsStripped && !Object.hasOwn(output, key));
-    const parts = Object.entries(given).map(([key, part]) => [key, mergeAt(part, key)]);
+    const parts = Object.entries(provided).map(([key, part]) => [key, mergeAt(part, key)]);
     return Object.fromEntries([...stripped, ...parts]);
   }
-  if (!Array.isArray(given) || !Array.isArray(input) || !Array.isArray(output) || input.length !== output.length)
-    return given;
-  return originsOf(given, output).map((origin, i) => (origin === undefined ? given[i] : mergeAt(given[i], origin)));
+  if (!Array.isArray(provided) || !Array.isArray(input) || !Array.isArray(output) || input.length !== output.length)
+    return provided;
+  return originsOf(provided, output).map((origin, i) =>
+    origin === undefined ? provided[i] : mergeAt(provided[i], origin),
+  );
 }
 
 /** Returns, for each given item, the index of the shown item that it is or was made from. */
-function originsOf(given: readonly unknown[], shown: readonly unknown[]): (number | undefined)[] {
-  const origins: (number | undefined)[] = given.map(() => undefined);
+function originsOf(provided: readonly unknown[], shown: readonly unknown[]): (number | undefined)[] {
+  const origins: (number | undefined)[] = provided.map(() => undefined);
   const free = new Set(shown.keys());
   const match = (keyOfItem: (item: unknown, i: number) => string | undefined): void => {
     const byKey = new Map<string | undefined, number[]>();
@@ -197,22 +199,22 @@ function originsOf(given: readonly unknown[], shown: readonly unknown[]): (numbe
           .get(key)
           ?.push(i);
     }
-    for (const [i, item] of given.entries()) {
+    for (const [i, item] of provided.entries()) {
       origins[i] ??= byKey.get(keyOfItem(item, i))?.pop();
       free.delete(origins[i] ?? -1);
     }
   };
   match((item) => keyOf(item));
   match((item) => (own(item, 'id') === undefined ? undefined : keyOf(own(item, 'id'))));
-  if (given.length === shown.length) match((item, i) => (own(item, 'id') === undefined ? String(i) : undefined));
+  if (provided.length === shown.length) match((item, i) => (own(item, 'id') === undefined ? String(i) : undefined));
   return origins;
 }
 
-/** Returns true if `output` still has the parts that `given` and `shown` have in common. */
-function keepsUnchanged(output: unknown, given: unknown, shown: unknown): boolean {
-  if (isPlain(given) && isPlain(shown))
-    return Object.keys(given).every((key) => keepsUnchanged(own(output, key), given[key], own(shown, key)));
-  if (!Array.isArray(given) || !Array.isArray(shown) || !Array.isArray(output)) return true;
+/** Returns true if `output` still has the parts that `provided` and `shown` have in common. */
+function keepsUnchanged(output: unknown, provided: unknown, shown: unknown): boolean {
+  if (isPlain(provided) && isPlain(shown))
+    return Object.keys(provided).every((key) => keepsUnchanged(own(output, key), provided[key], own(shown, key)));
+  if (!Array.isArray(provided) || !Array.isArray(shown) || !Array.isArray(output)) return true;
   const [before, after] = [shown, output].map((items) => new Set(items.map((item) => keyOf(item))));
-  return given.map((item) => keyOf(item)).every((key) => !before?.has(key) || after?.has(key));
+  return provided.map((item) => keyOf(item)).every((key) => !before?.has(key) || after?.has(key));
 }

@@ -11,7 +11,7 @@ import { newId } from './ids.ts';
 import { inputFor } from './inputs.ts';
 import { isId } from './table.ts';
 import { type Issue, type Reading, readingOf } from './validation.ts';
-import type { Verdict } from './validator.ts';
+import type { ValidationResult } from './validator.ts';
 
 interface Transaction {
   readonly state: string;
@@ -37,7 +37,7 @@ export class OptimisticRows {
   }
 
   /** Validates a row that is being inserted or updated, and returns it as the store will show it. */
-  rowOf(values: Parts): Verdict<Parts> {
+  rowOf(values: Parts): ValidationResult<Parts> {
     const id = (values[ID] ?? newId()) as string;
     const row: Record<string, unknown> = { ...values, [ID]: id };
     const current = this.copy?.get(id);
@@ -62,7 +62,7 @@ export class OptimisticRows {
   }
 
   /** Returns the value to pass to `insert` or `update` for an output of `rowOf`. */
-  givenFor(id: string, column: Column, output: unknown): unknown {
+  inputOf(id: string, column: Column, output: unknown): unknown {
     const reading = this.#pending(id, column, output);
     return reading === undefined ? output : asInput(reading.input);
   }
@@ -80,8 +80,8 @@ export class OptimisticRows {
     return this.#pending(id, column, output) ?? stored;
   }
 
-  #outputOf(id: string, column: Column, given: unknown, shown: Reading | undefined, issues: Issue[]): unknown {
-    const reading = readingOf(column, inputFor(column, given, shown, issues));
+  #outputOf(id: string, column: Column, provided: unknown, shown: Reading | undefined, issues: Issue[]): unknown {
+    const reading = readingOf(column, inputFor(column, provided, shown, issues));
     if (reading === undefined || issues.length > 0) return undefined;
     if (!isSame(reading.input, reading.output)) {
       const readings = this.#readings.get(id) ?? new Map<string, Reading>();

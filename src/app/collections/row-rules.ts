@@ -96,13 +96,13 @@ export function rowRules<F extends Fields>(
   return {
     judgeBatch(batch) {
       const rows = proposedRows(decoder, batch.changes, batch.reader, isUnderAnyPrefix);
-      return new RowJudge(definition, rules as RowRules<Fields>, batch).questions(rows);
+      return new RowChecker(definition, rules as RowRules<Fields>, batch).questions(rows);
     },
   };
 }
 
 /** Judges the rows of one collection in one batch. An answer is whatever the app's function returned. */
-class RowJudge {
+class RowChecker {
   readonly #definition: Definition;
   readonly #rules: RowRules<Fields>;
   readonly #batch: ProposedBatch;
@@ -125,23 +125,23 @@ class RowJudge {
         if (carried.get(row.prefix)?.push(row) === undefined) carried.set(row.prefix, [row]);
         continue;
       }
-      yield questionAbout(row, () => this.#judge(row));
+      yield questionAbout(row, () => this.#check(row));
       if (row.changed.includes(ORDER) && row.existsAfter) placedPrefixes.add(row.prefix);
     }
     for (const [prefix, group] of carried)
-      if (!placedPrefixes.has(prefix)) yield questionAbout(group[0] as ProposedRow, () => this.#judgeAny(group));
+      if (!placedPrefixes.has(prefix)) yield questionAbout(group[0] as ProposedRow, () => this.#checkAny(group));
   }
 
-  #judgeAny(rows: readonly ProposedRow[]): unknown {
+  #checkAny(rows: readonly ProposedRow[]): unknown {
     let answer: unknown;
     for (const row of rows) {
-      answer = this.#judge(row);
+      answer = this.#check(row);
       if (answer !== false && typeof answer !== 'string') break;
     }
     return answer;
   }
 
-  #judge(row: ProposedRow): unknown {
+  #check(row: ProposedRow): unknown {
     const { name } = this.#definition;
     const { before, existsAfter, idChange } = row;
     if (!existsAfter && !row.changes.every(isRemoval))
@@ -153,13 +153,13 @@ class RowJudge {
       if (answer !== true) return answer;
     }
     for (const after of existsAfter ? row.outcomes() : []) {
-      const answer = this.#judgeOutcome(row, after);
+      const answer = this.#checkOutcome(row, after);
       if (answer !== true) return answer;
     }
     return true;
   }
 
-  #judgeOutcome(row: ProposedRow, after: RowState): unknown {
+  #checkOutcome(row: ProposedRow, after: RowState): unknown {
     const { before, idChange } = row;
     const issues = before === null ? after.issues : row.columns.flatMap((column) => newIssues(column, before, after));
     if (issues.length > 0) return `Invalid row for ${this.#definition.name}: ${describe(issues)}.`;

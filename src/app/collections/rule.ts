@@ -47,7 +47,7 @@ function issuesOf(
   const [field] = fields;
   if (field === undefined || fields.length > 1)
     return [{ field: field ?? 'row', message: 'expected a field of a row' }];
-  const unless = (isFine: boolean, message: string): Issue[] => (isFine ? [] : [{ field, message }]);
+  const unless = (isValid: boolean, message: string): Issue[] => (isValid ? [] : [{ field, message }]);
   if (field === ID) return unless(type === 'register' && newValue === id, 'expected the id of the row');
   if (field === EDITED) return unless(type === 'flag', 'expected a flag');
   if (field === ORDER) return unless(typeof newValue === 'string' && isPosition(newValue), 'expected a position');

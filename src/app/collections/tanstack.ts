@@ -19,7 +19,7 @@ import type { Definition } from './definition.ts';
 import { keyOf, type Parts } from './equality.ts';
 import { type Fields, type Input, type Patch, type Row, schemaOf } from './fields.ts';
 import { OptimisticRows } from './optimistic-rows.ts';
-import type { Validator, Verdict } from './validator.ts';
+import type { Validator, ValidationResult } from './validator.ts';
 
 type Mutation = Pick<PendingMutation, 'type' | 'key' | 'original' | 'modified' | 'changes'> & {
   readonly collection: { readonly id: string; readonly config: { readonly sync: object } };
@@ -88,7 +88,7 @@ export function hearsayCollectionOptions<F extends Fields>(
   return {
     id: idOf(source, definition),
     getKey: ({ id }) => id,
-    schema: schemaOf((values) => pending.rowOf(values as Parts) as Verdict<Row<F>>),
+    schema: schemaOf((values) => pending.rowOf(values as Parts) as ValidationResult<Row<F>>),
     sync,
     onInsert: writeTransaction,
     onUpdate: writeTransaction,
@@ -126,7 +126,7 @@ function apply({ type, key, original, modified, changes }: Mutation, { store, de
     const column = definition.columns.get(name);
     const [before, after] = [(original as Parts)[name], modified[name]];
     if (column === undefined) return after;
-    const givenFor = (output: unknown): unknown => pending.givenFor(id, column, output);
+    const givenFor = (output: unknown): unknown => pending.inputOf(id, column, output);
     if (column.type === 'register') return givenFor(after);
     if (type === 'insert') return column.type === 'set' ? (after as unknown[]).map(givenFor) : after;
     // The store may have additions that TanStack DB did not show yet. Writing only the difference keeps those.

@@ -4,13 +4,13 @@ export interface Validator<In = unknown, Out = In> {
   readonly '~standard': {
     readonly version: 1;
     readonly vendor: string;
-    readonly validate: (value: unknown) => Verdict<Out> | Promise<Verdict<Out>>;
+    readonly validate: (value: unknown) => ValidationResult<Out> | Promise<ValidationResult<Out>>;
     /** Exists only for type inference. */
     readonly types?: { readonly input: In; readonly output: Out } | undefined;
   };
 }
 
-export type Verdict<Out> =
+export type ValidationResult<Out> =
   | { readonly value: Out; readonly issues?: undefined }
   | { readonly issues: readonly { readonly message: string; readonly path?: readonly PathPart[] | undefined }[] };
 

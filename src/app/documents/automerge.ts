@@ -58,13 +58,13 @@ export class AutomergeDocument<T> {
   readonly #emitter = new Emitter<DocumentEvents<T>>();
   readonly #library: AutomergeLibrary<T>;
   readonly #keeper: Keeper;
-  #isNews = false;
-  #isTelling = false;
+  #hasPendingChange = false;
+  #isEmitting = false;
 
   constructor(store: DocumentStore, key: string) {
     this.key = key;
     this.#library = new AutomergeLibrary<T>({
-      applied: () => this.#tell(),
+      applied: () => this.#emitChange(),
       changed: () => this.#keeper.changed(),
       deleted: () => this.#emitter.emitSafely('deleted'),
       refused: (refusal) => this.#emitter.emitSafely('refused', refusal),
@@ -75,15 +75,15 @@ export class AutomergeDocument<T> {
   }
 
   /** Emits `change`. If a listener changes the document, the other listeners still see the newest value last. */
-  #tell(): void {
-    this.#isNews = true;
-    if (this.#isTelling) return;
-    this.#isTelling = true;
-    while (this.#isNews) {
-      this.#isNews = false;
+  #emitChange(): void {
+    this.#hasPendingChange = true;
+    if (this.#isEmitting) return;
+    this.#isEmitting = true;
+    while (this.#hasPendingChange) {
+      this.#hasPendingChange = false;
       this.#emitter.emitSafely('change', this.value);
     }
-    this.#isTelling = false;
+    this.#isEmitting = false;
   }
 
   #failed(error: Error): void {
@@ -112,7 +112,7 @@ export class AutomergeDocument<T> {
     this.#library.update(make);
     if (this.value !== before) {
       this.#keeper.changed();
-      this.#tell();
+      this.#emitChange();
     }
     return this.value;
   }

@@ -50,7 +50,7 @@ const COMPARE_SHARE = 0.02;
 const OVERLOADED_MS = 100;
 
 /** How long the report of a refusal waits for the verdicts on later changes. A document that is opened before them is refused again. */
-const VERDICTS_MS = 3_000;
+const REFUSAL_REPORT_DELAY_MS = 3_000;
 
 /** Longer: more editors begin with a rewrite. Shorter: a delete at a full quota is more often refused once before it works. */
 const RECENT_REFUSAL_MS = 3_600_000;
@@ -71,7 +71,7 @@ export class Keeper {
   #watch: Watch | null = null;
   #isClosed = false;
   /** Fields of the map under the key that have changed and were not read yet. */
-  readonly #news = new Set<string>();
+  readonly #changedFields = new Set<string>();
 
   /** Names of the chunks that the library has or cannot read, and of the latter alone. */
   readonly #read = new Set<string>();
@@ -103,7 +103,7 @@ export class Keeper {
   #quorumError: Error | undefined;
 
   readonly #refusals: Refusals;
-  readonly #stopHearing: () => void;
+  readonly #stopListening: () => void;
   /** On a leaf: the dots of all chunks that the library has ever had. */
   readonly #held = new Clock();
   /** The refused dots that `#held` was last compared with. */
@@ -130,7 +130,7 @@ export class Keeper {
     this.#log = new DocumentLog(store.key(key), kind);
     this.#refusals = refusalsAt(store);
     if (!isPaused) this.resume();
-    this.#stopHearing = this.#refusals.subscribe(() => this.#checkRefusals());
+    this.#stopListening = this.#refusals.subscribe(() => this.#checkRefusals());
     store.on('closing', this.#onClosing);
     store.on('flushing', this.#onFlushing);
     store.on('caughtUp', this.#onCaughtUp);
@@ -138,7 +138,7 @@ export class Keeper {
 
   readonly #onClosing = (): void => this.close();
   readonly #onFlushing = (): void => this.#flushIfDue();
-  readonly #onCaughtUp = (): void => this.#look(undefined);
+  readonly #onCaughtUp = (): void => this.#readFields(undefined);
 
   get isClosed(): boolean {
     return this.#isClosed;
@@ -206,11 +206,11 @@ export class Keeper {
     try {
       for await (const item of watch) {
         // A listing replaces changes that were missed, and does not name deletes.
-        if (!('key' in item)) this.#look(undefined);
+        if (!('key' in item)) this.#readFields(undefined);
         else if (item.key === this.#key) {
           // Changes that arrive together are applied together.
-          if (this.#news.size === 0) soon(() => this.#lookAtNews());
-          this.#news.add(item.fields[0] ?? '');
+          if (this.#changedFields.size === 0) soon(() => this.#readChanged());
+          this.#changedFields.add(item.fields[0] ?? '');
         }
       }
     } catch (error) {
@@ -218,16 +218,16 @@ export class Keeper {
     }
   }
 
-  #lookAtNews(): void {
-    if (this.#news.size === 0) return;
-    const fields = [...this.#news];
-    this.#news.clear();
-    this.#look(fields);
+  #readChanged(): void {
+    if (this.#changedFields.size === 0) return;
+    const fields = [...this.#changedFields];
+    this.#changedFields.clear();
+    this.#readFields(fields);
     if (this.#isDetached) this.#compareLater();
   }
 
   /** `fields`: undefined for the whole log. */
-  #look(fields: readonly string[] | undefined): void {
+  #readFields(fields: readonly string[] | undefined): void {
     if (this.#watch === null) return;
     this.#guarded(() => {
       this.#catchUp(fields);
@@ -257,11 +257,11 @@ export class Keeper {
     // The other parts of a long chunk may be in fields that have not changed.
     if (!isComplete && fields !== undefined) chunks = [...this.#log.chunks({ known })];
     // Oldest first: a library is slower with changes that refer to ones it has not seen yet.
-    const news = chunks.filter(({ isDraft }) => withDrafts || !isDraft).sort((a, b) => a.timeMs - b.timeMs);
-    this.#hasContent ||= news.length > 0;
+    const added = chunks.filter(({ isDraft }) => withDrafts || !isDraft).sort((a, b) => a.timeMs - b.timeMs);
+    this.#hasContent ||= added.length > 0;
     this.#checkRoots();
-    if (news.length === 0) return;
-    const applyAll = (): void => news.forEach((chunk) => this.#apply(chunk));
+    if (added.length === 0) return;
+    const applyAll = (): void => added.forEach((chunk) => this.#apply(chunk));
     try {
       if (this.#library.transact === undefined) applyAll();
       else this.#library.transact(applyAll);
@@ -385,7 +385,7 @@ export class Keeper {
       this.#failed(error);
     };
     Promise.resolve()
-      .then(() => this.#store.synced?.({ timeoutMs: VERDICTS_MS }))
+      .then(() => this.#store.synced?.({ timeoutMs: REFUSAL_REPORT_DELAY_MS }))
       .then(report, report);
   }
 
@@ -532,7 +532,7 @@ export class Keeper {
       await this.#settled;
       // A delete may have overtaken the write. The comparison then writes the whole document.
       const written = this.#settled;
-      this.#lookAtNews();
+      this.#readChanged();
       if (this.#watch !== null) this.#guarded(() => this.#checkRoots());
       this.#compareIfDue();
       if (this.#settled !== written) await this.#settled;
@@ -552,7 +552,7 @@ export class Keeper {
     if (this.#watch === null) this.flush();
     else this.pause();
     this.#isClosed = true;
-    this.#stopHearing();
+    this.#stopListening();
     this.#store.off('closing', this.#onClosing);
     this.#store.off('flushing', this.#onFlushing);
     this.#store.off('caughtUp', this.#onCaughtUp);

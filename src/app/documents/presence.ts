@@ -27,9 +27,9 @@ import type { PresenceWord } from '../../core/protocol/terms.ts';
 
 /** The part of a store that presence needs. The result of `open` satisfies it, in Node and in browsers. */
 export interface PresenceStore {
-  share(word: PresenceWord): void;
-  on(name: 'presence', listener: (word: PresenceWord) => void): unknown;
-  off(name: 'presence', listener: (word: PresenceWord) => void): unknown;
+  share(update: PresenceWord): void;
+  on(name: 'presence', listener: (update: PresenceWord) => void): unknown;
+  off(name: 'presence', listener: (update: PresenceWord) => void): unknown;
   on(name: 'closing', listener: () => void): unknown;
   off(name: 'closing', listener: () => void): unknown;
 }
@@ -42,7 +42,7 @@ const PROBES_MAX = 2;
 /** More than any screen shows. The limit stops a peer from filling memory with invented participants. */
 const OTHERS_MAX = 1_000;
 /** A page that the user leaves and returns to is not closed, so these events withdraw and restore its state. */
-const MOMENTS = ['pagehide', 'pageshow'] as const;
+const LIFECYCLE_EVENTS = ['pagehide', 'pageshow'] as const;
 /** Minimum interval between messages. A mouse moves more often than a user can see. */
 const PACE_MS = 30;
 
@@ -56,7 +56,7 @@ interface Other<T> {
   readonly value: T;
   readonly body: Uint8Array;
   readonly number: number;
-  readonly heardMs: number;
+  readonly receivedMs: number;
   /** Probes sent since `lastReceivedMs`. */
   probes: number;
 }
@@ -72,7 +72,7 @@ export class Presence<T extends Storable<T> = Value> {
   readonly #timer: Timer;
   #body: Uint8Array | null = null;
   #number = 0;
-  #saidMs = Number.NEGATIVE_INFINITY;
+  #sentMs = Number.NEGATIVE_INFINITY;
   #later: Timer | undefined;
   #isClosed = false;
 
@@ -84,13 +84,13 @@ export class Presence<T extends Storable<T> = Value> {
     this.#store = store;
     this.#path = fromByteString(keyPrefix(key) + topic);
     this.id = toHex(this.#author);
-    store.on('presence', this.#hear);
+    store.on('presence', this.#receive);
     store.on('closing', this.#onClosing);
-    for (const event of MOMENTS) globalThis.addEventListener?.(event, this.#onMoment);
+    for (const event of LIFECYCLE_EVENTS) globalThis.addEventListener?.(event, this.#onLifecycle);
     this.#timer = idle(setInterval(() => this.#tick(), AGAIN_MS));
-    this.#say();
+    this.#send();
     // The initial empty message must not delay the first `set`.
-    this.#saidMs = Number.NEGATIVE_INFINITY;
+    this.#sentMs = Number.NEGATIVE_INFINITY;
   }
 
   /** The states of the other participants, by id. */
@@ -100,8 +100,8 @@ export class Presence<T extends Storable<T> = Value> {
 
   readonly #onClosing = (): void => this.close();
 
-  readonly #onMoment = ({ type }: Event): void => {
-    if (this.#body !== null) this.#say(type === 'pagehide' ? null : this.#body);
+  readonly #onLifecycle = ({ type }: Event): void => {
+    if (this.#body !== null) this.#send(type === 'pagehide' ? null : this.#body);
   };
 
   /**
@@ -116,22 +116,22 @@ export class Presence<T extends Storable<T> = Value> {
       throw new HearsayError('ValueTooLarge', text, { limit: PRESENCE_BYTES_MAX });
     }
     this.#body = body;
-    const waitMs = this.#saidMs + PACE_MS - performance.now();
-    if (waitMs <= 0) this.#say();
-    else this.#later ??= setTimeout(() => this.#say(), waitMs);
+    const waitMs = this.#sentMs + PACE_MS - performance.now();
+    if (waitMs <= 0) this.#send();
+    else this.#later ??= setTimeout(() => this.#send(), waitMs);
   }
 
   /** Withdraws this participant's state, so that the others stop seeing it. */
   clear(): void {
     if (this.#body === null) return;
     this.#body = null;
-    this.#say();
+    this.#send();
   }
 
-  #say(body = this.#body): void {
+  #send(body = this.#body): void {
     clearTimeout(this.#later);
     this.#later = undefined;
-    this.#saidMs = performance.now();
+    this.#sentMs = performance.now();
     this.#store.share({
       path: this.#path,
       author: this.#author,
@@ -143,29 +143,29 @@ export class Presence<T extends Storable<T> = Value> {
   #tick(): void {
     const nowMs = performance.now();
     const { size } = this.#others;
-    const overdue = [...this.#others].filter(([, { heardMs }]) => nowMs - heardMs >= OVERDUE_MS);
+    const overdue = [...this.#others].filter(([, { receivedMs }]) => nowMs - receivedMs >= OVERDUE_MS);
     for (const [id, other] of overdue) if (other.probes++ >= PROBES_MAX) this.#others.delete(id);
     // Any message is a probe, also an empty one.
-    if (this.#body !== null || overdue.length > 0) this.#say();
-    if (this.#others.size < size) this.#tell();
+    if (this.#body !== null || overdue.length > 0) this.#send();
+    if (this.#others.size < size) this.#notify();
   }
 
-  readonly #hear = ({ path, author, number, body }: PresenceWord): void => {
+  readonly #receive = ({ path, author, number, body }: PresenceWord): void => {
     if (toByteString(path) !== toByteString(this.#path)) return;
     const id = toHex(author);
     const known = this.#others.get(id);
     if (id === this.id || number <= (known?.number ?? 0)) return;
-    const isOverdue = performance.now() - this.#saidMs >= OVERDUE_MS;
+    const isOverdue = performance.now() - this.#sentMs >= OVERDUE_MS;
     if (this.#body !== null && (known === undefined || isOverdue))
-      this.#later ??= setTimeout(() => this.#say(), PACE_MS);
+      this.#later ??= setTimeout(() => this.#send(), PACE_MS);
     if (known === undefined && this.#others.size >= OTHERS_MAX) return;
     if (body.length === 0) {
-      if (this.#others.delete(id)) this.#tell();
+      if (this.#others.delete(id)) this.#notify();
       return;
     }
-    const heardMs = performance.now();
+    const receivedMs = performance.now();
     if (known !== undefined && toByteString(known.body) === toByteString(body)) {
-      this.#others.set(id, { ...known, number, heardMs, probes: 0 });
+      this.#others.set(id, { ...known, number, receivedMs, probes: 0 });
       return;
     }
     let value: T;
@@ -175,11 +175,11 @@ export class Presence<T extends Storable<T> = Value> {
       // The sender runs a later version or sent invalid data.
       return;
     }
-    this.#others.set(id, { value, body, number, heardMs, probes: 0 });
-    this.#tell();
+    this.#others.set(id, { value, body, number, receivedMs, probes: 0 });
+    this.#notify();
   };
 
-  #tell(): void {
+  #notify(): void {
     const { others } = this;
     for (const listener of [...this.#listeners]) callListener('presence', () => listener(others));
   }
@@ -198,9 +198,9 @@ export class Presence<T extends Storable<T> = Value> {
     this.#isClosed = true;
     clearInterval(this.#timer);
     clearTimeout(this.#later);
-    this.#store.off('presence', this.#hear);
+    this.#store.off('presence', this.#receive);
     this.#store.off('closing', this.#onClosing);
-    for (const event of MOMENTS) globalThis.removeEventListener?.(event, this.#onMoment);
+    for (const event of LIFECYCLE_EVENTS) globalThis.removeEventListener?.(event, this.#onLifecycle);
   }
 }
 

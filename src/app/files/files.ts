@@ -349,7 +349,7 @@ export class Files {
       yield* blocksOf({ key, description: info, members: this.#members, hasher: this.#hasher, kept, wait, received });
     } finally {
       end();
-      this.#page?.tidySoon();
+      this.#page?.cleanUpSoon();
     }
   }
 

@@ -11,9 +11,9 @@ import { hashListOf } from './upload.ts';
 import { Uploader } from './uploader.ts';
 
 /** How often outdated contents are freed while nothing is transferred. */
-const TIDY_MS = 60_000;
+const CLEANUP_MS = 60_000;
 /** The delay after a transfer. It lets one pass cover a screen full of photos. */
-const TIDY_SOON_MS = 500;
+const CLEANUP_SOON_MS = 500;
 
 export interface PageFilesParts {
   /** The store's name. */
@@ -33,7 +33,7 @@ export class PageFiles {
   readonly #outbox: Outbox;
   readonly #parts: PageFilesParts;
   #timer: ReturnType<typeof setTimeout> | undefined;
-  #isTidyDue = false;
+  #isCleanupDue = false;
 
   constructor(parts: PageFilesParts) {
     const { name, tab, store, members, closed } = parts;
@@ -43,7 +43,7 @@ export class PageFiles {
     this.#parts = parts;
     this.#outbox = outbox;
     this.cache = new Cache(store, database);
-    this.uploader = new Uploader({ store, outbox, members, channel, closed, uploaded: () => this.tidySoon() });
+    this.uploader = new Uploader({ store, outbox, members, channel, closed, uploaded: () => this.cleanUpSoon() });
     const stop = onRights(store, () => void this.#dropUnreadable().catch(() => {}));
     closed.addEventListener('abort', () => {
       stop();
@@ -52,7 +52,7 @@ export class PageFiles {
     });
     // A failure shows in the app's next call.
     this.uploader.reload().catch(() => {});
-    this.tidySoon();
+    this.cleanUpSoon();
   }
 
   /** Resolves with the description when the file is durable in this browser. */
@@ -89,7 +89,7 @@ export class PageFiles {
     const shown = this.uploader.shown.get(key);
     const files = await this.#outbox.delete(key);
     await this.uploader.changed();
-    this.tidySoon();
+    this.cleanUpSoon();
     return shown === undefined ? files : [shown.description.file, ...files];
   }
 
@@ -105,18 +105,18 @@ export class PageFiles {
     await this.uploader.reload();
   }
 
-  tidySoon(): void {
-    if (this.#isTidyDue) return;
-    this.#isTidyDue = true;
-    this.#tidyIn(TIDY_SOON_MS);
+  cleanUpSoon(): void {
+    if (this.#isCleanupDue) return;
+    this.#isCleanupDue = true;
+    this.#cleanUpIn(CLEANUP_SOON_MS);
   }
 
-  #tidyIn(delayMs: number): void {
+  #cleanUpIn(delayMs: number): void {
     clearTimeout(this.#timer);
     if (this.#parts.closed.aborted) return;
     this.#timer = setTimeout(() => {
-      this.#isTidyDue = false;
-      this.#tidyIn(TIDY_MS);
+      this.#isCleanupDue = false;
+      this.#cleanUpIn(CLEANUP_MS);
       // A store that has failed may show no keys, which would make every file look outdated.
       if (this.#parts.store.status().state !== 'open') return;
       // The last call reloads the outbox, and so finds an upload whose tab was closed before it could announce it. The

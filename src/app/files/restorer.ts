@@ -29,7 +29,7 @@ import type { PageFiles } from './page-files.ts';
 import { described, idOf, restoreOnMember } from './upload.ts';
 
 /** Files that wait for a member to keep them: as many as one step can delete. Beyond that, the oldest is not kept. */
-const UNKEPT_MAX = 10_000;
+const PENDING_KEEPS_MAX = 10_000;
 /** How often to look for descriptions that were written back. Another tab or an earlier run may have left them. */
 const CHECK_MS = 1_000;
 /** How long their check waits for the members to get this leaf's writes. */
@@ -48,7 +48,7 @@ export interface RestorerParts {
 }
 
 /** A file that no member has been asked to keep yet. */
-interface Unkept {
+interface PendingKeep {
   readonly key: string;
   readonly description: FileDescription;
   /** No member has been connected since its description was deleted. */
@@ -71,7 +71,7 @@ interface Call {
 export class Restorer implements FileKeeper {
   readonly #parts: RestorerParts;
   /** By `nameOf`, oldest first. */
-  readonly #unkept = new Map<string, Unkept>();
+  readonly #pendingKeeps = new Map<string, PendingKeep>();
   /** By key. */
   readonly #calls = new Map<string, Call>();
   #state: 'idle' | 'offline' | 'asking' = 'idle';
@@ -105,10 +105,10 @@ export class Restorer implements FileKeeper {
     const { members, page } = this.#parts;
     const isPending = this.#isReturning(key) || page?.uploader.shown.has(key) === true;
     const isDeleteUnsent = !isPending && !members.isAnyConnected && this.#state !== 'asking';
-    this.#unkept.set(nameOf(key, description.file), { key, description, isDeleteUnsent });
-    for (const oldest of this.#unkept.keys()) {
-      if (this.#unkept.size <= UNKEPT_MAX) break;
-      this.#unkept.delete(oldest);
+    this.#pendingKeeps.set(nameOf(key, description.file), { key, description, isDeleteUnsent });
+    for (const oldest of this.#pendingKeeps.keys()) {
+      if (this.#pendingKeeps.size <= PENDING_KEEPS_MAX) break;
+      this.#pendingKeeps.delete(oldest);
     }
     // An undo then depends on the members alone.
     page?.cache.keep(key, description).catch(() => {});
@@ -119,8 +119,8 @@ export class Restorer implements FileKeeper {
   }
 
   takeBackDelete(key: string, { file }: FileDescription): boolean {
-    const unkept = this.#unkept.get(nameOf(key, file));
-    return unkept?.isDeleteUnsent === true && !this.#isReturning(key) && !this.#parts.members.isAnyConnected;
+    const pendingKeep = this.#pendingKeeps.get(nameOf(key, file));
+    return pendingKeep?.isDeleteUnsent === true && !this.#isReturning(key) && !this.#parts.members.isAnyConnected;
   }
 
   /** Waits for a connection, and then asks for all files to be kept. */
@@ -132,42 +132,43 @@ export class Restorer implements FileKeeper {
 
   async #askAll(): Promise<void> {
     this.#state = 'asking';
-    for (const unkept of this.#unkept.values()) unkept.isDeleteUnsent = false;
-    for (const [name, { key, description }] of this.#unkept) {
+    for (const pendingKeep of this.#pendingKeeps.values()) pendingKeep.isDeleteUnsent = false;
+    for (const [name, { key, description }] of this.#pendingKeeps) {
       // Members free contents after a minute, which is too short for a round trip per file.
       for (let group = this.#nextGroup(); group.length > 1; group = this.#nextGroup()) await this.#keepGroup(group);
-      if (!this.#unkept.has(name)) continue;
+      if (!this.#pendingKeeps.has(name)) continue;
       // An error shows if the file is brought back.
       await this.#keepOnMember(key, description, Number.POSITIVE_INFINITY).catch(() => {});
-      this.#unkept.delete(name);
+      this.#pendingKeeps.delete(name);
     }
     this.#state = 'idle';
     await this.#checkAll();
   }
 
   /** Returns the oldest files that fit one request. */
-  #nextGroup(): Unkept[] {
-    const group: Unkept[] = [];
+  #nextGroup(): PendingKeep[] {
+    const group: PendingKeep[] = [];
     let bytes = 0;
-    for (const unkept of this.#unkept.values()) {
-      if (unkept.needsOwnRequest) continue;
-      bytes += new TextEncoder().encode(JSON.stringify(idOf(unkept.key, unkept.description))).length + 1;
+    for (const pendingKeep of this.#pendingKeeps.values()) {
+      if (pendingKeep.needsOwnRequest) continue;
+      bytes += new TextEncoder().encode(JSON.stringify(idOf(pendingKeep.key, pendingKeep.description))).length + 1;
       if (group.length > KEEP_OTHERS_MAX || bytes > KEEP_OTHERS_BYTES_MAX) break;
-      group.push(unkept);
+      group.push(pendingKeep);
     }
     return group;
   }
 
-  async #keepGroup(group: readonly Unkept[]): Promise<void> {
+  async #keepGroup(group: readonly PendingKeep[]): Promise<void> {
     const [first, ...others] = group.map(({ key, description }) => idOf(key, description));
     if (first === undefined) return;
     const wait = { timeoutMs: Number.POSITIVE_INFINITY, signal: this.#parts.closed };
     const answer = await this.#parts.members
       .attempt(first.key, wait, (ask) => ask({ ...first, type: 'keep', others }))
       .catch(() => undefined);
-    for (const [index, unkept] of group.entries()) {
-      if (answer?.kept?.[index] === true) this.#unkept.delete(nameOf(unkept.key, unkept.description.file));
-      else unkept.needsOwnRequest = true;
+    for (const [index, pendingKeep] of group.entries()) {
+      if (answer?.kept?.[index] === true)
+        this.#pendingKeeps.delete(nameOf(pendingKeep.key, pendingKeep.description.file));
+      else pendingKeep.needsOwnRequest = true;
     }
   }
 
@@ -235,7 +236,9 @@ export class Restorer implements FileKeeper {
         // This also lets an enclosing batch end, whose history must keep the contents first.
         await earlier?.ended;
         this.#parts.closed.throwIfAborted();
-        await (description === undefined ? this.#remove(key, files, wait) : this.#bringBack(key, description, wait));
+        await (description === undefined
+          ? this.#remove(key, files, wait)
+          : this.#restoreContents(key, description, wait));
       } catch (error) {
         if (this.#calls.get(key)?.controller === controller) throw error;
       } finally {
@@ -247,7 +250,7 @@ export class Restorer implements FileKeeper {
     return done;
   }
 
-  async #bringBack(key: string, description: FileDescription, wait: Wait): Promise<void> {
+  async #restoreContents(key: string, description: FileDescription, wait: Wait): Promise<void> {
     const { store, members, page } = this.#parts;
     if (page === undefined) {
       await restoreOnMember(store, members, key, description, wait);

@@ -16,8 +16,8 @@ import { BLOCK_CHUNKS, blockCountOf, blockOf, chunksOf, type Hasher } from './bl
 import type { Members, Wait } from './members.ts';
 
 /** While a description is on its way, how often to look for it, and after how many looks to ask the member. */
-const LOOK_MS = 10;
-const LOOKS_PER_REQUEST = 20;
+const POLL_MS = 10;
+const POLLS_PER_REQUEST = 20;
 /** The description never arrives if the leaf has stopped holding its key. */
 const DESCRIPTION_WAIT_MS = 30_000;
 /** How long a file that comes back waits for the writes before it. */
@@ -114,9 +114,9 @@ export function restoreOnMember(
 export async function described(store: Store, members: Members, id: ContentsId, wait: Wait): Promise<void> {
   const value = live(store.register(id.key));
   const untilMs = performance.now() + DESCRIPTION_WAIT_MS;
-  for (let looks = 1; descriptionIn(value.get())?.file !== id.file && performance.now() < untilMs; looks++) {
-    await pause(LOOK_MS, wait.signal);
-    if (looks % LOOKS_PER_REQUEST !== 0) continue;
+  for (let polls = 1; descriptionIn(value.get())?.file !== id.file && performance.now() < untilMs; polls++) {
+    await pause(POLL_MS, wait.signal);
+    if (polls % POLLS_PER_REQUEST !== 0) continue;
     const { isCurrent } = await members.attempt(id.key, wait, (ask) => ask({ ...id, type: 'current' }));
     if (isCurrent !== true) return;
   }

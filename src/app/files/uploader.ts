@@ -100,9 +100,9 @@ export class Uploader {
     const sizes = new Map<string, number>();
     const beganMs = Date.now();
     let reported = -1;
-    let look = (): void => {};
+    let check = (): void => {};
     const emptied = new Promise<void>((resolve, reject) => {
-      look = () => {
+      check = () => {
         const waiting = [...this.shown.values()].filter((entry) => key === undefined || entry.key === key);
         for (const entry of waiting) {
           const { error, description } = entry;
@@ -117,9 +117,9 @@ export class Uploader {
         if (waiting.length === 0) resolve();
       };
     });
-    this.listeners.add(look);
-    look();
-    await unlessAborted(emptied, signal).finally(() => this.listeners.delete(look));
+    this.listeners.add(check);
+    check();
+    await unlessAborted(emptied, signal).finally(() => this.listeners.delete(check));
   }
 
   #show(): void {

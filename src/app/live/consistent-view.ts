@@ -59,7 +59,7 @@ export class ConsistentView {
   }
 
   /** True if the store has changes that no step has reported. */
-  get hasUnshown(): boolean {
+  get hasUnreported(): boolean {
     return this.#images.size > 0 || this.#isIncomplete;
   }
 
@@ -136,7 +136,7 @@ export class ConsistentView {
   takeStep(store: Knowledge, isMidEviction: boolean, mustShow: boolean, nowMs: number): Path[] | null {
     const isIncomplete = this.#isIncomplete;
     // ⚑ view-whole: no image is dropped while the store lacks a cause.
-    if (!this.wait.mayShow(store, isMidEviction, mustShow || isIncomplete, nowMs) || !this.hasUnshown) return [];
+    if (!this.wait.mayShow(store, isMidEviction, mustShow || isIncomplete, nowMs) || !this.hasUnreported) return [];
     const images = this.#images;
     this.#clear();
     if (isIncomplete) return null;
@@ -153,7 +153,7 @@ export class ConsistentView {
 
   #differs(path: Path, image: readonly Entry[]): boolean {
     try {
-      return !readsAlike(path, image, this.#base.entries(path));
+      return !readsSame(path, image, this.#base.entries(path));
     } catch {
       return true;
     }
@@ -203,14 +203,14 @@ const bytesOf = (entries: readonly Entry[]): number =>
   entries.reduce((sum, { body }) => sum + body.length + OVERHEAD_BYTES, 0);
 
 /** True if a reader cannot tell the two apart. A stand-in dot reads like the real dot with its payload. */
-function readsAlike(path: Path, image: readonly Entry[], entries: readonly Entry[]): boolean {
+function readsSame(path: Path, image: readonly Entry[], entries: readonly Entry[]): boolean {
   const [before, after] = [ofKind(image, 'live'), ofKind(entries, 'live')];
   if (before.length === 0 || after.length === 0) return before.length === after.length;
   if (typeOf(path) === 'counter') return counterValue(image) === counterValue(entries);
-  return before.length === after.length && before.every((entry, i) => isAlike(entry, after[i] as Entry));
+  return before.length === after.length && before.every((entry, i) => isSameEntry(entry, after[i] as Entry));
 }
 
-function isAlike({ actor, n, body, expires }: Entry, other: Entry): boolean {
+function isSameEntry({ actor, n, body, expires }: Entry, other: Entry): boolean {
   if (actor !== NOBODY) return actor === other.actor && n === other.n;
   return (
     expires === other.expires && body.length === other.body.length && body.every((byte, i) => byte === other.body[i])

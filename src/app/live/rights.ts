@@ -17,13 +17,13 @@ export function rightsOf(store: Store): Rights | undefined {
 export function onRights(store: Store, listener: (rights: Rights) => void): () => void {
   if (store.status().leaf === undefined) return () => {};
   let known = JSON.stringify(rightsOf(store));
-  const look = (): void => {
+  const check = (): void => {
     const rights = rightsOf(store);
     const text = JSON.stringify(rights);
     if (rights === undefined || text === known) return;
     known = text;
     listener(rights);
   };
-  store.on('status', look);
-  return () => void store.off('status', look);
+  store.on('status', check);
+  return () => void store.off('status', check);
 }

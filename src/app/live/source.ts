@@ -87,7 +87,7 @@ export class Source implements Observer {
     this.#host = hostOf(store);
     this.#view = new ConsistentView(this.#host);
     store.on('closing', () => this.#close());
-    store.on('caughtUp', () => this.#advance(this.#view.hasUnshown));
+    store.on('caughtUp', () => this.#advance(this.#view.hasUnreported));
     const { state } = store.status();
     if (state !== 'open') this.#state = state === 'failed' ? 'failed' : 'closed';
     else {
@@ -116,7 +116,7 @@ export class Source implements Observer {
   get isSettled(): boolean {
     const isSettled =
       this.#state === 'open' &&
-      !(this.#view.hasUnshown || this.#isMidEviction || this.#isMirrorBusy) &&
+      !(this.#view.hasUnreported || this.#isMidEviction || this.#isMirrorBusy) &&
       !(this.#engine.hasCausalContext || this.#observed.isDoubtful === true);
     // The caller waits for a step, even if the store is settled again before anything has changed.
     if (!isSettled) this.#wasSettled = false;
@@ -192,13 +192,13 @@ export class Source implements Observer {
         edited = this.#view.endWrite(write !== undefined);
         // A value that was read inside a failed batch shows edits that were never applied.
         if (write === undefined && what === null && before.size > 0)
-          this.#tell(this.#stepListeners, [...before.keys()]);
+          this.#notify(this.#stepListeners, [...before.keys()]);
       }
     }
     if (isOutermost) {
       const paths = [...before.keys(), ...edited.filter((path) => !before.has(path))];
-      this.#tell(this.#writeListeners, before, write);
-      if (paths.length > 0) this.#tell(this.#stepListeners, paths);
+      this.#notify(this.#writeListeners, before, write);
+      if (paths.length > 0) this.#notify(this.#stepListeners, paths);
     }
     return write;
   }
@@ -289,11 +289,11 @@ export class Source implements Observer {
     const { isLoading } = this;
     const wasSettled = this.#wasSettled;
     const { isSettled } = this;
-    const isNews = paths?.length !== 0 || isLoading !== this.#wasLoading || isSettled !== wasSettled;
+    const isChanged = paths?.length !== 0 || isLoading !== this.#wasLoading || isSettled !== wasSettled;
     this.#wasLoading = isLoading;
     this.#wasSettled = isSettled;
     this.#setTimer();
-    if (isNews) this.#tell(this.#stepListeners, paths);
+    if (isChanged) this.#notify(this.#stepListeners, paths);
   }
 
   /** Reads the storage where no caller could catch an error. The store reports its own failure. */
@@ -310,7 +310,7 @@ export class Source implements Observer {
     return !this.store.isReady || this.store.status().sync === 'catching up';
   }
 
-  #tell<News extends unknown[]>(listeners: ReadonlySet<(...news: News) => void>, ...news: News): void {
+  #notify<News extends unknown[]>(listeners: ReadonlySet<(...news: News) => void>, ...news: News): void {
     for (const listener of [...listeners]) {
       try {
         if (this.#state !== 'closed' && listeners.has(listener)) listener(...news);

@@ -96,8 +96,8 @@ const objectOf = (fields: readonly Branch[]): object =>
 
 /** Wraps `make` so that an unchanged branch gives the same result. */
 function perBranch<T>(make: (branch: Branch) => T): (branch: Branch) => T {
-  const made = new WeakMap<Branch, T>();
-  return (branch) => made.get(branch) ?? (made.set(branch, make(branch)).get(branch) as T);
+  const cache = new WeakMap<Branch, T>();
+  return (branch) => cache.get(branch) ?? (cache.set(branch, make(branch)).get(branch) as T);
 }
 
 function keysOf(): (branches: readonly Branch[]) => readonly LiveKey[] {

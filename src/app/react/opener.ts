@@ -32,7 +32,7 @@ export class Opener {
     return () => {
       this.#holdCount--;
       // This also lets the cleanups of the children run first, which may still write.
-      queueMicrotask(() => this.#closeIfUnheld());
+      queueMicrotask(() => this.#closeIfUnused());
     };
   }
 
@@ -45,7 +45,7 @@ export class Opener {
     return opening;
   }
 
-  #closeIfUnheld(): void {
+  #closeIfUnused(): void {
     const opening = this.#opening;
     if (this.#holdCount > 0 || opening === undefined) return;
     this.#opening = undefined;

@@ -57,9 +57,9 @@ export function useStore(): Store {
   throw new HearsayError('InvalidOption', 'The hooks of hearsay/react need a <StoreProvider> above their component.');
 }
 
-const isOpen = (given: StoreProviderProps['store']): given is Store => {
-  if (typeof given === 'function') return false;
-  if (typeof given === 'object' && given !== null) return !('then' in given);
+const isOpen = (source: StoreProviderProps['store']): source is Store => {
+  if (typeof source === 'function') return false;
+  if (typeof source === 'object' && source !== null) return !('then' in source);
   throw new HearsayError(
     'InvalidOption',
     '<StoreProvider> needs a store, a promise of one, or a function that opens one.',
@@ -67,20 +67,20 @@ const isOpen = (given: StoreProviderProps['store']): given is Store => {
 };
 
 /** Returns undefined while the store is opening. */
-function useOutcome(given: StoreProviderProps['store']): Outcome | undefined {
+function useOutcome(source: StoreProviderProps['store']): Outcome | undefined {
   // An inline function is new in every render, so all functions in a row share one opener.
-  const lent = typeof given === 'function' ? undefined : given;
-  const opener = useMemo(() => new Opener(), [lent]);
+  const external = typeof source === 'function' ? undefined : source;
+  const opener = useMemo(() => new Opener(), [external]);
   const [settled, setSettled] = useState<Outcome & { readonly opener: Opener }>();
   useInsertionEffect(() => (CAN_HIDE ? opener.hold() : undefined), [opener]);
   useEffect(() => {
-    if (isOpen(given)) return undefined;
+    if (isOpen(source)) return undefined;
     const release = opener.hold();
     let isOver = false;
     const settle = (outcome: Outcome): void => {
       if (!isOver) setSettled((before) => (before?.opener === opener ? before : { ...outcome, opener }));
     };
-    (typeof given === 'function' ? opener.open(given) : Promise.resolve(given)).then(
+    (typeof source === 'function' ? opener.open(source) : Promise.resolve(source)).then(
       (store) => settle({ store: store as Store }),
       (error: unknown) => settle({ error }),
     );
@@ -89,6 +89,6 @@ function useOutcome(given: StoreProviderProps['store']): Outcome | undefined {
       release();
     };
   }, [opener]);
-  if (isOpen(given)) return { store: given };
+  if (isOpen(source)) return { store: source };
   return settled?.opener === opener ? settled : undefined;
 }

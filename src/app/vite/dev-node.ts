@@ -51,9 +51,9 @@ const SINGLE_COPY = ['react', 'react-dom', 'yjs', 'y-protocols'];
 export function hearsay(options: DevNodeOptions = {}): Plugin {
   return {
     name: 'hearsay',
-    config: async (given, { command }) => ({
+    config: async (provided, { command }) => ({
       resolve: { dedupe: SINGLE_COPY },
-      ...(command === 'serve' && { server: await hideData(given, options) }),
+      ...(command === 'serve' && { server: await hideData(provided, options) }),
     }),
     configureServer: (server) => attach(server, options),
     configurePreviewServer: (server) => attach(server, options),
@@ -104,9 +104,9 @@ function attach(server: Server, options: DevNodeOptions): void {
 }
 
 /** Resolves to undefined if the node cannot start. The app then still loads, and works offline. */
-async function start(server: Server, bound: AddressInfo, given: DevNodeOptions): Promise<Store | undefined> {
+async function start(server: Server, bound: AddressInfo, provided: DevNodeOptions): Promise<Store | undefined> {
   const { logger, root } = server.config;
-  const { port = 0, onOpen, rules, ...options } = given;
+  const { port = 0, onOpen, rules, ...options } = provided;
   try {
     await stopped;
     const { open } = await import('../../api/store/open.ts');

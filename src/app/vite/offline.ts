@@ -28,7 +28,7 @@ export function offline(): Plugin {
   let config: ResolvedConfig;
   return {
     name: 'hearsay:offline',
-    apply: (given, { command }) => command === 'build' && !given.build?.ssr,
+    apply: (provided, { command }) => command === 'build' && !provided.build?.ssr,
     configResolved: (resolved) => void (config = resolved),
     transformIndexHtml(_html, { path }) {
       const base = config.base.startsWith('/') ? config.base : `./${posix.relative(posix.dirname(path), '/')}/`;

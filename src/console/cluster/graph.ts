@@ -38,17 +38,17 @@ export function graphOf(status: Status, topology: Topology): Graph {
   const others = status.members
     .filter(({ isCurrent, isSelf }) => isCurrent && !isSelf)
     .sort((a, b) => a.name.localeCompare(b.name, undefined, { numeric: true }));
-  const heard = others.filter(isConnected);
+  const connected = others.filter(isConnected);
   // The two responses are not from one instant. A report counts only while its member is connected.
   const reports = new Map(
     topology.items
-      .filter((item) => heard.some(({ node }) => node === item.node))
+      .filter((item) => connected.some(({ node }) => node === item.node))
       .map(({ node, unreachable }) => [node, new Set(unreachable)]),
   );
   const reachOf = (member: Member): Reach => {
     if (isConnected(member)) return 'direct';
     if ([...reports.values()].some((unreachable) => !unreachable.has(member.node))) return 'indirect';
-    return reports.size < heard.length ? 'unknown' : 'unreachable';
+    return reports.size < connected.length ? 'unknown' : 'unreachable';
   };
   const vertices: Vertex[] = [
     { node: status.node, name: status.name, reach: 'self', peer: null },

@@ -3,7 +3,7 @@
 /** The largest group that is drawn with all its links and with horizontal names. */
 export const SMALL_MAX = 8;
 
-export interface Spot {
+export interface Position {
   readonly x: number;
   readonly y: number;
   /** The direction from the centre, in degrees clockwise from the right. Null for the centre itself. */
@@ -11,7 +11,7 @@ export interface Spot {
 }
 
 export interface Layout {
-  readonly spots: readonly Spot[];
+  readonly positions: readonly Position[];
   readonly radius: number;
   readonly width: number;
   readonly height: number;
@@ -20,10 +20,10 @@ export interface Layout {
 /** In a large group, `hasHub` puts the first member in the centre, so that its links are spokes. */
 export function layoutOf(count: number, hasHub: boolean): Layout {
   const isSmall = count <= SMALL_MAX;
-  const hub: Spot[] = count === 1 || (hasHub && !isSmall) ? [{ x: 0, y: 0, angle: null }] : [];
+  const hub: Position[] = count === 1 || (hasHub && !isSmall) ? [{ x: 0, y: 0, angle: null }] : [];
   const onRing = count - hub.length;
   const ring = isSmall ? 48 + 11 * count : Math.max(70, 2.6 * onRing);
-  const spots = Array.from({ length: onRing }, (_, i): Spot => {
+  const positions = Array.from({ length: onRing }, (_, i): Position => {
     const angle = (count === 2 ? 180 : -90) + (360 * i) / onRing;
     const radians = (angle * Math.PI) / 180;
     // A triangle is centred by its height.
@@ -31,7 +31,7 @@ export function layoutOf(count: number, hasHub: boolean): Layout {
   });
   const size = 2 * (ring + 84);
   return {
-    spots: [...hub, ...spots],
+    positions: [...hub, ...positions],
     radius: isSmall ? 17 : 6,
     width: count === 1 ? 150 : isSmall ? size - 60 : size,
     height: count <= 2 ? 120 : isSmall ? (count === 3 ? 1.5 : 2) * ring + 96 : size,

@@ -5,7 +5,7 @@
 import type { VNode } from 'preact';
 import { html } from '../html.ts';
 import { type Graph, namesOf, type Vertex } from './graph.ts';
-import { layoutOf, SMALL_MAX, type Spot } from './layout.ts';
+import { layoutOf, SMALL_MAX, type Position } from './layout.ts';
 
 /** The tone and the words for a member's state. */
 export function stateOf({ reach, peer }: Vertex): readonly [tone: string, label: string] {
@@ -55,8 +55,8 @@ interface GroupProps {
 
 function Group({ graph, group, label }: GroupProps): VNode {
   const isSmall = group.length <= SMALL_MAX;
-  const { spots, radius, width, height } = layoutOf(group.length, group[0]?.reach === 'self');
-  const placed = group.map((vertex, i) => ({ vertex, ...(spots[i] as Spot) }));
+  const { positions, radius, width, height } = layoutOf(group.length, group[0]?.reach === 'self');
+  const placed = group.map((vertex, i) => ({ vertex, ...(positions[i] as Position) }));
   const lines = placed.flatMap((from, i) =>
     placed.slice(i + 1).flatMap((to) => {
       const kind = graph.linkOf(from.vertex, to.vertex);

@@ -93,11 +93,11 @@ function safetyOfMember({ vertices, far }: Graph): Safety {
     };
   }
   // In a large cluster, a node neither dials nor watches every member.
-  const detoured = peers.filter(({ reach, peer }) => reach === 'indirect' && (peer?.state ?? null) !== null);
-  if (detoured.length === 0) return { level: 'ok', sentence: `${copies('All writes')}.` };
+  const indirect = peers.filter(({ reach, peer }) => reach === 'indirect' && (peer?.state ?? null) !== null);
+  if (indirect.length === 0) return { level: 'ok', sentence: `${copies('All writes')}.` };
   return {
     level: 'warn',
-    sentence: `${copies('All writes')}, but ${are(detoured)} reachable only through other members.`,
+    sentence: `${copies('All writes')}, but ${are(indirect)} reachable only through other members.`,
     advice: 'Writes still get there, but this node cannot confirm it. Check the network and firewalls between them.',
   };
 }

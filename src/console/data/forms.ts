@@ -50,7 +50,7 @@ export function ValueDialog(props: ValueDialogProps): VNode {
         onChange=${(event: Event) => setDraft({ ...draft, format: typedIn(event) as Draft['format'] })}>
         <option value="text">Text</option><option value="json">JSON</option>
       </select>
-      <span class="muted grow">${verdictOf(draft)}</span>
+      <span class="muted grow">${validationText(draft)}</span>
     </div>
     ${draft.format === 'json' && html`<p class="muted small">Tags: <code>${TAGS}</code></p>`}
     <label class="field"><span>Time to live <span class="muted">(30s, 15m, 2h, 7d or never)</span></span>
@@ -71,7 +71,7 @@ export function ValueDialog(props: ValueDialogProps): VNode {
 
 const TAGS = '{"$bigint": "12"}, {"$date": "2030-01-31T12:00:00Z"}, {"$bytes": "aGk="}';
 
-function verdictOf(draft: Draft): string {
+function validationText(draft: Draft): string {
   try {
     return `Stored as ${kindOf(valueOf(draft))}`;
   } catch {

@@ -34,9 +34,9 @@ export async function readPage<Item>(listing: Listing<Item>, position: Position)
   const items = order ? page.items.toSorted(order) : reverse ? page.items.toReversed() : page.items;
   const edge = items.at(reverse ? -1 : 0);
   if (edge === undefined && after !== undefined) return readPage(listing, reverse ? {} : { reverse: true });
-  const onward = page.next ?? undefined;
+  const nextCursor = page.next ?? undefined;
   const back = after === undefined ? undefined : cursorOf(edge as Item);
-  const [before, behind] = reverse ? [onward, back] : [back, onward];
+  const [before, behind] = reverse ? [nextCursor, back] : [back, nextCursor];
   return {
     items,
     previous: before === undefined ? undefined : { after: before, reverse: true },

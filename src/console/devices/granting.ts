@@ -96,10 +96,10 @@ const MODES = { read: 'Read', write: 'Read and write', admin: 'Admin: all keys, 
 interface TokenFormProps extends Closable {
   /** The first is the default. */
   readonly modes: readonly TokenMode[];
-  readonly onMade: (token: MadeToken) => void;
+  readonly onCreated: (token: MadeToken) => void;
 }
 
-function TokenForm({ modes, onMade, onClose }: TokenFormProps): VNode {
+function TokenForm({ modes, onCreated, onClose }: TokenFormProps): VNode {
   const { client } = useSession();
   const [mode, setMode] = useState(modes[0] ?? 'read');
   const [state, setState] = useState<Error | 'busy'>();
@@ -117,7 +117,7 @@ function TokenForm({ modes, onMade, onClose }: TokenFormProps): VNode {
         prefixes: prefixes.length > 0 ? prefixes : undefined,
         expiresMs: days > 0 ? Date.now() + days * DAY_MS : null,
       })
-      .then(onMade, setState);
+      .then(onCreated, setState);
   };
   return html`<form class="stack" onSubmit=${submit}>
     <label class="field">Name<input name="name" required maxlength="64" autofocus autocomplete="off" /></label>

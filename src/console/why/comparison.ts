@@ -27,13 +27,13 @@ export function Compare({ members }: { readonly members: readonly Member[] }): V
     html`<select aria-label=${label} value=${pair[i]} onChange=${(event: Event) => setChosen(pair.with(i, typedIn(event)))}>
       ${current.map((member) => html`<option value=${member.node}>${nameOf(member)}${member.isSelf && ' (this node)'}</option>`)}
     </select>`;
-  const obstacle = isAdmin ? current.length < 2 && 'Only one member holds this data' : 'Comparing needs an admin token';
+  const blocker = isAdmin ? current.length < 2 && 'Only one member holds this data' : 'Comparing needs an admin token';
   return html`<section class="card stack" aria-label="Compare members">
     <header>
       <h2>Compare members</h2>
-      ${!obstacle && html`<div class="row">${select(0, 'First member')} and ${select(1, 'Second member')}</div>`}
+      ${!blocker && html`<div class="row">${select(0, 'First member')} and ${select(1, 'Second member')}</div>`}
     </header>
-    ${obstacle ? html`<${Empty} title=${obstacle} />` : pair[0] === pair[1] ? html`<${Empty} title="Choose two different members" />` : html`<${Pair} key=${pair.join()} pair=${pair} />`}
+    ${blocker ? html`<${Empty} title=${blocker} />` : pair[0] === pair[1] ? html`<${Empty} title="Choose two different members" />` : html`<${Pair} key=${pair.join()} pair=${pair} />`}
   </section>`;
 }
 

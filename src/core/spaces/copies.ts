@@ -41,7 +41,7 @@ export class Copies {
     this.#parts = {
       ...parts,
       run: toByteString(randomBytes(8)),
-      stir: (copy) => {
+      schedule: (copy) => {
         this.#scheduled.add(copy);
         wake();
       },
@@ -101,7 +101,7 @@ export class Copies {
     }
   }
 
-  /** Like `tryLoad`, and keeps the copy loaded until `letGo`. */
+  /** Like `tryLoad`, and keeps the copy loaded until `releaseHold`. */
   hold(name: string, reason: LoadReason): Copy | null {
     const copy = this.tryLoad(name, reason);
     if (copy === null) return null;
@@ -110,7 +110,7 @@ export class Copies {
     return copy;
   }
 
-  letGo(copy: Copy): void {
+  releaseHold(copy: Copy): void {
     copy.holdCount--;
     this.#holdCount--;
   }
@@ -138,7 +138,7 @@ export class Copies {
   #makeRoom(reason: LoadReason): void {
     for (let tries = 0; tries < Math.min(EVICTION_TRIES, this.#recent.size); tries++) {
       const copy = this.#recent.values().next().value as Copy;
-      if (copy.isSpare && copy.holdCount === 0) return this.#unload(copy, null);
+      if (copy.isEvictable && copy.holdCount === 0) return this.#unload(copy, null);
       this.#recent.delete(copy);
       this.#recent.add(copy);
     }
@@ -158,10 +158,10 @@ export class Copies {
       copy.pinCount += change;
       copy.unpinnedMs = this.#parts.context.now.monoMs;
       this.#parts.used(copy);
-      if (copy.pinCount <= 1) this.#parts.stir(copy);
+      if (copy.pinCount <= 1) this.#parts.schedule(copy);
     };
     count(1);
-    copy.want();
+    copy.keepConnected();
     return {
       running: copy.running,
       release: () => {
@@ -259,7 +259,7 @@ export class Copies {
       const isActive = !copy.isEnded && copy.advance();
       this.#scheduled.delete(copy);
       if (copy.isEnded) continue;
-      if (!isActive && copy.isSpare) this.#unload(copy, null);
+      if (!isActive && copy.isEvictable) this.#unload(copy, null);
       else if (isActive || !copy.isPinned) this.#active.add(copy);
       else this.#active.delete(copy);
     }

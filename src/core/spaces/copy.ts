@@ -35,7 +35,7 @@ export interface CopyContext {
   /** Identifies this process run under this node id. */
   run: string;
   /** The copy has something to do now. */
-  readonly stir: (copy: Copy) => void;
+  readonly schedule: (copy: Copy) => void;
   /** The copy was used. */
   readonly used: (copy: Copy) => void;
   /** A holder has refused a channel because the space is deleted. */
@@ -62,7 +62,7 @@ export class Copy {
   /** Transfers and the scrub, which keep it loaded for a moment. */
   holdCount = 0;
   /** When a message, a change or a caller last used it. */
-  movedMs: number;
+  lastUsedMs: number;
   isEnded = false;
   /** Another member has opened a channel to it, and may count on it. */
   hasAccepted = false;
@@ -71,8 +71,8 @@ export class Copy {
   readonly #channels = new Map<PeerChannel, Attached>();
   readonly #retries = new Map<string, { readonly atMs: number; readonly count: number }>();
   /** The members that have unloaded the space with all of this copy's data. They are left alone until there is work. */
-  readonly #resting = new Set<string>();
-  #wantedUntilMs = Number.NEGATIVE_INFINITY;
+  readonly #unloadedPeers = new Set<string>();
+  #connectedUntilMs = Number.NEGATIVE_INFINITY;
   #sloppyUntilMs = Number.NEGATIVE_INFINITY;
 
   /** Throws what `SpacesOptions.load` throws. */
@@ -81,7 +81,7 @@ export class Copy {
     this.#parts = parts;
     this.name = name;
     this.row = row;
-    this.movedMs = context.now.monoMs;
+    this.lastUsedMs = context.now.monoMs;
     const slot = (this.slot = lists.of(name));
     this.#store = new CopyStore(context.store, row === undefined ? null : prefixOfCopy(row.copy));
     this.running = context.options.load({
@@ -91,7 +91,7 @@ export class Copy {
       // ⚑ copy-actor: the actor is kept in the row, so it cannot outlive the copy that knows its last event.
       actor: row?.run === parts.run && row.actor !== '' ? row.actor : null,
       commit: (summary) => this.#commit(summary),
-      demand: (isSloppy) => this.want(isSloppy),
+      demand: (isSloppy) => this.keepConnected(isSloppy),
       fail: (error) => parts.failed(this, error),
     });
   }
@@ -106,7 +106,7 @@ export class Copy {
   }
 
   /** Whether it can be unloaded now without failing anybody. */
-  get isSpare(): boolean {
+  get isEvictable(): boolean {
     return !this.isPinned && !this.running.isDirty && !this.running.isWaiting;
   }
 
@@ -152,7 +152,7 @@ export class Copy {
     this.#parts.context.effects.push({ type: 'changed', name: this.name, isDeleted: false });
     // The other holders compare their own directories. Telling them would load the space on each.
     const isFetched = !this.isPinned && this.#channels.size > 0 && !this.#has(({ kind }) => kind !== 'pull');
-    if (!isFetched) this.want();
+    if (!isFetched) this.keepConnected();
   }
 
   #noteCaughtUp(): void {
@@ -171,7 +171,7 @@ export class Copy {
    * on every tick.
    * ⚑ fresh-channel: only a channel that this member opens from now on can show that, so the function replaces the others.
    */
-  catchUpAnew(): () => ReadonlySet<string> {
+  beginCatchUp(): () => ReadonlySet<string> {
     const earlier = new Set(this.#channels.values());
     const isStale = (attached: Attached): boolean =>
       attached.isCaughtUp && (earlier.has(attached) || !attached.isDialer);
@@ -189,7 +189,7 @@ export class Copy {
         'A read needs a new channel.',
         (attached, { remote }) => isStale(attached) && isNeeded(remote),
       );
-      if (this.#channels.size < count) this.#parts.stir(this);
+      if (this.#channels.size < count) this.#parts.schedule(this);
       return nodes;
     };
   }
@@ -197,20 +197,21 @@ export class Copy {
   // ---------------------------------------------------------------- channels
 
   /** Keeps channels open to all listed holders for a while. With `isSloppy`, also to stand-ins for unreachable ones. */
-  want(isSloppy = false): void {
+  keepConnected(isSloppy = false): void {
     if (this.isEnded) return;
     const { now, limits } = this.#parts.context;
-    const isNew = this.#resting.size > 0 || now.monoMs >= (isSloppy ? this.#sloppyUntilMs : this.#wantedUntilMs);
-    this.#resting.clear();
+    const isNew =
+      this.#unloadedPeers.size > 0 || now.monoMs >= (isSloppy ? this.#sloppyUntilMs : this.#connectedUntilMs);
+    this.#unloadedPeers.clear();
     // It ends before the peers close their idle channels, so that those are not opened again.
-    this.#wantedUntilMs = now.monoMs + limits.idleMs / 2;
-    if (isSloppy) this.#sloppyUntilMs = this.#wantedUntilMs;
-    this.#moved();
-    if (isNew) this.#parts.stir(this);
+    this.#connectedUntilMs = now.monoMs + limits.idleMs / 2;
+    if (isSloppy) this.#sloppyUntilMs = this.#connectedUntilMs;
+    this.#touch();
+    if (isNew) this.#parts.schedule(this);
   }
 
-  #moved(): void {
-    this.movedMs = this.#parts.context.now.monoMs;
+  #touch(): void {
+    this.lastUsedMs = this.#parts.context.now.monoMs;
     this.#parts.used(this);
   }
 
@@ -233,35 +234,35 @@ export class Copy {
     const { context } = this.#parts;
     this.hasAccepted = true;
     this.#attach(channel, kind, false);
-    if (kind === 'pull' || kind === 'offer' || context.now.monoMs < this.#wantedUntilMs) return;
+    if (kind === 'pull' || kind === 'offer' || context.now.monoMs < this.#connectedUntilMs) return;
     // The other holders are being woken too. Waiting for those with lower ids avoids two channels per pair.
     const atMs = context.now.monoMs + context.limits.retryMs;
     for (const node of this.slot.quorums?.listed ?? [])
       if (node < context.node) this.#retries.set(node, { atMs, count: 0 });
-    this.want();
+    this.keepConnected();
   }
 
   #attach(channel: PeerChannel, kind: ChannelKind, isDialer: boolean): void {
     this.#channels.set(channel, { kind, isDialer, isCaughtUp: false });
-    channel.watcher = { moved: () => this.#moved(), closed: (code) => this.#closed(channel, code) };
+    channel.watcher = { moved: () => this.#touch(), closed: (code) => this.#closed(channel, code) };
     this.#parts.context.count(isDialer ? 'channel: opened' : 'channel: accepted');
-    this.#parts.stir(this);
+    this.#parts.schedule(this);
     this.running.attach(channel, { isDialer, isMuted: kind === 'offer' && !isDialer });
   }
 
   #closed(channel: PeerChannel, code: string): void {
     const attached = this.#channels.get(channel);
     if (attached === undefined || this.isEnded) return;
-    const { context, stir, deleted } = this.#parts;
+    const { context, schedule, deleted } = this.#parts;
     this.#channels.delete(channel);
     if (code === 'SpaceDeleted') return deleted(this.name);
     // Members that are short of room would otherwise keep making each other reload it.
-    if (code === 'Idle' && this.running.isContainedBy(channel.remote)) this.#resting.add(channel.remote);
+    if (code === 'Idle' && this.running.isContainedBy(channel.remote)) this.#unloadedPeers.add(channel.remote);
     const count = attached.isCaughtUp
       ? 0
       : Math.min((this.#retries.get(channel.remote)?.count ?? -1) + 1, DOUBLINGS_MAX);
     this.#retries.set(channel.remote, { atMs: context.now.monoMs + backoffMs(count, context.limits.retryMs), count });
-    stir(this);
+    schedule(this);
   }
 
   #close(
@@ -282,18 +283,18 @@ export class Copy {
     this.#close('HoldersChanged', 'The holders of the space have changed.');
     this.#retries.clear();
     this.running.holdersChanged();
-    if (wasInUse || this.isPinned) this.want();
+    if (wasInUse || this.isPinned) this.keepConnected();
   }
 
   /** Opens and closes channels. Returns false once the copy has nothing to do until it is stirred. */
   advance(): boolean {
     const { now, limits } = this.#parts.context;
     const isLive = this.isGuest && this.pinCount > 0;
-    if (this.running.isWaiting) this.want(now.monoMs < this.#sloppyUntilMs);
+    if (this.running.isWaiting) this.keepConnected(now.monoMs < this.#sloppyUntilMs);
     const wrong = isLive ? 'offer' : 'live';
     this.#close('Reopening', 'The use of the space has changed.', ({ kind, isDialer }) => isDialer && kind === wrong);
-    if (isLive || now.monoMs < this.#wantedUntilMs) this.#connectAll(isLive);
-    if (this.holdCount > 0 || now.monoMs < this.movedMs + limits.idleMs) return true;
+    if (isLive || now.monoMs < this.#connectedUntilMs) this.#connectAll(isLive);
+    if (this.holdCount > 0 || now.monoMs < this.lastUsedMs + limits.idleMs) return true;
     this.#close('Idle', 'The space is idle.', ({ kind }) => kind !== 'live');
     return isLive && [...(this.slot.quorums?.listed ?? [])].some((node) => this.#isMissing(node));
   }
@@ -307,11 +308,11 @@ export class Copy {
     const listed = this.slot.quorums?.listed ?? new Set<string>();
     const others = [...listed].filter((node) => node !== context.node);
     const kind = isLive ? 'live' : this.isGuest ? 'offer' : 'sync';
-    for (const node of others) if (isLive || !this.#resting.has(node)) this.connect(node, kind);
+    for (const node of others) if (isLive || !this.#unloadedPeers.has(node)) this.connect(node, kind);
     if (context.now.monoMs >= this.#sloppyUntilMs) return;
-    const standIns = owners.ranking(this.slot.number).filter((node) => !listed.has(node) && peers.isReachable(node));
+    const substitutes = owners.ranking(this.slot.number).filter((node) => !listed.has(node) && peers.isReachable(node));
     const missingCount = others.filter((node) => !peers.isReachable(node)).length;
-    for (const node of standIns.slice(0, missingCount)) this.connect(node, 'hint');
+    for (const node of substitutes.slice(0, missingCount)) this.connect(node, 'hint');
   }
 
   /** Stops the replica, and drops what it has not committed. */

@@ -138,10 +138,10 @@ export class Fetching {
       pull.isPushing ? copy.running.isContainedBy(peer.node) : copy.hasCaughtUpWith(peer.node);
     for (const copy of syncing) {
       const isDone = copy.isEnded ? directory.get(copy.name)?.isDeleted === true : isSynced(copy);
-      if (isDone || copy.isEnded || context.now.monoMs >= copy.movedMs + context.limits.stallMs) {
+      if (isDone || copy.isEnded || context.now.monoMs >= copy.lastUsedMs + context.limits.stallMs) {
         pull.isWhole &&= isDone;
         syncing.delete(copy);
-        copies.letGo(copy);
+        copies.releaseHold(copy);
       }
     }
     while (mayTransfer && copies.mayHold && syncing.size < SPACES_MAX && todo.length > 0) {
@@ -152,7 +152,7 @@ export class Fetching {
       // One space that cannot be loaded must not keep the others from syncing.
       if (copy === null) pull.isWhole = false;
       else {
-        copy.movedMs = context.now.monoMs;
+        copy.lastUsedMs = context.now.monoMs;
         syncing.add(copy);
       }
     }
@@ -177,7 +177,7 @@ export class Fetching {
 
   #end({ slot, peer, syncing, isVerified, isPushing }: Pull, isWhole: boolean): void {
     this.#pulls.delete(slot);
-    for (const copy of syncing) this.#parts.copies.letGo(copy);
+    for (const copy of syncing) this.#parts.copies.releaseHold(copy);
     if (isWhole) this.#parts.lists.compared(slot, peer.node);
     if (isWhole && isVerified) slot.fetched.add(peer.node);
     if (isWhole && isPushing) slot.pushedTo.add(peer.node);

@@ -100,9 +100,9 @@ export class Guests {
     for (const copy of syncing) {
       const isErased = !copy.isEnded && copy.row !== undefined && this.#isFree(copy) && this.isCovered(copy);
       if (isErased && copy.row !== undefined) copies.erase(copy.row);
-      if (copy.isEnded || copy.isPinned || context.now.monoMs >= copy.movedMs + context.limits.idleMs / 2) {
+      if (copy.isEnded || copy.isPinned || context.now.monoMs >= copy.lastUsedMs + context.limits.idleMs / 2) {
         syncing.delete(copy);
-        copies.letGo(copy);
+        copies.releaseHold(copy);
       }
     }
     if (pass.unansweredCount > 0) return;
@@ -146,7 +146,7 @@ export class Guests {
     const isLacking = (node: string): boolean => peers.to(node) !== undefined && !(isSame && holders.has(node));
     const copy = row.isDeleted || ![...quorums.listed].some(isLacking) ? null : copies.hold(row.name, 'guest');
     if (copy === null) return;
-    copy.want();
+    copy.keepConnected();
     context.count('guest: streamed');
     syncing.add(copy);
   }
@@ -154,12 +154,12 @@ export class Guests {
   /** A space that local code has just closed is likely to be opened again, so it stays for a while. */
   #isFree(copy: Copy): boolean {
     const { context, owners } = this.#parts;
-    return copy.isSpare && (owners.isDraining || context.now.monoMs >= copy.unpinnedMs + context.limits.idleMs);
+    return copy.isEvictable && (owners.isDraining || context.now.monoMs >= copy.unpinnedMs + context.limits.idleMs);
   }
 
   #end({ slot, syncing }: Pass): void {
     this.#passes.delete(slot);
-    for (const copy of syncing) this.#parts.copies.letGo(copy);
+    for (const copy of syncing) this.#parts.copies.releaseHold(copy);
   }
 
   /** Answers an offer with this holder's rows of those names, after adopting the offer's deletions. */

@@ -131,7 +131,7 @@ export class QuorumReads {
       try {
         if (held?.copy.isEnded !== false) {
           const [pin, copy] = [copies.pin(name), copies.get(name) as Copy];
-          held = { pin, copy, sources: copy.catchUpAnew() };
+          held = { pin, copy, sources: copy.beginCatchUp() };
         }
       } catch (error) {
         return fail(error instanceof HearsayError ? error : new HearsayError('StorageFailed', String(error)));
@@ -140,7 +140,8 @@ export class QuorumReads {
       if (copy.row?.digest !== digest) read.deadlineMs = context.now.monoMs + timeoutMs;
       digest = copy.row?.digest;
       const sources = held.sources();
-      if (slot.quorums?.isRead('quorum', new Set([...sources, ...this.#selfIn(slot)])) !== true) return copy.want();
+      if (slot.quorums?.isRead('quorum', new Set([...sources, ...this.#selfIn(slot)])) !== true)
+        return copy.keepConnected();
       this.#reads.delete(read);
       context.afterDurable(() => done(null, { release }));
     };
@@ -179,8 +180,8 @@ export class QuorumReads {
 }
 
 /** A sloppy write may have counted this copy, so the holders must have a write quorum of all that it contains. */
-function isOnlyBorrowed({ isGuest, isSpare, hasAccepted, row, running, slot: { quorums } }: Copy): boolean {
-  if (!isGuest || !isSpare || hasAccepted || row?.actor !== '' || quorums === null) return false;
+function isOnlyBorrowed({ isGuest, isEvictable, hasAccepted, row, running, slot: { quorums } }: Copy): boolean {
+  if (!isGuest || !isEvictable || hasAccepted || row?.actor !== '' || quorums === null) return false;
   return quorums.isWritten('quorum', new Set([...quorums.listed].filter((node) => running.isContainedBy(node))));
 }
 

@@ -310,7 +310,8 @@ export class Spaces {
   countCreation(name: string, grant: Grant, now: Now): void {
     this.checkOn();
     checkSpaceName(name);
-    const isUnused = (other: string): boolean => this.isServing(other) && this.#copies.get(other)?.isSpare !== false;
+    const isUnused = (other: string): boolean =>
+      this.isServing(other) && this.#copies.get(other)?.isEvictable !== false;
     this.#run(now, () => countCreation({ ...this.#parts, isUnused }, name, grant));
   }
 

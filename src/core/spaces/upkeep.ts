@@ -62,7 +62,7 @@ export class Upkeep {
     directory.put(row, before);
     const copy = workMs > wallMs ? copies.get(row.name) : copies.tryLoad(row.name, 'due');
     if (copy) copy.row = row;
-    if (workMs <= wallMs) copy?.want();
+    if (workMs <= wallMs) copy?.keepConnected();
     return true;
   }
 
@@ -70,7 +70,7 @@ export class Upkeep {
     const copy = this.#scrubbed ?? this.#nextToScrub();
     if (copy === null) return;
     const isDone = copy.isEnded || copy.running.scrub();
-    if (isDone) this.#parts.copies.letGo(copy);
+    if (isDone) this.#parts.copies.releaseHold(copy);
     this.#scrubbed = isDone ? null : copy;
   }
 
@@ -84,7 +84,7 @@ export class Upkeep {
         const wasLoaded = copies.get(row.name) !== undefined;
         const copy = row.isDeleted ? null : copies.hold(row.name, 'scrub');
         // Unless something else uses it meanwhile, it is unloaded as soon as it is checked.
-        if (copy !== null && !wasLoaded) copy.movedMs = Number.NEGATIVE_INFINITY;
+        if (copy !== null && !wasLoaded) copy.lastUsedMs = Number.NEGATIVE_INFINITY;
         return copy;
       }
     }

@@ -76,7 +76,7 @@ export interface Discovery {
   /** Replaces this node's announcement. Null stops announcing. */
   announce(announcement: Announcement | null): void;
   /** Sends another query, for example because a peer is missing. Results arrive through `seen`. */
-  look(): void;
+  search(): void;
   /** Sends a goodbye and stops listening. Resolves within about a second and never rejects. Idempotent. */
   stop(): Promise<void>;
 }

@@ -37,7 +37,7 @@ const SIGHTING_URLS_MAX = 8;
 /** A TXT string has at most 255 bytes, including `m=`. */
 const NAME_BYTES_MAX = 200;
 
-export interface Heard {
+export interface ParsedResponse {
   readonly sightings: readonly Sighting[];
   /** Nodes that sent a goodbye. */
   readonly goodbyes: readonly string[];
@@ -57,7 +57,7 @@ export const hostOf = (node: string): string => `hearsay-${node}.local`;
  * Extracts announcements and goodbyes from a response decoded by `dns-packet`. `from` is the sender's address, which is
  * tried before the announced ones.
  */
-export function readPacket(packet: unknown, from: string): Heard {
+export function readPacket(packet: unknown, from: string): ParsedResponse {
   const records = recordsOf(packet);
   const sightings = new Map<string, Sighting>();
   const goodbyes = new Set<string>();

@@ -11,7 +11,7 @@ import { idleTimers, type Timers } from '../system/timers.ts';
 import { fingerprintOf, type Interfaces } from './addresses.ts';
 
 /** The polling interval. A longer one delays noticing a new network or a wake-up. A poll takes about 50 µs. */
-export const LOOK_MS = 5_000;
+export const POLL_MS = 5_000;
 
 export interface MachineOptions {
   readonly changed: () => void;
@@ -24,7 +24,7 @@ export interface MachineOptions {
 
 export interface Machine {
   /** Polls now, because other code has noticed a change. */
-  look(): void;
+  poll(): void;
   stop(): void;
 }
 
@@ -39,19 +39,19 @@ export function watchMachine(options: MachineOptions): Machine {
     }
   };
   let known = fingerprint();
-  let lookedMs = wallMs();
+  let polledMs = wallMs();
   let timer: unknown;
   const wait = (): void => {
-    timer = timers.setTimeout(look, LOOK_MS);
+    timer = timers.setTimeout(poll, POLL_MS);
   };
-  const look = (): void => {
+  const poll = (): void => {
     timers.clearTimeout(timer);
     wait();
-    const before = { known, lookedMs };
+    const before = { known, lookedMs: polledMs };
     known = fingerprint();
-    lookedMs = wallMs();
-    if (lookedMs - before.lookedMs > 3 * LOOK_MS || known !== before.known) changed();
+    polledMs = wallMs();
+    if (polledMs - before.lookedMs > 3 * POLL_MS || known !== before.known) changed();
   };
   wait();
-  return { look, stop: () => timers.clearTimeout(timer) };
+  return { poll, stop: () => timers.clearTimeout(timer) };
 }

@@ -55,12 +55,12 @@ export interface MdnsOptions extends DiscoveryOptions {
   readonly open?: OpenResponder | undefined;
 }
 
-interface Voice {
+interface InterfaceSocket {
   readonly address: string;
   readonly responder: Responder;
   error: Error | null;
   /** The error of the previous socket at this address. It is kept until this socket has sent something. */
-  doubt: Error | null;
+  previousError: Error | null;
   /** When to retry after a failure. */
   retryMs: number;
 }
@@ -75,7 +75,7 @@ class Mdns implements Discovery {
   readonly #timers: Timers;
   readonly #open: OpenResponder;
   readonly #sightings = new Sightings();
-  #voices: Voice[] = [];
+  #sockets: InterfaceSocket[] = [];
   #announcement: Announcement | null = null;
   #fingerprint: string;
   #pollTimer: unknown;
@@ -96,7 +96,7 @@ class Mdns implements Discovery {
   }
 
   get status(): DiscoveryStatus {
-    const working = this.#voices.filter((voice) => problemOf(voice) === null);
+    const working = this.#sockets.filter((entry) => problemOf(entry) === null);
     return {
       state: this.#stopped !== undefined ? 'stopped' : working.length > 0 ? 'listening' : 'failed',
       warning: this.#warning,
@@ -116,14 +116,14 @@ class Mdns implements Discovery {
     this.#announcement = announcement;
     // An announcement with the same node id replaces the old one, so no goodbye is needed.
     const isGoodbye = before !== null && before.node !== announcement?.node;
-    for (const { responder } of this.#voices) {
+    for (const { responder } of this.#sockets) {
       if (isGoodbye) responder.stop(() => {});
       else responder.drop();
     }
     this.#openAll(this.#interfaces());
   }
 
-  look(): void {
+  search(): void {
     if (this.#stopped === undefined) this.#ask();
   }
 
@@ -140,38 +140,38 @@ class Mdns implements Discovery {
 
   /** Opens a socket for each current address. The previous sockets must already be closed. */
   #openAll(interfaces: Interfaces): void {
-    this.#voices = addressesOf(interfaces).map((address) => this.#openAt(address));
-    this.#askAnew();
+    this.#sockets = addressesOf(interfaces).map((address) => this.#openAt(address));
+    this.#restartQueries();
   }
 
-  #openAt(address: string): Voice {
-    const before = this.#voices.find((voice) => voice.address === address);
-    const voice: Voice = {
+  #openAt(address: string): InterfaceSocket {
+    const before = this.#sockets.find((entry) => entry.address === address);
+    const entry: InterfaceSocket = {
       address,
       error: null,
-      doubt: before?.error ?? before?.doubt ?? null,
+      previousError: before?.error ?? before?.previousError ?? null,
       retryMs: 0,
       responder: this.#open(address, this.#options.port ?? MDNS_PORT, {
-        heard: (packet, from) => this.#heard(packet, from),
+        onResponse: (packet, from) => this.#onResponse(packet, from),
         garbage: () => this.#refused++,
-        failed: (error) => this.#failed(voice, error),
+        failed: (error) => this.#failed(entry, error),
       }),
     };
-    if (this.#announcement !== null) voice.responder.announce(this.#announcement);
-    return voice;
+    if (this.#announcement !== null) entry.responder.announce(this.#announcement);
+    return entry;
   }
 
-  #failed(voice: Voice, error: Error): void {
-    if (voice.error !== null) return;
-    voice.error = error;
-    voice.retryMs = this.#timers.now() + RETRY_MS;
-    voice.responder.drop();
-    this.#judge();
+  #failed(entry: InterfaceSocket, error: Error): void {
+    if (entry.error !== null) return;
+    entry.error = error;
+    entry.retryMs = this.#timers.now() + RETRY_MS;
+    entry.responder.drop();
+    this.#reportFailures();
   }
 
   /** Calls `warned` when the set of failures changes, including when all sockets have recovered. */
-  #judge(): void {
-    const failed = this.#voices.filter((voice) => problemOf(voice) !== null);
+  #reportFailures(): void {
+    const failed = this.#sockets.filter((entry) => problemOf(entry) !== null);
     const warning = failed.length === 0 ? null : failed.map(reasonOf).join('; ');
     if (warning === this.#warning) return;
     this.#warning = warning;
@@ -187,41 +187,41 @@ class Mdns implements Discovery {
   #poll(): void {
     this.#pollTimer = this.#timers.setTimeout(() => {
       this.#poll();
-      this.#look();
+      this.#query();
     }, POLL_MS);
   }
 
-  #look(): void {
+  #query(): void {
     const { gone, changed } = this.#options.events;
     const nowMs = this.#timers.now();
     const interfaces = this.#interfaces();
     const fingerprint = fingerprintOf(interfaces);
     if (fingerprint !== this.#fingerprint) {
       this.#fingerprint = fingerprint;
-      for (const { responder } of this.#voices) responder.drop();
+      for (const { responder } of this.#sockets) responder.drop();
       this.#openAll(interfaces);
       changed();
-    } else if (this.#voices.some(({ error, retryMs }) => error !== null && nowMs >= retryMs)) {
-      this.#voices = this.#voices.map((voice) => {
-        return voice.error !== null && nowMs >= voice.retryMs ? this.#openAt(voice.address) : voice;
+    } else if (this.#sockets.some(({ error, retryMs }) => error !== null && nowMs >= retryMs)) {
+      this.#sockets = this.#sockets.map((entry) => {
+        return entry.error !== null && nowMs >= entry.retryMs ? this.#openAt(entry.address) : entry;
       });
-      this.#askAnew();
+      this.#restartQueries();
     }
     for (const node of this.#sightings.expire(nowMs)) gone(node);
   }
 
-  #askAnew(): void {
+  #restartQueries(): void {
     this.#askPauseMs = ASK_MIN_MS;
     this.#ask();
   }
 
   #ask(): void {
     this.#timers.clearTimeout(this.#askTimer);
-    for (const { responder, error } of this.#voices) if (error === null) responder.ask();
+    for (const { responder, error } of this.#sockets) if (error === null) responder.ask();
     this.#askTimer = this.#timers.setTimeout(() => {
       // A working socket has sent its query by now.
-      for (const voice of this.#voices) voice.doubt = null;
-      this.#judge();
+      for (const entry of this.#sockets) entry.previousError = null;
+      this.#reportFailures();
       this.#ask();
     }, this.#askPauseMs);
     this.#askPauseMs = Math.min(ASK_MAX_MS, this.#askPauseMs * ASK_FACTOR);
@@ -229,7 +229,7 @@ class Mdns implements Discovery {
 
   // ---------------------------------------------------------------- receiving
 
-  #heard(packet: unknown, from: string): void {
+  #onResponse(packet: unknown, from: string): void {
     if (this.#stopped !== undefined) return;
     const { sightings, goodbyes, refused } = readPacket(packet, from);
     this.#refused += refused;
@@ -241,7 +241,7 @@ class Mdns implements Discovery {
     // Each socket also receives this node's own announcements.
     if (sighting.node === this.#announcement?.node) return;
     const tag = this.#tag;
-    const decision = this.#sightings.hear(sighting, tag, this.#timers.now());
+    const decision = this.#sightings.record(sighting, tag, this.#timers.now());
     if (decision === 'refuse') this.#refused++;
     if (decision === 'report') this.#options.events.seen(sighting, sighting.tag === tag);
   }
@@ -254,7 +254,7 @@ class Mdns implements Discovery {
   async #stop(): Promise<void> {
     this.#timers.clearTimeout(this.#pollTimer);
     this.#timers.clearTimeout(this.#askTimer);
-    const goodbyes = this.#voices.map(
+    const goodbyes = this.#sockets.map(
       ({ responder }) =>
         new Promise<void>((resolve) => {
           const timer = this.#timers.setTimeout(() => {
@@ -279,11 +279,11 @@ function addressesOf(interfaces: Interfaces): string[] {
   return addresses.length === 0 ? ['127.0.0.1'] : [...new Set(addresses)].slice(0, RESPONDERS_MAX);
 }
 
-const problemOf = ({ error, doubt }: Voice): Error | null => error ?? doubt;
+const problemOf = ({ error, previousError }: InterfaceSocket): Error | null => error ?? previousError;
 
-function reasonOf(voice: Voice): string {
-  const { code, message = '' } = (problemOf(voice) ?? {}) as Partial<NodeJS.ErrnoException>;
-  return `${voice.address}: ${REASONS[code ?? ''] ?? message}`;
+function reasonOf(entry: InterfaceSocket): string {
+  const { code, message = '' } = (problemOf(entry) ?? {}) as Partial<NodeJS.ErrnoException>;
+  return `${entry.address}: ${REASONS[code ?? ''] ?? message}`;
 }
 
 const REASONS: Readonly<Record<string, string>> = {

@@ -20,7 +20,7 @@ import { hostOf, SERVICE_NAME, SERVICE_TYPE, textOf } from './dns-sd.ts';
 
 export interface ResponderEvents {
   /** Called with a response decoded by `dns-packet`, and the sender's address. */
-  readonly heard: (packet: unknown, from: string) => void;
+  readonly onResponse: (packet: unknown, from: string) => void;
   /** Called for a packet that is not valid DNS. */
   readonly garbage: () => void;
   /** Called when the socket has failed and will not recover by itself. */
@@ -69,7 +69,7 @@ export const openResponder: OpenResponder = (address, port, events) => {
   // System errors have an errno code. Any other warning is about a packet that could not be parsed.
   socket.on('warning', (error) => (/^E[A-Z]+$/.test(error.code ?? '') ? fail(error) : events.garbage()));
   socket.on('response', (packet, { address: from }) => {
-    if (!isOver) events.heard(packet, from);
+    if (!isOver) events.onResponse(packet, from);
   });
   const attempt = (action: () => void): void => {
     if (isOver) return;

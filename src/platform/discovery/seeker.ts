@@ -8,7 +8,7 @@
  *     a peer is missing:        search after 1 s, 2 s, 4 s … up to `PAUSE_MAX_MS`; jitter cuts each delay by up to half
  *     no peer is missing:       do not search, but check again within `PAUSE_IDLE_MS`
  *     one more goes missing:    search at the next check and restart the backoff
- *     the network has changed:  search now (`again`) and restart the backoff, at most once per `PAUSE_NEWS_MS`
+ *     the network has changed:  search now (`again`) and restart the backoff, at most once per `RESTART_INTERVAL_MS`
  */
 import { backoffMs, withJitter } from '../../core/cluster/backoff.ts';
 import { processTimers, type Timers } from '../system/timers.ts';
@@ -25,11 +25,11 @@ export const PAUSE_MAX_MS = 2 * 60_000;
 const PAUSE_IDLE_MS = 5_000;
 
 /** Rate-limits `again`, because a flapping interface triggers it repeatedly. */
-export const PAUSE_NEWS_MS = 10_000;
+export const RESTART_INTERVAL_MS = 10_000;
 
 export interface SeekerOptions {
   /** Searches through all mechanisms. */
-  readonly look: () => void;
+  readonly search: () => void;
   /** Returns the number of peers that should be connected but are not. */
   readonly missingCount: () => number;
   /** 0 <= random() < 1. Default `Math.random`. */
@@ -44,7 +44,7 @@ export class Seeker {
   #retries = 0;
   /** The count at the last check. It starts at 1, because a new node has not met any peer. */
   #missingCount = 1;
-  #newsMs = Number.NEGATIVE_INFINITY;
+  #restartedMs = Number.NEGATIVE_INFINITY;
   #isStopped = false;
 
   /** Starts with a delay, because each mechanism already searches once when it starts. */
@@ -57,8 +57,8 @@ export class Seeker {
   /** Call this when a peer is lost, or when this machine wakes up or changes networks. */
   again(): void {
     const nowMs = this.#timers.now();
-    if (this.#isStopped || nowMs - this.#newsMs < PAUSE_NEWS_MS) return;
-    this.#newsMs = nowMs;
+    if (this.#isStopped || nowMs - this.#restartedMs < RESTART_INTERVAL_MS) return;
+    this.#restartedMs = nowMs;
     this.#timers.clearTimeout(this.#timer);
     this.#retries = 0;
     this.#seek();
@@ -68,7 +68,7 @@ export class Seeker {
     const missingCount = this.#options.missingCount();
     if (missingCount > this.#missingCount) this.#retries = 0;
     this.#missingCount = missingCount;
-    if (missingCount > 0) this.#options.look();
+    if (missingCount > 0) this.#options.search();
     this.#wait();
   }
 

@@ -13,14 +13,14 @@ export const SIGHTINGS_MAX = 256;
  * A node expires after this much silence. Queries go out every minute (mdns.ts), so four in a row have then gone
  * unanswered. With a longer time, dead addresses are dialled for longer.
  */
-export const SIGHTING_LASTS_MS = 5 * 60_000;
+export const SIGHTING_TTL_MS = 5 * 60_000;
 
 /** An unchanged announcement is reported at most once in this interval. */
 export const SEEN_AGAIN_MS = 1_000;
 
 interface Row {
   readonly sighting: Sighting;
-  readonly heardMs: number;
+  readonly seenMs: number;
   readonly reportedMs: number;
 }
 
@@ -36,7 +36,7 @@ export class Sightings {
    * Records a sighting. Returns `report` if it should be reported, or `refuse` if the table is full. `tag` is this
    * node's.
    */
-  hear(sighting: Sighting, tag: string | null, nowMs: number): 'report' | 'pass' | 'refuse' {
+  record(sighting: Sighting, tag: string | null, nowMs: number): 'report' | 'pass' | 'refuse' {
     const before = this.#rows.get(sighting.node);
     if (before === undefined && this.#rows.size >= SIGHTINGS_MAX && !this.#makeRoom(sighting, tag)) return 'refuse';
     const isDue =
@@ -44,7 +44,7 @@ export class Sightings {
       nowMs - before.reportedMs >= SEEN_AGAIN_MS ||
       JSON.stringify(before.sighting) !== JSON.stringify(sighting);
     this.#rows.delete(sighting.node);
-    this.#rows.set(sighting.node, { sighting, heardMs: nowMs, reportedMs: isDue ? nowMs : before.reportedMs });
+    this.#rows.set(sighting.node, { sighting, seenMs: nowMs, reportedMs: isDue ? nowMs : before.reportedMs });
     return isDue ? 'report' : 'pass';
   }
 
@@ -62,7 +62,7 @@ export class Sightings {
   /** Removes expired nodes and returns their ids. */
   expire(nowMs: number): string[] {
     const gone: string[] = [];
-    for (const [node, { heardMs }] of this.#rows) if (nowMs - heardMs >= SIGHTING_LASTS_MS) gone.push(node);
+    for (const [node, { seenMs }] of this.#rows) if (nowMs - seenMs >= SIGHTING_TTL_MS) gone.push(node);
     for (const node of gone) this.#rows.delete(node);
     return gone;
   }

@@ -18,11 +18,11 @@ const REASONS: Readonly<Record<string, string>> = {
  */
 export function reasonOf(error: unknown): string | undefined {
   const { message, cause } = error as { message?: unknown; cause?: { message?: unknown; code?: unknown } };
-  const said = cause?.message ?? message;
+  const text = cause?.message ?? message;
   const code = cause?.code ?? (error as { code?: unknown }).code;
   if (code === 'ECONNREFUSED') return undefined;
-  if (code === 'EPROTO') return /wrong version|packet length/.test(String(said)) ? NO_TLS : 'TLS failed';
+  if (code === 'EPROTO') return /wrong version|packet length/.test(String(text)) ? NO_TLS : 'TLS failed';
   if (typeof code === 'string' && Object.hasOwn(REASONS, code)) return REASONS[code];
   // OpenSSL ends its messages with a line break.
-  return typeof said === 'string' && said !== '' ? said.trim() : typeof code === 'string' ? code : undefined;
+  return typeof text === 'string' && text !== '' ? text.trim() : typeof code === 'string' ? code : undefined;
 }

@@ -12,7 +12,7 @@ const NONE = 'none';
 /** Gauges that are read at each scrape. */
 export interface HttpNow {
   /** Requests in progress, excluding streams. */
-  readonly underWay: () => number;
+  readonly inProgress: () => number;
   readonly streams: () => number;
   readonly bodyBytes: () => number;
   readonly unreadBytes: () => number;
@@ -42,8 +42,8 @@ export class HttpMeter {
     this.latencies.of(name).observe(seconds);
   }
 
-  underWay(): number {
-    return this.#now?.underWay() ?? 0;
+  inProgress(): number {
+    return this.#now?.inProgress() ?? 0;
   }
 
   streams(): number {

@@ -44,12 +44,12 @@ export class Handshake {
     clearTimeout(this.#timer);
   }
 
-  /** Fails the handshake. `told` is the code sent to the peer. */
-  refuse(code: HandshakeCode, told: HandshakeCode = code): void {
+  /** Fails the handshake. `sentCode` is the code sent to the peer. */
+  refuse(code: HandshakeCode, sentCode: HandshakeCode = code): void {
     if (this.#isOver) return;
     this.finish();
     // Send no reason text. An unauthenticated peer gets only the code.
-    this.#connection.close(told, '');
+    this.#connection.close(sentCode, '');
     this.#refused(handshakeError(code, this.#connection.remote), code);
   }
 
@@ -60,10 +60,10 @@ export class Handshake {
     this.#connection.close('Lost', '');
   }
 
-  #closed(said: string): void {
+  #closed(peerCode: string): void {
     if (this.#isOver) return;
     this.finish();
-    const code = SAID.has(said) ? (said as HandshakeCode) : 'Lost';
+    const code = ACCEPTED_CODES.has(peerCode) ? (peerCode as HandshakeCode) : 'Lost';
     this.#refused(handshakeError(code, this.#connection.remote), code);
   }
 }
@@ -97,7 +97,7 @@ export type HandshakeCode =
   | 'Lost';
 
 /** Close codes accepted from the peer. They are not authenticated and are used only to report a better error. */
-const SAID: ReadonlySet<string> = new Set<HandshakeCode>([
+const ACCEPTED_CODES: ReadonlySet<string> = new Set<HandshakeCode>([
   'WrongKey',
   'ClusterMismatch',
   'KeyRequired',
@@ -111,7 +111,7 @@ const SAID: ReadonlySet<string> = new Set<HandshakeCode>([
 ]);
 
 /** The code sent to the peer, where it differs from the local code. */
-export const TOLD: Readonly<Partial<Record<HandshakeCode, HandshakeCode>>> = {
+export const SENT_CODES: Readonly<Partial<Record<HandshakeCode, HandshakeCode>>> = {
   KeyUnexpected: 'KeyRequired',
   KeyRequired: 'KeyUnexpected',
 };

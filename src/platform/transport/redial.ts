@@ -30,7 +30,7 @@ export const REDIAL_CAP_MS = { lan: 5_000, wan: 30_000 } as const;
 export const REDIAL_MAX_MS = REDIAL_CAP_MS.wan;
 
 /** A connection that lasts this long counts as a success and resets the failure count. */
-export const LASTING_MS = 10_000;
+export const STABLE_MS = 10_000;
 
 /** The minimum interval between attempts started by kicks. A longer one delays reconnecting to a returning peer. */
 export const KICK_PAUSE_MS = 1_000;
@@ -63,13 +63,13 @@ export const isRefusal = (code: string): boolean => REFUSALS.has(code);
 /**
  * Retrying is pointless, but nothing is wrong: the address is this node's own, or the peer already has another link.
  */
-const isNeedless = (code: string): boolean => code === 'SelfConnection' || code === 'Duplicate';
+const isRedundant = (code: string): boolean => code === 'SelfConnection' || code === 'Duplicate';
 
 /** This leaf closed the link to change its prefixes, or the holders of its space have changed. That is not a failure. */
-const isOwnWish = (code: string): boolean => code === 'PrefixesChanged' || code === 'HoldersChanged';
+const isIntentionalClose = (code: string): boolean => code === 'PrefixesChanged' || code === 'HoldersChanged';
 
 /** The failure count that gives the highest ceiling. */
-const POINTLESS_FAILURES = 7;
+const FAILURES_AT_MAX_DELAY = 7;
 
 export interface Redial {
   /** Consecutive failures so far. */
@@ -94,13 +94,13 @@ export function ended(
   capMs: number = REDIAL_MAX_MS,
 ): { redial: Redial; delayMs: number } {
   const lastedMs = before.openedMs === null ? 0 : nowMs - before.openedMs;
-  const hasLasted = lastedMs >= LASTING_MS;
+  const hasLasted = lastedMs >= STABLE_MS;
   // Redial quickly without backoff. Changing prefixes closes the link twice, the second time to drop the old ones.
-  if (isOwnWish(code)) {
+  if (isIntentionalClose(code)) {
     const redial = { failures: hasLasted ? 0 : before.failures, openedMs: null };
     return { redial, delayMs: Math.max(0, REDIAL_MIN_MS - lastedMs) };
   }
-  const failures = isRefusal(code) || isNeedless(code) ? POINTLESS_FAILURES : hasLasted ? 0 : before.failures;
+  const failures = isRefusal(code) || isRedundant(code) ? FAILURES_AT_MAX_DELAY : hasLasted ? 0 : before.failures;
   const ceilingMs = backoffMs(failures, REDIAL_MIN_MS, capMs);
   return { redial: { failures: failures + 1, openedMs: null }, delayMs: randomness * ceilingMs };
 }

@@ -8,7 +8,7 @@ import type { HearsayError } from '../../../crdts/error.ts';
 import type { Primitives } from '../auth/primitives.ts';
 import type { Token } from '../auth/token.ts';
 import type { Connection, Dial, DialOnce } from './contract.ts';
-import { Handshake, type HandshakeCode, TOLD } from './handshake.ts';
+import { Handshake, type HandshakeCode, SENT_CODES } from './handshake.ts';
 import {
   ANSWER,
   ANSWER_BYTES,
@@ -70,7 +70,7 @@ export function sealAsDialer(
   const handshake = new Handshake(connection, refused, handshakeTimeoutMs);
   handshake.expect((challenge) => {
     const problem = problemWithChallenge(challenge, options);
-    if (problem !== undefined) return handshake.refuse(problem, TOLD[problem]);
+    if (problem !== undefined) return handshake.refuse(problem, SENT_CODES[problem]);
     const open = openPart(credentials);
     const initiator = new Initiator(primitives, pskOf(options), concat([challenge, open]));
     handshake.send(concat([open, initiator.write(self().node)]));
@@ -115,8 +115,8 @@ function problemWithChallenge(
   const nonce = bytes.subarray(HEAD_BYTES + 2, HEAD_BYTES + 2 + NONCE_BYTES);
   const keyHint = bytes.subarray(-2 * HINT_BYTES, -HINT_BYTES);
   const clusterHint = bytes.subarray(-HINT_BYTES);
-  const isHint = (given: Uint8Array, what: Uint8Array): boolean =>
-    primitives.isEqual(given, hint(primitives, what, nonce));
+  const isHint = (received: Uint8Array, what: Uint8Array): boolean =>
+    primitives.isEqual(received, hint(primitives, what, nonce));
   const { cluster } = self();
   const isOtherCluster =
     cluster.length > 0 && !primitives.isEqual(clusterHint, NO_HINT) && !isHint(clusterHint, cluster);

@@ -20,7 +20,7 @@ import { CLAIMS_BYTES_MAX, decodeClaims } from '../auth/token.ts';
 import { type Claim, FairShare, userOf } from '../../core/cluster/fair-share.ts';
 import { hostOf, TOO_MANY } from './connection-limit.ts';
 import type { Connection } from './contract.ts';
-import { Handshake, type HandshakeCode, TOLD } from './handshake.ts';
+import { Handshake, type HandshakeCode, SENT_CODES } from './handshake.ts';
 import {
   ANSWER,
   CHALLENGE,
@@ -132,7 +132,7 @@ export class SealListener {
 
   #proven(connection: Connection, handshake: Handshake, challenge: Uint8Array, proof: Uint8Array): void {
     const problem = problemWithProof(proof);
-    if (problem !== undefined) return handshake.refuse(problem, TOLD[problem]);
+    if (problem !== undefined) return handshake.refuse(problem, SENT_CODES[problem]);
     const { key, self } = this.#options;
     const open = proof.subarray(0, -PROOF_SEALED_BYTES);
     const isLeaf = open[KIND_AT] === LEAF;
@@ -143,7 +143,7 @@ export class SealListener {
     if (payload === undefined) return handshake.refuse('WrongKey');
     // From here on, the peer is known to hold the secret, and its proof is not a replay.
     const node = Uint8Array.from(payload);
-    const proven = isLeaf ? this.#judge(claimBytes, node) : ({ kind: 'member', node } as const);
+    const proven = isLeaf ? this.#checkClaims(claimBytes, node) : ({ kind: 'member', node } as const);
     const outcome = typeof proven === 'string' ? proven : 'Welcome';
     const answer = responder.write(concat([self().node, Uint8Array.of(OUTCOMES.indexOf(outcome))]));
     if (answer === undefined) return handshake.refuse('Malformed');
@@ -162,7 +162,7 @@ export class SealListener {
   }
 
   /** Checks the claims of a token whose secret has been proven. */
-  #judge(claimBytes: Uint8Array, node: Uint8Array): Proven | Exclude<(typeof OUTCOMES)[number], 'Welcome'> {
+  #checkClaims(claimBytes: Uint8Array, node: Uint8Array): Proven | Exclude<(typeof OUTCOMES)[number], 'Welcome'> {
     const { isRevoked, nowMs } = this.#options;
     try {
       const claims = decodeClaims(claimBytes);

@@ -292,7 +292,7 @@ class WsConnection implements Connection {
       if (!hasCompleted && this.#end === undefined) this.onProgress?.();
       hasCompleted = false;
     });
-    socket.on('error', (error) => this.#erred(error));
+    socket.on('error', (error) => this.#onError(error));
     socket.on('close', (status, text) => {
       const { code, reason } = this.#end ?? endOf(status, text.toString());
       this.onClose(code, reason);
@@ -340,7 +340,7 @@ class WsConnection implements Connection {
   }
 
   /** Handles protocol errors from ws and errors from the socket. A `close` event follows both. */
-  #erred(error: Error & { code?: string }): void {
+  #onError(error: Error & { code?: string }): void {
     const isPeersFault = error.code?.startsWith('WS_ERR_') ?? false;
     if (isPeersFault) this.#countBadMessage();
     this.#end ??= closed(isPeersFault ? 'BadMessage' : 'Lost', error.message);

@@ -27,7 +27,7 @@ const CHOOSE_VOTERS = 'Start the absent voters, or choose others with "hearsay a
 const STOPPED =
   'Agreement has stopped on it. On another member, choose voters without it with "hearsay agreement voters". Then restart it and leave again.';
 
-const OBSTACLES = {
+const BLOCKERS = {
   absent: 'is not connected',
   unsupported: 'runs a version without agreement, and must be upgraded',
   stopped: 'cannot store its voting state, and must be restarted',
@@ -256,7 +256,7 @@ export class Operator implements AgreementOperator {
       return reach === 'open' ? [] : [{ node, reach }];
     });
     if (missing.length === 0) return;
-    const named = missing.slice(0, NAMED_MAX).map(({ node, reach }) => `${this.#nameOf(node)} ${OBSTACLES[reach]}`);
+    const named = missing.slice(0, NAMED_MAX).map(({ node, reach }) => `${this.#nameOf(node)} ${BLOCKERS[reach]}`);
     if (missing.length > NAMED_MAX) named.push(`${missing.length - NAMED_MAX} more are missing`);
     const isAnyAbsent = missing.some(({ reach }) => reach === 'absent');
     const text = `${what}: ${named.join('; ')}.${isAnyAbsent ? ` Start and connect them. ${advice}` : ''}`;

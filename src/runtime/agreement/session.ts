@@ -90,7 +90,7 @@ export class AgreementSession {
   /** The reply that each call waits to send, oldest first. */
   readonly #unsent = new Map<Call, { readonly reply: Reply; readonly sent: () => void }>();
   #unconfirmedBytes = 0;
-  #heardMs: number;
+  #lastReceivedMs: number;
   #sentMs = 0;
   #isClosed = false;
 
@@ -99,7 +99,7 @@ export class AgreementSession {
     this.#grant = grant;
     this.#parts = parts;
     this.#closed = closed;
-    this.#heardMs = parts.nowMs();
+    this.#lastReceivedMs = parts.nowMs();
     this.#scope = grant?.user === undefined ? `token ${grant?.id ?? ''}` : `user ${grant.user}`;
     connection.onClose = (code, reason) => this.close(code, reason);
     connection.onMessage = (bytes) => {
@@ -109,7 +109,7 @@ export class AgreementSession {
       } catch {
         return this.close('Malformed', 'Not an agreement message.');
       }
-      this.#heardMs = this.#parts.nowMs();
+      this.#lastReceivedMs = this.#parts.nowMs();
       this.#receive(message);
     };
     connection.send(encodeMemberMessage({ type: 'hello', node: parts.node.id, scope: this.#scope }));
@@ -118,7 +118,7 @@ export class AgreementSession {
   /** Closes the connection if its token has ended, or the leaf is silent or does not read. */
   check(): void {
     const nowMs = this.#parts.nowMs();
-    if (nowMs - this.#heardMs > SILENCE_MS) this.close('Silence', 'No agreement message arrived.');
+    if (nowMs - this.#lastReceivedMs > SILENCE_MS) this.close('Silence', 'No agreement message arrived.');
     else if (this.#unsent.size > 0 && nowMs - this.#sentMs > STALL_MS) this.close('TooSlow', 'The leaf does not read.');
     else this.#closeIfEnded();
   }

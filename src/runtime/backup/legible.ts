@@ -37,14 +37,14 @@ function readingOf(store: CorruptStorage): OrderedStore {
       return undefined;
     },
     range: (start, end, options) =>
-      isVital(start, end) ? store.range(start, end, options) : behindCorruption(store, start, end, options),
+      mayHoldData(start, end) ? store.range(start, end, options) : behindCorruption(store, start, end, options),
     put: () => store.put(),
     delete: () => store.delete(),
   };
 }
 
 /** Whether the range may contain user records, dot-index entries or spaces. */
-const isVital = (start: Key, end: Key): boolean =>
+const mayHoldData = (start: Key, end: Key): boolean =>
   isAnyOf(['d', 'i', ...SPACES_KINDS], start, end) || (start < 's' && end > USERS);
 
 /** Whether the range may contain keys that start with one of the letters. */

@@ -77,13 +77,13 @@ export function* contentsOf(
   const { records, dots, sum } = tally;
   // Use the running fingerprint. An incremental backup does not read enough to recompute it.
   const kept = store.get(FINGERPRINT_KEY) ?? new Uint8Array(16);
-  if (store.get(OWED_KEY) !== undefined || (since === null && !sum.equals(kept))) throw changedUnseen();
+  if (store.get(DEFICIT_KEY) !== undefined || (since === null && !sum.equals(kept))) throw changedUnseen();
   yield { type: 'end', end: { records, dots, fingerprint: hex(kept) } };
 }
 
 const FINGERPRINT_KEY = 'k\0\0';
 /** Present while the records are known not to match the fingerprint (repair/record-repair.ts). */
-const OWED_KEY = 'k\0\0o';
+const DEFICIT_KEY = 'k\0\0o';
 
 /** ⚑ backup-true: a backup never presents a corrupt value as valid. */
 function changedUnseen(): HearsayError {

@@ -131,20 +131,20 @@ export async function restore(options: RestoreOptions): Promise<Restored> {
   checkPart(options);
   const home = resolve(dir);
   await refuseInUse(home);
-  const workshop = join(dirname(home), `.${basename(home)}.restoring-${hex(randomBytes(4))}`);
+  const workDir = join(dirname(home), `.${basename(home)}.restoring-${hex(randomBytes(4))}`);
   try {
     await attempt(home, () => mkdir(dirname(home), { recursive: true }));
-    const restored = await build(workshop, options);
-    await finishLmdb(workshop);
+    const restored = await build(workDir, options);
+    await finishLmdb(workDir);
     // The next open recreates LMDB's reader table.
-    await rm(join(workshop, 'lock.mdb'), { force: true });
+    await rm(join(workDir, 'lock.mdb'), { force: true });
     await rmdir(home).catch(() => {});
-    await attempt(home, () => rename(workshop, home));
+    await attempt(home, () => rename(workDir, home));
     await syncParent(home);
     return restored;
   } catch (error) {
-    await rm(workshop, { recursive: true, force: true });
-    throw aboutHome(error, workshop, home);
+    await rm(workDir, { recursive: true, force: true });
+    throw aboutHome(error, workDir, home);
   }
 }
 
@@ -159,12 +159,12 @@ function checkPart({ part, keepId }: RestoreOptions): void {
 }
 
 /** Rewrites an error to name the target directory, because the caller never sees the temporary one. */
-function aboutHome(error: unknown, workshop: string, home: string): unknown {
-  if (!(error instanceof HearsayError) || error.facts['dir'] !== workshop) return error;
+function aboutHome(error: unknown, workDir: string, home: string): unknown {
+  if (!(error instanceof HearsayError) || error.facts['dir'] !== workDir) return error;
   const text =
     error.code === 'StorageFull'
       ? `There is not enough disk space to restore to ${home}. The partial store was removed. Free up space, or choose a directory on another disk.`
-      : error.message.replaceAll(workshop, home);
+      : error.message.replaceAll(workDir, home);
   return new HearsayError(error.code, text, { ...error.facts, dir: home }, error.cause);
 }
 
@@ -253,14 +253,14 @@ async function* chunksOf(file: string): AsyncGenerator<Uint8Array> {
 }
 
 async function build(
-  workshop: string,
+  workDir: string,
   { files, keepId = false, part, onProgress, signal }: RestoreOptions,
 ): Promise<Restored> {
   const sizes = await Promise.all(
     files.map((file) => stat(file).catch((cause) => Promise.reject(unreadable(file, cause)))),
   );
   const bytesTotal = sizes.reduce((sum, { size }) => sum + size, 0);
-  const storage = await openLmdb({ dir: workshop, isUnfinished: true });
+  const storage = await openLmdb({ dir: workDir, isUnfinished: true });
   try {
     const building = new Building(storage, sha256);
     let spaces: SpacesBuilding | undefined;

@@ -125,7 +125,7 @@ class Worker<T> {
   /** The claims that were sent last. */
   #claiming: Promise<unknown> | undefined;
   /** True if the last claim got a suspect, so that the next one must be alone. */
-  #isWary = false;
+  #claimsSingly = false;
   /** The turn in which it claims alone. A suspect takes it over. */
   #exclusive: Turn | undefined;
   #onFreeSlot: (() => void) | undefined;
@@ -175,14 +175,14 @@ class Worker<T> {
   async #claimInTurn(count: number): Promise<number | undefined> {
     const { isolation } = this.#caller;
     const task = this.#task;
-    const shared = this.#isWary ? undefined : isolation.takeShared();
+    const shared = this.#claimsSingly ? undefined : isolation.takeShared();
     try {
       if (shared !== undefined) await task.race(shared.begun);
-      if (!this.#isWary) return await this.#claimSome(count);
+      if (!this.#claimsSingly) return await this.#claimSome(count);
       this.#exclusive = isolation.takeExclusive();
       await task.race(this.#exclusive.begun);
       await task.race(this.#withinIsolation(isolation.drained()));
-      this.#isWary = false;
+      this.#claimsSingly = false;
       return await this.#claimSome(1);
     } finally {
       shared?.end();
@@ -222,7 +222,7 @@ class Worker<T> {
       if (row?.kind !== 'job' || row.token !== revision) return undefined;
       let turn: Turn | undefined;
       if (isSuspect(row) && !this.#endings.has(row.added)) {
-        this.#isWary = true;
+        this.#claimsSingly = true;
         turn = this.#exclusive ?? this.#caller.isolation.takeIfAlone();
         this.#exclusive = undefined;
         if (turn === undefined && (await this.#giveBack(row))) return undefined;

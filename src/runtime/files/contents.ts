@@ -94,7 +94,7 @@ export class FileContents {
           return { kept: await Promise.all(keeps) };
         }
         // The leaf may delete a description whose contents are gone, so a member that lags behind must not say so.
-        return { isGone: !(await this.#keep(request, asker)) && hasHeardAll(this.#node) };
+        return { isGone: !(await this.#keep(request, asker)) && isCaughtUp(this.#node) };
       case 'restore': {
         const description = descriptionIn(request.description) as FileDescription;
         try {
@@ -140,7 +140,7 @@ export class FileContents {
     const known = this.#headerOf(copy);
     if (known?.state === 'committed') return this.#storedCount(copy, count);
     if (description !== undefined && !this.#isOutdated(key, description))
-      this.#judge(setRegister(descriptionPath(key), description, 0), asker);
+      this.#checkRules(setRegister(descriptionPath(key), description, 0), asker);
     const header: Header = known ?? {
       key,
       file,
@@ -183,7 +183,7 @@ export class FileContents {
   }
 
   /** Throws `WriteRefused`. */
-  #judge(edit: Edit, asker: Asker): void {
+  #checkRules(edit: Edit, asker: Asker): void {
     const read = (path: Path): readonly Entry[] => this.#engine.read(path).entries;
     this.#node.change((replica) => replica.rules?.check([edit], asker, read));
   }
@@ -260,7 +260,7 @@ export class FileContents {
     const describe = setRegister(descriptionPath(id.key), description, 0);
     try {
       // Other writes may have used up the quota since the upload began.
-      this.#judge(describe, asker);
+      this.#checkRules(describe, asker);
     } catch (error) {
       if (hasCode(error, ['WriteRefused'])) await this.remove(copy);
       throw error;
@@ -334,7 +334,7 @@ export class FileContents {
     // A retry must not bring back a file that was deleted after the first restore.
     if (header.storedMs === description.storedMs || this.#isOutdated(id.key, description)) await this.#node.flush();
     else {
-      this.#judge(setRegister(descriptionPath(id.key), description, 0), asker);
+      this.#checkRules(setRegister(descriptionPath(id.key), description, 0), asker);
       await this.#describe(own, header, description);
     }
     return true;
@@ -351,7 +351,7 @@ export class FileContents {
     const isDeleted = (entry: Entry): boolean => deletes.some((file) => file === fileIn(entry));
     if (deletes.length > 0) {
       const edit = removeEntries(descriptionPath(id.key), isDeleted);
-      this.#judge(edit, asker);
+      this.#checkRules(edit, asker);
       await this.#node.write([edit]);
     }
     const copy = this.#ownCopy(id);
@@ -408,7 +408,7 @@ export class FileContents {
 }
 
 /** Whether this member has all that the others are known to have written. */
-export function hasHeardAll(node: Node): boolean {
+export function isCaughtUp(node: Node): boolean {
   const { members, isReturning } = node.status();
   const others = members.filter(({ isCurrent, isSelf }) => isCurrent && !isSelf);
   return !isReturning && others.every(({ peer }) => peer?.state !== 'down' && peer?.eventsToReceive === 0);

@@ -19,7 +19,7 @@ import { byPrecedence, decodeValue } from '../../../crdts/types/register.ts';
 import { descriptionIn } from '../../core/protocol/files.ts';
 import type { Pace } from '../../core/protocol/terms.ts';
 import { idle, type Timer } from '../../platform/system/timers.ts';
-import { type FileContents, hasHeardAll, removeEntries } from './contents.ts';
+import { type FileContents, isCaughtUp, removeEntries } from './contents.ts';
 import { chunkPath, copiesOf, descriptionPath, HEADERS, type Header, headerIn, ownerOf } from './records.ts';
 import type { Logger } from '../node/logger.ts';
 import type { Node } from '../node/node.ts';
@@ -76,19 +76,19 @@ export class FileSweeper {
 
   async #sweep(): Promise<void> {
     let checkedCount = 0;
-    let isInformed: boolean | undefined;
+    let isUpToDate: boolean | undefined;
     const from = this.#next;
     this.#next = HEADERS;
     for (const [copy, { entries }] of this.#engine.rows(from, endOfPrefix(HEADERS))) {
       this.#next = `${copy}\0`;
       const header = headerIn(entries);
-      if (header !== undefined && this.#isMine(copy, header, entries, () => (isInformed ??= hasHeardAll(this.#node)))) {
+      if (header !== undefined && this.#isMine(copy, header, entries, () => (isUpToDate ??= isCaughtUp(this.#node)))) {
         const isDue =
           header.state === 'uploading' ? this.#isAbandoned(copy, header, entries) : this.#isDue(copy, header, entries);
         if (isDue) {
           this.#unused.delete(copy);
           await this.#contents.remove(copy);
-          isInformed = undefined;
+          isUpToDate = undefined;
         }
       } else this.#unused.delete(copy);
       if (++checkedCount === COPIES_A_SWEEP) return;
@@ -97,11 +97,11 @@ export class FileSweeper {
   }
 
   /** Whether this member knows enough to decide about the copy. */
-  #isMine(copy: Path, { state }: Header, entries: readonly Entry[], isInformed: () => boolean): boolean {
+  #isMine(copy: Path, { state }: Header, entries: readonly Entry[], isUpToDate: () => boolean): boolean {
     const owner = ownerOf(copy);
-    if (owner !== this.#node.id) return !this.#node.memberIds().has(owner) && isInformed();
+    if (owner !== this.#node.id) return !this.#node.memberIds().has(owner) && isUpToDate();
     // A store that was restored from a backup may have missed the commit of an upload from an earlier run.
-    return state !== 'uploading' || entries.every(({ actor }) => actor === this.#engine.actor) || isInformed();
+    return state !== 'uploading' || entries.every(({ actor }) => actor === this.#engine.actor) || isUpToDate();
   }
 
   #isAbandoned(copy: Path, { count }: Header, entries: readonly Entry[]): boolean {

@@ -184,10 +184,10 @@ export class SignIn {
   }
 
   #report(isNeeded: boolean, reason: string | null): void {
-    const isNews = isNeeded && !this.#isNeeded;
+    const isNewlyNeeded = isNeeded && !this.#isNeeded;
     this.#isNeeded = isNeeded;
     this.#reason = reason;
-    this.#events.changed(isNews && this.status, this.#token === this.#config.token ? null : this.#token);
+    this.#events.changed(isNewlyNeeded && this.status, this.#token === this.#config.token ? null : this.#token);
   }
 
   // ---------------------------------------------------------------- calling the function

@@ -81,7 +81,7 @@ export class AddressBook {
   }
 
   /** Forgets which addresses were wrong. Call it when the network changes. */
-  forgive(): void {
+  clearFailures(): void {
     this.#wrongUntilMs.clear();
   }
 

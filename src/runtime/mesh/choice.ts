@@ -56,8 +56,8 @@ export class Choice {
   /** Recomputes which connections are wanted. */
   choose(): void {
     const known = [...this.#targets.nodes()];
-    const hopeful = known.filter(({ node }) => !this.#isGivenUp(node as string));
-    const chosen = this.#neighbours(hopeful);
+    const eligible = known.filter(({ node }) => !this.#isGivenUp(node as string));
+    const chosen = this.#neighbours(eligible);
     for (const target of known) {
       const isWanted = target.book.has('join') || chosen.has(target.node as string);
       if (target.isWanted === isWanted) continue;
@@ -66,38 +66,44 @@ export class Choice {
     }
   }
 
-  #neighbours(hopeful: readonly Target[]): ReadonlySet<string> {
+  #neighbours(eligible: readonly Target[]): ReadonlySet<string> {
     const { role, self } = this.#parts;
-    if (role === 'leaf') return neighboursOfLeaf(hopeful.map((target) => this.#candidateOf(target)));
+    if (role === 'leaf') return neighboursOfLeaf(eligible.map((target) => this.#candidateOf(target)));
     // The list may hold thousands of bogus nodes, and a selection among all of them would miss the few real ones.
-    const isTrusted = (target: Target): boolean => !this.#list.isDoubted || !isDoubtful(target);
+    const isTrusted = (target: Target): boolean => !this.#list.hasGivenUpAny || !isDoubtful(target);
     const chosen = neighboursOf(
       self(),
-      hopeful.filter(isTrusted).map((target) => this.#candidateOf(target)),
+      eligible.filter(isTrusted).map((target) => this.#candidateOf(target)),
     );
-    const tried = hopeful.filter((target) => target.isWanted && !isTrusted(target)).map(({ node }) => node as string);
+    const tried = eligible.filter((target) => target.isWanted && !isTrusted(target)).map(({ node }) => node as string);
     return new Set([...chosen, ...tried]);
   }
 
   #candidateOf(target: Target): Candidate {
-    const { node, rank, isMet, redial } = target;
-    return { node: node as string, rank, isLinked: this.#parts.isLinked(target), isMet, failures: redial.failures };
+    const { node, rank, hasConnected, redial } = target;
+    return {
+      node: node as string,
+      rank,
+      isLinked: this.#parts.isLinked(target),
+      hasConnected,
+      failures: redial.failures,
+    };
   }
 
   // ---------------------------------------------------------------- the member list
 
   /** See `Mesh.setMembers`. */
   setMembers(members: readonly KnownNode[]): void {
-    const { news, others } = this.#list.set(members);
+    const { added, others } = this.#list.set(members);
     for (const target of [...this.#targets.nodes()]) {
       const isNamed = this.#list.get(target.node as string) !== undefined;
       if (target.book.has('member') && !isNamed) this.#targets.withdraw(target, 'member');
     }
-    if (news.length > 0) this.#replaceCount = 0;
+    if (added.length > 0) this.#replaceCount = 0;
     // New members go first. They are more likely to exist than those that found no slot earlier.
-    const changed = [...this.#name(news, 1), ...this.#name(others, Number.POSITIVE_INFINITY)];
+    const changed = [...this.#name(added, 1), ...this.#name(others, Number.POSITIVE_INFINITY)];
     this.choose();
-    if (this.#list.isDoubted) this.#tryMore(this.#targetsOf(news));
+    if (this.#list.hasGivenUpAny) this.#tryMore(this.#targetsOf(added));
     for (const { node } of changed) {
       const target = this.#targets.of(node);
       if (target !== undefined) this.#parts.changed(target);
@@ -105,8 +111,8 @@ export class Choice {
   }
 
   /** Yields the targets of new members, under the same rate limit as announcements. */
-  *#targetsOf(news: readonly KnownNode[]): Generator<Target> {
-    for (const { node } of news) {
+  *#targetsOf(added: readonly KnownNode[]): Generator<Target> {
+    for (const { node } of added) {
       const target = this.#targets.of(node);
       if (target === undefined) continue;
       if (!this.#parts.mayTry()) return;
@@ -134,17 +140,17 @@ export class Choice {
   }
 
   /** Returns the target of a node that has connected. Creates it if the node is a member that had no slot. */
-  met(node: string): Target | undefined {
+  connected(node: string): Target | undefined {
     const member = this.#list.get(node);
-    this.#list.forgive(node);
+    this.#list.retry(node);
     if (member !== undefined) this.#name([member], 0);
     return this.#targets.of(node);
   }
 
   /** Called on the first link with the node, which proves that it exists. */
   trust(target: Target): void {
-    target.isMet = true;
-    this.#list.forgive(target.node as string);
+    target.hasConnected = true;
+    this.#list.retry(target.node as string);
     this.#replaceCount = 0;
     this.choose();
   }
@@ -182,7 +188,7 @@ export class Choice {
     }
     this.choose();
     this.#tryMore(this.#targets.nodes());
-    if (this.#list.isDoubted) this.#replaceSoon();
+    if (this.#list.hasGivenUpAny) this.#replaceSoon();
   }
 
   /** Marks more targets as wanted, up to `CHOSEN_COUNT` in total. */
@@ -200,8 +206,8 @@ export class Choice {
   }
 
   /** Makes all members eligible again. Call it after the machine wakes up or changes network. */
-  forgiveAll(): void {
-    this.#list.forgiveAll();
+  retryAll(): void {
+    this.#list.retryAll();
     this.#replaceCount = 0;
     this.choose();
   }

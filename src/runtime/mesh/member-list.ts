@@ -36,7 +36,7 @@ export class MemberList {
   }
 
   /** True if any node is given up, which suggests that the list contains bogus nodes. */
-  get isDoubted(): boolean {
+  get hasGivenUpAny(): boolean {
     return this.#givenUp.size > 0;
   }
 
@@ -45,14 +45,14 @@ export class MemberList {
   }
 
   /** Replaces the list. Returns the members that are new and those that were already listed. */
-  set(members: readonly KnownNode[]): { news: KnownNode[]; others: KnownNode[] } {
+  set(members: readonly KnownNode[]): { added: KnownNode[]; others: KnownNode[] } {
     const before = this.#members;
     this.#members = new Map(members.map((member) => [member.node, member]));
     this.#turns = this.#members.values();
     const isLarge = members.length >= FULL_MESH_MAX;
     for (const node of this.#givenUp.keys()) if (!isLarge || !this.#members.has(node)) this.#givenUp.delete(node);
     return {
-      news: members.filter(({ node }) => !before.has(node)),
+      added: members.filter(({ node }) => !before.has(node)),
       others: members.filter(({ node }) => before.has(node)),
     };
   }
@@ -78,11 +78,11 @@ export class MemberList {
   }
 
   /** Makes the node eligible again after a sign of life. */
-  forgive(node: string): void {
+  retry(node: string): void {
     this.#givenUp.delete(node);
   }
 
-  forgiveAll(): void {
+  retryAll(): void {
     this.#givenUp.clear();
   }
 }

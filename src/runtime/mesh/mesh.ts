@@ -152,7 +152,7 @@ export class Mesh {
       urlsOf: this.#urlsOf,
       timers: this.#timers,
       isLinked: (target) => this.#isLinked(target),
-      news: (target) => this.#kick(target),
+      addressAdded: (target) => this.#kick(target),
       dropped: (target) => this.#dialler.drop(target, 'this node is not listed any more'),
     });
     this.#choice = new Choice({
@@ -221,7 +221,7 @@ export class Mesh {
   }
 
   /** Forgets a node's announcement after a goodbye or a long silence. Its other addresses and its links remain. */
-  unsighted(node: string): void {
+  forgetSighting(node: string): void {
     const target = this.#targets.of(node);
     if (target === undefined || this.#isStopped) return;
     this.#targets.withdraw(target, 'sighting');
@@ -247,9 +247,9 @@ export class Mesh {
    */
   kickAll(): void {
     this.#targets.own.forgetFound();
-    this.#choice.forgiveAll();
+    this.#choice.retryAll();
     for (const target of [...this.#targets.all()]) {
-      target.book.forgive();
+      target.book.clearFailures();
       this.#kick(target);
     }
   }
@@ -389,9 +389,9 @@ export class Mesh {
   #noteError(target: Target, reason: string, code = ''): void {
     target.lastError = reason;
     if (!isRefusal(code)) return;
-    const isNews = target.refusal === null;
+    const isFirst = target.refusal === null;
     target.refusal = reason;
-    if (isNews)
+    if (isFirst)
       this.#options.refused?.({ node: target.node, addresses: this.#targets.addressesOf(target), code, reason });
   }
 
@@ -442,9 +442,9 @@ export class Mesh {
     const { attempt } = link;
     link.attempt = null;
     if (attempt !== null) this.#reached(attempt, node);
-    const target = this.#targets.of(node) ?? this.#choice.met(node);
+    const target = this.#targets.of(node) ?? this.#choice.connected(node);
     if (target === undefined) return;
-    if (!target.isMet) {
+    if (!target.hasConnected) {
       this.#choice.trust(target);
     }
     target.isSuspected = false;

@@ -40,7 +40,7 @@ export interface Candidate {
   readonly rank: number;
   readonly isLinked: boolean;
   /** True if there has been a link with it in this run. Default: false. */
-  readonly isMet?: boolean | undefined;
+  readonly hasConnected?: boolean | undefined;
   /** Consecutive failed dial rounds. */
   readonly failures: number;
 }
@@ -82,7 +82,9 @@ export function neighboursOfLeaf(others: readonly Candidate[]): ReadonlySet<stri
   const grade = ({ isLinked, failures }: Candidate): number => (isLinked ? -1 : Math.floor(failures / 2));
   const order = others.toSorted(
     (one, other) =>
-      grade(one) - grade(other) || Number(other.isMet ?? false) - Number(one.isMet ?? false) || one.rank - other.rank,
+      grade(one) - grade(other) ||
+      Number(other.hasConnected ?? false) - Number(one.hasConnected ?? false) ||
+      one.rank - other.rank,
   );
   return new Set(order.slice(0, LEAF_LINK_COUNT).map(({ node }) => node));
 }

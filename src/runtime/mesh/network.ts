@@ -23,7 +23,7 @@ export interface NetworkOptions {
   /** Undefined without the options `token` and `user`. */
   readonly signIn?: SignIn | undefined;
   /** Called when a node of another cluster is seen on the LAN. */
-  readonly stranger: (sighting: Sighting) => void;
+  readonly otherClusterSeen: (sighting: Sighting) => void;
   /** Reports a change of `Platform.status`. With `error`, the store will never sync again. */
   readonly changed: (error?: HearsayError) => void;
   /** Wraps the function that opens authenticated connections. */

@@ -36,7 +36,7 @@ export class OwnAddresses {
 
   /** Records that this node dialled `url` and reached itself. */
   found(url: string, nowMs: number): void {
-    this.#note(url, nowMs + believedMs(url));
+    this.#note(url, nowMs + trustedForMs(url));
   }
 
   /** Forgets the discovered addresses. Call it when the network changes. */
@@ -55,7 +55,7 @@ export class OwnAddresses {
 /** An IPv4 address as `URL` normalises it. */
 const IPV4 = /^\d+(\.\d+){3}$/;
 
-function believedMs(url: string): number {
+function trustedForMs(url: string): number {
   const { hostname } = URL.canParse(url) ? new URL(url) : { hostname: '' };
   const isAddress = hostname === '' || hostname.startsWith('[') || IPV4.test(hostname) || hostname === 'localhost';
   return isAddress ? OWN_ADDRESS_MS : OWN_NAME_MS;

@@ -190,8 +190,8 @@ export class Peers implements Network {
       tag: tagOf(key.discoveryTag),
       events: {
         seen: (sighting, isOurs) => this.#seen(sighting, isOurs),
-        gone: (node) => this.#mesh.unsighted(node),
-        changed: () => this.#machine?.look(),
+        gone: (node) => this.#mesh.forgetSighting(node),
+        changed: () => this.#machine?.poll(),
         warned: (error) => {
           if (error === null) this.#logger.info({}, 'LAN discovery recovered');
           else this.#logger.warn({ code: error.code }, error.message);
@@ -202,7 +202,7 @@ export class Peers implements Network {
   }
 
   #seen(sighting: Sighting, isOurs: boolean): void {
-    if (!isOurs) return this.#options.stranger(sighting);
+    if (!isOurs) return this.#options.otherClusterSeen(sighting);
     const { node, urls } = sighting;
     const isRemoved = this.#node.members().some((member) => member.node === node && member.status === 'removed');
     if (!isRemoved && node !== this.#node.id) this.#mesh.sighted({ node, addresses: urls });
@@ -219,8 +219,8 @@ export class Peers implements Network {
   #seek(): void {
     if (this.#isStopped) return;
     this.#seeker ??= new Seeker({
-      look: () => {
-        this.#discovery?.look();
+      search: () => {
+        this.#discovery?.search();
         this.#swarm?.refresh();
       },
       missingCount: () => this.#mesh.missingCount,

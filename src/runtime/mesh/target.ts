@@ -27,7 +27,7 @@ export interface Target {
   readonly rank: number;
   readonly book: AddressBook;
   /** True if there has been a link with it. */
-  isMet: boolean;
+  hasConnected: boolean;
   redial: Redial;
   phase: Phase;
   isWanted: boolean;
@@ -60,7 +60,7 @@ export const newTarget = (node: string | null, rank: number): Target => ({
   node,
   rank,
   book: new AddressBook(),
-  isMet: false,
+  hasConnected: false,
   redial: NEVER_DIALLED,
   phase: IDLE,
   isWanted: node === null,
@@ -71,8 +71,8 @@ export const newTarget = (node: string | null, rank: number): Target => ({
   refusal: null,
 });
 
-export const isDoubtful = ({ node, isMet, book }: Target): boolean =>
-  node !== null && !isMet && !book.has('join') && !book.has('sighting');
+export const isDoubtful = ({ node, hasConnected, book }: Target): boolean =>
+  node !== null && !hasConnected && !book.has('join') && !book.has('sighting');
 
 export interface TargetStatus {
   /** The node id, or null for a join URL that has not answered yet. */

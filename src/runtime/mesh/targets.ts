@@ -25,7 +25,7 @@ export interface TargetsParts {
   readonly timers: Timers;
   readonly isLinked: (target: Target) => boolean;
   /** Called when a waiting target gets a new address. */
-  readonly news: (target: Target) => void;
+  readonly addressAdded: (target: Target) => void;
   /** Called when the target loses its last source. */
   readonly dropped: (target: Target) => void;
 }
@@ -117,7 +117,7 @@ export class Targets {
     const target = known ?? this.add(node);
     const isNew = target?.book.set(source, this.#urls(addresses)) ?? false;
     // A dial round in progress picks up new addresses. A waiting target must be woken.
-    if (isNew && target?.phase.type === 'waiting') this.#parts.news(target);
+    if (isNew && target?.phase.type === 'waiting') this.#parts.addressAdded(target);
     return target;
   }
 

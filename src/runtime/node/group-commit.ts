@@ -126,7 +126,7 @@ export class GroupCommit {
   #open = new Commit();
   #hasWrites = false;
   /** Commits in flight, oldest first. */
-  readonly #underWay: Commit[] = [];
+  readonly #inFlight: Commit[] = [];
   #isScheduled = false;
   #batchCloseWaiters: ((commit: Commit) => void)[] = [];
   /** The reject functions of pending `read` calls. */
@@ -158,7 +158,7 @@ export class GroupCommit {
   }
 
   get #lastBatchClosed(): Commit {
-    return this.#underWay.at(-1) ?? DURABLE;
+    return this.#inFlight.at(-1) ?? DURABLE;
   }
 
   get #hasWork(): boolean {
@@ -176,7 +176,7 @@ export class GroupCommit {
   wrote(beginMs: number): void {
     const nowMs = performance.now();
     this.#openWritingMs += nowMs - beginMs;
-    if (this.#underWay.length > 0) return;
+    if (this.#inFlight.length > 0) return;
     // Close once the batch has been open for as long as the last commit took. A slow disk still gets few, large
     // commits.
     const openMs = nowMs - this.#openedMs;
@@ -185,7 +185,7 @@ export class GroupCommit {
 
   /** Resolves when all earlier writes are durable. Returns undefined if they already are. */
   flush(): Promise<void> | undefined {
-    if (!this.#hasWork) return this.#underWay.at(-1)?.promise;
+    if (!this.#hasWork) return this.#inFlight.at(-1)?.promise;
     this.schedule();
     return this.#open.promise;
   }
@@ -229,14 +229,14 @@ export class GroupCommit {
   }
 
   get #isDue(): boolean {
-    return this.#underWay.length < this.#underWayMax && this.#hasWork;
+    return this.#inFlight.length < this.#inFlightMax && this.#hasWork;
   }
 
   /**
    * Two commits in flight keep both the main thread and the disk busy, but halve the size of each commit. If most of a
    * commit's time is spent waiting for fsync, one at a time is faster.
    */
-  get #underWayMax(): number {
+  get #inFlightMax(): number {
     const isSlowDisk = this.#commitMs >= BATCH_CLOSE_EARLY_MS_MIN && this.#commitMs > SLOW_DISK_RATIO * this.#writingMs;
     return isSlowDisk ? 1 : COMMITS_MAX;
   }
@@ -262,7 +262,7 @@ export class GroupCommit {
         if (!commit.hasFailed) commit.fail(cause);
       },
     );
-    this.#underWay.push(commit);
+    this.#inFlight.push(commit);
     this.#open = new Commit();
     this.#hasWrites = false;
     if (batch !== undefined) batchClosed(this.#replica.takeChanged());
@@ -284,7 +284,7 @@ export class GroupCommit {
 
   #durable(commit: Commit, batch: number | undefined): void {
     if (commit.hasFailed) return;
-    this.#underWay.shift();
+    this.#inFlight.shift();
     // Notify peers first, so that messages do not wait for the writers' continuations.
     this.#parts.run(() => {
       if (batch !== undefined) this.#replica.durable(batch, this.#parts.now());
@@ -295,7 +295,7 @@ export class GroupCommit {
   /** Fails every commit that will not become durable. Returns how many of the lost writes were not awaited. */
   fail(error: HearsayError): number {
     let unawaitedCount = 0;
-    for (const commit of [...(this.#parts.storage.keepsCommits ? [] : this.#underWay.splice(0)), this.#open]) {
+    for (const commit of [...(this.#parts.storage.keepsCommits ? [] : this.#inFlight.splice(0)), this.#open]) {
       unawaitedCount += commit.unawaitedCount;
       commit.fail(error);
     }

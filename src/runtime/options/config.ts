@@ -174,12 +174,12 @@ function checkListen(listen: ListenOptions, hasKey: boolean): ListenConfig {
   };
 }
 
-function checkConsole({ console: given = true, port, serve }: ListenOptions): boolean | number {
-  if (typeof given === 'boolean') return given && serve !== undefined ? 0 : given;
-  const isPort = typeof given === 'object' && given !== null && isCount(given.port, 0, 65_535);
-  check('listen.console', given, isPort, 'true, false or an object such as { port: 7727 }');
-  check('listen.console.port', given.port, given.port === 0 || given.port !== port, 'different from listen.port');
-  return given.port;
+function checkConsole({ console: value = true, port, serve }: ListenOptions): boolean | number {
+  if (typeof value === 'boolean') return value && serve !== undefined ? 0 : value;
+  const isPort = typeof value === 'object' && value !== null && isCount(value.port, 0, 65_535);
+  check('listen.console', value, isPort, 'true, false or an object such as { port: 7727 }');
+  check('listen.console.port', value.port, value.port === 0 || value.port !== port, 'different from listen.port');
+  return value.port;
 }
 
 function isDirectory(path: unknown): boolean {

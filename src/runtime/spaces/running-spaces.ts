@@ -169,7 +169,7 @@ export class RunningSpaces {
   /** Throws `SpacesOff`, `NotReady`, `StorageClosed`, or the store's failure. */
   on(): Driver {
     this.checkOpen();
-    if (this.#isUnsure) throw new HearsayError('NotReady', UNSURE);
+    if (this.#maySettingsBePending) throw new HearsayError('NotReady', SETTINGS_PENDING);
     this.driver?.machine.checkOn();
     if (this.driver !== undefined) return this.driver;
     throw new HearsayError('SpacesOff', 'Spaces are not enabled in this cluster. Run "hearsay spaces enable" once.');
@@ -178,12 +178,12 @@ export class RunningSpaces {
   /** Like `on`, but first waits until this member knows whether spaces are enabled. */
   async whenOn({ timeoutMs = QUORUM_TIMEOUT_MS, signal }: SpacesWait): Promise<Driver> {
     signal?.throwIfAborted();
-    if (this.#isUnsure) await this.until(() => !this.#isUnsure, { timeoutMs, signal });
+    if (this.#maySettingsBePending) await this.until(() => !this.#maySettingsBePending, { timeoutMs, signal });
     return this.on();
   }
 
   /** Whether spaces may be enabled although this member has no settings: it is joining, or was told of them. */
-  get #isUnsure(): boolean {
+  get #maySettingsBePending(): boolean {
     if (this.copies !== null) return false;
     const { identity } = this.#node.subject();
     const isJoining =
@@ -247,7 +247,7 @@ export class RunningSpaces {
   }
 }
 
-const UNSURE =
+const SETTINGS_PENDING =
   'This member has not learned from its cluster yet whether spaces are enabled. Retry, or check status().peers.';
 
 const closedError = (): HearsayError => new HearsayError('StorageClosed', 'The store is closed. Open it again.');

@@ -91,7 +91,7 @@ export class Client implements Gateway, Environment {
         .int(2 ** 32)
         .toString(16)
         .padStart(8, '0');
-    return part() + part() + part() + this.#world.timeline.moment().toString(16).padStart(8, '0');
+    return part() + part() + part() + this.#world.timeline.nextSequence().toString(16).padStart(8, '0');
   }
 
   async since(signal: AbortSignal): Promise<number> {

@@ -48,7 +48,7 @@ export class Faults {
   readonly #trustDisks: boolean;
   readonly #longestMs: number;
   /** The nodes that have lost a disk or run from a copy. */
-  readonly #harmed = new Set<string>();
+  readonly #lostDisks = new Set<string>();
   /** A wall clock that jumps back hides a sleep, so a client has only one of the two. */
   readonly #sleepers = new Map<Client, boolean>();
   #hasFewVoters = false;
@@ -82,7 +82,7 @@ export class Faults {
       world.timeline.count('competing foundings');
       const inits = [0, 1, 2].map(async () => {
         await world.sleep(this.#random.int(8 * world.network.delayMs));
-        if (this.#random.chance(0.2)) this.#inflict(this.#random.pick(['crash', 'link reset', 'partition'] as const));
+        if (this.#random.chance(0.2)) this.#inject(this.#random.pick(['crash', 'link reset', 'partition'] as const));
         await this.#init(this.#withAnchor());
       });
       await Promise.all(inits);
@@ -97,7 +97,7 @@ export class Faults {
   }
 
   /** Inflicts faults for `durationMs`, about `gapMs` apart. Both are multiplied by the pace. */
-  async inflictFor(durationMs: number, gapMs = this.#random.pick([200, 600, 1_500])): Promise<void> {
+  async injectFor(durationMs: number, gapMs = this.#random.pick([200, 600, 1_500])): Promise<void> {
     const { timeline, members, network, pace } = this.#world;
     const leaderCount = (): number | undefined => timeline.counts.get('new leaders seen');
     for (const endMs = timeline.nowMs + durationMs * pace; timeline.nowMs < endMs; ) {
@@ -110,10 +110,10 @@ export class Faults {
       // Without clients, half of them strike when a write is acknowledged, and only its quorum knows it.
       const leader = this.#world.leader();
       if (leader !== undefined && this.#world.clients.length === 0 && this.#random.chance(0.5)) {
-        const name = `k${timeline.moment()}-last`;
+        const name = `k${timeline.nextSequence()}-last`;
         await this.#world.try(leader, { type: 'put', name, version: 0, value: new Uint8Array(1) }, 200);
       }
-      if (timeline.nowMs < endMs) this.#inflict(this.#random.weighted(this.#weights));
+      if (timeline.nowMs < endMs) this.#inject(this.#random.weighted(this.#weights));
     }
   }
 
@@ -122,7 +122,7 @@ export class Faults {
     const world = this.#world;
     this.#isCalm = true;
     for (const clone of world.members.slice(nodesOf(world.members).length)) world.removeMember(clone);
-    world.calm();
+    world.stopFaults();
     if (!this.#hasLostVotes && !this.#hasRecovered) return world.mustServe(15_000, 'after the last fault');
     for (let tries = 0; !(await world.serves(6_000)); tries++) {
       if (world.members.some((member) => world.status(member)?.state === 'conflict'))
@@ -135,7 +135,7 @@ export class Faults {
       failure('TokenWentBack', `A member serves at revision ${revision} after a recovery above ${this.#above}.`);
   }
 
-  #inflict(fault: Fault): void {
+  #inject(fault: Fault): void {
     const [world, random] = [this.#world, this.#random];
     const { network, members, timeline } = world;
     const member = (random.chance(0.4) ? world.leader() : undefined) ?? random.pick(members);
@@ -160,7 +160,7 @@ export class Faults {
     };
     const replaceDisk = (victim: Member, disk: Disk): void => {
       report(victim.node);
-      this.#harm(victim);
+      this.#markDiskLost(victim);
       this.#hasLostVotes ||= disk.stored.length === 0;
       world.restart(victim, disk);
     };
@@ -217,7 +217,7 @@ export class Faults {
       case 'clone': {
         if (copied === undefined || nodesOf(members).length < members.length) return;
         report(`${copied.node} for ${ms} ms`);
-        this.#harm(copied);
+        this.#markDiskLost(copied);
         // One of the two may discard its voting state.
         this.#hasLostVotes = true;
         const clone = world.addMember(copied.node, random.pick(this.#copies));
@@ -230,11 +230,11 @@ export class Faults {
         report('begins');
         return timeline.spawn(() => this.#recover(random.chance(0.5) ? members : this.#withAnchor()));
       default:
-        if (client !== undefined) this.#inflictOnClient(fault, client, ms, report);
+        if (client !== undefined) this.#injectOnClient(fault, client, ms, report);
     }
   }
 
-  #inflictOnClient(fault: Fault, client: Client, ms: number, report: (subject: string) => void): void {
+  #injectOnClient(fault: Fault, client: Client, ms: number, report: (subject: string) => void): void {
     const isSleeper = this.#sleepers.get(client) ?? this.#random.chance(0.6);
     this.#sleepers.set(client, isSleeper);
     if (fault === 'wall-clock jump') {
@@ -251,13 +251,13 @@ export class Faults {
     this.#world.timeline.after(ms, () => (client.lossShare = 0));
   }
 
-  #harm({ node }: Member): void {
-    this.#harmed.add(node);
-    this.#judgeRecoveries();
+  #markDiskLost({ node }: Member): void {
+    this.#lostDisks.add(node);
+    this.#checkRecoveries();
   }
 
-  #judgeRecoveries(): void {
-    if (this.#hasRecovered && this.#harmed.size > (this.#hasFewVoters ? 0 : 1)) this.#world.mayHaveLostSteps = true;
+  #checkRecoveries(): void {
+    if (this.#hasRecovered && this.#lostDisks.size > (this.#hasFewVoters ? 0 : 1)) this.#world.mayHaveLostSteps = true;
   }
 
   #some(members: readonly Member[], count: number): Member[] {
@@ -275,7 +275,7 @@ export class Faults {
     const counts = this.#copied === null ? [1, 2, 3, 3, 3, 3, 4, 5] : [3, 3, 3, 4, 5];
     const voters = nodesOf(this.#some(members, this.#random.pick(counts)));
     this.#hasFewVoters ||= voters.length < 3;
-    this.#judgeRecoveries();
+    this.#checkRecoveries();
     return voters;
   }
 

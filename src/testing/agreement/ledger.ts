@@ -87,7 +87,7 @@ export class Ledger {
       return;
     }
     this.#views.set(revision, new Map(rows));
-    for (const [name, row] of rows) this.#saw(name, revision, row, `the view of ${node} at revision ${revision}`);
+    for (const [name, row] of rows) this.#observe(name, revision, row, `the view of ${node} at revision ${revision}`);
     if (revision < (this.#newest[epochOf(revision)] ?? 0)) return;
     this.#reached(revision);
     this.onDecided(revision, rows);
@@ -107,7 +107,7 @@ export class Ledger {
 
   /** Checks the contents of a row that a leaf shows. */
   shown(row: AgreedRow, source: string): void {
-    this.#saw(rowName(row), row.version, row, source);
+    this.#observe(rowName(row), row.version, row, source);
   }
 
   /** The checks that need the whole run. */
@@ -158,8 +158,8 @@ export class Ledger {
 
   #checkOutcome(operation: Operation, { isDone, revision, row }: Outcome, source: string): void {
     // A repeated request gets the row of a later revision.
-    if (row !== null) this.#saw(rowName(row), Math.max(revision, row.version), row, source);
-    else if (operation.type === 'read') this.#saw(rowName(operation), revision, null, source);
+    if (row !== null) this.#observe(rowName(row), Math.max(revision, row.version), row, source);
+    else if (operation.type === 'read') this.#observe(rowName(operation), revision, null, source);
     if (operation.type === 'claim' && (!isDone || row?.kind === 'job'))
       this.#claims.push({
         revision,
@@ -175,7 +175,7 @@ export class Ledger {
       if (row.token !== operation.token) failure('TokenMisjudged', `The token is ${row.token} in ${source}.`);
   }
 
-  #saw(name: string, revision: number, row: AgreedRow | null, source: string): void {
+  #observe(name: string, revision: number, row: AgreedRow | null, source: string): void {
     const version = row?.version ?? 0;
     const sightings = this.#sightings.get(name) ?? [];
     this.#sightings.set(name, sightings);

@@ -145,7 +145,7 @@ export class Member {
   }
 
   #call(begin: (machine: AgreementMachine, ticket: number, now: Now) => void, callback: Callback): number {
-    const ticket = this.#platform.timeline.moment();
+    const ticket = this.#platform.timeline.nextSequence();
     if (this.machine === null) callback(null);
     else this.#calls.set(ticket, callback);
     this.drive((machine, now) => begin(machine, ticket, now));

@@ -100,7 +100,7 @@ export class Network {
     };
   }
 
-  bytesOnTheWay(from: Member, to: Member): number {
+  bytesInFlight(from: Member, to: Member): number {
     return this.#ends(to, from).reduce(
       (sum, { inbox }) => inbox.reduce((all, { bytes }) => all + (bytes?.length ?? 0), sum),
       0,
@@ -171,7 +171,9 @@ export class Network {
         const old = [...this.#ends(a, b), ...this.#ends(b, a)];
         if (old.length === 2) continue;
         for (const end of old) this.#disconnect(end);
-        const ends = [a, b].map((member) => ({ link: this.#timeline.moment(), member, inbox: [] }) as unknown as End);
+        const ends = [a, b].map(
+          (member) => ({ link: this.#timeline.nextSequence(), member, inbox: [] }) as unknown as End,
+        );
         for (const [side, end] of ends.entries()) {
           end.other = ends[1 - side] as End;
           this.#open.set(end.link, end);

@@ -49,7 +49,7 @@ async function beginChange(world: World): Promise<Six> {
 
 /** Ends all faults. Every member must then serve, and read what was decided. */
 async function heal(world: World): Promise<void> {
-  world.calm();
+  world.stopFaults();
   await world.mustServe(10_000, 'after the last fault');
   for (const member of world.members) for (const name of ['x', 'y', 'z']) await must(world, member, read(name));
 }
@@ -125,7 +125,7 @@ export const SCENARIOS: Readonly<Record<string, (world: World) => Promise<void>>
     world.network.heal([b, c]);
     await world.sleep(300);
     world.network.heal([a, c]);
-    await world.until(() => world.network.bytesOnTheWay(a, c) > 2_000, 500, 0.2);
+    await world.until(() => world.network.bytesInFlight(a, c) > 2_000, 500, 0.2);
     const arrive = world.network.linger(a, c);
     await world.sleep(500);
     isolate(world, b);
@@ -252,7 +252,7 @@ export const SCENARIOS: Readonly<Record<string, (world: World) => Promise<void>>
     // Its retry reaches the old majority.
     const request = world.request(c, put(world));
     for (const member of [c, b]) await world.try(member, request);
-    world.calm();
+    world.stopFaults();
     await world.mustServe(10_000, 'after the old voters met the recovered member');
   },
 
@@ -326,7 +326,7 @@ export const SCENARIOS: Readonly<Record<string, (world: World) => Promise<void>>
     // The old majority still runs, in a lower epoch.
     await must(world, a, put(world, 'a/lost'));
     await moveTo(a);
-    world.calm();
+    world.stopFaults();
     await world.mustServe(10_000, 'after the old voters met the recovered member');
     await must(world, a, put(world, 'a/new'));
     await views.mustCatchUp();
@@ -441,7 +441,7 @@ export const SCENARIOS: Readonly<Record<string, (world: World) => Promise<void>>
     workload.thinkMs = 60;
     for (let i = 0; i < 3; i++) workload.addKeyClient().lossShare = 0.5;
     await world.sleep(3_000);
-    world.calm();
+    world.stopFaults();
     await workload.finish();
   },
 

@@ -23,7 +23,7 @@ async function mixed(world: World): Promise<void> {
     for (let i = 0; i < 2; i++) workload.addWorker(pace * random.pick([400, 1_500]));
   }
   const finishViews = world.hasLeaves ? watchFromLeaves(world) : undefined;
-  await faults.inflictFor(12_000);
+  await faults.injectFor(12_000);
   await faults.end();
   await workload.finish();
   await finishViews?.();
@@ -101,7 +101,7 @@ async function storm(world: World): Promise<void> {
       await world.sleep(random.int(400));
     }
   });
-  await faults.inflictFor(10_000, random.pick([150, 400]));
+  await faults.injectFor(10_000, random.pick([150, 400]));
   isOver = true;
   await faults.end();
 }

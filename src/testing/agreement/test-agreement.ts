@@ -25,7 +25,7 @@ export interface TestProcess extends Handles {
 }
 
 /** To report a violation, return false or, better, a message. */
-type Verdict = boolean | string | undefined | void;
+type CheckResult = boolean | string | undefined | void;
 
 export interface AgreementTestOptions<State> {
   /** Creates what the processes share in one run, such as a stand-in for a database. */
@@ -36,9 +36,9 @@ export interface AgreementTestOptions<State> {
    */
   readonly processes: Readonly<Record<string, (process: TestProcess, state: State) => unknown>>;
   /** Checked whenever a process has run. */
-  readonly invariant?: ((state: State) => Verdict) | undefined;
+  readonly invariant?: ((state: State) => CheckResult) | undefined;
   /** Checked once, 60 s after the last fault, in a process of its own. */
-  readonly eventually?: ((process: TestProcess, state: State) => Verdict | Promise<Verdict>) | undefined;
+  readonly eventually?: ((process: TestProcess, state: State) => CheckResult | Promise<CheckResult>) | undefined;
   /** How many of each process run at once, from 1 to 8. Default: 2. */
   readonly instances?: number | undefined;
   /** The virtual time with faults in each run. A pause lasts up to half of it. Default: 60,000. */
@@ -104,9 +104,9 @@ function checkOptions<State>(
     refuse(typeof given !== 'function', `\`${name}\` must be a function.`);
 }
 
-function judge(name: string, verdict: Verdict): void {
-  if (verdict === false || typeof verdict === 'string')
-    throw new SimulationFailure('InvariantViolated', `\`${name}\` does not hold${verdict ? `: ${verdict}` : '.'}`);
+function checkResult(name: string, result: CheckResult): void {
+  if (result === false || typeof result === 'string')
+    throw new SimulationFailure('InvariantViolated', `\`${name}\` does not hold${result ? `: ${result}` : '.'}`);
 }
 
 async function runOnce<State>(
@@ -120,7 +120,7 @@ async function runOnce<State>(
   const faults = new Faults(world, PASSING_FAULTS, durationMs / 2);
   await faults.found();
   const state = setup();
-  const check = (): void => judge('invariant', invariant?.(state));
+  const check = (): void => checkResult('invariant', invariant?.(state));
 
   const connect = (name: string): [Client, TestProcess] => {
     const client = world.addClient(name);
@@ -171,12 +171,12 @@ async function runOnce<State>(
     });
     atMs += ms + random.int(durationMs / 6);
   }
-  await faults.inflictFor(durationMs, random.pick([600, 3_000, 10_000, 10_000]));
+  await faults.injectFor(durationMs, random.pick([600, 3_000, 10_000, 10_000]));
   await faults.end();
   if (eventually !== undefined) {
     await world.until(() => clients.every((client) => !client.isCutOff), durationMs, 500);
     await world.sleep(SETTLE_MS);
-    judge('eventually', await eventually(connect('check')[1], state));
+    checkResult('eventually', await eventually(connect('check')[1], state));
   }
   check();
 }

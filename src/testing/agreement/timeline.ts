@@ -32,13 +32,13 @@ export class Timeline {
   }
 
   /** A number that grows with every call. It orders things that happen at the same virtual time. */
-  moment(): number {
+  nextSequence(): number {
     return ++this.#order;
   }
 
   after(ms: number, action: () => void): void {
     const heap = this.#heap;
-    const event = { atMs: this.nowMs + Math.max(0, ms), order: this.moment(), action };
+    const event = { atMs: this.nowMs + Math.max(0, ms), order: this.nextSequence(), action };
     let i = heap.length;
     for (; i > 0 && isBefore(event, heap[(i - 1) >> 1] as Event); i = (i - 1) >> 1)
       heap[i] = heap[(i - 1) >> 1] as Event;

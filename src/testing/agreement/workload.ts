@@ -74,7 +74,7 @@ export class Workload {
       const key = agreed<string>(name);
       const { value, version } = known.get(name) ?? { value: null, version: 0 };
       if (kind === 'delete' && version === 0) return;
-      const start = this.#world.timeline.moment();
+      const start = this.#world.timeline.nextSequence();
       const label = `v${start}`;
       const padded = label + ' '.repeat(this.#random.pick([0, 0, 0, 0, 2_500]));
       const wrote = kind === 'delete' ? null : label;
@@ -85,7 +85,7 @@ export class Workload {
         this.#world.timeline.count(`key calls: ${call.outcome}`);
         const calls = this.#calls.get(name) ?? [];
         this.#calls.set(name, calls);
-        calls.push({ ...call, start, end: this.#world.timeline.moment(), epoch, text });
+        calls.push({ ...call, start, end: this.#world.timeline.nextSequence(), epoch, text });
       };
       const send = async (): Promise<boolean> => {
         if (kind === 'delete') return key.delete({ version });

@@ -88,13 +88,13 @@ export class World implements Platform {
     const { timeline } = this;
     const endMs = timeline.nowMs + limitMs;
     return new Promise((resolve) => {
-      const look = (): void => {
+      const poll = (): void => {
         const isHolding = holds();
-        if (!isHolding && timeline.nowMs < endMs) return timeline.after(everyMs, look);
+        if (!isHolding && timeline.nowMs < endMs) return timeline.after(everyMs, poll);
         timeline.woke();
         resolve(isHolding);
       };
-      look();
+      poll();
     });
   }
 
@@ -151,7 +151,7 @@ export class World implements Platform {
   }
 
   /** Ends every fault of the network, the disks and the processes. */
-  calm(): void {
+  stopFaults(): void {
     this.timeline.note('all faults end');
     this.network.heal();
     this.network.lateShare = 0;

@@ -19,7 +19,7 @@ export type Collections<D extends Definitions> = { readonly [Name in keyof D]: C
 export type UserRights = Omit<IssueOptions, 'user'>;
 
 /** To report a violation, return false or, better, a message. */
-export type Verdict = boolean | string | undefined | void;
+export type CheckResult = boolean | string | undefined | void;
 
 /** The data on a member. `store` is a `Space` if the option `space` is set. */
 export interface AppMember<D extends Definitions = Definitions> {
@@ -78,7 +78,7 @@ export interface AppTestOptions<
   /** Writes the initial data on a member. */
   readonly setup?: ((member: AppMember<D>) => unknown) | undefined;
   /** Checked on a member at the end of each run, when all devices have synced. */
-  readonly invariant?: ((member: AppMember<D>) => Verdict | Promise<Verdict>) | undefined;
+  readonly invariant?: ((member: AppMember<D>) => CheckResult | Promise<CheckResult>) | undefined;
   /** Runs the app in this named space. Default: the default space. */
   readonly space?: string | undefined;
   /** From 1 to 5. Default: 1. */
@@ -156,8 +156,8 @@ function checkVersion(version: AppVersion, owner: string, names: readonly string
   checkFunctions({ start });
 }
 
-function checkFunctions(given: Record<string, unknown>): void {
-  for (const [name, value] of Object.entries(given))
+function checkFunctions(functions: Record<string, unknown>): void {
+  for (const [name, value] of Object.entries(functions))
     refuse(value !== undefined && typeof value !== 'function', `\`${name}\` must be a function.`);
 }
 
@@ -180,14 +180,14 @@ function usersOf({ users, space }: AppTestOptions): App['users'] {
   const key = generateKey();
   const complete = (user: string, rights: UserRights): IssueOptions => {
     refuse(!isRecord(rights), `The rights of ${user} must be an object with options of issueToken().`);
-    const isGiven = (rights.read ?? rights.write ?? rights.spaces) !== undefined;
-    const options = { ...(isGiven ? {} : everything), ...rights, user };
+    const isProvided = (rights.read ?? rights.write ?? rights.spaces) !== undefined;
+    const options = { ...(isProvided ? {} : everything), ...rights, user };
     explain(`The rights of ${user} are invalid.`, () => issueToken(key, options));
     return options;
   };
   return new Map(
-    Object.entries(users).map(([user, given]) => {
-      const all = [given].flat().map((rights) => complete(user, rights));
+    Object.entries(users).map(([user, functions]) => {
+      const all = [functions].flat().map((rights) => complete(user, rights));
       refuse(all[0] === undefined, `The list of the rights of ${user} is empty.`);
       refuse(
         space !== undefined && all[0]?.spaces === undefined,

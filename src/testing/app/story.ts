@@ -5,7 +5,7 @@
 import { Random } from '../kit/random.ts';
 import type { App } from './options.ts';
 
-export type Happening =
+export type AppEvent =
   /** Runs `count` actions, which the step's seed picks from the version that the device has then. */
   | { readonly type: 'act'; readonly count: number }
   | { readonly type: 'undo' }
@@ -18,7 +18,7 @@ export type Happening =
   | { readonly type: 'interrupt'; readonly messageCount: number; readonly isLost: boolean }
   | { readonly type: 'rights'; readonly index: number; readonly isRevoked: boolean };
 
-export type Step = Happening & {
+export type Step = AppEvent & {
   /** Its place in the whole story, from 1. */
   readonly number: number;
   readonly user: string;
@@ -40,7 +40,7 @@ export function storyOf({ users, versions, hasUndo, steps }: App, seed: number):
     if (random.chance(0.5)) user = random.pick([...users.keys()]);
     const rightsCount = users.get(user)?.length ?? 1;
     const isOffline = offline.has(user);
-    const type = random.weighted<Happening['type']>({
+    const type = random.weighted<AppEvent['type']>({
       act: 12,
       undo: hasUndo ? 3 : 0,
       offline: isOffline ? 0 : 3 * faults,
@@ -50,7 +50,7 @@ export function storyOf({ users, versions, hasUndo, steps }: App, seed: number):
       interrupt: isOffline ? 2 * faults : 0,
       rights: rightsCount > 1 ? 1.5 * faults : 0,
     });
-    const happenings: { [Type in Happening['type']]: Omit<Extract<Happening, { type: Type }>, 'type'> } = {
+    const events: { [Type in AppEvent['type']]: Omit<Extract<AppEvent, { type: Type }>, 'type'> } = {
       act: { count: isOffline && random.chance(0.2) ? random.between(3, 15) : 1 },
       undo: {},
       offline: { isSilent: random.chance(0.3) },
@@ -60,10 +60,9 @@ export function storyOf({ users, versions, hasUndo, steps }: App, seed: number):
       interrupt: { messageCount: random.pick([0, 0, 1, 3]), isLost: random.chance(0.6) },
       rights: { index: random.int(rightsCount), isRevoked: random.chance(0.5) },
     };
-    const happening = { type, ...happenings[type] } as Happening;
+    const event = { type, ...events[type] } as AppEvent;
     if (type === 'offline') offline.add(user);
-    if (type === 'online' || type === 'sync' || (happening.type === 'interrupt' && happening.isLost))
-      offline.delete(user);
-    return { ...happening, number: i + 1, user, seed: random.int(2 ** 32), pauseMs: random.pick(PAUSES_MS) };
+    if (type === 'online' || type === 'sync' || (event.type === 'interrupt' && event.isLost)) offline.delete(user);
+    return { ...event, number: i + 1, user, seed: random.int(2 ** 32), pauseMs: random.pick(PAUSES_MS) };
   });
 }

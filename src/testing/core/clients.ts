@@ -56,7 +56,7 @@ export class Clients {
       replacersOf: ({ actor, n }) => oracle.replacersOf(dotId(actor, n)),
     });
     this.#sessions = new Sessions({
-      isPromised: () => !disasters.hasRotted && !disasters.hasCloned,
+      isPromised: () => !disasters.hasLostRecords && !disasters.hasCloned,
       isExcused: (path) => oracle.isExcused(path),
       nameOf: ({ actor, n }) => oracle.nameOf(dotId(actor, n)),
       isReplacedAt: ({ actor, n }, ids) =>

@@ -7,7 +7,7 @@
  * Time advances only in `run`, and jumps from one occurrence to the next: a message arrives, a timer fires, a batch is
  * closed, or a batch becomes durable.
  *
- * This file handles time and connections. The rest is delegated to `processes`, `disasters`, `ways`, `membership`,
+ * This file handles time and connections. The rest is delegated to `processes`, `disasters`, `directions`, `membership`,
  * `rights`, `writes` and `clients`.
  */
 import type { Effect, LinkId, Pace } from '../../core/protocol/terms.ts';
@@ -24,7 +24,7 @@ import { Processes, type ProcessesOptions } from './processes.ts';
 import { Rights } from './rights.ts';
 import type { SimulatedNode } from './simulated-node.ts';
 import { Views } from './views.ts';
-import { Ways, type WaysOptions } from './ways.ts';
+import { Directions, type DirectionsOptions } from './ways.ts';
 import { describeMessage } from './wire.ts';
 import { Witnesses } from './witnesses.ts';
 import { Writes } from './writes.ts';
@@ -44,11 +44,11 @@ const SUSPICIONS: ReadonlySet<string> = new Set(['NotPermitted', 'NotAsProven', 
 /**
  * A schedule normally has a few hundred to a few thousand occurrences. More means that the replicas never become idle.
  */
-const HAPPENINGS_MAX = 40_000;
-/** Above this number of nodes, `HAPPENINGS_MAX` scales with the cluster's size. */
+const EVENTS_MAX = 40_000;
+/** Above this number of nodes, `EVENTS_MAX` scales with the cluster's size. */
 const NODES_FEW = 8;
 
-export interface ClusterOptions extends ProcessesOptions, WaysOptions {
+export interface ClusterOptions extends ProcessesOptions, DirectionsOptions {
   readonly detector?: Partial<DetectorOptions>;
   /** The delay before a closed connection is redialled. Null means never. */
   readonly redialMs: number | null;
@@ -65,7 +65,7 @@ export class Cluster {
   readonly oracle: Oracle;
   readonly network: Network;
   readonly processes: Processes;
-  readonly ways: Ways;
+  readonly directions: Directions;
   readonly disasters: Disasters;
   readonly membership: Membership;
   readonly rights: Rights;
@@ -78,7 +78,7 @@ export class Cluster {
   readonly #witnesses: Witnesses;
   readonly #redials: { a: number; b: number; atMs: number }[] = [];
   #dialAtMs: number;
-  #happenings = 0;
+  #eventCount = 0;
   #bytes = 0;
   #messages = 0;
   #delivered = 0;
@@ -89,7 +89,7 @@ export class Cluster {
     this.detector = detectorOptions({ heartbeatS: HEARTBEAT_S, ...options.detector });
     this.#dialAtMs = options.dialMs ?? Number.POSITIVE_INFINITY;
     this.network = new Network(options.seed);
-    this.ways = new Ways(this.network, options);
+    this.directions = new Directions(this.network, options);
     this.oracle = new Oracle(options.pace.expiryGraceMs ?? 60_000);
     const isExempt = (): boolean =>
       this.disasters.hasGoneBack || this.disasters.hasCloned || this.disasters.hasForged || this.rights.haveChanged;
@@ -106,7 +106,7 @@ export class Cluster {
     });
     this.disasters = new Disasters(this.processes, this.oracle);
     this.rights = new Rights(this.processes, this.oracle);
-    const { disasters, oracle, processes, tell, ways } = this;
+    const { disasters, oracle, processes, tell, directions } = this;
     const membership = new Membership({ processes, oracle, disasters });
     const isBatchClosedAtOnce = options.sealMs === 0;
     const writes = new Writes({
@@ -121,7 +121,7 @@ export class Cluster {
     this.membership = membership;
     this.writes = writes;
     this.clients = new Clients({ processes, oracle, disasters, membership, writes });
-    this.#witnesses = new Witnesses({ processes, ways, disasters, membership, detector: this.detector });
+    this.#witnesses = new Witnesses({ processes, directions, disasters, membership, detector: this.detector });
   }
 
   get pace(): Pick<Pace, 'sweepMs' | 'expiryGraceMs'> {
@@ -210,8 +210,8 @@ export class Cluster {
     const redial = this.#redials[0];
     if (redial !== undefined && redial.atMs <= atMs) return this.#redial(redial.atMs);
     if (direction === null && node === null) return false;
-    const most = HAPPENINGS_MAX * Math.max(1, this.nodes.length / NODES_FEW);
-    if (++this.#happenings > most) failure('Restless', `The cluster is still busy after ${most} messages and timers.`);
+    const most = EVENTS_MAX * Math.max(1, this.nodes.length / NODES_FEW);
+    if (++this.#eventCount > most) failure('Restless', `The cluster is still busy after ${most} messages and timers.`);
     this.#passTo(atMs);
     if (node === null) this.deliver(direction as Direction);
     else this.processes.wake(node);
@@ -219,7 +219,7 @@ export class Cluster {
   }
 
   /** True if no message, redial or batch is pending, so that only a timer can cause further activity. */
-  get isCalm(): boolean {
+  get isQuiescent(): boolean {
     return (
       this.#redials.length === 0 &&
       this.nodes.every(
@@ -279,7 +279,7 @@ export class Cluster {
     if (!end.isOpen) return;
     this.#bytes += bytes.length;
     this.#messages++;
-    this.ways.send(end.out, bytes, this.nowMs);
+    this.directions.send(end.out, bytes, this.nowMs);
     if (bytes.length > MESSAGE_BYTES_MAX)
       failure('MessageTooLong', `${name} sent ${bytes.length} bytes in one message.`);
     if (end.out.byteCount > FLIGHT_BYTES_MAX)
@@ -291,7 +291,7 @@ export class Cluster {
   connect(a: SimulatedNode, b: SimulatedNode): void {
     if (a === b || a.core === null || b.core === null || (a.role === 'leaf' && b.role === 'leaf')) return;
     if (this.processes.isPaused(a) || this.processes.isPaused(b)) return;
-    const { ends } = this.ways.connect(a.index, b.index);
+    const { ends } = this.directions.connect(a.index, b.index);
     const [ofA, ofB] = [provenBy(a), provenBy(b)];
     this.#opened(a, ends[0].link, ofB);
     this.#opened(b, ends[1].link, ofA);
@@ -312,7 +312,7 @@ export class Cluster {
     const node = this.nodes[end.node] as SimulatedNode;
     const { core } = node;
     if (core === null || !end.isOpen) return;
-    if (this.#options.isTellingAll === true && this.tell !== undefined) this.#tellMessage(direction, bytes);
+    if (this.#options.isTellingAll === true && this.tell !== undefined) this.#traceMessage(direction, bytes);
     if (bytes === null) {
       this.#closed(end);
       this.network.sweep();
@@ -323,7 +323,7 @@ export class Cluster {
     this.processes.after(node);
   }
 
-  #tellMessage({ connection, from, to }: Direction, bytes: Uint8Array | null): void {
+  #traceMessage({ connection, from, to }: Direction, bytes: Uint8Array | null): void {
     const name = (index: number): string => (this.nodes[index] as SimulatedNode).name;
     const what = bytes === null ? 'connection closed' : describeMessage(bytes, this.oracle);
     this.tell?.(`      ${this.nowMs.toFixed(0)} ms: ${name(from)} → ${name(to)} (${connection}) ${what}`);
@@ -360,7 +360,7 @@ export class Cluster {
   #ended(node: SimulatedNode): void {
     this.clients.ended(node);
     // A schedule may have thousands of runs, so the limit applies between the ends of two processes.
-    this.#happenings = 0;
+    this.#eventCount = 0;
     for (const { ends } of this.network.connections) {
       for (const end of ends) if (end.node === node.index) this.network.close(end, this.nowMs);
     }
@@ -369,15 +369,15 @@ export class Cluster {
 
   /** Every member dials every other that it has no link with, or that it suspects. */
   #dialAll(): void {
-    const { membership, processes, ways } = this;
+    const { membership, processes, directions } = this;
     const isUp = (node: SimulatedNode): boolean => node.core !== null && !processes.isPaused(node);
-    const members = membership.insiders().filter(isUp);
+    const members = membership.currentMembers().filter(isUp);
     for (const a of members) {
-      for (const b of membership.insiders()) {
+      for (const b of membership.currentMembers()) {
         if (a === b || a.core === null || membership.isOut(a)) continue;
         const isLinked = this.network.between(a.index, b.index).length > 0;
         if (isLinked && !a.core.admin.isSuspect(b.id)) continue;
-        if (isUp(b) && ways.isOpen(a.index, b.index, this.nowMs)) this.connect(a, b);
+        if (isUp(b) && directions.isOpen(a.index, b.index, this.nowMs)) this.connect(a, b);
         else this.#failDial(a, a.core, b);
       }
     }
@@ -392,8 +392,8 @@ export class Cluster {
   endFaults(): void {
     this.#dialAtMs = Number.POSITIVE_INFINITY;
     for (const node of this.nodes) this.processes.resume(node);
-    this.ways.heal(this.nowMs);
-    this.ways.hurry(this.nowMs);
+    this.directions.heal(this.nowMs);
+    this.directions.removeDelays(this.nowMs);
   }
 }
 

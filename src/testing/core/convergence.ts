@@ -170,7 +170,7 @@ function storyOf<T extends Storable<T>>(
   const stillFails = (candidate: Schedule): boolean => {
     const failed = runOnce(candidate, options);
     // With fewer steps, an action may reach an unexpected state and throw a different error.
-    return failed?.code === found.code && (found.code !== THROWN || isAlike(failed.cause, found.cause));
+    return failed?.code === found.code && (found.code !== THROWN || isSameError(failed.cause, found.cause));
   };
   const isRepeatable = stillFails(schedule);
   const shrunk = isRepeatable ? shrink(schedule, stillFails, TRIES_MAX) : schedule;
@@ -190,7 +190,7 @@ function storyOf<T extends Storable<T>>(
 }
 
 /** Whether two errors have the same first line, ignoring numbers. */
-function isAlike(one: unknown, other: unknown): boolean {
+function isSameError(one: unknown, other: unknown): boolean {
   const [a, b] = [one, other].map((error) => String(error).replace(/\d+/g, '').split('\n')[0]);
   return a === b;
 }
@@ -252,7 +252,7 @@ function act<T extends Storable<T>>(
     ofApp(() => (actions[action.at] as Action)(store, new Random(Number(action.element))));
   } catch (error) {
     // Reading or writing a corrupt record is expected to throw. An app would retry later.
-    if (!cluster.disasters.hasRotted || !isCorruptionError((error as SimulationFailure).cause)) throw error;
+    if (!cluster.disasters.hasLostRecords || !isCorruptionError((error as SimulationFailure).cause)) throw error;
   } finally {
     const written = [...store.end()].map(placeText).join(', ') || 'nothing';
     cluster.tell?.(`${at + 1}. ${node.name} does "${action.at}", which writes ${written}`);

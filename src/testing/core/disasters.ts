@@ -9,7 +9,7 @@
 import type { Clock } from '../../../crdts/clock.ts';
 import { clockOn, hasDurable } from './disk-clocks.ts';
 import type { Backup } from './disk.ts';
-import type { Oracle, Rot } from './oracle.ts';
+import type { Oracle, CorruptionKind } from './oracle.ts';
 import type { Processes } from './processes.ts';
 import { rebuilt } from './rebuilt.ts';
 import type { SimulatedNode } from './simulated-node.ts';
@@ -19,7 +19,7 @@ export class Disasters {
   readonly #oracle: Oracle;
   /** Nodes whose disks were rolled back. */
   #hasGoneBack = false;
-  #rotten: SimulatedNode | null = null;
+  #corrupted: SimulatedNode | null = null;
   /** True once a leaf has forged a record. */
   hasForged = false;
 
@@ -34,8 +34,8 @@ export class Disasters {
   }
 
   /** True once a disk silently lost records. The consistency guards must then repair it, and deletes may be undone. */
-  get hasRotted(): boolean {
-    return this.#rotten !== null;
+  get hasLostRecords(): boolean {
+    return this.#corrupted !== null;
   }
 
   /** True once two processes share one history. */
@@ -54,7 +54,8 @@ export class Disasters {
     this.#oracle.crashed(node.run);
     if (before !== null) this.#wentBack(node, before);
     // Exclude the corrupt disk, whose indexes may still list dots that it has lost.
-    if (this.#rotten !== null) this.#oracle.checkRot(this.#otherMembers(this.#rotten).map(({ disk }) => disk));
+    if (this.#corrupted !== null)
+      this.#oracle.checkCorruptDots(this.#otherMembers(this.#corrupted).map(({ disk }) => disk));
   }
 
   backup(node: SimulatedNode): void {
@@ -66,7 +67,7 @@ export class Disasters {
   restore(node: SimulatedNode, saved: Backup): void {
     const before = clockOn(node.disk);
     this.crash(node);
-    const copy = rebuilt(saved, saved === node.saved ? node.savedBefore : null, this.hasRotted);
+    const copy = rebuilt(saved, saved === node.saved ? node.savedBefore : null, this.hasLostRecords);
     node.disk = this.#processes.makeDisk(node.index, copy);
     this.#wentBack(node, before);
     this.#processes.start(node);
@@ -111,13 +112,13 @@ export class Disasters {
    * only member. Also returns false if another disk already has bit rot, because data that all members lose cannot be
    * repaired.
    */
-  rot(node: SimulatedNode, index: number, how: Rot): boolean {
-    if (node.core !== null || node.role !== 'member' || (this.#rotten ?? node) !== node) return false;
+  rot(node: SimulatedNode, index: number, how: CorruptionKind): boolean {
+    if (node.core !== null || node.role !== 'member' || (this.#corrupted ?? node) !== node) return false;
     const others = this.#otherMembers(node).map(({ disk }) => disk);
     if (others.length === 0) return false;
     if (!this.#oracle.rot(node.disk, index, how, others)) return false;
     this.#hasGoneBack = true;
-    this.#rotten = node;
+    this.#corrupted = node;
     return true;
   }
 

@@ -28,7 +28,7 @@ const FORGET_MS_MAX = 10_000;
 const isMember = (node: SimulatedNode): boolean => node.role === 'member';
 
 /** Returns the nodes that have neither left nor been removed. */
-const insidersOf = (cluster: Cluster): SimulatedNode[] =>
+const currentMembersOf = (cluster: Cluster): SimulatedNode[] =>
   cluster.nodes.filter((node) => !cluster.membership.isOut(node));
 
 /** Whether the replica has no open batch, so that its disk shows its whole state. */
@@ -49,7 +49,7 @@ export function checkMidway(cluster: Cluster): void {
 function checkTwins(cluster: Cluster, a: SimulatedNode, b: SimulatedNode): void {
   if (cluster.processes.statusOf(a).hasResidue || cluster.processes.statusOf(b).hasResidue) return;
   const intactOn = ({ disk }: SimulatedNode): string[] =>
-    liveOn(disk).filter((id) => !cluster.oracle.isAtRottenPath(id));
+    liveOn(disk).filter((id) => !cluster.oracle.isAtCorruptPath(id));
   const atA = intactOn(a);
   const atB = intactOn(b);
   if (atA.join() === atB.join()) return;
@@ -93,13 +93,13 @@ function rest(cluster: Cluster): void {
   let looked = -1;
   for (let dials = 0; ; ) {
     // Only a delivery can change the result.
-    if (cluster.isCalm && cluster.deliveredCount > looked) {
+    if (cluster.isQuiescent && cluster.deliveredCount > looked) {
       looked = cluster.deliveredCount;
       if (connectAll(cluster) && ++dials > DIALS_MAX) failure('NotSettled', describeUnsettled(cluster));
-      if (cluster.isCalm && isSettled(cluster)) {
+      if (cluster.isQuiescent && isSettled(cluster)) {
         // Links to leaves need not be equal in these cases, so a leaf may still have events to send.
         if (cluster.disasters.hasGoneBack || cluster.membership.hasLostMember) cluster.run(QUIET_MS);
-        if (!cluster.disasters.hasRotted || isHealed(cluster)) return;
+        if (!cluster.disasters.hasLostRecords || isHealed(cluster)) return;
       }
     }
     if (cluster.nowMs > endMs || !cluster.runToNext()) failure('NotSettled', describeUnsettled(cluster));
@@ -111,7 +111,7 @@ function rest(cluster: Cluster): void {
  */
 function connectAll(cluster: Cluster): boolean {
   const { network } = cluster;
-  const nodes = insidersOf(cluster);
+  const nodes = currentMembersOf(cluster);
   let isAnyMissing = false;
   const connect = (a: SimulatedNode, b: SimulatedNode): void => {
     isAnyMissing = true;
@@ -129,12 +129,12 @@ function connectAll(cluster: Cluster): boolean {
 }
 
 function isSettled(cluster: Cluster): boolean {
-  const insiders = insidersOf(cluster);
+  const currentMembers = currentMembersOf(cluster);
   // This check is the cheapest and usually fails, so it comes first.
-  const [first, ...others] = insiders.filter(isMember).map(({ disk }) => clockOn(disk));
+  const [first, ...others] = currentMembers.filter(isMember).map(({ disk }) => clockOn(disk));
   if (first !== undefined && !others.every((other) => other.equals(first))) return false;
   let clock: string | undefined;
-  for (const node of insiders) {
+  for (const node of currentMembers) {
     const status = cluster.processes.statusOf(node);
     for (const { state, role } of status.links) {
       if (state === 'equal') continue;
@@ -153,14 +153,14 @@ function isSettled(cluster: Cluster): boolean {
 
 /** After bit rot, the consistency guards may close links and resync. True once all members have the same contents. */
 function isHealed(cluster: Cluster): boolean {
-  const [first, ...others] = insidersOf(cluster)
+  const [first, ...others] = currentMembersOf(cluster)
     .filter(isMember)
     .map((node) => cluster.processes.statusOf(node).fingerprint + liveOn(node.disk).join());
   return others.every((contents) => contents === first) && isSettled(cluster);
 }
 
 function describeUnsettled(cluster: Cluster): string {
-  const lines = insidersOf(cluster).map((node) => {
+  const lines = currentMembersOf(cluster).map((node) => {
     const { clock, links, hasResidue } = cluster.processes.statusOf(node);
     const described = links.map(
       (link) => `${link.name ?? '?'} ${link.state} (${link.eventsToSend} to send, ${link.eventsToReceive} to receive)`,
@@ -188,7 +188,7 @@ function checkLiveness(cluster: Cluster): void {
   const { heartbeatS } = cluster.detector;
   if (heartbeatS > 1 || cluster.disasters.hasCloned) return;
   cluster.run(3_000 * heartbeatS);
-  const members = insidersOf(cluster).filter(isMember);
+  const members = currentMembersOf(cluster).filter(isMember);
   for (const node of members) {
     const { members: reports, sync } = cluster.processes.statusOf(node);
     if (sync !== 'in sync') failure('NotSynced', `${node.name} is still ${sync} after settling.`);
@@ -201,7 +201,7 @@ function checkLiveness(cluster: Cluster): void {
 
 function checkContents(cluster: Cluster): void {
   const { oracle } = cluster;
-  const nodes = insidersOf(cluster);
+  const nodes = currentMembersOf(cluster);
   const members = nodes.filter(isMember);
   oracle.hasListedLiveDots = cluster.processes.countOf('round: alive applied') > 0;
   const first = members[0];
@@ -261,20 +261,20 @@ function forget(cluster: Cluster): void {
   // Records pushed by a node that was then removed have causal context with events that no replica has.
   const withCausalContext = !cluster.membership.hasLostMember;
   const left = (): number =>
-    insidersOf(cluster).reduce(
+    currentMembersOf(cluster).reduce(
       (sum, { disk, role }) => sum + (role === 'member' ? tombstonesOf(disk, withMarks, withCausalContext) : 0),
       0,
     );
   while (left() > 0) {
     if (cluster.nowMs > endMs || !cluster.runToNext())
       failure('GhostsLeft', `${left()} tombstones were not pruned although every member has them.`);
-    while (!cluster.isCalm) cluster.runToNext();
+    while (!cluster.isQuiescent) cluster.runToNext();
   }
 }
 
 /** Checks that a member deletes expired records after the grace period. */
 function expire(cluster: Cluster): void {
-  const members = insidersOf(cluster).filter(isMember);
+  const members = currentMembersOf(cluster).filter(isMember);
   const wallMs = cluster.processes.wallMs(members[0] as SimulatedNode);
   // A node whose wall clock was far ahead may have written records that expire much later.
   const latestMs = latestExpiry((members[0] as SimulatedNode).disk, wallMs + EXPIRY_MS_MAX);
@@ -295,7 +295,7 @@ function expire(cluster: Cluster): void {
 /** Checks that no data-loss alarm fired unless a disk really lost data. */
 function checkCounts(cluster: Cluster): void {
   if (cluster.disasters.hasGoneBack) return;
-  for (const node of insidersOf(cluster)) {
+  for (const node of currentMembersOf(cluster)) {
     const { counts, wentBack } = cluster.processes.statusOf(node);
     // A node and its clone share an id, so each takes the other's writes for events that it lost.
     if (wentBack && !cluster.disasters.hasCloned)

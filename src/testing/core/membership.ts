@@ -37,7 +37,7 @@ export class Membership {
   }
 
   /** Returns the current members, whether they are up or down. */
-  insiders(): SimulatedNode[] {
+  currentMembers(): SimulatedNode[] {
     return this.#processes.nodes.filter(
       (node) => node.role === 'member' && !node.hasLeft && !this.#removed.has(node.id),
     );
@@ -57,7 +57,7 @@ export class Membership {
    * gives an empty set.
    */
   membersFor(node: SimulatedNode): ReadonlySet<string> {
-    const tables = this.insiders()
+    const tables = this.currentMembers()
       .filter((other) => other !== node && other.core !== null && this.#isIn(other))
       .map(({ core }) => (core as ReplicaCore).memberIds());
     const [first = new Set<string>()] = tables;
@@ -78,7 +78,7 @@ export class Membership {
   leave(node: SimulatedNode): boolean {
     const { core } = node;
     if (core === null || node.role !== 'member' || node.isLeaving || this.isOut(node)) return false;
-    if (this.#processes.isPaused(node) || this.insiders().length < 2) return false;
+    if (this.#processes.isPaused(node) || this.currentMembers().length < 2) return false;
     if (this.#processes.statusOf(node).isReturning) return false;
     node.isLeaving = true;
     this.#processes.call(node, (now) => core.admin.leave(now));
@@ -107,7 +107,7 @@ export class Membership {
     this.#removed.add(node.id);
     this.#oracle.removed(
       node.run.node,
-      this.insiders().map(({ disk }) => clockOn(disk)),
+      this.currentMembers().map(({ disk }) => clockOn(disk)),
     );
     this.#processes.after(by);
     return true;
@@ -121,7 +121,7 @@ export class Membership {
     const isWordLost = this.hasLostMember || this.#disasters.hasGoneBack;
     const left = isWordLost ? this.#processes.nodes.filter((node) => node.hasLeft && node.core === null) : [];
     let isAny = false;
-    for (const node of this.insiders()) {
+    for (const node of this.currentMembers()) {
       for (const id of [...this.#removed, ...left.flatMap(({ ids }) => [...ids])]) {
         if (node.core?.memberIds().has(id) !== true) continue;
         this.#removed.add(id);
@@ -162,14 +162,14 @@ export class Membership {
    * to continue alone. Returns true if it did.
    */
   breakDeadlock(): boolean {
-    const insiders = this.#processes.nodes.filter((node) => node.role === 'member' && !this.isOut(node));
-    const returning = insiders.filter((node) => this.#processes.statusOf(node).isReturning);
+    const currentMembers = this.#processes.nodes.filter((node) => node.role === 'member' && !this.isOut(node));
+    const returning = currentMembers.filter((node) => this.#processes.statusOf(node).isReturning);
     const isWaiting = (node: SimulatedNode): boolean => returning.includes(node) || !this.#isIn(node);
     // A node that removed all others before it rejoined has no member to admit it. New nodes admit each other, unless a
     // joined member disappeared before it admitted them.
-    const isAlone = insiders.length === 1 || (returning.length === 0 && this.#isFounderGone(insiders));
-    const [node] = isAlone ? insiders : returning;
-    if (node === undefined || !insiders.every(isWaiting)) return false;
+    const isAlone = currentMembers.length === 1 || (returning.length === 0 && this.#isFounderGone(currentMembers));
+    const [node] = isAlone ? currentMembers : returning;
+    if (node === undefined || !currentMembers.every(isWaiting)) return false;
     this.#processes.call(node, (now) => node.core?.admin.standAlone(now));
     this.#processes.after(node);
     return true;

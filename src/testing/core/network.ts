@@ -92,7 +92,7 @@ export class Direction {
   }
 
   /** Removes all delay, for messages in flight and future ones. A held direction stays held. */
-  hurry(nowMs: number): void {
+  removeDelays(nowMs: number): void {
     this.latencyMs = 0;
     this.jitterMs = 0;
     for (let i = 0; i < this.#queue.length; i++) {

@@ -113,7 +113,7 @@ const rowOf = (bytes: Uint8Array | undefined): Row =>
   bytes === undefined || isSame(bytes, GARBAGE) ? EMPTY_ROW : rowIn(bytes);
 
 /** How a record is corrupted: only its row is lost, the row and all derived data are lost, or its bytes are garbage. */
-export type Rot = 'row' | 'whole' | 'garbled';
+export type CorruptionKind = 'row' | 'whole' | 'garbled';
 
 /** The expected result of a set of events. */
 export interface Expected {
@@ -134,8 +134,8 @@ export class Oracle {
   /** Paths at which a disk rollback may have lost a durable event. */
   readonly #excused = new Set<Path>();
   /** The paths of corrupted records, and the dots that they held. */
-  readonly #rotten = new Set<Path>();
-  readonly #rotted = new Set<DotId>();
+  readonly #corruptPaths = new Set<Path>();
+  readonly #corruptDots = new Set<DotId>();
   /** Of those dots: the ones whose row is missing instead of unreadable, and the ones that the dot index lost too. */
   readonly #vanished = new Set<DotId>();
   readonly #traceless = new Set<DotId>();
@@ -179,8 +179,8 @@ export class Oracle {
   }
 
   /** Whether the dot belongs to a record that was corrupted on some disk. */
-  isAtRottenPath(id: DotId): boolean {
-    return this.#rotten.size > 0 && this.#rotten.has(this.#events.get(id)?.path ?? '');
+  isAtCorruptPath(id: DotId): boolean {
+    return this.#corruptPaths.size > 0 && this.#corruptPaths.has(this.#events.get(id)?.path ?? '');
   }
 
   name(actor: Actor): string {
@@ -219,7 +219,7 @@ export class Oracle {
     if (key.charCodeAt(0) !== ROW_SPACE) return;
     const path = key.slice(ROWS.length);
     const before = new Set(rowOf(disk.before(key)).entries.map(idOf));
-    if (this.#rotten.has(path)) this.#noteOverwritten(disk, path, before, rowOf(value));
+    if (this.#corruptPaths.has(path)) this.#noteOverwritten(disk, path, before, rowOf(value));
     for (const entry of rowOf(value).entries) {
       const id = idOf(entry);
       if (before.has(id)) continue;
@@ -434,20 +434,20 @@ export class Oracle {
    * the stored fingerprint, as if the writes had never happened. Dots that no other replica has may be lost
    * permanently, and the record's deletes may be undone. Returns false if the disk has no user records.
    */
-  rot(disk: SimulatedDisk, index: number, how: Rot, others: readonly SimulatedDisk[]): boolean {
+  rot(disk: SimulatedDisk, index: number, how: CorruptionKind, others: readonly SimulatedDisk[]): boolean {
     const rows = [...disk.range(ROWS, ROWS_END)].filter(([key]) => !key.startsWith(SYSTEM, ROWS.length));
     const row = rows[index % Math.max(1, rows.length)];
     if (row === undefined) return false;
     const [key, bytes] = row;
     const path = key.slice(ROWS.length);
     const { entries } = rowOf(bytes);
-    this.#rotten.add(path);
+    this.#corruptPaths.add(path);
     if (how === 'garbled') disk.put(key, GARBAGE);
     else disk.delete(key);
     const dots = dotIndexOn(disk);
     for (const entry of entries) {
       const id = idOf(entry);
-      this.#rotted.add(id);
+      this.#corruptDots.add(id);
       if (how !== 'garbled') this.#vanished.add(id);
       if (how !== 'whole') continue;
       this.#traceless.add(id);
@@ -466,7 +466,7 @@ export class Oracle {
     const place = JSON.stringify(path);
     if (how !== 'whole' && entries.length > 0 && !findingsOn(disk).some((found) => found.endsWith(`at ${place}`)))
       failure('DamageUnseen', `verify did not detect that the record at ${place} is corrupt.`);
-    this.checkRot(others);
+    this.checkCorruptDots(others);
     return true;
   }
 
@@ -474,8 +474,8 @@ export class Oracle {
    * Marks corrupted dots as permanently lost if none of `disks` has them, for example because a holder crashed before
    * they were durable.
    */
-  checkRot(disks: readonly SimulatedDisk[]): void {
-    for (const id of this.#rotted) {
+  checkCorruptDots(disks: readonly SimulatedDisk[]): void {
+    for (const id of this.#corruptDots) {
       const event = this.#events.get(id) as SimulatedEvent;
       if (disks.some((disk) => this.#isOn(disk, id))) continue;
       this.#lastCopies.add(id);
@@ -558,7 +558,7 @@ export class Oracle {
         failure('NotItsShare', `${who} stores a record outside its prefixes.`);
       for (const entry of entries) found += this.#checkEntry(path, entry, expected, who);
       const sum = expected.counters.get(path);
-      if (sum === undefined || counterValue(entries) === sum || this.#rotten.has(path)) continue;
+      if (sum === undefined || counterValue(entries) === sum || this.#corruptPaths.has(path)) continue;
       if (!this.#excused.has(path) && !this.#mayHaveComeBack(path)) {
         failure('CounterNotExact', `A counter on ${who} is ${counterValue(entries)} but should be ${sum}.`);
       }
@@ -579,7 +579,7 @@ export class Oracle {
     if (kind !== 'live') return 0;
     if (expected.live.has(id)) return 1;
     // The event that replaced this dot may have been lost with the record.
-    if (this.#rotten.has(path)) return 0;
+    if (this.#corruptPaths.has(path)) return 0;
     return failure(
       'CameBack',
       `${who} stores ${this.nameOf(id)} as live, although ${this.#replacersOf(id)} replaced it.`,

@@ -22,7 +22,7 @@ import type { Views } from './views.ts';
 /** The wall clock at the beginning of every simulation: 2025-01-01. */
 const EPOCH_MS = 1_735_689_600_000;
 /** Wall clocks within this distance count as agreeing. */
-const ALIKE_MS = 10_000;
+const AGREEING_MS = 10_000;
 
 const CLUSTER = '00112233445566778899aabbccddeeff';
 const NODE_NAMES = 'ABCDEFGHIJKLMNOPQRSTUVWXYZ';
@@ -104,7 +104,7 @@ export class Processes {
     return new SimulatedDisk(backup, (from, key, value) => {
       try {
         const node = this.nodes[index] as SimulatedNode;
-        if (documentsAt(key) !== null) node.hasDocumentNews = true;
+        if (documentsAt(key) !== null) node.hasDocumentChanges = true;
         this.#parts.oracle.watch(node.run, from, key, value);
       } catch (error) {
         this.#found ??= error;
@@ -201,11 +201,11 @@ export class Processes {
    * Returns the latest time that a node may assume when it deletes expired records. If no other node's wall clock ever
    * agreed with its own, that is the true time.
    */
-  sureWallMs(node: SimulatedNode): number {
+  safeWallMs(node: SimulatedNode): number {
     const isAlone = (node.core?.memberIds().size ?? 0) <= 1;
     // Past skews count too, because a node may not have received a newer heartbeat.
     const isShared = this.nodes.some(
-      (other) => other !== node && other.skews.some((skewMs) => Math.abs(skewMs - node.skewMs) <= ALIKE_MS),
+      (other) => other !== node && other.skews.some((skewMs) => Math.abs(skewMs - node.skewMs) <= AGREEING_MS),
     );
     return isAlone || isShared ? this.wallMs(node) : Math.floor(EPOCH_MS + this.nowMs);
   }
@@ -240,8 +240,8 @@ export class Processes {
   after(node: SimulatedNode): void {
     const { sealMs } = this.#parts.options;
     const core = node.core as ReplicaCore;
-    if (node.hasDocumentNews) {
-      node.hasDocumentNews = false;
+    if (node.hasDocumentChanges) {
+      node.hasDocumentChanges = false;
       this.#parts.documentChanged(node);
     }
     for (let turns = 0; ; turns++) {

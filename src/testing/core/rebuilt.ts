@@ -15,22 +15,22 @@ import { failure } from '../kit/failure.ts';
 import { cheapHash } from '../kit/random.ts';
 
 /**
- * `earlier` is a previous backup of the same node, or null. `hasRotted` says that some disk has bit rot. A disk that
+ * `earlier` is a previous backup of the same node, or null. `hasLostRecords` says that some disk has bit rot. A disk that
  * cannot be backed up for that reason is returned unchanged.
  */
-export function rebuilt(saved: Backup, earlier: Backup | null, hasRotted: boolean): Backup {
+export function rebuilt(saved: Backup, earlier: Backup | null, hasLostRecords: boolean): Backup {
   const disk = new SimulatedDisk(saved);
   const identity = savedIdentity(disk);
   if (identity === null) return saved;
   const before = earlier === null ? null : new SimulatedDisk(earlier);
-  const copy = attempt(disk, before, hasRotted) ?? attempt(disk, null, hasRotted);
+  const copy = attempt(disk, before, hasLostRecords) ?? attempt(disk, null, hasLostRecords);
   if (copy === null) return saved;
   copy.put(IDENTITY_KEY, saved.get(IDENTITY_KEY) as Uint8Array);
   return new Map(copy.range('', '\u0100'));
 }
 
 /** Returns null if the backup code reports that a disk is corrupt, or that `disk` does not continue `earlier`. */
-function attempt(disk: OrderedStore, earlier: OrderedStore | null, hasRotted: boolean): MemoryStore | null {
+function attempt(disk: OrderedStore, earlier: OrderedStore | null, hasLostRecords: boolean): MemoryStore | null {
   const copy = new MemoryStore();
   const building = new Building(copy, cheapHash);
   try {
@@ -46,7 +46,7 @@ function attempt(disk: OrderedStore, earlier: OrderedStore | null, hasRotted: bo
   } catch (error) {
     const { code } = error as HearsayError;
     if (code === 'BackupAhead' || code === 'StorageMissing') return null;
-    if (hasRotted && (code === 'RecordDamaged' || code === 'BackupBroken')) return null;
+    if (hasLostRecords && (code === 'RecordDamaged' || code === 'BackupBroken')) return null;
     return failure('BackupFailed', `A backup or restore failed: ${String(error)}`);
   }
 }

@@ -134,15 +134,15 @@ function take(cluster: Cluster, step: Step): boolean {
       return breakOff(cluster, step);
     case 'hold':
     case 'release':
-      return onWay(cluster, step, (from, to) => {
-        if (cluster.ways.isHeld(from, to) === (step.do === 'hold')) return false;
-        cluster.ways.hold(from, to, step.do === 'hold', cluster.nowMs);
+      return onDirection(cluster, step, (from, to) => {
+        if (cluster.directions.isHeld(from, to) === (step.do === 'hold')) return false;
+        cluster.directions.hold(from, to, step.do === 'hold', cluster.nowMs);
         return true;
       });
     case 'partition':
       return partition(cluster, step);
     case 'heal':
-      cluster.ways.heal(cluster.nowMs);
+      cluster.directions.heal(cluster.nowMs);
       return true;
     case 'deliver':
       return deliver(cluster, step);
@@ -154,7 +154,7 @@ function take(cluster: Cluster, step: Step): boolean {
     case 'forge':
       return nodeAt(cluster, step.from).role === 'leaf' && tamper(cluster, step);
     case 'latency':
-      return onWay(cluster, step, (from, to) => {
+      return onDirection(cluster, step, (from, to) => {
         for (const { ends } of cluster.network.connections)
           for (const { out } of ends) if (out.from === from && out.to === to) out.latencyMs = step.ms;
         return true;
@@ -290,7 +290,7 @@ function write(cluster: Cluster, step: Extract<Step, { do: 'write' }>): boolean 
     return true;
   } catch (error) {
     // Reading or writing a corrupt record is expected to throw.
-    if (cluster.disasters.hasRotted && isCorruptionError(error)) return false;
+    if (cluster.disasters.hasLostRecords && isCorruptionError(error)) return false;
     throw error;
   }
 }
@@ -303,13 +303,13 @@ function heldEdits(cluster: Cluster, node: SimulatedNode, ops: readonly Operatio
   return ops.filter(({ at }) => mayWrite(node, keyOfPlace(at))).flatMap((op) => editsOf(op, host));
 }
 
-function onWay(
+function onDirection(
   cluster: Cluster,
-  way: { from: number; to: number },
+  direction: { from: number; to: number },
   act: (from: number, to: number) => boolean,
 ): boolean {
-  const from = nodeAt(cluster, way.from).index;
-  const to = nodeAt(cluster, way.to).index;
+  const from = nodeAt(cluster, direction.from).index;
+  const to = nodeAt(cluster, direction.to).index;
   return from !== to && act(from, to);
 }
 
@@ -333,8 +333,8 @@ function partition(cluster: Cluster, step: Extract<Step, { do: 'partition' }>): 
   for (const { index: a } of cluster.nodes) {
     for (const { index: b } of cluster.nodes) {
       if (!inside.has(a) || inside.has(b)) continue;
-      cluster.ways.hold(a, b, true, cluster.nowMs);
-      if (step.oneWay !== true) cluster.ways.hold(b, a, true, cluster.nowMs);
+      cluster.directions.hold(a, b, true, cluster.nowMs);
+      if (step.oneWay !== true) cluster.directions.hold(b, a, true, cluster.nowMs);
     }
   }
   return true;
@@ -342,12 +342,12 @@ function partition(cluster: Cluster, step: Extract<Step, { do: 'partition' }>): 
 
 /** Delivers messages on all connections from one node to another, oldest connection first. */
 function deliver(cluster: Cluster, step: Extract<Step, { do: 'deliver' }>): boolean {
-  return onWay(cluster, step, (from, to) => {
+  return onDirection(cluster, step, (from, to) => {
     let delivered = 0;
     for (
-      let direction = cluster.ways.under(from, to)[0];
+      let direction = cluster.directions.under(from, to)[0];
       direction !== undefined;
-      direction = cluster.ways.under(from, to)[0]
+      direction = cluster.directions.under(from, to)[0]
     ) {
       if (cluster.processes.isPaused(nodeAt(cluster, to))) break;
       if (step.until === undefined ? delivered >= (step.count ?? 1) : isNext(direction, step.until)) break;
@@ -366,9 +366,9 @@ function isNext(direction: Direction, type: MessageType): boolean {
 /** Tampers with the message at the step's index, counting messages in flight and then future ones. */
 function tamper(cluster: Cluster, step: Extract<Step, { do: Tampering }>): boolean {
   if (step.do === 'forge') cluster.disasters.hasForged = true;
-  return onWay(cluster, step, (from, to) => {
+  return onDirection(cluster, step, (from, to) => {
     let index = 'index' in step ? step.index : 0;
-    for (const direction of cluster.ways.under(from, to)) {
+    for (const direction of cluster.directions.under(from, to)) {
       for (let at = 0; at < direction.length; at++) {
         const bytes = direction.at(at);
         const arriving = bytes === null || bytes === undefined ? null : tampered(bytes, step.do);
@@ -377,7 +377,7 @@ function tamper(cluster: Cluster, step: Extract<Step, { do: Tampering }>): boole
         return true;
       }
     }
-    cluster.ways.tamperLater(from, to, step.do, index);
+    cluster.directions.tamperLater(from, to, step.do, index);
     return true;
   });
 }
@@ -491,6 +491,6 @@ function circumstances(cluster: Cluster, node: SimulatedNode): string {
     ends.filter((end) => end.isOpen && end.node === node.index).map((end) => end.out.to),
   );
   if (peers.length === 0) return ' while disconnected';
-  if (peers.every((peer) => cluster.ways.isHeld(node.index, peer))) return ' while cut off';
+  if (peers.every((peer) => cluster.directions.isHeld(node.index, peer))) return ' while cut off';
   return node.isDiskHeld ? ' while its disk stalls' : '';
 }

@@ -56,7 +56,7 @@ export interface Setup {
 }
 
 /** A direction from one node to another, over all their connections. */
-interface Way {
+interface NodeDirection {
   readonly from: number;
   readonly to: number;
 }
@@ -81,25 +81,25 @@ export type Step =
    */
   | { readonly do: 'break'; readonly a: number; readonly b: number; readonly arrives: 'all' | 'half' | 'none' }
   /** Holds all messages in this direction until `release`, including those on new connections. */
-  | ({ readonly do: 'hold' } & Way)
-  | ({ readonly do: 'release' } & Way)
+  | ({ readonly do: 'hold' } & NodeDirection)
+  | ({ readonly do: 'release' } & NodeDirection)
   /** Cuts these nodes off from all others. With `oneWay`, they can still receive but cannot send. */
   | { readonly do: 'partition'; readonly nodes: readonly number[]; readonly oneWay?: boolean }
   /** Releases all held directions. */
   | { readonly do: 'heal' }
   /** Delivers messages now, even if they are held: `count` of them, or all before the next one of type `until`. */
-  | ({ readonly do: 'deliver'; readonly count?: number; readonly until?: MessageType } & Way)
+  | ({ readonly do: 'deliver'; readonly count?: number; readonly until?: MessageType } & NodeDirection)
   /** Drops, duplicates or corrupts one message. */
-  | ({ readonly do: 'lose' | 'repeat' | 'garble'; readonly index: number } & Way)
+  | ({ readonly do: 'lose' | 'repeat' | 'garble'; readonly index: number } & NodeDirection)
   /** Makes one record unreadable in the next message with records. The receiver must reject only that record. */
-  | ({ readonly do: 'refuse' } & Way)
+  | ({ readonly do: 'refuse' } & NodeDirection)
   /**
    * Moves one record in a leaf's next message with records to a path that no leaf may write. The receiver must notice.
    */
-  | ({ readonly do: 'forge' } & Way)
+  | ({ readonly do: 'forge' } & NodeDirection)
   /** Pauses the process but not its machine. Incoming messages and disk syncs wait. */
   | ({ readonly do: 'pause'; readonly ms: number } & OfNode)
-  | ({ readonly do: 'latency'; readonly ms: number } & Way)
+  | ({ readonly do: 'latency'; readonly ms: number } & NodeDirection)
   /** Nothing becomes durable on this node until `sync-disk`, which makes all writes so far durable. */
   | ({ readonly do: 'hold-disk' } & OfNode)
   | ({ readonly do: 'sync-disk' } & OfNode)
@@ -139,7 +139,7 @@ export type Step =
   /** Reads a key from `r` members. 0 means a majority. */
   | ({ readonly do: 'quorum-read'; readonly key: string; readonly r: number } & OfNode)
   /** A session that has read everything on one member continues on another replica. */
-  | ({ readonly do: 'session' } & Way)
+  | ({ readonly do: 'session' } & NodeDirection)
   /** A leaf disconnects from all members and connects to member `to`. */
   | { readonly do: 'move'; readonly leaf: number; readonly to: number }
   /** Changes a leaf's prefixes. Null means all keys. */

@@ -42,7 +42,7 @@ export class SimulatedNode {
   readonly monoBaseMs: number;
   isDiskHeld = false;
   /** A document record was written since the documents were last read. */
-  hasDocumentNews = false;
+  hasDocumentChanges = false;
   saved: Backup | null = null;
   /** The backup before `saved`. */
   savedBefore: Backup | null = null;

@@ -85,7 +85,7 @@ export class Views {
     const { engine } = node.core as Replica;
     const wasLoading = view.wait.isLoading;
     const paths = view.takeStep(engine, isEvictionPending(engine), false, nowMs);
-    if (view.hasUnshown) this.#count('view: held back');
+    if (view.hasUnreported) this.#count('view: held back');
     const mayHaveChanged = paths?.length !== 0 || wasLoading || engine.hasCausalContext;
     if (!mayHaveChanged || view.wait.isLoading || view.wait.hasAbandoned) return;
     this.#count('view: checked');

@@ -9,7 +9,7 @@ import type { Connection, Direction, Network } from './network.ts';
 import { Random } from '../kit/random.ts';
 import { type Tampering, tampered } from './tampering.ts';
 
-export interface WaysOptions {
+export interface DirectionsOptions {
   readonly seed: number;
   readonly latencyMs: number;
   readonly jitterMs: number;
@@ -25,19 +25,19 @@ interface Trap {
 }
 
 /** Encodes a pair of nodes as one number. It is unique for node numbers below 65,536. */
-const wayOf = (from: number, to: number): number => 2 ** 16 * from + to;
+const directionId = (from: number, to: number): number => 2 ** 16 * from + to;
 
-export class Ways {
+export class Directions {
   readonly #network: Network;
-  readonly #options: WaysOptions;
+  readonly #options: DirectionsOptions;
   readonly #held = new Set<number>();
   /** When each way was last released. */
   readonly #releasedMs = new Map<number, number>();
   readonly #traps: Trap[] = [];
   readonly #spread: Random;
-  #isHurried = false;
+  #hasNoDelays = false;
 
-  constructor(network: Network, options: WaysOptions) {
+  constructor(network: Network, options: DirectionsOptions) {
     this.#network = network;
     this.#options = options;
     this.#spread = Random.of(options.seed, 5);
@@ -45,7 +45,7 @@ export class Ways {
 
   connect(a: number, b: number): Connection {
     const { latencyMs, jitterMs, spreadMs = 0 } = this.#options;
-    const connection = this.#isHurried
+    const connection = this.#hasNoDelays
       ? this.#network.connect(a, b, 0, 0)
       : this.#network.connect(a, b, latencyMs + spreadMs * this.#spread.next(), jitterMs);
     for (const { out } of connection.ends) out.isHeld = this.isHeld(out.from, out.to);
@@ -55,36 +55,36 @@ export class Ways {
   // ---------------------------------------------------------------- holding and releasing
 
   hold(from: number, to: number, isHeld: boolean, nowMs: number): void {
-    if (isHeld) this.#held.add(wayOf(from, to));
-    else if (this.#held.delete(wayOf(from, to))) this.#releasedMs.set(wayOf(from, to), nowMs);
+    if (isHeld) this.#held.add(directionId(from, to));
+    else if (this.#held.delete(directionId(from, to))) this.#releasedMs.set(directionId(from, to), nowMs);
     for (const { ends } of this.#network.connections) {
       for (const { out } of ends) if (out.from === from && out.to === to) out.isHeld = isHeld;
     }
   }
 
   isHeld(from: number, to: number): boolean {
-    return this.#held.has(wayOf(from, to));
+    return this.#held.has(directionId(from, to));
   }
 
   /** Whether neither direction has been held since `sinceMs`. */
   isOpen(a: number, b: number, sinceMs: number): boolean {
-    return [wayOf(a, b), wayOf(b, a)].every(
-      (way) => !this.#held.has(way) && (this.#releasedMs.get(way) ?? 0) <= sinceMs,
+    return [directionId(a, b), directionId(b, a)].every(
+      (id) => !this.#held.has(id) && (this.#releasedMs.get(id) ?? 0) <= sinceMs,
     );
   }
 
   /** Releases all ways. */
   heal(nowMs: number): void {
-    for (const way of this.#held) this.#releasedMs.set(way, nowMs);
+    for (const id of this.#held) this.#releasedMs.set(id, nowMs);
     this.#held.clear();
     for (const { ends } of this.#network.connections) for (const { out } of ends) out.isHeld = false;
   }
 
   /** Removes all delay and cancels pending tampering. */
-  hurry(nowMs: number): void {
-    this.#isHurried = true;
+  removeDelays(nowMs: number): void {
+    this.#hasNoDelays = true;
     this.#traps.length = 0;
-    for (const { ends } of this.#network.connections) for (const { out } of ends) out.hurry(nowMs);
+    for (const { ends } of this.#network.connections) for (const { out } of ends) out.removeDelays(nowMs);
   }
 
   // ---------------------------------------------------------------- messages

@@ -9,14 +9,14 @@ import { failure } from '../kit/failure.ts';
 import type { Membership } from './membership.ts';
 import type { Processes } from './processes.ts';
 import type { SimulatedNode } from './simulated-node.ts';
-import type { Ways } from './ways.ts';
+import type { Directions } from './ways.ts';
 
 export interface WitnessesParts {
   readonly detector: DetectorOptions;
   readonly disasters: Disasters;
   readonly membership: Membership;
   readonly processes: Processes;
-  readonly ways: Ways;
+  readonly directions: Directions;
 }
 
 export class Witnesses {
@@ -40,7 +40,7 @@ export class Witnesses {
     if (node === undefined || disasters.hasCloned || judge.isDiskHeld) return;
     if (membership.isOut(node) || membership.isOut(judge) || node.isLeaving) return;
     if (!this.#hasAnswered(node, sinceMs)) return;
-    const others = membership.insiders().filter((other) => other !== node && other !== judge);
+    const others = membership.currentMembers().filter((other) => other !== node && other !== judge);
     // A leaving member stops being a witness at some unknown moment.
     const hearing = others.filter(
       (other) =>
@@ -55,7 +55,7 @@ export class Witnesses {
   }
 
   #couldHear(a: SimulatedNode, b: SimulatedNode, sinceMs: number): boolean {
-    return this.#parts.ways.isOpen(a.index, b.index, sinceMs);
+    return this.#parts.directions.isOpen(a.index, b.index, sinceMs);
   }
 
   /** Whether the node has been up since `sinceMs`, with no more than the acceptable pause. */

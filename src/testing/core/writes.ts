@@ -138,7 +138,7 @@ export class Writes {
     const { tell } = this.#parts;
     const node = this.#processes.nodes[event.run.node] as SimulatedNode;
     if (!this.#isWriting && !this.#emptyings.isPart(event))
-      this.#oracle.checkOwnWork(event, node.disk, this.#processes.sureWallMs(node));
+      this.#oracle.checkOwnWork(event, node.disk, this.#processes.safeWallMs(node));
     if (tell === undefined) return;
     const replaced = event.replaces.map((id) => this.#oracle.nameOf(id)).join(', ');
     const what = this.#isWriting ? 'event' : 'internal event';

@@ -96,7 +96,7 @@ export class SimulatedCopy implements RunningCopy {
     this.replica.takeChanged();
     this.parts.commit(this.#space.summary());
     for (const write of writes) ledger.committed(write);
-    history.look(machine.name, this.replica.engine, ledger);
+    history.observe(machine.name, this.replica.engine, ledger);
     afterStored(() => {
       for (const write of writes) write.promisedCount ||= 1;
       this.#drive((later) => this.replica.durable(batch, later));
@@ -123,7 +123,7 @@ export class SimulatedCopy implements RunningCopy {
     { isDialer, isMuted }: { isDialer: boolean; isMuted: boolean },
     role: Role = 'member',
   ): void {
-    const link = this.#platform.timeline.moment();
+    const link = this.#platform.timeline.nextSequence();
     const proven: Proven = { node: channel.remote, role };
     this.#channels.set(link, channel);
     channel.onMessage = (bytes) => this.#drive((now) => this.replica.receive(link, bytes, now));

@@ -53,13 +53,13 @@ export class Faults {
     this.#weights['the network heals'] = WEIGHTS['the network heals'];
   }
 
-  async inflictFor(ms: number, gapMs: number): Promise<void> {
+  async injectFor(ms: number, gapMs: number): Promise<void> {
     const { timeline } = this.#world;
     for (const endMs = timeline.nowMs + ms; timeline.nowMs < endMs; ) {
       await this.#world.sleep(this.#random.int(gapMs));
       const fault = this.#random.weighted(this.#weights);
       const member = this.#random.pick(this.#world.members);
-      const details = this.#inflict(fault, member);
+      const details = this.#inject(fault, member);
       if (details === false) continue;
       timeline.note(`FAULT ${fault}: ${details === true ? member.name : details}`);
       timeline.count(`fault: ${fault}`);
@@ -68,7 +68,7 @@ export class Faults {
   }
 
   /** Returns false if the fault does not apply now. Otherwise true, or what it hit if that is not just the member. */
-  #inflict(fault: Fault, member: Member): boolean | string {
+  #inject(fault: Fault, member: Member): boolean | string {
     const [world, random] = [this.#world, this.#random];
     const { members, network, timeline } = world;
     const other = random.pick(members);

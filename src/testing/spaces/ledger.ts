@@ -123,11 +123,11 @@ export class Ledger {
   checkDisks(holdings: readonly Holding[], readCount: number | null, writes: readonly Write[] = this.writes): void {
     if (this.deletion !== null) return;
     for (const write of writes) {
-      const having = holdings.filter(({ clock }) => isIn(clock, write));
-      if (having.length + write.lostCount < write.promisedCount)
-        failure('Lost', `${write.label} was promised ${write.promisedCount} copies, and is on [${namesOf(having)}].`);
+      const holders = holdings.filter(({ clock }) => isIn(clock, write));
+      if (holders.length + write.lostCount < write.promisedCount)
+        failure('Lost', `${write.label} was promised ${write.promisedCount} copies, and is on [${namesOf(holders)}].`);
       if (readCount === null || write.isForgotten) continue;
-      const lacking = holdings.filter((holding) => holding.isServing && !having.includes(holding));
+      const lacking = holdings.filter((holding) => holding.isServing && !holders.includes(holding));
       if (write.isOnQuorum && lacking.length >= readCount)
         failure('Stale', `A quorum acknowledged ${write.label}, but the read quorum [${namesOf(lacking)}] lacks it.`);
       if (write.isEverywhere && lacking.length > 0)
@@ -184,7 +184,7 @@ export class History {
   #live = new Set<string>();
   readonly #removed = new Set<string>();
 
-  look(name: string, engine: Engine, ledger: Ledger): void {
+  observe(name: string, engine: Engine, ledger: Ledger): void {
     const { space, paths, writes } = ledger;
     const live = new Set([...paths].flatMap((path) => ofKind(engine.read(path).entries, 'live').map(keyOf)));
     for (const dot of live) if (this.#removed.has(dot)) failure('Back', `${space} ${dot} is on ${name} again.`);

@@ -85,7 +85,7 @@ export class Member {
       limits: this.#platform.limits,
       slotCount: this.#platform.slotCount,
     });
-    this.#tellMembers();
+    this.#publishMembers();
   }
 
   /** Ends the process. The caller replaces the disk. */
@@ -164,7 +164,7 @@ export class Member {
   // ---------------------------------------------------------------- other members
 
   connected(end: End): void {
-    const link = this.#platform.timeline.moment();
+    const link = this.#platform.timeline.nextSequence();
     this.links.set(link, end);
     end.onMessage = (bytes) => this.drive((spaces, now) => spaces.received(link, bytes, now));
     end.onClose = () => {
@@ -187,21 +187,21 @@ export class Member {
 
   setStatus(node: string, status: MemberStatus): void {
     this.view.set(node, { status, version: (this.view.get(node)?.version ?? 0) + 1 });
-    this.#tellMembers();
+    this.#publishMembers();
   }
 
   /** Merges another member's table. A joining member is up once it has the table of one that is. */
-  hear(other: Member): void {
-    const news = [...other.view].filter(([node, theirs]) => {
+  mergeMembers(other: Member): void {
+    const changed = [...other.view].filter(([node, theirs]) => {
       const mine = this.view.get(node);
       return mine === undefined || rankOf(theirs) > rankOf(mine);
     });
-    for (const [node, known] of news) this.view.set(node, known);
+    for (const [node, known] of changed) this.view.set(node, known);
     if (this.statusOf(this.node) === 'joining' && other.statusOf(other.node) === 'up') this.setStatus(this.node, 'up');
-    else if (news.length > 0) this.#tellMembers();
+    else if (changed.length > 0) this.#publishMembers();
   }
 
-  #tellMembers(): void {
+  #publishMembers(): void {
     const members = Array.from(this.view, ([node, { status }]) => ({ node, status }));
     this.drive((spaces, now) => spaces.setMembers(this.node, members, now));
   }

@@ -29,7 +29,7 @@ export async function settle(world: World): Promise<void> {
 }
 
 export async function comeToRest(world: World): Promise<void> {
-  calm(world);
+  stopFaults(world);
   await settle(world);
   await mustReach(world, () => firstProblem(world, problemOfCopies) ?? firstProblem(world, problemOfTombstones));
   world.checkDisks();
@@ -42,7 +42,7 @@ export async function comeToRest(world: World): Promise<void> {
   await mustBeQuiet(world);
 }
 
-function calm(world: World): void {
+function stopFaults(world: World): void {
   const { network, members, copies } = world;
   world.timeline.note('all faults end');
   network.heal();

@@ -74,7 +74,7 @@ async function outdatedWriter(world: World): Promise<void> {
   ]);
   // The channel is either open already, or opened under the old list.
   if (world.random.chance(0.5)) await isWritten(world, c, set, 'quorum');
-  for (const newcomer of [x, y]) newcomer.hear(a);
+  for (const newcomer of [x, y]) newcomer.mergeMembers(a);
   for (const newcomer of [x, y]) await becomes(world, newcomer, 'ready');
   world.partition([[a, c]]);
   await world.write(c, SPACE, set, 'quorum');
@@ -85,7 +85,7 @@ async function forgetfulWitness(world: World): Promise<void> {
   const [a, b, c, x] = await begin(world, 3, 4);
   a.machine.isRelaxed = true;
   world.partition([[a, b, x]]);
-  x.hear(a);
+  x.mergeMembers(a);
   await becomes(world, x, 'ready');
   world.partition([[a, c]]);
   world.crash(a, 'power cut');
@@ -97,7 +97,7 @@ async function forgetfulWitness(world: World): Promise<void> {
 async function loneFounder(world: World): Promise<void> {
   const [a, x, y] = await begin(world, 3, 3, 1);
   world.partition([[x, y]]);
-  for (const newcomer of [x, y]) newcomer.hear(a);
+  for (const newcomer of [x, y]) newcomer.mergeMembers(a);
   await world.sleep(STEP_MS);
   await world.write(x, SPACE, set, 'quorum');
   await must('the founder reads alone', world.read(a, SPACE));
@@ -111,7 +111,7 @@ async function laggingSource(world: World): Promise<void> {
     [c, x],
   ]);
   await isWritten(world, a, set, 'quorum');
-  x.hear(c);
+  x.mergeMembers(c);
   await world.sleep(STEP_MS);
   await world.read(c, SPACE);
 }
@@ -119,14 +119,14 @@ async function laggingSource(world: World): Promise<void> {
 /** drain-first: two holders each learn of a better owner, and each takes the other to stay. */
 async function bothStepDown(world: World): Promise<void> {
   const [a, b, x] = await begin(world, 1, 3);
-  b.hear(a);
+  b.mergeMembers(a);
   await becomes(world, b, 'ready');
   await world.sleep(STEP_MS);
   await isWritten(world, a, set, 'quorum');
   world.partition([]);
-  a.hear(b);
-  x.hear(b);
-  b.hear(x);
+  a.mergeMembers(b);
+  x.mergeMembers(b);
+  b.mergeMembers(x);
   await world.sleep(STEP_MS);
 }
 
@@ -137,10 +137,10 @@ async function deadWitness(world: World): Promise<void> {
     [a, b, x],
     [c, y],
   ]);
-  x.hear(a);
+  x.mergeMembers(a);
   await becomes(world, x, 'ready');
   world.remove(a, c);
-  y.hear(c);
+  y.mergeMembers(c);
   await world.sleep(STEP_MS);
   await world.write(c, SPACE, set, 'quorum');
 }
@@ -214,7 +214,7 @@ async function slowGuest(world: World): Promise<void> {
     world.until(() => clock.has(removal.actor, removal.n), 2_000, 0.2),
   );
   world.partition([[guest, x]]);
-  x.hear(a);
+  x.mergeMembers(a);
   await world.sleep(3 * STEP_MS);
   for (const { release } of opened) release();
 }
@@ -230,8 +230,8 @@ async function sleepingLeaf(world: World): Promise<void> {
   await isWritten(world, a, remove, 'all');
   await hasNoTombstone(world, atA);
   atA.release();
-  b.hear(a);
-  a.hear(b);
+  b.mergeMembers(a);
+  a.mergeMembers(b);
   await becomes(world, a, 'released');
   leaf.isOnline = true;
   await world.sleep(3 * STEP_MS);
@@ -247,7 +247,7 @@ async function forgottenDelete(world: World): Promise<void> {
   leaf.copy.write(remove);
   await hasNoTombstone(world, leaf);
   world.partition([[b, leaf]]);
-  b.hear(a);
+  b.mergeMembers(a);
   await becomes(world, b, 'pending');
   leaf.attach(b);
   await world.sleep(2 * STEP_MS);
@@ -399,7 +399,7 @@ async function readingGuest(world: World): Promise<void> {
     world.until(() => atReader.copy.replica.engine.read(path).entries.length === 0, 2_000, 0.2),
   );
   world.partition([]);
-  x.hear(a);
+  x.mergeMembers(a);
   await syncing(x, outdated);
   await syncing(x, reader);
   await read;
@@ -415,7 +415,7 @@ async function lateRecord(world: World): Promise<void> {
   world.partition([]);
   await isWritten(world, a, remove, 'quorum');
   await hasNoTombstone(world, atA);
-  x.hear(a);
+  x.mergeMembers(a);
   await becomes(world, x, 'pending');
   const atX = open(x);
   const { engine } = atX.copy.replica;
@@ -541,8 +541,8 @@ async function restoredPart(world: World): Promise<void> {
   write.isEverywhere = true;
   await world.enable();
   await world.sleep(random.int(STEP_MS));
-  const unlucky = random.pick(world.members);
-  if (random.chance(0.5)) world.crash(unlucky);
+  const victim = random.pick(world.members);
+  if (random.chance(0.5)) world.crash(victim);
   await world.sleep(STEP_MS);
 }
 

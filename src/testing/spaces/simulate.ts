@@ -23,7 +23,7 @@ async function mixed(world: World, spaceCount: number): Promise<void> {
   world.gossipShare = random.pick([0.02, 0.1, 1]);
   network.lateShare = random.pick([0, 0, 0.02]);
   const endWorkload = startWorkload(world, spaces, random.pick([60, 200]));
-  await new Faults(world, spaces).inflictFor(5_000, random.pick([150, 400, 800]));
+  await new Faults(world, spaces).injectFor(5_000, random.pick([150, 400, 800]));
   endWorkload();
   await comeToRest(world);
 }

@@ -104,13 +104,13 @@ export class World implements Platform {
     const { timeline } = this;
     const endMs = timeline.nowMs + limitMs;
     return new Promise((resolve) => {
-      const look = (): void => {
+      const poll = (): void => {
         const isHolding = holds();
-        if (!isHolding && timeline.nowMs < endMs) return timeline.after(everyMs, look);
+        if (!isHolding && timeline.nowMs < endMs) return timeline.after(everyMs, poll);
         timeline.woke();
         resolve(isHolding);
       };
-      look();
+      poll();
     });
   }
 
@@ -131,7 +131,7 @@ export class World implements Platform {
         const isLinked = end !== undefined && !end.other.isClosed;
         a.suspect(b.node, (cutMs ?? 0) > SUSPECT_MS || (cutMs === null && b.spaces === null));
         if (cutMs !== null || b.spaces === null) continue;
-        if (isLinked && random.chance(this.gossipShare)) a.hear(b);
+        if (isLinked && random.chance(this.gossipShare)) a.mergeMembers(b);
         else if (!isLinked && a.node < b.node) this.link(a, b);
       }
       if (a.isLeaving && a.spaces?.isHandedOver === true) this.#finishLeaving(a);
@@ -294,7 +294,7 @@ export class World implements Platform {
     this.timeline.count('members that left');
     member.setStatus(member.node, 'left');
     this.#left.add(member.node);
-    witness.hear(member);
+    witness.mergeMembers(member);
     member.halt(false);
     this.members.splice(this.members.indexOf(member), 1);
     this.checkDisks();
@@ -358,17 +358,17 @@ export class World implements Platform {
   borrow(member: Member, space: string): void {
     if ((member.spaces?.copies ?? null) === null) return;
     const check = this.ledgerOf(space).beginRead(member.name);
-    const read = (loan: BorrowedCopy): void => {
+    const read = (borrowed: BorrowedCopy): void => {
       if (this.doQuorumsOverlap) check(new Engine(member.machine.disk.copyOf(space)));
       this.timeline.count('spaces borrowed');
       member.machine.after(0, () =>
         member.drive((spaces, now) => {
-          loan.release();
+          borrowed.release();
           spaces.tick(now);
         }),
       );
     };
-    member.drive((spaces, now) => spaces.borrow(space, REQUEST_MS, now, (_, loan) => loan && read(loan)));
+    member.drive((spaces, now) => spaces.borrow(space, REQUEST_MS, now, (_, borrowed) => borrowed && read(borrowed)));
   }
 
   #request(kind: string, release: () => void, begin: (done: (outcome: Outcome) => void) => void): Promise<boolean> {

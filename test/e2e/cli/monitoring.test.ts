@@ -13,7 +13,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, beforeAll, describe, expect, onTestFailed, test } from 'vitest';
 import { checkVersions, type Finding } from '../../../bin/commands/doctor.ts';
 import { problemsOf, statusLines } from '../../../bin/commands/status.ts';
-import { type Look, ratesOf, sumsOf, View } from '../../../bin/commands/top.ts';
+import { type Sample, ratesOf, sumsOf, View } from '../../../bin/commands/top.ts';
 import { bytesText, countText, equalText, lagText, secondsText } from '../../../bin/format.ts';
 import { Client, type Member, type Status, type Target } from '../../../src/api/client/index.ts';
 import { generateKey } from '../../../src/index.ts';
@@ -146,7 +146,7 @@ describe('members', () => {
 });
 
 describe('top', () => {
-  const lookOf = (of: Status, timeMs: number, totals: Record<string, number> = {}): Look => ({
+  const lookOf = (of: Status, timeMs: number, totals: Record<string, number> = {}): Sample => ({
     timeMs,
     status: of,
     totals: new Map(Object.entries(totals)),
@@ -227,7 +227,7 @@ describe('top', () => {
     const view = new View(lookOf(status, 0), 1_000);
     view.lost('no node answers');
     expect(view.lines(80, 24).map(plain).join('\n')).toMatch(/! no node answers\. Retrying\.[^]*bob/);
-    view.look(lookOf(status, 1_000));
+    view.sample(lookOf(status, 1_000));
     expect(view.lines(80, 24).map(plain).join('\n')).not.toContain('no node answers');
   });
 

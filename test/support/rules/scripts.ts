@@ -71,10 +71,10 @@ class Stage extends RuledCluster {
     this.connect(writer, this.b);
     this.wait();
     this.disconnect(this.a, [this.b]);
-    cluster.ways.hold(first.index, writer.index, true, cluster.nowMs);
+    cluster.directions.hold(first.index, writer.index, true, cluster.nowMs);
     write();
     this.wait(12_000);
-    cluster.ways.hold(first.index, writer.index, false, cluster.nowMs);
+    cluster.directions.hold(first.index, writer.index, false, cluster.nowMs);
     this.wait();
     for (const member of this.members)
       if (!('rules: refused' in this.cluster.processes.statusOf(member).counts))
@@ -194,7 +194,7 @@ const SCRIPTS: Readonly<Record<string, (stage: Stage) => void>> = {
     stage.wait();
     // The connection delivers the copies, and breaks before the deletes have arrived.
     stage.onStep = (node) => {
-      if (node === a && stage.isReady(a, other)) cluster.ways.hold(other.index, a.index, true, cluster.nowMs);
+      if (node === a && stage.isReady(a, other)) cluster.directions.hold(other.index, a.index, true, cluster.nowMs);
     };
     stage.connect(other, a);
     stage.wait();
@@ -202,7 +202,7 @@ const SCRIPTS: Readonly<Record<string, (stage: Stage) => void>> = {
     stage.expect('Stalled', other, KEY, 'old');
     stage.expect('Stalled', a, seen, 'old');
     stage.disconnect(other);
-    cluster.ways.hold(other.index, a.index, false, cluster.nowMs);
+    cluster.directions.hold(other.index, a.index, false, cluster.nowMs);
     stage.end('OtherUndone', KEY, 'old');
     stage.expect('OtherUndone', a, seen, '');
   },
@@ -289,7 +289,7 @@ const SCRIPTS: Readonly<Record<string, (stage: Stage) => void>> = {
     stage.wait();
     stage.write(writer, [set(KEPT, 'unsent')]);
     cluster.processes.syncAll(writer);
-    for (const direction of cluster.ways.under(writer.index, a.index))
+    for (const direction of cluster.directions.under(writer.index, a.index))
       for (let at = 0; at < direction.length; at++) {
         const bytes = direction.at(at);
         const emptied = bytes && withRecord(bytes, (record) => ({ ...record, entries: [] }));
@@ -305,7 +305,7 @@ const SCRIPTS: Readonly<Record<string, (stage: Stage) => void>> = {
     stage.disconnect(writer);
     stage.connect(writer, b);
     stage.wait();
-    cluster.ways.hold(b.index, a.index, true, cluster.nowMs);
+    cluster.directions.hold(b.index, a.index, true, cluster.nowMs);
     stage.write(writer, [set(KEY, 'first'), addToCounter(KEPT_COUNT, 5)]);
     stage.wait(1_500);
     stage.expect('Stalled', b, KEY, 'first');
@@ -316,14 +316,14 @@ const SCRIPTS: Readonly<Record<string, (stage: Stage) => void>> = {
     stage.connect(writer, a);
     const hasRefused = (): boolean => 'rules: refused' in cluster.processes.statusOf(a).counts;
     stage.onStep = (node) =>
-      node === a && hasRefused() && cluster.ways.hold(writer.index, a.index, true, cluster.nowMs);
+      node === a && hasRefused() && cluster.directions.hold(writer.index, a.index, true, cluster.nowMs);
     stage.wait(4_000);
     stage.onStep = () => {};
     if (!hasRefused()) failure('NotRefused', `${a.name} has refused nothing.`);
     // B has the correction by now. The round completes before A hears of the first value.
-    cluster.ways.hold(writer.index, a.index, false, cluster.nowMs);
+    cluster.directions.hold(writer.index, a.index, false, cluster.nowMs);
     stage.wait();
-    cluster.ways.hold(b.index, a.index, false, cluster.nowMs);
+    cluster.directions.hold(b.index, a.index, false, cluster.nowMs);
     stage.wait(500);
     for (const path of [KEY, KEPT_COUNT]) stage.expect('Diverged', b, path, stage.read(a, path));
     stage.end('Diverged', KEY, 'old');
@@ -343,7 +343,7 @@ const SCRIPTS: Readonly<Record<string, (stage: Stage) => void>> = {
     stage.connect(writer, b);
     stage.disconnect(a, [b]);
     stage.wait();
-    cluster.ways.hold(a.index, writer.index, true, cluster.nowMs);
+    cluster.directions.hold(a.index, writer.index, true, cluster.nowMs);
     stage.disconnect(writer, [b]);
     stage.write(writer, [set(KEY, BAD)]);
     stage.wait(500);
@@ -367,14 +367,14 @@ const UPLOAD_SCRIPTS: Readonly<Record<string, (stage: Stage) => void>> = {
     stage.write(a, [set(KEY, 'theirs')]);
     // The connection delivers A's value, and breaks before the leaf's own has arrived.
     stage.onStep = (node) => {
-      if (node === a && stage.isReady(a, writer)) cluster.ways.hold(writer.index, a.index, true, cluster.nowMs);
+      if (node === a && stage.isReady(a, writer)) cluster.directions.hold(writer.index, a.index, true, cluster.nowMs);
     };
     stage.connect(writer, a);
     stage.wait();
     stage.onStep = () => {};
     stage.expect('Stalled', writer, KEY, 'theirs,mine');
     stage.disconnect(writer);
-    cluster.ways.hold(writer.index, a.index, false, cluster.nowMs);
+    cluster.directions.hold(writer.index, a.index, false, cluster.nowMs);
     stage.write(writer, [set(KEY, BAD)]);
     stage.end('OtherUndone', KEY, 'theirs,mine');
   },
@@ -385,7 +385,7 @@ const UPLOAD_SCRIPTS: Readonly<Record<string, (stage: Stage) => void>> = {
     // B stays connected and silent, so that the leaf keeps its history.
     stage.connect(writer, b);
     stage.wait();
-    stage.cluster.ways.hold(writer.index, b.index, true, stage.cluster.nowMs);
+    stage.cluster.directions.hold(writer.index, b.index, true, stage.cluster.nowMs);
     stage.write(writer, [set(KEY, 'first')]);
     stage.wait(3_000);
     stage.write(a, [set(KEY, 'theirs')]);
@@ -393,7 +393,7 @@ const UPLOAD_SCRIPTS: Readonly<Record<string, (stage: Stage) => void>> = {
     stage.wait(500);
     stage.expect('Stalled', writer, KEY, 'second,theirs');
     stage.disconnect(writer);
-    stage.cluster.ways.hold(writer.index, b.index, false, stage.cluster.nowMs);
+    stage.cluster.directions.hold(writer.index, b.index, false, stage.cluster.nowMs);
     stage.onStep = (node) => {
       if (/^(?=.*first)(?=.*theirs)/.test(stage.read(node, KEY))) failure('CameBack', `${node.name} has both values.`);
     };
@@ -413,14 +413,14 @@ const UPLOAD_SCRIPTS: Readonly<Record<string, (stage: Stage) => void>> = {
     stage.write(writer, [removeRecord(KEY)]);
     // The connection delivers the copy, and breaks before the leaf's writes have arrived.
     stage.onStep = (node) => {
-      if (node === a && stage.isReady(a, writer)) cluster.ways.hold(writer.index, a.index, true, cluster.nowMs);
+      if (node === a && stage.isReady(a, writer)) cluster.directions.hold(writer.index, a.index, true, cluster.nowMs);
     };
     stage.connect(writer, a);
     stage.wait();
     stage.onStep = () => {};
     stage.expect('Stalled', writer, KEY, 'old');
     stage.disconnect(writer);
-    cluster.ways.hold(writer.index, a.index, false, cluster.nowMs);
+    cluster.directions.hold(writer.index, a.index, false, cluster.nowMs);
     stage.end('OtherUndone', KEY, '');
   },
 
@@ -431,16 +431,16 @@ const UPLOAD_SCRIPTS: Readonly<Record<string, (stage: Stage) => void>> = {
     stage.disconnect(other);
     stage.write(other, [set(KEY, BAD)]);
     // The writer deletes its refused value before the copy reaches it, and the delete is lost with the connection.
-    cluster.ways.hold(a.index, writer.index, true, cluster.nowMs);
+    cluster.directions.hold(a.index, writer.index, true, cluster.nowMs);
     stage.write(writer, [set(KEY, BAD)]);
     stage.wait(500);
-    cluster.ways.hold(writer.index, a.index, true, cluster.nowMs);
+    cluster.directions.hold(writer.index, a.index, true, cluster.nowMs);
     stage.write(writer, [removeRecord(KEY)]);
-    cluster.ways.hold(a.index, writer.index, false, cluster.nowMs);
+    cluster.directions.hold(a.index, writer.index, false, cluster.nowMs);
     stage.wait(500);
     stage.expect('Stalled', writer, KEY, 'old');
     stage.disconnect(writer);
-    cluster.ways.hold(writer.index, a.index, false, cluster.nowMs);
+    cluster.directions.hold(writer.index, a.index, false, cluster.nowMs);
     stage.connect(other, a);
     stage.wait();
     stage.end('OtherUndone', KEY, '');

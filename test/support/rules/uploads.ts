@@ -106,7 +106,7 @@ export function simulateUploads(seed: number, tell?: (line: string) => void): Re
   // Among several members, one may get a batch from another, which sends records and not batches.
   if (members.length === 1) ruled.onStep = (node) => node === first && checkPrefix(ruled, first, written);
   // The member cannot read one message, and so refuses it.
-  if (random.chance(0.3)) cluster.ways.tamperLater(writer.index, first.index, 'refuse', random.int(2));
+  if (random.chance(0.3)) cluster.directions.tamperLater(writer.index, first.index, 'refuse', random.int(2));
   attach();
   for (let left = random.int(4); left > 0; left--) {
     cluster.run(random.pick([1, 10, 45, 90, 200]));

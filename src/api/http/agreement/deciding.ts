@@ -75,13 +75,13 @@ export const requestIdOf = (caller: Caller, ...parts: readonly string[]): string
  */
 export async function decide(call: Call, operationWith: (id: string) => Operation, ticket?: number): Promise<Outcome> {
   const { caller, headers, query, part } = call;
-  const givenKey = headers[OPERATION_HEADER]?.toString();
+  const callerKey = headers[OPERATION_HEADER]?.toString();
   let since = query.number('since');
-  if ((givenKey === undefined) !== (since === undefined)) {
+  if ((callerKey === undefined) !== (since === undefined)) {
     throw invalidRequest(`Send the header ${OPERATION_HEADER} and 'since' together. See GET /v1/agreement/revision.`);
   }
   since ??= ticket;
-  const idempotencyKey = givenKey ?? randomUUID();
+  const idempotencyKey = callerKey ?? randomUUID();
   const operation = operationWith(requestIdOf(caller, idempotencyKey, part));
   const id = requestIdOf(caller, idempotencyKey, part, operation.type);
   checkOperation(operation);
@@ -110,7 +110,7 @@ export async function decide(call: Call, operationWith: (id: string) => Operatio
       if (answer.type === 'unavailable') reason = answer.reason;
       if (answer.type === 'forgotten') {
         // The caller may have sent this request before.
-        isInDoubt ||= givenKey !== undefined;
+        isInDoubt ||= callerKey !== undefined;
         if (isInDoubt) throw new Forgotten();
         since = answer.revision;
       }

@@ -21,14 +21,14 @@ const PAGE_KEYS = 1_000;
 const CHEAP_MS = 25;
 const REST_FACTOR = 20;
 /** How long a request waits for a count before it returns the previous one. */
-const PATIENCE_MS = 500;
+const COUNT_WAIT_MS = 500;
 
 export class KeyCounter {
   readonly #list: ApiInspector['list'];
   readonly #clockMs: () => number;
   #last: KeyCount = { keys: 0, countedMs: null };
   #dueMs = 0;
-  /** Resolves when the running count ends, or has run for `PATIENCE_MS`. Undefined if none is running. */
+  /** Resolves when the running count ends, or has run for `COUNT_WAIT_MS`. Undefined if none is running. */
   #waiting: Promise<void> | undefined;
 
   constructor(list: ApiInspector['list'], clockMs = (): number => performance.now()) {
@@ -46,7 +46,7 @@ export class KeyCounter {
   #begin(): Promise<void> {
     const beginMs = this.#clockMs();
     return new Promise((resolve, reject) => {
-      const timer = setTimeout(resolve, PATIENCE_MS);
+      const timer = setTimeout(resolve, COUNT_WAIT_MS);
       const end = (): void => {
         clearTimeout(timer);
         const endMs = this.#clockMs();

@@ -11,7 +11,7 @@ import type { Answer } from '../route.ts';
 
 export const RAW_MEDIA = ['text/plain', 'application/octet-stream'];
 
-const INERT = { 'content-security-policy': "sandbox; default-src 'none'; frame-ancestors 'none'" };
+const SANDBOX_HEADERS = { 'content-security-policy': "sandbox; default-src 'none'; frame-ancestors 'none'" };
 
 interface Typed {
   readonly type: string;
@@ -32,4 +32,7 @@ export function rawAnswer(read: object): Answer {
   return answerOf(Buffer.from(`${JSON.stringify(json)}\n`), 'application/json');
 }
 
-const answerOf = (raw: Uint8Array, media: string): Answer => ({ raw, headers: { ...INERT, 'content-type': media } });
+const answerOf = (raw: Uint8Array, media: string): Answer => ({
+  raw,
+  headers: { ...SANDBOX_HEADERS, 'content-type': media },
+});

@@ -8,7 +8,7 @@ import { BOOLEAN, COUNT, ID, list, object } from '../schema.ts';
 
 const VOTERS = { ...list(ID, { minItems: 1, maxItems: VOTERS_MAX }), description: 'The ids of members.' };
 
-const commanding = {
+const OPERATOR_ROUTE = {
   needs: 'admin',
   answer: json(REPORT),
   codes: [
@@ -34,7 +34,7 @@ export const AGREEMENT_ROUTES: readonly Route[] = [
     handle: report,
   },
   {
-    ...commanding,
+    ...OPERATOR_ROUTE,
     method: 'POST',
     path: '/v1/agreement/init',
     summary: 'Turn agreement on; every member must be connected',
@@ -45,7 +45,7 @@ export const AGREEMENT_ROUTES: readonly Route[] = [
     handle: (call) => command(call, (operator) => operator.init(call.body)),
   },
   {
-    ...commanding,
+    ...OPERATOR_ROUTE,
     method: 'PUT',
     path: '/v1/agreement/voters',
     summary: 'Make exactly these members the voters',
@@ -53,7 +53,7 @@ export const AGREEMENT_ROUTES: readonly Route[] = [
     handle: (call) => command(call, (operator) => operator.setVoters(call.body['voters'] as string[])),
   },
   {
-    ...commanding,
+    ...OPERATOR_ROUTE,
     method: 'POST',
     path: '/v1/agreement/recover',
     summary: 'Restore agreement after a majority of the voters was lost; recent changes may be lost',

@@ -375,17 +375,17 @@ interface Change {
 }
 
 /** Clients time out after 30 s of silence. */
-const PATIENCE_MS = 20_000;
+const WRITE_WAIT_MS = 20_000;
 
 /**
- * Waits for the write. If a large removal takes longer than `PATIENCE_MS`, resolves once it is certain to complete.
+ * Waits for the write. If a large removal takes longer than `WRITE_WAIT_MS`, resolves once it is certain to complete.
  * Reads already hide the removed data, but the removal has no dots to report yet.
  */
-async function patiently(written: Writes): Promise<Written> {
+async function awaitWrite(written: Writes): Promise<Written> {
   if (written.noted === undefined) return written;
   let timer: NodeJS.Timeout | undefined;
   const tooLong = new Promise<void>((resolve) => {
-    timer = setTimeout(resolve, PATIENCE_MS);
+    timer = setTimeout(resolve, WRITE_WAIT_MS);
   }).then(written.noted);
   try {
     return await Promise.race([written, tooLong.then(() => ({ dots: [], acknowledged: [] }))]);
@@ -406,7 +406,7 @@ function change(call: Call, act: Act): Promise<Answer> {
   return writing(call, async (places) => {
     const { written, type, value } = changeOnce(call, placeAt(places, address), act);
     const isAsked = call.query.has('w') || call.headers[SESSION_HEADER] !== undefined;
-    const receipt = await (isAsked ? written : patiently(written));
+    const receipt = await (isAsked ? written : awaitWrite(written));
     const dots = receipt.latest?.(DOTS_MAX) ?? receipt.dots;
     // If a write waited for no other member, the local copy satisfied the quorum.
     const isOwnEnough = receipt.acknowledged.length === 0 && dots.length > 0;
@@ -442,8 +442,8 @@ function write(place: Place<Writes>, asked: AskedType | undefined, { query, body
   const type = asked ?? 'register';
   if (query.has('merge') && type !== 'map') throw invalidRequest("'merge' needs type=map.");
   if (query.has('ttlMs') && !query.flag('raw')) throw invalidRequest("Without 'raw', put 'ttlMs' in the body.");
-  const given = query.has('ttlMs') ? { ...body, ttlMs: query.number('ttlMs') } : body;
-  return { type, written: type === 'map' ? putMap(place, given, query.flag('merge')) : put(place, type, given) };
+  const withTtl = query.has('ttlMs') ? { ...body, ttlMs: query.number('ttlMs') } : body;
+  return { type, written: type === 'map' ? putMap(place, withTtl, query.flag('merge')) : put(place, type, withTtl) };
 }
 
 /** A flag can be set blindly only to the side that wins. Without `merge`, a map loses its other fields. */

@@ -45,7 +45,7 @@ interface Line {
 
 export interface Turn {
   /** Resolves when the request may start. Undefined if it may start now. */
-  readonly comes: Promise<unknown> | undefined;
+  readonly ready: Promise<unknown> | undefined;
   /** Call this when the request has finished or been abandoned. */
   readonly end: () => void;
 }
@@ -63,14 +63,14 @@ export function takeTurn({ socket, method }: IncomingMessage): Turn {
   }
   const { count, all, writes } = line;
   const isSafe = SAFE.has(method);
-  let tell = (): void => {};
-  const ended = new Promise<void>((resolve) => (tell = resolve));
+  let notify = (): void => {};
+  const ended = new Promise<void>((resolve) => (notify = resolve));
   line.count++;
   line.all = isSafe ? Promise.all([all, ended]) : ended;
   if (!isSafe) line.writes = ended;
   const end = (): void => {
     line.count--;
-    tell();
+    notify();
   };
-  return { comes: count === 0 ? undefined : isSafe ? writes : all, end };
+  return { ready: count === 0 ? undefined : isSafe ? writes : all, end };
 }

@@ -10,7 +10,7 @@ import type { FairShare } from '../../../core/cluster/fair-share.ts';
 import { ended, streamBytes, streamEvents } from '../streams/events.ts';
 import { jsonText, type Reply, refusalOf } from '../reply.ts';
 import { discard } from '../request.ts';
-import { overloaded, type Slot, STRANGER } from './slots.ts';
+import { overloaded, type Slot, ANONYMOUS } from './slots.ts';
 
 /**
  * Resolves when the response has been sent in full or the client has disconnected. Throws `Overloaded` if there is no
@@ -30,19 +30,19 @@ export async function send(
   const claim = unread.claim(slot.user, () => disconnect(response));
   if (!claim.take(bytes.length)) {
     // Another method may have had an effect, and a health check must not fail because of other strangers.
-    if (response.req.method === 'GET' && slot.user !== STRANGER) throw overloaded('unread responses');
+    if (response.req.method === 'GET' && slot.user !== ANONYMOUS) throw overloaded('unread responses');
     claim.add(bytes.length);
   }
   await sendWhole(response, status, headers, bytes).finally(() => claim.release());
   if ('json' in answer) answer.after?.();
 }
 
-/** Sends an error response. `told` has extra response headers. */
+/** Sends an error response. `responseHeaders` has extra response headers. */
 export async function refuse(
   request: IncomingMessage,
   response: ServerResponse,
   error: unknown,
-  told: Reply['headers'],
+  responseHeaders: Reply['headers'],
   unread: FairShare,
   user: string,
 ): Promise<void> {
@@ -54,13 +54,13 @@ export async function refuse(
   // The body is not needed, but a client that is still sending it should be able to read the error. A client that waits
   // for 100 Continue may never send the body, so its connection cannot be reused.
   if (request.headers.expect !== undefined) response.shouldKeepAlive = false;
-  else if (!request.complete) outlast(request, response);
+  else if (!request.complete) drainAfterResponse(request, response);
   if (!request.complete) discard(request);
   const { status, headers, answer } = refusalOf(error);
   const bytes = Buffer.from(jsonText('json' in answer ? answer.json : null));
   const claim = unread.claim(user, () => disconnect(response));
   claim.add(bytes.length);
-  await sendWhole(response, status, { ...headers, ...told }, bytes).finally(() => claim.release());
+  await sendWhole(response, status, { ...headers, ...responseHeaders }, bytes).finally(() => claim.release());
 }
 
 /**
@@ -68,7 +68,7 @@ export async function refuse(
  * close`, Node would close it at once. More data arriving then resets the connection, and the client loses the unread
  * response.
  */
-function outlast(request: IncomingMessage, response: ServerResponse): void {
+function drainAfterResponse(request: IncomingMessage, response: ServerResponse): void {
   if (response.shouldKeepAlive) return;
   response.shouldKeepAlive = true;
   const end = (): void => void request.socket.end();

@@ -19,7 +19,7 @@ const BODIES_BYTES_MAX = 288 * 2 ** 20;
 const UNREAD_BYTES_MAX = 64 * 2 ** 20;
 
 /** The user of requests that are not authenticated. */
-export const STRANGER = 'stranger';
+export const ANONYMOUS = 'stranger';
 
 export type Kind = 'request' | 'stream';
 

@@ -78,20 +78,25 @@ async function answerHere(request: SpaceRequest, isHint: boolean): Promise<Answe
     return answerInSpace(request);
   }
   const isStream = route.answer.type === 'events' || route.answer.type === 'bytes';
-  const life = isStream ? new StreamLife(outer, release) : undefined;
+  const lifetime = isStream ? new StreamLifetime(outer, release) : undefined;
   try {
     if (token !== null && isWrite(route)) spaces.countCreation(space, token);
-    const answer = await route.handle({ ...call, store: opened.store, isHint, signal: () => life?.signal ?? outer });
-    if (life === undefined) return answer;
+    const answer = await route.handle({
+      ...call,
+      store: opened.store,
+      isHint,
+      signal: () => lifetime?.signal ?? outer,
+    });
+    if (lifetime === undefined) return answer;
     // A former holder gets no more changes. The client resumes its watch, which is then forwarded.
-    if (route.method === 'GET' && 'events' in answer) life.endUnless(() => isServing(spaces, space));
-    if ('events' in answer) return { events: life.around(answer.events) };
-    return 'bytes' in answer ? { ...answer, bytes: life.around(answer.bytes) } : answer;
+    if (route.method === 'GET' && 'events' in answer) lifetime.endUnless(() => isServing(spaces, space));
+    if ('events' in answer) return { events: lifetime.around(answer.events) };
+    return 'bytes' in answer ? { ...answer, bytes: lifetime.around(answer.bytes) } : answer;
   } catch (error) {
-    life?.end();
+    lifetime?.end();
     throw error;
   } finally {
-    if (life === undefined) release();
+    if (lifetime === undefined) release();
   }
 }
 
@@ -113,7 +118,7 @@ function isServing(spaces: ApiSpaces, space: string, thrown: readonly string[] =
 }
 
 /** Releases a space when its stream ends or the request is aborted, even if the stream was never read. */
-class StreamLife {
+class StreamLifetime {
   readonly #controller = new AbortController();
   readonly #outer: AbortSignal;
   readonly #release: () => void;

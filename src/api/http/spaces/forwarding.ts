@@ -170,7 +170,7 @@ class Exchange {
     const message = await this.#pipe.read();
     if (message?.type !== FAILURE) return message;
     const { problem, headers } = jsonOf<Failure>(message);
-    Object.assign(this.#forwarding.call.told, headers);
+    Object.assign(this.#forwarding.call.responseHeaders, headers);
     throw new HearsayError(problem.code, problem.detail, problem.facts);
   }
 

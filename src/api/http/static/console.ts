@@ -29,7 +29,7 @@ const HEADERS = {
 
 const NOT_BUILT = "The console's files are missing. In a checkout, run: npm run build";
 
-type Told = Readonly<Record<string, string>>;
+type ResponseHeaders = Readonly<Record<string, string>>;
 
 export class ConsoleFiles {
   readonly #files: Files;
@@ -40,9 +40,15 @@ export class ConsoleFiles {
   }
 
   /** Serves a GET or HEAD of `/`, `/ui` or a path below it. The redirect is relative, so it works behind a proxy. */
-  async answer(path: string, request: IncomingMessage, response: ServerResponse, told: Told): Promise<void> {
-    if (path.startsWith('/ui/')) return this.#files.answer(path.slice(3), request, response, { ...told, ...HEADERS });
-    response.writeHead(302, { ...told, location: 'ui/', 'cache-control': 'no-store', 'content-length': 0 });
+  async answer(
+    path: string,
+    request: IncomingMessage,
+    response: ServerResponse,
+    responseHeaders: ResponseHeaders,
+  ): Promise<void> {
+    if (path.startsWith('/ui/'))
+      return this.#files.answer(path.slice(3), request, response, { ...responseHeaders, ...HEADERS });
+    response.writeHead(302, { ...responseHeaders, location: 'ui/', 'cache-control': 'no-store', 'content-length': 0 });
     await ended(response);
   }
 }

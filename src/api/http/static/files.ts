@@ -56,7 +56,7 @@ const HEADERS = {
 const HASHED = /-[0-9a-f]{8}\.\w+$/;
 const FOR_EVER = 'public, max-age=31536000, immutable';
 
-type Told = Readonly<Record<string, string>>;
+type ResponseHeaders = Readonly<Record<string, string>>;
 
 export class Files {
   readonly #options: FilesOptions;
@@ -68,39 +68,60 @@ export class Files {
   }
 
   /** The number of responses in progress. */
-  get underWay(): number {
+  get inProgress(): number {
     return this.#count;
   }
 
-  /** Serves a GET or HEAD. `path` is decoded and begins with a slash. `told` has extra response headers. */
-  async answer(path: string, request: IncomingMessage, response: ServerResponse, told: Told): Promise<void> {
+  /** Serves a GET or HEAD. `path` is decoded and begins with a slash. `responseHeaders` has extra response headers. */
+  async answer(
+    path: string,
+    request: IncomingMessage,
+    response: ServerResponse,
+    responseHeaders: ResponseHeaders,
+  ): Promise<void> {
     if (!this.#options.isForAnyHost && !isOwnHost(request)) {
-      return say(response, 403, 'Host name not allowed. Connect to localhost or to the IP address of the node.', told);
+      return sendText(
+        response,
+        403,
+        'Host name not allowed. Connect to localhost or to the IP address of the node.',
+        responseHeaders,
+      );
     }
     if (this.#count >= FILES_MAX) {
-      return say(response, 503, 'Too many concurrent requests. Try again shortly.', { ...told, 'retry-after': '1' });
+      return sendText(response, 503, 'Too many concurrent requests. Try again shortly.', {
+        ...responseHeaders,
+        'retry-after': '1',
+      });
     }
     this.#count++;
     try {
       const found = await this.#find(path);
       if (found === undefined)
-        return await say(response, 404, this.#options.notFound?.(path) ?? 'Page not found.', told);
+        return await sendText(response, 404, this.#options.notFound?.(path) ?? 'Page not found.', responseHeaders);
       if (found === FOLDER)
-        return await say(response, 301, 'This is a directory. Add a trailing slash.', {
-          ...told,
+        return await sendText(response, 301, 'This is a directory. Add a trailing slash.', {
+          ...responseHeaders,
           location: withSlash(request),
         });
-      await this.#send(found, request, response, told);
+      await this.#send(found, request, response, responseHeaders);
     } finally {
       this.#count--;
     }
   }
 
-  async #send(found: Found, request: IncomingMessage, response: ServerResponse, told: Told): Promise<void> {
+  async #send(
+    found: Found,
+    request: IncomingMessage,
+    response: ServerResponse,
+    responseHeaders: ResponseHeaders,
+  ): Promise<void> {
     const type = textTypeOf(found.file);
-    const more = { ...told, ...(found.caching !== undefined && { 'cache-control': found.caching }) };
+    const more = { ...responseHeaders, ...(found.caching !== undefined && { 'cache-control': found.caching }) };
     if (type === undefined) return transfer(found, request, response, more);
-    const headers = { ...more, vary: told.vary === undefined ? 'accept-encoding' : `accept-encoding, ${told.vary}` };
+    const headers = {
+      ...more,
+      vary: responseHeaders.vary === undefined ? 'accept-encoding' : `accept-encoding, ${responseHeaders.vary}`,
+    };
     const etag = etagOf(found.stats);
     const bytes = wantsGzip(request, etag) ? await this.#gzipped.of(found.file, found.stats, etag) : undefined;
     if (bytes === undefined) return transfer(found, request, response, headers);
@@ -131,9 +152,9 @@ const FOLDER = Symbol('folder');
 /** Returns undefined if the file does not exist or must not be served. */
 async function fileAt(dir: string, path: string): Promise<Found | typeof FOLDER | undefined> {
   if (isHidden(path) || path.includes('\0')) return undefined;
-  const there = await lookAt(dir, path);
+  const there = await findEntry(dir, path);
   if (there === undefined || there.stats.isFile()) return there;
-  const index = await lookAt(dir, join(path, 'index.html'));
+  const index = await findEntry(dir, join(path, 'index.html'));
   if (index?.stats.isFile() !== true) return undefined;
   return path === '' || path.endsWith('/') ? index : FOLDER;
 }
@@ -142,11 +163,11 @@ async function fileAt(dir: string, path: string): Promise<Found | typeof FOLDER 
 const isHidden = (path: string): boolean => /(^|[/\\])\./.test(path);
 
 /** Returns the file or directory, or undefined if it is missing, outside `dir`, hidden or inaccessible. */
-async function lookAt(dir: string, path: string): Promise<Found | undefined> {
+async function findEntry(dir: string, path: string): Promise<Found | undefined> {
   try {
     const [root, file] = await Promise.all([realpath(dir), realpath(join(dir, path))]);
-    const way = relative(root, file);
-    if (isAbsolute(way) || isHidden(way)) return undefined;
+    const relativePath = relative(root, file);
+    if (isAbsolute(relativePath) || isHidden(relativePath)) return undefined;
     const stats = await stat(file);
     // Opening a pipe or a device could block.
     return stats.isFile() || stats.isDirectory() ? { file, stats } : undefined;
@@ -165,10 +186,15 @@ function withSlash({ url = '' }: IncomingMessage): string {
   return `./${path.slice(path.lastIndexOf('/') + 1)}/${url.slice(path.length)}`;
 }
 
-async function transfer({ file }: Found, request: IncomingMessage, response: ServerResponse, told: Told) {
+async function transfer(
+  { file }: Found,
+  request: IncomingMessage,
+  response: ServerResponse,
+  responseHeaders: ResponseHeaders,
+) {
   // If the client disconnected during the lookup, `close` will not fire again.
   if (response.destroyed) return;
-  response.setHeaders(new Map(Object.entries({ ...HEADERS, ...told })));
+  response.setHeaders(new Map(Object.entries({ ...HEADERS, ...responseHeaders })));
   // Disconnect a stalled client. It can request the rest again.
   response.setTimeout(STALL_MS, () => response.destroy());
   const closed = new Promise<void>((resolve) => void response.once('close', resolve));
@@ -190,8 +216,8 @@ async function transfer({ file }: Found, request: IncomingMessage, response: Ser
   const range = response.getHeader('content-range');
   for (const name of response.getHeaderNames()) response.removeHeader(name);
   const more = status === 416 && typeof range === 'string' ? { 'content-range': range } : {};
-  await say(response, status, TEXTS[status] ?? 'The file cannot be read.', {
-    ...told,
+  await sendText(response, status, TEXTS[status] ?? 'The file cannot be read.', {
+    ...responseHeaders,
     ...more,
   });
 }
@@ -211,13 +237,18 @@ const etagOf = ({ size, mtimeMs, ctimeMs }: Stats): string =>
   `W/"${[size, mtimeMs, ctimeMs].map((each) => Math.floor(each).toString(36)).join('-')}"`;
 
 /** Sends a plain-text response. */
-async function say(response: ServerResponse, status: number, text: string, told: Told): Promise<void> {
+async function sendText(
+  response: ServerResponse,
+  status: number,
+  text: string,
+  responseHeaders: ResponseHeaders,
+): Promise<void> {
   const body = Buffer.from(`${text}\n`);
   response.writeHead(status, {
     ...HEADERS,
     'content-type': 'text/plain; charset=utf-8',
     'content-length': body.length,
-    ...told,
+    ...responseHeaders,
   });
   await ended(response, body);
 }

@@ -57,13 +57,13 @@ export class Frames {
   readonly #byUser = new Map<string, Waiting>();
 
   /** Returns the serialised event, without its id. */
-  of(told: ServerEvent): Buffer {
-    const { event, state } = told;
+  of(serverEvent: ServerEvent): Buffer {
+    const { event, state } = serverEvent;
     // Browsers remember the id of an event without data, but do not dispatch the event.
     if (event === POSITION) return NOTHING_MORE;
     const kept = state === undefined ? undefined : this.#kept.get(state);
     if (kept !== undefined) return kept;
-    const { data } = told;
+    const { data } = serverEvent;
     const frame = Buffer.from(`event: ${event}\ndata: ${JSON.stringify(data)}\n\n`);
     // Do not cache a corrupt value: after repair it has the same `state`.
     if (state !== undefined && (data as { isDamaged?: true }).isDamaged !== true) this.#keep(state, frame);

@@ -29,13 +29,13 @@ export interface DatabaseOptions {
    * The id of the expected store, if it was open before. Finding a different store throws `StorageCleared` and leaves
    * it unchanged.
    */
-  readonly birth?: Birth | undefined;
+  readonly birth?: StoreId | undefined;
   /** Called if the store is found to be deleted or taken over outside of a read or write. */
   readonly lost?: ((error: HearsayError) => void) | undefined;
 }
 
 /** The random id of a store. Null if the store was created by a version without ids. */
-export type Birth = string | null;
+export type StoreId = string | null;
 
 /**
  * Raise it when older code could misread what newer code writes. Version 2 has grouped dot-index entries
@@ -45,7 +45,7 @@ const DATABASE_VERSION = 2;
 const FRAMES = 'frames';
 /** The key of the current writer, and the name of the object store that holds it and the birth id. */
 const OWNER = 'owner';
-const BIRTH = 'birth';
+const STORE_ID_KEY = 'birth';
 
 /** Chromium stores each value over 64 KiB in a separate file, which takes twice as long and uses the page's thread. */
 const PIECE_BYTES_MAX = 60_000;
@@ -60,7 +60,7 @@ export class Database {
   readonly #owner = randomName();
   #isOwner = false;
   /** Undefined until it is known. */
-  #birth: Birth | undefined;
+  #storeId: StoreId | undefined;
   #connection: IDBDatabase | null = null;
   #hasConnected = false;
   #isClosed = false;
@@ -72,19 +72,19 @@ export class Database {
 
   constructor(options: DatabaseOptions) {
     this.#options = options;
-    this.#birth = options.birth;
+    this.#storeId = options.birth;
     this.#listen('addEventListener');
   }
 
-  get birth(): Birth | undefined {
-    return this.#birth;
+  get birth(): StoreId | undefined {
+    return this.#storeId;
   }
 
   /** Makes this instance the only writer. */
   takeOver(): Promise<void> {
     return this.again(async () => {
       const transaction = this.#begin(await this.#connected(), [OWNER], 'readwrite');
-      await this.#checkBirth(transaction);
+      await this.#checkStoreId(transaction);
       transaction.objectStore(OWNER).put(this.#owner, OWNER);
       await completed(transaction);
       this.#isOwner = true;
@@ -92,10 +92,10 @@ export class Database {
   }
 
   /** Throws `StorageCleared` if the store has been replaced by a new one. */
-  async #checkBirth(transaction: IDBTransaction): Promise<void> {
-    const birth = ((await answered(transaction.objectStore(OWNER).get(BIRTH))) as Birth | undefined) ?? null;
-    if (this.#birth === undefined) this.#birth = birth;
-    if (this.#birth !== birth) throw cleared(this.#options.name);
+  async #checkStoreId(transaction: IDBTransaction): Promise<void> {
+    const birth = ((await answered(transaction.objectStore(OWNER).get(STORE_ID_KEY))) as StoreId | undefined) ?? null;
+    if (this.#storeId === undefined) this.#storeId = birth;
+    if (this.#storeId !== birth) throw cleared(this.#options.name);
   }
 
   /** Calls `take` with each frame after number `last`, oldest first. All frames are read in one transaction. */
@@ -110,7 +110,7 @@ export class Database {
 
   async #read(last: number, take: (number: number, bytes: Uint8Array) => void): Promise<void> {
     const transaction = this.#begin(await this.#connected(), [FRAMES, OWNER], 'readonly');
-    await this.#checkBirth(transaction);
+    await this.#checkStoreId(transaction);
     const store = transaction.objectStore(FRAMES);
     let frame: ArrayBuffer[] = [];
     for (let from = last; ; ) {
@@ -237,9 +237,9 @@ export class Database {
     request.onupgradeneeded = ({ oldVersion }) => {
       if (oldVersion > 0) return;
       // The store was deleted. Do not leave an empty one in its place.
-      if ((isGone = this.#birth !== undefined)) return request.transaction?.abort();
+      if ((isGone = this.#storeId !== undefined)) return request.transaction?.abort();
       request.result.createObjectStore(FRAMES);
-      request.result.createObjectStore(OWNER).put(randomName(), BIRTH);
+      request.result.createObjectStore(OWNER).put(randomName(), STORE_ID_KEY);
     };
     const connection = await answered(request).catch((error: unknown) => {
       throw isGone ? cleared(this.#options.name) : error;
@@ -250,13 +250,13 @@ export class Database {
     };
     connection.onclose = () => {
       forget();
-      void this.#look();
+      void this.#checkExists();
     };
     // The database is being deleted or upgraded, and this connection must not block that.
     connection.onversionchange = ({ newVersion }) => {
       connection.close();
       forget();
-      if (newVersion === null) void this.#look();
+      if (newVersion === null) void this.#checkExists();
     };
     this.#connection = connection;
     if (this.#isClosed) this.close();
@@ -264,7 +264,7 @@ export class Database {
   }
 
   /** Checks whether the data still exists after the connection was closed externally. */
-  async #look(): Promise<void> {
+  async #checkExists(): Promise<void> {
     if (this.#isClosed) return;
     try {
       await (this.#isOwner ? this.append([]) : this.read(Number.MAX_SAFE_INTEGER, () => {}));

@@ -16,7 +16,7 @@ import { HearsayError } from '../../../../crdts/error.ts';
 import { MemoryStore } from '../../../../crdts/memory.ts';
 import type { Key, RangeOptions } from '../../../../crdts/store.ts';
 import type { Snapshot, Storage } from '../contract.ts';
-import { type Birth, Database, type DatabaseOptions } from './indexeddb-frames.ts';
+import { type StoreId, Database, type DatabaseOptions } from './indexeddb-frames.ts';
 import { MemorySnapshot } from '../memory.ts';
 import { type Frame, type Marks, RollingLog } from './rolling-log.ts';
 
@@ -127,7 +127,7 @@ export class IndexedDbStorage implements Storage {
   }
 
   /** See `DatabaseOptions`. */
-  get birth(): Birth | undefined {
+  get birth(): StoreId | undefined {
     return this.#database.birth;
   }
 
@@ -147,7 +147,7 @@ export class IndexedDbStorage implements Storage {
   }
 
   #commit(): Promise<void> {
-    if (this.#open.before.size === 0 && !this.#log.hasNews) return this.#last;
+    if (this.#open.before.size === 0 && !this.#log.needsFrame) return this.#last;
     this.committing(this.marks);
     const batch = this.#open;
     this.#open = newBatch();

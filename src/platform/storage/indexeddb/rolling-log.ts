@@ -85,7 +85,7 @@ export class RollingLog {
   #version = VERSION;
 
   /** Whether a frame must be written even if no entry has changed. */
-  get hasNews(): boolean {
+  get needsFrame(): boolean {
     return this.marks.isChanged;
   }
 

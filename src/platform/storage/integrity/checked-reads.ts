@@ -65,7 +65,7 @@ export class LookingAhead {
     if (this.#root === undefined) return { start: '', end: KEYS_END };
     let step: Step = this.#root;
     for (let level = 0; level < LEVELS_MAX; level++) {
-      const below = this.#look(step);
+      const below = this.#inspect(step);
       if (below === null) return null;
       if (below === 'leaf') return { start: step.low, end: step.high === '' ? KEYS_END : step.high };
       const next = firstIndex(below.length, (i) => (isBefore ? below.low(i) >= key : below.low(i) > key));
@@ -74,7 +74,7 @@ export class LookingAhead {
     return null;
   }
 
-  #look(step: Step): Branch | 'leaf' | null {
+  #inspect(step: Step): Branch | 'leaf' | null {
     const known = this.#below.get(step.page);
     if (known !== undefined) return known;
     const below = this.#walk?.page(step) ?? null;

@@ -16,7 +16,7 @@ import { decodeNote, type LogNote, readLogged } from '../wal/log-frames.ts';
 import type { Entry } from '../wal/overlay.ts';
 import type { Pending } from '../wal/pending.ts';
 import { latestOf } from './lost-pages.ts';
-import { type Stretch, stretchesOf } from './page-check.ts';
+import { type LeafRange, leafRangesOf } from './page-check.ts';
 import { corruptPageError } from '../storage-errors.ts';
 import type { TreeSnapshot } from '../wal/tree.ts';
 
@@ -28,7 +28,7 @@ export class CorruptStorage implements Storage {
   readonly #dir: string;
   readonly #file: LmdbFile;
   readonly #meta: Meta;
-  readonly #stretches: readonly Stretch[];
+  readonly #leafRanges: readonly LeafRange[];
   #isClosed = false;
 
   /** Entries that are in the write-ahead log (WAL) but not in the data file. */
@@ -48,8 +48,8 @@ export class CorruptStorage implements Storage {
       throw corruptPageError(dir);
     }
     this.#meta = meta;
-    this.#stretches = stretchesOf(this.#file, meta, database);
-    this.beside = new Map(besideOf(this.#file));
+    this.#leafRanges = leafRangesOf(this.#file, meta, database);
+    this.beside = new Map(rootEntriesOf(this.#file));
     const note = log === undefined ? null : this.note();
     const logged = note === null ? null : readLogged(note, log?.read() ?? []);
     this.#newer = logged === null ? [] : [logged.entries];
@@ -76,18 +76,18 @@ export class CorruptStorage implements Storage {
     this.#refuseClosed();
     if (start >= end) return;
     let left = limit;
-    const within = this.#stretches.slice(this.#firstBehind(start));
-    const until = within.findIndex((stretch) => stretch.start >= end);
-    const stretches = until < 0 ? within : within.slice(0, until);
-    if (reverse) stretches.reverse();
-    for (const stretch of stretches) {
+    const within = this.#leafRanges.slice(this.#firstBehind(start));
+    const until = within.findIndex((leafRange) => leafRange.start >= end);
+    const leafRanges = until < 0 ? within : within.slice(0, until);
+    if (reverse) leafRanges.reverse();
+    for (const leafRange of leafRanges) {
       if (left <= 0) return;
-      if (stretch.leaf === null)
-        throw corruptPageError(this.#dir, undefined, { start: stretch.start, end: stretch.end });
-      const entries = this.#file.entries(stretch.leaf, this.#meta);
+      if (leafRange.leaf === null)
+        throw corruptPageError(this.#dir, undefined, { start: leafRange.start, end: leafRange.end });
+      const entries = this.#file.entries(leafRange.leaf, this.#meta);
       if (reverse) entries.reverse();
       for (const [key, value] of entries) {
-        if (key < start || key >= end || key < stretch.start || key >= stretch.end || value === null) continue;
+        if (key < start || key >= end || key < leafRange.start || key >= leafRange.end || value === null) continue;
         yield [key, value];
         if (--left <= 0) return;
       }
@@ -96,10 +96,10 @@ export class CorruptStorage implements Storage {
 
   /** Returns the index of the first range that ends after `start`. */
   #firstBehind(start: Key): number {
-    let [low, high] = [0, this.#stretches.length];
+    let [low, high] = [0, this.#leafRanges.length];
     while (low < high) {
       const middle = (low + high) >> 1;
-      if ((this.#stretches[middle] as Stretch).end > start) high = middle;
+      if ((this.#leafRanges[middle] as LeafRange).end > start) high = middle;
       else low = middle + 1;
     }
     return low;
@@ -151,7 +151,7 @@ export class CorruptStorage implements Storage {
 }
 
 /** Returns the entries of the root database. If the latest version is unreadable, falls back to the previous one. */
-function besideOf(file: LmdbFile): ReturnType<LmdbFile['entries']> {
+function rootEntriesOf(file: LmdbFile): ReturnType<LmdbFile['entries']> {
   for (const meta of file.metas())
     if (meta.mainRoot !== null && file.nodes(meta.mainRoot, meta) !== null) return file.entries(meta.mainRoot, meta);
   return [];

@@ -60,7 +60,7 @@ function isWithin(file: LmdbFile, meta: Meta, bytes: number): boolean {
  * A key range, from `start` (inclusive) to `end` (exclusive), and the leaf that holds it. `leaf` is null if corruption
  * has made the range unreadable.
  */
-export interface Stretch {
+export interface LeafRange {
   readonly start: Key;
   readonly end: Key;
   readonly leaf: bigint | null;
@@ -73,15 +73,17 @@ const KEYS_END: Key = '\u0100';
  * Returns the key ranges of the named database, in order. The file must not be written meanwhile. Reads every page
  * except long values, at about 5 µs per page, or twice that if there is corruption.
  */
-export function stretchesOf(file: LmdbFile, meta: Meta, database: string): Stretch[] {
+export function leafRangesOf(file: LmdbFile, meta: Meta, database: string): LeafRange[] {
   const root = file.rootOf(database, meta);
   const search = new Search(file, meta);
   if (root === undefined) search.found.push({ start: '', end: KEYS_END, leaf: null });
-  else if (root !== null) search.look(root, '', KEYS_END);
+  else if (root !== null) search.visit(root, '', KEYS_END);
   if (search.found.every(({ leaf }) => leaf !== null)) return search.found;
   if (meta.mainRoot !== null) search.known.add(meta.mainRoot);
   const lost = lostPages(file, meta, search.known);
-  return [...search.found].flatMap((stretch) => (stretch.leaf === null ? search.filled(stretch, lost) : [stretch]));
+  return [...search.found].flatMap((leafRange) =>
+    leafRange.leaf === null ? search.filled(leafRange, lost) : [leafRange],
+  );
 }
 
 /** Whether at least one of the first two pages is an LMDB meta page. */
@@ -95,7 +97,7 @@ export function isKnown(path: string): boolean {
 }
 
 class Search {
-  readonly found: Stretch[] = [];
+  readonly found: LeafRange[] = [];
   readonly known: KnownPages;
   readonly #file: LmdbFile;
   readonly #meta: Meta;
@@ -109,14 +111,14 @@ class Search {
     this.#left = meta.lastPage + 1n;
   }
 
-  look(page: bigint, start: Key, end: Key): void {
+  visit(page: bigint, start: Key, end: Key): void {
     this.known.add(page);
     const nodes = this.#left-- < 0n ? null : this.#file.nodes(page, this.#meta);
     if (nodes === null || !isInOrder(nodes, start, end)) return void this.found.push({ start, end, leaf: null });
     const isBranch = nodes[0]?.child !== undefined && nodes[0].child !== null;
     if (isBranch)
       return nodes.forEach(({ key, child }, i) =>
-        this.look(child as bigint, i === 0 ? start : key, nodes[i + 1]?.key ?? end),
+        this.visit(child as bigint, i === 0 ? start : key, nodes[i + 1]?.key ?? end),
       );
     this.#leaf(page, nodes, start, end);
   }
@@ -135,7 +137,7 @@ class Search {
   }
 
   /** Splits an unreadable range into the parts that orphaned leaves cover and the parts that remain unreadable. */
-  filled(gap: Stretch, { leaves, isAll }: LostPages): Stretch[] {
+  filled(gap: LeafRange, { leaves, isAll }: LostPages): LeafRange[] {
     this.found.length = 0;
     const within = leaves.filter(({ first, last }) => first >= gap.start && last < gap.end);
     let from = gap.start;

@@ -39,16 +39,16 @@ export interface Step {
  * Whether the whole file is safe to read and write. Also true on platforms whose file layout is unknown. The file must
  * not be written during the check.
  */
-export const isSound = (path: string, database: string): boolean => endOf(soundness(path, database));
+export const isSound = (path: string, database: string): boolean => endOf(checkInSteps(path, database));
 
 /** Whether every page below this root of a named database is readable. */
 export function isTreeSound(file: LmdbFile, meta: Meta, root: bigint): boolean {
   return endOf(new Walk(file, meta).tree(root, true));
 }
 
-export function endOf(looking: Looking): boolean {
+export function endOf(check: SteppedCheck): boolean {
   for (;;) {
-    const step = looking.next();
+    const step = check.next();
     if (step.done === true) return step.value;
   }
 }
@@ -57,23 +57,23 @@ export function endOf(looking: Looking): boolean {
 const SLICE_MS = 2;
 
 /** How urgent a check is. `not at all` cancels it. */
-export type Haste = 'at leisure' | 'soon' | 'not at all';
+export type Urgency = 'at leisure' | 'soon' | 'not at all';
 
 /**
  * Runs a check in slices and yields to the event loop between them. The pages of the last committed state must not
  * change meanwhile. Also returns true if the check is cancelled.
  */
-export async function inSlices(looking: Looking, haste: () => Haste): Promise<boolean> {
-  while (haste() !== 'not at all') {
+export async function inSlices(check: SteppedCheck, urgency: () => Urgency): Promise<boolean> {
+  while (urgency() !== 'not at all') {
     await new Promise<void>((resolve) =>
-      haste() === 'soon' ? soon(resolve) : void idle(setTimeout(resolve, SLICE_MS)),
+      urgency() === 'soon' ? soon(resolve) : void idle(setTimeout(resolve, SLICE_MS)),
     );
-    for (const endMs = performance.now() + SLICE_MS; performance.now() < endMs && haste() !== 'not at all'; ) {
-      const step = looking.next();
+    for (const endMs = performance.now() + SLICE_MS; performance.now() < endMs && urgency() !== 'not at all'; ) {
+      const step = check.next();
       if (step.done === true) return step.value;
     }
   }
-  looking.return(true);
+  check.return(true);
   return true;
 }
 
@@ -100,10 +100,10 @@ function transactionOf(path: string): bigint | undefined {
 }
 
 /** A check in steps of about 0.1 ms for a cached file. Ending it early closes the file. */
-export type Looking = Generator<void, boolean>;
+export type SteppedCheck = Generator<void, boolean>;
 
 /** The stepwise form of `isSound`. */
-export function* soundness(path: string, database: string): Looking {
+export function* checkInSteps(path: string, database: string): SteppedCheck {
   const file = new LmdbFile(path);
   try {
     if (!isKnownHere) return true;

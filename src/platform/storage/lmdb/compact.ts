@@ -26,7 +26,7 @@ import { isSound } from '../integrity/soundness.ts';
 import { isFull, corruptPageError, storageFailed } from '../storage-errors.ts';
 import { syncDirectory, syncFile } from '../fsync.ts';
 
-export const WORKSHOP = 'compacting';
+export const WORK_DIR = 'compacting';
 
 export interface CompactResult {
   /** The size of the data file. */
@@ -52,14 +52,14 @@ export async function compactLmdb(dir: string, settle: Settle | null = null): Pr
   // Check that this is a store before creating a lock file in it.
   await (await openLmdb({ dir, readOnly: true })).close();
   const lock = await lockDirectory(dir);
-  const workshop = join(dir, WORKSHOP);
+  const workDir = join(dir, WORK_DIR);
   try {
     // A killed compaction may have left this directory behind.
-    await rm(workshop, { recursive: true, force: true });
-    await mkdir(workshop);
-    const [data, copy] = [join(dir, DATA_FILE), join(workshop, DATA_FILE)];
-    if (await isWhole(dir, lock, settle === null)) await copyWhole(dir, workshop);
-    else await salvage(dir, workshop, settle as Settle);
+    await rm(workDir, { recursive: true, force: true });
+    await mkdir(workDir);
+    const [data, copy] = [join(dir, DATA_FILE), join(workDir, DATA_FILE)];
+    if (await isWhole(dir, lock, settle === null)) await copyWhole(dir, workDir);
+    else await salvage(dir, workDir, settle as Settle);
     const [{ size: bytesBefore }, { size: bytesAfter }] = [await stat(data), await stat(copy)];
     // ⚑ only-original: the copy must be on disk before it replaces the original.
     await syncFile(copy);
@@ -75,7 +75,7 @@ export async function compactLmdb(dir: string, settle: Settle | null = null): Pr
     if (cause instanceof HearsayError) throw cause;
     throw isFull(cause) ? noRoom(dir, cause) : storageFailed(dir, cause);
   } finally {
-    await rm(workshop, { recursive: true, force: true });
+    await rm(workDir, { recursive: true, force: true });
     await lock.release();
   }
 }
@@ -96,8 +96,8 @@ async function isWhole(dir: string, lock: DirectoryLock, isRefused: boolean): Pr
   }
 }
 
-async function copyWhole(dir: string, workshop: string): Promise<void> {
-  await copyLmdb(dir, workshop);
+async function copyWhole(dir: string, workDir: string): Promise<void> {
+  await copyLmdb(dir, workDir);
   const storage = await openLmdb({ dir, readOnly: true });
   let entryCount: number;
   try {
@@ -105,16 +105,16 @@ async function copyWhole(dir: string, workshop: string): Promise<void> {
   } finally {
     await storage.close();
   }
-  await refuseOtherCopy(workshop, entryCount);
+  await refuseOtherCopy(workDir, entryCount);
 }
 
 /** Entries per commit. */
 const SALVAGED_AT_ONCE = 5_000;
 
 /** Copies every readable entry. */
-async function salvage(dir: string, workshop: string, settle: Settle): Promise<void> {
+async function salvage(dir: string, workDir: string, settle: Settle): Promise<void> {
   const from = new CorruptStorage(dir, join(dir, DATA_FILE), RECORDS, new LogFilesOfDirectory(dir));
-  const to = await openLmdb({ dir: workshop, isUnfinished: true });
+  const to = await openLmdb({ dir: workDir, isUnfinished: true });
   try {
     const gaps: Gap[] = [];
     for (let start: Key | undefined = ''; start !== undefined; start = gaps.at(-1)?.end) {
@@ -129,7 +129,7 @@ async function salvage(dir: string, workshop: string, settle: Settle): Promise<v
     await to.close();
     await from.close();
   }
-  await finishLmdb(workshop);
+  await finishLmdb(workDir);
 }
 
 /** Returns the gap that stopped the copy, or null if the copy reached the end. */
@@ -158,13 +158,13 @@ function noRoom(dir: string, cause: unknown): HearsayError {
  * ⚑ only-original: LMDB silently copies a corrupt page as an empty one. Reading the entries below that page fails, in
  * both the original and the copy.
  */
-async function refuseOtherCopy(workshop: string, entryCount: number): Promise<void> {
-  const copy = await openLmdb({ dir: workshop, readOnly: true });
+async function refuseOtherCopy(workDir: string, entryCount: number): Promise<void> {
+  const copy = await openLmdb({ dir: workDir, readOnly: true });
   try {
     const copiedCount = entryCountOf(copy);
     if (copiedCount === entryCount) return;
     const text = `the copy has ${copiedCount} of ${entryCount} entries; the data file is corrupt and was left unchanged`;
-    throw storageFailed(workshop, new Error(text));
+    throw storageFailed(workDir, new Error(text));
   } finally {
     await copy.close();
   }

@@ -17,7 +17,7 @@ interface Environment {
   readonly isReadOnly: boolean;
 }
 
-export type Way = Pick<Environment, 'isReadOnly'>;
+export type OpenMode = Pick<Environment, 'isReadOnly'>;
 
 /**
  * Keyed by device and inode, because a directory can have many paths. The map is global in case this module is loaded
@@ -35,19 +35,19 @@ const identityOf = (file: string): string => {
 export const isOpenHere = (file: string): boolean => environments.has(identityOf(file));
 
 /**
- * Calls `open`, which may create `file`, and registers the file with the mode `way`. Throws `StorageLocked` if a writer
+ * Calls `open`, which may create `file`, and registers the file with the mode `mode`. Throws `StorageLocked` if a writer
  * opens a file that this process has open read-only, and any error from `open`. Call `leave` after LMDB has closed the
  * file.
  */
-export function enter<T>(dir: string, file: string, way: Way, open: () => T): { opened: T; leave: () => void } {
+export function enter<T>(dir: string, file: string, mode: OpenMode, open: () => T): { opened: T; leave: () => void } {
   const known = environments.get(identityOf(file));
-  if (known !== undefined && !way.isReadOnly && known.isReadOnly) {
+  if (known !== undefined && !mode.isReadOnly && known.isReadOnly) {
     const text = `The store in ${dir} is open read-only in this process. Close the store that openReadOnly() returned, then retry.`;
     throw new HearsayError('StorageLocked', text, { dir, pid: process.pid });
   }
   const opened = open();
   const identity = identityOf(file);
-  const environment = known ?? { userCount: 0, ...way };
+  const environment = known ?? { userCount: 0, ...mode };
   environment.userCount++;
   environments.set(identity, environment);
   const leave = (): void => {

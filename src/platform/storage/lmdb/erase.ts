@@ -6,7 +6,7 @@ import { syncDirectory } from '../fsync.ts';
 import { forgetLeft } from '../integrity/clean-shutdown.ts';
 import { storageFailed } from '../storage-errors.ts';
 import { LogFilesOfDirectory } from '../wal/log-files.ts';
-import { WORKSHOP } from './compact.ts';
+import { WORK_DIR } from './compact.ts';
 import { DATA_FILE } from './lmdb.ts';
 import { lockDirectory } from './lock.ts';
 import { LOCK_FILE } from './reader-table.ts';
@@ -17,7 +17,7 @@ export async function eraseLmdb(dir: string): Promise<void> {
     const lock = await lockDirectory(dir);
     try {
       // The data file goes first: without it, the directory opens as a new store.
-      for (const name of [DATA_FILE, LOCK_FILE, join(WORKSHOP, DATA_FILE)]) await rm(join(dir, name), { force: true });
+      for (const name of [DATA_FILE, LOCK_FILE, join(WORK_DIR, DATA_FILE)]) await rm(join(dir, name), { force: true });
       await new LogFilesOfDirectory(dir).remove();
       await forgetLeft(dir);
       await syncDirectory(dir);

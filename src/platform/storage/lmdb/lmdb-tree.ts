@@ -23,7 +23,7 @@ import { FORMAT_KEY, LOG_KEY } from '../integrity/lmdb-file.ts';
 import { type Entry, TOMBSTONE } from '../wal/overlay.ts';
 import { type NodeBuffer, writeKey } from '../wal/packed-entries.ts';
 import { type Keys, LookingAhead } from '../integrity/checked-reads.ts';
-import { inSlices, isSound, soundness } from '../integrity/soundness.ts';
+import { inSlices, isSound, checkInSteps } from '../integrity/soundness.ts';
 import {
   commitFailure,
   corruptPageError,
@@ -93,7 +93,7 @@ export class LmdbTree implements Tree {
   #ahead: LookingAhead | undefined;
   /** True until the file has been checked. Writes wait for the check. */
   #isUnchecked: boolean;
-  readonly #looked: Promise<void>;
+  readonly #checked: Promise<void>;
   #isAwaited = false;
   /** The data file, opened at the first write. */
   #file: KeptFile | undefined;
@@ -110,9 +110,9 @@ export class LmdbTree implements Tree {
     this.#isUnchecked = settings.ahead !== undefined;
     this.#newFormat = settings.newFormat;
     this.#laterFormats = settings.laterFormats;
-    this.#looked = this.#isUnchecked ? this.#lookThrough() : Promise.resolve();
+    this.#checked = this.#isUnchecked ? this.#checkFile() : Promise.resolve();
     // If the check fails, the next write reports the error.
-    this.#looked.catch(() => {});
+    this.#checked.catch(() => {});
   }
 
   get(key: Key): Uint8Array | undefined {
@@ -122,9 +122,11 @@ export class LmdbTree implements Tree {
     if (this.#corrupt !== undefined) return this.#corrupt.get(key);
     try {
       // `getBinary` allocates a buffer per value, which takes as long as the lookup.
-      const lent = this.#records.getBinaryFast(key);
+      const borrowed = this.#records.getBinaryFast(key);
       // Only `length` reflects the value's size. The buffer's methods ignore it.
-      return lent === undefined ? undefined : copyOf(new Uint8Array(lent.buffer, lent.byteOffset, lent.length));
+      return borrowed === undefined
+        ? undefined
+        : copyOf(new Uint8Array(borrowed.buffer, borrowed.byteOffset, borrowed.length));
     } catch (error) {
       throw this.#failed(error);
     }
@@ -211,7 +213,7 @@ export class LmdbTree implements Tree {
    */
   write(entries: Iterable<Entry>, note?: LogNote | null): Promise<void> {
     if (this.#corrupt !== undefined) return Promise.reject(corruptPageError(this.#settings.dir));
-    if (this.#isUnchecked) return this.#writeOnceLooked(entries, note);
+    if (this.#isUnchecked) return this.#writeAfterCheck(entries, note);
     let bytes = 0;
     const written = this.#records.batch(() => {
       // Only the batch's promise is meaningful, not those of the writes inside it.
@@ -230,11 +232,11 @@ export class LmdbTree implements Tree {
     );
   }
 
-  async #writeOnceLooked(entries: Iterable<Entry>, note: LogNote | null | undefined): Promise<void> {
+  async #writeAfterCheck(entries: Iterable<Entry>, note: LogNote | null | undefined): Promise<void> {
     this.#isAwaited = true;
     // The check alone does not keep the process alive, but a waiting write must.
     const stay = setInterval(() => {}, 1_000);
-    await this.#looked.finally(() => clearInterval(stay));
+    await this.#checked.finally(() => clearInterval(stay));
     return this.write(entries, note);
   }
 
@@ -253,8 +255,8 @@ export class LmdbTree implements Tree {
   async #rejected(error: unknown, bytes: number): Promise<never> {
     const { commitError = Promise.reject(error) } = error as { commitError?: Promise<never> };
     // Report the failure even if the cause never arrives.
-    const patience = new Promise<never>((_, reject) => setImmediate(reject, error));
-    const cause: unknown = await Promise.race([commitError, patience]).catch((reason: unknown) => reason);
+    const deferredFailure = new Promise<never>((_, reject) => setImmediate(reject, error));
+    const cause: unknown = await Promise.race([commitError, deferredFailure]).catch((reason: unknown) => reason);
     throw commitFailure(this.#settings.dir, cause, bytes);
   }
 
@@ -310,16 +312,16 @@ export class LmdbTree implements Tree {
     // The snapshot stops LMDB from reusing the pages that are being checked.
     const snapshot = this.snapshot();
     try {
-      await this.#lookThrough();
+      await this.#checkFile();
     } finally {
       snapshot.close();
     }
   }
 
-  async #lookThrough(): Promise<void> {
+  async #checkFile(): Promise<void> {
     const { dir, dataPath, database } = this.#settings;
     try {
-      const isGood = await inSlices(soundness(dataPath, database), () =>
+      const isGood = await inSlices(checkInSteps(dataPath, database), () =>
         this.#isClosed || this.#corrupt !== undefined ? 'not at all' : this.#isAwaited ? 'soon' : 'at leisure',
       );
       if (!isGood) this.#giveUp(corruptPageError(dir));

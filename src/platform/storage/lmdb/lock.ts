@@ -87,12 +87,12 @@ async function lockBySocket(home: string): Promise<DirectoryLock> {
     if (server !== undefined) await stop(server);
   };
   try {
-    const isAfterDeath = await inReach(home, async (near) => {
+    const isAfterCrash = await inReach(home, async (near) => {
       server = await listen(join(near, `${name}.new`));
       renameSync(join(home, `${name}.new`), join(home, name));
       return refuseOthers(home, near, name);
     });
-    return { release, isAfterDeath };
+    return { release, isAfterDeath: isAfterCrash };
   } catch (error) {
     await rm(join(home, `${name}.new`), { force: true });
     await release();

@@ -34,7 +34,7 @@ const ENTRY_BYTES = 64;
 const COUNT_AT = 16;
 const ID_AT = 8;
 
-const PATIENCE_MS = 5_000;
+const WAIT_MS = 5_000;
 
 /** A script that opens the environment, removes stale readers and closes it. */
 const SWEEP = `
@@ -53,7 +53,7 @@ export function refuseTwin(dir: string): void {
   if (!hasEntry(dir, process.pid)) return;
   // The child process resolves lmdb, because bundlers do not provide `resolve` on `import.meta`.
   const { status } = spawnSync(process.execPath, ['--input-type=module', '-e', SWEEP, import.meta.url, dir], {
-    timeout: PATIENCE_MS,
+    timeout: WAIT_MS,
     killSignal: 'SIGKILL',
     stdio: 'ignore',
     env: { ...process.env, NODE_OPTIONS: '', ELECTRON_RUN_AS_NODE: '1' },

@@ -74,7 +74,7 @@ export async function moveInto(
 
 /** Returns the newest entry for each key, in key order. */
 function inOrder([oldest, ...newer]: readonly Pending[]): Iterable<Entry> {
-  return newer.reduce((older, layer) => overlaid(layer.lent(), older, false), oldest?.lent() ?? []);
+  return newer.reduce((older, layer) => overlaid(layer.entryViews(), older, false), oldest?.entryViews() ?? []);
 }
 
 function sliceOf(entries: Iterator<Entry>, count: number): Entry[] {

@@ -112,7 +112,7 @@ const KEYS_END: Key = '\u0100';
 const MOVE_MS = { strict: 10_000, relaxed: 1_000 } as const;
 
 /** How much a checkpoint's time per turn grows, in multiples of `turnMs`, when another full checkpoint is waiting. */
-const MOVE_HASTE = 2;
+const CHECKPOINT_SPEEDUP = 2;
 
 /** Estimated LMDB space per byte of entries. */
 const TREE_RATIO = 1.5;
@@ -159,8 +159,8 @@ export class LoggedStorage implements Storage {
   #commitCount = 0;
   #failure: HearsayError | undefined;
   #closing: Promise<void> | undefined;
-  #tellCorruption!: (error: HearsayError) => void;
-  readonly damage = new Promise<HearsayError>((resolve) => (this.#tellCorruption = resolve));
+  #reportCorruption!: (error: HearsayError) => void;
+  readonly damage = new Promise<HearsayError>((resolve) => (this.#reportCorruption = resolve));
   readonly refuseDamaged: () => void;
 
   /** Undefined if the store was not empty when it was opened, or if the filter is full. */
@@ -175,7 +175,7 @@ export class LoggedStorage implements Storage {
     this.refuseDamaged = () => tree.refuseDamaged();
     tree.whenCorrupt = (error) => {
       this.#fail(error);
-      this.#tellCorruption(error);
+      this.#reportCorruption(error);
     };
     if (left !== undefined) this.#goOnWith(left);
     else if (isEmpty(tree)) this.#new = new NewRows();
@@ -337,18 +337,18 @@ export class LoggedStorage implements Storage {
     this.#tree.refuseFull(TREE_RATIO * (this.#loggedBytes + bytes));
     if (this.#isFormatDue || this.#isLarge(group)) {
       this.#isFormatDue = false;
-      return this.#tree.write(entries.lent());
+      return this.#tree.write(entries.entryViews());
     }
     if (this.#log !== undefined) return this.#log.append(entries.pack());
     const isFew = this.#commitCount++ < this.#pace.directCommits && entries.size <= DIRECT_ENTRIES_MAX;
-    return isFew ? this.#tree.write(entries.lent()) : this.#begin(entries);
+    return isFew ? this.#tree.write(entries.entryViews()) : this.#begin(entries);
   }
 
   /** Starts the WAL. This commit still goes to LMDB, together with the note that says a WAL exists. */
   async #begin(entries: Pending): Promise<void> {
     const log = new WriteLog(this.#files, this.#settings.isRelaxed);
     await this.#files.open();
-    await this.#tree.write(entries.lent(), log.note(0, 0));
+    await this.#tree.write(entries.entryViews(), log.note(0, 0));
     this.#log = log;
   }
 
@@ -423,7 +423,7 @@ export class LoggedStorage implements Storage {
     const done = isEnd ? null : log.note(last, last);
     const { sliceEntries, turnMs } = this.#pace;
     // New commits accumulate in memory meanwhile. The more there are, the more of each turn the checkpoint takes.
-    const ofTurn = (): number => turnMs * (1 + MOVE_HASTE * this.#loggedShare);
+    const ofTurn = (): number => turnMs * (1 + CHECKPOINT_SPEEDUP * this.#loggedShare);
     await moveInto(this.#tree, this.#moving, log.note(this.#has, last), done, sliceEntries, ofTurn);
     this.#has = last;
   }
@@ -442,7 +442,7 @@ export class LoggedStorage implements Storage {
     if (this.#failure !== undefined) return;
     this.#failure = failure;
     clearTimeout(this.#timer);
-    this.#log?.forgetUnderWay();
+    this.#log?.invalidateInFlight();
     const groups = [this.#writing, this.#queued];
     this.#open = new Pending();
     this.#openBytes = 0;

@@ -186,7 +186,7 @@ export class Pending implements NumberedKeys {
   }
 
   /** Returns all entries in key order. Values are views, valid until the next change or `pack`. */
-  lent(): Iterable<Entry> {
+  entryViews(): Iterable<Entry> {
     return this.#entries(this.#ordered.range('', KEYS_END, false), false);
   }
 

@@ -37,7 +37,7 @@ export class WriteLog {
   #last: number;
   #lastAt = 0;
   /** The last frame is not durable yet. */
-  #isUnderWay = false;
+  #isInFlight = false;
   #synced: number;
 
   constructor(files: LogFiles, isRelaxed: boolean, { run, last, turn, at }: LogEnd = newRun()) {
@@ -72,10 +72,10 @@ export class WriteLog {
     const frame = [headOf({ run: this.run, number: ++this.#last, synced: this.#synced }, entries), entries];
     this.#lastAt = this.#at;
     this.#at += HEAD_BYTES + entries.length;
-    this.#isUnderWay = true;
+    this.#isInFlight = true;
     const written = this.#files.write(this.#turn, frame, this.#lastAt);
     if (!this.#isRelaxed || written !== undefined) return this.#finish(written);
-    this.#isUnderWay = false;
+    this.#isInFlight = false;
     return undefined;
   }
 
@@ -86,15 +86,15 @@ export class WriteLog {
       await this.#files.sync(this.#turn);
       this.#synced = this.#last;
     }
-    this.#isUnderWay = false;
+    this.#isInFlight = false;
   }
 
   /**
    * Invalidates the frame in flight, if any, because it will never be acknowledged. If the disk still accepts writes,
    * recovery will not find the frame.
    */
-  forgetUnderWay(): void {
-    if (!this.#isUnderWay) return;
+  invalidateInFlight(): void {
+    if (!this.#isInFlight) return;
     try {
       this.#files.write(this.#turn, [new Uint8Array(HEAD_BYTES)], this.#lastAt)?.catch(() => {});
     } catch {

@@ -76,7 +76,7 @@ export const API: readonly Metric[] = [
     'Requests that failed with status 500, which indicates a bug. See the log.',
     ({ http }) => http?.internalErrors ?? null,
   ),
-  gauge('http_under_way', 'Requests in progress, excluding event streams.', ({ http }) => http?.underWay() ?? null),
+  gauge('http_under_way', 'Requests in progress, excluding event streams.', ({ http }) => http?.inProgress() ?? null),
   gauge('http_streams', 'Open event streams.', ({ http }) => http?.streams() ?? null),
   gauge('http_body_bytes', 'Total bytes of request bodies being received.', ({ http }) => http?.bodyBytes() ?? null, {
     unit: 'bytes',
