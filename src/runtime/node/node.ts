@@ -10,37 +10,37 @@
  * links close, new writes are refused, and reads return what is on disk. No peer has seen the lost writes, because only
  * durable data is sent. Reopening the store resumes from the state on disk.
  *
+ * This file is the loop and its states. The connections are in links.ts, and the plain reads in replica-view.ts.
+ *
  * Invariants: the replica's effects run in order. The state only moves forward: open, closing, failed, closed.
  */
 import type { Effect, LinkId, Now, PeerState, PresenceWord } from '../../core/protocol/terms.ts';
 import type { Dot } from '../../../crdts/dot.ts';
 import type { Edit } from '../../../crdts/engine.ts';
-import { HearsayError, hasCode } from '../../../crdts/error.ts';
-import type { ErrorCode } from '../../../crdts/error-code.ts';
+import { HearsayError } from '../../../crdts/error.ts';
 import type { Path } from '../../../crdts/path.ts';
 import type { Clock } from '../../../crdts/clock.ts';
 import { Write } from './write.ts';
-import { GOODBYE_MS, PENDING_BYTES_MAX } from './limits.ts';
+import { PENDING_BYTES_MAX } from './limits.ts';
 import { type Commit, DURABLE, GroupCommit } from './group-commit.ts';
 import { Meter } from '../../platform/telemetry/meter.ts';
 import { BatchSpan } from '../../platform/telemetry/batch-span.ts';
 import type { Spans } from '../../platform/telemetry/spans.ts';
 import type { Storage } from '../../platform/storage/contract.ts';
 import type { Connection } from '../../platform/transport/contract.ts';
-import { idle, soon, type Timer } from '../../platform/system/timers.ts';
+import { soon } from '../../platform/system/timers.ts';
+import { failureOf, isCleanRefusal } from './failure.ts';
+import { type ConnectOptions, Links } from './links.ts';
 import type { Logger } from './logger.ts';
 import { unreachable } from '../../core/protocol/unreachable.ts';
-import type { Subject } from '../../core/inspect/subject.ts';
-import type { Proven } from '../../core/cluster/grants.ts';
-import type { MemberEntry } from '../../core/cluster/membership.ts';
-import type { ListedToken } from '../../core/cluster/tokens.ts';
 import { type PendingWrites, pendingWritesOf } from './pending-writes.ts';
 import { Quorum } from './quorum.ts';
 import { RemovalWaiters, type Removing } from './removing.ts';
+import { ReplicaView } from './replica-view.ts';
+import { TickTimer } from './tick-timer.ts';
 import { UnsentWrites } from '../leaves/unsent-writes.ts';
 import { type WaitOptions, Waiters } from './waiters.ts';
-import type { Expected } from '../../core/replica/meeting.ts';
-import type { ReplicaCore, ReplicaMeasures, ReplicaStatus } from '../../core/replica/contract.ts';
+import type { ReplicaCore, ReplicaStatus } from '../../core/replica/contract.ts';
 
 export interface NodeEvents {
   /**
@@ -72,26 +72,11 @@ export interface NodeOptions {
   readonly spans?: Spans | null | undefined;
 }
 
-type Identified = Extract<Effect, { type: 'identified' }>;
-
-export interface ConnectOptions {
-  readonly isDialer: boolean;
-  /** The peer's authenticated identity, if any. The hello must match it. */
-  readonly proven?: Proven | undefined;
-  /** The nodes known to have the dialled address. If absent, any node may answer. */
-  readonly expected?: Expected | undefined;
-  /** Receives the peer's node id once its hello is accepted. */
-  readonly identified?: ((node: string, effect: Identified) => void) | undefined;
-}
-
 export type NodeState = 'open' | 'failed' | 'closing' | 'closed';
 
 export const now = (): Now => ({ monoMs: performance.now(), wallMs: Date.now() });
 
-/** The longest delay that timers support. A longer one fires immediately. */
-const TIMER_MS_MAX = 2 ** 31 - 1;
-
-export class Node {
+export class Node extends ReplicaView {
   /** The node's counters and histograms. */
   readonly meter = new Meter();
   /** Null if tracing is off. */
@@ -118,21 +103,12 @@ export class Node {
   readonly #unsent: UnsentWrites | null;
   readonly #leaving = new Waiters<'leave'>();
 
-  readonly #links = new Map<LinkId, Connection>();
-  readonly #identified = new Map<LinkId, ConnectOptions['identified']>();
-  /** All open connections, including closing ones that have been removed from `#links`. */
-  readonly #connections = new Set<Connection>();
-  #linkCount = 0;
-  #isReceiving = true;
-  #partedMs: number | undefined;
-  /** When the current message arrived. Recorded only if tracing is on. */
-  #arrivedMs = 0;
-
-  #timer: Timer | undefined;
-  #timerMs = Number.POSITIVE_INFINITY;
-  #isMoved = false;
+  readonly #links: Links;
+  readonly #timer = new TickTimer(() => this.#run(() => this.#replica.tick(now())));
+  #isMovedQueued = false;
 
   constructor({ storage, replica, logger, events, spans }: NodeOptions) {
+    super(replica, now);
     this.spans = spans ?? null;
     this.#storage = storage;
     this.#pendingWrites = pendingWritesOf(storage);
@@ -142,6 +118,14 @@ export class Node {
     const { identity } = this.subject();
     this.#unsent =
       identity.self.role === 'leaf' ? new UnsentWrites(replica.engine, (actor) => identity.isOwn(actor)) : null;
+    this.#links = new Links({
+      replica,
+      meter: this.meter,
+      logger,
+      isTraced: this.spans !== null,
+      now,
+      run: (action, hasChanged) => this.#run(action, hasChanged),
+    });
     this.#commits = new GroupCommit({
       storage,
       replica,
@@ -162,7 +146,7 @@ export class Node {
       asked: () => this.#run(() => {}),
     });
     void storage.damage?.then((failure) => this.#fail(failure));
-    this.#carryOn();
+    this.#afterStep();
   }
 
   get state(): NodeState {
@@ -177,12 +161,7 @@ export class Node {
    * The wall-clock time at which the last connection ended. Undefined while connected and before the first connection.
    */
   get partedMs(): number | undefined {
-    return this.#links.size === 0 ? this.#partedMs : undefined;
-  }
-
-  /** Whether clocks have been compared with a connected member. */
-  get hasMember(): boolean {
-    return this.#replica.hasMember;
+    return this.#links.partedMs;
   }
 
   get linkCount(): number {
@@ -282,11 +261,7 @@ export class Node {
     try {
       return this.#replica.write(edits, at, trace);
     } catch (error) {
-      const isStorageError = hasCode(error, STORAGE_ERRORS);
-      // A single edit is validated before anything is written.
-      const isWhole = edits.length === 1 ? error instanceof HearsayError : hasCode(error, EARLY_REFUSALS);
-      // Otherwise the batch is partly applied and must never be committed.
-      if (isStorageError || !isWhole) this.#fail(error);
+      if (!isCleanRefusal(error, edits.length)) this.#fail(error);
       this.#refused(error);
       throw error;
     }
@@ -307,16 +282,6 @@ export class Node {
   }
 
   // ---------------------------------------------------------------- local and remote state
-
-  /** Ids of the current members. */
-  memberIds(): ReadonlySet<string> {
-    return this.#replica.memberIds();
-  }
-
-  /** See `ReplicaCore.markSync`. */
-  markSync(): ReturnType<ReplicaCore['markSync']> {
-    return this.#replica.markSync();
-  }
 
   /** Resolves with the events that this node has seen, once they are durable. See `ReplicaCore.seenHere`. */
   seenHere(): Promise<Clock> {
@@ -368,58 +333,11 @@ export class Node {
     this.#commits.schedule();
   }
 
-  /** The replica's state for the queries in src/core/inspect. */
-  subject(): Subject {
-    return this.#replica.subject(now());
-  }
-
-  /** True if some local value is known to be corrupt and no peer has supplied the correct one yet. */
-  get isDoubtful(): boolean {
-    return this.#replica.isDoubtful;
-  }
-
-  /** Ids of the members that have stored these dots durably. */
-  holdersOf(dots: readonly Dot[]): string[] {
-    return this.#replica.holdersOf(dots);
-  }
-
-  /** See `ReplicaCore`. */
-  get isOneOfAll(): boolean {
-    return this.#replica.isOneOfAll;
-  }
-
-  /** See `ReplicaCore.isLone`. */
-  get isLone(): boolean {
-    return this.#replica.isLone;
-  }
-
   // ---------------------------------------------------------------- membership
-
-  /** This node's id, which changes only when a copy of its store is found running. */
-  get id(): string {
-    return this.#replica.node;
-  }
-
-  get cluster(): string | null {
-    return this.#replica.cluster;
-  }
-
-  get isRemoved(): boolean {
-    return this.#replica.isRemoved;
-  }
-
-  members(): readonly MemberEntry[] {
-    return this.#replica.members();
-  }
 
   /** Reports that a peer could not be reached at any of its addresses. */
   dialFailed(peer: string): void {
     this.#run(() => this.#replica.admin.dialFailed(peer, now()));
-  }
-
-  /** The tokens that were created, oldest first. */
-  tokens(): ListedToken[] {
-    return this.#replica.admin.tokens();
   }
 
   /**
@@ -490,34 +408,9 @@ export class Node {
   // ---------------------------------------------------------------- connections
 
   /** Takes ownership of an open connection. Returns the id of its link, or nothing if the node is closing. */
-  connect(connection: Connection, { isDialer, proven, expected, identified }: ConnectOptions): LinkId | void {
+  connect(connection: Connection, options: ConnectOptions): LinkId | void {
     if (this.#state !== 'open') return connection.close('Closing', 'this node is shutting down');
-    const link = ++this.#linkCount;
-    this.#links.set(link, connection);
-    if (identified !== undefined) this.#identified.set(link, identified);
-    this.#connections.add(connection);
-    this.meter.connections++;
-    this.#logger.info({ remote: connection.remote, link }, 'connected');
-    connection.onMessage = (bytes) => {
-      this.meter.bytesReceived += bytes.length;
-      if (this.spans !== null) this.#arrivedMs = performance.now();
-      if (!this.#isReceiving || !this.#links.has(link)) return;
-      let hasChanged = true;
-      this.#run(
-        () => (hasChanged = this.#replica.receive(link, bytes, now())),
-        () => hasChanged,
-      );
-    };
-    connection.onProgress = () => this.#run(() => this.#replica.receiving(link, now()));
-    connection.onClose = (code, reason) => {
-      this.#connections.delete(connection);
-      this.#identified.delete(link);
-      this.#logger.info({ remote: connection.remote, link, code, reason }, 'disconnected');
-      this.#partedMs = Date.now();
-      if (this.#links.delete(link)) this.#run(() => this.#replica.disconnect(link, now()));
-    };
-    this.#run(() => this.#replica.connect(link, now(), isDialer, proven, expected));
-    return link;
+    return this.#links.add(connection, options);
   }
 
   // ---------------------------------------------------------------- the loop
@@ -527,28 +420,28 @@ export class Node {
     if (this.#state === 'failed' || this.#state === 'closed') return;
     try {
       action();
-      if (hasChanged?.() ?? true) this.#carryOn();
+      if (hasChanged?.() ?? true) this.#afterStep();
     } catch (error) {
       this.#fail(error);
     }
   }
 
-  #carryOn(): void {
+  #afterStep(): void {
     for (const effect of this.#replica.takeEffects()) this.#carryOut(effect);
     this.#commits.schedule();
-    this.#setTimer();
-    this.#announce();
+    // An idle store must not keep the process alive.
+    this.#timer.set(this.#replica.nextTickMs(), !this.#removals.isIdle);
+    this.#reportMoved();
   }
 
   #carryOut(effect: Effect): void {
     switch (effect.type) {
       case 'send':
-        this.meter.bytesSent += effect.bytes.length;
-        return this.#links.get(effect.link)?.send(effect.bytes);
+        return this.#links.send(effect.link, effect.bytes);
       case 'close':
-        return this.#disconnect(effect.link, effect.code, effect.reason);
+        return this.#links.close(effect.link, effect.code, effect.reason);
       case 'identified':
-        return this.#identified.get(effect.link)?.(effect.node, effect);
+        return this.#links.identified(effect);
       case 'members':
         return this.#events.members?.();
       case 'outcome':
@@ -574,40 +467,16 @@ export class Node {
   /** Traces a write that arrived with a peer's trace context, until the commit that contains it is durable. */
   #followReceived(node: string, context: Uint8Array): void {
     const attributes = { 'hearsay.node': this.id, 'hearsay.from': node };
-    const span = this.spans?.received(context, { attributes, beginMs: this.#arrivedMs });
+    const span = this.spans?.received(context, { attributes, beginMs: this.#links.arrivedMs });
     if (span === undefined || span === null) return;
     this.#commits.current.follow(new BatchSpan(span));
   }
 
-  #disconnect(link: LinkId, code: string, reason: string): void {
-    const connection = this.#links.get(link);
-    this.#links.delete(link);
-    connection?.close(code, reason);
-  }
-
-  #setTimer(): void {
-    const nextMs = this.#replica.nextTickMs();
-    // An early tick is harmless: the replica checks the time and requests the next one.
-    if (nextMs >= this.#timerMs) return;
-    this.#timerMs = nextMs;
-    clearTimeout(this.#timer);
-    const delayMs = Math.min(Math.max(0, nextMs - performance.now()), TIMER_MS_MAX);
-    // Tick after the messages that have already arrived. After a process pause, they show that peers are alive.
-    this.#timer = setTimeout(() => soon(() => this.#tick()), delayMs);
-    // An idle store must not keep the process alive.
-    if (this.#removals.isIdle) idle(this.#timer);
-  }
-
-  #tick(): void {
-    this.#timerMs = Number.POSITIVE_INFINITY;
-    this.#run(() => this.#replica.tick(now()));
-  }
-
-  #announce(): void {
-    if (this.#isMoved) return;
-    this.#isMoved = true;
+  #reportMoved(): void {
+    if (this.#isMovedQueued) return;
+    this.#isMovedQueued = true;
     soon(() => {
-      this.#isMoved = false;
+      this.#isMovedQueued = false;
       this.#updateUnsent();
       this.#events.moved();
     });
@@ -627,7 +496,7 @@ export class Node {
     const isClosing = this.#state === 'closing';
     this.#state = 'failed';
     this.#failure = failure;
-    clearTimeout(this.#timer);
+    this.#timer.stop();
     this.#logger.error(
       { code: failure.code, reason: failure.message, cause: failure.cause },
       'store failed; writes are refused until it is reopened',
@@ -637,10 +506,8 @@ export class Node {
     const lostCount = this.#commits.fail(failure);
     this.#rejectWaiters(failure);
     this.#removals.fail(failure);
-    for (const link of [...this.#links.keys()]) {
-      if (failure.code === 'SpaceDeleted') this.#disconnect(link, failure.code, failure.message);
-      else this.#disconnect(link, 'StorageFailed', "this node's store has failed");
-    }
+    if (failure.code === 'SpaceDeleted') this.#links.closeAll(failure.code, failure.message);
+    else this.#links.closeAll('StorageFailed', "this node's store has failed");
     if (!isClosing || lostCount > 0) this.#events.failed(failure, lostCount);
   }
 
@@ -670,7 +537,7 @@ export class Node {
       if (this.#state === 'closing') {
         await this.flush();
         // The replica sends its last messages only if all its data is durable, so nothing more may arrive.
-        this.#isReceiving = false;
+        this.#links.stopReceiving();
         this.#updateUnsent();
         if (this.#unsent?.isChanged === true) this.#commits.begin();
         await this.flush();
@@ -681,36 +548,12 @@ export class Node {
     } finally {
       if (this.#state !== 'failed') this.#state = 'closed';
       this.#commits.rejectReaders(closedError());
-      clearTimeout(this.#timer);
-      await this.#allDisconnected();
+      this.#timer.stop();
+      await this.#links.shutDown();
       this.#lastStatus = this.#replica.status(now());
       await this.#storage.close();
       this.#state = 'closed';
     }
-  }
-
-  /**
-   * Closes all connections and waits up to `GOODBYE_MS` for them to end. The transport cleans up any that take longer.
-   */
-  async #allDisconnected(): Promise<void> {
-    for (const connection of this.#connections) connection.close('Closing', 'this node is shutting down');
-    if (this.#connections.size === 0) return;
-    let timer: Timer | undefined;
-    const tooLate = new Promise<void>((resolve) => {
-      timer = setTimeout(resolve, GOODBYE_MS);
-    });
-    const ended = [...this.#connections].map(
-      (connection) =>
-        new Promise<void>((resolve) => {
-          const { onClose } = connection;
-          connection.onClose = (code, reason) => {
-            onClose(code, reason);
-            resolve();
-          };
-        }),
-    );
-    await Promise.race([Promise.all(ended), tooLate]);
-    clearTimeout(timer);
   }
 
   // ---------------------------------------------------------------- inspection
@@ -718,34 +561,6 @@ export class Node {
   status(): ReplicaStatus {
     return this.#lastStatus ?? this.#replica.status(now());
   }
-
-  measures(): ReplicaMeasures {
-    return this.#replica.measures();
-  }
 }
-
-/** Errors that are detected before any edit of a batch is applied: a leaf's permissions and corrupt records. */
-const EARLY_REFUSALS: readonly ErrorCode[] = ['OutsideInterests', 'NotPermitted', 'RecordDamaged'];
 
 const closedError = (): HearsayError => new HearsayError('StorageClosed', 'The store is closed. Open it again.');
-
-/** The errors that a storage raises. A failed store reports them unchanged. */
-const STORAGE_ERRORS: readonly ErrorCode[] = [
-  'FormatTooNew',
-  'PageDamaged',
-  'StorageCleared',
-  'StorageClosed',
-  'StorageFailed',
-  'StorageFull',
-  'StorageLocked',
-  'StorageMissing',
-  'StorageReadOnly',
-  'StorageTorn',
-  'StorageUnavailable',
-];
-
-function failureOf(cause: unknown): HearsayError {
-  if (hasCode(cause, STORAGE_ERRORS)) return cause;
-  const text = 'The store has failed and refuses writes. Committed data is kept. Open the store again.';
-  return new HearsayError('StorageFailed', text, {}, cause);
-}
