@@ -11,7 +11,8 @@ import { Mirror } from '../../src/browser/mirror.ts';
 import { openIndexedDb } from '../../src/platform/storage/indexeddb/indexeddb.ts';
 import { RollingLog } from '../../src/platform/storage/indexeddb/rolling-log.ts';
 import { CorruptStorage } from '../../src/platform/storage/integrity/corrupt-storage.ts';
-import { finishLmdb, openLmdb } from '../../src/platform/storage/lmdb/lmdb.ts';
+import { finishLmdb } from '../../src/platform/storage/lmdb/data-file.ts';
+import { openLmdb } from '../../src/platform/storage/lmdb/lmdb.ts';
 import { afterEachTidy, temporaryDir } from '../support/stores.ts';
 
 afterEachTidy();

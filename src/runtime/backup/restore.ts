@@ -35,7 +35,8 @@ import {
   isSameScope,
   readBackup,
 } from './format.ts';
-import { finishLmdb, openLmdb } from '../../platform/storage/lmdb/lmdb.ts';
+import { finishLmdb } from '../../platform/storage/lmdb/data-file.ts';
+import { openLmdb } from '../../platform/storage/lmdb/lmdb.ts';
 import { sha256 } from '../../platform/system/hash.ts';
 import { LEAF_SPACE_KEY, saveIdentity } from '../../core/cluster/identity.ts';
 import { Refill } from './refill.ts';

@@ -7,7 +7,7 @@ import { forgetLeft } from '../integrity/clean-shutdown.ts';
 import { storageFailed } from '../storage-errors.ts';
 import { LogFilesOfDirectory } from '../wal/log-files.ts';
 import { WORK_DIR } from './compact.ts';
-import { DATA_FILE } from './lmdb.ts';
+import { DATA_FILE } from './directory.ts';
 import { lockDirectory } from './lock.ts';
 import { LOCK_FILE } from './reader-table.ts';
 

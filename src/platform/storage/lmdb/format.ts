@@ -1,0 +1,130 @@
+/**
+ * Recognises a hearsay data file and its format, and rejects the files that this build must not open.
+ *
+ * The records are in the named database `records`. The root database has the key `format`, with the value `hearsay 3`.
+ * A database with other contents is not hearsay's and is left unchanged, except for `lock.mdb`, which every LMDB reader
+ * writes.
+ *
+ * ⚑ old-builds: a store in an older format can be opened, and the first write upgrades its `format`. The formats are:
+ *
+ *     hearsay 1    no WAL; each dot-index entry is stored separately
+ *     hearsay 2    the same, with a WAL that may hold data that LMDB lacks
+ *     hearsay 3    an optional WAL, and grouped dot-index entries (crdts/dot-index.ts)
+ *     hearsay 4    the same, once a large counter is split (crdts/large-counters.ts)
+ *     hearsay 5    the same, once spaces are enabled (src/core/spaces/keys.ts)
+ */
+import { closeSync, openSync, readSync } from 'node:fs';
+import { HearsayError } from '../../../../crdts/error.ts';
+import { FORMAT_KEY } from '../integrity/lmdb-file.ts';
+import { extentOf, isKnown } from '../integrity/page-check.ts';
+import { DATA_FILE, statOf } from './directory.ts';
+import type { Records, Root } from './lmdb-tree.ts';
+
+/** The named database that holds all data. */
+export const RECORDS = 'records';
+/** Raise it when older code could misread what newer code writes. */
+const FORMAT_VERSION = 5;
+/** A store has this format until it needs a later one, so that older releases can open it. */
+const FORMAT = 'hearsay 3';
+export const SPACES_FORMAT = 'hearsay 5';
+/** The later formats, each with the first letters of the keys that need it. */
+const LATER_FORMATS = [
+  { letters: 'n', format: 'hearsay 4' },
+  { letters: 'SDP', format: SPACES_FORMAT },
+];
+/** Stored as the format while a store is being built. */
+const UNFINISHED = 'hearsay unfinished';
+
+/** LMDB's first page has a 24-byte header, followed by this number in native byte order. */
+const LMDB_MAGIC = 0xbeefc0de;
+const LMDB_MAGIC_OFFSET = 24;
+
+/** Rejects a foreign or truncated file before LMDB opens it. */
+export function refuseOtherFile(dir: string, dataPath: string): void {
+  const found = statOf(dataPath);
+  if (found === undefined) return;
+  if (found.size === 0) throw truncated(dir, 'it is empty');
+  const magic = new Uint32Array(1);
+  const file = openSync(dataPath, 'r');
+  try {
+    readSync(file, magic, 0, magic.byteLength, LMDB_MAGIC_OFFSET);
+  } finally {
+    closeSync(file);
+  }
+  if (magic[0] !== LMDB_MAGIC && !isKnown(dataPath))
+    throw foreign(dir, `${DATA_FILE} is not an LMDB file, or comes from a machine with a different byte order`);
+  const { bytes, isWhole } = extentOf(dataPath);
+  if (!isWhole) throw truncated(dir, `it has ${bytes} bytes, and some records lie beyond its end`);
+}
+
+function truncated(dir: string, why: string): HearsayError {
+  const text =
+    `The data file of the store in ${dir} is truncated: ${why}. Nothing was changed. If this is a copy, copy it again. Otherwise restore a backup, or ` +
+    'move the directory away and let this node fetch its data from its peers.';
+  return new HearsayError('StorageTorn', text, { dir });
+}
+
+/** Returns null if the database is completely empty and can be initialised. */
+export function readFormat(dir: string, root: Root): string | null {
+  const bytes = root.getBinary(FORMAT_KEY);
+  if (bytes === undefined) {
+    for (const key of root.getKeys({ limit: 1, start: '\0' })) {
+      throw foreign(dir, `it holds the key ${JSON.stringify(key.slice(0, 40))}`);
+    }
+    return null;
+  }
+  return refuseFormat(dir, bytes);
+}
+
+/** Returns the format. Throws if this build cannot read it. */
+export function refuseFormat(dir: string, bytes: Buffer): string {
+  const format = bytes.toString('latin1', 0, 40);
+  if (format === UNFINISHED) {
+    const text = `The store in ${dir} is from a restore that did not finish. Remove the directory and restore again.`;
+    throw new HearsayError('StorageTorn', text, { dir });
+  }
+  const version = /^hearsay ([1-9][0-9]{0,8})$/.exec(format)?.[1];
+  if (version === undefined) throw foreign(dir, `its format is ${JSON.stringify(format)}`);
+  if (Number(version) <= FORMAT_VERSION) return format;
+  const text =
+    `The store in ${dir} has format ${version}, but this version of hearsay supports formats up to ${FORMAT_VERSION}. ` +
+    'Nothing was changed. Open it with the version that wrote it, or a newer one.';
+  throw new HearsayError('FormatTooNew', text, { dir, format: Number(version), formatMax: FORMAT_VERSION });
+}
+
+/** Writes the format of a new store. */
+export function initFormat(root: Root, isUnfinished: boolean): void {
+  writeFormat(root, isUnfinished ? UNFINISHED : FORMAT);
+}
+
+/** Returns the formats that later writes must raise the store to. `format` is the result of `readFormat`. */
+export function upgradesFrom(
+  format: string | null,
+  isUnfinished: boolean,
+): { readonly newFormat: string | null; readonly laterFormats: typeof LATER_FORMATS } {
+  const laterAt = LATER_FORMATS.findIndex((later) => later.format === format);
+  return {
+    newFormat: format === null || format === FORMAT || laterAt >= 0 ? null : FORMAT,
+    laterFormats: format === null && isUnfinished ? [] : LATER_FORMATS.slice(laterAt + 1),
+  };
+}
+
+/** Gives an unfinished store the oldest format that can hold its records. */
+export function markFinished(root: Root, records: Records | undefined): void {
+  const isUsed = (letter: string): boolean =>
+    [...(records?.getKeys({ start: letter, limit: 1 }) ?? [])].some((key) => key.startsWith(letter));
+  writeFormat(root, LATER_FORMATS.findLast(({ letters }) => letters.split('').some(isUsed))?.format ?? FORMAT);
+}
+
+function writeFormat(root: Root, format: string): void {
+  root.transactionSync(() => {
+    // The promise settles with the transaction. Returning it would make close() hang.
+    void root.put(FORMAT_KEY, Buffer.from(format, 'latin1'));
+  });
+}
+
+/** Returns a `FormatForeign` error. */
+export function foreign(dir: string, why: string): HearsayError {
+  const text = `${dir} holds a database that hearsay did not write: ${why}. Nothing was changed. Choose another directory.`;
+  return new HearsayError('FormatForeign', text, { dir });
+}

@@ -1,0 +1,172 @@
+/**
+ * Opens the data file with LMDB, after checking that this is safe. The write-ahead log is left to the caller.
+ *
+ * The check for corrupt pages takes longer as the data grows, so it need not delay the open. If the file is unchanged
+ * since a clean shutdown, reads can start while that check runs (checked-reads.ts). A file larger than
+ * `checkedFirstBytes` is checked while it is read and written, unless its last writer crashed.
+ */
+import { access, constants, open } from 'node:fs/promises';
+import { join } from 'node:path';
+import type { RootDatabaseOptionsWithPath } from 'lmdb';
+import { HearsayError } from '../../../../crdts/error.ts';
+import { LookingAhead } from '../integrity/checked-reads.ts';
+import { isAsLeft } from '../integrity/clean-shutdown.ts';
+import { CorruptStorage } from '../integrity/corrupt-storage.ts';
+import { FORMAT_KEY } from '../integrity/lmdb-file.ts';
+import { isSound, isSoundMeanwhile } from '../integrity/soundness.ts';
+import { corruptPageError, isFull, lmdbFailure, readerUnseen, storageFull } from '../storage-errors.ts';
+import { LogFilesOfDirectory } from '../wal/log-files.ts';
+import { DATA_FILE, statOf } from './directory.ts';
+import { enter, isOpenHere } from './environments.ts';
+import { foreign, initFormat, readFormat, RECORDS, refuseFormat, refuseOtherFile, upgradesFrom } from './format.ts';
+import { keyEncoder, LmdbTree, type Records, type Root } from './lmdb-tree.ts';
+import { type DirectoryLock, isLocked } from './lock.ts';
+import { makeOwned } from './owner.ts';
+import type { Lmdb, LmdbPlatform } from './platform.ts';
+import { LOCK_FILE, READERS_MAX, refuseTwin } from './reader-table.ts';
+import { checkRelaxedMarker, endRelaxed } from './relaxed-marker.ts';
+
+export interface TreeOptions {
+  /** The data directory. It is created if missing, and should contain nothing else. */
+  readonly dir: string;
+  /**
+   * Opens the store for reading only, even while another process writes it. Takes no lock. Each turn of the event loop
+   * sees the data that is durable by then. Writes throw `StorageReadOnly`. Default false.
+   */
+  readonly readOnly?: boolean;
+  /**
+   * The maximum size of the data on disk, in bytes. A commit that would exceed it fails with `StorageFull`. The file
+   * may overshoot by the pages that one transaction rewrites. Deletes free space for reuse, but the file never shrinks.
+   * Default: no limit.
+   */
+  readonly mapSizeMax?: number;
+  /** Marks a new store as incomplete, so that it cannot be opened again before `finishLmdb`. Default false. */
+  readonly isUnfinished?: boolean;
+}
+
+/**
+ * Without `lock`, opens read-only and returns a `CorruptStorage` for a corrupt file. Closes LMDB again on any error.
+ */
+export async function openTree(
+  lmdb: Lmdb,
+  options: TreeOptions,
+  platform: LmdbPlatform,
+  lock?: DirectoryLock,
+): Promise<LmdbTree | CorruptStorage> {
+  const { dir, mapSizeMax = Infinity, isUnfinished = false } = options;
+  let root: Root | undefined;
+  let leave: (() => void) | undefined;
+  let ahead: LookingAhead | undefined;
+  try {
+    const dataPath = join(dir, DATA_FILE);
+    refuseOtherFile(dir, dataPath);
+    const isUnsynced = await checkRelaxedMarker(dir, platform.bootId);
+    const isUnseen = lock === undefined && !(await isSeen(dir));
+    // ⚑ reader-seen: if the writer reuses pages under an unregistered reader, LMDB may return garbage or crash this
+    // process.
+    if (isUnseen && (await isLocked(dir))) throw readerUnseen(dir);
+    if (!isOpenHere(dataPath)) refuseTwin(dir);
+    if (lock?.isAfterDeath === false && isAsLeft(dir, dataPath, platform.checkedFirstBytes)) {
+      ahead = new LookingAhead(dataPath, RECORDS);
+      if (ahead.isDamaged) throw corruptPageError(dir);
+    } else if (await isCorrupt(dir, dataPath, lock, platform)) {
+      if (lock !== undefined) throw corruptPageError(dir);
+      const corrupt = new CorruptStorage(dir, dataPath, RECORDS, new LogFilesOfDirectory(dir));
+      // If the root database is corrupt too, skip the format check and read the records anyway.
+      if (corrupt.beside.size > 0) refuseFormat(dir, Buffer.from(corrupt.beside.get(FORMAT_KEY) ?? []));
+      return corrupt;
+    }
+    const way = { isReadOnly: lock === undefined };
+    await makeOwned(dir, LOCK_FILE);
+    ({ opened: root, leave } = enter(dir, dataPath, way, () => lmdb.open(lmdbOptions(options, platform))));
+    const format = readFormat(dir, root);
+    if (lock !== undefined) {
+      if (isUnsynced) await endRelaxed(dir, root);
+      if (format === null) initFormat(root, isUnfinished);
+    }
+    const records = openRecords(root);
+    if (records === undefined) throw foreign(dir, 'it has no records');
+    return new LmdbTree(root, records, {
+      dir,
+      dataPath,
+      database: RECORDS,
+      mapSizeMax,
+      isUnseen,
+      ahead,
+      ...upgradesFrom(format, isUnfinished),
+      afterClose: async () => leave?.(),
+    });
+  } catch (cause) {
+    ahead?.close();
+    await root?.close();
+    leave?.();
+    if (cause instanceof HearsayError) throw cause;
+    throw isFull(cause) ? storageFull(dir, cause) : lmdbFailure(dir, cause);
+  }
+}
+
+/** Files up to this size are checked before a read-only open. That takes at most a second if the file is cached. */
+const CHECKED_BYTES_MAX = 2 * 2 ** 30;
+
+/**
+ * Whether the file has corrupt pages. ⚑ damage-first: the check runs before LMDB reads them, because LMDB mistakes some
+ * for the end of the data and crashes on others. After a writer has crashed, the file is checked whatever its size.
+ */
+async function isCorrupt(
+  dir: string,
+  dataPath: string,
+  lock: DirectoryLock | undefined,
+  platform: LmdbPlatform,
+): Promise<boolean> {
+  const size = statOf(dataPath)?.size ?? 0;
+  if (size === 0) return false;
+  if (lock !== undefined)
+    return (lock.isAfterDeath || size <= platform.checkedFirstBytes) && !isSound(dataPath, RECORDS);
+  return size <= CHECKED_BYTES_MAX && !((await isLocked(dir)) ? isSoundMeanwhile : isSound)(dataPath, RECORDS);
+}
+
+/** Whether LMDB can register this reader. If not, LMDB still reads, but the writer does not know. */
+async function isSeen(dir: string): Promise<boolean> {
+  try {
+    await (await open(join(dir, LOCK_FILE), 'r+')).close();
+    return true;
+  } catch (error) {
+    // LMDB creates the file if it is missing.
+    return (error as NodeJS.ErrnoException).code === 'ENOENT' && isWritable(dir);
+  }
+}
+
+const isWritable = (path: string): Promise<boolean> =>
+  access(path, constants.W_OK).then(
+    () => true,
+    () => false,
+  );
+
+/** Adds options that lmdb supports but does not declare. */
+type RootOptions = RootDatabaseOptionsWithPath & { readonly batchStartThreshold: number; readonly maxReaders: number };
+
+export function lmdbOptions(options: TreeOptions, platform: LmdbPlatform): RootOptions {
+  const readOnly = options.readOnly ?? false;
+  return {
+    path: options.dir,
+    noSubdir: false,
+    encoding: 'binary',
+    keyEncoder,
+    maxDbs: 2,
+    maxReaders: READERS_MAX,
+    readOnly,
+    overlappingSync: false,
+    // Writes are already batched, so lmdb need not batch them per turn of the event loop.
+    eventTurnBatching: false,
+    // For a large batch, the writer thread starts while the remaining writes are still being passed in. For a small
+    // batch, it would only wait for them.
+    batchStartThreshold: 100,
+    ...(platform.pageBytes === undefined ? {} : { pageSize: platform.pageBytes }),
+  };
+}
+
+/** Returns undefined if the database does not exist and `root` is read-only. */
+export function openRecords(root: Root): Records | undefined {
+  const options = { encoding: 'binary' as const, keyEncoder };
+  return root.openDB<Uint8Array, string>(RECORDS, options);
+}

@@ -1,0 +1,53 @@
+/**
+ * What opening a store needs from the machine: the native lmdb module, the boot id and some sizes. Tests replace them.
+ */
+import type { RootDatabaseOptionsWithPath } from 'lmdb';
+import { HearsayError } from '../../../../crdts/error.ts';
+import type { LogPace } from '../wal/logged-storage.ts';
+import type { Root } from './lmdb-tree.ts';
+import { readBootId } from './relaxed-marker.ts';
+
+/** Machine-specific dependencies, which tests replace. */
+export interface LmdbPlatform {
+  /** Imports lmdb and its prebuilt binary for this platform. */
+  readonly load: () => Promise<Lmdb>;
+  /** Returns an id that changes each time the machine boots. */
+  readonly bootId: () => Promise<string>;
+  readonly os: NodeJS.Platform;
+  /**
+   * The page size of a new file. Defaults to the system's: 4 KiB, or 16 KiB on Apple silicon. An existing file keeps
+   * its page size.
+   */
+  readonly pageBytes?: number;
+  /**
+   * Files up to this size are checked for corruption before the first write. Larger files are checked while in use.
+   * Default 512 MiB.
+   */
+  readonly checkedFirstBytes: number;
+  readonly logPace?: Partial<LogPace>;
+}
+
+export interface Lmdb {
+  open(options: RootDatabaseOptionsWithPath): Root;
+}
+
+export const thisMachine: LmdbPlatform = {
+  load: () => import('lmdb'),
+  bootId: readBootId,
+  os: process.platform,
+  // Checking a file of this size takes about 0.25 s.
+  checkedFirstBytes: 512 * 2 ** 20,
+};
+
+/** Throws `StorageUnavailable` if lmdb has no binary for this platform. */
+export async function loadLmdb(platform: LmdbPlatform): Promise<Lmdb> {
+  try {
+    return await platform.load();
+  } catch (cause) {
+    const facts = { os: platform.os, arch: process.arch };
+    const text =
+      `Cannot load lmdb on ${facts.os} ${facts.arch}: it has no prebuilt binary for this platform, or the binary was not installed. ` +
+      'Reinstall without --omit=optional, build it locally (npm rebuild lmdb), or use the memory storage.';
+    throw new HearsayError('StorageUnavailable', text, facts, cause);
+  }
+}
