@@ -137,7 +137,7 @@ export type { Scope } from './runtime/node/scope.ts';
 export type { Copies, ExportOptions, RefreshOptions, SessionOptions, SyncedOptions } from './api/store/space/calls.ts';
 export type { Space, Store, TokenOptions } from './api/store/store.ts';
 export type { SpaceEvents, StoreEvents } from './api/store/events.ts';
-export type { StoreStatus } from './api/store/status.ts';
+export type { StoreStatus } from './api/types/status.ts';
 export { open } from './api/store/open.ts';
 export type {
   ListSpacesOptions,
@@ -146,7 +146,7 @@ export type {
   SpacesOperator,
   SpacesWait,
 } from './runtime/spaces/operator.ts';
-export type { LeafStatus } from './api/store/status.ts';
+export type { LeafStatus } from './api/types/status.ts';
 export type { Session, View, WriteOptions } from './api/store/space/view.ts';
 export type {
   ListingBegins,

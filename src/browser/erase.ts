@@ -7,7 +7,7 @@ import { checkSent, type DestroyOptions, eraseOnce, refuseClosed } from '../api/
 import type { Emitter } from '../api/store/emitter.ts';
 import type { ObserverSlot } from '../api/store/space/context.ts';
 import type { StoreEvents } from '../api/store/events.ts';
-import type { StoreStatus } from '../api/store/status.ts';
+import type { StoreStatus } from '../api/types/status.ts';
 import { placeOf } from './kept-token.ts';
 import type { MovingHost } from './moving-host.ts';
 

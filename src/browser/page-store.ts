@@ -22,7 +22,7 @@ import { latest } from '../api/store/space/latest.ts';
 import type { Copies, ExportOptions, RefreshOptions, SessionOptions, SyncedOptions } from '../api/store/space/calls.ts';
 import type { Store } from '../api/store/store.ts';
 import type { StoreEvents } from '../api/store/events.ts';
-import type { StoreStatus } from '../api/store/status.ts';
+import type { StoreStatus } from '../api/types/status.ts';
 import type { Demand } from '../api/store/space/store-host.ts';
 import { checkWriteOptions, Session, View, type WriteOptions } from '../api/store/space/view.ts';
 import type { Watch, WatchOptions } from '../api/store/space/watch.ts';

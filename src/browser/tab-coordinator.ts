@@ -18,7 +18,7 @@ import type { PresenceWord } from '../core/protocol/terms.ts';
 import { Emitter } from '../api/store/emitter.ts';
 import type { Store } from '../api/store/store.ts';
 import type { StoreEvents } from '../api/store/events.ts';
-import type { StoreStatus } from '../api/store/status.ts';
+import type { StoreStatus } from '../api/types/status.ts';
 import type { SyncedOptions } from '../api/store/space/calls.ts';
 import type { WritingHost } from '../api/store/space/store-host.ts';
 import { type Observed, type Observer, showEmpty } from '../api/store/space/context.ts';

@@ -13,7 +13,7 @@ import type { Path } from '../../crdts/path.ts';
 import type { StoreId } from '../platform/storage/indexeddb/indexeddb-frames.ts';
 import type { Frame } from '../platform/storage/indexeddb/rolling-log.ts';
 import type { Level } from '../core/quorum/levels.ts';
-import type { StoreStatus } from '../api/store/status.ts';
+import type { StoreStatus } from '../api/types/status.ts';
 import type { Runs, UndoNote } from '../api/store/space/undo-note.ts';
 import type { Intent } from './intent.ts';
 

@@ -13,7 +13,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, expectTypeOf, type TestContext, test } from 'vitest';
 import type { SyncServer } from '../../src/platform/transport/ws.ts';
-import type { StoreStatus } from '../../src/api/store/status.ts';
+import type { StoreStatus } from '../../src/api/types/status.ts';
 import { commit, copyTree, install, pack, type Packed, repository, run, tool } from '../support/package.ts';
 import { needs } from '../support/tools.ts';
 import { headingsOf, linksOf, namedIn } from '../support/markdown.ts';

@@ -26,7 +26,7 @@ import type {
   TokenMode,
   Topology,
   Usage,
-} from './shapes.ts';
+} from '../types/responses.ts';
 import { lazyHandle, loaded } from './coordinating.ts';
 import type { CallOptions } from './requests.ts';
 import { ClientError, idSegment, type SenderOptions, type SendOptions, textOf } from './http.ts';

@@ -1,5 +1,5 @@
 /** Building blocks of the typed calls: plain requests, session requests and paginated listings. */
-import type { Page } from './shapes.ts';
+import type { Page } from '../types/responses.ts';
 import { ClientError, type Query, type SendOptions } from './http.ts';
 import type { Sender } from './sender.ts';
 import { ask, NEW_SESSION, SESSION_HEADER } from './waits.ts';

@@ -14,7 +14,7 @@ import type {
   RecordDigests,
   VerifyEvent,
 } from '../../core/inspect/reports.ts';
-import type { Copies, ExportedItem, ImportResult, ListedKey, Page, Resolution, Written } from './shapes.ts';
+import type { Copies, ExportedItem, ImportResult, ListedKey, Page, Resolution, Written } from '../types/responses.ts';
 import { checkedChunks } from './end-markers.ts';
 import { eventsOf, type ServerEvent } from './events.ts';
 import {

@@ -3,7 +3,7 @@ import type { HearsayError } from '../../../crdts/error.ts';
 import type { PresenceWord } from '../../core/protocol/terms.ts';
 import type { Sighting } from '../../platform/discovery/contract.ts';
 import type { SignInStatus } from '../../runtime/leaves/sign-in.ts';
-import type { StoreStatus } from './status.ts';
+import type { StoreStatus } from '../types/status.ts';
 
 /** A listener that throws or rejects is logged with `console.error`, and affects neither the store nor other listeners. */
 export interface StoreEvents {

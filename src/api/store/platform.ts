@@ -21,7 +21,7 @@ import type { DestroyOptions, DestroyParts } from './destroying.ts';
 import type { Inspector, InspectorHost } from './space/inspector.ts';
 import type { Observable } from './observation.ts';
 import type { LeafMemory, Readiness } from './space/readiness.ts';
-import type { PortRefusal, SpacesStatus } from './status.ts';
+import type { PortRefusal, SpacesStatus } from '../types/status.ts';
 import type { StoreHost } from './space/store-host.ts';
 
 // A user's compiler reads every type that this file imports, and may not have Node's types.

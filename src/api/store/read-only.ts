@@ -38,7 +38,7 @@ import { roleInNode } from '../../core/replica/roles.ts';
 import type { RemovalNotes } from '../../core/replica/removal-notes.ts';
 import { Replica } from '../../core/replica/replica.ts';
 import type { ExportOptions } from './space/calls.ts';
-import type { StoreStatus } from './status.ts';
+import type { StoreStatus } from '../types/status.ts';
 
 export interface OpenReadOnlyOptions {
   /** The store's data directory. */

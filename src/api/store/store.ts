@@ -46,7 +46,7 @@ import type { Watch, WatchOptions } from './space/watch.ts';
 import { UndoLog } from './space/undo-log.ts';
 import type { Copies, ExportOptions, RefreshOptions, SessionOptions, SyncedOptions } from './space/calls.ts';
 import type { SpaceEvents, StoreEvents } from './events.ts';
-import type { StoreStatus } from './status.ts';
+import type { StoreStatus } from '../types/status.ts';
 import { Watches } from './space/watches.ts';
 
 export interface TokenOptions {

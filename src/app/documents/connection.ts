@@ -2,7 +2,7 @@
  * Reduces the status of a store to the two facts that text editors expect from a sync provider: whether it is
  * connected, and whether it has synced since it connected.
  */
-import type { StoreStatus } from '../../api/store/status.ts';
+import type { StoreStatus } from '../../api/types/status.ts';
 
 /** `connecting`: the store has members to sync with and reaches none. `disconnected`: the provider was told to disconnect, or is closed. */
 export type ConnectionStatus = 'connecting' | 'connected' | 'disconnected';

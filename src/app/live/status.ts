@@ -1,7 +1,7 @@
 /** The status of a store as a live value. */
 import type { Write } from '../../runtime/node/write.ts';
 import type { AppStore } from '../../api/store/app-store.ts';
-import type { StoreStatus } from '../../api/store/status.ts';
+import type { StoreStatus } from '../../api/types/status.ts';
 import { hubOf } from './hub.ts';
 import { type Live, LiveValue } from './live.ts';
 import { share } from './sharing.ts';

@@ -17,7 +17,7 @@ import { type FileChange, UndoFiles } from '../../app/live/undo-files.ts';
 import { isUnrecorded } from '../../app/live/unrecorded.ts';
 import { type UndoHistory, undoHistory } from '../../app/live/undo.ts';
 import type { Store } from '../../api/store/store.ts';
-import type { StoreStatus } from '../../api/store/status.ts';
+import type { StoreStatus } from '../../api/types/status.ts';
 import { violation } from './laws.ts';
 import { type Batch, engineOf, isEditedFlag, isRowId, type Ledger, type Write } from './ledger.ts';
 import { isCounter, isDocument, nameOf, NOTHING, shown, textOfSum } from './values.ts';

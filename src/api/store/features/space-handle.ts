@@ -22,7 +22,7 @@ import { positions } from '../space/positions.ts';
 import type { Copies, ExportOptions, RefreshOptions, SessionOptions, SyncedOptions } from '../space/calls.ts';
 import type { Space, Store } from '../store.ts';
 import type { SpaceEvents } from '../events.ts';
-import type { StoreStatus } from '../status.ts';
+import type { StoreStatus } from '../../types/status.ts';
 import type { Demand, WritingHost } from '../space/store-host.ts';
 import { checkWait, checkWriteOptions, Session, View, type WriteOptions } from '../space/view.ts';
 import type { Watch, WatchOptions } from '../space/watch.ts';

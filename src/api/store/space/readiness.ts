@@ -14,7 +14,7 @@ import type { Node } from '../../../runtime/node/node.ts';
 import { type WaitOptions, Waiters } from '../../../runtime/node/waiters.ts';
 import type { LinkStatus } from '../../../core/protocol/terms.ts';
 import type { ReplicaStatus } from '../../../core/replica/contract.ts';
-import type { LeafStatus } from '../status.ts';
+import type { LeafStatus } from '../../types/status.ts';
 
 export interface LeafMemory {
   /** The wall-clock time at which a member was last connected. */
