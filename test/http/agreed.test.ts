@@ -1,11 +1,13 @@
 /** The HTTP routes of agreed keys, leases and queues. Every response is also checked against the OpenAPI document. */
 import { expect, test } from 'vitest';
 import { eventsOf } from '../../src/api/client/events.ts';
-import { diagnose, type DiagnosedStatus } from '../../src/api/diagnosis/diagnosis.ts';
+import { diagnose } from '../../src/api/diagnosis/diagnosis.ts';
 import { documentOf } from '../../src/api/http/openapi.ts';
 import { ROUTES } from '../../src/api/http/routes.ts';
 import { runningNodeOf } from '../../src/api/types/running-node.ts';
 import type { Store } from '../../src/index.ts';
+import type { Status } from '../../src/api/types/responses.ts';
+import type { VoterStatus } from '../../src/core/agreement/contract.ts';
 import { countWaits, intercept, soleVoter } from '../support/agreed-http.ts';
 import { Contract, type Document } from '../support/contract.ts';
 import type { Answer } from '../support/http-fake.ts';
@@ -236,9 +238,9 @@ test("a token's mode and prefixes apply to tries, waits and the status", async (
 });
 
 test('the doctor names each problem of agreement', async () => {
-  const status = (await askerOf(await soleVoter())('GET /v1/status')) as DiagnosedStatus;
+  const status = (await askerOf(await soleVoter())('GET /v1/status')) as Status;
   const found = (change: object, states = 'named named named'): string[] => {
-    const voters = states.split(' ').map((state, i) => ({ node: `v${i}`, state }));
+    const voters = states.split(' ').map((state, i) => ({ node: `v${i}`, state: state as VoterStatus['state'] }));
     const agreement = { ...status.agreement!, voters, ...change };
     return diagnose({ status: { ...status, agreement }, disk: null, openFilesMax: null })
       .filter(({ check, state }) => check === 'agreement' && state !== 'good')

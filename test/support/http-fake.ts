@@ -12,15 +12,14 @@ import { endOfPrefix, type Path, parsePath } from '../../crdts/path.ts';
 import { Positions } from '../../crdts/positions.ts';
 import { HybridTime } from '../../crdts/timestamp.ts';
 import { type Api, type ApiOptions, createApi } from '../../src/api/http/api.ts';
+import type { WatchChange, WatchItem } from '../../src/api/types/data.ts';
+import type { StoreStatus } from '../../src/api/types/status.ts';
 import type {
-  ApiChange,
   ApiPlaces,
   ApiSession,
-  ApiStatus,
   ApiStore,
   ApiWatch,
-  ApiWatchItem,
-  WatchOptions,
+  ApiWatchOptions,
   Writes,
 } from '../../src/api/types/api-store.ts';
 import type { Subject } from '../../src/core/inspect/subject.ts';
@@ -83,7 +82,7 @@ export class FakeStore extends Handles<Writes> implements ApiStore {
     this.#log.nextFailure = failure;
   }
 
-  watch(prefix: string, { since, signal }: WatchOptions): ApiWatch {
+  watch(prefix: string, { since, signal }: ApiWatchOptions): ApiWatch {
     if (since === undefined || since === 'start' || /^\d+$/.test(since)) {
       const begin = since ?? String(this.#now);
       return Object.assign(this.#feed(prefix, begin, signal), { clock: begin });
@@ -91,7 +90,7 @@ export class FakeStore extends Handles<Writes> implements ApiStore {
     throw new HearsayError('InvalidClock', `'${since}' is no clock`);
   }
 
-  async *#feed(prefix: string, since: string, signal: AbortSignal): AsyncGenerator<ApiWatchItem> {
+  async *#feed(prefix: string, since: string, signal: AbortSignal): AsyncGenerator<WatchItem> {
     let seen = since === 'start' ? this.#now : Number(since);
     if (since === 'start') yield* this.#listing();
     while (!signal.aborted && !this.#isClosed) {
@@ -114,29 +113,40 @@ export class FakeStore extends Handles<Writes> implements ApiStore {
     return [...this.#log.changedAt.values()].at(-1) ?? 0;
   }
 
-  *#listing(): Generator<ApiWatchItem> {
+  *#listing(): Generator<WatchItem> {
     const clock = String(this.#now);
     yield { type: 'listing-begins', clock: 'start' };
     for (const path of this.#log.changedAt.keys()) yield { ...this.#changeAt(path, 0), clock: 'start' };
     yield { type: 'listing-ends', clock };
   }
 
-  #changeAt(path: Path, clock: number): ApiChange {
+  #changeAt(path: Path, clock: number): WatchChange {
     const { key, fields, type, element } = parsePath(path);
     const entries = [...this.host.scan(path, endOfPrefix(path))].find(([each]) => each === path)?.[1] ?? [];
     const change = {
       key,
       fields,
       type,
-      element,
+      ...(element !== undefined && { element }),
       clock: String(clock),
+      state: `${path} ${this.#log.changedAt.get(path)}`,
       isPresent: isPresent(path, entries, Date.now()),
     };
-    return type === 'register' ? { ...change, value: this.key(key).register().get() } : change;
+    const value = type === 'register' ? this.key(key).register().get() : undefined;
+    return value === undefined ? change : { ...change, value };
   }
 
-  status(): ApiStatus & { name: string } {
-    return { name: 'fake', node: 'f'.repeat(32), state: 'open', isReady: true, isRemoved: false, members: [] };
+  /** Only the fields that the routes under test read. */
+  status(): StoreStatus {
+    const status: Partial<StoreStatus> = {
+      name: 'fake',
+      node: 'f'.repeat(32),
+      state: 'open',
+      isReady: true,
+      isRemoved: false,
+      members: [],
+    };
+    return status as StoreStatus;
   }
 
   // What asks for other members is tested with real ones (cluster.test.ts): here there are none.

@@ -14,10 +14,10 @@
 import type { Storable, Value } from '../../../crdts/value.ts';
 import type { AgreedKey, HeldLock, LeaseHandle, LockOptions, Queue } from '../../runtime/coordination/coordination.ts';
 import type { AgreementReport, InitOptions, RecoverOptions } from '../../runtime/coordination/operator.ts';
+import type { Finding } from '../diagnosis/diagnosis.ts';
 import type {
-  Finding,
-  LeafPage,
   IssuedToken,
+  LeafPage,
   ListedToken,
   MadeToken,
   Member,

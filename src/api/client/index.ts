@@ -57,6 +57,7 @@ export type {
 export type { AgreementReport, InitOptions, RecoverOptions } from '../../runtime/coordination/operator.ts';
 export { fromJson, type Json, parseJson, toJson } from '../http/json.ts';
 export type { Value } from '../../../crdts/value.ts';
+export type { Finding } from '../diagnosis/diagnosis.ts';
 export type * from '../types/responses.ts';
 export type { Storable } from '../../../crdts/value.ts';
 export {

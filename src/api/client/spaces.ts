@@ -1,11 +1,10 @@
 /** `client.spaces`: the calls about named spaces, as in `store.spaces`. space.ts has the data inside one. */
-import type { MemberPlacement } from '../../core/spaces/summary.ts';
+import type { CopyCount } from '../../core/protocol/spaces.ts';
+import type { SlotReport } from '../../core/spaces/report.ts';
+import type * as operator from '../../runtime/spaces/operator.ts';
 import { ClientError, type SendOptions, spacePath } from './http.ts';
 import type { CallOptions } from './requests.ts';
 import type { RemoteSpace } from './space.ts';
-
-type CopyCount = number | 'all';
-type HolderState = 'released' | 'pending' | 'ready' | 'draining';
 
 interface WaitOptions extends CallOptions {
   /** How long the node waits for other members, in ms. */
@@ -24,45 +23,15 @@ export interface SpaceNames {
   readonly next: string | null;
 }
 
-export interface SpaceChange {
-  readonly name: string;
-  readonly isDeleted: boolean;
-}
+export type SpaceChange = operator.SpaceChange;
 
 /** The members that hold a space, or are about to. */
-export interface SpaceLocation {
+export interface SpaceLocation extends SlotReport {
   readonly name: string;
-  readonly slot: number;
-  readonly holders: readonly {
-    readonly node: string;
-    readonly state: HolderState;
-    readonly isOwner: boolean;
-    readonly isReachable: boolean;
-  }[];
 }
 
 /** The response of `GET /v1/placement`. docs/reference/HTTP.md explains its fields. */
-export interface Placement {
-  readonly copies: CopyCount;
-  readonly slots: number;
-  readonly unknownSlots: number;
-  readonly unavailableSlots: number;
-  readonly members: readonly MemberPlacement[];
-  readonly moves: readonly {
-    readonly slot: number;
-    readonly node: string;
-    readonly direction: 'in' | 'out' | 'removed';
-    readonly state: HolderState;
-    readonly waitsFor: readonly string[];
-  }[];
-  readonly local: {
-    readonly stored: number;
-    readonly loaded: number;
-    readonly guests: number;
-    readonly fetching: number;
-    readonly counts: Readonly<Record<string, number>>;
-  };
-}
+export type Placement = operator.Placement;
 
 /** The node's default. It waits that long for the slots to reach their owners, and then succeeds anyway. */
 const ENABLE_MS = 30_000;

@@ -2,10 +2,12 @@
  * Finds a node's problems and suggests fixes. `GET /v1/doctor` and `hearsay doctor` both call `diagnose`, so they cannot
  * disagree. The command calls it itself, because it must also work with a stopped node and with one that lacks the route.
  *
- * Everything here is computed from facts that the caller passes in. It uses no disk and no network, and it imports
- * only from this folder, so the command can import it without loading the library.
+ * Everything here is computed from facts that the caller passes in. It uses no disk and no network, and it loads
+ * only this folder, so the command can import it without loading the library.
  */
-import { counted, type SpacesStatus, spacesProblemsOf } from './spaces.ts';
+import type { AgreementReport } from '../../runtime/coordination/operator.ts';
+import type { Status } from '../types/responses.ts';
+import { counted, spacesProblemsOf } from './spaces.ts';
 
 export interface Finding {
   /** What was checked, such as `node` or `clocks`. */
@@ -19,69 +21,11 @@ export interface Finding {
 
 export interface NodeFacts {
   /** Null if no node is running. */
-  readonly status: DiagnosedStatus | null;
+  readonly status: Status | null;
   /** The file system of the data directory. Null if there is none. */
   readonly disk: { readonly freeBytes: number; readonly totalBytes: number } | null;
   /** The process's limit of open files. Null if it is unknown. */
   readonly openFilesMax: number | null;
-}
-
-/** The fields of a node's status that the checks read. */
-export interface DiagnosedStatus extends Pick<SpacesStatus, 'spaces'> {
-  readonly node: string;
-  readonly name: string;
-  readonly role: string;
-  readonly state: string;
-  readonly sync: string | null;
-  readonly failure: { readonly code: string; readonly message: string } | null;
-  readonly wentBack: boolean;
-  readonly isRemoved: boolean;
-  readonly isReturning: boolean;
-  readonly clockTrouble?: { readonly kind: string; readonly offsetMs: number | null } | null;
-  readonly counts: Readonly<Record<string, number>>;
-  readonly listening: { readonly host: string; readonly port: number } | null;
-  readonly members: readonly {
-    readonly node: string;
-    readonly name: string;
-    readonly addresses: readonly string[];
-    readonly isSelf: boolean;
-    readonly isCurrent: boolean;
-    readonly peer: {
-      readonly state: string | null;
-      readonly reason: string | null;
-      readonly link?: string | null;
-    } | null;
-  }[];
-  readonly links: readonly {
-    readonly node: string | null;
-    readonly name: string | null;
-    readonly role: string | null;
-    readonly state: string;
-    readonly eventsToSend: number;
-    readonly eventsToReceive: number;
-    readonly clockSkewMs: number | null;
-  }[];
-  readonly peers: {
-    readonly targets: readonly { readonly addresses: readonly string[]; readonly refusal?: string | null }[];
-    readonly discovery: {
-      readonly warning: string | null;
-      readonly sightings: readonly { readonly isOurs: boolean }[];
-    } | null;
-  };
-  /** Absent while agreement is off. */
-  readonly agreement?: DiagnosedAgreement | undefined;
-}
-
-interface DiagnosedAgreement {
-  readonly state: string;
-  readonly leader: string | null;
-  readonly voters: readonly { readonly node: string; readonly state: string }[];
-  readonly isChangingVoters: boolean;
-  readonly trustDisks: boolean;
-  readonly bytes: number;
-  readonly jobCounts: { readonly dead: number };
-  readonly queues: readonly { readonly name: string; readonly dead: number }[];
-  readonly failure: { readonly code: string; readonly message: string } | null;
 }
 
 /** Prepares text from another node, such as its name, for display. A terminal must escape control characters. */
@@ -136,7 +80,7 @@ function checkDisk({ freeBytes, totalBytes }: NonNullable<NodeFacts['disk']>): F
 
 // ---------------------------------------------------------------- the node
 
-function checkNode(status: DiagnosedStatus, quote: Quote): Found[] {
+function checkNode(status: Status, quote: Quote): Found[] {
   const { name, node, role, listening } = status;
   const problems = problemsOf(status, quote).map((text) => {
     const [what = '', ...todo] = text.split(/(?<=\.) (?=[A-Z])/);
@@ -159,7 +103,7 @@ function checkNode(status: DiagnosedStatus, quote: Quote): Found[] {
 const isLoopback = (host: string): boolean => /^(localhost$|::1$|\[::1\]$|127\.)/.test(host);
 
 /** Returns the other current members, least healthy first. */
-function othersOf({ members }: DiagnosedStatus): DiagnosedStatus['members'] {
+function othersOf({ members }: Status): Status['members'] {
   const states = ['down', 'suspect', null, 'alive'];
   const rankOf = ({ peer }: (typeof members)[number]): number => states.indexOf(peer?.state ?? null);
   return members
@@ -174,7 +118,7 @@ const REASONS_MAX = 3;
  * Describes the sync state. The JSON value is also 'catching up' when the node lacks nothing and only waits for another
  * member, such as one that has died and is not yet marked down. In that case the text names the member instead.
  */
-export function syncText(status: DiagnosedStatus, quote: Quote = asIs): string {
+export function syncText(status: Status, quote: Quote = asIs): string {
   const { sync, role, links } = status;
   if (sync === 'cut off') return 'cut off: no member is connected';
   if (sync !== 'catching up') return sync ?? 'unknown';
@@ -192,7 +136,7 @@ export function syncText(status: DiagnosedStatus, quote: Quote = asIs): string {
 }
 
 /** Returns the problems that need action. The first sentence of each is the problem, and the rest is the fix. */
-export function problemsOf(status: DiagnosedStatus, quote: Quote = asIs): string[] {
+export function problemsOf(status: Status, quote: Quote = asIs): string[] {
   const { state, failure, wentBack, isRemoved, isReturning, members, peers, links } = status;
   const found: string[] = [];
   if (failure !== null) found.push(`The node has failed [${failure.code}]: ${sentence(quote(failure.message))}`);
@@ -236,7 +180,7 @@ export function problemsOf(status: DiagnosedStatus, quote: Quote = asIs): string
 }
 
 /** Returns one line if the node has noticed a problem with wall clocks, and none otherwise. */
-export function clockTroubleOf({ clockTrouble }: DiagnosedStatus): string[] {
+export function clockTroubleOf({ clockTrouble }: Status): string[] {
   const offset = offsetText(clockTrouble?.offsetMs ?? 0);
   switch (clockTrouble?.kind) {
     case 'unset':
@@ -256,14 +200,14 @@ export function clockTroubleOf({ clockTrouble }: DiagnosedStatus): string[] {
   }
 }
 
-function checkMemberVersions({ counts }: DiagnosedStatus): Found[] {
+function checkMemberVersions({ counts }: Status): Found[] {
   const newer = counts['ignored: unknown type of message'] ?? 0;
   if (newer === 0) return [];
   const text = `A peer runs a newer version: it sent ${newer} messages of types that this node does not know.`;
   return [warning(text, 'Upgrade this node. Upgrade a cluster one node at a time.')];
 }
 
-function checkDiscovery({ peers: { discovery } }: DiagnosedStatus, quote: Quote): Found[] {
+function checkDiscovery({ peers: { discovery } }: Status, quote: Quote): Found[] {
   if (discovery === null) return [];
   if (discovery.warning !== null) return [warning(quote(discovery.warning), 'List the nodes with --join instead.')];
   const ours = discovery.sightings.filter(({ isOurs }) => isOurs).length;
@@ -272,7 +216,7 @@ function checkDiscovery({ peers: { discovery } }: DiagnosedStatus, quote: Quote)
 }
 
 /** Returns nothing until spaces are enabled. */
-function checkSpaces(status: DiagnosedStatus, quote: Quote): Found[] {
+function checkSpaces(status: Status, quote: Quote): Found[] {
   const problems = spacesProblemsOf(status, quote);
   if (status.spaces === undefined || problems.length > 0) return problems;
   const moveCount = status.spaces.moves.reduce((sum, { slots }) => sum + slots, 0);
@@ -288,7 +232,7 @@ export const TABLE_BYTES_MAX = 8 * 2 ** 20;
 const NEARLY_FULL = 0.7;
 
 /** Returns nothing while agreement is off. */
-export function checkAgreement(status: DiagnosedStatus, quote: Quote = asIs): Found[] {
+export function checkAgreement(status: Status, quote: Quote = asIs): Found[] {
   const { agreement, members } = status;
   if (agreement === undefined) return [];
   const { failure, bytes, jobCounts, queues } = agreement;
@@ -315,7 +259,7 @@ export function checkAgreement(status: DiagnosedStatus, quote: Quote = asIs): Fo
   return found;
 }
 
-function checkLeader({ state, leader, voters }: DiagnosedAgreement, nameOf: (id: string) => string): Found {
+function checkLeader({ state, leader, voters }: AgreementReport, nameOf: (id: string) => string): Found {
   if (state === 'conflict') {
     return bad(
       'Agreement was founded twice, by separate parts of the cluster. All its requests are refused.',
@@ -332,7 +276,7 @@ function checkLeader({ state, leader, voters }: DiagnosedAgreement, nameOf: (id:
   );
 }
 
-function checkVoters(agreement: DiagnosedAgreement, nameOf: (id: string) => string): Found[] {
+function checkVoters(agreement: AgreementReport, nameOf: (id: string) => string): Found[] {
   const { state, voters, trustDisks, isChangingVoters } = agreement;
   const replace = 'hearsay agreement voters NODE…';
   const found = voters.flatMap((voter) => {
@@ -373,13 +317,13 @@ const SKEW_MS = 1_000;
 const USE_NTP = 'Synchronise all machines with a time server, for example: timedatectl set-ntp true';
 
 /** A problem that may already be over is only a warning. */
-function checkOwnClock(status: DiagnosedStatus | null): Found[] {
+function checkOwnClock(status: Status | null): Found[] {
   if (status === null) return [];
   const finding = status.clockTrouble?.kind === 'unset' ? bad : warning;
   return clockTroubleOf(status).map((text) => finding(text, USE_NTP));
 }
 
-function checkClocks(status: DiagnosedStatus | null): Found {
+function checkClocks(status: Status | null): Found {
   if (status === null) return skipped('No node is running, so wall clocks cannot be compared.');
   const skews = status.links.flatMap(({ clockSkewMs }) => (clockSkewMs === null ? [] : [Math.abs(clockSkewMs)]));
   if (skews.length === 0) return skipped('No peer is connected, so wall clocks cannot be compared.');

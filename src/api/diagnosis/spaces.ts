@@ -1,15 +1,5 @@
 /** Finds problems with named spaces and their placement. Like diagnosis.ts, it computes only from a node's status. */
-import type { SpacesSummary } from '../../core/spaces/summary.ts';
-
-export interface SpacesStatus {
-  readonly members: readonly {
-    readonly node: string;
-    readonly name: string;
-    readonly peer: { readonly link?: string | null } | null;
-  }[];
-  /** Absent until spaces are enabled. */
-  readonly spaces?: SpacesSummary | undefined;
-}
+import type { Status } from '../types/responses.ts';
 
 interface Problem {
   readonly state: 'warning' | 'bad';
@@ -24,7 +14,10 @@ export const counted = (count: number, noun: string, plural = `${noun}s`): strin
   `${count.toLocaleString('en-US')} ${count === 1 ? noun : plural}`;
 
 /** Returns the problems, worst first. `quote` prepares a member's name for display. */
-export function spacesProblemsOf({ members, spaces }: SpacesStatus, quote = (text: string) => text): Problem[] {
+export function spacesProblemsOf(
+  { members, spaces }: Pick<Status, 'members' | 'spaces'>,
+  quote = (text: string) => text,
+): Problem[] {
   if (spaces === undefined) return [];
   const { copies, unknownSlots, unavailableSlots, moves, local } = spaces;
   const memberOf = (id: string) => members.find(({ node }) => node === id);

@@ -14,7 +14,8 @@
  * it.
  */
 import { createHash } from 'node:crypto';
-import type { ApiPlaces, ApiSession, Level, Waiting } from '../types/api-store.ts';
+import type { Level } from '../../core/protocol/terms.ts';
+import type { ApiPlaces, ApiSession, Waiting } from '../types/api-store.ts';
 import type { Json } from './json.ts';
 import type { Parameters, Query } from './request.ts';
 import type { Answer, Call, Caller } from './route.ts';

@@ -1,15 +1,27 @@
 /**
- * Types of the responses specified in docs/reference/HTTP.md. They are not imported from the store, because the
- * store's type declarations need @types/node. A test keeps the two consistent.
+ * The responses specified in docs/reference/HTTP.md, as `hearsay/client` exports them. They are derived from the
+ * library's types. A field is declared again where a node of another version may omit it or send other values.
  */
-import type { AgreementReport } from '../../runtime/coordination/operator.ts';
-import type { SpacesSummary } from '../../core/spaces/summary.ts';
 import type { Value } from '../../../crdts/value.ts';
+import type { Level as StoreLevel, LinkStatus, PeerReport } from '../../core/protocol/terms.ts';
+import type { ListedToken as StoreToken } from '../../core/cluster/tokens.ts';
+import type { Topology as StoreTopology } from '../../core/inspect/topology.ts';
+import type { MemberReport } from '../../core/replica/contract.ts';
+import type { ClockTrouble } from '../../core/replica/wall-clock.ts';
+import type { SpacesSummary } from '../../core/spaces/summary.ts';
+import type { DiscoveryStatus, Sighting as NodeSighting } from '../../platform/discovery/contract.ts';
+import type { ExportedItem as StoreItem } from '../../runtime/backup/export.ts';
+import type { ImportResult as StoreImportResult } from '../../runtime/backup/import.ts';
+import type { AgreementReport } from '../../runtime/coordination/operator.ts';
+import type { PeersStatus } from '../../runtime/mesh/network.ts';
+import type { TargetStatus } from '../../runtime/mesh/target.ts';
+import type { Copies as StoreCopies } from './data.ts';
+import type { LeafStatus, StoreStatus } from './status.ts';
 
 export type TypeName = 'register' | 'counter' | 'flag' | 'flag-disable-wins' | 'set' | 'set-remove-wins' | 'map';
 
 /** A number of members, including the node that receives the request. */
-export type Level = 'one' | 'two' | 'three' | 'quorum' | 'all' | number;
+export type Level = StoreLevel;
 
 /** The result of a write. */
 export interface Written {
@@ -68,11 +80,8 @@ export interface Resolution {
   readonly ttlMs?: number | null | undefined;
 }
 
-export interface Copies {
+export interface Copies extends StoreCopies {
   readonly key: string;
-  readonly events: number;
-  readonly holders: readonly string[];
-  readonly missing: readonly string[];
 }
 
 /** A document of another library, such as Yjs or Automerge. */
@@ -90,147 +99,70 @@ export interface StoredDocument {
 
 export type LinkState = 'hello' | 'comparing' | 'syncing' | 'equal';
 
-export interface Link {
-  readonly link: number;
+export interface Link extends LinkStatus {
   readonly state: LinkState;
-  readonly node: string | null;
-  readonly name: string | null;
-  readonly role: 'member' | 'leaf' | null;
-  readonly eventsToSend: number;
-  readonly eventsToReceive: number;
-  readonly bytesSent: number;
-  readonly bytesReceived: number;
-  readonly clockSkewMs: number | null;
 }
 
-export interface Member {
-  readonly node: string;
-  readonly name: string;
+export interface Member extends Omit<MemberReport, 'peer'> {
   readonly role: 'member' | 'leaf';
-  /** The version of the member's entry. Only the member itself increases it. */
-  readonly incarnation: number;
-  readonly status: 'joining' | 'up' | 'leaving' | 'left' | 'removed';
-  readonly addresses: readonly string[];
-  readonly isSelf: boolean;
-  readonly isCurrent: boolean;
   readonly peer: Peer | null;
 }
 
 /** Another member, as seen from the node that responded. */
-export interface Peer {
+export interface Peer extends Omit<PeerReport, 'state'> {
   readonly state: string | null;
-  readonly phi: number | null;
-  readonly silenceS: number | null;
-  readonly reason: string | null;
-  readonly link: LinkState | null;
-  readonly eventsToSend: number | null;
-  readonly eventsToReceive: number | null;
-  readonly secondsSinceEqual: number | null;
-  readonly bytesSent: number;
-  readonly bytesReceived: number;
 }
 
 /** What the connected members report about their own links. A member that is not listed has reported nothing. */
-export interface Topology {
-  readonly items: readonly { readonly node: string; readonly unreachable: readonly string[] }[];
-}
+export type Topology = Pick<StoreTopology, 'items'>;
 
-export interface Sighting {
-  readonly node: string;
-  readonly name: string;
-  readonly urls: readonly string[];
+export interface Sighting extends Pick<NodeSighting, 'node' | 'name' | 'urls'> {
   readonly isOurs: boolean;
 }
 
-export interface Target {
-  readonly node: string | null;
-  readonly state: 'linked' | 'dialling' | 'waiting' | 'idle';
-  readonly addresses: readonly string[];
-  readonly failures: number;
-  readonly lastError: string | null;
+export interface Target extends Omit<TargetStatus, 'sources' | 'refusal'> {
   /** Why the connection cannot succeed until an operator intervenes. Nodes before 0.2.0 omit it. */
   readonly refusal?: string | null;
-  readonly nextAttemptMs: number | null;
 }
 
+/** The fields of a store's status that `Status` declares as they are. */
+type CommonStatus = Omit<
+  StoreStatus,
+  'clockTrouble' | 'members' | 'sync' | 'state' | 'peers' | 'refused' | 'signIn' | 'space' | 'spaceLeaves'
+>;
+
 /** The response of `GET /v1/status`. It has more fields than are declared here; see docs/reference/HTTP.md. */
-export interface Status {
+export interface Status extends CommonStatus {
   /** Absent while agreement is off. */
   readonly agreement?: AgreementReport;
   /** Absent on a leaf, and until spaces are enabled. */
   readonly spaces?: SpacesSummary;
-  readonly cluster: string | null;
-  readonly node: string;
-  readonly name: string;
   readonly role: 'member' | 'leaf';
-  readonly actor: string | null;
-  readonly fingerprint: string;
-  readonly clock: string;
-  readonly actors: number;
-  readonly hasResidue: boolean;
-  readonly wentBack: boolean;
   /** A wall-clock problem that is current or occurred within the last day. Older nodes omit it. */
-  readonly clockTrouble?: {
-    readonly kind: 'unset' | 'set back' | 'future writes';
-    readonly offsetMs: number | null;
-  } | null;
+  readonly clockTrouble?: Pick<ClockTrouble, 'kind' | 'offsetMs'> | null;
   readonly members: readonly Member[];
-  readonly isReturning: boolean;
-  readonly isRemoved: boolean;
-  readonly blockedBy: readonly string[];
   /** Null for a read-only view of a directory, where no node is running. */
   readonly sync: string | null;
   readonly links: readonly Link[];
-  /**
-   * Present on a leaf: the writes that no member is known to have, the members that have all writes, and since when no
-   * member has been connected.
-   */
-  readonly leaf?: { readonly onlyHere: number; readonly savedOn: number; readonly offlineSinceMs: number | null };
-  readonly counts: Readonly<Record<string, number>>;
+  /** Present on a leaf. */
+  readonly leaf?: Pick<LeafStatus, 'onlyHere' | 'savedOn' | 'offlineSinceMs'>;
   readonly state: string;
-  readonly failure: { readonly code: string; readonly message: string } | null;
-  readonly storage: { readonly kind: string; readonly dir: string | null; readonly pendingBytes: number };
-  readonly listening: { readonly host: string; readonly port: number } | null;
-  readonly isReady: boolean;
-  readonly peers: {
+  readonly peers: Pick<PeersStatus, 'dialling' | 'refusedProofs' | 'swarmConnections'> & {
     readonly targets: readonly Target[];
-    readonly dialling: number;
-    readonly refusedProofs: Readonly<Record<string, number>> | null;
-    readonly discovery: {
-      readonly state: string;
-      readonly warning: string | null;
-      readonly interfaces: readonly string[];
-      readonly sightings: readonly Sighting[];
-      readonly refused: number;
-    } | null;
-    readonly swarmConnections: number | null;
+    readonly discovery: Discovery | null;
   };
   readonly refused: Readonly<Partial<Record<string, number>>>;
 }
 
-export type { Finding } from '../diagnosis/diagnosis.ts';
+interface Discovery extends Omit<DiscoveryStatus, 'state' | 'sightings'> {
+  readonly state: string;
+  readonly sightings: readonly Sighting[];
+}
 
 /** One item of an export: a register, a counter, a flag or one element of a set. */
-export interface ExportedItem {
-  readonly key: string;
-  /** The path through nested maps. */
-  readonly fields?: readonly string[] | undefined;
-  readonly type: Exclude<TypeName, 'map'>;
-  /** The element. Sets only. */
-  readonly element?: Value | undefined;
-  /** A register's value or a counter's sum. Flags and set elements need none: they are either present or not. */
-  readonly value?: Value | undefined;
-  /** Wall-clock time at which the item expires. */
-  readonly expiresMs?: number | undefined;
-}
+export type ExportedItem = StoreItem;
 
-export interface ImportResult {
-  readonly written: number;
-  /** Items that already matched. */
-  readonly unchanged: number;
-  /** Items that had already expired. */
-  readonly expired: number;
-}
+export type ImportResult = StoreImportResult;
 
 export type TokenMode = 'read' | 'write' | 'admin';
 
@@ -247,14 +179,9 @@ export interface Rights {
   readonly token: { readonly id: string; readonly expiresMs: number | null } | null;
 }
 
-export interface ListedToken {
-  readonly id: string;
-  readonly name: string;
+export interface ListedToken
+  extends Pick<StoreToken, 'id' | 'name' | 'prefixes' | 'expiresMs' | 'createdMs' | 'isRevoked'> {
   readonly mode: TokenMode;
-  readonly prefixes: readonly string[];
-  readonly expiresMs: number | null;
-  readonly createdMs: number;
-  readonly isRevoked: boolean;
 }
 
 /** A leaf that is connected to the node. */

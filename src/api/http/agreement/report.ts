@@ -1,4 +1,5 @@
 /** The status of agreement as a caller may see it. */
+import type { Status } from '../../types/responses.ts';
 import { spacesStatusOf } from '../routes/spaces.ts';
 import type { AgreementReport } from '../../../runtime/coordination/operator.ts';
 import type { Call } from '../route.ts';
@@ -43,7 +44,7 @@ export function reportOf(
 }
 
 /** Returns the node's status. It has `agreement` only if that is on or has failed, and `spaces` once they are enabled. */
-export function statusOf(call: Call): object {
+export function statusOf(call: Call): Status {
   const own = call.store.status();
   const status = { ...own, ...spacesStatusOf(call, own.state) };
   const agreement = reportOf(call, status);

@@ -2,7 +2,7 @@
 import { setImmediate } from 'node:timers/promises';
 import { HearsayError } from '../../../../crdts/error.ts';
 import type { Value } from '../../../../crdts/value.ts';
-import type { ApiItem } from '../../types/api-store.ts';
+import type { ExportedItem } from '../../../runtime/backup/export.ts';
 import { downloadsOf } from '../downloads.ts';
 import { fromJson, type Json, toJson } from '../json.ts';
 import { invalidRequest } from '../request.ts';
@@ -229,7 +229,7 @@ async function* held(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Arr
 }
 
 /** Yields a header line, the items, and an end line that marks the export as complete. */
-async function* lines(items: AsyncIterable<ApiItem>): AsyncGenerator<Uint8Array> {
+async function* lines(items: AsyncIterable<ExportedItem>): AsyncGenerator<Uint8Array> {
   let text = `${JSON.stringify({ export: 1, createdMs: Date.now() })}\n`;
   let count = 0;
   let missing: unknown;
@@ -256,7 +256,7 @@ async function importItems({ store, body }: Call): Promise<Answer> {
         ...rest,
         ...(element !== undefined && { element: fromJson(element) }),
         ...(value !== undefined && { value: fromJson(value) }),
-      }) as unknown as ApiItem,
+      }) as unknown as ExportedItem,
   );
   // Let other requests run between parsing the items and writing them.
   await setImmediate();

@@ -4,7 +4,7 @@ import { HearsayError } from '../../../../crdts/error.ts';
 import { openFilesMax } from '../../../platform/system/open-files.ts';
 import { METRICS_CONTENT_TYPE } from '../../../platform/telemetry/prometheus.ts';
 import { statusOf } from '../agreement/report.ts';
-import { diagnose, type DiagnosedStatus, type NodeFacts } from '../../diagnosis/diagnosis.ts';
+import { diagnose, type NodeFacts } from '../../diagnosis/diagnosis.ts';
 import { type Answer, type Call, json, type Route } from '../route.ts';
 import { COUNT, list, object, oneOf, orNull, TEXT } from '../schema.ts';
 
@@ -67,7 +67,7 @@ export const NODE_ROUTES: readonly Route[] = [
 ];
 
 async function doctor(call: Call): Promise<Answer> {
-  const status = statusOf(call) as DiagnosedStatus & { readonly storage: { readonly dir: string | null } };
+  const status = statusOf(call);
   // `openFilesMax` knows the limit only on Linux.
   const limit = process.platform === 'linux' ? openFilesMax() : null;
   const all = diagnose({ status, disk: await diskOf(status.storage.dir), openFilesMax: limit });

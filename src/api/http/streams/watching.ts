@@ -9,12 +9,13 @@
  * `listing-begins` and `listing-ends`. Anything missing from that listing has been removed.
  */
 import { HearsayError } from '../../../../crdts/error.ts';
-import type { ApiChange, ApiMark, ApiStore, ApiWatchItem, WatchOptions } from '../../types/api-store.ts';
+import type { ListingBegins, ListingEnds, WatchChange, WatchItem } from '../../types/data.ts';
+import type { ApiStore, ApiWatchOptions } from '../../types/api-store.ts';
 import { type Json, toJson } from '../json.ts';
 import { POSITION, type ServerEvent } from '../route.ts';
 
 /** Ends when the signal is aborted. Errors from starting the store's watch are thrown immediately, before iteration. */
-export function watchEvents(store: ApiStore, prefix: string, options: WatchOptions): AsyncIterable<ServerEvent> {
+export function watchEvents(store: ApiStore, prefix: string, options: ApiWatchOptions): AsyncIterable<ServerEvent> {
   const items = store.watch(prefix, options);
   return eventsOf(items, options.since === undefined ? items.clock : undefined);
 }
@@ -22,13 +23,13 @@ export function watchEvents(store: ApiStore, prefix: string, options: WatchOptio
 /**
  * `begin` is the start of a watch without `since`. It lets a client resume if it disconnects before the first change.
  */
-async function* eventsOf(items: AsyncIterable<ApiWatchItem>, begin: string | undefined): AsyncGenerator<ServerEvent> {
+async function* eventsOf(items: AsyncIterable<WatchItem>, begin: string | undefined): AsyncGenerator<ServerEvent> {
   if (begin !== undefined) yield { event: POSITION, data: {}, id: begin };
   for await (const item of items) yield isMark(item) ? { event: item.type, data: {}, id: item.clock } : eventOf(item);
 }
 
 /** Uses lazy getters, because a stream that finds the frame in the cache does not need the data. */
-const eventOf = (change: ApiChange): ServerEvent => ({
+const eventOf = (change: WatchChange): ServerEvent => ({
   event: 'change',
   state: change.state,
   get data() {
@@ -39,9 +40,10 @@ const eventOf = (change: ApiChange): ServerEvent => ({
   },
 });
 
-const isMark = (item: ApiWatchItem): item is ApiMark => item.type === 'listing-begins' || item.type === 'listing-ends';
+const isMark = (item: WatchItem): item is ListingBegins | ListingEnds =>
+  item.type === 'listing-begins' || item.type === 'listing-ends';
 
-function changeJson(change: ApiChange): Json {
+function changeJson(change: WatchChange): Json {
   const { key, fields, type, element, isPresent } = change;
   return {
     key,
@@ -54,7 +56,7 @@ function changeJson(change: ApiChange): Json {
 }
 
 /** Marks an unreadable value as corrupt instead of throwing, so that the stream continues. */
-function valueIn(change: ApiChange): { value?: Json; isDamaged?: true } {
+function valueIn(change: WatchChange): { value?: Json; isDamaged?: true } {
   try {
     const { value } = change;
     return value === undefined ? {} : { value: toJson(value) };
