@@ -1,5 +1,6 @@
 /**
- * A store in memory with what the HTTP API asks of one, and a client that says exactly what it is told to: for the tests of the edge.
+ * For tests of the HTTP API: an in-memory store with the methods that the API calls, and a client that sends raw
+ * requests.
  */
 import { createServer, type IncomingMessage, request as httpRequest, type Server } from 'node:http';
 import { type AddressInfo, connect, type Socket } from 'node:net';
@@ -26,7 +27,9 @@ import type { Subject } from '../../src/core/inspect/subject.ts';
 import { Inspector, type InspectorHost } from '../../src/api/store/space/inspector.ts';
 import { closeHttpServer, createHttpServer, listen } from '../../src/api/http/server/server.ts';
 
-/** Its clocks are the numbers of its writes. Its feed keeps the newest state of each path, and is asked, never pushed. */
+/**
+ * Its clock is the number of its writes. Its feed keeps the newest state of each path, and is pulled by its readers.
+ */
 export class FakeStore extends Handles<Writes> implements ApiStore {
   readonly #log: FakeLog;
   readonly #engine: Engine;
@@ -57,7 +60,7 @@ export class FakeStore extends Handles<Writes> implements ApiStore {
         const dots: string[] = [];
         for (const edit of edits) {
           engine.apply(edit, time.next(Date.now()));
-          // Behind all others: a Map keeps the order of insertion.
+          // Move it to the end, because a Map keeps insertion order.
           log.changedAt.delete(edit.path);
           log.changedAt.set(edit.path, ++log.count);
           dots.push(`0102030405060708:${log.count}`);
@@ -149,7 +152,7 @@ export class FakeStore extends Handles<Writes> implements ApiStore {
     return status as StoreStatus;
   }
 
-  // What asks for other members is tested with real ones (cluster.test.ts): here there are none.
+  // The fake has no other members. cluster.test.ts covers quorums with real ones.
 
   with(): ApiPlaces {
     return this;
@@ -165,7 +168,7 @@ export class FakeStore extends Handles<Writes> implements ApiStore {
     return { events: 0, holders: [], missing: [] };
   }
 
-  /** What lists and reads; a fake has nothing else to look into. */
+  /** The fake supports only listing and reading. */
   inspect(): Inspector {
     const seen: Subject['seen'] = (_, entries) => entries;
     const subject = { engine: this.#engine, seen, nowMs: Date.now() } as Subject;
@@ -231,10 +234,10 @@ export interface Sent {
   readonly body?: unknown;
 }
 
-/** A body that is no text is sent as JSON. */
+/** A body that is not a string is sent as JSON. */
 export function ask(port: number, path: string, { method = 'GET', headers = {}, body }: Sent = {}): Promise<Answer> {
   const text = body === undefined || typeof body === 'string' || Buffer.isBuffer(body) ? body : JSON.stringify(body);
-  // The length is told by hand: Node's client leaves it out where it expects no body, as for HEAD.
+  // Set the length explicitly, because Node's client omits it where it expects no body, as for HEAD.
   const length =
     text === undefined || 'transfer-encoding' in headers ? {} : { 'content-length': Buffer.byteLength(text) };
   const contentType = text === undefined ? {} : { 'content-type': 'application/json' };
