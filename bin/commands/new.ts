@@ -84,8 +84,8 @@ function write(dir: string, files: Files): void {
   try {
     for (const [path, content] of files) {
       const file = join(dir, path);
-      const made = mkdirSync(dirname(file), { recursive: true });
-      if (made !== undefined) created.push(made);
+      const firstCreated = mkdirSync(dirname(file), { recursive: true });
+      if (firstCreated !== undefined) created.push(firstCreated);
       writeFileSync(file, '', { flag: 'wx' });
       created.push(file);
       writeFileSync(file, content);

@@ -46,7 +46,7 @@ export interface TermParts {
   /** See `FromLeader`. */
   readonly leader: string;
   /** The store that this tab has read so far, if any. */
-  readonly birth: StoreId | undefined;
+  readonly storeId: StoreId | undefined;
   readonly openStore: OpenStore;
   readonly options: ConnectionOptions;
   readonly signIn: TabSignIn;
@@ -102,14 +102,14 @@ export async function openTerm(parts: TermParts): Promise<Term> {
     storage = await openIndexedDb({
       name,
       durability,
-      birth: parts.birth,
+      storeId: parts.storeId,
       written: (frames) => {
         made.own?.durable(frames.at(-1)?.number ?? 0);
         made.leading?.written(frames);
       },
     });
     openedWith = options.json;
-    isHoldingLater = !parts.hasBegun() && rescued(name, storage.birth, tab).length > 0;
+    isHoldingLater = !parts.hasBegun() && rescued(name, storage.storeId, tab).length > 0;
     store = await parts.openStore(storage, {
       isOpen: parts.hasBegun() || isHoldingLater,
       connectionOptions: openedWith,

@@ -150,8 +150,8 @@ export class Leading {
   }
 
   /** See `DatabaseOptions`. */
-  get birth(): StoreId | undefined {
-    return this.#parts.storage.birth;
+  get storeId(): StoreId | undefined {
+    return this.#parts.storage.storeId;
   }
 
   get hasFollowers(): boolean {
@@ -166,9 +166,9 @@ export class Leading {
   }
 
   #received(message: ToLeader): void {
-    const { tab, birth } = message;
+    const { tab, birth: storeId } = message;
     // A tab that was stalled during `destroy` must not change the next user's store.
-    if (birth && birth !== this.birth) return;
+    if (storeId && storeId !== this.storeId) return;
     // Subscribe to status only while there are followers, because it checks all links in every turn.
     if (tab !== this.#parts.tab || !this.#hasArrived) {
       if (this.#tabs.size === 0) this.#parts.store.on('status', this.#broadcastStatus);
@@ -227,7 +227,7 @@ export class Leading {
   /** Applies the writes that other tabs have left behind (rescue.ts), and resolves when they are durable. */
   async recover(): Promise<void> {
     const { name, storage, store } = this.#parts;
-    const copies = rescued(name, storage.birth, this.#parts.tab);
+    const copies = rescued(name, storage.storeId, this.#parts.tab);
     if (copies.length === 0) return;
     for (const { tab, orders } of copies) {
       for (const order of orders) {

@@ -50,8 +50,8 @@ export class Mirror {
   }
 
   /** See `DatabaseOptions`. */
-  get birth(): StoreId | undefined {
-    return this.#database.birth;
+  get storeId(): StoreId | undefined {
+    return this.#database.storeId;
   }
 
   /** The number of the last frame. */

@@ -30,12 +30,12 @@ export interface Rescued {
   readonly remove: () => void;
 }
 
-type Copy = [[birth: StoreId, tab: string], ...Order[]];
+type Copy = [[storeId: StoreId, tab: string], ...Order[]];
 
 export interface RescueParts {
   readonly name: string;
   readonly tab: string;
-  readonly birth: () => StoreId | undefined;
+  readonly storeId: () => StoreId | undefined;
   /** This tab's writes that are not known to be durable, oldest first. */
   readonly pending: () => readonly Order[];
   /** Settles when no writes are pending. */
@@ -91,12 +91,12 @@ export class Rescue {
   };
 
   #copy(): void {
-    const { tab, birth, pending, flush } = this.#parts;
+    const { tab, storeId, pending, flush } = this.#parts;
     this.#remove();
     const orders = pending();
     if (orders.length === 0) return;
     const count = ++this.#copyCount;
-    const lines = [JSON.stringify([birth(), tab])];
+    const lines = [JSON.stringify([storeId(), tab])];
     let length = 0;
     // Omit `w`: no caller will be left to wait for replication.
     for (const { number, what, operationId, note } of orders) {
@@ -128,13 +128,13 @@ export class Rescue {
  * Returns the copies that tabs other than `ownTab` have left. Removes those that are corrupt or belong to a deleted
  * store.
  */
-export function rescued(name: string, birth: StoreId | undefined, ownTab: string): Rescued[] {
+export function rescued(name: string, storeId: StoreId | undefined, ownTab: string): Rescued[] {
   const prefix = prefixOf(name);
   return keys().flatMap((key) => {
     if (!key.startsWith(prefix) || key.startsWith(prefix + ownTab)) return [];
     try {
       const [[of, tab], ...orders] = JSON.parse(localStorage.getItem(key) ?? '', fromJson) as Copy;
-      if (of === birth && orders.every(({ number }) => Number.isSafeInteger(number)))
+      if (of === storeId && orders.every(({ number }) => Number.isSafeInteger(number)))
         return { tab, orders, remove: () => remove(key) };
     } catch {
       // Corrupt, or its tab has just removed it.

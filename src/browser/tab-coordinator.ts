@@ -101,7 +101,7 @@ export class TabCoordinator {
       throw denied(name, 'BroadcastChannel', error);
     }
     this.#following = new Following(this.#tab, config.consistency, this.host.slot, (message) =>
-      this.#channel.send({ ...message, birth: this.#elsewhere?.mirror.birth } as ToLeader),
+      this.#channel.send({ ...message, birth: this.#elsewhere?.mirror.storeId } as ToLeader),
     );
     this.#election = new Election({
       name,
@@ -114,7 +114,7 @@ export class TabCoordinator {
     this.#rescue = new Rescue({
       name,
       tab: this.#tab,
-      birth: () => (this.#here?.leading ?? this.#elsewhere?.mirror)?.birth,
+      storeId: () => (this.#here?.leading ?? this.#elsewhere?.mirror)?.storeId,
       pending: () => {
         // A message reaches the leader sooner, if the browser still delivers it.
         this.#following.sendOutbox();
@@ -243,7 +243,7 @@ export class TabCoordinator {
       config: this.#config,
       tab: this.#tab,
       leader,
-      birth: this.#elsewhere?.mirror.birth,
+      storeId: this.#elsewhere?.mirror.storeId,
       openStore: this.#openStore,
       options: this.#options,
       signIn: this.#signIn,
@@ -304,7 +304,7 @@ export class TabCoordinator {
     before?.leading.end();
     this.#leader = '';
     const lost = (error: HearsayError): void => this.#failed(error);
-    const mirror: Mirror = new Mirror({ name, birth: before?.leading.birth, lost }, (paths) => {
+    const mirror: Mirror = new Mirror({ name, storeId: before?.leading.storeId, lost }, (paths) => {
       if (this.#elsewhere?.mirror !== mirror) return;
       following.changed();
       watches.batchClosed(paths);

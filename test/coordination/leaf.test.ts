@@ -106,7 +106,7 @@ async function connect(member: Store, prefix: string) {
       url,
       dial,
       tokenId: 1,
-      patience: 60,
+      timeoutTicks: 60,
       timers: processTimers,
       greeted,
       closed,

@@ -6,7 +6,7 @@ import { afterEach, describe, expect, test } from 'vitest';
 import {
   fingerprintOf,
   type Interfaces,
-  isAnnouncable,
+  isDiallable,
   OWN_URLS_MAX,
   ownUrls,
 } from '../../src/platform/discovery/addresses.ts';
@@ -466,7 +466,7 @@ describe('own addresses', () => {
   });
 
   test('an IPv4-mapped IPv6 address is not announced', () => {
-    expect(['::ffff:10.0.0.1', '::ffff:a00:1', 'fd00::1', '2001:db8::1'].map(isAnnouncable)).toEqual([
+    expect(['::ffff:10.0.0.1', '::ffff:a00:1', 'fd00::1', '2001:db8::1'].map(isDiallable)).toEqual([
       false,
       false,
       true,

@@ -206,12 +206,12 @@ describe('a store in a browser', () => {
       expect(await storage.damage).toMatchObject({ code: 'StorageCleared' });
       const anew = await openIndexedDb({ name });
       await write(anew, 'b', '2');
-      const { birth } = storage;
-      await expect(openIndexedDb({ name, birth })).rejects.toMatchObject({ code: 'StorageCleared' });
+      const { storeId } = storage;
+      await expect(openIndexedDb({ name, storeId })).rejects.toMatchObject({ code: 'StorageCleared' });
       await write(anew, 'c', '3');
       expect(listed(anew)).toEqual(['b=2', 'c=3']);
       await Promise.all([storage.close(), anew.close()]);
-      await (await openIndexedDb({ name, birth: anew.birth })).close();
+      await (await openIndexedDb({ name, storeId: anew.storeId })).close();
     },
   );
 

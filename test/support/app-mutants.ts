@@ -25,7 +25,13 @@ export const APP_MUTANTS: readonly AppMutant[] = [
     fault: 'a member stores a batch that its rules refuse',
     options: { isOnlyVoting: true },
     seed: 1,
-    patches: [['core/replica/rules/gate', 'this.#refusalOf(changed, way)', '(this.#refusalOf(changed, way), null)']],
+    patches: [
+      [
+        'core/replica/rules/gate',
+        'this.#refusalOf(changed, arrivalKind)',
+        '(this.#refusalOf(changed, arrivalKind), null)',
+      ],
+    ],
   },
   {
     law: 'Law2',

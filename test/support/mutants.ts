@@ -1007,7 +1007,7 @@ export const MUTANTS: readonly Mutant[] = [
     patches: [
       patch(
         'src/core/replica/rules/gate.ts',
-        'if (refusal !== null) this.#judge.revert(changed, refusal, this.#link);\n    else {',
+        'if (refusal !== null) this.#evaluator.revert(changed, refusal, this.#link);\n    else {',
         '{',
       ),
     ],
@@ -1041,7 +1041,7 @@ export const MUTANTS: readonly Mutant[] = [
     failure: 'HalfRefused',
     ruled: 'megabytes of offline batches are each allowed or refused whole',
     patches: [
-      patch('src/core/replica/rules/gate.ts', 'if (this.#unarrived().isEmpty) return', 'if (number > 0) return'),
+      patch('src/core/replica/rules/gate.ts', 'if (this.#missingEvents().isEmpty) return', 'if (number > 0) return'),
     ],
   },
   {
@@ -1191,8 +1191,8 @@ export const MUTANTS: readonly Mutant[] = [
     patches: [
       patch(
         'src/core/replica/rules/gate.ts',
-        'return monoMs - sinceMs < PATIENCE_MS || !others.every(lacksThem);',
-        'return monoMs - sinceMs < PATIENCE_MS;',
+        'return monoMs - sinceMs < MISSING_EVENTS_WAIT_MS || !others.every(lacksThem);',
+        'return monoMs - sinceMs < MISSING_EVENTS_WAIT_MS;',
       ),
     ],
   },

@@ -6,7 +6,7 @@ import { json, type Route } from './route.ts';
 import { AGREED_ROUTES } from './routes/agreed.ts';
 import { AGREEMENT_ROUTES } from './routes/agreement.ts';
 import { GATEWAY_ROUTES } from './routes/agreement-gateway.ts';
-import { BACKUP_ROUTES, CARE_ROUTES, NODE_BACKUP_ROUTES } from './routes/maintenance.ts';
+import { BACKUP_ROUTES, MAINTENANCE_ROUTES, NODE_BACKUP_ROUTES } from './routes/maintenance.ts';
 import { CLUSTER_ROUTES } from './routes/cluster.ts';
 import { INSPECT_ROUTES } from './routes/inspect.ts';
 import { INVITATION_ROUTES } from './routes/invitations.ts';
@@ -32,7 +32,7 @@ const DOCUMENT_ROUTE: Route = {
 };
 
 /** The routes that every named space has too. */
-const DATA_ROUTES = [...KEY_ROUTES, RESOLVE_ROUTE, ...INSPECT_ROUTES, ...CARE_ROUTES, ...BACKUP_ROUTES];
+const DATA_ROUTES = [...KEY_ROUTES, RESOLVE_ROUTE, ...INSPECT_ROUTES, ...MAINTENANCE_ROUTES, ...BACKUP_ROUTES];
 
 export const ROUTES: readonly Route[] = [
   ...KEY_ROUTES,
@@ -48,7 +48,7 @@ export const ROUTES: readonly Route[] = [
   ...INVITATION_ROUTES,
   ...LEAF_ROUTES,
   ...NODE_ROUTES,
-  ...CARE_ROUTES,
+  ...MAINTENANCE_ROUTES,
   ...NODE_BACKUP_ROUTES,
   ...SPACES_ROUTES,
   ...DATA_ROUTES.map(inSpace),

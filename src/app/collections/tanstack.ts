@@ -126,12 +126,12 @@ function apply({ type, key, original, modified, changes }: Mutation, { store, de
     const column = definition.columns.get(name);
     const [before, after] = [(original as Parts)[name], modified[name]];
     if (column === undefined) return after;
-    const givenFor = (output: unknown): unknown => pending.inputOf(id, column, output);
-    if (column.type === 'register') return givenFor(after);
-    if (type === 'insert') return column.type === 'set' ? (after as unknown[]).map(givenFor) : after;
+    const inputOf = (output: unknown): unknown => pending.inputOf(id, column, output);
+    if (column.type === 'register') return inputOf(after);
+    if (type === 'insert') return column.type === 'set' ? (after as unknown[]).map(inputOf) : after;
     // The store may have additions that TanStack DB did not show yet. Writing only the difference keeps those.
     if (column.type === 'counter') return { add: (after as number) - (before as number) };
-    return { add: without(after, before).map(givenFor), remove: without(before, after) };
+    return { add: without(after, before).map(inputOf), remove: without(before, after) };
   };
   // TanStack DB adds properties of its own to rows.
   const isOwn = (name: string): boolean => !name.startsWith('$') || definition.columns.has(name);

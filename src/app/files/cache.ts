@@ -116,7 +116,7 @@ export class Cache {
   /** Drops outdated files, and then the least recently used until the rest fits the limit. */
   trim(): Promise<void> {
     return this.#drop((all, uploading) => {
-      const isJudged = !this.#store.status().leaf?.onlyHere;
+      const isChecked = !this.#store.status().leaf?.onlyHere;
       let [bytes, keptBytes] = [0, 0];
       return all
         .sort((a, b) => b.usedMs - a.usedMs)
@@ -125,7 +125,7 @@ export class Cache {
           const isOutdated = descriptionIn(this.#store.register(key).get())?.file !== file;
           if (isOutdated && Math.abs(Date.now() - keptMs) < KEEP_MS && (keptBytes += size) <= KEPT_BYTES_MAX)
             return false;
-          if (isOutdated && isJudged && Math.abs(Date.now() - usedMs) > RECENT_MS) return true;
+          if (isOutdated && isChecked && Math.abs(Date.now() - usedMs) > RECENT_MS) return true;
           return !isPinned && (bytes += size) > this.bytesMax;
         });
     });

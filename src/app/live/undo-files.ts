@@ -16,7 +16,7 @@ import { isUnrecorded } from './unrecorded.ts';
 import { noteWrittenBack, type WrittenBack } from './written-back.ts';
 
 /** Without a keeper, a connected store writes a description back for this long. Members free contents after 60 s. */
-const UNKEPT_MS = 30_000;
+const WRITE_BACK_MS = 30_000;
 
 /** Undefined stands for no file. */
 type Version = FileDescription | undefined;
@@ -178,6 +178,6 @@ export class UndoFiles {
   /** Without a keeper: whether a description that is written now reaches the members before they free its contents. */
   #isUnfreed(deletedMs: number, nowMs: number): boolean {
     const offlineSinceMs = this.#source.store.status().leaf?.offlineSinceMs ?? null;
-    return offlineSinceMs === null ? nowMs - deletedMs < UNKEPT_MS : offlineSinceMs <= deletedMs;
+    return offlineSinceMs === null ? nowMs - deletedMs < WRITE_BACK_MS : offlineSinceMs <= deletedMs;
   }
 }

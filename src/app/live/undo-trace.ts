@@ -67,7 +67,7 @@ export abstract class Trace {
   #tombstones = new Set<string>();
 
   /** Notes a write of this tab. */
-  wrote(before: readonly Entry[], after: readonly Entry[], nowMs: number): void {
+  recordWrite(before: readonly Entry[], after: readonly Entry[], nowMs: number): void {
     this.writeCount++;
     this.#newTombstones(after);
     this.note(before, after, nowMs);
@@ -293,13 +293,13 @@ class CounterTrace extends Trace {
   }
 
   protected matches(entries: readonly Entry[], tombstones: readonly Entry[]): boolean {
-    const news = tombstones.filter((entry) => !isCorrection(entry));
-    const isCorrected = news.length < tombstones.length || this.changes.at(-1)?.isRefused === true;
-    if (this.#isTombstoneDue && news.pop() !== undefined) this.#isTombstoneDue = false;
-    if (news.length > 0 && this.#earlier !== null) return false;
+    const added = tombstones.filter((entry) => !isCorrection(entry));
+    const isCorrected = added.length < tombstones.length || this.changes.at(-1)?.isRefused === true;
+    if (this.#isTombstoneDue && added.pop() !== undefined) this.#isTombstoneDue = false;
+    if (added.length > 0 && this.#earlier !== null) return false;
     // A reset that missed this tab's additions still overrides this tab's own reset, and what came before that.
-    if (news.length > 0) this.voidCount = this.#lastReset;
-    if (news.some(({ body }) => readMark(body).some((chain) => this.#chains.has(nameOfChain(chain))))) return false;
+    if (added.length > 0) this.voidCount = this.#lastReset;
+    if (added.some(({ body }) => readMark(body).some((chain) => this.#chains.has(nameOfChain(chain))))) return false;
 
     const live = realOf(entries, 'live');
     const held = new Set(live.map((entry) => nameOfChain(chainOf(entry))));
@@ -307,7 +307,7 @@ class CounterTrace extends Trace {
     const value = counterValue(entries);
     const isCopied = value !== 0n && value === this.#value && [...this.#chains].some((chain) => !held.has(chain));
     this.#value = value;
-    if ((isCorrected || isCopied) && news.length === 0) {
+    if ((isCorrected || isCopied) && added.length === 0) {
       // A correction ends chains and starts copies of them, so this tab's additions may now be in any chain.
       this.#chains = held;
       this.#earlier = null;

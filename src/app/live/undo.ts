@@ -251,7 +251,7 @@ export class UndoHistory {
       // A write that replaces a concurrent one has taken somebody else's change with it.
       if (known?.check(before, nowMs) && known.concurrent(before, nowMs).length > 0) known.isBroken = true;
       const trace = known === undefined || known.isBroken ? newTrace(path) : known;
-      trace.wrote(before, after, nowMs);
+      trace.recordWrite(before, after, nowMs);
       if (records.push({ path, trace, before, after }) > BATCH_OPERATIONS_MAX) break;
     }
     return records;

@@ -47,13 +47,13 @@ export function Versions({
   const { space, canWrite } = useSession();
   const { error, on } = useAction();
   const { key, fields, type, element } = record;
-  const rivals = versions.filter(({ outcome }) => outcome === 'wins' || outcome === 'loses');
-  const seen = rivals.map(({ dot }) => dot);
-  const isConflict = rivals.some(({ outcome }) => outcome === 'loses') && !isInternal(record);
-  const hasFile = rivals.some(({ value }) => isFile(value));
+  const concurrent = versions.filter(({ outcome }) => outcome === 'wins' || outcome === 'loses');
+  const seen = concurrent.map(({ dot }) => dot);
+  const isConflict = concurrent.some(({ outcome }) => outcome === 'loses') && !isInternal(record);
+  const hasFile = concurrent.some(({ value }) => isFile(value));
   // Keeping a version needs the dots of all its rivals. Tombstones come last.
-  const hasAllRivals = total === versions.length || rivals.length < versions.length;
-  const canKeep = isConflict && hasAllRivals && !hasFile && key !== null && canWrite(key);
+  const hasAllConcurrent = total === versions.length || concurrent.length < versions.length;
+  const canKeep = isConflict && hasAllConcurrent && !hasFile && key !== null && canWrite(key);
   // The versions can change just before a click. Those that the user first saw as a conflict need no question.
   const first = useRef<readonly string[] | undefined>(undefined);
   first.current = isConflict ? (first.current ?? seen) : undefined;

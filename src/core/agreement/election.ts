@@ -52,8 +52,8 @@ export class Election {
   /** When `tick` must be called. */
   get dueMs(): number {
     if (this.#candidacy === null && !this.#isEligible()) return Infinity;
-    const heardMs = Math.max(this.#followed?.lastReceivedMs ?? -Infinity, this.#promisedMs);
-    return Math.max(this.#pollMs, heardMs + this.#electionTimeoutMs);
+    const lastReceivedMs = Math.max(this.#followed?.lastReceivedMs ?? -Infinity, this.#promisedMs);
+    return Math.max(this.#pollMs, lastReceivedMs + this.#electionTimeoutMs);
   }
 
   isCampaigningFor(founding: string): boolean {

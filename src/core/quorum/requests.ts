@@ -399,7 +399,7 @@ export class Requests {
       const end = bytesOf(pending.range.end);
       const advertised = link.takeUnadvertised(now.monoMs);
       const { shard } = this.#core.engine;
-      link.say({ type: 'fetch', shard, told: advertised, request: pending.id, start, end }, this.#core.batch());
+      link.send({ type: 'fetch', shard, told: advertised, request: pending.id, start, end }, this.#core.batch());
       this.#core.count('read: member asked');
     }
   }

@@ -317,9 +317,9 @@ export class Guard {
    * lost data.
    */
   repair(): boolean {
-    const isMet = [...this.#core.links.values()].some((link) => link.isReady && link.info?.role === 'member');
-    if (isMet) this.#recover(true);
-    return isMet;
+    const hasMemberLink = [...this.#core.links.values()].some((link) => link.isReady && link.info?.role === 'member');
+    if (hasMemberLink) this.#recover(true);
+    return hasMemberLink;
   }
 
   #canHeal(): boolean {
@@ -346,7 +346,7 @@ export class Guard {
     const { shard } = this.#core.engine;
     for (const [link, { sums: theirs, isAnswerWanted }] of this.#peers) {
       if (!link.isReady) continue;
-      if (isAnswerWanted) link.say({ type: 'buckets', shard, sums, isAnswer: theirs !== null }, this.#core.batch());
+      if (isAnswerWanted) link.send({ type: 'buckets', shard, sums, isAnswer: theirs !== null }, this.#core.batch());
       // The comparison runs again when the peer's sums arrive.
       if (theirs === null) continue;
       const differing = buckets.flatMap((bucket, i) =>

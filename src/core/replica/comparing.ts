@@ -87,7 +87,7 @@ export class Comparing {
       floors: isWatermarksEqual ? null : digestOf(engine.watermarks, readsSketches),
       ...(retries !== undefined && { retries }),
     };
-    link.say(ask, this.#core.batch());
+    link.send(ask, this.#core.batch());
   }
 
   /** Handles the peer's `ask`. Throws `AskRepeated`. */
@@ -118,7 +118,7 @@ export class Comparing {
       floors: watermarks?.bytes ?? NO_BYTES,
       ...(sketches !== 0 && { sketches }),
     };
-    link.say(entries, this.#core.batch());
+    link.send(entries, this.#core.batch());
   }
 
   /** Handles the peer's answer. Throws `EntriesUnexpected`, `Malformed` or `ClockTooLarge`. */

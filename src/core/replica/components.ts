@@ -23,7 +23,7 @@ import type { Link, LinkParts } from '../sync/link.ts';
 import { Parts } from '../sync/parts.ts';
 import type { PeerClock } from '../sync/peer-clock.ts';
 import { Presence } from '../sync/presence.ts';
-import type { Intake } from '../sync/receiver.ts';
+import type { ReceiveHooks } from '../sync/receiver.ts';
 import { ReplicationBacklog } from '../sync/replication-backlog.ts';
 import { Tombstones } from '../sync/tombstones.ts';
 import { History, HISTORY_BYTES_MAX } from '../sync/upload/history.ts';
@@ -64,7 +64,7 @@ const PACE: Pace = {
 
 export interface ComponentEvents extends Required<EngineObserver> {
   /** Where the receivers of all links report incoming records. */
-  readonly receiveHooks: Intake;
+  readonly receiveHooks: ReceiveHooks;
   /** An event was written here. */
   written(path: Path, dot: Dot): void;
   /** The holders or this node's id have changed. */

@@ -139,7 +139,7 @@ export class Contents {
       clockHash: hashBytes(engine.clock),
       fingerprint: isComparable ? this.fingerprint : new Uint8Array(0),
     };
-    link.say(check, this.#core.batch());
+    link.send(check, this.#core.batch());
   }
 
   /** Handles a peer's `check`. */

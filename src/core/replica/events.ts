@@ -16,7 +16,7 @@ import { wallMsOf } from '../../../crdts/timestamp.ts';
 import type { Hello } from '../protocol/messages.ts';
 import { isJoining } from '../sync/joining-round.ts';
 import type { Link } from '../sync/link.ts';
-import type { Intake } from '../sync/receiver.ts';
+import type { ReceiveHooks } from '../sync/receiver.ts';
 import type { ComponentEvents, Components } from './components.ts';
 import { RECOVERING } from './contents.ts';
 
@@ -106,7 +106,7 @@ export class Events implements ComponentEvents {
     const { core, links, space } = parts;
     if (hello.role === 'member') links.members.add(link);
     else parts.leaves.linkAccepted(link, links.to(link.info?.node ?? ''), parts.now.monoMs);
-    parts.roleHooks.met(link);
+    parts.roleHooks.linkAccepted(link);
     space?.linkAccepted(link);
     parts.comparing.begin(link, hello);
     if (core.role === 'member' && !space && !parts.identity.isKnown) parts.writing.ensureActor();
@@ -175,7 +175,7 @@ export class Events implements ComponentEvents {
 
   // ---------------------------------------------------------------- incoming records
 
-  readonly receiveHooks: Intake = {
+  readonly receiveHooks: ReceiveHooks = {
     arriving: (records) => this.#parts.removals.settleRecords(records),
     from: (source, work) => this.#parts.links.from(source, work),
     taken: (source, records) => this.#taken(source, records),

@@ -89,7 +89,7 @@ export class Heartbeats {
   askForClock(link: Link): void {
     const { shard } = this.#core.engine;
     if (link.isReady && link.heartbeat.mayRest)
-      link.say({ type: 'told', shard, told: new Uint8Array(0) }, this.#core.batch());
+      link.send({ type: 'told', shard, told: new Uint8Array(0) }, this.#core.batch());
   }
 
   /** Handles the peer's heartbeat. */

@@ -138,7 +138,7 @@ export class Holding {
       this.#letAllGo();
       this.withholding.withhold(engine.clock, isKept, isNew ? FINAL : UNCHECKED);
       this.#parts.history?.withhold(isKept);
-      if (!isNew) this.withholding.owe();
+      if (!isNew) this.withholding.addDebt();
       this.#wanted = bothOf(this.#wanted, granted);
       this.#leaving = before;
       this.#shrink(bothOf(before, granted));
@@ -246,7 +246,7 @@ export class Holding {
     if (paths.length === 0) return false;
     this.#parts.history?.withhold(this.#parts.maySend);
     this.#reconnect();
-    this.withholding.owe();
+    this.withholding.addDebt();
     this.#disown();
     this.#widen(this.#core.identity.interests, paths);
     return true;

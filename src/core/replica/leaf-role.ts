@@ -5,7 +5,7 @@ import type { WriterId } from '../cluster/identity.ts';
 import type { Answers } from '../sync/answers.ts';
 import type { Core } from '../sync/core.ts';
 import type { Link } from '../sync/link.ts';
-import { type Intake, Receiver } from '../sync/receiver.ts';
+import { type ReceiveHooks, Receiver } from '../sync/receiver.ts';
 import { Sender } from '../sync/sender.ts';
 import type { Uploads } from '../sync/upload/upload.ts';
 import { OwnWriterId } from './own-writer-id.ts';
@@ -42,7 +42,7 @@ export class LeafRole implements RoleHooks {
     return null;
   }
 
-  newPeer(link: Link, receiveHooks: Intake, nowMs: number): Peer {
+  newPeer(link: Link, receiveHooks: ReceiveHooks, nowMs: number): Peer {
     const sender = new Sender(this.#core, link, nowMs, this.answers, this.#uploads);
     return { link, sender, receiver: new Receiver(this.#core, link, receiveHooks, null), traces: null };
   }
@@ -99,7 +99,7 @@ export class LeafRole implements RoleHooks {
     return null;
   }
 
-  met(): void {}
+  linkAccepted(): void {}
   actorBegun(): void {}
   closed(): void {}
   changed(): void {}

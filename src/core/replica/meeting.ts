@@ -140,7 +140,7 @@ export class HelloExchange {
       ...(identity.hasSpaces && { hasSpaces: true }),
       ...(introduction.isLone && this.#hasKeys() && { hasKeys: true }),
     };
-    link.say(hello, this.#core.batch());
+    link.send(hello, this.#core.batch());
   }
 
   #hasKeys(): boolean {
@@ -302,7 +302,7 @@ export class HelloExchange {
   /** Sends a `bye` with the reason and closes the link. Calling it twice is safe. */
   hangUp(link: Link, code: string, reason: string): void {
     if (link.state === 'closed') return;
-    link.sayNow({ type: 'bye', code, reason });
+    link.sendNow({ type: 'bye', code, reason });
     this.#parts.effect({ type: 'close', link: link.id, code, reason });
     this.#core.count(`link: closed, ${code}`);
     this.#parts.linkClosed(link);

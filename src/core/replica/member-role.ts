@@ -17,7 +17,7 @@ import { LeafTrust } from '../sync/leaf-trust.ts';
 import type { Accounts } from '../sync/rewrite-budget.ts';
 import type { Link } from '../sync/link.ts';
 import { PathOrder } from '../sync/path-order.ts';
-import { type Intake, Receiver } from '../sync/receiver.ts';
+import { type ReceiveHooks, Receiver } from '../sync/receiver.ts';
 import { SecondHop } from '../sync/second-hop.ts';
 import { Sender } from '../sync/sender.ts';
 import { assign } from '../sync/shared-delivery.ts';
@@ -71,11 +71,11 @@ export class MemberRole implements RoleHooks {
     return new FailureDetector(self, this.#core.detector);
   }
 
-  newPeer(link: Link, intake: Intake, nowMs: number): Peer {
+  newPeer(link: Link, receiveHooks: ReceiveHooks, nowMs: number): Peer {
     const sender = new Sender(this.#core, link, nowMs, Answers);
     const trustOf = (rights: LeafRights): LeafTrust => new LeafTrust(this.#core, link, rights, this.#accounts);
-    const gate = this.rules.gate(link, intake);
-    const receiver = new Receiver(this.#core, link, intake, { trustOf, gate, receiveUpload });
+    const gate = this.rules.gate(link, receiveHooks);
+    const receiver = new Receiver(this.#core, link, receiveHooks, { trustOf, gate, receiveUpload });
     return { link, sender, receiver, traces: new Traces() };
   }
 
@@ -103,9 +103,9 @@ export class MemberRole implements RoleHooks {
 
   // ---------------------------------------------------------------- links
 
-  met(link: Link): void {
-    this.writerIds.met(link);
-    this.rules.met(link);
+  linkAccepted(link: Link): void {
+    this.writerIds.linkAccepted(link);
+    this.rules.linkAccepted(link);
   }
 
   handle({ link, traces }: Peer, message: RoleMessage, now: Now): void {
@@ -121,9 +121,9 @@ export class MemberRole implements RoleHooks {
       case 'fetched':
         return this.#vouching.answered(link, message.request);
       case 'linked':
-        return this.#secondHop.told(link, message);
+        return this.#secondHop.onLinked(link, message);
       case 'seat':
-        return this.writerIds.told(link, message);
+        return this.writerIds.onMessage(link, message);
       case 'seat-left':
         return this.writerIds.left(link, message);
       case 'trace':
@@ -165,7 +165,7 @@ export class MemberRole implements RoleHooks {
     for (const { actor, n } of written) dots.add(actor, n, n);
     const message = { type: 'trace', shard: this.#core.engine.shard, dots: encodeClock(dots), context } as const;
     for (const { link, traces } of this.#parts.links.awake) {
-      if (link.isReady && link.info?.role === 'member' && traces?.mayTell()) link.say(message, this.#core.batch());
+      if (link.isReady && link.info?.role === 'member' && traces?.maySend()) link.send(message, this.#core.batch());
     }
   }
 

@@ -132,7 +132,7 @@ export class OwnWriterId {
 
   #send(link: Link, { node, actor }: WriterId): void {
     const { shard } = this.#core.engine;
-    link.say({ type: 'seat', shard, node: unhex(node), actor: fromByteString(actor) }, this.#core.batch());
+    link.send({ type: 'seat', shard, node: unhex(node), actor: fromByteString(actor) }, this.#core.batch());
   }
 
   #returnOffered(): void {
@@ -146,6 +146,6 @@ export class OwnWriterId {
     const { shard } = this.#core.engine;
     const writerId = { node: unhex(node), actor: fromByteString(actor), isFree: this.#parts.isEphemeral };
     link.advertise(shard, this.#core.batch());
-    link.say({ type: 'seat-left', shard, ...writerId }, this.#core.batch());
+    link.send({ type: 'seat-left', shard, ...writerId }, this.#core.batch());
   }
 }

@@ -136,7 +136,7 @@ export class Parking implements ParkingHooks {
     const shared = link.unadvertised.minus(link.peer.behind);
     if (shared.isEmpty) return;
     link.unadvertised.removeAll(shared);
-    link.say({ type: 'told', shard: this.#core.engine.shard, told: encodeClock(shared) }, this.#core.batch());
+    link.send({ type: 'told', shard: this.#core.engine.shard, told: encodeClock(shared) }, this.#core.batch());
   }
 
   isCurrent(link: Link): boolean {

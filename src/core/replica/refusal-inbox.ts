@@ -78,16 +78,16 @@ export class RefusalInbox {
   #collect(paths: readonly Path[]): void {
     if (paths.length === 0) return;
     const known = refusedDotsOf(stateIn(this.#engine.store));
-    const news = paths.toSorted().flatMap((path) => {
+    const added = paths.toSorted().flatMap((path) => {
       const batch = refusedAt(this.#engine, path);
       // Several members may refuse one batch.
       if (batch === null || known.contains(batch.dots)) return [];
       known.addAll(batch.dots);
       return { batch, isWhole: partsAt(path) !== null };
     });
-    if (news.length === 0) return;
+    if (added.length === 0) return;
     this.#update((state) => {
-      for (const { batch, isWhole } of news) {
+      for (const { batch, isWhole } of added) {
         this.#put(state, isWhole ? this.#folded(state, batch) : batch);
         noteRefused(state, batch);
       }

@@ -14,7 +14,7 @@ import type { Message } from '../protocol/messages.ts';
 import type { Effect } from '../protocol/terms.ts';
 import type { Core, Now } from '../sync/core.ts';
 import type { Link } from '../sync/link.ts';
-import type { Intake } from '../sync/receiver.ts';
+import type { ReceiveHooks } from '../sync/receiver.ts';
 import type { Tombstones } from '../sync/tombstones.ts';
 import type { History } from '../sync/upload/history.ts';
 import type { Contents } from './contents.ts';
@@ -68,14 +68,14 @@ export interface RoleHooks extends Pick<Core, 'assign' | 'inPathOrder' | 'packBa
   /** Returns null in a web page. */
   newDetector(self: string): FailureDetector | null;
   /** Creates the state for a new link. */
-  newPeer(link: Link, receiveHooks: Intake, nowMs: number): Peer;
+  newPeer(link: Link, receiveHooks: ReceiveHooks, nowMs: number): Peer;
   /** Returns the rights of a leaf that connects here, or null if this node serves no leaves. */
   rightsOf(node: string, grant: Grant | null): LeafRights | null;
   /** Returns an earlier writer id that this node may write under, if it has one. */
   takeWriterId(): WriterId | null;
 
   /** A link was accepted, after the peer's hello. */
-  met(link: Link): void;
+  linkAccepted(link: Link): void;
   handle(peer: Peer, message: RoleMessage, now: Now): void;
   /** Records from the peer were joined. */
   joined(link: Link, records: readonly SentRecord[]): void;

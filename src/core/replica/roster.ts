@@ -74,7 +74,7 @@ export class Roster {
     for (const prefix of TABLE) {
       const advertised = link.takeUnadvertised(nowMs);
       const [start, end] = [bytesOf(prefix), bytesOf(endOfPrefix(prefix))];
-      link.say(
+      link.send(
         { type: 'fetch', shard: core.engine.shard, told: advertised, request: TABLE_REQUEST, start, end },
         core.batch(),
       );

@@ -68,7 +68,7 @@ export class Vouching {
     const isSame = poll?.links.length === links.length && poll.links.every((each) => links.includes(each));
     if (!isSame || !poll?.record.equals(record)) poll = this.#begin(link, node, links, nowMs);
     if (poll?.unansweredCount !== 0 || !engine.clock.contains(poll.awaited)) return true;
-    link.say({ type: 'stable', shard: engine.shard, dots: encodeClock(poll.record) }, this.#core.batch());
+    link.send({ type: 'stable', shard: engine.shard, dots: encodeClock(poll.record) }, this.#core.batch());
     return true;
   }
 
@@ -102,7 +102,7 @@ export class Vouching {
     const request = this.#request++;
     for (const link of links) {
       this.#openOn(link).set(request, poll);
-      link.say({ type: 'fetch', shard, told: link.takeUnadvertised(nowMs), request, start, end }, this.#core.batch());
+      link.send({ type: 'fetch', shard, told: link.takeUnadvertised(nowMs), request, start, end }, this.#core.batch());
     }
     return poll;
   }

@@ -80,7 +80,7 @@ export class Withholding {
   }
 
   /** Adds the leaf's events so far to the debt. The caller must then disown their actors. */
-  owe(): void {
+  addDebt(): void {
     const { engine } = this.#core;
     const writer = new Writer();
     this.#debt.addAll(this.#ownAmong(engine.clock));
@@ -127,7 +127,7 @@ export class Withholding {
       const dots = this.#nodeRecord();
       if (!link.peer.hasAll(dots)) return;
       this.#askMs = nowMs + ASK_MS;
-      link.say({ type: 'ask-stable', shard: engine.shard, dots: encodeClock(dots) }, this.#core.batch());
+      link.send({ type: 'ask-stable', shard: engine.shard, dots: encodeClock(dots) }, this.#core.batch());
     }
   }
 

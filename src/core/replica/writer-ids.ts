@@ -61,7 +61,7 @@ export class WriterIds {
   }
 
   /** Offers a writer id to a leaf whose hello names no actor. */
-  met(link: Link): void {
+  linkAccepted(link: Link): void {
     if (link.rights !== null && link.actor === null) this.#asks(link);
   }
 
@@ -71,7 +71,7 @@ export class WriterIds {
   }
 
   /** Handles a leaf that adopts the offered writer id, or asks for one. Throws `NotPermitted`. */
-  told(link: Link, { node, actor }: SeatMessage): void {
+  onMessage(link: Link, { node, actor }: SeatMessage): void {
     const { info, rights } = link;
     if (info === null || rights === null) throw notPermitted('a leaf-only message');
     if (actor.length === 0) return this.#asks(link);
@@ -153,7 +153,7 @@ export class WriterIds {
     const { shard } = this.#core.engine;
     // ⚑ whole-seat
     link.advertise(shard, this.#core.batch());
-    link.say({ type: 'seat', shard, node, actor }, this.#core.batch());
+    link.send({ type: 'seat', shard, node, actor }, this.#core.batch());
     this.#core.count('seat: given');
   }
 

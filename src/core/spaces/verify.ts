@@ -103,8 +103,8 @@ class SpacesVerification {
     (this.#rowCounts[slot] as number)++;
     const [twinKey, dueKey] = [keyOfSlotRow(slot, space), DUE + keyOfNumber(dueMs) + keyOfName(space)];
     // A corrupt entry has been reported already.
-    const twin = rows.bySlot(space, slot) ?? row;
-    if (store.get(twinKey) === undefined || twin.digest !== digest || twin.copy !== copy)
+    const counterpart = rows.bySlot(space, slot) ?? row;
+    if (store.get(twinKey) === undefined || counterpart.digest !== digest || counterpart.copy !== copy)
       this.#found('directory-corrupt', { storageKey: twinKey, space });
     if (dueMs !== 0 && store.get(dueKey) === undefined) this.#found('directory-corrupt', { storageKey: dueKey, space });
     if (!row.isDeleted) {

@@ -168,7 +168,7 @@ export class Answers {
     if (answer.request === null) return;
     const advertised = this.#link.takeUnadvertised(nowMs);
     const { shard } = this.#core.engine;
-    this.#link.say({ type: 'fetched', shard, told: advertised, request: answer.request }, this.#core.batch());
+    this.#link.send({ type: 'fetched', shard, told: advertised, request: answer.request }, this.#core.batch());
     this.#core.count('read: answered');
   }
 }

@@ -89,7 +89,7 @@ export class Forwarding {
     const report = members.join('');
     for (const link of withMembers) {
       if ((this.#reported.get(link) ?? '') === report) continue;
-      link.sayNow({ type: 'linked', members: writeIds(members, LINKED_MAX) });
+      link.sendNow({ type: 'linked', members: writeIds(members, LINKED_MAX) });
       this.#reported.set(link, report);
     }
   }

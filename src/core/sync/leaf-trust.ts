@@ -145,7 +145,7 @@ export class LeafTrust implements Trust {
     const paid = new Set(['']);
     const kept = records.filter((record) => {
       const name = engine.additionTo(wide, record);
-      if (!paid.has(name) && this.#rewrites.payForCopy(intervalCount)) paid.add(name);
+      if (!paid.has(name) && this.#rewrites.chargeForCopy(intervalCount)) paid.add(name);
       return paid.has(name);
     });
     if (kept.length < records.length) this.#core.count('refused: too many causal contexts');

@@ -238,14 +238,14 @@ export class Link {
   }
 
   /** Queues a message to be sent once `batch` is durable. `isData` means that the peer will acknowledge it. */
-  say(message: Message, batch: number, isData = false): QueuedInfo {
+  send(message: Message, batch: number, isData = false): QueuedInfo {
     const queued = this.queue.add(message, batch, isData);
     this.parking?.queued(this);
     return queued;
   }
 
   /** Sends a message immediately, bypassing the queue. Use it only for messages that say nothing about data. */
-  sayNow(message: Message): void {
+  sendNow(message: Message): void {
     this.queue.sendNow(message);
   }
 
@@ -297,7 +297,7 @@ export class Link {
     const suspects = writeIds(suspected, SUSPECTS_MAX);
     const sent = this.queue.sentNumber;
     const beat = { type: 'beat', wallMs: Math.max(0, Math.floor(wallMs)), sent, suspects } as const;
-    this.sayNow(restMs === 0 ? beat : { ...beat, restMs });
+    this.sendNow(restMs === 0 ? beat : { ...beat, restMs });
   }
 
   /** Returns false if the number in the peer's heartbeat differs from the number of messages received. */
@@ -308,7 +308,7 @@ export class Link {
   /** Advertises the unadvertised dots to the peer, if there are any. */
   advertise(shard: number, batch: number, nowMs = this.advertisedMs): void {
     this.parking?.wake(this);
-    if (!this.unadvertised.isEmpty) this.say({ type: 'told', shard, told: this.takeUnadvertised(nowMs) }, batch);
+    if (!this.unadvertised.isEmpty) this.send({ type: 'told', shard, told: this.takeUnadvertised(nowMs) }, batch);
   }
 
   /** Returns the unadvertised dots, encoded, and marks them as advertised. */

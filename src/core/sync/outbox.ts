@@ -202,7 +202,7 @@ export class Outbox {
   }
 
   #enqueue(message: Message, dots: Clock, isPush: boolean, target: Clock | null): void {
-    const queued = this.#link.say(message, this.#core.batch(), true);
+    const queued = this.#link.send(message, this.#core.batch(), true);
     // A message sent in parts counts as one frame here, because parts have their own window.
     const bytes = Math.min(queued.bytes, FRAME_BYTES_MAX);
     this.#bytes += bytes;

@@ -113,7 +113,7 @@ export class Parts {
 
 /** Acknowledges each waiting part separately, in order. */
 function acknowledge(link: Link, incoming: Incoming): void {
-  for (const byteCount of incoming.waiting) link.sayNow({ type: 'part-ack', byteCount });
+  for (const byteCount of incoming.waiting) link.sendNow({ type: 'part-ack', byteCount });
   incoming.waiting = [];
   incoming.waitingBytes = 0;
 }

@@ -86,7 +86,7 @@ interface Round {
 }
 
 /** The replica's hooks around incoming records. */
-export interface Intake {
+export interface ReceiveHooks {
   /** Called before the records are applied. */
   arriving(records: readonly SentRecord[]): void;
   /** Runs `work` with this link as the source of new dots, so that they are not advertised back to it. */
@@ -105,7 +105,7 @@ export type Apply = (records: readonly SentRecord[], mayBeRefused?: boolean) => 
 /** On a member: applies the write rules to one link's stream (src/core/replica/rules/gate.ts). */
 export interface Gate {
   /** Whether write rules or a quota apply to the peer. */
-  readonly isJudged: boolean;
+  readonly hasRules: boolean;
   /** Called when the clocks have been compared. */
   compared(): void;
   /** The number of held dots at a path, or null if the peer's writes are not judged. */
@@ -136,7 +136,7 @@ export class Receiver {
   readonly gate: Gate | undefined;
   readonly #core: Core;
   readonly #link: Link;
-  readonly #hooks: Intake;
+  readonly #hooks: ReceiveHooks;
   /** The number of the message being processed. */
   #number = 0;
   /** The number of the last earlier message that was not of type `records`. */
@@ -150,7 +150,7 @@ export class Receiver {
   #chosenTrust: Trust | null = null;
 
   /** `leafParts` is null if no leaf can connect to this node. */
-  constructor(core: Core, link: Link, hooks: Intake, leafParts: LeafParts | null) {
+  constructor(core: Core, link: Link, hooks: ReceiveHooks, leafParts: LeafParts | null) {
     this.gate = leafParts?.gate;
     this.#core = core;
     this.#link = link;
@@ -189,7 +189,7 @@ export class Receiver {
     this.#silentBytes += bytes;
     if (this.#silentBytes < ARRIVED_BYTES || link.unacknowledged > AHEAD_BYTES_MAX / this.#core.links.size) return;
     this.#silentBytes = 0;
-    link.sayNow({ type: 'arrived', upTo: this.#number });
+    link.sendNow({ type: 'arrived', upTo: this.#number });
   }
 
   #take(message: DataMessage): void {
@@ -257,7 +257,7 @@ export class Receiver {
       core: this.#core,
       link,
       trust: this.#trust,
-      hasRules: leafParts.gate.isJudged,
+      hasRules: leafParts.gate.hasRules,
       take: (batch, seen, isOneOfMany) =>
         leafParts.gate.batch(batch, seen, (records, isOpen = isOneOfMany) => this.#apply(records, isOpen, seen)),
       complete: (dots, isOneOfMany) => this.#learn(isOneOfMany, () => this.#core.engine.complete(dots)),
@@ -394,7 +394,7 @@ export class Receiver {
     const unaccounted = this.#unaccounted(round);
     if (!unaccounted.isEmpty) {
       this.#core.count('round: dots named');
-      this.#link.say({ type: 'named', shard: engine.shard, dots: encodeClock(unaccounted) }, this.#core.batch());
+      this.#link.send({ type: 'named', shard: engine.shard, dots: encodeClock(unaccounted) }, this.#core.batch());
       return this.#acknowledge(false);
     }
     this.#round = null;

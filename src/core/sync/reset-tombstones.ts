@@ -329,9 +329,9 @@ export class ResetTombstones {
     if (mark.actors.has(actor)) return;
     mark.actors.add(actor);
     const key = formatDot(mark.actor, mark.n);
-    const news = this.#unreported.get(key) ?? { mark, actors: new Set() };
-    news.actors.add(actor);
-    this.#unreported.set(key, news);
+    const unreported = this.#unreported.get(key) ?? { mark, actors: new Set() };
+    unreported.actors.add(actor);
+    this.#unreported.set(key, unreported);
   }
 
   /**
@@ -390,7 +390,7 @@ export class ResetTombstones {
     const { shard } = this.#core.engine;
     for (const link of this.#core.links.values()) {
       if (!link.isReady || link.info?.role !== 'member') continue;
-      link.say({ type: 'heard', shard, told: link.takeUnadvertised(now.monoMs), heard }, this.#core.batch());
+      link.send({ type: 'heard', shard, told: link.takeUnadvertised(now.monoMs), heard }, this.#core.batch());
     }
   }
 
@@ -434,7 +434,7 @@ export class ResetTombstones {
       const dots = new Clock();
       for (const { actor, n } of marks) if (asked.add(actor, n)) dots.add(actor, n);
       if (!dots.isEmpty)
-        link.say({ type: 'ask-stable', shard: this.#core.engine.shard, dots: encodeClock(dots) }, this.#core.batch());
+        link.send({ type: 'ask-stable', shard: this.#core.engine.shard, dots: encodeClock(dots) }, this.#core.batch());
     }
   }
 

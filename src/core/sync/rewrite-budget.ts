@@ -115,11 +115,11 @@ export class RewriteBudget {
   }
 
   /** Charges for one copy of a causal context. Returns false, and charges nothing, if the copy must be refused. */
-  payForCopy(intervalCount: number): boolean {
+  chargeForCopy(intervalCount: number): boolean {
     return this.#charge(intervalCount / INTERVALS_A_DOT);
   }
 
-  /** Like `payForCopy`, for storing payloads that the leaf did not send. */
+  /** Like `chargeForCopy`, for storing payloads that the leaf did not send. */
   chargeForPayloads(bytes: number): boolean {
     return this.#charge(bytes / VALUE_BYTES_A_DOT);
   }

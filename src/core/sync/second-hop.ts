@@ -35,7 +35,7 @@ export class SecondHop {
   }
 
   /** Handles a peer's report of the members that it can reach. */
-  told(link: Link, { members }: Linked): void {
+  onLinked(link: Link, { members }: Linked): void {
     if (members.length === 0) this.#reachedBy.delete(link);
     else this.#reachedBy.set(link, readIds(members));
   }

@@ -118,7 +118,7 @@ export class SendQueue {
 
   // ---------------------------------------------------------------- queueing
 
-  /** See `Link.say`. */
+  /** See `Link.send`. */
   add(message: Message, batch: number, isData: boolean): QueuedInfo {
     const number = ++this.#queuedCount;
     const bytes = encodeMessage(message, number);
@@ -236,7 +236,7 @@ export class SendQueue {
 
   // ---------------------------------------------------------------- sending
 
-  /** See `Link.sayNow`. */
+  /** See `Link.sendNow`. */
   sendNow(message: Message): void {
     if (!this.#isClosed) this.#send(encodeMessage(message));
   }

@@ -261,7 +261,7 @@ export class Tombstones {
     for (const { actor, n } of tombstones) dots.add(actor, n);
     for (const link of this.#core.memberLinks) {
       if (!link.isReady) continue;
-      link.say({ type: 'ask-stable', shard: this.#core.engine.shard, dots: encodeClock(dots) }, this.#core.batch());
+      link.send({ type: 'ask-stable', shard: this.#core.engine.shard, dots: encodeClock(dots) }, this.#core.batch());
       return;
     }
   }
@@ -282,7 +282,7 @@ export class Tombstones {
         stable.add(dot.actor, dot.n);
     }
     if (!stable.isEmpty)
-      link.say({ type: 'stable', shard: this.#core.engine.shard, dots: encodeClock(stable) }, this.#core.batch());
+      link.send({ type: 'stable', shard: this.#core.engine.shard, dots: encodeClock(stable) }, this.#core.batch());
   }
 
   /**

@@ -36,7 +36,7 @@ export class Traces {
   #frame = 0;
 
   /** Returns true if the peer may be sent another context, and counts it. */
-  mayTell(): boolean {
+  maySend(): boolean {
     if (this.#sentCount >= SENT_MAX) return false;
     this.#sentCount++;
     return true;

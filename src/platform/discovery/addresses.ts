@@ -41,15 +41,15 @@ export const isLinkLocal6 = (address: string): boolean => isIPv6(address) && /^f
  * Returns true if an announced address may be dialled: it must be unicast and not link-local IPv6. Loopback is
  * rejected, because it would lead to this machine instead of the announcer.
  */
-export function isAnnouncable(address: string): boolean {
+export function isDiallable(address: string): boolean {
   if (isIPv4(address)) {
     const [first = 0] = address.split('.', 1).map(Number);
     return first > 0 && first !== 127 && first < 224;
   }
   if (!isIPv6(address) || address.includes('%') || address.includes('.')) return false;
   const isUnspecifiedOrLoopback = /^[0:]*:0*1?$/.test(address);
-  const isIPv4InDisguise = /^[0:]*:ffff:/i.test(address);
-  return !isUnspecifiedOrLoopback && !isIPv4InDisguise && !/^ff/i.test(address) && !isLinkLocal6(address);
+  const isMappedIPv4 = /^[0:]*:ffff:/i.test(address);
+  return !isUnspecifiedOrLoopback && !isMappedIPv4 && !/^ff/i.test(address) && !isLinkLocal6(address);
 }
 
 /** Lists all addresses with their interfaces in a fixed order. If the result changes, connections may be dead. */

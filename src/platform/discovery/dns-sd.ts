@@ -15,7 +15,7 @@
  * Sources: RFC 6762 (multicast DNS), RFC 6763 (DNS-based service discovery).
  */
 import { isIPv4 } from 'node:net';
-import { isAnnouncable, urlOf } from './addresses.ts';
+import { isDiallable, urlOf } from './addresses.ts';
 import { ANNOUNCED_NAME_CHARS_MAX, type Announcement, type Sighting } from './contract.ts';
 
 /** Without the underscore, as bonjour-service expects. */
@@ -114,7 +114,7 @@ function sightingOf(node: string, instance: string, records: readonly DnsRecord[
   const addresses = records
     .filter(({ type, ttl, name: host }) => (type === 'A' || type === 'AAAA') && ttl > 0 && isSame(host, target))
     .map(({ data }) => data)
-    .filter((data) => typeof data === 'string' && isAnnouncable(data)) as string[];
+    .filter((data) => typeof data === 'string' && isDiallable(data)) as string[];
   // The sender's address is the most likely to work, even if it is loopback.
   if (isIPv4(from)) addresses.unshift(from);
   const urls = [...new Set(addresses)].slice(0, SIGHTING_URLS_MAX).map((address) => urlOf(address, port, t === '1'));

@@ -220,11 +220,11 @@ async function* readPieces(bytes: Pull, name: string): AsyncGenerator<BackupPiec
     const type = TYPES[head?.readUInt8(0) ?? -1];
     if (head === null || type === undefined || length > PIECE_BYTES_MAX) throw broken(name, bytes.at);
     const payload = await bytes.take(length);
-    const told = payload === null ? null : await bytes.take(CHECK_BYTES);
-    if (payload === null || told === null) throw broken(name, bytes.at);
+    const storedCheck = payload === null ? null : await bytes.take(CHECK_BYTES);
+    if (payload === null || storedCheck === null) throw broken(name, bytes.at);
     check = checkOf(check, head, payload);
     // There must be exactly one header, and it must come first.
-    if (!told.equals(check) || (type === 'header') !== (lastType === '')) throw broken(name, bytes.at);
+    if (!storedCheck.equals(check) || (type === 'header') !== (lastType === '')) throw broken(name, bytes.at);
     const piece = decodePiece(type, payload, name, bytes.at);
     if (piece.type === 'header') lastType = lastTypeOf(piece.header);
     yield piece;

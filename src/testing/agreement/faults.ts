@@ -56,7 +56,7 @@ export class Faults {
   #hasRecovered = false;
   /** The highest token that a successful recovery was asked to exceed. */
   #above = 0;
-  #isCalm = false;
+  #isStopped = false;
 
   /** The faults of clients last up to `longestMs`, and those of members up to 3 s. */
   constructor(world: World, kinds: readonly Fault[], longestMs = 3_000) {
@@ -120,7 +120,7 @@ export class Faults {
   /** Ends all faults, and checks that service resumes: by itself if every voter id is left, or else by a recovery. */
   async end(): Promise<void> {
     const world = this.#world;
-    this.#isCalm = true;
+    this.#isStopped = true;
     for (const clone of world.members.slice(nodesOf(world.members).length)) world.removeMember(clone);
     world.stopFaults();
     if (!this.#hasLostVotes && !this.#hasRecovered) return world.mustServe(15_000, 'after the last fault');
@@ -143,7 +143,7 @@ export class Faults {
     const client = world.clients.length === 0 ? undefined : random.pick(world.clients);
     const longestMs = random.pick([100, 1_000, 3_000, fault.startsWith('client') ? this.#longestMs : 3_000]);
     const ms = random.int(longestMs * world.pace);
-    const later = (action: () => void): void => timeline.after(ms, () => this.#isCalm || action());
+    const later = (action: () => void): void => timeline.after(ms, () => this.#isStopped || action());
     const report = (subject: string): void => {
       timeline.count(`fault: ${fault}`);
       timeline.note(`FAULT ${fault}: ${subject}`);

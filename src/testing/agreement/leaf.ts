@@ -3,7 +3,7 @@
  * member's session. Only the connections, the sync link's status and the storage are simulated.
  */
 import { LeafGateway } from '../../runtime/coordination/leaf/gateway.ts';
-import type { LeafStanding } from '../../runtime/coordination/leaf/members.ts';
+import type { LeafConnectivity } from '../../runtime/coordination/leaf/members.ts';
 import { decodeMemberMessage } from '../../core/protocol/agreement-leaf.ts';
 import type { AgreementRequest, Answer, RowKind, RowRange, ViewedRows } from '../../core/protocol/agreement.ts';
 import { type Connection, type DialOnce, MESSAGE_BYTES_MAX } from '../../platform/transport/contract.ts';
@@ -24,7 +24,7 @@ export class Leaf extends Client {
   readonly #saved = new Map<string, Uint8Array>();
   /** Each breaks one open connection. */
   readonly #breakers = new Set<() => void>();
-  #listeners = new Map<string, (status: LeafStanding) => void>();
+  #listeners = new Map<string, (status: LeafConnectivity) => void>();
   #token: { readonly id: number; readonly prefixes: readonly string[] };
   #linked: Member | null = null;
   #gateway: LeafGateway;
@@ -106,7 +106,7 @@ export class Leaf extends Client {
     });
   }
 
-  #status(): LeafStanding {
+  #status(): LeafConnectivity {
     const targets = [...new Set(this.#world.members.map(({ node }) => node))].map((node) => ({
       node,
       state: node === this.#linked?.node ? 'linked' : 'idle',

@@ -128,9 +128,9 @@ export class Ledger {
           ? epochOf(later.revision) > epochOf(earlier.revision)
           : later.revision > earlier.revision;
         if (later.version === 0 ? mayBeGone : later.version > earlier.revision) continue;
-        const say = ({ version, source }: Sighting): string =>
+        const textOf = ({ version, source }: Sighting): string =>
           `${version ? `version ${version}` : 'absent'} in ${source}`;
-        failure('TwoHistories', `The ${name} is ${say(earlier)}, but ${say(later)}.`);
+        failure('TwoHistories', `The ${name} is ${textOf(earlier)}, but ${textOf(later)}.`);
       }
     }
     for (const { name, token, revision } of this.#acks) {

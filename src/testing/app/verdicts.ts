@@ -45,10 +45,10 @@ export class Verdicts {
 
   /** Observes the calls of one member's replica to its rules. It changes none of their results. */
   watch(member: string, rules: Rules, engine: Engine): void {
-    const [judge, revert, changed] = [rules.judge.bind(rules), rules.revert.bind(rules), rules.changed.bind(rules)];
+    const [judge, revert, changed] = [rules.evaluate.bind(rules), rules.revert.bind(rules), rules.changed.bind(rules)];
     /** Whether this member's latest verdict allows the write. */
     const isAllowed = new Map<Write, boolean>();
-    rules.judge = (changes, ...rest) => {
+    rules.evaluate = (changes, ...rest) => {
       const writes = this.#writesOf(changes);
       this.#judging(member, writes);
       const refusal = judge(changes, ...rest);

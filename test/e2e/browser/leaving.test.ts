@@ -156,7 +156,7 @@ describe('the copy in localStorage', () => {
     vi.stubGlobal('addEventListener', page.addEventListener.bind(page));
     const orders = whats.map((what, i) => ({ number: i + 1, what, w: 2, timeoutMs: 1, operationId: undefined }));
     const never = new Promise<void>(() => {});
-    void new Rescue({ name: 'x', tab: 'a', birth: () => 'born', pending: () => orders, flush: () => never });
+    void new Rescue({ name: 'x', tab: 'a', storeId: () => 'born', pending: () => orders, flush: () => never });
     page.dispatchEvent(new Event('pagehide'));
     return items;
   }

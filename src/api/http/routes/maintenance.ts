@@ -71,7 +71,7 @@ const ITEM = object({
   'expiresMs?': NUMBER,
 });
 
-export const CARE_ROUTES: readonly Route[] = [
+export const MAINTENANCE_ROUTES: readonly Route[] = [
   {
     method: 'POST',
     path: '/v1/verify',

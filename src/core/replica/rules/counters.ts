@@ -150,8 +150,8 @@ export class CounterCorrections {
     return { ...change, after: [...except(change.after, unwanted), { ...reset, body: bodyOf(raised) }] };
   }
 
-  /** A reset in `judged` counts even if another member has refused it. */
-  #dueIn(entries: readonly Entry[], judged: readonly Entry[]): { raised: Chain[]; unwanted: Entry[] } {
+  /** A reset in `evaluated` counts even if another member has refused it. */
+  #dueIn(entries: readonly Entry[], evaluated: readonly Entry[]): { raised: Chain[]; unwanted: Entry[] } {
     const resets = ofKind(entries, 'ghost').filter(({ time }) => time !== CORRECTION_TIME);
     const [marks, reset] = [marksIn(entries), marksIn(resets)];
     const due = new Chains();
@@ -161,7 +161,7 @@ export class CounterCorrections {
       if (reset.has(chain)) due.raise(chain, sum(seen, lengthAbove(this.#notes.segmentsOf(firstDotOf(chain)), seen)));
       const copy = this.#notes.copyAt(firstDotOf(chain));
       if (!copy?.segment) continue;
-      const refused = judged.some((entry) => isSameDot(entry, copy.refused)) ? null : copy.refused;
+      const refused = evaluated.some((entry) => isSameDot(entry, copy.refused)) ? null : copy.refused;
       copies.push([chain, { ...copy, refused, segment: copy.segment }]);
     }
     copies.sort(

@@ -26,13 +26,13 @@ import { WideContext } from '../../../../crdts/wide-context.ts';
 import type { Grant } from '../../cluster/grants.ts';
 import type { Core, Now } from '../../sync/core.ts';
 import type { Link } from '../../sync/link.ts';
-import type { Apply, Gate, Intake } from '../../sync/receiver.ts';
+import type { Apply, Gate, ReceiveHooks } from '../../sync/receiver.ts';
 import type { Seen } from '../../sync/trust.ts';
 import type { Batch } from '../../sync/upload/format.ts';
 import { isNote } from './notes.ts';
 import { READS_MAX } from './reader.ts';
 import { type Change, isCounter, type Refusal } from './rule.ts';
-import { CORRECTION_TIME, except, type Meeting } from './values.ts';
+import { CORRECTION_TIME, except, type PreJoinState } from './values.ts';
 
 /** Bytes held for one leaf, and for all together. Each leaf may always use `HELD_BYTES_MIN`. */
 const HELD_BYTES_MAX = 2 ** 20;
@@ -44,7 +44,7 @@ const HELD_MESSAGES_MAX = 1_000;
 /** If a leaf sends no records for this long, what has arrived is judged. Its round may be unable to complete. */
 const HOLD_MS = 10_000;
 /** How long to wait for events that no connected member reports. */
-const PATIENCE_MS = 5_000;
+const MISSING_EVENTS_WAIT_MS = 5_000;
 /** How long a member leaves the refusal of a reset to each member before it. A leaf has at most three members. */
 const TURN_MS = 5_000;
 const TURNS_MAX = 2;
@@ -61,18 +61,18 @@ const REASONS = {
 } as const;
 
 /** How a batch has arrived: in an upload (the first three), as held records, or as the dead dots of a full round (the last two). */
-type Way = 'whole' | 'split' | 'surplus' | 'held' | 'dead' | 'unread';
+type ArrivalKind = 'whole' | 'split' | 'surplus' | 'held' | 'dead' | 'unread';
 
-export interface Judge {
+export interface RuleEvaluator {
   readonly hasNotes: boolean;
-  readonly paidReadCount: number;
+  readonly chargedReadCount: number;
   applyTo(token: Grant | null): boolean;
-  judge(changes: readonly Change[], token: Grant | null, leaf?: string): Refusal | null;
+  evaluate(changes: readonly Change[], token: Grant | null, leaf?: string): Refusal | null;
   mayRefuse(link: Link): boolean;
   mayBeEarly(changes: readonly Change[]): boolean;
   revert(changes: readonly Change[], refusal: Refusal, link: Link): void;
-  follow(meeting: Meeting): void;
-  followed(change: Change, meeting: Meeting): Change;
+  follow(preJoinState: PreJoinState): void;
+  followed(change: Change, preJoinState: PreJoinState): Change;
   noted(notes: readonly Path[]): void;
   originalOf(entry: Entry): Dot | undefined;
 }
@@ -81,10 +81,10 @@ export interface GateParts {
   readonly core: Core;
   readonly now: () => Now;
   readonly wake: (link: Link) => void;
-  readonly judge: Judge;
+  readonly evaluate: RuleEvaluator;
   readonly holding: Set<LinkGate>;
   readonly link: Link;
-  readonly intake: Intake;
+  readonly receiveHooks: ReceiveHooks;
 }
 
 /** A message that is not acknowledged yet. */
@@ -113,7 +113,7 @@ export class LinkGate implements Gate {
   readonly #parts: GateParts;
   readonly #core: Core;
   readonly #link: Link;
-  readonly #judge: Judge;
+  readonly #evaluator: RuleEvaluator;
   #messages: Message[] = [];
   #held: Arrival[] = [];
   /** The number of dots in the held records, by path. */
@@ -128,31 +128,31 @@ export class LinkGate implements Gate {
   /** The leaf's unsent events when a refusal was first left to another member. */
   #turn: { readonly events: Clock; readonly sinceMs: number } | null = null;
   /** How often a batch was postponed because the rules could not judge it. */
-  #unjudgedCount = 0;
+  #uncheckedCount = 0;
 
   constructor(parts: GateParts) {
     this.#parts = parts;
     this.#core = parts.core;
     this.#link = parts.link;
-    this.#judge = parts.judge;
+    this.#evaluator = parts.evaluate;
   }
 
   get #token(): Grant | null {
     return this.#link.rights?.grant ?? null;
   }
 
-  get isJudged(): boolean {
-    return this.#link.rights !== null && this.#judge.applyTo(this.#token);
+  get hasRules(): boolean {
+    return this.#link.rights !== null && this.#evaluator.applyTo(this.#token);
   }
 
   compared(): void {
     const { ahead, behind } = this.#link.peer;
-    if (this.#link.rights !== null && !ahead.isEmpty && (this.isJudged || this.#judge.hasNotes))
+    if (this.#link.rights !== null && !ahead.isEmpty && (this.hasRules || this.#evaluator.hasNotes))
       this.#start = { ahead: ahead.clone(), behind: behind.clone() };
   }
 
   heldCountAt(path: Path): number | null {
-    return this.isJudged ? (this.#heldCounts.get(path) ?? 0) : null;
+    return this.hasRules ? (this.#heldCounts.get(path) ?? 0) : null;
   }
 
   #countHeld({ path, entries }: SentRecord, sign: 1 | -1): void {
@@ -162,7 +162,7 @@ export class LinkGate implements Gate {
   }
 
   records(records: readonly SentRecord[], number: number, bytes: number, apply: Apply): void {
-    if (!this.isJudged) return this.#joinAll(records, apply, this.#link.peer);
+    if (!this.hasRules) return this.#joinAll(records, apply, this.#link.peer);
     // The clock of a parked leaf is out of date.
     this.#parts.wake(this.#link);
     // The message may still be refused in part, so the leaf is told of each dot that is taken.
@@ -181,7 +181,7 @@ export class LinkGate implements Gate {
       if (path[0] === SYSTEM) continue;
       const covered = record.causalContext?.clone() ?? new Clock();
       for (const entry of isPartial ? [] : engine.read(path).entries) {
-        const original = this.#judge.hasNotes ? this.#judge.originalOf(entry) : undefined;
+        const original = this.#evaluator.hasNotes ? this.#evaluator.originalOf(entry) : undefined;
         for (const { actor, n } of [entry, original ?? entry]) if (peer.has(actor, n)) covered.add(actor, n);
       }
       let event: Entry | undefined;
@@ -197,13 +197,13 @@ export class LinkGate implements Gate {
     this.#messages.push(message);
     this.#heldMs = this.#parts.now().monoMs;
     this.#parts.holding.add(this);
-    if (this.#unarrived().isEmpty) return this.#release(() => false);
-    this.#link.sayNow({ type: 'arrived', upTo: number });
+    if (this.#missingEvents().isEmpty) return this.#release(() => false);
+    this.#link.sendNow({ type: 'arrived', upTo: number });
     if (this.#isFull) this.#makeRoom();
   }
 
   batch({ records, isSplit, isSurplus }: Batch, { covered, ahead }: Seen, apply: Apply): boolean {
-    if (!this.isJudged && !isSplit) {
+    if (!this.hasRules && !isSplit) {
       this.#joinAll(records, apply, covered);
       return true;
     }
@@ -224,7 +224,7 @@ export class LinkGate implements Gate {
   }
 
   /** The leaf's own events that are neither applied nor held. */
-  #unarrived(): Clock {
+  #missingEvents(): Clock {
     const own = new Clock();
     this.#link.peer.ahead.forEach((actor, from, to) => {
       // Until the leaf's node record has arrived, its actors are unknown.
@@ -260,10 +260,10 @@ export class LinkGate implements Gate {
   }
 
   mayComplete(target: Clock, acked: number): boolean {
-    if (!this.isJudged) return true;
+    if (!this.hasRules) return true;
     if (this.#held.length === 0) return acked >= this.#link.refused;
     // A batch that was written during the round may have arrived in part.
-    const isOpen = !this.#unarrived().minus(target).isEmpty;
+    const isOpen = !this.#missingEvents().minus(target).isEmpty;
     const isLate = ({ event }: Arrival): boolean => event !== undefined && !target.has(event.actor, event.n);
     this.#release((batch) => isOpen && batch.some(isLate));
     for (const arrival of this.#held.splice(0)) this.#done(arrival, true);
@@ -280,12 +280,12 @@ export class LinkGate implements Gate {
       if (batches.get(name)?.push(arrival) === undefined) batches.set(name, [arrival]);
     }
     const isUndone = this.#undoneElsewhere();
-    const unjudgedCount = this.#unjudgedCount;
+    const uncheckedCount = this.#uncheckedCount;
     this.#held = [];
     for (const batch of batches.values()) {
       if (isKept(batch)) this.#held = this.#held.concat(batch);
       else {
-        const isPostponed = this.#unjudgedCount > unjudgedCount || isUndone(batch) || !this.#decide(batch, 'held');
+        const isPostponed = this.#uncheckedCount > uncheckedCount || isUndone(batch) || !this.#decide(batch, 'held');
         for (const arrival of batch) this.#done(arrival, isPostponed);
       }
     }
@@ -300,7 +300,7 @@ export class LinkGate implements Gate {
    */
   #undoneElsewhere(): (batch: readonly Arrival[]) => boolean {
     const { engine } = this.#core;
-    const missing = this.#unarrived();
+    const missing = this.#missingEvents();
     const isCorrection = ({ record: { path, entries } }: Arrival): boolean => {
       const added = entries.filter(({ kind, actor, n }) => kind !== 'omitted' && !engine.clock.has(actor, n));
       return this.#mayBeCorrection({ before: engine.read(path).entries, added });
@@ -323,11 +323,15 @@ export class LinkGate implements Gate {
    * Joins or reverts one batch. Returns false if it is postponed. `lacking` is as for `#mustWait`.
    * ⚑ dead-last: an allowed removal of dead dots is left to the round, which may still fail.
    */
-  #decide(all: readonly Omit<Arrival, 'message' | 'event'>[], way: Way, lacking = this.#link.peer.ahead): boolean {
+  #decide(
+    all: readonly Omit<Arrival, 'message' | 'event'>[],
+    arrivalKind: ArrivalKind,
+    lacking = this.#link.peer.ahead,
+  ): boolean {
     const { engine } = this.#core;
-    const { intake } = this.#parts;
-    if ((way === 'whole' || way === 'held') && !this.#mayAskRules()) return false;
-    intake.arriving(all.map(({ record }) => record));
+    const { receiveHooks } = this.#parts;
+    if ((arrivalKind === 'whole' || arrivalKind === 'held') && !this.#mayAskRules()) return false;
+    receiveHooks.arriving(all.map(({ record }) => record));
     const changes = new Map<Path, Change>();
     const batch = all.filter(({ record: { path, entries, isPartial }, ahead, covered }) => {
       const row = engine.read(path);
@@ -348,35 +352,35 @@ export class LinkGate implements Gate {
     const changed = this.#followed([...changes.values()], batch);
     let refusal: Refusal | null;
     try {
-      refusal = this.#refusalOf(changed, way);
+      refusal = this.#refusalOf(changed, arrivalKind);
     } catch (error) {
       if (!isCorruptionError(error)) throw error;
       // The consistency guard repairs the record, and the leaf sends the batch again.
       this.#core.count('rules: postponed');
-      this.#unjudgedCount++;
+      this.#uncheckedCount++;
       return false;
     }
     const isEarly =
       refusal !== null &&
-      (way === 'held' || way === 'dead' || way === 'unread') &&
+      (arrivalKind === 'held' || arrivalKind === 'dead' || arrivalKind === 'unread') &&
       changed.some(endsChain) &&
       !this.#hasTurn();
     const mayWait =
-      refusal !== null || this.#judge.mayBeEarly(changed) || changed.some((each) => this.#mayBeCorrection(each));
-    const isCrowded = refusal !== null && !this.#judge.mayRefuse(this.#link);
+      refusal !== null || this.#evaluator.mayBeEarly(changed) || changed.some((each) => this.#mayBeCorrection(each));
+    const isCrowded = refusal !== null && !this.#evaluator.mayRefuse(this.#link);
     if ((mayWait && this.#mustWait(changed, lacking)) || isCrowded || isEarly) {
       this.#core.count('rules: postponed');
       return false;
     }
-    if (refusal === null && way === 'dead') return true;
-    if (refusal !== null && way === 'held' && !this.#coverSkipped(batch)) return false;
-    if (refusal !== null) this.#judge.revert(changed, refusal, this.#link);
+    if (refusal === null && arrivalKind === 'dead') return true;
+    if (refusal !== null && arrivalKind === 'held' && !this.#coverSkipped(batch)) return false;
+    if (refusal !== null) this.#evaluator.revert(changed, refusal, this.#link);
     else {
       for (const { record, ahead, covered, wide } of batch) {
         const coverage = either(ahead, covered);
-        const meeting = this.#judge.hasNotes ? this.#meetingOf(record, coverage) : null;
+        const preJoinState = this.#evaluator.hasNotes ? this.#preJoinStateOf(record, coverage) : null;
         engine.receive([record], coverage, ahead, wide);
-        if (meeting !== null) this.#judge.follow(meeting);
+        if (preJoinState !== null) this.#evaluator.follow(preJoinState);
       }
     }
     // The leaf counts every dot of an acknowledged message as held here, also one that was already replaced.
@@ -385,7 +389,7 @@ export class LinkGate implements Gate {
       for (const { kind, actor, n } of record.entries)
         if (kind === 'live' && !engine.clock.has(actor, n)) replaced.add(actor, n);
     if (!replaced.isEmpty) engine.complete(replaced);
-    intake.taken(
+    receiveHooks.taken(
       this.#link,
       batch.map(({ record }) => record),
     );
@@ -403,7 +407,7 @@ export class LinkGate implements Gate {
     for (const ahead of new Set(batch.map((arrival) => arrival.ahead))) {
       const skipped = (rights?.ownOf(ahead) ?? NOTHING).minus(sent).minus(engine.clock);
       if (skipped.isEmpty) continue;
-      if (rewrites?.payForCopy(skipped.intervalCount) === false) return false;
+      if (rewrites?.chargeForCopy(skipped.intervalCount) === false) return false;
       const records = batch
         .filter((arrival) => arrival.ahead === ahead && !arrival.record.isPartial)
         .map(({ record: { path } }) => ({ path, entries: [], causalContext: null }));
@@ -412,33 +416,33 @@ export class LinkGate implements Gate {
     return true;
   }
 
-  #refusalOf(changes: readonly Change[], way: Way): Refusal | null {
+  #refusalOf(changes: readonly Change[], arrivalKind: ArrivalKind): Refusal | null {
     const path = changes[0]?.path;
     if (path === undefined) return null;
-    if (way === 'split' || way === 'surplus' || way === 'unread')
-      return { path, key: nameAt(path, 0), reason: REASONS[way] };
-    const before = this.#judge.paidReadCount;
-    const refusal = this.#judge.judge(changes, this.#token, this.#link.info?.node);
-    this.#link.rewrites?.chargeReads(this.#judge.paidReadCount - before);
+    if (arrivalKind === 'split' || arrivalKind === 'surplus' || arrivalKind === 'unread')
+      return { path, key: nameAt(path, 0), reason: REASONS[arrivalKind] };
+    const before = this.#evaluator.chargedReadCount;
+    const refusal = this.#evaluator.evaluate(changes, this.#token, this.#link.info?.node);
+    this.#link.rewrites?.chargeReads(this.#evaluator.chargedReadCount - before);
     return refusal;
   }
 
   #mayAskRules(): boolean {
     if (this.#link.rewrites?.allowsRules() !== false) return true;
     this.#core.count('refused: rules read too much');
-    this.#unjudgedCount++;
+    this.#uncheckedCount++;
     return false;
   }
 
   /** Adds to each change the copies that it would remove. If it is refused, they are copied again, in its name. */
   #followed(changes: Change[], batch: readonly Pick<Arrival, 'record' | 'ahead' | 'covered'>[]): Change[] {
-    if (!this.#judge.hasNotes) return changes;
-    const meetings = new Map(
-      batch.map(({ record, ahead, covered }) => [record.path, this.#meetingOf(record, either(ahead, covered))]),
+    if (!this.#evaluator.hasNotes) return changes;
+    const preJoinStates = new Map(
+      batch.map(({ record, ahead, covered }) => [record.path, this.#preJoinStateOf(record, either(ahead, covered))]),
     );
     return changes.map((change) => {
-      const meeting = meetings.get(change.path);
-      return meeting ? this.#judge.followed(change, meeting) : change;
+      const preJoinState = preJoinStates.get(change.path);
+      return preJoinState ? this.#evaluator.followed(change, preJoinState) : change;
     });
   }
 
@@ -485,30 +489,30 @@ export class LinkGate implements Gate {
       [...this.#core.memberLinks].some(
         (link) => link.isReady && link.info?.node === node && link.peer.ahead.intersect(missing).isEmpty,
       );
-    return monoMs - sinceMs < PATIENCE_MS || !others.every(lacksThem);
+    return monoMs - sinceMs < MISSING_EVENTS_WAIT_MS || !others.every(lacksThem);
   }
 
   mayRemove(dead: Clock): boolean {
     this.#start = null;
-    if (!this.isJudged) return true;
+    if (!this.hasRules) return true;
     const { engine } = this.#core;
     const paths = new Set<Path>();
     for (const rest = dead.clone(); !rest.isEmpty; )
       for (const { path } of engine.walk(rest, WALK_DOTS)) if (path[0] !== SYSTEM) paths.add(path);
     if (paths.size > 0 && !this.#mayAskRules()) return false;
     // A retry would judge all of them again and get no further. So they share the limit of one batch.
-    const readsEnd = this.#judge.paidReadCount + READS_MAX;
+    const readsEnd = this.#evaluator.chargedReadCount + READS_MAX;
     return [...paths].every((path) =>
       this.#decide(
         [{ record: { path, entries: [], causalContext: null }, ahead: NOTHING, covered: dead }],
-        this.#judge.paidReadCount < readsEnd ? 'dead' : 'unread',
+        this.#evaluator.chargedReadCount < readsEnd ? 'dead' : 'unread',
       ),
     );
   }
 
   acknowledge(number: number, isRefused: boolean): void {
     const last = this.#messages.at(-1);
-    if (last === undefined) return this.#say(number, isRefused);
+    if (last === undefined) return this.#sendResult(number, isRefused);
     if (last.number === number) last.isRefused ||= isRefused;
     else this.#messages.push({ number, bytes: 0, heldCount: 0, isRefused });
     if (this.#messages.length > HELD_MESSAGES_MAX) this.#release(() => false);
@@ -519,12 +523,12 @@ export class LinkGate implements Gate {
   #flush(keptCount = 0): void {
     while (this.#messages.length > keptCount && this.#messages[0]?.heldCount === 0) {
       const { number, isRefused } = this.#messages.shift() as Message;
-      this.#say(number, isRefused);
+      this.#sendResult(number, isRefused);
     }
     if (this.#messages.length === 0) this.#parts.holding.delete(this);
   }
 
-  #say(number: number, isRefused: boolean): void {
+  #sendResult(number: number, isRefused: boolean): void {
     this.#link.acknowledge(this.#core.engine.shard, number, isRefused, this.#core.batch());
   }
 
@@ -532,20 +536,20 @@ export class LinkGate implements Gate {
 
   #joinAll(records: readonly SentRecord[], apply: Apply, covered: DotSet): void {
     const notes = this.#link.rights === null ? records.filter(({ path }) => path[0] === SYSTEM && isNote(path)) : [];
-    if (notes.length === 0 && !this.#judge.hasNotes) return apply(records);
+    if (notes.length === 0 && !this.#evaluator.hasNotes) return apply(records);
     // The notes come first, because they tell which of the other dots are copies.
     if (notes.length > 0) apply(notes);
     const others = notes.length === 0 ? records : records.filter(({ path }) => !isNote(path));
-    const meetings = others
+    const preJoinStates = others
       .filter(({ path }) => path[0] !== SYSTEM)
-      .map((record) => this.#meetingOf(record, either(covered, record.causalContext ?? NOTHING)));
+      .map((record) => this.#preJoinStateOf(record, either(covered, record.causalContext ?? NOTHING)));
     apply(others);
-    for (const meeting of meetings) if (meeting !== null) this.#judge.follow(meeting);
-    this.#judge.noted(notes.map(({ path }) => path));
+    for (const preJoinState of preJoinStates) if (preJoinState !== null) this.#evaluator.follow(preJoinState);
+    this.#evaluator.noted(notes.map(({ path }) => path));
   }
 
   /** Call before the join. Returns null if the record brings nothing that could affect a correction. */
-  #meetingOf({ path, entries, isPartial }: SentRecord, theirCoverage: DotSet): Meeting | null {
+  #preJoinStateOf({ path, entries, isPartial }: SentRecord, theirCoverage: DotSet): PreJoinState | null {
     const { engine } = this.#core;
     const added = entries.filter(({ kind, actor, n }) => kind !== 'omitted' && !engine.clock.has(actor, n));
     if (added.length === 0 || isPartial) return null;
@@ -553,7 +557,7 @@ export class LinkGate implements Gate {
     const coverage = engine.coverage(row, path);
     const covered = clockOf(
       ofKind(added, 'live')
-        .flatMap((entry) => this.#judge.originalOf(entry) ?? [])
+        .flatMap((entry) => this.#evaluator.originalOf(entry) ?? [])
         .filter(({ actor, n }) => coverage.has(actor, n)),
     );
     return {

@@ -106,16 +106,18 @@ export class Notices {
     token: Grant | null,
   ): void {
     const mailboxes = this.#mailboxes;
-    const verdict = { reason: refusal.reason, atMs: this.#parts.wallMs(), batchSize: changes.length };
+    const batchRefusal = { reason: refusal.reason, atMs: this.#parts.wallMs(), batchSize: changes.length };
     const user = userOf(token);
     if (leaf.keepsRefusals) {
-      const records = recordsOf(changes, verdict.atMs);
+      const records = recordsOf(changes, batchRefusal.atMs);
       const dots = clockOf(changes.flatMap(({ added }) => added));
-      if (records.length > 0) this.#put(leaf.node, { ...verdict, batchCount: 1, missingCount: 0, dots, records }, user);
+      if (records.length > 0)
+        this.#put(leaf.node, { ...batchRefusal, batchCount: 1, missingCount: 0, dots, records }, user);
     } else {
       const isCause = ({ path }: Change): number => Number(path === refusal.path);
       for (const change of changes.toSorted((a, b) => isCause(b) - isCause(a)).slice(0, BATCH_NOTICES_MAX))
-        for (const record of recordsOf([change], verdict.atMs)) this.#putOne(leaf.node, record, { ...verdict, user });
+        for (const record of recordsOf([change], batchRefusal.atMs))
+          this.#putOne(leaf.node, record, { ...batchRefusal, user });
       const paths = [...(mailboxes.get(leaf.node)?.notices.keys() ?? [])];
       for (const path of paths.slice(0, -LEAF_NOTICES_MAX)) this.#remove(path);
     }
@@ -154,7 +156,7 @@ export class Notices {
   }
 
   /** Call after a leaf's hello. */
-  met(link: Link): void {
+  linkAccepted(link: Link): void {
     const notices = this.#mailboxes.get(link.info?.node ?? '')?.notices;
     if (notices === undefined) return;
     this.#announce(

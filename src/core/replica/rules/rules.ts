@@ -1,7 +1,7 @@
 /**
  * Write rules on a member. docs/internals/decisions/0026-write-rules.md explains the design.
  *
- *     a leaf's records ─▶ gate.ts: whole batches ─▶ `judge` ──allowed──▶ joined
+ *     a leaf's records ─▶ gate.ts: whole batches ─▶ `evaluate` ──allowed──▶ joined
  *                                                      └──refused──▶ `revert`: values.ts, counters.ts; notices.ts
  *
  * A member without rules has this component too. It enforces quotas, and completes the corrections of other members.
@@ -17,7 +17,7 @@ import type { Grant } from '../../cluster/grants.ts';
 import { NOTICES } from '../../cluster/notices.ts';
 import type { Core, Now } from '../../sync/core.ts';
 import type { Link, PeerInfo } from '../../sync/link.ts';
-import type { Gate, Intake } from '../../sync/receiver.ts';
+import type { Gate, ReceiveHooks } from '../../sync/receiver.ts';
 import { encodeClock } from '../../sync/wire-clock.ts';
 import type { Links } from '../links.ts';
 import { CounterCorrections } from './counters.ts';
@@ -37,7 +37,7 @@ import {
   type Refusal,
   writesOf,
 } from './rule.ts';
-import { type AddAll, except, type Meeting, ValueCorrections } from './values.ts';
+import { type AddAll, except, type PreJoinState, ValueCorrections } from './values.ts';
 
 /** Longer reasons are cut. */
 const REASON_CHARACTERS_MAX = 500;
@@ -64,7 +64,7 @@ export interface RulesParts {
 
 export class Rules {
   /** The reads of all rules so far, without the free ones. */
-  paidReadCount = 0;
+  chargedReadCount = 0;
   readonly #core: Core;
   readonly #parts: RulesParts;
   readonly #rules: readonly AnyRule[];
@@ -80,7 +80,7 @@ export class Rules {
   /** The corrupt records that were reported, until they change. A recovery closes all links, so each gets only one. */
   readonly #reported = new Set<Path>();
   #hasNotes: boolean | undefined;
-  #isJudging = false;
+  #isEvaluating = false;
 
   constructor(parts: RulesParts, rules: readonly AnyRule[] = []) {
     const { core, now, writing, shown } = parts;
@@ -107,16 +107,16 @@ export class Rules {
       wallMs,
       linksTo: (node) => parts.links.to(node),
       announce: (link, dots) =>
-        link.say({ type: 'refusal', shard: core.engine.shard, dots: encodeClock(dots) }, core.batch()),
+        link.send({ type: 'refusal', shard: core.engine.shard, dots: encodeClock(dots) }, core.batch()),
     });
     this.#barriers = new DocumentBarriers(core, write, wallMs);
     this.#usage = new Usage(core.engine);
   }
 
-  gate(link: Link, intake: Intake): Gate {
+  gate(link: Link, receiveHooks: ReceiveHooks): Gate {
     const { core, now, links } = this.#parts;
     const wake = (): void => links.parking?.wake(link);
-    return new LinkGate({ core, now, wake, judge: this, holding: this.#holding, link, intake });
+    return new LinkGate({ core, now, wake, evaluate: this, holding: this.#holding, link, receiveHooks });
   }
 
   /** Call for every change to a record. */
@@ -128,8 +128,8 @@ export class Rules {
   }
 
   /** Call after the peer's hello. */
-  met(link: Link): void {
-    this.#notices.met(link);
+  linkAccepted(link: Link): void {
+    this.#notices.linkAccepted(link);
   }
 
   sweep(now: Now): void {
@@ -152,11 +152,11 @@ export class Rules {
 
   /** True while a rule runs. Live values then read the replica itself, not their consistent view of it. */
   get isJudging(): boolean {
-    return this.#isJudging;
+    return this.#isEvaluating;
   }
 
   /** Returns null if the whole batch is allowed. `leaf` is the id of the node that sends it. Throws `RecordDamaged`. */
-  judge(changes: readonly Change[], token: Grant | null, leaf?: string): Refusal | null {
+  evaluate(changes: readonly Change[], token: Grant | null, leaf?: string): Refusal | null {
     try {
       const refusal =
         (this.#rules.length === 0 ? null : this.#askRules(changes, token, leaf)) ??
@@ -189,16 +189,18 @@ export class Rules {
   }
 
   /** ⚑ refusal-closed: only `true` allows a write. */
-  #askRules(given: readonly Change[], token: Grant | null, leaf: string | undefined): Refusal | null {
-    if (given[0] === undefined) return null;
-    const changes = given.map((each) => (this.hasNotes && isCounter(each.path) ? this.#counters.settled(each) : each));
+  #askRules(submitted: readonly Change[], token: Grant | null, leaf: string | undefined): Refusal | null {
+    if (submitted[0] === undefined) return null;
+    const changes = submitted.map((each) =>
+      this.hasNotes && isCounter(each.path) ? this.#counters.settled(each) : each,
+    );
     const changed = (): StoredRecord[] => changes.map(({ path, after }) => [path, after]);
     const tally = { readCount: 0 };
     const reader = readerOf(this.#records, changed, this.#parts.now().wallMs, tally);
     const isOwn = (entry: Entry): boolean =>
       this.#core.identity.nodeOf((this.originalOf(entry) ?? entry).actor) === leaf;
-    let { path } = given[0];
-    this.#isJudging = true;
+    let { path } = submitted[0];
+    this.#isEvaluating = true;
     try {
       for (const question of this.#questionsOf({ token, space: this.#core.space?.name, changes, reader, isOwn })) {
         ({ path } = question);
@@ -218,8 +220,8 @@ export class Rules {
       this.#core.log('error', 'a write rule failed; the write is refused', { key, reason });
       return { path, key, reason: FAILED };
     } finally {
-      this.#isJudging = false;
-      this.paidReadCount += Math.max(0, Math.min(tally.readCount, READS_MAX) - FREE_READS * changes.length);
+      this.#isEvaluating = false;
+      this.chargedReadCount += Math.max(0, Math.min(tally.readCount, READS_MAX) - FREE_READS * changes.length);
     }
   }
 
@@ -261,7 +263,7 @@ export class Rules {
       const entry = { actor, n, time: Number.MAX_SAFE_INTEGER, ...rest };
       changes.set(path, { path, before: earlier?.before ?? seen, after: [...keep, entry], added: [entry] });
     }
-    const refusal = this.judge([...changes.values()], token);
+    const refusal = this.evaluate([...changes.values()], token);
     if (refusal === null) return;
     const { key, reason } = refusal;
     this.#core.count('rules: refused');
@@ -306,16 +308,16 @@ export class Rules {
   }
 
   /** Call after a record was joined. */
-  follow(meeting: Meeting): void {
-    const { path, added } = meeting;
-    if (!isCounter(path)) this.#values.follow(meeting);
+  follow(preJoinState: PreJoinState): void {
+    const { path, added } = preJoinState;
+    if (!isCounter(path)) this.#values.follow(preJoinState);
     else if (added.some(({ kind }) => kind === 'ghost')) this.#counters.settle(path);
   }
 
   /** ⚑ refusal-follows: returns the change without the copies that `follow` will remove. The rules must see them go. */
-  followed(change: Change, meeting: Meeting): Change {
+  followed(change: Change, preJoinState: PreJoinState): Change {
     if (isCounter(change.path)) return change;
-    return { ...change, after: except(change.after, this.#values.outdatedAmong(change.after, meeting)) };
+    return { ...change, after: except(change.after, this.#values.outdatedAmong(change.after, preJoinState)) };
   }
 
   /** Call after notes have arrived. The records that they describe may have arrived earlier. */

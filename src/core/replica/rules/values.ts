@@ -20,7 +20,7 @@ import { type Copy, isSameDot, type Notes, type Write } from './notes.ts';
 export const CORRECTION_TIME = 0;
 
 /** What was known about one record when it arrived. */
-export interface Meeting {
+export interface PreJoinState {
   readonly path: Path;
   /** The dots held here before the join, and the local coverage at that time of the dots asked about. */
   readonly held: readonly Entry[];
@@ -82,7 +82,7 @@ export class ValueCorrections {
   }
 
   /** Call after a record was joined. Removes the copies whose original somebody else has replaced. */
-  follow(preJoinState: Meeting): void {
+  follow(preJoinState: PreJoinState): void {
     const { path } = preJoinState;
     const { entries } = this.#engine.read(path);
     if (this.#copiesIn(entries).length === 0) return;
@@ -92,7 +92,7 @@ export class ValueCorrections {
   }
 
   /** Returns the copies that `follow` removes, if the join has left `entries`. */
-  outdatedAmong(entries: readonly Entry[], preJoinState: Meeting): Entry[] {
+  outdatedAmong(entries: readonly Entry[], preJoinState: PreJoinState): Entry[] {
     const copies = this.#copiesIn(entries);
     if (copies.length === 0) return [];
     const added = namesOf(preJoinState.added);
@@ -103,7 +103,7 @@ export class ValueCorrections {
   }
 
   /** Returns the test for a copy that is new here: this member had already lost the original to another event. */
-  #replacedHere({ held, wasCovered }: Meeting, entries: readonly Entry[]): IsOutdated {
+  #replacedHere({ held, wasCovered }: PreJoinState, entries: readonly Entry[]): IsOutdated {
     const originals = this.#originalsOf(held);
     const names = namesOf(held);
     const latest = latestOf(entries.filter((each) => names.has(nameOf(each))));
@@ -114,7 +114,7 @@ export class ValueCorrections {
   }
 
   /** Returns the test for a copy that was held here: the sender brings a later event, and has lost the original to it. */
-  #replacedThere({ sent, added, theirCoverage, writerOf, mayHaveSeen }: Meeting): IsOutdated {
+  #replacedThere({ sent, added, theirCoverage, writerOf, mayHaveSeen }: PreJoinState): IsOutdated {
     const [names, originals] = [namesOf(sent), this.#originalsOf(sent)];
     const latest = latestOf(added);
     const hasRefused = except(sent, added).some(

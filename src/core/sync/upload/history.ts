@@ -225,10 +225,10 @@ export class History {
     this.#put(START);
   }
 
-  #forgetSpared(path: Path, isMeant: (by: Dot) => boolean): void {
+  #forgetSpared(path: Path, isIncluded: (by: Dot) => boolean): void {
     const all = this.#spared.get(path) ?? [];
-    for (const { by } of all) if (isMeant(by)) this.#deleteRange(keyAt(SPARED, by), `${keyAt(SPARED, by)}\0`);
-    const rest = all.filter(({ by }) => !isMeant(by));
+    for (const { by } of all) if (isIncluded(by)) this.#deleteRange(keyAt(SPARED, by), `${keyAt(SPARED, by)}\0`);
+    const rest = all.filter(({ by }) => !isIncluded(by));
     if (rest.length > 0) this.#spared.set(path, rest);
     else this.#spared.delete(path);
   }

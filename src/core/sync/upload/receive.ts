@@ -62,7 +62,7 @@ export function receiveUpload(parts: UploadParts, message: Upload): boolean {
     if (!batch.records.every((each) => trust.mayKeep(each, heldCount, covered, shortened.get(each))))
       return refuse('record');
     // Each batch stores its own copy of what the leaf had seen. As in any message, one copy is free.
-    if (index > 0 && link.rewrites?.payForCopy(seen.ahead.intervalCount) === false)
+    if (index > 0 && link.rewrites?.chargeForCopy(seen.ahead.intervalCount) === false)
       return refuse('too many causal contexts');
     if (trust.recordsWithinBudget(records, seen.ahead).length < records.length) return false;
     const range = new Clock();

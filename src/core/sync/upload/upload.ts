@@ -160,7 +160,7 @@ export class Upload {
       const batch = reader.next(link.info?.appliesRules === true ? 0 : Math.max(1, recordsBytes - writer.byteCount));
       isGap = batch === 'gap';
       if (typeof batch === 'object' && batch.records.length > 0) {
-        const checked = this.#withVerdicts(batch, writer);
+        const checked = this.#afterValidation(batch, writer);
         if (checked === null && writer.batches.length === 0) return false;
         if (checked === null || !this.#mayFollow(writer.batches.at(-1), batch) || !writer.add(checked)) break;
       }
@@ -181,7 +181,7 @@ export class Upload {
    * An undo of an addition subtracts. That is wrong if the addition is refused, so the undo waits for the earlier verdicts,
    * and is then marked as surplus. Returns null while it waits.
    */
-  #withVerdicts(batch: Batch, writer: BatchWriter): Batch | null {
+  #afterValidation(batch: Batch, writer: BatchWriter): Batch | null {
     const { undos } = this.#uploads.history;
     const { info, refusalDots } = this.#link;
     const first = { actor: batch.actor, n: batch.from };

@@ -9,7 +9,7 @@
  * transactions are aborted before a freeze and retried when the page resumes.
  *
  * Browsers may also delete a site's data while a page is open, and the next open then creates a new store. Each store
- * has a random id, its *birth*, so that a new store is never mistaken for the old one.
+ * has a random id, so that a new store is never mistaken for the old one.
  *
  * Invariant: a store has one writer at a time. Opening a store takes ownership of it, and every write transaction
  * checks the ownership, so two tabs never write the same log.
@@ -29,7 +29,7 @@ export interface DatabaseOptions {
    * The id of the expected store, if it was open before. Finding a different store throws `StorageCleared` and leaves
    * it unchanged.
    */
-  readonly birth?: StoreId | undefined;
+  readonly storeId?: StoreId | undefined;
   /** Called if the store is found to be deleted or taken over outside of a read or write. */
   readonly lost?: ((error: HearsayError) => void) | undefined;
 }
@@ -43,7 +43,7 @@ export type StoreId = string | null;
  */
 const DATABASE_VERSION = 2;
 const FRAMES = 'frames';
-/** The key of the current writer, and the name of the object store that holds it and the birth id. */
+/** The key of the current writer, and the name of the object store that holds it and the store id id. */
 const OWNER = 'owner';
 const STORE_ID_KEY = 'birth';
 
@@ -72,11 +72,11 @@ export class Database {
 
   constructor(options: DatabaseOptions) {
     this.#options = options;
-    this.#storeId = options.birth;
+    this.#storeId = options.storeId;
     this.#listen('addEventListener');
   }
 
-  get birth(): StoreId | undefined {
+  get storeId(): StoreId | undefined {
     return this.#storeId;
   }
 
@@ -93,9 +93,9 @@ export class Database {
 
   /** Throws `StorageCleared` if the store has been replaced by a new one. */
   async #checkStoreId(transaction: IDBTransaction): Promise<void> {
-    const birth = ((await answered(transaction.objectStore(OWNER).get(STORE_ID_KEY))) as StoreId | undefined) ?? null;
-    if (this.#storeId === undefined) this.#storeId = birth;
-    if (this.#storeId !== birth) throw cleared(this.#options.name);
+    const storeId = ((await answered(transaction.objectStore(OWNER).get(STORE_ID_KEY))) as StoreId | undefined) ?? null;
+    if (this.#storeId === undefined) this.#storeId = storeId;
+    if (this.#storeId !== storeId) throw cleared(this.#options.name);
   }
 
   /** Calls `take` with each frame after number `last`, oldest first. All frames are read in one transaction. */

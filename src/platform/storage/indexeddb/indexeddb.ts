@@ -127,8 +127,8 @@ export class IndexedDbStorage implements Storage {
   }
 
   /** See `DatabaseOptions`. */
-  get birth(): StoreId | undefined {
-    return this.#database.birth;
+  get storeId(): StoreId | undefined {
+    return this.#database.storeId;
   }
 
   /** The number of the last frame created. */

@@ -39,7 +39,7 @@ export class NewRows {
     return this.#count > KEYS_MAX;
   }
 
-  #look(key: Key): void {
+  #probe(key: Key): void {
     const hash = hashOfKey(key);
     this.#block = (hash & (BLOCKS - 1)) * WORDS_A_BLOCK;
     this.#first = mixed(hash);
@@ -50,7 +50,7 @@ export class NewRows {
   has(key: Key): boolean {
     const letter = key.charCodeAt(key.charCodeAt(0) === COPIES ? COPY_PREFIX_BYTES : 0);
     if (letter !== RECORDS && letter !== GROUPS) return false;
-    this.#look(key);
+    this.#probe(key);
     const bits = this.#bits;
     const block = this.#block;
     const first = this.#first;

@@ -28,7 +28,7 @@ export interface AgreementConnectionParts extends MemberDialParts {
   /** Identifies the token that `dial` uses. */
   readonly tokenId: unknown;
   /** How many ticks the member has to answer a dial or a ping. */
-  readonly patience: number;
+  readonly timeoutTicks: number;
   readonly timers: Timers;
   readonly greeted: () => void;
   /** `error` is null if the connection was no longer needed. */
@@ -64,7 +64,7 @@ export class AgreementConnection {
   #requestCount = 0;
   #requestBytes = 0;
   #unconfirmedBytes = 0;
-  #saidMs = 0;
+  #sentMs = 0;
   #idleTicks = 0;
   /** The ticks since the unanswered dial or ping, or null if there is none. */
   #askedTicks: number | null = 0;
@@ -96,7 +96,7 @@ export class AgreementConnection {
     this.#sendRequests();
     return () => {
       if (this.#unsent.delete(id) || !this.#sent.has(id)) return;
-      this.#say({ type: 'cancel', id });
+      this.#sendMessage({ type: 'cancel', id });
       this.#end(id);
     };
   }
@@ -128,9 +128,9 @@ export class AgreementConnection {
 
   #opened(connection: Connection): void {
     connection.onClose = (code, reason) => this.#fail(code, `The member closed the connection (${code}: ${reason})`);
-    connection.onProgress = () => this.#heard();
+    connection.onProgress = () => this.#markReceived();
     connection.onMessage = (bytes) => {
-      this.#heard();
+      this.#markReceived();
       // An older member takes this for a sync link, and sends its hello.
       if (!isLeafLane(bytes)) return this.#fail('VersionMismatch', 'The member does not support agreement.');
       let message: MemberMessage;
@@ -144,14 +144,14 @@ export class AgreementConnection {
     };
   }
 
-  #heard(): void {
+  #markReceived(): void {
     this.#askedTicks = null;
   }
 
   #confirm(bytes: number): void {
     this.#unconfirmedBytes += bytes;
     if (this.#unconfirmedBytes < LEAF_WINDOW_BYTES / 4) return;
-    this.#say({ type: 'received', bytes: this.#unconfirmedBytes });
+    this.#sendMessage({ type: 'received', bytes: this.#unconfirmedBytes });
     this.#unconfirmedBytes = 0;
   }
 
@@ -188,12 +188,12 @@ export class AgreementConnection {
 
   #send(id: number, call: Call): void {
     this.#sent.set(id, call);
-    this.#saidMs = this.#parts.timers.now();
+    this.#sentMs = this.#parts.timers.now();
     this.#dial.send(call.bytes);
   }
 
-  #say(message: LeafMessage): void {
-    this.#saidMs = this.#parts.timers.now();
+  #sendMessage(message: LeafMessage): void {
+    this.#sentMs = this.#parts.timers.now();
     this.#dial.send(encodeLeafMessage(message));
   }
 
@@ -204,12 +204,12 @@ export class AgreementConnection {
   #tick(): void {
     this.#tickLater();
     if (this.#askedTicks !== null) {
-      if (++this.#askedTicks >= this.#parts.patience) this.#fail('Timeout', 'The member does not answer.');
+      if (++this.#askedTicks >= this.#parts.timeoutTicks) this.#fail('Timeout', 'The member does not answer.');
     } else if (this.#sent.size === 0) {
       if (++this.#idleTicks >= IDLE_TICKS) this.close(null);
-    } else if (this.#requestCount > 0 || this.#parts.timers.now() - this.#saidMs >= QUIET_MS) {
+    } else if (this.#requestCount > 0 || this.#parts.timers.now() - this.#sentMs >= QUIET_MS) {
       this.#askedTicks = 0;
-      this.#say({ type: 'ping' });
+      this.#sendMessage({ type: 'ping' });
     }
   }
 }

@@ -16,7 +16,7 @@ import type { Gateway } from '../gateway.ts';
 import type { AgreementConnection, Cut } from './connection.ts';
 import { Following } from './following.ts';
 import { isTokenError, Members } from './members.ts';
-import type { LeafStanding } from './members.ts';
+import type { LeafConnectivity } from './members.ts';
 import { rangeKeyOf, Views } from './views.ts';
 import type { ViewStorage } from './views.ts';
 
@@ -34,8 +34,8 @@ const REQUESTS_MAX = 10_000;
 
 export interface LeafParts {
   readonly store: {
-    status(): LeafStanding;
-    on(name: 'status', listener: (status: LeafStanding) => void): unknown;
+    status(): LeafConnectivity;
+    on(name: 'status', listener: (status: LeafConnectivity) => void): unknown;
     on(name: 'closing', listener: () => void): unknown;
   };
   /** Returns a function that opens authenticated connections, with the leaf's current token. */
@@ -159,7 +159,7 @@ export class LeafGateway implements Gateway {
     if (this.#closed !== undefined) throw this.#closed;
   }
 
-  #update(status: LeafStanding): void {
+  #update(status: LeafConnectivity): void {
     if (this.#closed !== undefined) return;
     if (status.state.startsWith('clos')) this.#close();
     this.#members.update(status);

@@ -11,7 +11,7 @@ import { type MemberRoute, type MemberTarget, routesTo } from '../../../platform
 import { AgreementConnection, TICK_MS } from './connection.ts';
 
 /** The part of a store's status that a leaf's gateway reads. */
-export interface LeafStanding {
+export interface LeafConnectivity {
   readonly state: string;
   readonly node: string;
   readonly cluster: string | null;
@@ -25,10 +25,10 @@ export interface LeafStanding {
 }
 
 /** A silent member is given up after 2 s. Repeated timeouts double that, so that a slow network still works. */
-const PATIENCE_MIN = 4;
-const PATIENCE_MAX = 64;
+const TIMEOUT_TICKS_MIN = 4;
+const TIMEOUT_TICKS_MAX = 64;
 /** A member that has failed is avoided for this long. The patience returns to its minimum after a connection this old. */
-const BLAME_MS = 10_000;
+const AVOID_MS = 10_000;
 /** The pause before a member that has failed is dialled again doubles between these. */
 const PAUSE_MS_MIN = 50;
 const PAUSE_MS_MAX = 2_000;
@@ -42,28 +42,32 @@ export class Members {
   /** Notified when the connection or the store's status changes. */
   readonly changes: Changes;
   readonly timers: Timers;
-  readonly #status: () => LeafStanding;
-  readonly #dial: (standing: LeafStanding) => Promise<DialOnce>;
+  readonly #status: () => LeafConnectivity;
+  readonly #dial: (connectivity: LeafConnectivity) => Promise<DialOnce>;
   /** Includes retired connections. */
   readonly #connections = new Set<AgreementConnection>();
   /** The last failure of each current member. */
   readonly #failures = new Map<string, { readonly error: HearsayError; readonly ms: number }>();
-  #standing: LeafStanding;
-  #standingMs: number;
+  #connectivity: LeafConnectivity;
+  #connectivityMs: number;
   #current: { readonly connection: AgreementConnection; readonly route: MemberRoute } | undefined;
   #lastRoute: MemberRoute | undefined;
   #leaderlessMs: number | undefined;
-  #patience = PATIENCE_MIN;
+  #timeoutTicks = TIMEOUT_TICKS_MIN;
   #failureCount = 0;
   #closed: HearsayError | undefined;
 
-  constructor(status: () => LeafStanding, dial: (standing: LeafStanding) => Promise<DialOnce>, timers: Timers) {
+  constructor(
+    status: () => LeafConnectivity,
+    dial: (connectivity: LeafConnectivity) => Promise<DialOnce>,
+    timers: Timers,
+  ) {
     this.changes = new Changes(timers);
     this.timers = timers;
-    this.#standingMs = timers.now();
+    this.#connectivityMs = timers.now();
     this.#status = status;
     this.#dial = dial;
-    this.#standing = status();
+    this.#connectivity = status();
   }
 
   get isOnline(): boolean {
@@ -76,13 +80,13 @@ export class Members {
     return failure?.error.message ?? 'This leaf is not connected to a member.';
   }
 
-  update(standing = this.#status()): void {
-    this.#standing = standing;
-    this.#standingMs = this.timers.now();
+  update(connectivity = this.#status()): void {
+    this.#connectivity = connectivity;
+    this.#connectivityMs = this.timers.now();
     // A connection keeps the rights and the expiry of the token that opened it.
-    if (this.#current?.connection.tokenId !== standing.signIn?.tokenId) this.#retire();
+    if (this.#current?.connection.tokenId !== connectivity.signIn?.tokenId) this.#retire();
     for (const node of this.#failures.keys()) {
-      if (!standing.peers.targets.some((target) => target.node === node)) this.#failures.delete(node);
+      if (!connectivity.peers.targets.some((target) => target.node === node)) this.#failures.delete(node);
     }
     this.changes.notify();
   }
@@ -97,7 +101,7 @@ export class Members {
       signal.throwIfAborted();
       if (this.#closed !== undefined) throw this.#closed;
       // The renewal of a token is not an event.
-      if (this.timers.now() - this.#standingMs > TICK_MS) this.update();
+      if (this.timers.now() - this.#connectivityMs > TICK_MS) this.update();
       const pauseMs = this.#current === undefined ? this.#connect() : Infinity;
       if (this.#current?.connection.scope !== undefined) return this.#current.connection;
       const leftMs = endMs - this.timers.now();
@@ -137,7 +141,7 @@ export class Members {
   }
 
   #routes(): MemberRoute[] {
-    return routesTo(this.#standing.peers.targets);
+    return routesTo(this.#connectivity.peers.targets);
   }
 
   /**
@@ -145,16 +149,16 @@ export class Members {
    * ones: the sync link takes longer to give up a silent member, but the others may be unreachable from here.
    */
   #choose(): MemberRoute | undefined {
-    const failedMs = ({ node }: MemberRoute): number => this.#failures.get(node)?.ms ?? -BLAME_MS;
+    const failedMs = ({ node }: MemberRoute): number => this.#failures.get(node)?.ms ?? -AVOID_MS;
     const routes = this.#routes().sort((a, b) => failedMs(a) - failedMs(b));
     const linked = routes.find(({ isLinked }) => isLinked);
-    if (linked === undefined || failedMs(linked) + BLAME_MS <= this.timers.now()) return linked;
+    if (linked === undefined || failedMs(linked) + AVOID_MS <= this.timers.now()) return linked;
     return this.#lastRoute?.isLinked === false ? linked : routes[0];
   }
 
   /** Dials a member if it can. Returns the time after which to try again, if nothing changes before. */
   #connect(): number {
-    const { signIn } = this.#standing;
+    const { signIn } = this.#connectivity;
     if (signIn?.isNeeded === true) {
       const code =
         signIn.reason === 'TokenExpired' || signIn.reason === 'TokenRevoked' ? signIn.reason : 'TokenRequired';
@@ -178,9 +182,9 @@ export class Members {
     const openedMs = this.timers.now();
     const connection: AgreementConnection = new AgreementConnection({
       ...route,
-      dial: this.#dial(this.#standing),
-      tokenId: this.#standing.signIn?.tokenId,
-      patience: this.#patience,
+      dial: this.#dial(this.#connectivity),
+      tokenId: this.#connectivity.signIn?.tokenId,
+      timeoutTicks: this.#timeoutTicks,
       timers: this.timers,
       greeted: () => this.changes.notify(),
       closed: (error) => {
@@ -197,11 +201,12 @@ export class Members {
   }
 
   #ended({ node }: MemberRoute, error: HearsayError | null, ageMs: number): void {
-    if (ageMs > BLAME_MS + this.#patience * TICK_MS) [this.#patience, this.#failureCount] = [PATIENCE_MIN, 0];
+    if (ageMs > AVOID_MS + this.#timeoutTicks * TICK_MS)
+      [this.#timeoutTicks, this.#failureCount] = [TIMEOUT_TICKS_MIN, 0];
     if (error === null) return;
     // The first timeout of a member is more likely its death than a slow network.
     const isSlow = error.code === 'Timeout' && this.#failures.get(node)?.error.code === 'Timeout';
-    if (isSlow) this.#patience = Math.min(2 * this.#patience, PATIENCE_MAX);
+    if (isSlow) this.#timeoutTicks = Math.min(2 * this.#timeoutTicks, TIMEOUT_TICKS_MAX);
     this.#failureCount++;
     this.#failures.set(node, { error, ms: this.timers.now() });
   }
