@@ -7,7 +7,7 @@ import { type Json, note, print, printJson, valueText } from '../output.ts';
 import { shellSession } from '../shell/session.ts';
 import { typesAt } from '../types-at.ts';
 import { warnOfWildcards } from '../wildcards.ts';
-import { checkOtherTypes, refuseMixing } from './beside.ts';
+import { checkOtherTypes, refuseMixing } from './other-types.ts';
 import { ask, type PlaceOptions, placeQuery } from './data.ts';
 
 export interface WriteOptions extends PlaceOptions {

@@ -18,7 +18,7 @@ export const APP_MUTANTS: readonly AppMutant[] = [
     fault: 'a leaf merges its batches although the member judges them',
     options: {},
     seed: 1,
-    patches: [['core/replica/meeting', 'this.#parts.appliesRules(link)', 'false']],
+    patches: [['core/replica/hello-exchange', 'this.#parts.appliesRules(link)', 'false']],
   },
   {
     law: 'Law1',
@@ -38,7 +38,7 @@ export const APP_MUTANTS: readonly AppMutant[] = [
     fault: 'a leaf sends its offline work record by record',
     options: { hasRules: false },
     seed: 2,
-    patches: [['core/replica/meeting', 'hello.readsUploads === true', 'false']],
+    patches: [['core/replica/hello-exchange', 'hello.readsUploads === true', 'false']],
   },
   {
     law: 'Law3',

@@ -33,7 +33,7 @@ import {
   VALUES_BYTES,
 } from './place.ts';
 import { plainNumber, valueOf } from './reading.ts';
-import { validatedRows } from './sound.ts';
+import { validatedRows } from './validated-rows.ts';
 import { duration, isAhead, nameOf, namedDot, type Subject, writerOf } from './subject.ts';
 
 /** The maximum number of replaced values per record. */

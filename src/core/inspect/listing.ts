@@ -38,7 +38,7 @@ import { contentsOf } from './contents.ts';
 import { LIMIT_DEFAULT, nameOfCorrupt, prefixOf } from './place.ts';
 import { readableRows } from './readable.ts';
 import { valueOf } from './reading.ts';
-import { validatedRows } from './sound.ts';
+import { validatedRows } from './validated-rows.ts';
 import type { Subject } from './subject.ts';
 
 /** Records or bytes to read between yields: about 2 ms of work. */

@@ -1,6 +1,6 @@
 /**
  * Reads past corruption: yields the readable records and reports the paths of the others. A record also counts as
- * corrupt if its row decodes but its path or a value is invalid. For all-or-nothing reads use `validatedRows` (sound.ts),
+ * corrupt if its row decodes but its path or a value is invalid. For all-or-nothing reads use validated-rows.ts,
  * which throws at the first corrupt record.
  */
 import { DotIndex } from '../../../crdts/dot-index.ts';

@@ -42,7 +42,7 @@ import { Leaves } from './leaves.ts';
 import { LinkTimers } from './link-timers.ts';
 import { Links } from './links.ts';
 import { Liveness } from './liveness.ts';
-import { HelloExchange } from './meeting.ts';
+import { HelloExchange } from './hello-exchange.ts';
 import { OwnEvents } from './own-events.ts';
 import type { Peer } from './peer.ts';
 import { Reach } from './reach.ts';

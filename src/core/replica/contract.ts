@@ -49,7 +49,7 @@ import type { Subject } from '../inspect/subject.ts';
 import type { Level } from '../quorum/levels.ts';
 import type { Clock } from '../../../crdts/clock.ts';
 import type { DataFile } from '../repair/guard.ts';
-import type { Expected } from './meeting.ts';
+import type { Expected } from './hello-exchange.ts';
 import type { RoleMaker } from './role.ts';
 import type { SpaceOptions } from './space-hooks.ts';
 import type { History } from '../sync/upload/history.ts';

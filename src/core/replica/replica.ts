@@ -33,7 +33,7 @@ import { Components } from './components.ts';
 import type { ReplicaCore, ReplicaMeasures, ReplicaOptions, ReplicaStatus } from './contract.ts';
 import { dispatch } from './dispatch.ts';
 import { Events } from './events.ts';
-import type { Expected } from './meeting.ts';
+import type { Expected } from './hello-exchange.ts';
 import { NodeOperations } from './node-operations.ts';
 import { Progress } from './progress.ts';
 import type { RefusalInbox } from './refusal-inbox.ts';

@@ -24,7 +24,7 @@ import { Processes, type ProcessesOptions } from './processes.ts';
 import { Rights } from './rights.ts';
 import type { SimulatedNode } from './simulated-node.ts';
 import { Views } from './views.ts';
-import { Directions, type DirectionsOptions } from './ways.ts';
+import { Directions, type DirectionsOptions } from './directions.ts';
 import { describeMessage } from './wire.ts';
 import { Witnesses } from './witnesses.ts';
 import { Writes } from './writes.ts';

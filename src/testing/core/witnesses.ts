@@ -9,7 +9,7 @@ import { failure } from '../kit/failure.ts';
 import type { Membership } from './membership.ts';
 import type { Processes } from './processes.ts';
 import type { SimulatedNode } from './simulated-node.ts';
-import type { Directions } from './ways.ts';
+import type { Directions } from './directions.ts';
 
 export interface WitnessesParts {
   readonly detector: DetectorOptions;
