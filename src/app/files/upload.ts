@@ -15,7 +15,7 @@ import type { Store } from '../../api/store/store.ts';
 import { BLOCK_CHUNKS, blockCountOf, blockOf, chunksOf, type Hasher } from './blocks.ts';
 import type { Members, Wait } from './members.ts';
 
-/** While a description is on its way, how often to look for it, and after how many looks to ask the member. */
+/** The interval between polls for a pending description, and the number of polls between requests to the member. */
 const POLL_MS = 10;
 const POLLS_PER_REQUEST = 20;
 /** The description never arrives if the leaf has stopped holding its key. */

@@ -4,11 +4,11 @@
  *     a write, a request, a change of holders ──▶ wanted: opens a channel to every listed holder
  *     nothing has moved for `idleMs`          ──▶ closes its channels; copies.ts unloads it unless it is pinned
  *
- * A holder needs no channel while it is idle, because a holder with news opens one. Nobody does that for a guest, so a
- * pinned guest copy keeps its channels open.
+ * A holder needs no channel while it is idle, because a holder with changes opens one. No member does that for a guest,
+ * so a pinned guest copy keeps its channels open.
  *
  * ⚑ same-list: a channel opens only between members with the same durable holder list, and closes when the list changes
- * on either side. So everything that the replica hears on it was said under the list that it has now.
+ * on either side. So every message that the replica receives on it was sent under its current list.
  */
 import type { HearsayError } from '../../../crdts/error.ts';
 import type { ChannelKind } from '../protocol/spaces.ts';
@@ -34,7 +34,7 @@ export interface CopyContext {
   readonly peers: Peers;
   /** Identifies this process run under this node id. */
   run: string;
-  /** The copy has something to do now. */
+  /** Schedules `advance` for the copy. */
   readonly schedule: (copy: Copy) => void;
   /** The copy was used. */
   readonly used: (copy: Copy) => void;
@@ -105,7 +105,7 @@ export class Copy {
     return this.pinCount > 0 || this.#has(({ kind, isDialer }) => kind === 'live' && !isDialer);
   }
 
-  /** Whether it can be unloaded now without failing anybody. */
+  /** Whether it can be unloaded now without failing a request. */
   get isEvictable(): boolean {
     return !this.isPinned && !this.running.isDirty && !this.running.isWaiting;
   }
@@ -167,9 +167,9 @@ export class Copy {
   }
 
   /**
-   * Returns a function that lists the members of which the shared store has everything that they have now. Call it
-   * on every tick.
-   * ⚑ fresh-channel: only a channel that this member opens from now on can show that, so the function replaces the others.
+   * Starts catching up with the other members' current data. The returned function lists the members whose data has
+   * reached the shared store. Call it on every tick.
+   * ⚑ fresh-channel: only a channel that this member opens from now on proves that. Older channels are reopened.
    */
   beginCatchUp(): () => ReadonlySet<string> {
     const earlier = new Set(this.#channels.values());
@@ -196,7 +196,7 @@ export class Copy {
 
   // ---------------------------------------------------------------- channels
 
-  /** Keeps channels open to all listed holders for a while. With `isSloppy`, also to stand-ins for unreachable ones. */
+  /** Keeps channels open to all listed holders for a while. With `isSloppy`, also to substitutes for unreachable ones. */
   keepConnected(isSloppy = false): void {
     if (this.isEnded) return;
     const { now, limits } = this.#parts.context;
@@ -286,7 +286,7 @@ export class Copy {
     if (wasInUse || this.isPinned) this.keepConnected();
   }
 
-  /** Opens and closes channels. Returns false once the copy has nothing to do until it is stirred. */
+  /** Opens and closes channels. Returns false once the copy has nothing to do until it is scheduled again. */
   advance(): boolean {
     const { now, limits } = this.#parts.context;
     const isLive = this.isGuest && this.pinCount > 0;

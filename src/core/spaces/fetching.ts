@@ -5,7 +5,7 @@
  * A slot is fetched from one holder at a time, so the next one finds most rows equal. A fetch counts only under the
  * holder list that it began with.
  *
- * A pending holder that has brought rows of its own (`Slot.hasOwnRows`) then gives an owner the spaces that it lacks.
+ * A pending holder with rows of its own (`Slot.hasOwnRows`) then pushes to an owner the spaces that the owner lacks.
  */
 import { isSpaceName } from '../cluster/space-name.ts';
 import { type Answer, type HolderList, type Question, type RowDigest, ROWS_MAX } from '../protocol/spaces.ts';

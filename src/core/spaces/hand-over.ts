@@ -1,5 +1,6 @@
 /**
- * Moves this member's entry in each holder list towards what its own view of the owners asks for.
+ * Moves slots between members. For each slot, a member checks whether it is an owner according to its own membership
+ * table, and then advances its entry in the slot's holder list:
  *
  *     it is an owner      released ──▶ pending ──has fetched the slot from a read quorum──▶ ready ◀── draining
  *     it is not an owner  ready ──▶ draining ──N other ready holders have the same list──▶ released ◀── pending
@@ -34,7 +35,7 @@ export class HandOver {
     this.#parts = parts;
   }
 
-  /** Takes the next step for one slot, or for all. */
+  /** Schedules the next step for one slot, or for all. */
   schedule(slot?: Slot): void {
     for (const each of slot === undefined ? this.#parts.lists.slots : [slot]) this.#scheduled.add(each);
   }
@@ -75,7 +76,7 @@ export class HandOver {
     return this.#waiting.size > 0 ? this.#retryMs : Number.POSITIVE_INFINITY;
   }
 
-  /** Whether a holder has shown that it knows that this member does not hold the slot. Otherwise it could wait forever. */
+  /** Whether a holder has confirmed that this member released the slot. Without that, holders could wait forever. */
   isKnownReleased({ list, quorums, confirmed }: Slot): boolean {
     const state = entryOf(list, this.#parts.context.node)?.state;
     return state === undefined || (state === 'released' && [...confirmed].some((node) => quorums?.ready.has(node)));
@@ -127,7 +128,7 @@ export class HandOver {
     return slot.hasOwnRows ?? this.#parts.directory.counts[slot.number] !== 0;
   }
 
-  /** The reachable owners that may lack rows that this member has brought. A settled slot would read as empty there. */
+  /** The reachable owners that may lack this member's own rows. A settled slot would read as empty there. */
   #lacking(slot: Slot, { listed }: Quorums): string[] {
     const { owners, peers } = this.#parts;
     if (!this.#hasOwnRows(slot)) return [];
@@ -152,7 +153,7 @@ export class HandOver {
 
   #askToConfirm(slot: Slot, quorums: Quorums): void {
     const { lists, peers } = this.#parts;
-    // A change of the list stirs the slot.
+    // A change of the list schedules the slot.
     if (!quorums.isHandedOver(quorums.ready) || this.#waiting.has(slot)) return;
     this.#waiting.add(slot);
     for (const node of quorums.ready) {

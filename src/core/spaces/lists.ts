@@ -3,7 +3,7 @@
  *
  * A member sends its own declarations to every connected member. Summaries (comparing.ts) repair what was missed.
  *
- * ⚑ list-durable: a list is sent, and anything is said under it, only once it is fsynced. Otherwise a member could
+ * ⚑ list-durable: a list is fsynced before it is sent or any message relies on it. Otherwise a member could
  * confirm a newcomer, restart, and take part in a quorum that leaves the newcomer out.
  */
 import { Reader } from '../../../crdts/bytes.ts';
@@ -62,7 +62,7 @@ export class Slot {
     return { slot: this.number, list: this.list };
   }
 
-  /** This member can no longer vouch for the slot. */
+  /** The slot must be compared with the other holders again. */
   markUnverified(): void {
     this.isVerified = false;
     this.compared.clear();
@@ -114,7 +114,7 @@ export class Lists {
   }
 
   /**
-   * ⚑ slot-verified: after a start, this member's disk may be an older copy. It vouches for a slot only once it has
+   * ⚑ slot-verified: after a start, this member's disk may be an older copy. It trusts a slot only once it has
    * compared that slot with every other serving holder that is up, and at least one. Any single holder may lack a write
    * that this one has lost. Having caught up on the default space says nothing about it.
    */
@@ -230,7 +230,7 @@ export class Lists {
   }
 
   /**
-   * Sends the lists that a summary has cast doubt on, except those that have crossed this link already. During a large
+   * Sends the lists that may differ according to a summary, unless this link has carried them already. During a large
    * move every summary differs, and repeating all lists each time would crowd out the data.
    */
   repair(peer: Peer, slots: readonly Slot[]): void {

@@ -230,7 +230,7 @@ export class SpaceHolders implements SpaceRules {
     });
   }
 
-  /** An idle holder needs no link, because a holder with news opens one. */
+  /** An idle holder needs no link, because a holder with changes opens one. */
   unlinkedState(): SyncState {
     const others = [...this.listed()].filter((node) => node !== this.#identity.node);
     if (this.isGuest() || (others.length > 0 && !others.some((node) => this.#place.host.isTrusted(node))))

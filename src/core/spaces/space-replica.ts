@@ -56,7 +56,7 @@ export class SpaceReplica {
 
   /**
    * The holder list or the member's id has changed.
-   * ⚑ same-list: nothing that was heard under the old list counts any more. Pending requests start again.
+   * ⚑ same-list: answers received under the old list no longer count. Pending requests start again.
    */
   holdersChanged(now: Now): void {
     const { core, hangUp, links, requests, run, tableChanged, tombstones } = this.#parts;

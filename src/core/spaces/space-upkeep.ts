@@ -17,7 +17,7 @@ import type { SpaceHolders } from './space-holders.ts';
 
 const NEVER = Number.POSITIVE_INFINITY;
 
-/** Work that is left after this many sweep intervals asks for the other holders. The delay doubles up to the maximum. */
+/** If work is left after this many sweep intervals, the copy connects to the other holders. The delay doubles up to the maximum. */
 const DEMAND_SWEEPS = 60;
 const DEMAND_SWEEPS_MAX = 3_840;
 
