@@ -24,7 +24,7 @@ import { editOf } from './intent.ts';
 import type { OwnWrites } from './own-writes.ts';
 import { rescued } from './rescue.ts';
 import {
-  type Channel,
+  type BroadcastPair,
   type Done,
   type FromLeader,
   isOfRole,
@@ -81,7 +81,7 @@ export interface LeadingParts {
 
 export class Leading {
   readonly #parts: LeadingParts;
-  readonly #channel: Channel<FromLeader, ToLeader>;
+  readonly #channel: BroadcastPair<FromLeader, ToLeader>;
   /** The follower tabs. Includes this tab until it reads the store directly. */
   readonly #tabs = new Set<string>();
   #hasArrived = false;

@@ -37,7 +37,7 @@ import type * as Seal from './seal.ts';
 import { TabSignIn } from './tab-sign-in.ts';
 import { TabStatus } from './tab-status.ts';
 import {
-  type Channel,
+  type BroadcastPair,
   errorOf,
   type FromLeader,
   isOfRole,
@@ -64,7 +64,7 @@ export class TabCoordinator {
   readonly #config: Config;
   readonly #openStore: OpenStore;
   readonly #tab = Array.from(crypto.getRandomValues(new Uint8Array(6)), (byte) => (byte % 36).toString(36)).join('');
-  readonly #channel: Channel<ToLeader, FromLeader>;
+  readonly #channel: BroadcastPair<ToLeader, FromLeader>;
   readonly #election: Election;
   /** Idle while this tab leads. */
   readonly #following: Following;

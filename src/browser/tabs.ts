@@ -92,7 +92,8 @@ export type FromLeader = {
   | { readonly type: 'free'; readonly failure: SerializedError | undefined }
 );
 
-export class Channel<Sent, Received> {
+/** Sends on one `BroadcastChannel`, and receives on another. */
+export class BroadcastPair<Sent, Received> {
   readonly #out: BroadcastChannel;
   readonly #in: BroadcastChannel;
   #isClosed = false;
@@ -117,11 +118,15 @@ export class Channel<Sent, Received> {
 
 const nameFor = (store: string, whom: 'leader' | 'tabs'): string => `hearsay: ${store} (${whom})`;
 
-export const leaderChannel = (store: string, receive: (message: ToLeader) => void): Channel<FromLeader, ToLeader> =>
-  new Channel(nameFor(store, 'tabs'), nameFor(store, 'leader'), receive);
+export const leaderChannel = (
+  store: string,
+  receive: (message: ToLeader) => void,
+): BroadcastPair<FromLeader, ToLeader> => new BroadcastPair(nameFor(store, 'tabs'), nameFor(store, 'leader'), receive);
 
-export const tabChannel = (store: string, receive: (message: FromLeader) => void): Channel<ToLeader, FromLeader> =>
-  new Channel(nameFor(store, 'leader'), nameFor(store, 'tabs'), receive);
+export const tabChannel = (
+  store: string,
+  receive: (message: FromLeader) => void,
+): BroadcastPair<ToLeader, FromLeader> => new BroadcastPair(nameFor(store, 'leader'), nameFor(store, 'tabs'), receive);
 
 export function serializeError(error: unknown): SerializedError {
   const { code = 'Internal', message, facts = {} } = error as Partial<HearsayError> & Error;
