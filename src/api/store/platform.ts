@@ -16,7 +16,7 @@ import type { ReplicaOptions } from '../../core/replica/contract.ts';
 import type { RoleMaker } from '../../core/replica/role.ts';
 import type { Config } from '../../runtime/options/options.ts';
 import type { SignIn } from '../../runtime/leaves/sign-in.ts';
-import type { WaitOptions } from '../../runtime/node/waiters.ts';
+import type { WaitOptions } from '../../platform/system/waiters.ts';
 import type { DestroyOptions, DestroyParts } from './destroying.ts';
 import type { Inspector, InspectorHost } from './space/inspector.ts';
 import type { Observable } from './observation.ts';

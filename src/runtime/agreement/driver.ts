@@ -29,7 +29,7 @@ import { isFull } from '../../platform/storage/storage-errors.ts';
 import { soon, type Timer } from '../../platform/system/timers.ts';
 import type { Logger } from '../node/logger.ts';
 import { type Node, now } from '../node/node.ts';
-import { Waiters } from '../node/waiters.ts';
+import { Waiters } from '../../platform/system/waiters.ts';
 import { Lanes } from '../mesh/lanes.ts';
 import { ViewSaver } from './saved-view.ts';
 import { type Found, NO_DISK, type VotingDisk, VotingFile } from './voting-file.ts';

@@ -20,7 +20,7 @@ import type {
   ViewedRows,
 } from '../../core/protocol/agreement.ts';
 import type { Node } from '../node/node.ts';
-import { Waiters } from '../node/waiters.ts';
+import { Waiters } from '../../platform/system/waiters.ts';
 import { closedError, type Driver, type ViewListener } from './driver.ts';
 
 /**

@@ -8,7 +8,7 @@ import { check, checkNames } from '../../platform/system/checks.ts';
 import type { Logger } from '../node/logger.ts';
 import { FULL_MESH_MAX } from '../mesh/neighbours.ts';
 import type { Node } from '../node/node.ts';
-import type { WaitOptions } from '../node/waiters.ts';
+import type { WaitOptions } from '../../platform/system/waiters.ts';
 import { closedError, type Driver } from './driver.ts';
 import { reportOf } from './report.ts';
 

@@ -39,7 +39,7 @@ import { RemovalWaiters, type Removing } from './removing.ts';
 import { ReplicaView } from './replica-view.ts';
 import { TickTimer } from './tick-timer.ts';
 import { UnsentWrites } from '../leaves/unsent-writes.ts';
-import { type WaitOptions, Waiters } from './waiters.ts';
+import { type WaitOptions, Waiters } from '../../platform/system/waiters.ts';
 import type { ReplicaCore, ReplicaStatus } from '../../core/replica/contract.ts';
 
 export interface NodeEvents {

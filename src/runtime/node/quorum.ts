@@ -20,7 +20,7 @@ import type { ReplicaQuorums, ReplicaReports } from '../../core/replica/contract
 import { QUORUM_TIMEOUT_MS } from './limits.ts';
 import type { Logger } from './logger.ts';
 import type { Scope } from './scope.ts';
-import { type WaitOptions, Waiters } from './waiters.ts';
+import { type WaitOptions, Waiters } from '../../platform/system/waiters.ts';
 import type { Replicate, ReplicatedOptions, Replication } from './write.ts';
 
 /** Starts a request on the replica. */

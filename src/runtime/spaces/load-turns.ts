@@ -7,7 +7,7 @@
  */
 import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import { HearsayError } from '../../../crdts/error.ts';
-import { Waiters, type WaitOptions } from '../node/waiters.ts';
+import { Waiters, type WaitOptions } from '../../platform/system/waiters.ts';
 
 export const LOADS_PER_TURN = 4;
 /** Connections that keep arriving delay the next loads by at most this many turns. */

@@ -16,7 +16,7 @@ import { backoffMs } from '../../core/cluster/backoff.ts';
 import { Lanes } from '../mesh/lanes.ts';
 import { QUORUM_TIMEOUT_MS } from '../node/limits.ts';
 import type { Node } from '../node/node.ts';
-import { Waiters } from '../node/waiters.ts';
+import { Waiters } from '../../platform/system/waiters.ts';
 import type { Driver } from './driver.ts';
 import type { NameWatch } from './name-watch.ts';
 import { Tunnels } from './tunnels.ts';

@@ -4,7 +4,7 @@
  */
 import type { Node } from '../../../runtime/node/node.ts';
 import type { Config } from '../../../runtime/options/options.ts';
-import type { WaitOptions } from '../../../runtime/node/waiters.ts';
+import type { WaitOptions } from '../../../platform/system/waiters.ts';
 import type { ReplicaStatus } from '../../../core/replica/contract.ts';
 import type { CopyParts } from '../../../core/spaces/contract.ts';
 import { Readiness } from '../space/readiness.ts';

@@ -11,7 +11,7 @@ import { HearsayError } from '../../../../crdts/error.ts';
 import { isCurrent } from '../../../core/cluster/membership.ts';
 import type { Config } from '../../../runtime/options/options.ts';
 import type { Node } from '../../../runtime/node/node.ts';
-import { type WaitOptions, Waiters } from '../../../runtime/node/waiters.ts';
+import { type WaitOptions, Waiters } from '../../../platform/system/waiters.ts';
 import type { LinkStatus } from '../../../core/protocol/terms.ts';
 import type { ReplicaStatus } from '../../../core/replica/contract.ts';
 import type { LeafStatus } from '../../types/status.ts';

@@ -15,7 +15,7 @@ import type { Clock } from '../../../../crdts/clock.ts';
 import { fromBase64Url, toBase64Url } from '../../../platform/system/base64url.ts';
 import { QUORUM_TIMEOUT_MS } from '../../../runtime/node/limits.ts';
 import type { Node } from '../../../runtime/node/node.ts';
-import type { WaitOptions } from '../../../runtime/node/waiters.ts';
+import type { WaitOptions } from '../../../platform/system/waiters.ts';
 import {
   decodeSession,
   encodeSession,

@@ -20,7 +20,7 @@ import { Drafting } from './drafting.ts';
 import type { Meter } from '../../../platform/telemetry/meter.ts';
 import { BatchSpan } from '../../../platform/telemetry/batch-span.ts';
 import { type Node, now } from '../../../runtime/node/node.ts';
-import type { WaitOptions } from '../../../runtime/node/waiters.ts';
+import type { WaitOptions } from '../../../platform/system/waiters.ts';
 import type { Level } from '../../../core/quorum/levels.ts';
 import type { Scope } from '../../../runtime/node/scope.ts';
 import { Operations } from '../../../core/quorum/operations.ts';

@@ -9,7 +9,7 @@ import type { Path } from '../../../../crdts/path.ts';
 import type { Entry } from '../../../../crdts/record.ts';
 import type { Write } from '../../../runtime/node/write.ts';
 import { check, checkNames, isCount } from '../../../platform/system/checks.ts';
-import type { WaitOptions } from '../../../runtime/node/waiters.ts';
+import type { WaitOptions } from '../../../platform/system/waiters.ts';
 import type { Level } from '../../../core/quorum/levels.ts';
 import { checkScope, type Scope } from '../../../runtime/node/scope.ts';
 import type { Demand, WritingHost } from './store-host.ts';

@@ -7,8 +7,8 @@
  *
  * Invariant: a finished wait leaves no entry, timer or listener behind.
  */
-import type { Timer } from '../../platform/system/timers.ts';
-import { onAbort } from '../../platform/system/abort.ts';
+import type { Timer } from './timers.ts';
+import { onAbort } from './abort.ts';
 
 export interface WaitOptions {
   /** Maximum wait in milliseconds. Default: no limit. */
