@@ -23,7 +23,7 @@ const [PLAIN, SPLIT] = ['r\0\0plain', 'n\0\0split'];
 async function formatOf(dir: string): Promise<string> {
   const file = new CorruptStorage(dir, join(dir, 'data.mdb'), 'records');
   await file.close();
-  return Buffer.from(file.beside.get('format') ?? []).toString('latin1');
+  return Buffer.from(file.rootEntries.get('format') ?? []).toString('latin1');
 }
 
 test('a directory has format 4 from the commit that splits a counter, and 5 from the first key of spaces', async () => {

@@ -282,7 +282,7 @@ describe('a directory with a log', () => {
   async function formatOf(dir: string): Promise<string> {
     const file = new CorruptStorage(dir, join(dir, 'data.mdb'), 'records');
     await file.close();
-    return Buffer.from(file.beside.get('format') ?? []).toString('latin1');
+    return Buffer.from(file.rootEntries.get('format') ?? []).toString('latin1');
   }
 
   async function look(dir: string): Promise<unknown> {

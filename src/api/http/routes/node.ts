@@ -62,7 +62,7 @@ export const NODE_ROUTES: readonly Route[] = [
     needs: 'read',
     answer: { type: 'text', media: METRICS_CONTENT_TYPE, description: 'Prometheus text format 0.0.4.' },
     codes: ['DependencyMissing'],
-    handle: tellMetrics,
+    handle: serveMetrics,
   },
 ];
 
@@ -86,7 +86,7 @@ async function diskOf(dir: string | null): Promise<NodeFacts['disk']> {
   return disk && { freeBytes: disk.bavail * disk.bsize, totalBytes: disk.blocks * disk.bsize };
 }
 
-async function tellMetrics({ context: { metrics } }: Call): Promise<Answer> {
+async function serveMetrics({ context: { metrics } }: Call): Promise<Answer> {
   if (metrics === undefined) throw new HearsayError('RouteUnknown', 'Metrics are available only from a running node.');
   return { text: await metrics() };
 }

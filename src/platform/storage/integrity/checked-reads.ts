@@ -25,7 +25,7 @@ const LEVELS_MAX = 32;
 /** Sorts after every key. */
 const KEYS_END: Key = '\u0100';
 
-export class LookingAhead {
+export class PageLookahead {
   readonly #file: LmdbFile;
   readonly #walk: Walk | undefined;
   readonly #root: Step | undefined;

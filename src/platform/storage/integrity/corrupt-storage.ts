@@ -24,7 +24,7 @@ export class CorruptStorage implements Storage {
   readonly kind = 'lmdb';
   readonly pendingBytes = 0;
   /** The entries of the root database. */
-  readonly beside: ReadonlyMap<Key, Uint8Array | null>;
+  readonly rootEntries: ReadonlyMap<Key, Uint8Array | null>;
   readonly #dir: string;
   readonly #file: LmdbFile;
   readonly #meta: Meta;
@@ -49,7 +49,7 @@ export class CorruptStorage implements Storage {
     }
     this.#meta = meta;
     this.#leafRanges = leafRangesOf(this.#file, meta, database);
-    this.beside = new Map(rootEntriesOf(this.#file));
+    this.rootEntries = new Map(rootEntriesOf(this.#file));
     const note = log === undefined ? null : this.note();
     const logged = note === null ? null : readLogged(note, log?.read() ?? []);
     this.#newer = logged === null ? [] : [logged.entries];
@@ -58,7 +58,7 @@ export class CorruptStorage implements Storage {
 
   /** Returns the checkpoint position. */
   note(): LogNote | null {
-    const note = this.beside.get(LOG_KEY);
+    const note = this.rootEntries.get(LOG_KEY);
     return note === undefined || note === null ? null : decodeNote(note);
   }
 

@@ -81,7 +81,7 @@ export async function inSlices(check: SteppedCheck, urgency: () => Urgency): Pro
 const TRIES = 5;
 
 /** `isSound` for a file that may be written concurrently. Returns true if the result is inconclusive. */
-export function isSoundMeanwhile(path: string, database: string): boolean {
+export function isSoundWhileWritten(path: string, database: string): boolean {
   for (let tries = 0; tries < TRIES; tries++) {
     const before = transactionOf(path);
     if (isSound(path, database)) return true;

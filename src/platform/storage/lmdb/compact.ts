@@ -127,7 +127,7 @@ async function salvage(dir: string, workDir: string, settle: Settle): Promise<vo
     }
     if (from.isLogCorrupt) gaps.push({ start: '', end: KEYS_END });
     await to.commit();
-    await settle(to, gaps, Buffer.from(from.beside.get(FORMAT_KEY) ?? []).toString('latin1') === SPACES_FORMAT);
+    await settle(to, gaps, Buffer.from(from.rootEntries.get(FORMAT_KEY) ?? []).toString('latin1') === SPACES_FORMAT);
   } finally {
     await to.close();
     await from.close();

@@ -22,7 +22,7 @@ import { KeptFile } from './kept-file.ts';
 import { FORMAT_KEY, LOG_KEY } from '../integrity/lmdb-file.ts';
 import { type Entry, TOMBSTONE } from '../wal/overlay.ts';
 import { type NodeBuffer, writeKey } from '../wal/packed-entries.ts';
-import { type Keys, LookingAhead } from '../integrity/checked-reads.ts';
+import { type Keys, PageLookahead } from '../integrity/checked-reads.ts';
 import { inSlices, isSound, checkInSteps } from '../integrity/soundness.ts';
 import {
   commitFailure,
@@ -54,7 +54,7 @@ export interface LmdbSettings {
   /** The formats above the stored one, in ascending order. Each is stored before the first key with one of its letters. */
   readonly laterFormats: readonly { readonly letters: string; readonly format: string }[];
   /** Set if the file has not been checked for corruption yet. It checks pages on demand until the full check ends. */
-  readonly ahead?: LookingAhead | undefined;
+  readonly ahead?: PageLookahead | undefined;
   /** Runs once, after LMDB is closed. */
   readonly afterClose: () => Promise<void>;
 }
@@ -90,7 +90,7 @@ export class LmdbTree implements Tree {
   #laterFormats: LmdbSettings['laterFormats'];
   #newFormat: string | null;
   /** Checks each page before LMDB reads it. Set until the file has been checked, and during `withPageChecks`. */
-  #ahead: LookingAhead | undefined;
+  #ahead: PageLookahead | undefined;
   /** True until the file has been checked. Writes wait for the check. */
   #isUnchecked: boolean;
   readonly #checked: Promise<void>;
@@ -308,7 +308,7 @@ export class LmdbTree implements Tree {
   }
 
   /** ⚑ damage-first: the exception. A file that is too large to check first is checked while it is in use. */
-  async lookThroughInUse(): Promise<void> {
+  async checkWhileInUse(): Promise<void> {
     // The snapshot stops LMDB from reusing the pages that are being checked.
     const snapshot = this.snapshot();
     try {
@@ -373,9 +373,9 @@ export class LmdbTree implements Tree {
  * Returns undefined if the file cannot be opened. A lack of file descriptors must not fail the store, and the next
  * write reports a deleted file.
  */
-function pageChecksOf({ dataPath, database }: LmdbSettings): LookingAhead | undefined {
+function pageChecksOf({ dataPath, database }: LmdbSettings): PageLookahead | undefined {
   try {
-    return new LookingAhead(dataPath, database);
+    return new PageLookahead(dataPath, database);
   } catch {
     return undefined;
   }

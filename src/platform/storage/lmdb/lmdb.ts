@@ -89,9 +89,9 @@ async function openLogged(
     await tree.close();
     throw error;
   }
-  const isDue = !lock.isAfterDeath && (statOf(join(dir, DATA_FILE))?.size ?? 0) > platform.checkedFirstBytes;
+  const isDue = !lock.isAfterCrash && (statOf(join(dir, DATA_FILE))?.size ?? 0) > platform.checkedFirstBytes;
   // If the check cannot finish, for example because the store is closed, readers get that error themselves.
-  if (isDue) void tree.lookThroughInUse().catch(() => {});
+  if (isDue) void tree.checkWhileInUse().catch(() => {});
   return new LoggedStorage(tree, files, {
     dir,
     isRelaxed: durability === 'relaxed',

@@ -31,7 +31,7 @@ import { HearsayError } from '../../../../crdts/error.ts';
 
 export interface DirectoryLock {
   /** True if the previous holder was killed or its machine stopped. */
-  readonly isAfterDeath: boolean;
+  readonly isAfterCrash: boolean;
   /** Releases the lock. Idempotent. */
   release(): Promise<void>;
 }
@@ -92,7 +92,7 @@ async function lockBySocket(home: string): Promise<DirectoryLock> {
       renameSync(join(home, `${name}.new`), join(home, name));
       return refuseOthers(home, near, name);
     });
-    return { release, isAfterDeath: isAfterCrash };
+    return { release, isAfterCrash: isAfterCrash };
   } catch (error) {
     await rm(join(home, `${name}.new`), { force: true });
     await release();
@@ -122,7 +122,7 @@ async function lockByPipe(home: string): Promise<DirectoryLock> {
   const id = createHash('sha256').update(home.toLowerCase()).digest('hex').slice(0, 32);
   try {
     const server = await listen(`\\\\.\\pipe\\hearsay-${id}`);
-    return { release: () => stop(server), isAfterDeath: false };
+    return { release: () => stop(server), isAfterCrash: false };
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code === 'EADDRINUSE') throw locked(home);
     throw error;

@@ -9,11 +9,11 @@ import { access, constants, open } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { RootDatabaseOptionsWithPath } from 'lmdb';
 import { HearsayError } from '../../../../crdts/error.ts';
-import { LookingAhead } from '../integrity/checked-reads.ts';
+import { PageLookahead } from '../integrity/checked-reads.ts';
 import { isAsLeft } from '../integrity/clean-shutdown.ts';
 import { CorruptStorage } from '../integrity/corrupt-storage.ts';
 import { FORMAT_KEY } from '../integrity/lmdb-file.ts';
-import { isSound, isSoundMeanwhile } from '../integrity/soundness.ts';
+import { isSound, isSoundWhileWritten } from '../integrity/soundness.ts';
 import { corruptPageError, isFull, lmdbFailure, readerUnseen, storageFull } from '../storage-errors.ts';
 import { LogFilesOfDirectory } from '../wal/log-files.ts';
 import { DATA_FILE, statOf } from './directory.ts';
@@ -23,7 +23,7 @@ import { keyEncoder, LmdbTree, type Records, type Root } from './lmdb-tree.ts';
 import { type DirectoryLock, isLocked } from './lock.ts';
 import { makeOwned } from './owner.ts';
 import type { Lmdb, LmdbPlatform } from './platform.ts';
-import { LOCK_FILE, READERS_MAX, refuseTwin } from './reader-table.ts';
+import { LOCK_FILE, READERS_MAX, refuseSamePid } from './reader-table.ts';
 import { checkRelaxedMarker, endRelaxed } from './relaxed-marker.ts';
 
 export interface TreeOptions {
@@ -56,7 +56,7 @@ export async function openTree(
   const { dir, mapSizeMax = Infinity, isUnfinished = false } = options;
   let root: Root | undefined;
   let leave: (() => void) | undefined;
-  let ahead: LookingAhead | undefined;
+  let ahead: PageLookahead | undefined;
   try {
     const dataPath = join(dir, DATA_FILE);
     refuseOtherFile(dir, dataPath);
@@ -65,15 +65,15 @@ export async function openTree(
     // ⚑ reader-seen: if the writer reuses pages under an unregistered reader, LMDB may return garbage or crash this
     // process.
     if (isUnseen && (await isLocked(dir))) throw readerUnseen(dir);
-    if (!isOpenHere(dataPath)) refuseTwin(dir);
-    if (lock?.isAfterDeath === false && isAsLeft(dir, dataPath, platform.checkedFirstBytes)) {
-      ahead = new LookingAhead(dataPath, RECORDS);
+    if (!isOpenHere(dataPath)) refuseSamePid(dir);
+    if (lock?.isAfterCrash === false && isAsLeft(dir, dataPath, platform.checkedFirstBytes)) {
+      ahead = new PageLookahead(dataPath, RECORDS);
       if (ahead.isDamaged) throw corruptPageError(dir);
     } else if (await isCorrupt(dir, dataPath, lock, platform)) {
       if (lock !== undefined) throw corruptPageError(dir);
       const corrupt = new CorruptStorage(dir, dataPath, RECORDS, new LogFilesOfDirectory(dir));
       // If the root database is corrupt too, skip the format check and read the records anyway.
-      if (corrupt.beside.size > 0) refuseFormat(dir, Buffer.from(corrupt.beside.get(FORMAT_KEY) ?? []));
+      if (corrupt.rootEntries.size > 0) refuseFormat(dir, Buffer.from(corrupt.rootEntries.get(FORMAT_KEY) ?? []));
       return corrupt;
     }
     const way = { isReadOnly: lock === undefined };
@@ -121,8 +121,8 @@ async function isCorrupt(
   const size = statOf(dataPath)?.size ?? 0;
   if (size === 0) return false;
   if (lock !== undefined)
-    return (lock.isAfterDeath || size <= platform.checkedFirstBytes) && !isSound(dataPath, RECORDS);
-  return size <= CHECKED_BYTES_MAX && !((await isLocked(dir)) ? isSoundMeanwhile : isSound)(dataPath, RECORDS);
+    return (lock.isAfterCrash || size <= platform.checkedFirstBytes) && !isSound(dataPath, RECORDS);
+  return size <= CHECKED_BYTES_MAX && !((await isLocked(dir)) ? isSoundWhileWritten : isSound)(dataPath, RECORDS);
 }
 
 /** Whether LMDB can register this reader. If not, LMDB still reads, but the writer does not know. */

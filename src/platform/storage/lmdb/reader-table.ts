@@ -49,7 +49,7 @@ const SWEEP = `
  * Throws `ProcessIdTaken` if a live process with the same pid uses the store. Call it only while this process does not
  * have the store open.
  */
-export function refuseTwin(dir: string): void {
+export function refuseSamePid(dir: string): void {
   if (!hasEntry(dir, process.pid)) return;
   // The child process resolves lmdb, because bundlers do not provide `resolve` on `import.meta`.
   const { status } = spawnSync(process.execPath, ['--input-type=module', '-e', SWEEP, import.meta.url, dir], {
