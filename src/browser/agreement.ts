@@ -3,42 +3,59 @@
  * database beside the store's, because tabs load that one into memory.
  */
 import { Reader } from '../../crdts/bytes.ts';
-import { LeafGateway, type LeafParts } from '../runtime/coordination/leaf/gateway.ts';
+import { LeafGateway } from '../runtime/coordination/leaf/gateway.ts';
 import type { ViewStorage } from '../runtime/coordination/leaf/views.ts';
 import { answered } from '../platform/storage/indexeddb/indexeddb-frames.ts';
-import { invoke, type PageCall } from '../api/store/features/coordinating.ts';
-import type { ObserverSlot } from '../api/store/space/context.ts';
+import { type AgreementCalls, callsThrough, refuseInBatch, refuseInSpace } from '../api/store/features/coordinating.ts';
+import type { LeafDial } from '../api/store/features/feature.ts';
+import type { SpaceContext } from '../api/store/space/context.ts';
+import type { Store } from '../api/store/store.ts';
+import type { Coordinating } from '../runtime/coordination/coordination.ts';
 
 const TABLE = 'views';
 
-/** Idempotent. */
-export function startAgreement(slot: ObserverSlot): void {
-  if (slot.agreement !== undefined) return;
-  const { name, dial } = slot.files!;
-  const gateway = new LeafGateway({
-    store: slot.store as LeafParts['store'],
-    dial: dial!,
-    finish: () => slot.coordination?.close(),
-    storage: typeof name === 'string' ? storageOf(`hearsay agreed: ${name}`, slot) : null,
-  });
-  slot.agreement = async () => gateway;
+export interface AgreementParts {
+  readonly context: SpaceContext;
+  /** The name of the store, if the browser keeps it. */
+  readonly name: string | false;
+  readonly isInSpace: boolean;
+  readonly dial: LeafDial;
 }
 
-/** Carries out the call of a stand-in. */
-export function carryOut(slot: ObserverSlot, wasComposing: boolean, call: PageCall): unknown {
-  startAgreement(slot);
-  return invoke(slot.store!, wasComposing, call);
+/** `store[kind](...parameters)`, or `store[kind](...parameters)[method](...values)`. */
+export type PageCall = [kind: keyof Coordinating, parameters: unknown[], method?: string | symbol, values?: unknown[]];
+
+export interface PageAgreement extends AgreementCalls {
+  /** Carries out the call of a stand-in. A handle's stand-in has every method, and those that the handle lacks do nothing. */
+  invoke(wasInBatch: boolean, call: PageCall): unknown;
+}
+
+type Methods = Readonly<Record<string, (...values: unknown[]) => unknown>>;
+
+export function startAgreement({ context, name, isInSpace, dial }: AgreementParts): PageAgreement {
+  const store = context.space as Store;
+  const storage = name === false ? null : storageOf(`hearsay agreed: ${name}`, context);
+  const gateway = isInSpace ? null : new LeafGateway({ store, dial, finish: () => agreement.release(), storage });
+  const agreement: AgreementCalls = callsThrough(store, async () => gateway ?? refuseInSpace());
+  return {
+    ...agreement,
+    invoke: (wasInBatch, [kind, parameters, method, values]) => {
+      refuseInBatch(wasInBatch);
+      const result = (agreement.calls as unknown as Methods)[kind]!(...parameters);
+      return values === undefined ? result : (result as Methods)[method as string]?.(...values);
+    },
+  };
 }
 
 const revisionOf = (value: Uint8Array): number => new Reader(value).varint();
 
-function storageOf(name: string, slot: ObserverSlot): ViewStorage {
+function storageOf(name: string, context: SpaceContext): ViewStorage {
   /** The database is open only during a transaction, so that it never blocks `destroy` in another tab. */
   async function transact<T>(mode: IDBTransactionMode, work: (table: IDBObjectStore) => Promise<T>): Promise<T> {
     const request = indexedDB.open(name, 1);
     request.onupgradeneeded = () => {
       // Only a save creates the database, and none brings it back after `destroy`.
-      if (mode === 'readonly' || slot.isDestroyed) request.transaction?.abort();
+      if (mode === 'readonly' || context.isDestroyed) request.transaction?.abort();
       else request.result.createObjectStore(TABLE);
     };
     const database = await answered(request);

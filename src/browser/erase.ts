@@ -5,7 +5,7 @@
 import { answered, denied } from '../platform/storage/indexeddb/indexeddb-frames.ts';
 import { checkSent, type DestroyOptions, eraseOnce, refuseClosed } from '../api/store/destroying.ts';
 import type { Emitter } from '../api/store/emitter.ts';
-import type { ObserverSlot } from '../api/store/space/context.ts';
+import type { AgreementFeature } from '../api/store/features/feature.ts';
 import type { StoreEvents } from '../api/store/events.ts';
 import type { StoreStatus } from '../api/types/status.ts';
 import { placeOf } from './kept-token.ts';
@@ -14,7 +14,7 @@ import type { MovingHost } from './moving-host.ts';
 /** See `TabCoordinator`. */
 interface Tabs {
   readonly host: MovingHost;
-  readonly emitter: Emitter<StoreEvents>;
+  readonly emitter: Pick<Emitter<StoreEvents>, 'emitSafely'>;
   readonly isErased: boolean;
   status(): StoreStatus;
   flush(): Promise<void>;
@@ -25,16 +25,16 @@ interface Tabs {
 /** See `Store.destroy`. First all tabs close the store, then this one clears the disk, then all emit `destroyed`. */
 export async function destroyPage(tabs: Tabs, name: string, { isForced }: DestroyOptions): Promise<void> {
   const { host } = tabs;
-  const { slot } = host;
-  if (!slot.isDestroyed && host.isClosed) refuseClosed();
+  const { context } = host;
+  if (!context.isDestroyed && host.isClosed) refuseClosed();
   try {
-    if (isForced !== true && !slot.isDestroyed) await abandonIfSent(tabs, name);
+    if (isForced !== true && !context.isDestroyed) await abandonIfSent(tabs, name);
   } catch (error) {
     // The leader's answer is to close the store in all tabs.
-    if (!slot.isDestroyed) throw error;
+    if (!context.isDestroyed) throw error;
   }
-  if (!slot.isDestroyed) tabs.abandon();
-  if (!tabs.isErased) await eraseOnce(slot, () => erase(name).then(() => tabs.abandon(true)));
+  if (!context.isDestroyed) tabs.abandon();
+  if (!tabs.isErased) await eraseOnce(context, () => erase(name).then(() => tabs.abandon(true)));
 }
 
 async function abandonIfSent(tabs: Tabs, name: string): Promise<void> {
@@ -51,11 +51,9 @@ const filesOf = (name: string): string => `hearsay files: ${name}`;
 const viewsOf = (name: string): string => `hearsay agreed: ${name}`;
 
 /** Starts agreement if the page has saved agreed rows, so that it removes those that its token stops covering. */
-export async function guardViews(slot: ObserverSlot): Promise<void> {
+export async function guardViews(name: string, agreement: AgreementFeature): Promise<void> {
   try {
-    const { name } = slot.files!;
-    if (name && (await indexedDB.databases()).some((each) => each.name === viewsOf(name)))
-      (await import('./agreement.ts')).startAgreement(slot);
+    if ((await indexedDB.databases()).some((each) => each.name === viewsOf(name))) await agreement.gateway();
   } catch {
     // Nothing can read the rows before agreement starts, and it then removes them.
   }

@@ -29,7 +29,7 @@ import { type Replicate, Write } from '../runtime/node/write.ts';
 import { requiredCount } from '../core/quorum/levels.ts';
 import { Draft, type DraftBase } from '../api/store/space/draft.ts';
 import { Drafting } from '../api/store/space/drafting.ts';
-import type { ObserverSlot } from '../api/store/space/context.ts';
+import type { SpaceContext } from '../api/store/space/context.ts';
 import type { Demand, WritingHost } from '../api/store/space/store-host.ts';
 import { renamed, runsOf, type UndoNote } from '../api/store/space/undo-note.ts';
 import { intentOf } from './intent.ts';
@@ -75,7 +75,7 @@ export class Following implements WritingHost, Successor {
   #source: Source = NOTHING;
   readonly #send: (message: ToLeader) => void;
   readonly #demand: Demand;
-  readonly #slot: ObserverSlot;
+  readonly #context: SpaceContext;
   /** The unanswered writes, by number, in order. */
   #pending = new Map<number, Pending>();
   readonly #numbers = new WeakMap<Write, number>();
@@ -95,9 +95,8 @@ export class Following implements WritingHost, Successor {
   memberCount: number | null = null;
 
   /** `demand` is the default for writes that specify none. */
-  constructor(tab: string, demand: Demand, slot: ObserverSlot, send: (message: ToLeader) => void) {
-    this.#slot = slot;
-    slot.sendUndoNote = (note, stored) => this.#attach(note, stored);
+  constructor(tab: string, demand: Demand, context: SpaceContext, send: (message: ToLeader) => void) {
+    this.#context = context;
     this.#demand = demand;
     this.#tab = tab;
     this.#send = send;
@@ -262,7 +261,7 @@ export class Following implements WritingHost, Successor {
   }
 
   /** Adds the note to the order of its write, which is still in the outbox. Does nothing for a write as leader. */
-  #attach(note: UndoNote<Write>, stored: () => void): void {
+  attachUndoNote(note: UndoNote<Write>, stored: () => void): void {
     const pendingOf = (write: Write): Pending | undefined => this.#pending.get(this.#numbers.get(write) ?? 0);
     const pending = pendingOf(note.runs);
     if (pending === undefined) return;
@@ -367,7 +366,7 @@ export class Following implements WritingHost, Successor {
     if ('dots' in done && done.isNoted === true) pending.noted?.();
     pending.done(done);
     // An operation id may turn out to be a repeat, which changes nothing.
-    if ('error' in done || pending.order.operationId) this.#slot.observer?.withdrawn?.(pending.edits);
+    if ('error' in done || pending.order.operationId) this.#context.observer?.withdrawn?.(pending.edits);
     this.#wakeFlushed();
   }
 

@@ -14,8 +14,9 @@ import type { StoreId } from '../platform/storage/indexeddb/indexeddb-frames.ts'
 import { soon } from '../platform/system/timers.ts';
 import type { Node } from '../runtime/node/node.ts';
 import type { Config, TokenFunction } from '../runtime/options/options.ts';
+import type { OpenedStore, StoreParts } from '../api/store/local-store.ts';
 import type { Platform } from '../api/store/platform.ts';
-import type { WritingHost } from '../api/store/space/store-host.ts';
+import type { StoreHost } from '../api/store/space/store-host.ts';
 import type { Store } from '../api/store/store.ts';
 import type { ConnectionOptions } from './connection-options.ts';
 import type { Following } from './following.ts';
@@ -29,7 +30,7 @@ import { isTaken, leaderChannel } from './tabs.ts';
 /** Opens the underlying store, which takes ownership of `storage`. */
 export type OpenStore = (
   storage: Storage,
-  parts: Pick<Platform, 'hosted' | 'memory' | 'signInChanged'> &
+  parts: Pick<StoreParts, 'memory' | 'signInChanged'> &
     Partial<Pick<Platform, 'warn'>> & {
       /** True if this page has already opened the store, here or through another tab. */
       readonly isOpen?: boolean;
@@ -38,7 +39,7 @@ export type OpenStore = (
       /** Returns the function that fetches a token for all tabs. */
       readonly relay?: (seal: typeof Seal) => TokenFunction;
     },
-) => Promise<Store>;
+) => Promise<OpenedStore>;
 
 export interface TermParts {
   readonly config: Config;
@@ -67,7 +68,7 @@ export interface TermParts {
 
 export interface Term {
   readonly store: Store;
-  readonly host: WritingHost;
+  readonly host: StoreHost;
   readonly node: Node;
   readonly own: OwnWrites;
   readonly leading: Leading;
@@ -84,7 +85,7 @@ export interface Term {
 export async function openTerm(parts: TermParts): Promise<Term> {
   const { config, tab, leader, options, signIn, following } = parts;
   const { name, durability, interests } = config;
-  const made: { host?: WritingHost; node?: Node; own?: OwnWrites; leading?: Leading } = {};
+  const made: { own?: OwnWrites; leading?: Leading } = {};
   let lose = (_: HearsayError): void => {};
   const taken = new Promise<never>((_, reject) => (lose = reject));
   taken.catch(() => {});
@@ -94,7 +95,7 @@ export async function openTerm(parts: TermParts): Promise<Term> {
   });
   opening.send({ type: 'comes', leader });
   let storage: IndexedDbStorage;
-  let store: Store;
+  let opened: OpenedStore;
   let openedWith = '';
   // Writes left by an earlier page are for the prefixes that it held. Apply them before this page sets its own.
   let isHoldingLater: boolean;
@@ -110,7 +111,7 @@ export async function openTerm(parts: TermParts): Promise<Term> {
     });
     openedWith = options.json;
     isHoldingLater = !parts.hasBegun() && rescued(name, storage.storeId, tab).length > 0;
-    store = await parts.openStore(storage, {
+    opened = await parts.openStore(storage, {
       isOpen: parts.hasBegun() || isHoldingLater,
       connectionOptions: openedWith,
       relay: (seal) => signIn.joinRelay(seal),
@@ -123,7 +124,6 @@ export async function openTerm(parts: TermParts): Promise<Term> {
         signIn.report();
       },
       memory: memoryIn(storage),
-      hosted: (host, node) => Object.assign(made, { host, node }),
       warn: (error) => {
         if (isTaken(error)) {
           made.leading?.taken();
@@ -135,7 +135,8 @@ export async function openTerm(parts: TermParts): Promise<Term> {
   } finally {
     opening.close();
   }
-  const { host, node } = made as Required<typeof made>;
+  const { store } = opened;
+  const { host, node } = opened.space;
   parts.listen(store);
   const own = (made.own = new OwnWrites(host, config.consistency, following.nextNumber));
   const leading = (made.leading = new Leading({

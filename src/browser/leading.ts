@@ -286,7 +286,7 @@ export class Leading {
       return runs ?? [];
     });
     // It fails only if the store does, and then so does the write.
-    if (isKnown) this.#parts.host.slot?.noteUndos?.([named]).catch(() => {});
+    if (isKnown) this.#parts.host.context?.notes.noteUndos([named]).catch(() => {});
     return isKnown;
   }
 
@@ -369,10 +369,10 @@ function answersOf({ store, node, host }: LeadingParts): {
     synced: store.synced.bind(store),
     ready: store.ready.bind(store),
     hold: store.hold.bind(store),
-    forget: (key: string) => host.slot?.forget?.(key),
+    forget: (key: string) => host.context?.notes.forget(key),
     changeRefusals: (removed: readonly string[], added: readonly StoredRefusal[]) =>
-      host.slot?.changeRefusals?.(removed, added),
-    noteUndos: (notes: readonly UndoNote[]) => host.slot?.noteUndos?.(notes),
+      host.context?.notes.changeRefusals(removed, added),
+    noteUndos: (notes: readonly UndoNote[]) => host.context?.notes.noteUndos(notes),
     copies: store.copies.bind(store),
     join: store.join.bind(store),
     remove: store.remove.bind(store),

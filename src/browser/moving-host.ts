@@ -10,16 +10,20 @@ import type { Entry } from '../../crdts/record.ts';
 import { checkHandleOptions } from '../platform/system/checks.ts';
 import type { Write } from '../runtime/node/write.ts';
 import type { Demand, WritingHost } from '../api/store/space/store-host.ts';
-import { observed, type ObserverSlot } from '../api/store/space/context.ts';
+import type { SpaceContext } from '../api/store/space/context.ts';
 import { positions } from '../api/store/space/positions.ts';
 
 export class MovingHost implements WritingHost {
-  readonly slot: ObserverSlot = {};
+  readonly context: SpaceContext;
   current: WritingHost | undefined;
   /** If true, writes throw `StorageClosed`. */
   isClosed = false;
   /** Called before each write. */
   onWrite = (): void => {};
+
+  constructor(context: SpaceContext) {
+    this.context = context;
+  }
 
   get #writing(): WritingHost {
     if (this.isClosed) throw closed();
@@ -28,7 +32,7 @@ export class MovingHost implements WritingHost {
   }
 
   get #reading(): WritingHost | undefined {
-    return this.slot.isDestroyed ? undefined : this.#host;
+    return this.context.isDestroyed ? undefined : this.#host;
   }
 
   get #host(): WritingHost {
@@ -60,15 +64,15 @@ export class MovingHost implements WritingHost {
   readonly positions = positions;
 
   write(edits: readonly Edit[], demand?: Demand): Write {
-    return observed(this.slot, edits, () => this.#writing.write(edits, demand));
+    return this.context.aroundWrite(edits, () => this.#writing.write(edits, demand));
   }
 
   removeUnder(prefix: Path, demand?: Demand): Write {
-    return observed(this.slot, prefix, () => this.#writing.removeUnder(prefix, demand));
+    return this.context.aroundWrite(prefix, () => this.#writing.removeUnder(prefix, demand));
   }
 
   batch(compose: () => unknown, demand?: Demand): Write {
-    return observed(this.slot, null, () => this.#writing.batch(compose, demand));
+    return this.context.aroundWrite(null, () => this.#writing.batch(compose, demand));
   }
 }
 

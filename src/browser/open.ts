@@ -2,29 +2,30 @@
  * Opens a store in a browser. It is the same store as in Node, with browser storage and WebSocket connections
  * underneath.
  */
-import { memoryStorage } from '../platform/storage/memory.ts';
-import type { Config, OpenOptions } from '../runtime/options/options.ts';
+import type { LeafDial } from '../api/store/features/feature.ts';
+import { LEAF_SPACES } from '../api/store/features/refusing.ts';
+import { openLocalStore } from '../api/store/local-store.ts';
+import type { Platform, StoreServices } from '../api/store/platform.ts';
+import type { SpaceContext } from '../api/store/space/context.ts';
+import { Store, type StoreFeatures } from '../api/store/store.ts';
 import { LEAF_SPACE_KEY } from '../core/cluster/identity.ts';
+import { unhex } from '../core/protocol/terms.ts';
 import { roleInPage } from '../core/replica/leaf-role.ts';
-import { opened } from '../api/store/space/context.ts';
-import { Store } from '../api/store/store.ts';
-import type { StoreHost } from '../api/store/space/store-host.ts';
+import { memoryStorage } from '../platform/storage/memory.ts';
+import type { SealSelf } from '../platform/transport/seal-dialer.ts';
+import type { SignIn } from '../runtime/leaves/sign-in.ts';
+import type { Config, OpenOptions } from '../runtime/options/options.ts';
 import { checkOptions, notInBrowser } from './config.ts';
 import { inspectorOf } from './inspector.ts';
-import type { SealSelf } from '../platform/transport/seal-dialer.ts';
-import { unhex } from '../core/protocol/terms.ts';
 import { keptToken } from './kept-token.ts';
-import { PageNetwork } from './network.ts';
-import { PageStore } from './page-store.ts';
-import { sha256 } from './sha256.ts';
-import { standIns } from './stand-ins.ts';
 import type { OpenStore } from './leader-term.ts';
+import { PageNetwork } from './network.ts';
 import type * as Seal from './seal.ts';
-import { LEAF_OPERATOR, rejectOnLeaf } from '../api/store/features/leaf-spaces.ts';
-import type { Platform } from '../api/store/platform.ts';
+import { sha256 } from './sha256.ts';
 import { dialInTheOpen, dialSocket } from './socket.ts';
-
-const randomBytes = (count: number): Uint8Array => crypto.getRandomValues(new Uint8Array(count));
+import { pageAgreement } from './stand-ins.ts';
+import { TabCoordinator } from './tab-coordinator.ts';
+import { TabStore } from './tab-store.ts';
 
 /**
  * Opens this browser's store `name`, creating it if needed, and starts to connect to the nodes in `join`. Resolves as
@@ -44,6 +45,7 @@ export async function open(options: OpenOptions): Promise<Store> {
   const spaces = space === undefined ? null : await import('./space.ts');
   const token = options.token ?? (await invited(name, join));
   const { config, seal } = await configured({ ...options, token });
+  const { storage } = config;
   const user = config.user ?? config.token?.claims.user;
   // JSON omits a function.
   const own = JSON.stringify({ token, renews: fetchToken && true, user, join: join?.length === 0 ? undefined : join });
@@ -52,31 +54,51 @@ export async function open(options: OpenOptions): Promise<Store> {
     const { renews, ...shared } = JSON.parse(connectionOptions);
     return configured({ ...options, ...shared, interests: isOpen ? undefined : interests }, renews);
   };
-  const begin: OpenStore = async (kept, { isOpen, connectionOptions, relay, ...parts }) => {
-    const { config, seal, renews } = await current(connectionOptions, isOpen);
-    const fetch = seal && renews && relay ? relay(seal) : fetchToken;
-    const platform = { ...platformOf({ ...config, fetchToken: fetch }, seal), ...parts, storage: kept };
-    return Store.begin(
-      spaces || kept.get(LEAF_SPACE_KEY) ? await (await import('./space.ts')).inSpace(platform) : platform,
-    );
-  };
-  const { storage } = config;
-  const store = await (storage === null
-    ? PageStore.begin({ ...config, name: spaces?.nameInSpace(name, space) ?? name }, begin, own, seal)
-    : begin(storage === 'memory' ? memoryStorage() : storage, {}));
-  const { slot } = (store as unknown as { host: StoreHost }).host;
-  slot.files = {
-    name: storage === null && name,
-    hash: sha256,
-    dial: async (self) => {
-      const { config, seal } = await current(slot.connectionOptions?.(), true);
-      const token = slot.signIn?.token ?? config.token;
+  const featuresOf = (context: SpaceContext, latest: () => Promise<Configured>, signIn?: SignIn): StoreFeatures => {
+    const dial: LeafDial = async (self) => {
+      const { config, seal } = await latest();
+      const token = signIn?.token ?? config.token;
       return seal === null || token === null ? dialInTheOpen : seal.sealedDial(dialSocket, token, self);
-    },
+    };
+    const keptName = storage === null && name;
+    return {
+      // Files belong to the default space.
+      files: spaces ? undefined : { name: keptName, hash: sha256, dial },
+      agreement: pageAgreement({ context, name: keptName, isInSpace: spaces !== null, dial }),
+      spaces: LEAF_SPACES,
+    };
   };
-  if (spaces) spaces.keepOutOfDefault(slot);
-  else void seal?.guardViews(slot);
-  return opened(Object.assign(store as Store, standIns(slot), { space: rejectOnLeaf, spaces: LEAF_OPERATOR }));
+  const openHere: OpenStore = async (kept, { isOpen, connectionOptions, relay, warn = PAGE.warn, ...parts }) => {
+    const { config, seal, renews } = await current(connectionOptions, isOpen);
+    const isBound = spaces !== null || kept.get(LEAF_SPACE_KEY) !== undefined;
+    return openLocalStore({
+      ...parts,
+      config: { ...config, fetchToken: seal && renews && relay ? relay(seal) : fetchToken },
+      storage: kept,
+      platform: { ...PAGE, warn },
+      leafSpace: isBound ? await (await import('./space.ts')).leafSpaceOf(config.space, kept) : null,
+      SignIn: seal?.SignIn,
+      attach: ({ context }, signIn) => ({
+        ...servicesOf(seal),
+        features: featuresOf(context, () => current(own, true), signIn),
+      }),
+    });
+  };
+  if (storage !== null) {
+    const opened = await openHere(storage === 'memory' ? memoryStorage() : storage, {});
+    opened.space.context.opened();
+    return opened.store;
+  }
+  const shared = { ...config, name: spaces?.nameInSpace(name, space) ?? name };
+  const tabs = new TabCoordinator(shared, openHere, own);
+  const { context } = tabs.host;
+  const features = featuresOf(context, () => current(tabs.connectionOptions, true));
+  const backend = new TabStore(shared, tabs, features);
+  const store = (context.space = new Store(backend));
+  await backend.start(seal);
+  if (!spaces) void seal?.guardViews(name, features.agreement);
+  context.opened();
+  return store;
 }
 
 /** If the code that redeems an invitation cannot be loaded, the link stays for the next attempt. */
@@ -104,16 +126,24 @@ async function configured(options: OpenOptions, renews = false): Promise<Configu
   };
 }
 
-function platformOf(config: Config, seal: typeof Seal | null): Omit<Platform, 'storage'> {
+const PAGE: Platform = {
+  hash: sha256,
+  randomBytes: (count) => crypto.getRandomValues(new Uint8Array(count)),
+  makeRole: roleInPage,
+  spans: null,
+  inspector: inspectorOf,
+  backup: () => {
+    throw notInBrowser('a backup', 'Back up a node, or use export().');
+  },
+  warn: (error) => console.warn(error),
+};
+
+function refuseIssuing(): never {
+  throw notInBrowser('a new token', 'Create it on a member, which has the cluster key.');
+}
+
+function servicesOf(seal: typeof Seal | null): StoreServices {
   return {
-    config,
-    hash: sha256,
-    randomBytes,
-    makeRole: roleInPage,
-    founding: undefined,
-    spans: null,
-    destroy: async (...parts) => (await import('./seal.ts')).destroyStore(...parts),
-    signIn: seal === null ? undefined : (...parts) => new seal.SignIn(...parts),
     network: (parts) => {
       const { node } = parts;
       const self = (): SealSelf => ({ node: unhex(node.id), cluster: unhex(node.cluster ?? '') });
@@ -123,16 +153,16 @@ function platformOf(config: Config, seal: typeof Seal | null): Omit<Platform, 's
     serve: async () => {
       throw notInBrowser('listening', 'Pages cannot accept connections.');
     },
-    inspector: inspectorOf,
-    backup: () => {
-      throw notInBrowser('a backup', 'Back up a node, or use export().');
-    },
-    createToken: () => {
-      throw notInBrowser('a new token', 'Create it on a member, which has the cluster key.');
+    issuer: {
+      createToken: refuseIssuing,
+      issueToken: refuseIssuing,
+      revokeUser: async () => {
+        throw notInBrowser('revokeUser()', 'It applies only to members.');
+      },
     },
     exporter: () => async () => {
       throw notInBrowser('metrics()', 'Use status().');
     },
-    warn: (error) => console.warn(error),
+    destroy: async (...parts) => (await import('./seal.ts')).destroyStore(...parts),
   };
 }

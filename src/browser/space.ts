@@ -1,7 +1,7 @@
 /** What only a page that is opened with `space` needs. `open` loads it on demand. */
 import { checkSpaceName } from '../core/cluster/space-name.ts';
 
-export { inSpace, keepOutOfDefault } from '../api/store/features/in-space.ts';
+export { leafSpaceOf } from '../api/store/features/in-space.ts';
 
 /** Earlier builds refuse a store's name of more than 64 characters, so they can never open a longer one. */
 const NAME_CHARS_MIN = 65;

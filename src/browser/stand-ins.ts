@@ -1,22 +1,22 @@
 /**
- * `agreed`, `lock`, `lease` and `queue` for a store in a page. Their code loads on first use, so invalid arguments
- * reject instead of throwing.
+ * The agreement feature in a page. Its code loads on first use (agreement.ts), so invalid arguments reject instead of throwing.
  */
-import { HearsayError } from '../../crdts/error.ts';
-import type { Coordinating, QueueWorker } from '../runtime/coordination/coordination.ts';
-import type { PageCall } from '../api/store/features/coordinating.ts';
+import type { AgreementFeature } from '../api/store/features/feature.ts';
+import { LEAF_AGREEMENT_OPERATOR } from '../api/store/features/refusing.ts';
 import { isComposing } from '../api/store/space/drafting.ts';
-import type { ObserverSlot } from '../api/store/space/context.ts';
+import type { Coordinating, QueueWorker } from '../runtime/coordination/coordination.ts';
+import type { AgreementParts, PageAgreement, PageCall } from './agreement.ts';
 
-function refuse(): never {
-  throw new HearsayError('NotPermitted', 'A leaf cannot manage agreement. Use a member.');
-}
-
-export function standIns(slot: ObserverSlot): Record<keyof Coordinating | 'agreement', unknown> {
+export function pageAgreement(parts: AgreementParts): AgreementFeature {
+  let started: PageAgreement | undefined;
+  const start = async (): Promise<PageAgreement> => {
+    const { startAgreement } = await import('./agreement.ts');
+    return (started ??= startAgreement(parts));
+  };
   /** The promise also stands in for a worker and for a watch. */
   const call = (...values: PageCall): unknown => {
     const wasComposing = isComposing;
-    const result = import('./agreement.ts').then((loaded) => loaded.carryOut(slot, wasComposing, values));
+    const result = start().then((agreement) => agreement.invoke(wasComposing, values));
     return Object.assign(result, {
       stop: async () => ((await result) as QueueWorker).stop(),
       async *[Symbol.asyncIterator]() {
@@ -27,22 +27,26 @@ export function standIns(slot: ObserverSlot): Record<keyof Coordinating | 'agree
   /** A handle lacks `then`, symbols and the marks that frameworks look for, such as `__v_raw`. */
   const handleOf =
     (kind: keyof Coordinating) =>
-    (...given: unknown[]): unknown =>
+    (...parameters: unknown[]): unknown =>
       new Proxy(
         {},
         {
           get: (_, method) =>
             /^then|[\W_]/.test(String(method))
               ? undefined
-              : (...values: unknown[]) => call(kind, given, method, values),
+              : (...values: unknown[]) => call(kind, parameters, method, values),
         },
       );
-  const reject = async (): Promise<never> => refuse();
-  return {
-    agreement: { init: reject, recover: reject, setVoters: reject, status: refuse },
+  const calls: Record<keyof Coordinating, unknown> = {
     agreed: handleOf('agreed'),
     lease: handleOf('lease'),
     queue: handleOf('queue'),
-    lock: (...given: unknown[]) => call('lock', given),
+    lock: (...parameters: unknown[]) => call('lock', parameters),
+  };
+  return {
+    calls: calls as Coordinating,
+    operator: LEAF_AGREEMENT_OPERATOR,
+    gateway: async () => (await start()).gateway(),
+    release: () => started?.release(),
   };
 }

@@ -17,11 +17,11 @@ import type { Config } from '../runtime/options/options.ts';
 import type { PresenceWord } from '../core/protocol/terms.ts';
 import { Emitter } from '../api/store/emitter.ts';
 import type { Store } from '../api/store/store.ts';
-import type { StoreEvents } from '../api/store/events.ts';
+import type { BackendEvents } from '../api/store/space/backend.ts';
 import type { StoreStatus } from '../api/types/status.ts';
 import type { SyncedOptions } from '../api/store/space/calls.ts';
 import type { WritingHost } from '../api/store/space/store-host.ts';
-import { type Observed, type Observer, showEmpty } from '../api/store/space/context.ts';
+import { type LeafNotes, type Observed, type Observer, SpaceContext } from '../api/store/space/context.ts';
 import { spaceTagOf } from '../core/quorum/space-tag.ts';
 import { Watches } from '../api/store/space/watches.ts';
 import { ConnectionOptions } from './connection-options.ts';
@@ -55,8 +55,8 @@ interface Elsewhere {
 
 export class TabCoordinator {
   /** The host for handles, wherever the store is. */
-  readonly host = new MovingHost();
-  readonly emitter = new Emitter<StoreEvents>((name) => name === 'status' && this.#forwardStatus());
+  readonly host = new MovingHost(new SpaceContext(this.#notesOfLeader()));
+  readonly emitter = new Emitter<BackendEvents>((name) => name === 'status' && this.#forwardStatus());
   /** Called with each presence message that the store receives. */
   onPresence: (word: PresenceWord) => void = () => {};
   /** Closes the page's store, because a tab destroys it. */
@@ -91,7 +91,6 @@ export class TabCoordinator {
   /** `connectionOptions` are those that this tab passed to `open`, as JSON (connection-options.ts). */
   constructor(config: Config, openStore: OpenStore, connectionOptions: string) {
     this.#options = new ConnectionOptions(connectionOptions);
-    this.host.slot.connectionOptions = () => this.#options.json;
     this.#config = config;
     this.#openStore = openStore;
     const { name } = config;
@@ -100,7 +99,7 @@ export class TabCoordinator {
     } catch (error) {
       throw denied(name, 'BroadcastChannel', error);
     }
-    this.#following = new Following(this.#tab, config.consistency, this.host.slot, (message) =>
+    this.#following = new Following(this.#tab, config.consistency, this.host.context, (message) =>
       this.#channel.send({ ...message, birth: this.#elsewhere?.mirror.storeId } as ToLeader),
     );
     this.#election = new Election({
@@ -130,7 +129,7 @@ export class TabCoordinator {
       isClosed: () => this.host.isClosed,
       status: () => this.status(),
     });
-    const isDestroyed = (): boolean => this.host.slot.isDestroyed === true;
+    const isDestroyed = (): boolean => this.host.context.isDestroyed;
     this.#termination = new Termination({
       name,
       tab: this.#tab,
@@ -169,7 +168,7 @@ export class TabCoordinator {
     while (!this.#hasBegun && this.#failure === undefined)
       await new Promise<void>((resolve) => (this.#wakeBegin = resolve));
     if (this.#failure !== undefined) throw this.#failure;
-    seal?.userOf((this.host.slot.observed as Observed).engine.store, this.#options.user, user, token?.claims.user);
+    seal?.userOf((this.host.context.observed as Observed).engine.store, this.#options.user, user, token?.claims.user);
     // This also works if this tab has become the leader.
     await this.#following.ask('give', ownOptions);
     // The user may have come back from a sign-in page.
@@ -203,6 +202,11 @@ export class TabCoordinator {
   open(): Store {
     if (this.#here === null || this.host.isClosed) throw this.#failure ?? closed();
     return this.#here.store;
+  }
+
+  /** The latest connection options from any tab, as JSON. */
+  get connectionOptions(): string {
+    return this.#options.json;
   }
 
   /** The mirror and its watches while another tab leads, otherwise null. */
@@ -274,8 +278,8 @@ export class TabCoordinator {
     this.#forwardStatus();
     this.#own = own;
     this.#elsewhere = null;
-    host.slot!.observer = { aroundWrite: (_, run) => run(), pathsChanged: this.#pathsChanged };
-    this.#readFrom(own, host.slot!.observed);
+    host.context.observer = { aroundWrite: (_, run) => run(), pathsChanged: this.#pathsChanged };
+    this.#readFrom(own, host.context.observed);
     before?.watches.end(null);
     before?.mirror.close();
     leading.arrived();
@@ -284,11 +288,11 @@ export class TabCoordinator {
     if (!term.hasLatestOptions()) this.#election.yield();
   }
 
-  readonly #pathsChanged: Observer['pathsChanged'] = (paths) => this.host.slot.observer?.pathsChanged(paths);
+  readonly #pathsChanged: Observer['pathsChanged'] = (paths) => this.host.context.observer?.pathsChanged(paths);
 
   #readFrom(host: WritingHost, observed: Observed | undefined): void {
     this.host.current = host;
-    this.host.slot.observed = observed;
+    this.host.context.observed = observed;
     this.#pathsChanged(null);
   }
 
@@ -434,6 +438,17 @@ export class TabCoordinator {
     }
   }
 
+  #notesOfLeader(): LeafNotes {
+    const here = (): LeafNotes => (this.#here as Term).host.context.notes;
+    return {
+      forget: (key) => this.wherever(() => here().forget(key), 'forget', {}, key),
+      changeRefusals: (...values) =>
+        this.wherever(() => here().changeRefusals(...values), 'changeRefusals', {}, ...values),
+      noteUndos: (notes) => this.wherever(() => here().noteUndos(notes), 'noteUndos', {}, notes),
+      sendUndoNote: (note, stored) => this.#following.attachUndoNote(note, stored),
+    };
+  }
+
   /** Resolves when this tab's writes are durable, even if the store moves. Rejects if the disk rejects a write. */
   async flush(): Promise<void> {
     for (let moving; moving !== this.#moving || this.#following.isBusy; ) {
@@ -474,7 +489,7 @@ export class TabCoordinator {
     this.#following.end(error);
     this.#here?.leading.taken();
     this.#here?.leading.end();
-    showEmpty(this.host.slot);
+    this.host.context.showEmpty();
     this.#wakeBegin?.();
   }
 
@@ -539,7 +554,7 @@ export class TabCoordinator {
       this.host.current = undefined;
       this.#election.end();
       this.#signIn.close();
-      if (this.host.slot.isDestroyed) {
+      if (this.host.context.isDestroyed) {
         // Let go of the data and the token. The channel stays open until the disk is clear.
         if (store !== undefined) this.#status.save(store.status());
         this.#here = null;

@@ -5,15 +5,15 @@
 import { soon } from '../platform/system/timers.ts';
 import type { Config, TokenFunction } from '../runtime/options/options.ts';
 import type { Emitter } from '../api/store/emitter.ts';
+import type { Store } from '../api/store/store.ts';
 import type { StoreEvents } from '../api/store/events.ts';
 import type { StoreStatus } from '../api/types/status.ts';
-import type { Store } from '../api/store/store.ts';
 import type * as Seal from './seal.ts';
 
 export interface TabSignInParts {
   readonly config: Config;
   readonly tab: string;
-  readonly emitter: Emitter<StoreEvents>;
+  readonly emitter: Pick<Emitter<StoreEvents>, 'emitSafely'>;
   readonly isClosed: () => boolean;
   readonly status: () => StoreStatus;
 }

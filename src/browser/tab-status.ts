@@ -2,8 +2,8 @@
  * The store's status as one tab shows it. The leader asks the store. A follower shows the leader's last report, with
  * its own state and failure, and with those of its writes that the leader had not applied then.
  */
-import type { StoreStatus } from '../api/types/status.ts';
 import type { Store } from '../api/store/store.ts';
+import type { StoreStatus } from '../api/types/status.ts';
 import { closed } from './moving-host.ts';
 import type { Order } from './tabs.ts';
 import type { Termination } from './termination.ts';

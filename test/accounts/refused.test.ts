@@ -102,7 +102,7 @@ test('successive refusals of the same fields are one item, and every refused dot
   ]);
   await Promise.all(list.get().map(({ id }) => list.dismiss(id)));
   expect(refusedWrites(leaf).get()).toEqual([]);
-  expect(dots.filter(({ actor, n }) => !refusalsOf(hostOf(leaf).slot).dots.has(actor, n))).toEqual([]);
+  expect(dots.filter(({ actor, n }) => !refusalsOf(hostOf(leaf).context).dots.has(actor, n))).toEqual([]);
 });
 
 test('more refusals than members hold, a wide batch and the largest value all come back, and survive a restart', async () => {

@@ -33,7 +33,7 @@ async function heldBack(splitMin?: number) {
   const member = await openStore({ storage: 'memory', listen: { port: 0 } });
   const valve = await startValve(member);
   const tabs = await twoTabs({ join: [valve.url] });
-  const engine = hostOf(tabs[0]).slot?.observed?.engine;
+  const engine = hostOf(tabs[0]).context?.observed?.engine;
   if (engine !== undefined && splitMin !== undefined) engine.counters.splitMin = splitMin;
   await member.batch(() => {
     for (const key of 'ab') member.register(key).set('old');

@@ -5,7 +5,7 @@ import { WebSocket } from 'ws';
 import { open } from '../../src/browser/open.ts';
 import { generateKey, type OpenOptions, type Store } from '../../src/index.ts';
 import { answered } from '../../src/platform/storage/indexeddb/indexeddb-frames.ts';
-import type { ObserverSlot } from '../../src/api/store/space/context.ts';
+import type { SpaceContext } from '../../src/api/store/space/context.ts';
 import { eventually } from '../support/eventually.ts';
 import { openProxied } from '../support/files.ts';
 import { fakeLocalStorage } from '../support/local-storage.ts';
@@ -93,8 +93,8 @@ test.each([
     outcome === true ? member.issueToken({ user: 'u', write: [''] }) : member.createToken({ name: 't', mode: 'write' });
   const tab = await newTab({ token });
   await tab.agreed('k').get(PATIENT);
-  const { slot } = (member as unknown as { host: { slot: ObserverSlot } }).host;
-  const gateway = await slot.agreement!();
+  const { context } = (member as unknown as { host: { context: SpaceContext } }).host;
+  const gateway = await context.features.agreement!.gateway();
   const submit = gateway.submit.bind(gateway);
   const { tokenId } = tab.status().signIn!;
   vi.spyOn(gateway, 'submit').mockImplementationOnce(async (...call) => {

@@ -9,7 +9,7 @@ import { AgreementServer } from '../../src/runtime/agreement/server.ts';
 import { AGREEMENT_QUERY, type LeafCall, OPEN_MAX } from '../../src/core/protocol/agreement-leaf.ts';
 import type { KeyRow, Outcome } from '../../src/core/protocol/agreement.ts';
 import { LEAF_VIEW } from '../../src/api/store/features/leaf-agreement.ts';
-import type { ObserverSlot } from '../../src/api/store/space/context.ts';
+import type { SpaceContext } from '../../src/api/store/space/context.ts';
 import { processTimers } from '../../src/platform/system/timers.ts';
 import { sealedDial } from '../../src/platform/transport/seal.ts';
 import { syncUrl } from '../../src/platform/transport/sync-url.ts';
@@ -27,8 +27,9 @@ const LOCAL = { isLocal: true };
 const STEADY = { pace: { roundDelayMs: 20, checkMs: 100, sweepMs: 20 }, detector: undefined };
 const { signal } = new AbortController();
 
-const slotOf = (store: Store): ObserverSlot => (store as unknown as { host: { slot: ObserverSlot } }).host.slot;
-const gatewayOf = (store: Store): Promise<Gateway> => slotOf(store).agreement!();
+const contextOf = (store: Store): SpaceContext =>
+  (store as unknown as { host: { context: SpaceContext } }).host.context;
+const gatewayOf = (store: Store): Promise<Gateway> => contextOf(store).features.agreement!.gateway();
 const outcomeOf = (promise: Promise<unknown>): Promise<unknown> => promise.then(() => 'ok', codeOf);
 
 async function setUp(options: OpenOptions = {}) {
@@ -215,7 +216,7 @@ test('a leaf reads its view offline after a restart, until its token stops cover
   await leaf.close();
 
   leaf = await openStore({ ...options, token: await tokenFor('a/') });
-  const saved = () => [...slotOf(leaf).observed!.engine.store.range(LEAF_VIEW, `${LEAF_VIEW}\xff`)];
+  const saved = () => [...contextOf(leaf).observed!.engine.store.range(LEAF_VIEW, `${LEAF_VIEW}\xff`)];
   await eventually(() => expect(saved()).toHaveLength(1));
   expect((await leaf.agreed('a/é').get(LOCAL)).value).toBe('a/é');
   expect(await outcomeOf(leaf.agreed('b/1').get(LOCAL))).toBe('NotPermitted');

@@ -261,12 +261,12 @@ describe('members', () => {
     const first = await openMember({ pace: QUICK });
     const second = await openMember({ join: [first.address as string], pace: NO_GRACE });
     await second.synced();
-    const { ask } = hostOf(first).slot?.files ?? {};
+    const { ask } = hostOf(first).context?.features.files ?? {};
     const hashes = Buffer.from(digestOf(contentsOf(10)), 'hex');
     await ask?.({ type: 'begin', key: 'a', file: 'a'.repeat(32), hash: digestOf(hashes) }, hashes);
     await eventually(() => expect(fileRecordsIn(second)).toHaveLength(2));
     // The second member's own unfinished upload shows when it has swept.
-    const own = hostOf(second).slot?.files;
+    const own = hostOf(second).context?.features.files;
     await own?.ask?.({ type: 'begin', key: 'b', file: 'b'.repeat(32), hash: digestOf(hashes) }, hashes);
     await eventually(() => expect(fileRecordsIn(second)).toHaveLength(2));
     expect(fileRecordsIn(second).filter((path) => path.includes(first.status().node))).toHaveLength(2);

@@ -9,7 +9,7 @@ import { keptPath } from '../../src/runtime/files/records.ts';
 import { Members } from '../../src/app/files/members.ts';
 import { idOf } from '../../src/app/files/upload.ts';
 import { type FileRequest, requestIn } from '../../src/core/protocol/files.ts';
-import type { FileAccess } from '../../src/api/store/features/file-access.ts';
+import type { FilesFeature } from '../../src/api/store/features/feature.ts';
 import { eventually } from '../support/eventually.ts';
 import { contentsOf, fileRecordsIn, openLeaf, openMember } from '../support/files.ts';
 import { afterEachTidy, later, QUICK } from '../support/stores.ts';
@@ -67,7 +67,7 @@ test('each file of a request is validated, checked against the token, and answer
     expect(requestIn({ ...first, type: 'keep', others })).toBeUndefined();
 
   const leaf = await openLeaf(member.address, { token: issueToken(key, { user: 'ann', write: ['a/'] }) });
-  const members = new Members(leaf, hostOf(leaf).slot?.files as FileAccess);
+  const members = new Members(leaf, hostOf(leaf).context?.features.files as FilesFeature);
   later(() => members.close());
   const wait = { timeoutMs: 30_000, signal: new AbortController().signal };
   const keep = (...others: (typeof first)[]) =>

@@ -13,7 +13,7 @@ import { hostOf } from '../../src/app/live/source.ts';
 import { writtenBackIn } from '../../src/app/live/written-back.ts';
 import { FileContents } from '../../src/runtime/files/contents.ts';
 import { CHUNK_BYTES, KEEP_MS } from '../../src/core/protocol/files.ts';
-import type { AskMember } from '../../src/api/store/features/file-access.ts';
+import type { AskMember } from '../../src/api/store/features/feature.ts';
 import { eventually } from '../support/eventually.ts';
 import {
   contentsOf,
@@ -319,7 +319,7 @@ test('a member that is cut off from the others does not report contents as gone'
   const first = await openMember({ pace });
   const second = await openMember({ pace, join: [first.address as string] });
   await second.synced();
-  const ask = hostOf(second).slot?.files?.ask as AskMember;
+  const ask = hostOf(second).context?.features.files?.ask as AskMember;
   const request = { type: 'keep', key: 'a/f', file: 'a'.repeat(32), hash: 'b'.repeat(64) } as const;
   await eventually(async () => expect(await ask(request)).toEqual({ isGone: true }));
   await first.close();

@@ -126,8 +126,7 @@ test('a change whose causal dependency never arrives is shown as loading, and th
 
 test('a source that starts in the middle of a catch-up is loading', async () => {
   const { leaf, valve } = await heldBack();
-  const slot = hostOf(leaf).slot ?? {};
-  const source = (slot.observer = new Source(leaf));
+  const source = (hostOf(leaf).context!.observer = new Source(leaf));
   expect([source.isLoading, all(viewOf(leaf))]).toEqual([true, NEW]);
   valve.open();
   await until(() => !source.isLoading);

@@ -12,7 +12,7 @@ import { VIEW_KEY } from '../../src/runtime/agreement/saved-view.ts';
 import { VOTING_FILE, VotingFile } from '../../src/runtime/agreement/voting-file.ts';
 import { Node } from '../../src/runtime/node/node.ts';
 import { openLmdb } from '../../src/platform/storage/lmdb/lmdb.ts';
-import type { ObserverSlot } from '../../src/api/store/space/context.ts';
+import type { SpaceContext } from '../../src/api/store/space/context.ts';
 import type { Connection } from '../../src/platform/transport/contract.ts';
 import { eventually } from '../support/eventually.ts';
 import { afterEachTidy, findingsInDir, later, openStore, temporaryDir } from '../support/stores.ts';
@@ -28,7 +28,8 @@ const STEADY = { pace: { roundDelayMs: 20, checkMs: 100, sweepMs: 20 }, detector
 const idOf = (store: Store): string => store.status().node;
 const dirOf = (store: Store): string => store.status().storage.dir as string;
 const statesOf = (store: Store) => Object.fromEntries(store.agreement.status().voters.map((v) => [v.node, v.state]));
-const gatewayOf = (store: Store) => (store as unknown as { host: { slot: ObserverSlot } }).host.slot.agreement!();
+const gatewayOf = (store: Store) =>
+  (store as unknown as { host: { context: SpaceContext } }).host.context.features.agreement!.gateway();
 
 const member = (options: OpenOptions, ...peers: Store[]): Promise<Store> =>
   openStore({ ...STEADY, listen: { port: 0 }, join: peers.map(({ address }) => address as string), ...options });

@@ -2,22 +2,14 @@
  * Nodes over real sockets. They converge despite partitions, invalid connections and failing disks, and leaves hold
  * only their prefixes.
  */
-import { randomBytes } from 'node:crypto';
 import { connect } from 'node:net';
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { describe, expect, test } from 'vitest';
+import { describe, expect, test, vi } from 'vitest';
 import { WebSocket } from 'ws';
 import type { Value } from '../../crdts/value.ts';
 import { openLmdb } from '../../src/platform/storage/lmdb/lmdb.ts';
-import { sha256 } from '../../src/platform/system/hash.ts';
 import type { OpenOptions, Store } from '../../src/index.ts';
-import { checkOptions } from '../../src/runtime/options/config.ts';
-import type { Node } from '../../src/runtime/node/node.ts';
-import { Peers } from '../../src/runtime/mesh/peers.ts';
-import { dialWebSocket } from '../../src/platform/transport/ws.ts';
-import { roleInNode } from '../../src/core/replica/roles.ts';
-import { Inspector } from '../../src/api/store/space/inspector.ts';
-import { Store as StoreOfNode } from '../../src/api/store/store.ts';
+import { LocalSpace } from '../../src/api/store/space/local-space.ts';
 import { silent } from '../../src/runtime/node/logger.ts';
 import { FaultStorage } from '../support/fault-storage.ts';
 import { type Proxy, startProxy } from '../support/proxy.ts';
@@ -56,30 +48,10 @@ const fingerprints = (...stores: Store[]): Set<string> => new Set(stores.map((st
 
 test('a node announces its addresses even while its storage is overloaded', async () => {
   const storage = new FaultStorage();
-  let node: Node | undefined;
-  const unused = (): never => {
-    throw new Error('nobody asks for this');
-  };
-  const store = await StoreOfNode.begin({
-    ...{
-      config: checkOptions({ storage, alone: true }),
-      storage,
-      hash: sha256,
-      randomBytes,
-      makeRole: roleInNode,
-      founding: undefined,
-    },
-    ...{
-      spans: null,
-      network: (parts) => new Peers(parts, dialWebSocket, { lanes: [] }),
-      serve: unused,
-      inspector: (host) => new Inspector(host),
-      backup: unused,
-      destroy: unused,
-    },
-    ...{ createToken: unused, exporter: () => unused, warn: unused, hosted: (_, hosted) => (node = hosted) },
-  });
-  later(() => store.close());
+  const start = vi.spyOn(LocalSpace.prototype, 'start');
+  const store = await openStore({ storage, alone: true });
+  const { node } = start.mock.contexts[0] as LocalSpace;
+  start.mockRestore();
   storage.hold();
   const value = new Uint8Array(1_000_000).fill(200);
   expect(
@@ -87,7 +59,7 @@ test('a node announces its addresses even while its storage is overloaded', asyn
       for (let i = 0; i < 200; i++) void store.register(`k${i}`).set(value);
     }),
   ).toBe('Overloaded');
-  node?.announce(['http://192.0.2.1:7717']);
+  node.announce(['http://192.0.2.1:7717']);
   storage.release();
   await store.flush();
   expect(store.status().members.find(({ isSelf }) => isSelf)?.addresses).toEqual(['http://192.0.2.1:7717']);

@@ -51,7 +51,10 @@ const openLeaf = async (join: string[]): Promise<Store> => {
 };
 
 const corrupt = (member: Store): void =>
-  hostOf(member).slot?.observed?.engine.store.put(`r\0\0${typed(keyPrefix('owner'), 'register')}`, Uint8Array.of(0xff));
+  hostOf(member).context?.observed?.engine.store.put(
+    `r\0\0${typed(keyPrefix('owner'), 'register')}`,
+    Uint8Array.of(0xff),
+  );
 
 test.each(Object.entries(HANDLERS))(
   'a rule meets corruption and %s: the write is accepted later',
@@ -68,7 +71,7 @@ test.each(Object.entries(HANDLERS))(
 
 /** The row still decodes, but its text does not. */
 function corruptPayload(member: Store, name: string, text: string): void {
-  const store = hostOf(member).slot?.observed?.engine.store;
+  const store = hostOf(member).context?.observed?.engine.store;
   const row = `r\0\0${typed(keyPrefix(name), 'register')}`;
   store?.put(row, fromByteString(toByteString(store.get(row) as Uint8Array).replace(text, `\xff${text.slice(1)}`)));
   expect(() => member.register(name).get()).toThrow('corrupt');

@@ -4,7 +4,7 @@ import { check } from '../../platform/system/checks.ts';
 import type { Node } from '../../runtime/node/node.ts';
 import type { Config } from '../../runtime/options/options.ts';
 import { FINAL, LACKING, WITHHELD, WITHHELD_END } from '../../core/replica/withholding.ts';
-import { type ObserverSlot, showEmpty } from './space/context.ts';
+import type { SpaceContext } from './space/context.ts';
 
 export interface DestroyOptions {
   /** Also discards the writes and files that no member has. Default: false. */
@@ -14,19 +14,19 @@ export interface DestroyOptions {
 export interface DestroyParts {
   readonly config: Config;
   readonly node: Node;
-  readonly slot: ObserverSlot;
+  readonly context: SpaceContext;
   /** Closes the store. Never rejects, because a failed last commit does not matter. */
   readonly shut: () => Promise<void>;
   readonly erased: () => void;
 }
 
-const erasures = new WeakMap<ObserverSlot, Promise<void>>();
+const erasures = new WeakMap<SpaceContext, Promise<void>>();
 
 /** Runs `erase` until it has succeeded once. A second `destroy` must not remove a new store in the same place. */
-export function eraseOnce(slot: ObserverSlot, erase: () => Promise<void>): Promise<void> {
-  const erasure = erasures.get(slot) ?? erase();
-  erasures.set(slot, erasure);
-  erasure.catch(() => erasures.delete(slot));
+export function eraseOnce(context: SpaceContext, erase: () => Promise<void>): Promise<void> {
+  const erasure = erasures.get(context) ?? erase();
+  erasures.set(context, erasure);
+  erasure.catch(() => erasures.delete(context));
   return erasure;
 }
 
@@ -49,7 +49,7 @@ export function refuseClosed(): never {
 
 /** For a store that no other tab shares. `erase` removes its files. */
 export async function destroyStore(
-  { config: { role, storage }, node, slot, shut, erased }: DestroyParts,
+  { config: { role, storage }, node, context, shut, erased }: DestroyParts,
   { isForced }: DestroyOptions,
   erase?: () => Promise<void>,
 ): Promise<void> {
@@ -57,13 +57,13 @@ export async function destroyStore(
   check('storage', '(an object)', storage === null || storage === 'memory', "'memory' or omitted for destroy()");
   // A store that has failed can be destroyed too.
   await node.flush().catch(() => {});
-  if (!slot.isDestroyed) {
+  if (!context.isDestroyed) {
     if (node.state.startsWith('clos')) refuseClosed();
     if (isForced !== true) checkAllSent(node);
     void shut();
-    showEmpty(slot);
+    context.showEmpty();
   }
-  await eraseOnce(slot, async () => {
+  await eraseOnce(context, async () => {
     await shut();
     await erase?.();
     erased();

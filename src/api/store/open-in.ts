@@ -1,45 +1,53 @@
-/** Builds a store on Node, with disk storage and networking. */
+/** Builds a store on Node, with disk storage, networking, and the features of its role. */
 import { randomBytes } from 'node:crypto';
 import { resolve } from 'node:path';
 import { HearsayError } from '../../../crdts/error.ts';
 import { LEAF_SPACE_KEY, savedName } from '../../core/cluster/identity.ts';
 import { isRevoked } from '../../core/cluster/revocations.ts';
-import { setRunningNode } from '../types/running-node.ts';
-import { backupOf } from '../../runtime/backup/backup.ts';
-import { decodeSince } from '../../runtime/backup/format.ts';
-import { sha256 } from '../../platform/system/hash.ts';
-import { prometheusExporter } from '../../platform/telemetry/prometheus.ts';
-import { openSpans } from '../../platform/telemetry/spans.ts';
+import { hex } from '../../core/protocol/terms.ts';
+import { roleInNodeWith } from '../../core/replica/roles.ts';
+import { createToken } from '../../platform/auth/issuer.ts';
+import { derive } from '../../platform/auth/key.ts';
 import type { Storage } from '../../platform/storage/contract.ts';
 import { eraseLmdb } from '../../platform/storage/lmdb/erase.ts';
 import { openLmdb } from '../../platform/storage/lmdb/lmdb.ts';
 import { memoryStorage } from '../../platform/storage/memory.ts';
-import { derive } from '../../platform/auth/key.ts';
-import { UserTokens } from '../../runtime/leaves/user-tokens.ts';
-import { createToken } from '../../platform/auth/issuer.ts';
-import { loadVote } from '../../runtime/agreement/driver.ts';
-import { asksForAgreement } from '../../runtime/agreement/server.ts';
-import { checkOptions } from '../../runtime/options/config.ts';
-import type { FileServer } from '../../runtime/files/server.ts';
-import type { Config, OpenOptions } from '../../runtime/options/options.ts';
-import { Peers } from '../../runtime/mesh/peers.ts';
-import { SignIn } from '../../runtime/leaves/sign-in.ts';
-import { asksForSpace } from '../../runtime/spaces/leaves/server.ts';
-import { hex } from '../../core/protocol/terms.ts';
-import { roleInNodeWith } from '../../core/replica/roles.ts';
+import { sha256 } from '../../platform/system/hash.ts';
+import { prometheusExporter } from '../../platform/telemetry/prometheus.ts';
+import { openSpans } from '../../platform/telemetry/spans.ts';
+import { sealedDial } from '../../platform/transport/seal.ts';
 import { dialWebSocket } from '../../platform/transport/ws.ts';
-import { withCoordination } from './features/coordinating.ts';
+import { loadVote } from '../../runtime/agreement/driver.ts';
+import { backupOf } from '../../runtime/backup/backup.ts';
+import { decodeSince } from '../../runtime/backup/format.ts';
+import { SignIn } from '../../runtime/leaves/sign-in.ts';
+import { UserTokens } from '../../runtime/leaves/user-tokens.ts';
+import { Peers } from '../../runtime/mesh/peers.ts';
+import { checkOptions } from '../../runtime/options/config.ts';
+import type { Config, OpenOptions } from '../../runtime/options/options.ts';
+import { setRunningNode } from '../types/running-node.ts';
 import { destroyStore } from './destroying.ts';
-import { Inspector } from './space/inspector.ts';
-import { type MemberAgreement, startAgreement } from './features/node-agreement.ts';
-import { asksForFiles, startFiles } from './features/node-files.ts';
-import { preloadSpaces, type SpacesParts, splitSpaces, startSpaces, type StoreSpaces } from './features/node-spaces.ts';
-import { observe } from './observation.ts';
-import type { Platform } from './platform.ts';
+import { type MemberAgreement, memberAgreement } from './features/agreement.ts';
+import type { LeafDial } from './features/feature.ts';
+import { memberFiles } from './features/files.ts';
+import type { leafSpaceOf } from './features/in-space.ts';
+import { leafAgreement } from './features/leaf-agreement.ts';
+import { LEAF_SPACES } from './features/refusing.ts';
 import { splitRules } from './features/rule-options.ts';
+import {
+  type MemberSpacesFeature,
+  memberSpaces,
+  preloadSpaces,
+  type SpacesParts,
+  splitSpaces,
+} from './features/spaces.ts';
+import { openLocalStore, type StoreParts } from './local-store.ts';
+import { observe } from './observation.ts';
+import type { Issuer, Platform, Served, ServingParts } from './platform.ts';
 import { answerForwarded, serve } from './serving.ts';
-import { opened } from './space/context.ts';
-import { Store } from './store.ts';
+import { Inspector } from './space/inspector.ts';
+import type { LocalSpace } from './space/local-space.ts';
+import type { Store, StoreFeatures } from './store.ts';
 
 /** The parts of a store that use sockets or load code on demand. `testApp` replaces them. */
 export interface Environment {
@@ -47,7 +55,7 @@ export interface Environment {
   readonly serve: typeof serve;
   readonly openSpans: () => Promise<Platform['spans']>;
   readonly preloadSpaces: typeof preloadSpaces;
-  readonly inSpace: (platform: Platform) => Promise<Platform>;
+  readonly leafSpaceOf: typeof leafSpaceOf;
   readonly roleWith: typeof roleInNodeWith;
 }
 
@@ -56,120 +64,147 @@ export const NODE: Environment = {
   serve,
   openSpans,
   preloadSpaces,
-  inSpace: async (platform) => (await import('./features/in-space.ts')).inSpace(platform),
+  leafSpaceOf: async (...values) => (await import('./features/in-space.ts')).leafSpaceOf(...values),
   roleWith: roleInNodeWith,
 };
+
+interface MemberFeatures extends StoreFeatures {
+  readonly agreement: MemberAgreement;
+  readonly spaces: MemberSpacesFeature;
+}
 
 /** Like `open`, in the given environment. */
 export async function openIn(environment: Environment, options: OpenOptions): Promise<Store> {
   const [rules, withSpaces] = splitRules(options);
   const [limits, others] = splitSpaces(withSpaces);
-  const config = checkOptions(others);
-  const { key, listen, dir } = config;
+  const checked = checkOptions(others);
+  const { key, dir, role, logger } = checked;
   // The working directory may change before `destroy`.
   const home = dir === null ? null : resolve(dir);
   const spans = await environment.openSpans();
-  const storage = await openStorage(config);
-  let peers: Peers | undefined;
-  let files: FileServer | null = null;
-  let agreement: MemberAgreement | null = null;
-  let spaces: StoreSpaces | null = null;
-  const makeRole = environment.roleWith(rules);
-  const [named, isBound, preloaded] = await readSaved(environment, config, storage);
-  const vote = await loadVote(config.role === 'member' ? home : null);
+  const storage = await openStorage(checked);
+  const [config, isBound, preloaded] = await readSaved(environment, checked, storage);
+  const vote = await loadVote(role === 'member' ? home : null);
+  /** Undefined on a leaf. */
+  let member: MemberFeatures | undefined;
+  let peers: Peers;
+
   const platform: Platform = {
-    config: named,
-    storage,
     hash: sha256,
     randomBytes,
-    makeRole,
-    founding: key === null ? undefined : hex(derive(key.sealPsk, 'hearsay cluster 1', 16)),
+    makeRole: environment.roleWith(rules),
     spans,
-    signIn: (options.token ?? options.user) === undefined ? undefined : (...parts) => new SignIn(...parts),
-    destroy: (parts, given) => destroyStore(parts, given, home === null ? undefined : () => eraseLmdb(home)),
-    hosted: (host, node) => {
-      const { slot } = host;
-      files = startFiles(slot, node, config, environment.dial);
-      agreement = startAgreement(slot, node, { config, storage, vote });
-      spaces = startSpaces(host, node, {
-        config: named,
-        storage,
-        makeRole,
-        spans,
-        limits,
-        preloaded,
-        peers: () => (peers as Peers).status(),
-      });
-      if (spaces !== null) answerForwarded(spaces.member, () => slot.store as Store, { logger: config.logger, spans });
-    },
-    readiness: () => spaces?.readiness,
-    leaving: async (given, leave) => {
-      // A member that cannot leave keeps its vote.
-      spaces?.member.running.driver?.machine.checkDrain();
-      const handing = agreement?.operator.handOver(given);
-      const rest = handing ? await handing : given;
-      await (spaces?.member.leave(rest, leave) ?? leave(rest));
-    },
-    removing: (node) => agreement?.operator.checkRemoval(node),
-    closing: async () => {
-      spaces?.leaves.close();
-      await Promise.all([agreement?.close(), spaces?.member.running.stop()]);
-    },
-    network: (parts) => {
-      const lanes = [agreement?.driver.lanes ?? [], spaces?.member.running.lanes ?? []].flat();
-      return (peers = new Peers(parts, environment.dial, { lanes, spaces: spaces?.member.running }));
-    },
-    serve: (parts) => {
-      if (listen === null) throw new Error('The store was opened without the option listen.');
-      const { engine } = parts.node.subject();
-      const gateway = agreement?.gateway;
-      setRunningNode(parts.store, {
-        gateway: gateway && (async () => gateway),
-        spaces: spaces?.member,
-        spaceLeaves: () => spaces?.leaves.attached() ?? [],
-        links: () => parts.node.status().links,
-        arrivalOf: (link) => peers?.arrivals.of(link),
-        isRevoked: (_, token) => isRevoked(engine, token),
-      });
-      return environment.serve(parts, {
-        where: listen,
-        config,
-        hasRules: rules.length > 0,
-        accept: (connection, url) => {
-          const server = asksForFiles(url) ? files : asksForAgreement(url) ? agreement?.server : null;
-          (server ?? (asksForSpace(url) ? spaces?.leaves : null) ?? peers)?.accept(connection);
-        },
-      });
-    },
     inspector: (host) =>
-      new Inspector({ ...host, repairSpaces: async (...given) => spaces?.member.repair(...given) ?? null }),
-    flushSpaces: () => spaces?.member.flush(),
+      new Inspector({ ...host, repairSpaces: async (...values) => member?.spaces.operator.repair(...values) ?? null }),
     backup: ({ since, signal }) => {
       const earlier = since === undefined ? null : decodeSince(since);
       return (snapshot) => backupOf(snapshot, earlier, signal);
     },
-    createToken: (claims) => {
-      if (key === null) {
-        throw new HearsayError('KeyMissing', 'Cannot create a token without a cluster key. Set the option key.');
-      }
-      return createToken(key, claims);
-    },
-    userTokens: (node) => new UserTokens(node, key),
-    exporter: (look) =>
-      prometheusExporter(async () => ({
-        ...(await observe(look, dir)),
-        agreement: agreement?.operator.status(),
-        spaces: spaces?.observe(),
-      })),
     warn: ({ message, code }) => process.emitWarning(message, { type: 'HearsayWarning', code }),
-    status: () => spaces?.leaves.status() ?? {},
   };
-  const isInSpace = config.space !== undefined || isBound;
-  const begun = isInSpace ? environment.inSpace(platform).then((bound) => Store.begin(bound)) : Store.begin(platform);
-  return begun.then(withCoordination).then(opened, async (error: unknown) => {
-    await (agreement ?? vote.disk).close();
+
+  const attach: StoreParts['attach'] = (space, signIn) => {
+    if (role === 'member') {
+      member = {
+        files: space.attach(memberFiles(space)),
+        agreement: space.attach(memberAgreement(space, vote)),
+        spaces: space.attach(memberSpaces(space, { platform, limits, preloaded, peers: () => peers.status() })),
+      };
+      answerForwarded(member.spaces.operator, () => space.context.space as Store, { logger, spans });
+    }
+    const running = member?.spaces.operator.running;
+    const lanes = [member?.agreement.lanes ?? [], running?.lanes ?? []].flat();
+    return {
+      features: member ?? leafFeatures(environment, space, signIn),
+      network: (parts) => (peers = new Peers(parts, environment.dial, { lanes, spaces: running })),
+      serve: (parts) => listen(environment, parts, { space, member, peers, hasRules: rules.length > 0 }),
+      issuer: issuerOf(space),
+      exporter: (look) =>
+        prometheusExporter(async () => ({
+          ...(await observe(look, dir)),
+          agreement: member?.agreement.operator.status(),
+          spaces: member?.spaces.observe(),
+        })),
+      destroy: (parts, how) => destroyStore(parts, how, home === null ? undefined : () => eraseLmdb(home)),
+    };
+  };
+
+  try {
+    const { store, space } = await openLocalStore({
+      config,
+      storage,
+      platform,
+      founding: key === null ? undefined : hex(derive(key.sealPsk, 'hearsay cluster 1', 16)),
+      leafSpace: config.space !== undefined || isBound ? await environment.leafSpaceOf(config.space, storage) : null,
+      SignIn: (options.token ?? options.user) === undefined ? undefined : SignIn,
+      attach,
+    });
+    space.context.opened();
+    return store;
+  } catch (error) {
+    await (member?.agreement ?? vote.disk).close();
     throw error;
+  }
+}
+
+function leafFeatures(environment: Environment, space: LocalSpace, signIn: SignIn | undefined): StoreFeatures {
+  const dial: LeafDial = async (self) => {
+    const token = signIn?.token ?? null;
+    return token === null
+      ? environment.dial
+      : sealedDial(environment.dial, { credentials: { kind: 'leaf', token }, self });
+  };
+  return {
+    // Files belong to the default space.
+    files: space.config.space === undefined ? { dial } : undefined,
+    agreement: space.attach(leafAgreement(space, dial)),
+    spaces: LEAF_SPACES,
+  };
+}
+
+interface Listener {
+  readonly space: LocalSpace;
+  readonly member: MemberFeatures | undefined;
+  readonly peers: Peers;
+  readonly hasRules: boolean;
+}
+
+/** Serves the HTTP API, and gives each incoming connection to the feature that it asks for, or else to `peers`. */
+function listen(
+  environment: Environment,
+  parts: ServingParts,
+  { space, member, peers, hasRules }: Listener,
+): Promise<Served> {
+  const { config, node, replica, features } = space;
+  if (config.listen === null) throw new Error('The store was opened without the option listen.');
+  setRunningNode(parts.store, {
+    gateway: member?.agreement.gateway,
+    spaces: member?.spaces.operator,
+    spaceLeaves: () => member?.spaces.leaves.attached() ?? [],
+    links: () => node.status().links,
+    arrivalOf: (link) => peers.arrivals.of(link),
+    isRevoked: (_, token) => isRevoked(replica.engine, token),
   });
+  return environment.serve(parts, {
+    where: config.listen,
+    config,
+    hasRules,
+    accept: (connection, url) => {
+      const server = features.map((feature) => feature.serverFor?.(url)).find((each) => each !== undefined);
+      (server ?? peers).accept(connection);
+    },
+  });
+}
+
+function issuerOf({ node, config: { key } }: LocalSpace): Issuer {
+  return {
+    createToken: (claims) => {
+      if (key !== null) return createToken(key, claims);
+      throw new HearsayError('KeyMissing', 'Cannot create a token without a cluster key. Set the option key.');
+    },
+    issueToken: (options) => new UserTokens(node, key).issue(options),
+    revokeUser: (user) => new UserTokens(node, key).revoke(user),
+  };
 }
 
 /**

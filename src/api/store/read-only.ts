@@ -28,7 +28,7 @@ import { openLmdb } from '../../platform/storage/lmdb/lmdb.ts';
 import { Inspector } from './space/inspector.ts';
 import { ReadOnlySpaces } from './read-only-spaces.ts';
 import type { SpacesOperator } from '../../runtime/spaces/operator.ts';
-import { refusingOperator } from './features/node-agreement.ts';
+import { refusingOperator } from './features/refusing.ts';
 import { sha256 } from '../../platform/system/hash.ts';
 import { now } from '../../runtime/node/node.ts';
 import type { Fetch } from '../client/http.ts';

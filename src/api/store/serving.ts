@@ -98,9 +98,8 @@ export async function serve(
     }
     servers.push(own);
   }
-  Object.defineProperty(store, 'consolePort', { value: consolePort });
   logger.info({ ...listening, consolePort }, 'listening');
-  return { ...listening, meter, sync, invitations, close };
+  return { ...listening, consolePort, meter, sync, invitations, close };
 }
 
 /** Answers the requests that other members forward, on a member that has no server. `serve` replaces this handler. */

@@ -65,7 +65,7 @@ export function refusedActions(store: AppStore<Write>, collections: readonly Def
   for (const each of definitions) if (!numbers.has(each)) numbers.set(each, numberCount++);
   return values.get(`refused actions ${definitions.map((each) => numbers.get(each)).join()}`, () =>
     listOf(
-      refusalsOf(hostOf(source.store).slot),
+      refusalsOf(hostOf(source.store).context),
       (stored) => groupsOf(stored).all.map((records) => actionOf(records, definitions)),
       // The edits of a document may have grown since the app read the item.
       (stored, id) =>
@@ -79,7 +79,7 @@ export function refusedWrites(store: AppStore<Write>): RefusedWrites {
   const { source, values } = hubOf(store);
   return values.get('refused', () =>
     listOf(
-      refusalsOf(hostOf(source.store).slot),
+      refusalsOf(hostOf(source.store).context),
       (stored) => stored.map(refusedWriteOf),
       (_, id) => [id],
     ),

@@ -48,7 +48,7 @@ export function describeWithheld(items: readonly WithheldWrite[], collections: r
 
 function listOf(source: Source): WithheldWrites {
   const { store } = source;
-  const { slot } = hostOf(store);
+  const { context } = hostOf(store);
   const wakes = new Set<() => void>();
   let list: readonly WithheldWrite[] = Object.freeze([]);
   let isOpen = store.status().state === 'open';
@@ -56,8 +56,8 @@ function listOf(source: Source): WithheldWrites {
   const get = (): readonly WithheldWrite[] => {
     const items: WithheldWrite[] = [];
     const known = new Map(list.map((item) => [item.id, item]));
-    if (slot?.observed !== undefined && isOpen)
-      for (const item of withheldIn(slot.observed.engine.store, known))
+    if (context?.observed !== undefined && isOpen)
+      for (const item of withheldIn(context.observed.engine.store, known))
         if (items.push(item) === WITHHELD_LISTED_MAX) break;
     return (list = share(list, items));
   };
@@ -73,7 +73,7 @@ function listOf(source: Source): WithheldWrites {
   });
   const dismiss = async (id: string): Promise<void> => {
     check('id', id, typeof id === 'string' && /^([0-9a-f]{2}){10,16}$/.test(id), 'the id of a withheld write');
-    await slot?.forget?.(keyOfId(id));
+    await context?.notes.forget(keyOfId(id));
     for (const wake of wakes) wake();
   };
   return { get, subscribe, dismiss };

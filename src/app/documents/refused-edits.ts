@@ -9,15 +9,15 @@ import type { Actor } from '../../../crdts/dot.ts';
 import { NO_BYTES } from '../../../crdts/record.ts';
 import { encodeValue } from '../../../crdts/types/register.ts';
 import { idOf } from '../../core/cluster/notices.ts';
-import type { ObserverSlot } from '../../api/store/space/context.ts';
+import type { SpaceContext } from '../../api/store/space/context.ts';
 import { type Refusals, refusalsOf, type StoredRefusal } from '../../api/store/space/refusals.ts';
 import { withheldIn } from '../../api/store/space/withheld-items.ts';
 import type { DocumentStore } from './library.ts';
 
-const slotOf = (store: DocumentStore): ObserverSlot | undefined =>
-  (store as unknown as { host?: { slot?: ObserverSlot } }).host?.slot;
+const contextOf = (store: DocumentStore): SpaceContext | undefined =>
+  (store as unknown as { host?: { context?: SpaceContext } }).host?.context;
 
-export const refusalsAt = (store: DocumentStore): Refusals => refusalsOf(slotOf(store));
+export const refusalsAt = (store: DocumentStore): Refusals => refusalsOf(contextOf(store));
 
 const draftSlot = (kind: string): string => `~doc:${kind}:~draft`;
 
@@ -39,7 +39,7 @@ export function withRefusedChanges(store: DocumentStore, key: string, kind: stri
 }
 
 function* withheldPayloads(store: DocumentStore, document: string, kind: string): Generator<Uint8Array> {
-  const keys = slotOf(store)?.observed?.engine.store;
+  const keys = contextOf(store)?.observed?.engine.store;
   for (const { key, fields, value } of keys === undefined ? [] : withheldIn(keys))
     if (key === document && kindOfField(fields[0] ?? '') === kind && value !== undefined) yield encodeValue(value);
 }

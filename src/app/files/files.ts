@@ -21,7 +21,7 @@ import {
   LABEL_CHARS_MAX,
 } from '../../core/protocol/files.ts';
 import { hex } from '../../core/protocol/terms.ts';
-import type { FileAccess } from '../../api/store/features/file-access.ts';
+import type { FilesFeature } from '../../api/store/features/feature.ts';
 import type { Store } from '../../api/store/store.ts';
 import { blockOf, Hasher } from './blocks.ts';
 import { blocksOf } from './download.ts';
@@ -66,7 +66,7 @@ const instances = new WeakMap<Store, Files>();
  */
 export function filesOf(store: Store, options: FilesOptions = {}): Files {
   const source = sourceOf(store);
-  const access = hostOf(store).slot?.files;
+  const access = hostOf(store).context?.features.files;
   if (access === undefined)
     throw new HearsayError(
       'InvalidOption',
@@ -93,7 +93,7 @@ export class Files {
   #storedMs = 0;
 
   /** Internal: use `filesOf`. */
-  constructor(store: Store, access: FileAccess) {
+  constructor(store: Store, access: FilesFeature) {
     const { name } = access;
     const members = new Members(store, access);
     const hasher = new Hasher(access.hash);

@@ -5,7 +5,7 @@
 import { HearsayError, hasCode } from '../../../crdts/error.ts';
 import { unhex } from '../../core/protocol/terms.ts';
 import type { FileAnswer } from '../../core/protocol/files.ts';
-import type { AskMember, FileAccess } from '../../api/store/features/file-access.ts';
+import type { AskMember, FilesFeature } from '../../api/store/features/feature.ts';
 import type { Store } from '../../api/store/store.ts';
 import { backoffMs } from '../../core/cluster/backoff.ts';
 import { pause, unlessAborted } from '../../platform/system/abort.ts';
@@ -26,8 +26,8 @@ export interface Wait {
 
 export class Members {
   readonly #store: Store;
-  readonly #access: FileAccess;
-  readonly #connections = new Map<string, FileConnection>();
+  readonly #access: FilesFeature;
+  readonly #channels = new Map<string, Channel>();
   /** The member that last transferred a chunk. An interrupted upload resumes only there. */
   #preferred: string | undefined;
   /** The token with which the connections were opened. */
@@ -35,7 +35,7 @@ export class Members {
   /** When each transfer last made progress. Its chunks are separate attempts, which wait behind each other. */
   readonly #progressMs = new WeakMap<Wait, number>();
 
-  constructor(store: Store, access: FileAccess) {
+  constructor(store: Store, access: FilesFeature) {
     this.#store = store;
     this.#access = access;
   }
@@ -120,8 +120,8 @@ export class Members {
     this.#tokenId = self.signIn?.tokenId;
     const known = this.#connections.get(node);
     if (known !== undefined) return known;
-    const dial = this.#access.dial as NonNullable<FileAccess['dial']>;
-    const connection = new FileConnection({
+    const dial = this.#access.dial as NonNullable<FilesFeature['dial']>;
+    const channel = new Channel({
       node,
       url,
       dial: dial(() => ({ node: unhex(self.node), cluster: unhex(self.cluster ?? '') })),

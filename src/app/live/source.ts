@@ -16,7 +16,7 @@ import { endOfPrefix, keyRange, type Path } from '../../../crdts/path.ts';
 import { type Entry, expiryOf } from '../../../crdts/record.ts';
 import type { Write } from '../../runtime/node/write.ts';
 import { isEvictionPending } from '../../core/replica/holding.ts';
-import { type Observed, type Observer, type ObserverSlot, OPENED } from '../../api/store/space/context.ts';
+import { type Observed, type Observer, observeFromOpen, type SpaceContext } from '../../api/store/space/context.ts';
 import type { Store } from '../../api/store/store.ts';
 import type { WritingHost } from '../../api/store/space/store-host.ts';
 import { idle, type Timer } from '../../platform/system/timers.ts';
@@ -45,14 +45,14 @@ export const hostOf = (owner: object): WritingHost => (owner as { host: WritingH
 
 /** Returns the source of a store, or of one of its views or handles. Throws `InvalidOption` for anything else. */
 export function sourceOf(owner: object): Source {
-  const slot: ObserverSlot | undefined = hostOf(owner ?? {})?.slot;
-  if (slot?.store === undefined)
+  const context: SpaceContext | undefined = hostOf(owner ?? {})?.context;
+  if (context?.space === undefined)
     throw new HearsayError('InvalidOption', 'Expected a store from open(), or one of its views or handles.');
-  return (slot.observer ??= new Source(slot.store as Store)) as Source;
+  return (context.observer ??= new Source(context.space as Store)) as Source;
 }
 
 // A source that began only with the first subscription could not undo the part of a catch-up that came before it.
-Object.assign(globalThis, { [OPENED]: sourceOf });
+observeFromOpen(sourceOf);
 
 export class Source implements Observer {
   readonly store: Store;
@@ -100,7 +100,7 @@ export class Source implements Observer {
   }
 
   get #observed(): Observed {
-    return this.#host.slot?.observed as Observed;
+    return this.#host.context?.observed as Observed;
   }
 
   get #engine(): Engine {
@@ -124,7 +124,7 @@ export class Source implements Observer {
   }
 
   get isDestroyed(): boolean {
-    return this.#host.slot?.isDestroyed === true;
+    return this.#host.context?.isDestroyed === true;
   }
 
   /** True during a local write or batch. Reads then show its edits. A step reports their paths, even if the batch fails. */
@@ -143,7 +143,7 @@ export class Source implements Observer {
   }
 
   get #isInRule(): boolean {
-    return this.#host.slot?.observed?.rules?.isJudging === true;
+    return this.#host.context?.observed?.rules?.isJudging === true;
   }
 
   /**

@@ -47,7 +47,7 @@ export class UndoNotes {
     );
     const draft = { runs: write, reverted: earlier, additions, resets: resets.map(({ path }) => path), restored };
     this.#drafts.add(draft);
-    hostOf(this.#source.store).slot?.sendUndoNote?.(draft, () => this.#drafts.delete(draft));
+    hostOf(this.#source.store).context?.notes.sendUndoNote?.(draft, () => this.#drafts.delete(draft));
     if (this.#isWaiting) return;
     if (write.dots.length > 0) return this.#store();
     this.#isWaiting = true;
@@ -62,7 +62,7 @@ export class UndoNotes {
     if (notes.length === 0) return;
     // It fails only if the store has closed or failed, which the store reports itself.
     hostOf(this.#source.store)
-      .slot?.noteUndos?.(notes)
+      .context?.notes.noteUndos(notes)
       .catch(() => {});
   };
 }

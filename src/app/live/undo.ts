@@ -86,7 +86,7 @@ export class UndoHistory {
     this.#host = hostOf(store);
     this.#prefixes = prefixes.map(keysPrefix);
     this.#groupMs = groupMs;
-    const refusals = this.#source.store.status().leaf && refusalsOf(this.#host.slot);
+    const refusals = this.#source.store.status().leaf && refusalsOf(this.#host.context);
     this.#refusals = refusals;
     this.#notes = refusals && new UndoNotes(this.#source);
     this.#stacks = new Stacks({ stepsMax, bytesMax, mayBeRefused: refusals !== undefined });

@@ -21,7 +21,7 @@ export interface WrittenBack {
   readonly atMs: number;
 }
 
-const refusalsIn = (store: Store): Refusals => refusalsOf(hostOf(store).slot);
+const refusalsIn = (store: Store): Refusals => refusalsOf(hostOf(store).context);
 
 const refusalOf = (id: string, { key, description, atMs }: WrittenBack, reason = ''): StoredRefusal => ({
   ...{ id, key, fields: [], type: 'register', slot: '', element: NO_BYTES, value: encodeValue({ ...description }) },

@@ -79,7 +79,7 @@ export class Batch {
 export const isEditedFlag = ({ fields }: Write): boolean => fields.length === 1 && fields[0] === EDITED;
 export const isRowId = ({ fields }: Write): boolean => fields.length === 1 && fields[0] === ID;
 
-export const engineOf = (store: object): Engine => hostOf(store).slot?.observed?.engine as Engine;
+export const engineOf = (store: object): Engine => hostOf(store).context?.observed?.engine as Engine;
 
 export class Ledger {
   readonly byPath = new Map<Path, Write[]>();

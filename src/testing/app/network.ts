@@ -4,7 +4,7 @@
  */
 import { HearsayError } from '../../../crdts/error.ts';
 import { runtimeOf } from '../../api/store/features/space-copy.ts';
-import { inSpace } from '../../api/store/features/in-space.ts';
+import { leafSpaceOf } from '../../api/store/features/in-space.ts';
 import type { Environment } from '../../api/store/open-in.ts';
 import { roleInNodeWith } from '../../core/replica/roles.ts';
 import { HttpMeter } from '../../platform/telemetry/http-meter.ts';
@@ -54,7 +54,7 @@ export class Line {
       },
       openSpans: async () => null,
       preloadSpaces: async () => runtimeOf,
-      inSpace,
+      leafSpaceOf,
       roleWith: roleInNodeWith,
     };
   }

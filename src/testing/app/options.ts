@@ -7,7 +7,8 @@ import type { Collection } from '../../app/collections/collection.ts';
 import type { Definition } from '../../app/collections/definition.ts';
 import type { OpenOptions } from '../../runtime/options/options.ts';
 import { splitRules } from '../../api/store/features/rule-options.ts';
-import type { Space, Store } from '../../api/store/store.ts';
+import type { Space } from '../../api/store/space/space-api.ts';
+import type { Store } from '../../api/store/store.ts';
 import type { Random } from '../kit/random.ts';
 
 /** The results of `defineCollection`, under names of your choice. */

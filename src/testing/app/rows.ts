@@ -6,7 +6,8 @@ import { type Collection, collection } from '../../app/collections/collection.ts
 import { type Definition, EDITED, ID } from '../../app/collections/definition.ts';
 import type { Fields, Patch } from '../../app/collections/fields.ts';
 import { hostOf } from '../../app/live/source.ts';
-import type { Space, Store } from '../../api/store/store.ts';
+import type { Space } from '../../api/store/space/space-api.ts';
+import type { Store } from '../../api/store/store.ts';
 import { violation } from './laws.ts';
 import type { AppVersion } from './options.ts';
 import { nameOf, printed, shown } from './values.ts';

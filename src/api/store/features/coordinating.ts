@@ -1,55 +1,42 @@
-/**
- * Gives a store `agreed`, `lock`, `lease` and `queue`. On Node, `open` adds them. A page loads this file on first use
- * (stand-ins.ts).
- */
+/** The part of the agreement feature that members, leaves and pages share. A page loads it on first use. */
 import { HearsayError } from '../../../../crdts/error.ts';
-import { type Coordinating, type Coordination, coordinate } from '../../../runtime/coordination/coordination.ts';
-import { systemEnvironment } from '../../../runtime/coordination/system.ts';
 import { fitText } from '../../../core/protocol/agreement-check.ts';
+import { type Coordination, coordinate } from '../../../runtime/coordination/coordination.ts';
+import type { Gateway } from '../../../runtime/coordination/gateway.ts';
+import { systemEnvironment } from '../../../runtime/coordination/system.ts';
 import { isComposing } from '../space/drafting.ts';
-import type { ObserverSlot } from '../space/context.ts';
-import type { Store } from '../store.ts';
+import type { SpaceBackend } from '../space/backend.ts';
+import type { AgreementFeature } from './feature.ts';
+
+export type AgreementCalls = Pick<AgreementFeature, 'calls' | 'gateway' | 'release'>;
 
 /** The coordination itself is made on first use. */
-export function withCoordination(store: Store): Store {
-  const slot = slotOf(store);
-  const methods: Coordinating = {
-    agreed: (key) => coordinationOf(slot).agreed(key),
-    lock: (name, run, options) => coordinationOf(slot).lock(name, run, options),
-    lease: (name) => coordinationOf(slot).lease(name),
-    queue: (name) => coordinationOf(slot).queue(name),
-  };
-  return Object.assign(store, methods);
-}
-
-type Methods = Readonly<Record<string, (...values: unknown[]) => unknown>>;
-
-/** `store[kind](...given)`, or `store[kind](...given)[method](...values)`. */
-export type PageCall = [kind: keyof Coordinating, given: unknown[], method?: string | symbol, values?: unknown[]];
-
-/** Carries out a page's call. A handle's stand-in has every method, and those that the handle lacks do nothing. */
-export function invoke(store: object, wasComposing: boolean, [kind, given, method, values]: PageCall): unknown {
-  if (wasComposing) throw inBatch();
-  const result = (coordinationOf(slotOf(store)) as unknown as Methods)[kind]!(...given);
-  return values === undefined ? result : (result as Methods)[method as string]?.(...values);
-}
-
-const slotOf = (store: object): ObserverSlot => (store as { host: { slot: ObserverSlot } }).host.slot;
-
-function coordinationOf(slot: ObserverSlot): Coordination {
-  const gateway = async () => {
-    if (slot.agreement !== undefined) return slot.agreement();
-    throw new HearsayError('AgreementOff', 'This store has no connection to the voters.');
-  };
-  return (slot.coordination ??= coordinate(gateway, systemEnvironment, {
-    owner: fitText((slot.store as Store).status().name),
-    guard: () => {
-      if (isComposing) throw inBatch();
+export function callsThrough(space: Pick<SpaceBackend, 'status'>, gateway: () => Promise<Gateway>): AgreementCalls {
+  let coordination: Coordination | undefined;
+  const started = (): Coordination =>
+    (coordination ??= coordinate(gateway, systemEnvironment, {
+      owner: fitText(space.status().name),
+      guard: () => refuseInBatch(isComposing),
+    }));
+  return {
+    calls: {
+      agreed: (key) => started().agreed(key),
+      lock: (name, run, options) => started().lock(name, run, options),
+      lease: (name) => started().lease(name),
+      queue: (name) => started().queue(name),
     },
-  }));
+    gateway,
+    release: () => coordination?.close(),
+  };
 }
 
-function inBatch(): HearsayError {
+export function refuseInBatch(isInBatch: boolean): void {
   const text = 'Agreed keys, locks and queues cannot be part of a batch. Call them before or after batch().';
-  return new HearsayError('BatchNotSynchronous', text);
+  if (isInBatch) throw new HearsayError('BatchNotSynchronous', text);
+}
+
+/** The gateway of a leaf in a named space, which does not follow the members and rights of the default space. */
+export async function refuseInSpace(): Promise<never> {
+  const text = 'Agreed keys, locks and queues belong to the default space. Use a store that is opened without space.';
+  throw new HearsayError('InvalidOption', text, { option: 'space' });
 }

@@ -1,5 +1,5 @@
 /**
- * Turns a leaf's platform into that of a leaf in one space (the option `space`). A page loads this file on demand.
+ * Makes a leaf's store a copy of one named space (the option `space`). A page loads this file on demand.
  *
  * Invariant: a store belongs to one space, or to the default space, from its first commit on. Its clock describes only
  * that space, so syncing it with another one would mix their data.
@@ -12,44 +12,43 @@ import { grantIn } from '../../../core/cluster/space-grants.ts';
 import type { Grant } from '../../../core/cluster/grants.ts';
 import { SpaceLeaf } from '../../../runtime/spaces/leaves/space-leaf.ts';
 import type { Storage } from '../../../platform/storage/contract.ts';
-import type { ObserverSlot } from '../space/context.ts';
-import type { Platform } from '../platform.ts';
+import type { Network, NetworkOptions } from '../../../runtime/mesh/network.ts';
+import type { ReplicaOptions } from '../../../core/replica/contract.ts';
+import type { LocalSpace } from '../space/local-space.ts';
 
-/** Call with the option `space`, or if the store has `LEAF_SPACE_KEY`. Throws `SpaceMismatch`, and then closes the storage. */
-export async function inSpace(platform: Platform): Promise<Platform> {
-  const { config, storage, signIn, network, hosted } = platform;
-  const { space } = config;
+/** How such a store differs from that of a leaf in the default space. */
+export interface LeafSpace {
+  readonly options: ReplicaOptions['space'];
+  /** Returns what a token allows in the space. */
+  readonly rightsOf: (claims: Grant) => Grant;
+  attachTo(space: LocalSpace): void;
+  /** Returns the network that `create` makes, with connections that lead to the space. */
+  network(options: NetworkOptions, create: (options: NetworkOptions) => Network): Network;
+}
+
+/**
+ * Call with the option `space`, or if the store has `LEAF_SPACE_KEY`. Returns null for the default space. Throws
+ * `SpaceMismatch`, and then closes the storage.
+ */
+export async function leafSpaceOf(name: string | undefined, storage: Storage): Promise<LeafSpace | null> {
   try {
-    if (space !== undefined) checkSpaceName(space);
-    bind(storage, space);
+    if (name !== undefined) checkSpaceName(name);
+    bind(storage, name);
   } catch (error) {
     await storage.close();
     throw error;
   }
-  if (space === undefined) return platform;
-  const leaf = new SpaceLeaf(space, storage);
-  // A token that does not cover the space allows nothing, so the leaf evicts its data.
-  const rightsOf = (claims: Grant): Grant => grantIn(claims, space) ?? { ...claims, prefixes: [], writable: [] };
+  if (name === undefined) return null;
+  const leaf = new SpaceLeaf(name, storage);
   return {
-    ...platform,
-    space: leaf.options,
-    signIn: signIn && ((...[given, kept]) => signIn(given, kept, rightsOf)),
-    network: (parts) => leaf.network(parts, network),
-    hosted: (host, node) => {
-      hosted?.(host, node);
-      keepOutOfDefault(host.slot);
-      node.keep(LEAF_SPACE_KEY, encodeUtf8(space));
+    options: leaf.options,
+    // A token that does not cover the space allows nothing, so the leaf evicts its data.
+    rightsOf: (claims) => grantIn(claims, name) ?? { ...claims, prefixes: [], writable: [] },
+    attachTo: (space) => {
+      space.attach({ status: () => ({ space: leaf.status }) });
+      space.node.keep(LEAF_SPACE_KEY, encodeUtf8(name));
     },
-    status: () => ({ space: leaf.status }),
-  };
-}
-
-/** Files and agreement belong to the default space, whose members and rights this leaf does not follow. */
-export function keepOutOfDefault(slot: ObserverSlot): void {
-  delete slot.files;
-  slot.agreement = async () => {
-    const text = 'Agreed keys, locks and queues belong to the default space. Use a store that is opened without space.';
-    throw new HearsayError('InvalidOption', text, { option: 'space' });
+    network: (options, create) => leaf.network(options, create),
   };
 }
 

@@ -1,18 +1,16 @@
 /**
- * The connection between a store and `hearsay/live`, which is a separate entry point. A store without live values has
- * no observer and pays nothing.
+ * What a space shares with its handles and views. Entry points such as `hearsay/live` and `hearsay/files` get one of those,
+ * and find the rest here.
  */
 import type { Edit, Engine } from '../../../../crdts/engine.ts';
 import type { Path } from '../../../../crdts/path.ts';
 import type { Key } from '../../../../crdts/store.ts';
-import type { Coordination } from '../../../runtime/coordination/coordination.ts';
-import type { Gateway } from '../../../runtime/coordination/gateway.ts';
-import type { SignIn } from '../../../runtime/leaves/sign-in.ts';
-import type { Write } from '../../../runtime/node/write.ts';
 import type { StoredRefusal } from '../../../core/replica/stored-refusals.ts';
-import type { FileAccess } from '../features/file-access.ts';
+import type { Write } from '../../../runtime/node/write.ts';
+import type { SpaceFeatures } from '../features/feature.ts';
 import type { UndoNote } from './undo-note.ts';
 
+/** A space without live values has no observer, and pays nothing. */
 export interface Observer {
   /** Called in place of each local write. `what` is its edits, the prefix that it removes, or null for a batch. */
   aroundWrite(what: readonly Edit[] | Path | null, run: () => Write): Write;
@@ -38,47 +36,58 @@ export interface KeyHook {
   changing?: ((key: Key, value?: Uint8Array) => void) | undefined;
 }
 
-/** Shared by a store and all its handles and views. */
-export interface ObserverSlot {
-  /** The `Store`. Its type cannot be named here, because store.ts imports this file. */
-  store?: object;
-  observer?: Observer;
-  files?: FileAccess;
-  /** Present once agreed keys, locks or queues have been used. */
-  coordination?: Coordination;
-  /** Reaches the agreement table. It is called for every request, so it must be cheap after the first call. */
-  agreement?: () => Promise<Gateway>;
-  /** Durably deletes a stored key that is not a record. For `hearsay/accounts`. */
-  forget?: (key: Key) => Promise<void>;
-  /** Durably deletes and adds stored refusals. For refusals.ts. */
-  changeRefusals?: (removed: readonly string[], added: readonly StoredRefusal[]) => Promise<void>;
-  /** Durably stores notes of an undo history. See undo-log.ts. */
-  noteUndos?: (notes: readonly UndoNote[]) => Promise<void>;
+/** Changes to what a leaf stores about its own writes. None of it is replicated. Each call resolves once it is durable. */
+export interface LeafNotes {
+  /** Deletes a stored key that is not a record. For `hearsay/accounts`. */
+  forget(key: Key): Promise<void>;
+  /** Deletes and adds stored refusals. For refusals.ts. */
+  changeRefusals(removed: readonly string[], added: readonly StoredRefusal[]): Promise<void>;
+  /** Stores notes of an undo history. See undo-log.ts. */
+  noteUndos(notes: readonly UndoNote[]): Promise<void>;
   /** In a follower tab: sends the note with its write, which was just made. Calls `stored` if the leader has taken it. */
-  sendUndoNote?: (note: UndoNote<Write>, stored: () => void) => void;
-  /** In a page: the latest connection options from any tab, as JSON. */
-  connectionOptions?: () => string;
-  observed?: Observed | undefined;
-  signIn?: SignIn | undefined;
+  sendUndoNote?(note: UndoNote<Write>, stored: () => void): void;
+}
+
+/**
+ * Where `hearsay/live` asks to observe every space from the moment it opens. An import cannot do this, because a page has
+ * the store and `hearsay/live` in separate bundles.
+ */
+const ON_OPEN = Symbol.for('hearsay.live');
+const registry = globalThis as { [ON_OPEN]?: (space: object) => void };
+
+export function observeFromOpen(observe: (space: object) => void): void {
+  registry[ON_OPEN] = observe;
+}
+
+export class SpaceContext {
+  readonly notes: LeafNotes;
+  /** The `SpaceApi` that lives as long as the space. Its type cannot be named here, because space-api.ts depends on this file. */
+  space: object | undefined;
+  features: SpaceFeatures = {};
+  observer: Observer | undefined;
+  /** Changes when the store moves to another tab. Undefined once it is destroyed. */
+  observed: Observed | undefined;
   /** If true, every read finds nothing. */
-  isDestroyed?: boolean;
+  isDestroyed = false;
+
+  constructor(notes: LeafNotes) {
+    this.notes = notes;
+  }
+
+  /** Call when the app gets the space. Gives it its observer, if the program has loaded `hearsay/live`. */
+  opened(): void {
+    if (this.space !== undefined) registry[ON_OPEN]?.(this.space);
+  }
+
+  /** See `Observer.aroundWrite`. */
+  aroundWrite(what: readonly Edit[] | Path | null, run: () => Write): Write {
+    return this.observer === undefined ? run() : this.observer.aroundWrite(what, run);
+  }
+
+  /** Makes handles and live values read as empty. */
+  showEmpty(): void {
+    this.isDestroyed = true;
+    this.observer?.destroyed?.();
+    this.observed = undefined;
+  }
 }
-
-/** The global under which `hearsay/live` registers. It is not an import, because a page has the two in separate bundles. */
-export const OPENED = Symbol.for('hearsay.live');
-
-/** Gives a newly opened store its observer, if the program has loaded `hearsay/live`. */
-export function opened<Store extends object>(store: Store): Store {
-  (globalThis as { [OPENED]?: (store: Store) => void })[OPENED]?.(store);
-  return store;
-}
-
-/** Makes handles and live values read as empty. */
-export function showEmpty(slot: ObserverSlot): void {
-  slot.isDestroyed = true;
-  slot.observer?.destroyed?.();
-  slot.observed = undefined;
-}
-
-export const observed = ({ observer }: ObserverSlot, what: readonly Edit[] | Path | null, run: () => Write): Write =>
-  observer === undefined ? run() : observer.aroundWrite(what, run);

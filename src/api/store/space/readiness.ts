@@ -31,7 +31,9 @@ export class Readiness {
   readonly isAlone: boolean;
   /** When the store was opened, if it already belonged to a cluster. Only a page records its last contact. */
   readonly #reopenedMs: number | undefined;
+  readonly #areFeaturesReady: () => boolean;
   #hasMet = false;
+  #isReady = false;
   #end: HearsayError | undefined;
   /** When this object first noticed that no member is connected. */
   #missedMs: number | undefined;
@@ -41,8 +43,9 @@ export class Readiness {
   /** A summary of links and members at the last reported change. Empty if a listener may know another state. */
   #seen = '';
 
-  constructor(config: Config, node: Node, memory?: LeafMemory) {
+  constructor(config: Config, node: Node, memory?: LeafMemory, areFeaturesReady = (): boolean => true) {
     this.#memory = memory;
+    this.#areFeaturesReady = areFeaturesReady;
     this.#node = node;
     this.isAlone = isAlone(config, node);
     this.#reopenedMs = node.cluster === null ? undefined : Date.now();
@@ -68,7 +71,7 @@ export class Readiness {
   }
 
   get isReady(): boolean {
-    return this.isAlone || this.#hasMet;
+    return (this.#isReady ||= this.isAlone || (this.#hasMet && this.#areFeaturesReady()));
   }
 
   /**
@@ -90,7 +93,7 @@ export class Readiness {
    */
   moved(isWatched: boolean): boolean {
     this.#hasMet ||= !this.isAlone && this.#node.hasMember;
-    // A subclass has further conditions, which may be met later.
+    // Features and a subclass have further conditions, which may be met later.
     if (this.isReady) this.#readyWaiters.resolveAll();
     for (const mark of this.#syncWaiters.keys()) if (mark.isReached()) this.#syncWaiters.resolve(mark);
     const before = this.#seen;

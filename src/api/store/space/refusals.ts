@@ -13,7 +13,7 @@ import {
   versionIn,
 } from '../../../core/replica/stored-refusals.ts';
 import { idle, type Timer } from '../../../platform/system/timers.ts';
-import type { ObserverSlot } from './context.ts';
+import type { SpaceContext } from './context.ts';
 
 export type { StoredRefusal };
 
@@ -37,15 +37,16 @@ interface Snapshot {
 
 const NONE: Snapshot = { version: 0, dots: new Clock(), time: 0, list: [] };
 
-const all = new WeakMap<ObserverSlot, Refusals>();
+const all = new WeakMap<SpaceContext, Refusals>();
 
-export function refusalsOf(slot: ObserverSlot = {}): Refusals {
-  if (!all.has(slot)) all.set(slot, new Refusals(slot));
-  return all.get(slot) as Refusals;
+export function refusalsOf(context: SpaceContext | undefined): Refusals {
+  if (context === undefined) return new Refusals(undefined);
+  if (!all.has(context)) all.set(context, new Refusals(context));
+  return all.get(context) as Refusals;
 }
 
 export class Refusals {
-  readonly #slot: ObserverSlot;
+  readonly #context: SpaceContext | undefined;
   readonly #owner: Owner | undefined;
   #isListed: boolean;
   #snapshot = NONE;
@@ -57,9 +58,9 @@ export class Refusals {
   #dismissal: Promise<void> | undefined;
 
   /** Internal: use `refusalsOf`. */
-  constructor(slot: ObserverSlot) {
-    this.#slot = slot;
-    this.#owner = slot.store as Owner | undefined;
+  constructor(context: SpaceContext | undefined) {
+    this.#context = context;
+    this.#owner = context?.space as Owner | undefined;
     const status = this.#owner?.status();
     this.#isListed = status?.state === 'open' && status.role === 'leaf';
     if (!this.#isListed) return;
@@ -97,7 +98,7 @@ export class Refusals {
 
   /** Deletes the records with these ids, and stores `added`. Resolves when that is durable. Throws `StorageClosed`. */
   async change(removed: readonly string[], added: readonly StoredRefusal[] = []): Promise<void> {
-    await this.#slot.changeRefusals?.(removed, added);
+    await this.#context?.notes.changeRefusals(removed, added);
     this.#tell();
   }
 
@@ -143,7 +144,7 @@ export class Refusals {
   }
 
   get #store(): OrderedStore | undefined {
-    return this.#isListed ? this.#slot.observed?.engine.store : undefined;
+    return this.#isListed ? this.#context?.observed?.engine.store : undefined;
   }
 
   get #current(): Snapshot {

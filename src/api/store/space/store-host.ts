@@ -27,7 +27,7 @@ import { Operations } from '../../../core/quorum/operations.ts';
 import type { ReplicaData } from '../../../core/replica/contract.ts';
 import type { RemovalNotes } from '../../../core/replica/removal-notes.ts';
 import { SLICE_RECORDS } from '../../../core/replica/removals.ts';
-import { observed, type ObserverSlot } from './context.ts';
+import type { SpaceContext } from './context.ts';
 import { positions } from './positions.ts';
 
 /** Validated write options. */
@@ -49,11 +49,11 @@ const NOBODY = '\0\0\0\0\0\0\0\0' as Actor;
 export type WritingHost = Pick<
   StoreHost,
   'entries' | 'scan' | 'revision' | 'lists' | 'nowMs' | 'check' | 'positions' | 'write' | 'removeUnder' | 'batch'
-> & { readonly slot?: ObserverSlot | undefined };
+> & { readonly context?: SpaceContext | undefined };
 
 /** Routes reads and writes to the node or to the current batch. */
 export class StoreHost implements Host<Write> {
-  readonly slot: ObserverSlot = {};
+  readonly context: SpaceContext;
   readonly #node: Node;
   readonly #meter: Meter;
   readonly #engine: Engine;
@@ -67,8 +67,9 @@ export class StoreHost implements Host<Write> {
   #batch: Write | null = null;
 
   /** `demand` holds the default write options. */
-  constructor(node: Node, replica: ReplicaData, demand: Demand) {
-    const { engine, identity, removals, wallClock } = (this.slot.observed = replica);
+  constructor(node: Node, replica: ReplicaData, demand: Demand, context: SpaceContext) {
+    const { engine, identity, removals, wallClock } = replica;
+    this.context = context;
     this.#removed = removals.notes;
     this.#wallClock = wallClock;
     this.#rules = replica.rules;
@@ -94,7 +95,7 @@ export class StoreHost implements Host<Write> {
   }
 
   #read(path: Path): readonly Entry[] {
-    return this.slot.isDestroyed ? [] : this.#removed.shown(path, this.#engine.read(path));
+    return this.context.isDestroyed ? [] : this.#removed.shown(path, this.#engine.read(path));
   }
 
   scan(start: Path, end: Path, reverse = false): Iterable<readonly [Path, readonly Entry[]]> {
@@ -103,7 +104,7 @@ export class StoreHost implements Host<Write> {
   }
 
   *#rows(start: Path, end: Path, reverse: boolean): Generator<readonly [Path, readonly Entry[]]> {
-    if (this.slot.isDestroyed) return;
+    if (this.context.isDestroyed) return;
     for (const [path, row] of this.#engine.rows(start, end, reverse)) yield [path, this.#removed.shown(path, row)];
   }
 
@@ -114,7 +115,7 @@ export class StoreHost implements Host<Write> {
   }
 
   get lists(): Lists | undefined {
-    if (this.slot.isDestroyed) return undefined;
+    if (this.context.isDestroyed) return undefined;
     return this.#drafting.draft === null ? this.#engine.lists : this.#drafting.draft.lists;
   }
 
@@ -137,15 +138,15 @@ export class StoreHost implements Host<Write> {
   }
 
   write(edits: readonly Edit[], demand: Demand = this.#demand): Write {
-    return observed(this.slot, edits, () => this.#write(edits, demand));
+    return this.context.aroundWrite(edits, () => this.#write(edits, demand));
   }
 
   removeUnder(prefix: Path, demand: Demand = this.#demand): Write {
-    return observed(this.slot, prefix, () => this.#removeUnder(prefix, demand));
+    return this.context.aroundWrite(prefix, () => this.#removeUnder(prefix, demand));
   }
 
   batch(compose: () => unknown, demand: Demand = this.#demand): Write {
-    return observed(this.slot, null, () => this.#compose(compose, demand));
+    return this.context.aroundWrite(null, () => this.#compose(compose, demand));
   }
 
   #write(edits: readonly Edit[], demand: Demand): Write {

@@ -13,7 +13,7 @@ import type { WaitOptions } from '../../../platform/system/waiters.ts';
 import type { Level } from '../../../core/quorum/levels.ts';
 import { checkScope, type Scope } from '../../../runtime/node/scope.ts';
 import type { Demand, WritingHost } from './store-host.ts';
-import type { ObserverSlot } from './context.ts';
+import type { SpaceContext } from './context.ts';
 import { positions } from './positions.ts';
 
 /** What a write requires beyond local durability. */
@@ -110,8 +110,8 @@ class DemandingHost implements Host<Write> {
     return this.#store.revision;
   }
 
-  get slot(): ObserverSlot | undefined {
-    return this.#store.slot;
+  get context(): SpaceContext | undefined {
+    return this.#store.context;
   }
 
   get lists(): Lists | undefined {

@@ -1,38 +1,33 @@
-/** Sets up `store.space` and `store.spaces` for a store on Node. src/runtime/spaces/ and space-copy.ts have the parts. */
+/** The spaces feature of a member: `store.space` and `store.spaces`. src/runtime/spaces/ and space-copy.ts have the parts. */
 import { HearsayError } from '../../../../crdts/error.ts';
-import { clusterBackupOf } from '../../../runtime/backup/cluster-backup.ts';
 import { isRevoked } from '../../../core/cluster/revocations.ts';
-import type { SpacesOperator, SpacesWait } from '../../../runtime/spaces/operator.ts';
-import { check, checkNames, isCount } from '../../../platform/system/checks.ts';
-import type { Node } from '../../../runtime/node/node.ts';
-import type { Config, OpenOptions } from '../../../runtime/options/options.ts';
-import { SpaceLeafServer } from '../../../runtime/spaces/leaves/server.ts';
-import { leavingError, MemberSpaces } from '../../../runtime/spaces/member-spaces.ts';
 import type { SpacesLimits } from '../../../core/spaces/contract.ts';
 import { hasSpaces } from '../../../core/spaces/keys.ts';
-import type { Storage } from '../../../platform/storage/contract.ts';
 import { summarize } from '../../../core/spaces/summary.ts';
+import type { Storage } from '../../../platform/storage/contract.ts';
 import type { ObservedSpaces } from '../../../platform/telemetry/metrics/observed.ts';
+import { clusterBackupOf } from '../../../runtime/backup/cluster-backup.ts';
+import { check, checkNames, isCount } from '../../../platform/system/checks.ts';
+import type { OpenOptions } from '../../../runtime/options/options.ts';
+import { asksForSpace, SpaceLeafServer } from '../../../runtime/spaces/leaves/server.ts';
+import { leavingError, MemberSpaces } from '../../../runtime/spaces/member-spaces.ts';
 import type { ApiSpace } from '../../types/api-spaces.ts';
-import { LEAF_OPERATOR, rejectOnLeaf } from './leaf-spaces.ts';
 import { isComposing } from '../space/drafting.ts';
-import type { Platform } from '../platform.ts';
-import type { CopySetting, runtimeOf, SpaceCopy } from './space-copy.ts';
-import { Readiness } from '../space/readiness.ts';
-import type { Store } from '../store.ts';
+import type { LocalSpace } from '../space/local-space.ts';
+import type { Space } from '../space/space-api.ts';
 import type { StoreHost } from '../space/store-host.ts';
+import type { SpacesFeature } from '../store.ts';
+import type { CopySetting, runtimeOf, SpaceCopy } from './space-copy.ts';
 
-export interface StoreSpaces {
-  readonly member: MemberSpaces<ApiSpace>;
+export interface MemberSpacesFeature extends SpacesFeature {
+  readonly operator: MemberSpaces<ApiSpace>;
   readonly leaves: SpaceLeafServer;
-  readonly readiness: Readiness;
   /** Returns what the metrics read. Undefined until spaces are enabled, and once the node has failed. */
   observe(): ObservedSpaces | undefined;
 }
 
-export interface SpacesParts extends Pick<Platform, 'config' | 'storage' | 'makeRole' | 'spans'> {
+export interface SpacesParts extends Pick<CopySetting, 'platform' | 'peers'> {
   readonly limits: Partial<SpacesLimits>;
-  readonly peers: CopySetting['peers'];
   /** The result of `preloadSpaces`. */
   readonly preloaded: typeof runtimeOf | undefined;
 }
@@ -61,19 +56,14 @@ export function preloadSpaces(storage: Storage): Promise<typeof runtimeOf> | und
   return hasSpaces(storage) ? importRuntime() : undefined;
 }
 
-/** Defines `store.space` and `store.spaces`. Returns null on a leaf. */
-export function startSpaces(host: StoreHost, node: Node, parts: SpacesParts): StoreSpaces | null {
-  const { config, storage, limits } = parts;
-  const define = (space: unknown, spaces: SpacesOperator): unknown =>
-    Object.defineProperties(host.slot.store as Store, { space: { value: space }, spaces: { value: spaces } });
-  if (config.role === 'leaf') {
-    define(rejectOnLeaf, LEAF_OPERATOR);
-    return null;
-  }
+/** `space` is the default space. */
+export function memberSpaces(space: LocalSpace, parts: SpacesParts): MemberSpacesFeature {
+  const { config, storage, host, node } = space;
+  const { limits } = parts;
   const guard = (writer: StoreHost): void => {
     if (member.isLeaving) throw leavingError();
     if (!isComposing) return;
-    const hosts = [host, ...Array.from(member.running.loaded, (copy) => (copy as SpaceCopy).host)];
+    const hosts = [host, ...Array.from(member.running.loaded, (copy) => (copy as SpaceCopy).space.host)];
     if (hosts.some((other) => other !== writer && other.isBatching))
       throw new HearsayError(
         'CrossSpaceBatch',
@@ -83,6 +73,7 @@ export function startSpaces(host: StoreHost, node: Node, parts: SpacesParts): St
   const { engine, identity } = node.subject();
   const setting: CopySetting = {
     ...parts,
+    config,
     guard,
     isConnected: (peer) => member.running.isConnected(peer),
     host: {
@@ -103,31 +94,26 @@ export function startSpaces(host: StoreHost, node: Node, parts: SpacesParts): St
     importRuntime: async () => (await importRuntime())(setting),
     enabled: () => (node.guard = () => guard(host)),
   });
-  define(async (name: string, options?: SpacesWait) => (await member.open(name, options)).store, member);
-  const observe = (): ObservedSpaces | undefined => {
-    if (member.copies === null || node.state !== 'open') return undefined;
-    const placement = member.placement();
-    return { ...summarize(placement), counts: placement.local.counts };
-  };
+  const leaves = new SpaceLeafServer(node, member, config);
   return {
-    member,
-    leaves: new SpaceLeafServer(node, member, config),
-    readiness: new MemberReadiness(config, node, member),
-    observe,
+    open: async (name, options) => (await member.open(name, options)).store as unknown as Space,
+    operator: member,
+    leaves,
+    observe: () => {
+      if (member.copies === null || node.state !== 'open') return undefined;
+      const placement = member.placement();
+      return { ...summarize(placement), counts: placement.local.counts };
+    },
+    // A member must know whether spaces are enabled.
+    isReady: () => member.running.isInformed,
+    status: () => leaves.status(),
+    flush: () => member.flush(),
+    serverFor: (url) => (asksForSpace(url) ? leaves : undefined),
+    checkLeave: () => member.running.driver?.machine.checkDrain(),
+    leave: (options, next) => member.leave(options, next),
+    close: () => {
+      leaves.close();
+      return member.running.stop();
+    },
   };
-}
-
-/** A member is ready only once it also knows whether spaces are enabled. */
-class MemberReadiness extends Readiness {
-  readonly #spaces: MemberSpaces;
-  #isReady = false;
-
-  constructor(config: Config, node: Node, spaces: MemberSpaces) {
-    super(config, node);
-    this.#spaces = spaces;
-  }
-
-  override get isReady(): boolean {
-    return (this.#isReady ||= this.isAlone || (super.isReady && this.#spaces.running.isInformed));
-  }
 }

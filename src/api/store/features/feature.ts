@@ -1,0 +1,68 @@
+/**
+ * How a feature attaches to a space. A feature is created for one space, and `LocalSpace.attach` adds it. The space and its
+ * store then call its hooks, in the order in which the features were attached. Every hook is optional.
+ *
+ * Two features need no hook. Write rules are part of the replica's role, and live values observe a space through its context
+ * (space/context.ts).
+ */
+import type { FileAnswer, FileRequest } from '../../../core/protocol/files.ts';
+import type { Connection, DialOnce } from '../../../platform/transport/contract.ts';
+import type { SealSelf } from '../../../platform/transport/seal-dialer.ts';
+import type { Coordinating } from '../../../runtime/coordination/coordination.ts';
+import type { Gateway } from '../../../runtime/coordination/gateway.ts';
+import type { AgreementOperator } from '../../../runtime/coordination/operator.ts';
+import type { WaitOptions } from '../../../runtime/node/waiters.ts';
+import type { SpacesStatus } from '../../types/status.ts';
+
+export interface Feature {
+  /** False keeps the space from becoming ready. */
+  isReady?(): boolean;
+  /** Returns more fields of the space's status. */
+  status?(): SpacesStatus;
+  /** Makes the feature's own writes durable. Called before a snapshot. */
+  flush?(): Promise<void> | undefined;
+  /** Returns the server for an incoming connection, if the URL of its request asks for this feature. */
+  serverFor?(url: string | undefined): { accept(connection: Connection): void } | undefined;
+  /** Throws if `node` must not be removed from the cluster. */
+  checkRemoval?(node: string): void;
+  /** Throws if this node cannot leave. Called before any feature begins to leave. */
+  checkLeave?(): void;
+  /** Hands over this node's duties, and then calls `next` with the time that remains. Undefined if it has none. */
+  leave?(options: WaitOptions, next: (options: WaitOptions) => Promise<void>): Promise<void> | undefined;
+  /** Called before the space's node closes. Must not reject. */
+  close?(): Promise<void> | undefined;
+}
+
+/** Sends a request to one member. `bytes` is the hash list for `begin`, and the chunk for `write`. */
+export type AskMember = (request: FileRequest, bytes?: Uint8Array) => Promise<FileAnswer>;
+
+/** Returns a function that opens authenticated connections, with the leaf's current token. */
+export type LeafDial = (self: () => SealSelf) => Promise<DialOnce>;
+
+/** What `hearsay/files`, a separate entry point, needs from a space. */
+export interface FilesFeature extends Feature {
+  /** Members only: carries out a request on this node. */
+  readonly ask?: AskMember;
+  /** Leaves only. */
+  readonly dial?: LeafDial;
+  /** The name of a page's store, if the browser keeps it. */
+  readonly name?: string | false;
+  /** SHA-256, for pages without `crypto.subtle`. */
+  readonly hash?: (bytes: Uint8Array) => Uint8Array;
+}
+
+export interface AgreementFeature extends Feature {
+  /** `agreed`, `lock`, `lease` and `queue`. */
+  readonly calls: Coordinating;
+  readonly operator: AgreementOperator;
+  /** Reaches the agreement table. It is called for every request, so it must be cheap after the first call. */
+  readonly gateway: () => Promise<Gateway>;
+  /** Stops workers and releases leases, while the connections are still open. Undefined if none was ever used. */
+  readonly release: () => Promise<void> | undefined;
+}
+
+/** The features that code outside the store uses. A space lacks those that do not work in it. */
+export interface SpaceFeatures {
+  readonly files?: FilesFeature | undefined;
+  readonly agreement?: AgreementFeature | undefined;
+}

@@ -1,0 +1,267 @@
+/**
+ * A store that runs in this process. It owns the default space, the connections to other nodes, the listening port and the
+ * leaf's token.
+ */
+import { HearsayError } from '../../../crdts/error.ts';
+import type { ListedToken } from '../../core/cluster/tokens.ts';
+import type { Invitation } from '../../platform/auth/invitation.ts';
+import type { IssueOptions } from '../../platform/auth/issuer.ts';
+import type { Token } from '../../platform/auth/token.ts';
+import type { SignIn } from '../../runtime/leaves/sign-in.ts';
+import type { Network, NetworkOptions } from '../../runtime/mesh/network.ts';
+import { checkPrefixes } from '../../runtime/options/options.ts';
+import type { DestroyOptions } from './destroying.ts';
+import type { LeafSpace } from './features/in-space.ts';
+import type { Observable } from './observation.ts';
+import type { Served, StoreServices } from './platform.ts';
+import type { SyncedOptions } from './space/calls.ts';
+import { LocalSpace, type SpaceOwner, type SpaceParts } from './space/local-space.ts';
+import { checkWait } from './space/view.ts';
+import { Store, type StoreBackend, type StoreFeatures, type TokenOptions } from './store.ts';
+
+export interface StoreParts extends Omit<SpaceParts, 'space' | 'grant' | 'readiness'> {
+  /** Set for a leaf that is opened with the option `space`. */
+  readonly leafSpace: LeafSpace | null;
+  /** The class that holds the token. Undefined without the options `token` and `user`. A page loads it on demand. */
+  readonly SignIn: typeof SignIn | undefined;
+  /** Called when `status().signIn` may have changed. `renewed` is set once the token function has supplied a token. */
+  readonly signInChanged?: ((renewed: Token | null) => void) | undefined;
+  /** Attaches the features to the new default space. */
+  readonly attach: (
+    space: LocalSpace,
+    signIn: SignIn | undefined,
+  ) => StoreServices & { readonly features: StoreFeatures };
+}
+
+export interface OpenedStore {
+  readonly store: Store;
+  readonly space: LocalSpace;
+}
+
+/** Resolves when the store is ready for reads and writes. Takes ownership of the storage, and releases it on failure. */
+export async function openLocalStore(parts: StoreParts): Promise<OpenedStore> {
+  let backend: LocalStore;
+  try {
+    backend = new LocalStore(parts);
+  } catch (error) {
+    await parts.storage.close();
+    throw error;
+  }
+  const { space } = backend;
+  const store = (space.context.space = new Store(backend));
+  try {
+    await backend.start(store, parts.signInChanged);
+  } catch (error) {
+    await store.close();
+    throw error;
+  }
+  return { store, space };
+}
+
+class LocalStore implements StoreBackend {
+  readonly space: LocalSpace;
+  readonly features: StoreFeatures;
+  served: Served | null = null;
+  readonly metrics: () => Promise<string>;
+  readonly #services: StoreServices;
+  readonly #signIn: SignIn | undefined;
+  readonly #network: Network;
+
+  constructor(parts: StoreParts) {
+    const { config, storage, leafSpace } = parts;
+    const signIn = (this.#signIn = parts.SignIn && new parts.SignIn(config, storage, leafSpace?.rightsOf));
+    const space = new LocalSpace({ ...parts, space: leafSpace?.options, grant: signIn?.claims }, this.#asOwner());
+    const { features, ...services } = parts.attach(space, signIn);
+    leafSpace?.attachTo(space);
+    this.space = space;
+    this.features = space.context.features = features;
+    this.#services = services;
+    const options: NetworkOptions = {
+      config,
+      node: space.node,
+      signIn,
+      otherClusterSeen: (sighting) => space.emitter.emitSafely('stranger', sighting),
+      changed: (error) => {
+        if (error) space.readiness.end(error);
+        space.emitStatus();
+      },
+    };
+    this.#network = leafSpace?.network(options, services.network) ?? services.network(options);
+    this.metrics = services.exporter(() => this.#observe());
+  }
+
+  #asOwner(): SpaceOwner {
+    return {
+      status: () => ({
+        ...(this.#signIn && { signIn: this.#signIn.status }),
+        listening: this.served && { host: this.served.host, port: this.served.port },
+        peers: this.#network.status(),
+        refused: this.served?.sync.refused ?? {},
+      }),
+      // The node may report these before the network exists.
+      membersChanged: () => this.#network?.membersChanged(),
+      suspected: (peer, isSuspected) => this.#network?.suspected(peer, isSuspected),
+      stopped: () => {
+        void this.#network.stop();
+        this.#signIn?.stop();
+      },
+      close: async (closeSpace) => {
+        try {
+          const releasing = this.features.agreement.release();
+          if (releasing) await releasing;
+          await this.served?.close();
+        } finally {
+          await closeSpace().finally(() => this.served?.sync.close());
+        }
+      },
+    };
+  }
+
+  /** Commits the replica's initial writes, then listens and dials. */
+  async start(store: Store, signInChanged: StoreParts['signInChanged']): Promise<void> {
+    const { space } = this;
+    const { listen, swarm } = space.config;
+    space.start();
+    const signingIn = this.#signIn?.start(space.node, {
+      changed: (needed, renewed) => {
+        signInChanged?.(renewed);
+        space.emitStatus();
+        if (needed) space.emitter.emitSafely('signInNeeded', needed);
+      },
+      redial: () => this.#network.redial(),
+    });
+    if (signingIn !== undefined) await signingIn;
+    space.undoLog.start();
+    this.#network.start();
+    await space.node.flush();
+    if (listen !== null) {
+      this.served = await this.#services.serve({
+        store,
+        node: space.node,
+        metrics: this.metrics,
+        leave: async (options) => {
+          await this.#depart(options);
+          return () => this.#closeAfterLeaving();
+        },
+      });
+      const { host, port } = this.served;
+      await this.#network.listening({ host, port, isTls: listen.tls !== null });
+    }
+    if (swarm !== null) await this.#network.joinSwarm();
+  }
+
+  #observe(): Observable {
+    const { node, readiness, storage, isReady, watchCount } = this.space;
+    return {
+      node,
+      status: readiness.status(),
+      storage,
+      peers: this.#network.status(),
+      isReady,
+      watches: watchCount,
+      http: this.served?.meter ?? null,
+      refused: this.served?.sync.refused ?? {},
+    };
+  }
+
+  // ---------------------------------------------------------------- connections and membership
+
+  join(url: string): void {
+    this.space.checkOpen();
+    this.#network.join(url);
+  }
+
+  async hold(prefixes: readonly string[]): Promise<void> {
+    const { config, node } = this.space;
+    checkPrefixes('prefixes', prefixes, config.role);
+    node.change((replica, at) => replica.hold(prefixes, at));
+    await node.flush();
+  }
+
+  async leave(options: SyncedOptions): Promise<void> {
+    await this.#depart(options);
+    await this.space.close();
+  }
+
+  /** Each feature hands over its duties, and then the default space leaves. */
+  async #depart(options: SyncedOptions): Promise<void> {
+    const { features, readiness } = this.space;
+    checkWait(options);
+    this.space.checkOpen();
+    for (const feature of features) feature.checkLeave?.();
+    const leaveFrom = (index: number, remaining: SyncedOptions): Promise<void> => {
+      const feature = features[index];
+      if (feature === undefined) return readiness.leave(remaining);
+      const next = (rest: SyncedOptions): Promise<void> => leaveFrom(index + 1, rest);
+      return feature.leave?.(remaining, next) ?? next(remaining);
+    };
+    await leaveFrom(0, options);
+  }
+
+  /** Runs after the node has left and the HTTP response has been sent. */
+  #closeAfterLeaving(): void {
+    this.space.close().catch(() => {});
+    this.space.emitter.emitSafely('left');
+  }
+
+  async remove(id: string, { isForced = false }: { readonly isForced?: boolean }): Promise<void> {
+    const { features, node } = this.space;
+    this.space.checkOpen();
+    for (const feature of features) feature.checkRemoval?.(id);
+    node.change((replica, at) => replica.admin.remove(id, isForced, at));
+    await node.flush();
+  }
+
+  // ---------------------------------------------------------------- tokens and signing in
+
+  async createToken({ name, mode, prefixes = [''], expiresMs = null }: TokenOptions): Promise<string> {
+    const { node } = this.space;
+    this.space.checkOpen();
+    const token = this.#services.issuer.createToken({ mode, prefixes, expiresMs });
+    node.change((replica, at) => replica.admin.noteToken({ ...token.claims, name, createdMs: at.wallMs }, at));
+    await node.flush();
+    return token.text();
+  }
+
+  async issueToken(options: IssueOptions): Promise<string> {
+    this.space.checkOpen();
+    return this.#services.issuer.issueToken(options).text();
+  }
+
+  async revokeUser(user: string): Promise<void> {
+    this.space.checkOpen();
+    await this.#services.issuer.revokeUser(user);
+  }
+
+  createInvitation(): Invitation {
+    const invitations = this.served?.invitations;
+    if (invitations !== undefined) return invitations.create();
+    throw new HearsayError('AppMissing', 'Invitations need the options listen.serve and key.');
+  }
+
+  tokens(): ListedToken[] {
+    return this.space.node.tokens();
+  }
+
+  async revokeToken(id: string): Promise<void> {
+    const { node } = this.space;
+    this.space.checkOpen();
+    node.change((replica, at) => replica.admin.revoke(id, at));
+    await node.flush();
+  }
+
+  async renewToken(): Promise<void> {
+    this.space.checkOpen();
+    this.#signIn?.renew();
+  }
+
+  async destroy(options: DestroyOptions): Promise<void> {
+    const { config, node, context, closing, emitter } = this.space;
+    emitter.emitSafely('flushing');
+    const shut = (): Promise<void> => closing.discard();
+    await this.#services.destroy(
+      { config, node, context, shut, erased: () => emitter.emitSafely('destroyed') },
+      options,
+    );
+  }
+}

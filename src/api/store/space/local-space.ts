@@ -1,0 +1,408 @@
+/**
+ * A space that runs in this process: a replica, the node that drives it, its watches and sessions, and its features. The default
+ * space of a store is one (local-store.ts), and so is each loaded copy of a named space (features/space-copy.ts). It opens no
+ * connections; its owner does. docs/ARCHITECTURE.md traces one write through it.
+ *
+ * Invariant: once the space has closed or failed, no new operation starts and every waiting caller has been notified.
+ */
+import { PATHS_END } from '../../../../crdts/engine.ts';
+import { HearsayError } from '../../../../crdts/error.ts';
+import { endOfPrefix, keyPrefix, keysPrefix, type Path } from '../../../../crdts/path.ts';
+import type { PresenceWord } from '../../../core/protocol/terms.ts';
+import type { Level } from '../../../core/quorum/levels.ts';
+import { spaceTagOf } from '../../../core/quorum/space-tag.ts';
+import type { ReplicaOptions } from '../../../core/replica/contract.ts';
+import { Replica } from '../../../core/replica/replica.ts';
+import type { Snapshot, Storage } from '../../../platform/storage/contract.ts';
+import type { BackupOptions } from '../../../runtime/backup/backup.ts';
+import type { ExportedItem } from '../../../runtime/backup/export.ts';
+import { Node, now } from '../../../runtime/node/node.ts';
+import { checkScope } from '../../../runtime/node/scope.ts';
+import type { Replication } from '../../../runtime/node/write.ts';
+import type { Config } from '../../../runtime/options/options.ts';
+import { Emitter } from '../emitter.ts';
+import type { Feature } from '../features/feature.ts';
+import type { Platform } from '../platform.ts';
+import type { StoreStatus } from '../../types/status.ts';
+import type { BackendEvents, CatchUpOptions, SpaceBackend } from './backend.ts';
+import type { Copies, ExportOptions, RefreshOptions, SyncedOptions } from './calls.ts';
+import { Closing } from './closing.ts';
+import { type LeafNotes, SpaceContext } from './context.ts';
+import type { Inspector } from './inspector.ts';
+import { type LeafMemory, Readiness } from './readiness.ts';
+import { Sessions } from './sessions.ts';
+import { StoreHost } from './store-host.ts';
+import { UndoLog } from './undo-log.ts';
+import { checkWait } from './view.ts';
+import type { Watch, WatchOptions } from './watch.ts';
+import { Watches } from './watches.ts';
+
+export interface SpaceParts extends Pick<ReplicaOptions, 'founding' | 'space' | 'grant'> {
+  readonly config: Config;
+  /** The space closes it. */
+  readonly storage: Storage;
+  readonly platform: Platform;
+  /** What a leaf remembers about members between runs, if anything. */
+  readonly memory?: LeafMemory | undefined;
+  /** Decides when the space is ready and in sync, if the default does not apply. */
+  readonly readiness?: (node: Node) => Readiness;
+}
+
+/** The store that connects a space. */
+export interface SpaceOwner {
+  status(): Pick<StoreStatus, 'listening' | 'peers' | 'refused' | 'signIn'>;
+  membersChanged?(): void;
+  suspected?(peer: string, isSuspected: boolean): void;
+  /** The space has begun to close, or has failed. */
+  stopped?(): void;
+  /** Closes what the owner has opened. It must call `closeSpace` at some point. */
+  close?(closeSpace: () => Promise<void>): Promise<void>;
+}
+
+/** User keys sort after system keys. */
+const FIRST_KEY: Path = '\x02';
+
+export class LocalSpace implements SpaceBackend {
+  readonly config: Config;
+  readonly storage: Storage;
+  readonly replica: Replica;
+  readonly node: Node;
+  readonly context: SpaceContext;
+  readonly host: StoreHost;
+  readonly readiness: Readiness;
+  readonly undoLog: UndoLog;
+  readonly emitter = new Emitter<BackendEvents>();
+  readonly closing = new Closing(
+    () => this.#announceClosing(),
+    () => this.#close(),
+  );
+  readonly #platform: Platform;
+  readonly #owner: SpaceOwner;
+  readonly #features: Feature[] = [];
+  readonly #watches: Watches;
+  readonly #sessions: Sessions;
+  readonly #inspector: Inspector;
+
+  /** Attach the features next, and then call `start`. If this throws, the caller must close the storage. */
+  constructor(parts: SpaceParts, owner: SpaceOwner) {
+    const { config, storage, platform } = parts;
+    this.config = config;
+    this.storage = storage;
+    this.#platform = platform;
+    this.#owner = owner;
+    const replica = (this.replica = new Replica(replicaOptionsOf(parts)));
+    const node = (this.node = this.#createNode());
+    this.context = new SpaceContext(this.#createNotes());
+    this.context.observed = replica;
+    this.host = new StoreHost(node, replica, config.consistency, this.context);
+    this.undoLog = new UndoLog(node, replica.engine, () => node.flush().then(() => this.synced({})));
+    if (replica.history !== null) replica.history.undos = this.undoLog;
+    const tag = spaceTagOf(replica.spaceName);
+    this.#watches = new Watches(node, replica.engine, replica.bases, tag);
+    this.#inspector = this.#createInspector();
+    this.#sessions = new Sessions({
+      node,
+      tag,
+      clock: () => replica.sessionClock(),
+      hash: platform.hash,
+      ready: (options) => this.ready(options),
+      isReady: () => this.isReady,
+    });
+    const areFeaturesReady = (): boolean => this.#features.every((feature) => feature.isReady?.() ?? true);
+    this.readiness = parts.readiness?.(node) ?? new Readiness(config, node, parts.memory, areFeaturesReady);
+  }
+
+  #createNode(): Node {
+    return new Node({
+      storage: this.storage,
+      replica: this.replica,
+      logger: this.config.logger,
+      spans: this.#platform.spans,
+      events: {
+        batchClosed: (changed) => {
+          this.#watches.batchClosed(changed);
+          this.context.observer?.pathsChanged(changed);
+        },
+        moved: () => this.#moved(),
+        members: () => this.#owner.membersChanged?.(),
+        presence: (word) => this.emitter.emitSafely('presence', word),
+        livenessState: (peer, state) => this.#owner.suspected?.(peer, state !== 'alive'),
+        failed: (error, lostCount) => this.#failed(error, lostCount),
+      },
+    });
+  }
+
+  #createNotes(): LeafNotes {
+    const { node } = this;
+    return {
+      forget: async (key) => {
+        node.change((replica) => replica.deleteLocal(key));
+        await node.flush();
+      },
+      changeRefusals: async (removed, added) => {
+        node.change((replica) => replica.refusals?.change(removed, added));
+        await node.flush();
+      },
+      noteUndos: async (notes) => {
+        this.undoLog.add(notes);
+        await node.flush();
+      },
+    };
+  }
+
+  #createInspector(): Inspector {
+    const { node } = this;
+    return this.#platform.inspector({
+      subject: () => node.subject(),
+      quorum: node.quorum,
+      batchClosed: (read) => node.batchClosed(read),
+      snapshot: () => this.#snapshot(),
+      repair: () => node.change((replica, at) => replica.repair(at)),
+      isDoubtful: () => node.isDoubtful,
+      synced: (options) => this.synced(options),
+    });
+  }
+
+  attach<Attached extends Feature>(feature: Attached): Attached {
+    this.#features.push(feature);
+    return feature;
+  }
+
+  get features(): readonly Feature[] {
+    return this.#features;
+  }
+
+  /** Makes the replica's initial writes. The next flush commits them. */
+  start(): void {
+    const { config, node } = this;
+    if (config.journal === null) node.change((replica) => replica.clearJournal());
+    if (config.rejoin) node.change((replica, at) => replica.admin.rejoin(at));
+    if (this.readiness.isAlone) node.change((replica, at) => replica.admin.standAlone(at));
+    node.change((replica, at) => replica.nameClock(at));
+  }
+
+  // ---------------------------------------------------------------- writing and reading
+
+  get w(): Level | undefined {
+    return this.config.consistency.w;
+  }
+
+  async flush(): Promise<void> {
+    this.emitter.emitSafely('flushing');
+    await this.node.flush();
+  }
+
+  async refresh(key: string, options: RefreshOptions): Promise<Replication> {
+    const { r = this.config.consistency.r ?? 'quorum', timeoutMs, signal, isPrefix = false, scope } = options;
+    checkWait({ timeoutMs, signal });
+    checkScope(scope);
+    const interests = this.replica.interests;
+    if (interests !== null && !interests.some((prefix) => key.startsWith(prefix))) {
+      const text = 'This leaf does not hold that key. Ask a member, or call hold() with a prefix of the key.';
+      throw new HearsayError('OutsideInterests', text, { key, interests });
+    }
+    const start = isPrefix ? keysPrefix(key) : keyPrefix(key);
+    const range = start === '' ? { start: FIRST_KEY, end: PATHS_END } : { start, end: endOfPrefix(start) };
+    const replication = await this.node.quorum.pull(range, { copies: r, timeoutMs, signal, scope });
+    this.emitter.emitSafely('caughtUp');
+    return replication;
+  }
+
+  async catchUp(token: string | undefined, options: CatchUpOptions): Promise<void> {
+    if (token === undefined) return;
+    await this.#sessions.catchUp(token, options);
+    this.emitter.emitSafely('caughtUp');
+  }
+
+  sessionToken(): Promise<string> {
+    return this.#sessions.token();
+  }
+
+  copies(key: string): Copies {
+    const start = keyPrefix(key);
+    const dots = [];
+    for (const [, { entries }] of this.replica.engine.rows(start, endOfPrefix(start)))
+      for (const entry of entries) dots.push(entry);
+    const members = this.node.memberIds();
+    const holders = new Set(this.node.holdersOf(dots));
+    return {
+      events: dots.length,
+      holders: [...holders].sort(),
+      missing: [...members].filter((id) => !holders.has(id)).sort(),
+    };
+  }
+
+  watch(prefix: string, options: WatchOptions): Watch {
+    this.checkOpen();
+    return this.#watches.begin(prefix, options);
+  }
+
+  get watchCount(): number {
+    return this.#watches.size;
+  }
+
+  share(word: PresenceWord): void {
+    if (this.closing.hasBegun) return;
+    this.emitter.emitSafely('presence', word);
+    this.node.share(word);
+  }
+
+  // ---------------------------------------------------------------- snapshots
+
+  async *backup(options: BackupOptions): AsyncGenerator<Uint8Array, void> {
+    const backupOf = this.#platform.backup(options);
+    const snapshot = await this.#snapshot();
+    try {
+      yield* backupOf(snapshot);
+    } finally {
+      snapshot.close();
+    }
+  }
+
+  async *export({ prefix = '', signal }: ExportOptions): AsyncGenerator<ExportedItem, void> {
+    const snapshot = await this.#snapshot();
+    try {
+      const { exportedItems } = await import('../../../runtime/backup/export.ts');
+      yield* exportedItems(snapshot, prefix, signal);
+    } finally {
+      snapshot.close();
+    }
+  }
+
+  /** Returns a snapshot that includes all earlier writes. If the space has failed, it includes the durable ones. */
+  async #snapshot(): Promise<Snapshot> {
+    if (this.closing.hasBegun) throw closed();
+    if (this.node.failure === undefined)
+      await Promise.all([this.flush(), ...this.#features.map(async (feature) => feature.flush?.())]);
+    return this.storage.snapshot();
+  }
+
+  inspect(): Inspector {
+    return this.#inspector;
+  }
+
+  // ---------------------------------------------------------------- syncing and status
+
+  async synced(options: SyncedOptions): Promise<void> {
+    checkWait(options);
+    this.checkOpen();
+    this.emitter.emitSafely('flushing');
+    const judged = this.undoLog.waitBegins();
+    const synced = this.readiness.synced(options);
+    this.#moved();
+    await synced;
+    judged();
+    this.emitter.emitSafely('caughtUp');
+  }
+
+  get isReady(): boolean {
+    return this.readiness.isReady;
+  }
+
+  async ready(options: SyncedOptions): Promise<void> {
+    checkWait(options);
+    this.checkOpen();
+    await this.readiness.ready(options);
+  }
+
+  /** Called after each turn of the event loop in which something happened. */
+  #moved(): void {
+    if (this.readiness.moved(this.emitter.count('status') > 0)) this.emitStatus();
+  }
+
+  emitStatus(): void {
+    this.emitter.emitSafely('status', this.status());
+  }
+
+  status(): StoreStatus {
+    const { failure, state } = this.node;
+    const { kind, pendingBytes } = this.storage;
+    const status: StoreStatus = {
+      ...this.readiness.status(),
+      ...(this.config.role === 'leaf' && { leaf: this.readiness.leaf() }),
+      state,
+      failure: failure === undefined ? null : { code: failure.code, message: failure.message },
+      storage: { kind, dir: this.config.dir, pendingBytes },
+      isReady: this.isReady,
+      ...this.#owner.status(),
+    };
+    for (const feature of this.#features) Object.assign(status, feature.status?.());
+    return status;
+  }
+
+  // ---------------------------------------------------------------- closing and failure
+
+  get isOver(): boolean {
+    return this.closing.hasBegun;
+  }
+
+  /** Throws `StorageClosed`, or the error with which the space has failed. */
+  checkOpen(): void {
+    if (this.closing.hasBegun) throw closed();
+    if (this.node.failure !== undefined) throw this.node.failure;
+  }
+
+  #failed(error: HearsayError, lostCount: number): void {
+    this.#stop(error);
+    this.context.observer?.pathsChanged(null);
+    const raised = new HearsayError(error.code, error.message, { ...error.facts, lost: lostCount }, error.cause);
+    if (this.emitter.count('error') > 0) this.emitter.emitSafely('error', raised);
+    else this.#platform.warn(raised);
+  }
+
+  /** Ends all watches and waits. */
+  #stop(error: HearsayError | null): void {
+    this.#owner.stopped?.();
+    this.emitter.emitSafely('stopped');
+    this.#watches.end(error);
+    this.readiness.end(error ?? closed());
+  }
+
+  close(): Promise<void> {
+    return this.closing.close();
+  }
+
+  #announceClosing(): void {
+    this.node.liftOverloadLimit();
+    this.emitter.emitSafely('closing');
+  }
+
+  async #close(): Promise<void> {
+    this.node.stopWriting();
+    this.#stop(null);
+    const closeSpace = async (): Promise<void> => {
+      await Promise.all(this.#features.map(async (feature) => feature.close?.()));
+      await this.node.close();
+    };
+    await (this.#owner.close?.(closeSpace) ?? closeSpace());
+  }
+}
+
+function replicaOptionsOf({ config, storage, platform, founding, space, grant }: SpaceParts): ReplicaOptions {
+  const { hash, randomBytes, makeRole } = platform;
+  const { name, isNameGiven, role, interests, cluster, pace, detector, journal } = config;
+  return {
+    store: storage,
+    hash,
+    makeRole,
+    random: Math.random,
+    randomBytes,
+    now: now(),
+    name,
+    isNameGiven,
+    role,
+    interests,
+    cluster,
+    founding,
+    space,
+    grant,
+    pace,
+    detector,
+    journal: journal ?? undefined,
+    isEphemeral: config.storage === 'memory',
+  };
+}
+
+function closed(): HearsayError {
+  return new HearsayError('StorageClosed', 'The store is closed. Open it again.');
+}

@@ -1,0 +1,303 @@
+/**
+ * The data API of a space: handles, batches, quorums, watches, backups, status and events. A `Store` is this class for the
+ * default space, and `store.space(name)` returns it for a named one. A backend (backend.ts) reaches the data.
+ */
+import { Handles } from '../../../../crdts/handles.ts';
+import type { PresenceWord } from '../../../core/protocol/terms.ts';
+import type { BackupOptions } from '../../../runtime/backup/backup.ts';
+import type { ExportedItem } from '../../../runtime/backup/export.ts';
+import { importItems, type ImportResult } from '../../../runtime/backup/import.ts';
+import { checkScope } from '../../../runtime/node/scope.ts';
+import type { Replication, Write } from '../../../runtime/node/write.ts';
+import { checkPresence } from '../../../platform/system/checks.ts';
+import type { SpaceEvents, StoreEvents } from '../events.ts';
+import type { StoreStatus } from '../../types/status.ts';
+import type { BackendEvents, SpaceBackend } from './backend.ts';
+import type { Copies, ExportOptions, RefreshOptions, SessionOptions, SyncedOptions } from './calls.ts';
+import type { Inspector } from './inspector.ts';
+import { latest } from './latest.ts';
+import type { Demand } from './store-host.ts';
+import { checkWait, checkWriteOptions, Session, View, type WriteOptions } from './view.ts';
+import type { Watch, WatchOptions } from './watch.ts';
+
+type ReadMethods = 'watch' | 'refresh' | 'copies' | 'inspect' | 'export' | 'backup' | 'status' | 'watchStatus';
+type WriteMethods = 'with' | 'session' | 'flush' | 'import' | 'share';
+
+/**
+ * An open space, from `Store.space`. It has the data methods of a store, which act on the space's own keys. Quorums count
+ * the space's holders, and its status lists them as `members`.
+ */
+export interface Space extends Handles<Write>, Pick<SpaceApi, ReadMethods | WriteMethods>, AsyncDisposable {
+  readonly name: string;
+  /** See `Store.batch`. A write to another space inside it throws `CrossSpaceBatch`. */
+  batch(compose: (space: this) => unknown): Write;
+  /**
+   * Resolves when every connected holder has what this copy had at the time of the call, and this copy has what they
+   * had. It waits for at least one other holder, unless there is none. Throws like `Store.synced`.
+   */
+  synced(options?: SyncedOptions): Promise<void>;
+  /** True once this copy has been compared with another holder, or if there is none. */
+  readonly isReady: boolean;
+  ready(options?: SyncedOptions): Promise<void>;
+  on<Name extends keyof SpaceEvents>(name: Name, listener: (...values: SpaceEvents[Name]) => void): this;
+  once<Name extends keyof SpaceEvents>(name: Name, listener: (...values: SpaceEvents[Name]) => void): this;
+  off<Name extends keyof SpaceEvents>(name: Name, listener: (...values: SpaceEvents[Name]) => void): this;
+  /**
+   * Ends this handle's watches, waits until its writes are durable, and lets the space be unloaded. The handle then
+   * throws `StorageClosed`. Other handles of the space stay open. Idempotent.
+   */
+  close(): Promise<void>;
+}
+
+type Listener<Name extends keyof StoreEvents> = (...values: BackendEvents[Name]) => void;
+
+export class SpaceApi extends Handles<Write> {
+  readonly #backend: SpaceBackend;
+
+  /** Internal: use `open`. */
+  constructor(backend: SpaceBackend) {
+    super(backend.host);
+    this.#backend = backend;
+  }
+
+  // ---------------------------------------------------------------- writing
+
+  /**
+   * Applies several writes atomically: either all become durable or none does. A peer that receives the batch by push
+   * also applies it atomically. A peer that was offline catches up record by record.
+   *
+   * `compose` runs immediately and must be synchronous. Reads inside it see its earlier writes. If it throws, nothing
+   * is written and the error is rethrown.
+   *
+   *     await store.batch(() => {
+   *       store.counter('stock').subtract(1);
+   *       store.set('sold').add('x1');
+   *     });
+   *
+   * Writes inside the batch return the batch's own `Write`. A nested batch becomes part of the outer one. Throws
+   * `BatchTooLarge` above 10,000 operations or 8 MiB, `BatchNotSynchronous`, and any error of a single write.
+   */
+  batch(compose: (store: this) => unknown): Write {
+    return this.#backend.host.batch(() => compose(this));
+  }
+
+  /**
+   * Deletes everything that this store has seen under `key`, of every type. Concurrent updates survive.
+   *
+   * Local reads see the deletion immediately. A large container is then removed in slices so that other work can run,
+   * and the removal resumes at the next start after a crash or `close`. Awaiting the write waits for the whole removal.
+   * Inside `batch`, deleting more than 10,000 records throws `BatchTooLarge`.
+   */
+  override delete(key: string): Write {
+    return super.delete(key);
+  }
+
+  /** Resolves when all earlier writes are durable. Rejects with the same errors as an awaited write. */
+  flush(): Promise<void> {
+    return this.#backend.flush();
+  }
+
+  // ---------------------------------------------------------------- quorums and sessions
+
+  /**
+   * Returns a view of this store whose writes use `options`: `store.with({ w: 'quorum' }).register('x').set(1)`.
+   *
+   * Throws `InvalidOption`. If the cluster has too few members, a write throws `QuorumImpossible` and writes nothing.
+   * An awaited write rejects with `QuorumNotReached` on timeout.
+   */
+  with(options: WriteOptions): View {
+    return new View(this.#backend.host, this.#demandOf(options));
+  }
+
+  /**
+   * Performs a quorum read: pulls the data under `key` from `r` members, so that later local reads include it. This
+   * node counts toward `r` if it is a member. If R + W > N and membership has not changed, the result includes every
+   * acknowledged write and delete. Anything that the local replica lacked is stored (read repair).
+   *
+   * Throws `QuorumNotReached`, `QuorumImpossible`, `InvalidOption`, `OutsideInterests`, `StorageClosed`, or the
+   * signal's reason.
+   *
+   *     await store.refresh('cart', { r: 'quorum' });
+   *     store.set('cart').values();
+   */
+  refresh(key: string, options: RefreshOptions = {}): Promise<Replication> {
+    return this.#backend.refresh(key, options);
+  }
+
+  /**
+   * Starts a session, which can move to another node without ever seeing older data. Given the `token` of an earlier
+   * session, resolves when this store has everything that session had seen. Throws `InvalidSession`, `Timeout`,
+   * `StorageClosed`.
+   */
+  async session({ token, timeoutMs, signal, ...options }: SessionOptions = {}): Promise<Session> {
+    const { scope } = options;
+    checkWait({ timeoutMs, signal });
+    checkScope(scope);
+    await this.#backend.catchUp(token, { timeoutMs, signal, scope });
+    return new Session(this.#backend.host, this.#demandOf(options), () => this.#backend.sessionToken());
+  }
+
+  #demandOf(options: WriteOptions): Demand {
+    const demand = checkWriteOptions(options);
+    return { ...demand, w: demand.w ?? this.#backend.w };
+  }
+
+  /** Reports which members have durably stored the data under `key`, according to what they last advertised. */
+  copies(key: string): Copies {
+    return this.#backend.copies(key);
+  }
+
+  // ---------------------------------------------------------------- watching
+
+  /**
+   * Watches the keys that start with `prefix` ('' for all). Yields the latest state of each record that changes,
+   * locally or through a peer, once the change is durable. Deletes are included. Throws `InvalidClock`,
+   * `InvalidOption`, `StorageClosed`.
+   *
+   *     for await (const item of store.watch('user:', { since: saved })) { …; saved = item.clock; }
+   *
+   * The watch ends when you leave the loop, abort `signal` or close the store. A slow reader gets the latest states and
+   * skips intermediate ones.
+   *
+   * An expiry is reported when it happens, and possibly again when the record is removed. If very many records expire
+   * at once, some are reported only on removal, about a minute later. With `since`, records that have expired in the
+   * meantime are reported first.
+   */
+  watch(prefix = '', options: WatchOptions = {}): Watch {
+    return this.#backend.watch(prefix, options);
+  }
+
+  /**
+   * Sends an ephemeral presence update to local listeners and to all peers that hold its key. The update is not stored.
+   * Used by `hearsay/presence`. Throws `InvalidOption`.
+   */
+  share(word: PresenceWord): void {
+    checkPresence(word);
+    this.#backend.share(word);
+  }
+
+  // ---------------------------------------------------------------- backups
+
+  /**
+   * Streams a backup of all data written so far. Write the bytes to a file; `restore` turns the file into a store.
+   *
+   * The backup reads one consistent snapshot, at the pace of its consumer. Leaving the loop ends it. While it runs, the
+   * data file cannot reuse free space. Throws `InvalidClock`, `BackupAhead`, `RecordDamaged`, `StorageClosed`, or the
+   * signal's reason.
+   *
+   *     await pipeline(store.backup(), createWriteStream('monday.backup'));
+   *     await pipeline(store.backup({ since: await backupSince('monday.backup') }), createWriteStream('tuesday.backup'));
+   */
+  backup(options: BackupOptions = {}): AsyncGenerator<Uint8Array, void> {
+    return this.#backend.backup(options);
+  }
+
+  /**
+   * Yields the live values under the keys that start with `prefix`, from one consistent snapshot. Throws
+   * `RecordDamaged`, `StorageClosed`, or the signal's reason.
+   */
+  export(options: ExportOptions = {}): AsyncGenerator<ExportedItem, void> {
+    return this.#backend.export(options);
+  }
+
+  /**
+   * Imports up to 10,000 exported items as ordinary writes in one batch. Values that already match are skipped, so it
+   * is safe to repeat an import. Throws `InvalidItem`, `BatchTooLarge`, and any error of a write; in that case nothing
+   * is written.
+   */
+  async import(items: readonly ExportedItem[]): Promise<ImportResult> {
+    const { host } = this.#backend;
+    let result: ImportResult | undefined;
+    await host.batch(() => {
+      result = importItems(host, items);
+    });
+    return result as ImportResult;
+  }
+
+  // ---------------------------------------------------------------- syncing
+
+  /**
+   * Resolves when at least one peer is connected, every connected peer has the data that this store had at the time of
+   * the call, and this store has the data that they had advertised by then. That includes open documents. Later writes
+   * are not waited for. Throws `Timeout`, `StorageClosed`, or the signal's reason.
+   */
+  synced(options: SyncedOptions = {}): Promise<void> {
+    return this.#backend.synced(options);
+  }
+
+  /** True if the node is standalone or has compared clocks with a member since it started. Once true, it stays true. */
+  get isReady(): boolean {
+    return this.#backend.isReady;
+  }
+
+  /**
+   * Resolves when `isReady` is true: the node is standalone or has compared clocks with a member. Throws `Timeout`,
+   * `StorageClosed`, or the signal's reason.
+   */
+  ready(options: SyncedOptions = {}): Promise<void> {
+    return this.#backend.ready(options);
+  }
+
+  // ---------------------------------------------------------------- inspection
+
+  /** Returns the current state of the node, its cluster, its links and its counters, as plain JSON values. */
+  status(): StoreStatus {
+    return this.#backend.status();
+  }
+
+  /**
+   * Yields the current status, then a new one after each `status` event, until the store closes or `signal` is aborted.
+   * A slow reader gets the latest status and skips intermediate ones.
+   */
+  watchStatus({ signal }: { readonly signal?: AbortSignal | undefined } = {}): AsyncGenerator<StoreStatus, void> {
+    const { emitter } = this.#backend;
+    return latest({
+      read: () => this.status(),
+      listen: (note) => {
+        emitter.on('status', note);
+        emitter.on('stopped', note);
+        return () => {
+          emitter.off('status', note);
+          emitter.off('stopped', note);
+        };
+      },
+      isOver: () => this.#backend.isOver,
+      signal,
+    });
+  }
+
+  /** Returns the inspector, which explains who wrote a value, how replicas differ and why a tombstone is still kept. */
+  inspect(): Inspector {
+    return this.#backend.inspect();
+  }
+
+  // ---------------------------------------------------------------- events and closing
+
+  on<Name extends keyof StoreEvents>(name: Name, listener: (...values: StoreEvents[Name]) => void): this {
+    this.#backend.emitter.on(name, listener as Listener<Name>);
+    return this;
+  }
+
+  once<Name extends keyof StoreEvents>(name: Name, listener: (...values: StoreEvents[Name]) => void): this {
+    this.#backend.emitter.once(name, listener as Listener<Name>);
+    return this;
+  }
+
+  off<Name extends keyof StoreEvents>(name: Name, listener: (...values: StoreEvents[Name]) => void): this {
+    this.#backend.emitter.off(name, listener as Listener<Name>);
+    return this;
+  }
+
+  /**
+   * Closes the store: commits pending writes, says goodbye to peers and releases the storage. New writes throw
+   * `StorageClosed`. Rejects if the last commit fails, but still releases everything. Idempotent.
+   */
+  close(): Promise<void> {
+    return this.#backend.close();
+  }
+
+  /** Calls `close`. Supports `await using`. */
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close();
+  }
+}
