@@ -27,7 +27,7 @@ export interface Wait {
 export class Members {
   readonly #store: Store;
   readonly #access: FilesFeature;
-  readonly #channels = new Map<string, Channel>();
+  readonly #connections = new Map<string, FileConnection>();
   /** The member that last transferred a chunk. An interrupted upload resumes only there. */
   #preferred: string | undefined;
   /** The token with which the connections were opened. */
@@ -121,7 +121,7 @@ export class Members {
     const known = this.#connections.get(node);
     if (known !== undefined) return known;
     const dial = this.#access.dial as NonNullable<FilesFeature['dial']>;
-    const channel = new Channel({
+    const connection = new FileConnection({
       node,
       url,
       dial: dial(() => ({ node: unhex(self.node), cluster: unhex(self.cluster ?? '') })),
