@@ -20,7 +20,7 @@ import { Probe } from '../transport/transport.contract.ts';
 /** Raising it is a decision: each kilobyte is waited for. */
 const gzipBytesMax = 20_000;
 
-const LEAF = `export { sealedDial } from './src/browser/seal.ts'; export { parseToken } from './src/auth/token.ts';`;
+const LEAF = `export { sealedDial } from './src/browser/seal.ts'; export { parseToken } from './src/platform/auth/token.ts';`;
 
 let bundle: Uint8Array;
 

@@ -225,8 +225,11 @@ test('writes that a failed disk has lost disappear in a step', async () => {
   const store = await openStore({ storage });
   store.on('error', () => {});
   const steps = stepsOf(store, (view) => view.register('a').get());
+  // Otherwise the commit may begin, and fail, before the step that shows the write.
+  storage.hold();
+  const write = store.register('a').set(1);
   storage.fail();
-  await expect(store.register('a').set(1)).rejects.toMatchObject({ code: 'StorageFailed' });
+  await expect(write).rejects.toMatchObject({ code: 'StorageFailed' });
   await nextTurn();
   expect([steps, sourceOf(store).isSettled]).toEqual([[1, undefined], false]);
 });
