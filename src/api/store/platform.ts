@@ -12,7 +12,7 @@ import type { Spans } from '../../platform/telemetry/spans.ts';
 import type { BackupOptions } from '../../runtime/backup/backup.ts';
 import type { Network, NetworkOptions } from '../../runtime/mesh/network.ts';
 import type { Node } from '../../runtime/node/node.ts';
-import type { WaitOptions } from '../../runtime/node/waiters.ts';
+import type { WaitOptions } from '../../platform/system/waiters.ts';
 import type { ApiStore } from '../types/api-store.ts';
 import type { DestroyOptions, DestroyParts } from './destroying.ts';
 import type { Observable } from './observation.ts';

@@ -11,7 +11,7 @@ import type { SealSelf } from '../../../platform/transport/seal-dialer.ts';
 import type { Coordinating } from '../../../runtime/coordination/coordination.ts';
 import type { Gateway } from '../../../runtime/coordination/gateway.ts';
 import type { AgreementOperator } from '../../../runtime/coordination/operator.ts';
-import type { WaitOptions } from '../../../runtime/node/waiters.ts';
+import type { WaitOptions } from '../../../platform/system/waiters.ts';
 import type { SpacesStatus } from '../../types/status.ts';
 
 export interface Feature {
