@@ -11,7 +11,8 @@ import type { Disasters } from './disasters.ts';
 import { clockOn, hasDurable } from './disk-clocks.ts';
 import type { Membership } from './membership.ts';
 import { isHeld, isPathHeld } from './operations.ts';
-import { dotId, type Oracle } from './oracle.ts';
+import { dotId } from './event.ts';
+import type { Oracle } from './oracle.ts';
 import type { Processes } from './processes.ts';
 import { Quorums } from './quorums.ts';
 import { Sessions } from './sessions.ts';
@@ -57,7 +58,7 @@ export class Clients {
     });
     this.#sessions = new Sessions({
       isPromised: () => !disasters.hasLostRecords && !disasters.hasCloned,
-      isExcused: (path) => oracle.isExcused(path),
+      isExcused: (path) => oracle.losses.isExcused(path),
       nameOf: ({ actor, n }) => oracle.nameOf(dotId(actor, n)),
       isReplacedAt: ({ actor, n }, ids) =>
         oracle.replacersOf(dotId(actor, n)).some((later) => ids.some((id) => hasDurableAt(id, later))),

@@ -9,7 +9,8 @@
 import type { Clock } from '../../../crdts/clock.ts';
 import { clockOn, hasDurable } from './disk-clocks.ts';
 import type { Backup } from './disk.ts';
-import type { Oracle, CorruptionKind } from './oracle.ts';
+import { type CorruptionKind, corruptRecord } from './corruption.ts';
+import type { Oracle } from './oracle.ts';
 import type { Processes } from './processes.ts';
 import { rebuilt } from './rebuilt.ts';
 import type { SimulatedNode } from './simulated-node.ts';
@@ -55,7 +56,7 @@ export class Disasters {
     if (before !== null) this.#wentBack(node, before);
     // Exclude the corrupt disk, whose indexes may still list dots that it has lost.
     if (this.#corrupted !== null)
-      this.#oracle.checkCorruptDots(this.#otherMembers(this.#corrupted).map(({ disk }) => disk));
+      this.#oracle.losses.checkCorruptDots(this.#otherMembers(this.#corrupted).map(({ disk }) => disk));
   }
 
   backup(node: SimulatedNode): void {
@@ -96,7 +97,7 @@ export class Disasters {
 
   #wentBack(node: SimulatedNode, before: Clock): void {
     this.#hasGoneBack = true;
-    this.#oracle.wentBack(
+    this.#oracle.losses.wentBack(
       before,
       clockOn(node.disk),
       this.#otherMembers(node).map(({ disk }) => clockOn(disk)),
@@ -116,7 +117,9 @@ export class Disasters {
     if (node.core !== null || node.role !== 'member' || (this.#corrupted ?? node) !== node) return false;
     const others = this.#otherMembers(node).map(({ disk }) => disk);
     if (others.length === 0) return false;
-    if (!this.#oracle.rot(node.disk, index, how, others)) return false;
+    const corruption = corruptRecord(node.disk, index, how);
+    if (corruption === null) return false;
+    this.#oracle.losses.corrupted(corruption, others);
     this.#hasGoneBack = true;
     this.#corrupted = node;
     return true;

@@ -5,7 +5,8 @@
  */
 import type { RemovalId } from '../../core/protocol/terms.ts';
 import { endOfPrefix, type Path } from '../../../crdts/path.ts';
-import type { DotId, Oracle, SimulatedEvent } from './oracle.ts';
+import type { DotId, SimulatedEvent } from './event.ts';
+import type { Oracle } from './oracle.ts';
 import type { SimulatedDisk } from './disk.ts';
 import { failure } from '../kit/failure.ts';
 

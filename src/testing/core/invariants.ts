@@ -9,7 +9,7 @@ import type { Clock } from '../../../crdts/clock.ts';
 import type { Cluster } from './cluster.ts';
 import { clockOn } from './disk-clocks.ts';
 import { failure } from '../kit/failure.ts';
-import { findingsOn, tombstonesOf, latestExpiry, liveOn } from './oracle.ts';
+import { findingsOn, tombstonesOf, latestExpiry, liveOn } from './disk-records.ts';
 import { checkLists, itemsAt } from './lists.ts';
 import { hasDebt } from './rights.ts';
 import type { SimulatedNode } from './simulated-node.ts';
@@ -49,7 +49,7 @@ export function checkMidway(cluster: Cluster): void {
 function checkTwins(cluster: Cluster, a: SimulatedNode, b: SimulatedNode): void {
   if (cluster.processes.statusOf(a).hasResidue || cluster.processes.statusOf(b).hasResidue) return;
   const intactOn = ({ disk }: SimulatedNode): string[] =>
-    liveOn(disk).filter((id) => !cluster.oracle.isAtCorruptPath(id));
+    liveOn(disk).filter((id) => !cluster.oracle.losses.isAtCorruptPath(id));
   const atA = intactOn(a);
   const atB = intactOn(b);
   if (atA.join() === atB.join()) return;
@@ -203,7 +203,7 @@ function checkContents(cluster: Cluster): void {
   const { oracle } = cluster;
   const nodes = currentMembersOf(cluster);
   const members = nodes.filter(isMember);
-  oracle.hasListedLiveDots = cluster.processes.countOf('round: alive applied') > 0;
+  oracle.losses.hasListedLiveDots = cluster.processes.countOf('round: alive applied') > 0;
   const first = members[0];
   if (first === undefined) return failure('NobodyLeft', 'All members have left.');
   const clock = clockOn(first.disk);
@@ -224,7 +224,7 @@ function checkContents(cluster: Cluster): void {
       if (own !== order) failure('OrdersDiffer', `${first.name} and ${node.name} order a list differently.`);
     }
     if (status.hasResidue) {
-      if (!oracle.hasExcuses)
+      if (!oracle.losses.hasExcuses)
         failure('ResidueLeft', `${node.name} still has per-record causal context after settling.`);
       continue;
     }

@@ -105,7 +105,7 @@ export class Membership {
     if (!core.memberIds().has(node.id)) return false;
     this.#processes.call(by, (now) => core.admin.remove(node.id, true, now));
     this.#removed.add(node.id);
-    this.#oracle.removed(
+    this.#oracle.losses.removed(
       node.run.node,
       this.currentMembers().map(({ disk }) => clockOn(disk)),
     );
@@ -137,7 +137,7 @@ export class Membership {
   rejoin(node: SimulatedNode): boolean {
     const { core } = node;
     if (core === null || this.#processes.isPaused(node) || !this.#processes.statusOf(node).isRemoved) return false;
-    this.#oracle.cameBack(node.run.node);
+    this.#oracle.losses.cameBack(node.run.node);
     this.#processes.call(node, (now) => core.admin.rejoin(now));
     node.isLeaving = false;
     this.#processes.after(node);
@@ -151,7 +151,7 @@ export class Membership {
     const { nodes } = this.#processes;
     const others = nodes.filter((node) => node.role === 'member' && !this.isOut(node)).map(({ disk }) => clockOn(disk));
     for (const node of nodes) {
-      if (this.#removed.has(node.id)) this.#oracle.wentBack(clockOn(node.disk), new Clock(), others);
+      if (this.#removed.has(node.id)) this.#oracle.losses.wentBack(clockOn(node.disk), new Clock(), others);
     }
   }
 

@@ -7,120 +7,23 @@
  * messages: a dot's value is *live* unless an event in the set replaced it. The replicas must reach that result,
  * however they synced.
  *
- * A counter's value is the sum of its additions, minus those that a reset in the set had seen. A counter stores each
- * actor's additions as a running total, called a *chain*. A reset has seen exactly the chains that were in its author's
- * record, as they stood then.
- *
- * The oracle tolerates only unavoidable losses. An event that was not durable when its node crashed must vanish without
- * a trace. A disk can also lose a durable event, through a restored backup or a power failure with `relaxed`
- * durability. That event may vanish, but only if no other replica had it at that moment. The values that it replaced
- * may stay removed even so, because a later event that replaced the lost one also carries its effect.
+ * The oracle tolerates only unavoidable losses, which losses.ts lists.
  */
-import { Reader } from '../../../crdts/bytes.ts';
 import { dotCountOf, type Clock } from '../../../crdts/clock.ts';
 import { type Actor, type Dot, formatActor } from '../../../crdts/dot.ts';
-import { DotIndex } from '../../../crdts/dot-index.ts';
-import { Engine, numberOfKey } from '../../../crdts/engine.ts';
+import { numberOfKey } from '../../../crdts/engine.ts';
 import { isPresent } from '../../../crdts/handles.ts';
 import { type Path, parsePath, SYSTEM } from '../../../crdts/path.ts';
-import { EMPTY_ROW, type Entry, expiryOf, type Row } from '../../../crdts/record.ts';
+import { type Entry, expiryOf, type Row } from '../../../crdts/record.ts';
 import { counterValue } from '../../../crdts/types/counter.ts';
 import { NODES } from '../../core/cluster/node-record.ts';
-import { verify } from '../../core/inspect/verify.ts';
-import { Fingerprint } from '../../core/repair/fingerprint.ts';
-import { rowIn, type SimulatedDisk } from './disk.ts';
-import { clockOn } from './disk-clocks.ts';
+import type { SimulatedDisk } from './disk.ts';
 import { failure } from '../kit/failure.ts';
 import { isPathHeld } from './operations.ts';
-import { cheapHash } from '../kit/random.ts';
-
-/** A dot encoded as a string, as by `keyOfDot`. */
-export type DotId = string;
-
-/** One run of a node's process, from start to exit. */
-export interface ProcessRun {
-  readonly node: number;
-  readonly name: string;
-  /** The store is discarded when the process ends. */
-  readonly isEphemeral: boolean;
-  /** The number of batches closed, and the number reported to the replica as durable. */
-  batchClosed: number;
-  durable: number;
-  /** The wall time of the current call, used for expiry. */
-  wallMs: number;
-}
-
-/** The additions of one chain, up to event `n`. */
-interface ChainSeen {
-  readonly chain: string;
-  readonly n: number;
-}
-
-export interface SimulatedEvent {
-  readonly id: DotId;
-  readonly actor: Actor;
-  readonly n: number;
-  readonly run: ProcessRun;
-  readonly batch: number;
-  readonly path: Path;
-  readonly entry: Entry;
-  readonly replaces: readonly DotId[];
-  /** Set for a counter addition. */
-  readonly chain?: string;
-  readonly delta?: bigint;
-  /** Set for a counter reset. */
-  readonly seen?: readonly ChainSeen[];
-  /** The event may be gone: a disk lost it after it was durable, and no other replica had it then. */
-  mayBeLost: boolean;
-}
-
-const SHARD_BYTES = 2;
-const ROWS = `r${'\0'.repeat(SHARD_BYTES)}`;
-const ROWS_END = `r${'\0'.repeat(SHARD_BYTES - 1)}\x01`;
-const TOMBSTONES = `g${'\0'.repeat(SHARD_BYTES)}`;
-const TOMBSTONES_END = `g${'\0'.repeat(SHARD_BYTES - 1)}\x01`;
-const FINGERPRINT = `k${'\0'.repeat(SHARD_BYTES)}`;
-const ROW_SPACE = 'r'.charCodeAt(0);
-const TOMBSTONE_INDEX = 'g'.charCodeAt(0);
-
-const idOf = (entry: Entry): DotId => dotId(entry.actor, entry.n);
-
-/** Encodes `n` like `keyOfNumber`, inlined because this is a hot path. */
-export function dotId(actor: Actor, n: number): DotId {
-  if (n < 0x100) return `${actor}\x01${String.fromCharCode(n)}`;
-  let text = '';
-  for (let rest = n; rest >= 1; rest = Math.floor(rest / 256)) text = String.fromCharCode(rest % 256) + text;
-  return actor + String.fromCharCode(text.length) + text;
-}
-
-const dotOf = (id: DotId): Dot => ({ actor: id.slice(0, 8) as Actor, n: numberOfKey(id.slice(8)) });
-
-const GARBAGE = Uint8Array.of(0xff);
-
-const dotIndexOn = (disk: SimulatedDisk): DotIndex => new DotIndex(disk, (letter) => letter + '\0'.repeat(SHARD_BYTES));
-
-/** Returns the findings of `verify` for a disk. */
-export function findingsOn(disk: SimulatedDisk): string[] {
-  const verifying = verify(disk, new Engine(disk), cheapHash);
-  for (;;) {
-    const { done, value } = verifying.next();
-    if (done) return value.findings.map(({ what, path }) => `${what} at ${JSON.stringify(path)}`);
-  }
-}
-
-/** Decodes a row. A corrupted row reads as empty. */
-const rowOf = (bytes: Uint8Array | undefined): Row =>
-  bytes === undefined || isSame(bytes, GARBAGE) ? EMPTY_ROW : rowIn(bytes);
-
-/** How a record is corrupted: only its row is lost, the row and all derived data are lost, or its bytes are garbage. */
-export type CorruptionKind = 'row' | 'whole' | 'garbled';
-
-/** The expected result of a set of events. */
-export interface Expected {
-  /** The dots that are live. */
-  readonly live: ReadonlySet<DotId>;
-  readonly counters: ReadonlyMap<Path, bigint>;
-}
+import { isOn, isSame, ROW_SPACE, rowOf, ROWS, ROWS_END, SHARD_BYTES, TOMBSTONE_INDEX } from './disk-records.ts';
+import { type DotId, dotId, dotOf, idOf, type ProcessRun, type SimulatedEvent } from './event.ts';
+import { countingOf, type Expected, expectedOf } from './expected.ts';
+import { Losses } from './losses.ts';
 
 export class Oracle {
   readonly #events = new Map<DotId, SimulatedEvent>();
@@ -131,23 +34,8 @@ export class Oracle {
   readonly #isCounter = new Map<Path, boolean>();
   /** Events that were not durable when their node crashed. No replica may ever receive them. */
   readonly #unadvertised = new Map<DotId, SimulatedEvent>();
-  /** Paths at which a disk rollback may have lost a durable event. */
-  readonly #excused = new Set<Path>();
-  /** The paths of corrupted records, and the dots that they held. */
-  readonly #corruptPaths = new Set<Path>();
-  readonly #corruptDots = new Set<DotId>();
-  /** Of those dots: the ones whose row is missing instead of unreadable, and the ones that the dot index lost too. */
-  readonly #vanished = new Set<DotId>();
-  readonly #traceless = new Set<DotId>();
-  /** Corrupted dots that no other member had. */
-  readonly #lastCopies = new Set<DotId>();
-  /** Vanished dots whose record a replica changed before it noticed the loss. Its peers then remove them too. */
-  readonly #overwritten = new Set<DotId>();
-  /** A full round has listed the live dots, and so reported the traceless ones as deleted. */
-  hasListedLiveDots = false;
-  /** Removed nodes, and the chains that they extended without any remaining member's knowledge (decision 11). */
-  readonly #removed = new Set<number>();
-  readonly #outsideChains = new Set<string>();
+  /** The losses that the checks tolerate. */
+  readonly losses = new Losses(this.#events);
   readonly #expiryGraceMs: number;
   /** Called for every event. */
   onEvent: ((event: SimulatedEvent) => void) | undefined;
@@ -166,21 +54,6 @@ export class Oracle {
 
   events(): IterableIterator<SimulatedEvent> {
     return this.#events.values();
-  }
-
-  /** True if a disk rollback lost events that no other replica had. */
-  get hasExcuses(): boolean {
-    return this.#excused.size > 0;
-  }
-
-  /** A disk may have lost a durable event of this record that no other replica had. */
-  isExcused(path: Path): boolean {
-    return this.#excused.has(path);
-  }
-
-  /** Whether the dot belongs to a record that was corrupted on some disk. */
-  isAtCorruptPath(id: DotId): boolean {
-    return this.#corruptPaths.size > 0 && this.#corruptPaths.has(this.#events.get(id)?.path ?? '');
   }
 
   name(actor: Actor): string {
@@ -219,21 +92,13 @@ export class Oracle {
     if (key.charCodeAt(0) !== ROW_SPACE) return;
     const path = key.slice(ROWS.length);
     const before = new Set(rowOf(disk.before(key)).entries.map(idOf));
-    if (this.#corruptPaths.has(path)) this.#noteOverwritten(disk, path, before, rowOf(value));
+    this.losses.written(disk, path, before, rowOf(value));
     for (const entry of rowOf(value).entries) {
       const id = idOf(entry);
       if (before.has(id)) continue;
       const event = this.#events.get(id);
       if (event === undefined) this.#happened(run, disk, entry, path);
       else if (event.run !== run) this.#heard(run, event, path);
-    }
-  }
-
-  #noteOverwritten(disk: SimulatedDisk, path: Path, before: ReadonlySet<DotId>, after: Row): void {
-    for (const id of this.#vanished) {
-      const event = this.#events.get(id) as SimulatedEvent;
-      if (event.path !== path || before.has(id) || after.entries.some((entry) => idOf(entry) === id)) continue;
-      if (clockOn(disk).has(event.actor, event.n)) this.#overwritten.add(id);
     }
   }
 
@@ -294,7 +159,7 @@ export class Oracle {
       ...(this.#isCounterPath(path) ? countingOf(entry, before, replaced) : undefined),
     };
     this.#events.set(id, event);
-    if (event.chain !== undefined && this.#removed.has(run.node)) this.#outsideChains.add(event.chain);
+    this.losses.happened(event);
     this.onEvent?.(event);
   }
 
@@ -378,7 +243,7 @@ export class Oracle {
     );
   }
 
-  // ---------------------------------------------------------------- data loss
+  // ---------------------------------------------------------------- crashes
 
   /** Records a crash of `run`. The events of its non-durable batches never happened, and no replica may know them. */
   crashed(run: ProcessRun): void {
@@ -389,128 +254,11 @@ export class Oracle {
     }
   }
 
-  /**
-   * Records that a replica's clock was rolled back from `before` to `after`. `others` are the other replicas' clocks.
-   */
-  wentBack(before: Clock, after: Clock, others: readonly Clock[]): void {
-    for (const event of this.#events.values()) {
-      const { actor, n } = event;
-      if (!before.has(actor, n) || after.has(actor, n) || others.some((clock) => clock.has(actor, n))) continue;
-      event.mayBeLost = true;
-      this.#excused.add(event.path);
-    }
-  }
-
-  /**
-   * Records that an operator removed a node. `others` are the other members' clocks. Members do not wait for a removed
-   * node, so they may prune a counter's reset tombstone before the node returns with additions to a chain that the
-   * tombstone named (decision 11).
-   */
-  removed(node: number, others: readonly Clock[]): void {
-    this.#removed.add(node);
-    for (const { run, chain, actor, n } of this.#events.values()) {
-      if (run.node !== node || chain === undefined || others.some((clock) => clock.has(actor, n))) continue;
-      this.#outsideChains.add(chain);
-    }
-  }
-
-  cameBack(node: number): void {
-    this.#removed.delete(node);
-  }
-
-  /**
-   * True if a reset saw a chain that a removed node extended, so that the counter may include additions that were
-   * reset.
-   */
-  #mayHaveComeBack(path: Path): boolean {
-    if (this.#outsideChains.size === 0) return false;
-    for (const { path: other, seen } of this.#events.values())
-      if (other === path && seen?.some(({ chain }) => this.#outsideChains.has(chain)) === true) return true;
-    return false;
-  }
-
-  /**
-   * Corrupts a record on a disk. With `whole`, it also removes the record's dots from the indexes and its share from
-   * the stored fingerprint, as if the writes had never happened. Dots that no other replica has may be lost
-   * permanently, and the record's deletes may be undone. Returns false if the disk has no user records.
-   */
-  rot(disk: SimulatedDisk, index: number, how: CorruptionKind, others: readonly SimulatedDisk[]): boolean {
-    const rows = [...disk.range(ROWS, ROWS_END)].filter(([key]) => !key.startsWith(SYSTEM, ROWS.length));
-    const row = rows[index % Math.max(1, rows.length)];
-    if (row === undefined) return false;
-    const [key, bytes] = row;
-    const path = key.slice(ROWS.length);
-    const { entries } = rowOf(bytes);
-    this.#corruptPaths.add(path);
-    if (how === 'garbled') disk.put(key, GARBAGE);
-    else disk.delete(key);
-    const dots = dotIndexOn(disk);
-    for (const entry of entries) {
-      const id = idOf(entry);
-      this.#corruptDots.add(id);
-      if (how !== 'garbled') this.#vanished.add(id);
-      if (how !== 'whole') continue;
-      this.#traceless.add(id);
-      dots.delete(id);
-      disk.delete(TOMBSTONES + id);
-    }
-    dots.save();
-    if (how === 'whole') {
-      const sum = new Fingerprint(cheapHash, disk.get(FINGERPRINT));
-      sum.change(path, rowOf(bytes), EMPTY_ROW);
-      disk.put(FINGERPRINT, sum.bytes());
-    }
-    disk.commit();
-    disk.sync();
-    // A single replica cannot detect a loss that leaves no trace.
-    const place = JSON.stringify(path);
-    if (how !== 'whole' && entries.length > 0 && !findingsOn(disk).some((found) => found.endsWith(`at ${place}`)))
-      failure('DamageUnseen', `verify did not detect that the record at ${place} is corrupt.`);
-    this.checkCorruptDots(others);
-    return true;
-  }
-
-  /**
-   * Marks corrupted dots as permanently lost if none of `disks` has them, for example because a holder crashed before
-   * they were durable.
-   */
-  checkCorruptDots(disks: readonly SimulatedDisk[]): void {
-    for (const id of this.#corruptDots) {
-      const event = this.#events.get(id) as SimulatedEvent;
-      if (disks.some((disk) => this.#isOn(disk, id))) continue;
-      this.#lastCopies.add(id);
-      event.mayBeLost = true;
-      this.#excused.add(event.path);
-    }
-  }
-
-  #isOn(disk: SimulatedDisk, id: DotId): boolean {
-    const { path } = this.#events.get(id) as SimulatedEvent;
-    return rowOf(disk.get(ROWS + path)).entries.some((entry) => idOf(entry) === id);
-  }
-
   // ---------------------------------------------------------------- checking
 
   /** Returns the expected result of the events in `clock`. */
   expect(clock: Clock): Expected {
-    const live = new Set<DotId>();
-    const counters = new Map<Path, bigint>();
-    const chains = new Map<string, number>();
-    const survivors: SimulatedEvent[] = [];
-    for (const event of this.#events.values()) {
-      if (!clock.has(event.actor, event.n)) continue;
-      survivors.push(event);
-      if (event.entry.kind === 'live') live.add(event.id);
-      if (event.seen === undefined) continue;
-      for (const { chain, n } of event.seen) if (n > (chains.get(chain) ?? 0)) chains.set(chain, n);
-    }
-    for (const { replaces } of survivors) for (const id of replaces) live.delete(id);
-    for (const { path, chain, delta, n, seen } of survivors) {
-      if (chain === undefined && seen === undefined) continue;
-      const counts = chain !== undefined && n > (chains.get(chain) ?? 0);
-      counters.set(path, (counters.get(path) ?? 0n) + (counts ? (delta as bigint) : 0n));
-    }
-    return { live, counters };
+    return expectedOf(this.#events.values(), clock);
   }
 
   /** Returns the paths of the live events. */
@@ -558,10 +306,8 @@ export class Oracle {
         failure('NotItsShare', `${who} stores a record outside its prefixes.`);
       for (const entry of entries) found += this.#checkEntry(path, entry, expected, who);
       const sum = expected.counters.get(path);
-      if (sum === undefined || counterValue(entries) === sum || this.#corruptPaths.has(path)) continue;
-      if (!this.#excused.has(path) && !this.#mayHaveComeBack(path)) {
-        failure('CounterNotExact', `A counter on ${who} is ${counterValue(entries)} but should be ${sum}.`);
-      }
+      if (sum === undefined || counterValue(entries) === sum || this.losses.excusesCounter(path)) continue;
+      failure('CounterNotExact', `A counter on ${who} is ${counterValue(entries)} but should be ${sum}.`);
     }
     const wanted = isShare ? this.#share(expected.live, interests) : expected.live;
     if (found !== wanted.size) this.#checkMissing(disk, wanted, who, isShare);
@@ -579,7 +325,7 @@ export class Oracle {
     if (kind !== 'live') return 0;
     if (expected.live.has(id)) return 1;
     // The event that replaced this dot may have been lost with the record.
-    if (this.#corruptPaths.has(path)) return 0;
+    if (this.losses.isCorrupt(path)) return 0;
     return failure(
       'CameBack',
       `${who} stores ${this.nameOf(id)} as live, although ${this.#replacersOf(id)} replaced it.`,
@@ -588,13 +334,8 @@ export class Oracle {
 
   #checkMissing(disk: SimulatedDisk, wanted: ReadonlySet<DotId>, who: string, isLeaf: boolean): void {
     for (const id of wanted) {
-      if (this.#isOn(disk, id) || this.#lastCopies.has(id)) continue;
-      // The conditions under which a vanished record counts as deleted (docs/ARCHITECTURE.md).
-      if (this.#overwritten.has(id)) continue;
-      if (this.#traceless.has(id) && (isLeaf || this.hasListedLiveDots)) continue;
-      // The event that removed this dot may itself have been lost, while a later event carried its effect.
-      const { path } = this.#events.get(id) as SimulatedEvent;
-      if (this.#excused.has(path) && this.#lostReplacers(id).length > 0) continue;
+      const event = this.#events.get(id) as SimulatedEvent;
+      if (isOn(disk, event) || this.losses.excusesAbsence(event, isLeaf)) continue;
       failure('Vanished', `${who} lacks ${this.nameOf(id)}, and no surviving event replaced it.`);
     }
   }
@@ -608,78 +349,10 @@ export class Oracle {
     return share;
   }
 
-  #lostReplacers(id: DotId): SimulatedEvent[] {
-    return [...this.#events.values()].filter((event) => event.mayBeLost && event.replaces.includes(id));
-  }
-
   #replacersOf(id: DotId): string {
     const names = [...this.#events.values()]
       .filter(({ replaces }) => replaces.includes(id))
       .map((e) => this.nameOf(e.id));
     return names.length === 0 ? 'an unknown event' : names.join(', ');
   }
-}
-
-/** The dots that are live in the rows of a disk, sorted. */
-export function liveOn(disk: SimulatedDisk): DotId[] {
-  const ids: DotId[] = [];
-  for (const [, value] of disk.range(ROWS, ROWS_END)) {
-    for (const entry of rowOf(value).entries) if (entry.kind === 'live') ids.push(idOf(entry));
-  }
-  return ids.sort();
-}
-
-/**
- * Counts the tombstones on a disk that can be pruned once every member has them. A counter's reset tombstone is needed
- * while its record has live additions. Reset tombstones are not counted at all without `withMarks`.
- */
-export function tombstonesOf(disk: SimulatedDisk, withMarks = true, withCausalContext = true): number {
-  let count = 0;
-  const dots = dotIndexOn(disk);
-  for (const [key] of disk.range(TOMBSTONES, TOMBSTONES_END)) {
-    const id = key.slice(TOMBSTONES.length);
-    const { entries, causalContext } = rowOf(disk.get(ROWS + (dots.get(id) ?? '')));
-    if (!withCausalContext && causalContext !== null) continue;
-    const isMark = entries.some((entry) => entry.kind === 'ghost' && entry.body.length > 0 && idOf(entry) === id);
-    if (!isMark || (withMarks && !entries.some(({ kind }) => kind === 'live'))) count++;
-  }
-  return count;
-}
-
-/** Returns the latest expiry time on this disk that is at most `maxMs`, or 0 if there is none. */
-export function latestExpiry(disk: SimulatedDisk, maxMs: number): number {
-  let latest = 0;
-  for (const [, value] of disk.range(ROWS, ROWS_END)) {
-    const expires = expiryOf(rowOf(value).entries);
-    if (expires > latest && expires <= maxMs) latest = expires;
-  }
-  return latest;
-}
-
-/** Derives a counter event's effect on the sum from the previous row. */
-function countingOf(
-  entry: Entry,
-  before: Row,
-  replaced: readonly Entry[],
-): Pick<SimulatedEvent, 'chain' | 'delta' | 'seen'> {
-  if (entry.kind === 'ghost') {
-    const seen = before.entries.filter(({ kind }) => kind === 'live').map((e) => ({ chain: chainOf(e).name, n: e.n }));
-    return { seen };
-  }
-  const { name, total } = chainOf(entry);
-  const extended = replaced.find((e) => e.kind === 'live' && chainOf(e).name === name);
-  return { chain: name, delta: total - (extended === undefined ? 0n : chainOf(extended).total) };
-}
-
-function chainOf(entry: Entry): { name: string; total: bigint } {
-  const reader = new Reader(entry.body);
-  const name = dotId(entry.actor, reader.varint());
-  return { name, total: BigInt(reader.varint()) - BigInt(reader.varint()) };
-}
-
-function isSame(a: Uint8Array, b: Uint8Array): boolean {
-  if (a === b) return true;
-  if (a.length !== b.length) return false;
-  for (let i = 0; i < a.length; i++) if (a[i] !== b[i]) return false;
-  return true;
 }

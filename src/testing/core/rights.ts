@@ -15,7 +15,8 @@ import { isEvictionPending } from '../../core/replica/holding.ts';
 import { DEBT, FINAL, WITHHELD, WITHHELD_END } from '../../core/replica/withholding.ts';
 import { failure } from '../kit/failure.ts';
 import { isPathHeld } from './operations.ts';
-import type { DotId, Oracle, ProcessRun, SimulatedEvent } from './oracle.ts';
+import type { DotId, ProcessRun, SimulatedEvent } from './event.ts';
+import type { Oracle } from './oracle.ts';
 import type { Processes } from './processes.ts';
 import type { SimulatedNode } from './simulated-node.ts';
 

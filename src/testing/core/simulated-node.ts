@@ -8,7 +8,7 @@ import type { Host } from '../../../crdts/handles.ts';
 import type { Grant } from '../../core/cluster/grants.ts';
 import type { ReplicaCore } from '../../core/replica/contract.ts';
 import type { Backup, SimulatedDisk } from './disk.ts';
-import type { ProcessRun } from './oracle.ts';
+import type { ProcessRun } from './event.ts';
 
 export class SimulatedNode {
   readonly index: number;

@@ -18,7 +18,8 @@ import { isEvictionPending } from '../../core/replica/holding.ts';
 import type { Replica } from '../../core/replica/replica.ts';
 import { failure } from '../kit/failure.ts';
 import { isPathHeld } from './operations.ts';
-import { type DotId, dotId, type Oracle, type SimulatedEvent } from './oracle.ts';
+import { type DotId, dotId, type SimulatedEvent } from './event.ts';
+import type { Oracle } from './oracle.ts';
 import type { SimulatedNode } from './simulated-node.ts';
 
 const KEYS = keyRange('');

@@ -13,7 +13,7 @@ import { Feed } from '../../core/replica/feed.ts';
 import type { Replica } from '../../core/replica/replica.ts';
 import type { Cluster } from './cluster.ts';
 import { failure } from '../kit/failure.ts';
-import { dotId } from './oracle.ts';
+import { dotId } from './event.ts';
 import type { SimulatedNode } from './simulated-node.ts';
 
 /** User paths sort after system paths. */
