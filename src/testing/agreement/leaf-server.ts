@@ -8,7 +8,7 @@ import type { RowRange, ViewedRows } from '../../core/protocol/agreement.ts';
 import type { Connection } from '../../platform/transport/contract.ts';
 import { SimulationFailure } from '../kit/failure.ts';
 import type { Member } from './member.ts';
-import type { Timeline } from './timeline.ts';
+import type { Timeline } from '../kit/timeline.ts';
 
 /** Serves the connection until it closes, or the member's process ends. */
 export function serveLeaf(member: Member, connection: Connection, grant: Grant, timeline: Timeline): void {

@@ -4,7 +4,7 @@
  */
 import type { AgreedRow, AgreementRequest, Answer, Operation, Outcome, RowId } from '../../core/protocol/agreement.ts';
 import { failure } from '../kit/failure.ts';
-import type { Timeline } from './timeline.ts';
+import type { Timeline } from '../kit/timeline.ts';
 
 export const epochOf = (revision: number): number => Math.floor(revision / 2 ** 40);
 

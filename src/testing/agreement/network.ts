@@ -2,7 +2,7 @@
 import type { AgreementMachine } from '../../core/agreement/contract.ts';
 import type { LinkId, Now } from '../../core/protocol/terms.ts';
 import type { Random } from '../kit/random.ts';
-import type { Computer, Timeline } from './timeline.ts';
+import type { Computer, Timeline } from '../kit/timeline.ts';
 
 /** What the network needs of a simulated member. */
 interface Member {

@@ -1,5 +1,5 @@
 /** Runs the simulation of agreement for a series of seeds, and reports what it reached and what failed. */
-import { formatSeries, runSeries, type SeriesFailure, type SeriesOptions, type SeriesReport } from '../core/series.ts';
+import { formatSeries, runSeries, type SeriesFailure, type SeriesOptions, type SeriesReport } from '../kit/series.ts';
 import { FAULTS, Faults } from './faults.ts';
 import { LeafViews } from './leaf-views.ts';
 import { SCENARIOS } from './scenarios.ts';

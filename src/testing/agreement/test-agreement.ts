@@ -5,7 +5,7 @@
 import { hasCode, HearsayError } from '../../../crdts/error.ts';
 import { coordinate } from '../../runtime/coordination/coordination.ts';
 import { SimulationFailure } from '../kit/failure.ts';
-import { formatTrace } from '../core/series.ts';
+import { formatTrace } from '../kit/series.ts';
 import type { Random } from '../kit/random.ts';
 import type { Client, Handles } from './client.ts';
 import { Faults, PASSING_FAULTS } from './faults.ts';

@@ -8,7 +8,7 @@ import { Leaf } from './leaf.ts';
 import { Ledger } from './ledger.ts';
 import { type Disk, EMPTY_DISK, Member, type Platform } from './member.ts';
 import { Network } from './network.ts';
-import { Timeline } from './timeline.ts';
+import { Timeline } from '../kit/timeline.ts';
 
 export const nodesOf = (members: readonly Member[]): string[] => [...new Set(members.map(({ node }) => node))];
 

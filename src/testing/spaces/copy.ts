@@ -9,7 +9,7 @@ import { roleInNode } from '../../core/replica/roles.ts';
 import { Replica } from '../../core/replica/replica.ts';
 import type { Channel, CopyParts, RunningCopy } from '../../core/spaces/contract.ts';
 import { type SpaceHost, SpaceReplica, spaceOptions } from '../../core/spaces/space-replica.ts';
-import type { Timeline } from '../agreement/timeline.ts';
+import type { Timeline } from '../kit/timeline.ts';
 import { failure } from '../kit/failure.ts';
 import { cheapHash } from '../kit/random.ts';
 import type { History, Ledger, Write } from './ledger.ts';

@@ -1,6 +1,6 @@
 /** What simulated members and leaves have in common: a process that can end, its clocks, and commits to its disk. */
 import type { Now } from '../../core/protocol/terms.ts';
-import type { Timeline } from '../agreement/timeline.ts';
+import type { Timeline } from '../kit/timeline.ts';
 import type { Random } from '../kit/random.ts';
 import { Disk } from './disk.ts';
 

@@ -8,7 +8,7 @@ import type { LinkId, Now } from '../../core/protocol/terms.ts';
 import type { CopyParts, Pin, SpacesEffect, SpacesLimits } from '../../core/spaces/contract.ts';
 import type { SpaceHost } from '../../core/spaces/space-replica.ts';
 import { Spaces } from '../../core/spaces/spaces.ts';
-import type { Timeline } from '../agreement/timeline.ts';
+import type { Timeline } from '../kit/timeline.ts';
 import { failure } from '../kit/failure.ts';
 import { cheapHash } from '../kit/random.ts';
 import { CLUSTER, SimulatedCopy } from './copy.ts';

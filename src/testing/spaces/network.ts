@@ -1,6 +1,6 @@
 /** Connections between simulated machines. Like TCP, a connection delivers in order, stalls or closes. */
 import type { Channel } from '../../core/spaces/contract.ts';
-import type { Timeline } from '../agreement/timeline.ts';
+import type { Timeline } from '../kit/timeline.ts';
 import type { Random } from '../kit/random.ts';
 import type { Machine } from './machine.ts';
 

@@ -1,5 +1,5 @@
 /** Runs the simulation of spaces for a series of seeds, and reports what it reached and what failed. */
-import { formatSeries, runSeries, type SeriesOptions, type SeriesReport } from '../core/series.ts';
+import { formatSeries, runSeries, type SeriesOptions, type SeriesReport } from '../kit/series.ts';
 import { Faults } from './faults.ts';
 import { comeToRest, settle } from './rest.ts';
 import { MEASUREMENTS } from './scale.ts';

@@ -10,7 +10,7 @@ import type { SpacesLimits } from '../../core/spaces/contract.ts';
 import { isServing, mergeLists, stateOf } from '../../core/spaces/holder-list.ts';
 import { keyOfSlot, LISTS } from '../../core/spaces/keys.ts';
 import type { BorrowedCopy } from '../../core/spaces/quorum-reads.ts';
-import { Timeline } from '../agreement/timeline.ts';
+import { Timeline } from '../kit/timeline.ts';
 import type { Backup } from '../core/disk.ts';
 import { failure } from '../kit/failure.ts';
 import { cheapHash, Random } from '../kit/random.ts';

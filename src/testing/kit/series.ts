@@ -1,7 +1,7 @@
 /** Runs a simulation in virtual time for a series of seeds, and reports what it reached and what failed. */
 import { HearsayError } from '../../../crdts/error.ts';
-import type { Timeline } from '../agreement/timeline.ts';
-import { SimulationFailure } from '../kit/failure.ts';
+import type { Timeline } from './timeline.ts';
+import { SimulationFailure } from './failure.ts';
 
 export interface SeriesOptions {
   /** The seed of the first run. Each further run takes the next one. */

@@ -1,6 +1,6 @@
 /** Virtual time for code that mixes synchronous state machines with promises, and the clocks of simulated computers. */
 import type { Now } from '../../core/protocol/terms.ts';
-import { failure } from '../kit/failure.ts';
+import { failure } from './failure.ts';
 
 interface Event {
   readonly atMs: number;
