@@ -16,7 +16,7 @@ import type {
 import type { Now } from '../../core/protocol/terms.ts';
 import type { Random } from '../kit/random.ts';
 import type { Member, Platform } from './member.ts';
-import { Computer } from '../kit/timeline.ts';
+import { Computer } from './computer.ts';
 
 export interface ClientWorld extends Platform {
   readonly members: readonly Member[];

@@ -7,7 +7,8 @@ import { failure } from '../kit/failure.ts';
 import type { Random } from '../kit/random.ts';
 import { type Ledger, rowName } from './ledger.ts';
 import type { Network } from './network.ts';
-import { Computer, type Timeline } from '../kit/timeline.ts';
+import type { Timeline } from '../kit/timeline.ts';
+import { Computer } from './computer.ts';
 
 /** The contents of a data directory. It is never changed, only replaced, so a copy costs nothing. */
 export interface Disk {

@@ -2,7 +2,8 @@
 import type { AgreementMachine } from '../../core/agreement/contract.ts';
 import type { LinkId, Now } from '../../core/protocol/terms.ts';
 import type { Random } from '../kit/random.ts';
-import type { Computer, Timeline } from '../kit/timeline.ts';
+import type { Timeline } from '../kit/timeline.ts';
+import type { Computer } from './computer.ts';
 
 /** What the network needs of a simulated member. */
 interface Member {

@@ -2,20 +2,20 @@
 import type { AgreementStatus, MachineOptions } from '../../core/agreement/contract.ts';
 import type { AgreementRequest, Answer, Operation } from '../../core/protocol/agreement.ts';
 import { failure } from '../kit/failure.ts';
-import { Random } from '../kit/random.ts';
+import { SeededWorld } from '../kit/seeded-world.ts';
 import { Client } from './client.ts';
 import { Leaf } from './leaf.ts';
 import { Ledger } from './ledger.ts';
 import { type Disk, EMPTY_DISK, Member, type Platform } from './member.ts';
 import { Network } from './network.ts';
-import { Timeline } from '../kit/timeline.ts';
+
+/** How often `until` checks its condition. */
+const POLL_MS = 20;
 
 export const nodesOf = (members: readonly Member[]): string[] => [...new Set(members.map(({ node }) => node))];
 
-export class World implements Platform {
-  readonly timeline = new Timeline();
+export class World extends SeededWorld implements Platform {
   readonly ledger = new Ledger(this.timeline);
-  readonly random: Random;
   readonly network: Network;
   /** Read at each start of a member. */
   limits: NonNullable<MachineOptions['limits']> = {};
@@ -27,23 +27,16 @@ export class World implements Platform {
   readonly clients: Client[] = [];
   /** Whether a recovery without an intact majority may have happened. Then each epoch is a history of its own. */
   mayHaveLostSteps = false;
-  readonly #seed: number;
-  #generators = 0;
   #requests = 0;
 
   constructor(seed: number) {
-    this.#seed = seed;
-    this.random = this.newRandom();
+    super(seed, POLL_MS);
     this.network = new Network(this.timeline, this.newRandom(), this.members);
   }
 
   /** The factor for every duration that follows the members' timeouts. */
   get pace(): number {
     return this.isWan ? 4 : 1;
-  }
-
-  newRandom(): Random {
-    return Random.of(this.#seed, this.#generators++);
   }
 
   /** Starts a member. Node ids are 16 hexadecimal digits: aaaa…, bbbb… and so on. */
@@ -77,25 +70,6 @@ export class World implements Platform {
     member.stop(false);
     member.disk = disk ?? member.disk;
     member.start();
-  }
-
-  sleep(ms: number): Promise<void> {
-    return this.timeline.sleep(ms);
-  }
-
-  /** Resolves with true as soon as the condition holds, or with false after `limitMs`. */
-  until(holds: () => boolean, limitMs: number, everyMs = 20): Promise<boolean> {
-    const { timeline } = this;
-    const endMs = timeline.nowMs + limitMs;
-    return new Promise((resolve) => {
-      const poll = (): void => {
-        const isHolding = holds();
-        if (!isHolding && timeline.nowMs < endMs) return timeline.after(everyMs, poll);
-        timeline.woke();
-        resolve(isHolding);
-      };
-      poll();
-    });
   }
 
   status(member: Member): AgreementStatus | undefined {

@@ -10,10 +10,10 @@ import type { SpacesLimits } from '../../core/spaces/contract.ts';
 import { isServing, mergeLists, stateOf } from '../../core/spaces/holder-list.ts';
 import { keyOfSlot, LISTS } from '../../core/spaces/keys.ts';
 import type { BorrowedCopy } from '../../core/spaces/quorum-reads.ts';
-import { Timeline } from '../kit/timeline.ts';
 import type { Backup } from '../core/disk.ts';
 import { failure } from '../kit/failure.ts';
-import { cheapHash, Random } from '../kit/random.ts';
+import { SeededWorld } from '../kit/seeded-world.ts';
+import { cheapHash, type Random } from '../kit/random.ts';
 import type { Operation } from './copy.ts';
 import { Disk } from './disk.ts';
 import { Leaf } from './leaf.ts';
@@ -28,10 +28,10 @@ const STEP_MS = 50;
 const SUSPECT_MS = 400;
 /** The timeout of a quorum request. */
 const REQUEST_MS = 1_000;
+/** How often `until` checks its condition. */
+const POLL_MS = 5;
 
-export class World implements Platform {
-  readonly timeline = new Timeline();
-  readonly random: Random;
+export class World extends SeededWorld implements Platform {
   readonly network: Network;
   /** A tenth of the real durations, or less. Read at each start of a member. */
   limits: SpacesLimits = {
@@ -56,23 +56,16 @@ export class World implements Platform {
   readonly ledgers = new Map<string, Ledger>();
   /** While it is set, it counts the messages between members and their bytes, by type. */
   traffic: Map<string, { count: number; bytes: number }> | null = null;
-  readonly #seed: number;
   readonly #removed = new Set<string>();
   readonly #left = new Set<string>();
   /** The members that have left, and whose release of a slot was lost with a disk. An operator must remove them. */
   readonly stranded = new Set<string>();
-  #generatorCount = 0;
   #memberCount = 0;
 
   constructor(seed: number) {
-    this.#seed = seed;
-    this.random = this.newRandom();
+    super(seed, POLL_MS);
     this.network = new Network(this.timeline, this.newRandom());
     this.#step();
-  }
-
-  newRandom(): Random {
-    return Random.of(this.#seed, this.#generatorCount++);
   }
 
   ledgerOf(space: string): Ledger {
@@ -94,25 +87,6 @@ export class World implements Platform {
   }
 
   // ---------------------------------------------------------------- time
-
-  sleep(ms: number): Promise<void> {
-    return this.timeline.sleep(ms);
-  }
-
-  /** Resolves with true as soon as the condition holds, or with false after `limitMs`. */
-  until(holds: () => boolean, limitMs: number, everyMs = 5): Promise<boolean> {
-    const { timeline } = this;
-    const endMs = timeline.nowMs + limitMs;
-    return new Promise((resolve) => {
-      const poll = (): void => {
-        const isHolding = holds();
-        if (!isHolding && timeline.nowMs < endMs) return timeline.after(everyMs, poll);
-        timeline.woke();
-        resolve(isHolding);
-      };
-      poll();
-    });
-  }
 
   get running(): Member[] {
     return this.members.filter(({ spaces }) => spaces !== null);
