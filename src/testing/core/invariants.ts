@@ -90,11 +90,11 @@ export function settle(cluster: Cluster): void {
 /** Runs until the cluster is in sync. */
 function rest(cluster: Cluster): void {
   const endMs = cluster.nowMs + SETTLE_MS_MAX;
-  let looked = -1;
+  let checked = -1;
   for (let dials = 0; ; ) {
     // Only a delivery can change the result.
-    if (cluster.isQuiescent && cluster.deliveredCount > looked) {
-      looked = cluster.deliveredCount;
+    if (cluster.isQuiescent && cluster.deliveredCount > checked) {
+      checked = cluster.deliveredCount;
       if (connectAll(cluster) && ++dials > DIALS_MAX) failure('NotSettled', describeUnsettled(cluster));
       if (cluster.isQuiescent && isSettled(cluster)) {
         // Links to leaves need not be equal in these cases, so a leaf may still have events to send.
