@@ -231,6 +231,7 @@ export class Components extends Inputs {
 
   readonly roster: Roster = new Roster(this.core);
   readonly cluster: ClusterState = new ClusterState({
+    newLeaving: (parts) => this.roleHooks.newLeaving(parts),
     core: this.core,
     roster: this.roster,
     ensureActor: this.#ensureActor,

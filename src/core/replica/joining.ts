@@ -25,7 +25,7 @@ import type { Identity } from '../cluster/identity.ts';
 import type { Link } from '../sync/link.ts';
 import type { MemberEntry } from '../cluster/membership.ts';
 import { CatchUp } from './catch-up.ts';
-import { Leaving } from './leaving.ts';
+import type { Leaving, LeavingParts } from './leaving.ts';
 import type { Roster } from './roster.ts';
 
 const REMOVAL = ['Removed', 'Your node was removed from the cluster. Rejoin under a new id.'] as const;
@@ -40,6 +40,8 @@ const TAKEN_ID = ['NotAsProven', 'A leaf cannot use the id of a member.'] as con
 export interface ClusterParts {
   readonly core: Core;
   readonly roster: Roster;
+  /** Returns null on a leaf. */
+  readonly newLeaving: (parts: LeavingParts) => Leaving | null;
   /** Takes an actor if there is none, which also writes this node's record. */
   readonly ensureActor: () => void;
   readonly apply: (edit: Edit) => void;
@@ -64,8 +66,7 @@ export class ClusterState {
     this.#core = parts.core;
     this.#identity = parts.core.identity;
     this.#catchUp = new CatchUp(parts.core, parts.roster);
-    this.#leaving =
-      this.#core.role === 'leaf' ? null : new Leaving({ ...parts, announce: (status) => this.#announce({ status }) });
+    this.#leaving = parts.newLeaving({ ...parts, announce: (status) => this.#announce({ status }) });
   }
 
   // ---------------------------------------------------------------- this node's entry

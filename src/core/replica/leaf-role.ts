@@ -38,6 +38,10 @@ export class LeafRole implements RoleHooks {
     if (parts.isEphemeral) this.refusals.beginAt(1_000 * Math.floor(parts.now().wallMs));
   }
 
+  newLeaving(): null {
+    return null;
+  }
+
   newDetector(_self: string): FailureDetector | null {
     return null;
   }

@@ -27,6 +27,7 @@ import { decodeClock, encodeClock } from '../sync/wire-clock.ts';
 import { BaseMaker, basesOfRound } from './base-maker.ts';
 import { ExpiryTurns } from './expiry-turns.ts';
 import { checkIsMember } from './leaves.ts';
+import { Leaving, type LeavingParts } from './leaving.ts';
 import { Parking } from './parking.ts';
 import type { Peer } from './peer.ts';
 import type { RoleHooks, RoleMessage, RoleParts } from './role.ts';
@@ -66,6 +67,10 @@ export class MemberRole implements RoleHooks {
   }
 
   // ---------------------------------------------------------------- factories
+
+  newLeaving(parts: LeavingParts): Leaving {
+    return new Leaving(parts);
+  }
 
   newDetector(self: string): FailureDetector {
     return new FailureDetector(self, this.#core.detector);

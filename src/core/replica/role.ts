@@ -19,6 +19,7 @@ import type { Tombstones } from '../sync/tombstones.ts';
 import type { History } from '../sync/upload/history.ts';
 import type { Contents } from './contents.ts';
 import type { ExpiryTurns } from './expiry-turns.ts';
+import type { Leaving, LeavingParts } from './leaving.ts';
 import type { Links } from './links.ts';
 import type { Peer } from './peer.ts';
 import type { RefusalInbox } from './refusal-inbox.ts';
@@ -67,6 +68,8 @@ export interface RoleHooks extends Pick<Core, 'assign' | 'inPathOrder' | 'packBa
 
   /** Returns null in a web page. */
   newDetector(self: string): FailureDetector | null;
+  /** Returns null on a leaf, which leaves without handing anything over. */
+  newLeaving(parts: LeavingParts): Leaving | null;
   /** Creates the state for a new link. */
   newPeer(link: Link, receiveHooks: ReceiveHooks, nowMs: number): Peer;
   /** Returns the rights of a leaf that connects here, or null if this node serves no leaves. */
