@@ -134,7 +134,8 @@ export { type OpenReadOnlyOptions, openReadOnly, type ReadOnlyStore } from './ap
 export type { MemberReport, ReplicaStatus } from './core/replica/contract.ts';
 export type { ClockTrouble } from './core/replica/wall-clock.ts';
 export type { Scope } from './runtime/node/scope.ts';
-export type { Copies, ExportOptions, RefreshOptions, SessionOptions, SyncedOptions } from './api/store/space/calls.ts';
+export type { Copies } from './api/types/data.ts';
+export type { ExportOptions, RefreshOptions, SessionOptions, SyncedOptions } from './api/store/space/calls.ts';
 export type { Space } from './api/store/space/space-api.ts';
 export type { Store, TokenOptions } from './api/store/store.ts';
 export type { SpaceEvents, StoreEvents } from './api/store/events.ts';
@@ -149,11 +150,5 @@ export type {
 } from './runtime/spaces/operator.ts';
 export type { LeafStatus } from './api/types/status.ts';
 export type { Session, View, WriteOptions } from './api/store/space/view.ts';
-export type {
-  ListingBegins,
-  ListingEnds,
-  Watch,
-  WatchChange,
-  WatchItem,
-  WatchOptions,
-} from './api/store/space/watch.ts';
+export type { ListingBegins, ListingEnds, WatchChange, WatchItem, WatchOptions } from './api/types/data.ts';
+export type { Watch } from './api/store/space/watch.ts';

@@ -4,7 +4,8 @@
  * the beginning, because the app treats any key that a listing omits as deleted.
  */
 import { HearsayError } from '../../crdts/error.ts';
-import type { Watch, WatchItem, WatchOptions } from '../api/store/space/watch.ts';
+import type { Watch } from '../api/store/space/watch.ts';
+import type { WatchItem, WatchOptions } from '../api/types/data.ts';
 
 export class PageWatch implements AsyncIterableIterator<WatchItem, undefined> {
   readonly #begin: (options: WatchOptions) => Watch;

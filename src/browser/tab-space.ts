@@ -8,10 +8,12 @@
 import { endOfPrefix, keyPrefix } from '../../crdts/path.ts';
 import type { Emitter } from '../api/store/emitter.ts';
 import type { BackendEvents, CatchUpOptions, SpaceBackend } from '../api/store/space/backend.ts';
-import type { Copies, ExportOptions, RefreshOptions, SyncedOptions } from '../api/store/space/calls.ts';
+import type { Copies } from '../api/types/data.ts';
+import type { ExportOptions, RefreshOptions, SyncedOptions } from '../api/store/space/calls.ts';
 import { Closing } from '../api/store/space/closing.ts';
 import type { Inspector } from '../api/store/space/inspector.ts';
-import type { Watch, WatchOptions } from '../api/store/space/watch.ts';
+import type { Watch } from '../api/store/space/watch.ts';
+import type { WatchOptions } from '../api/types/data.ts';
 import type { StoreStatus } from '../api/types/status.ts';
 import type { Store } from '../api/store/store.ts';
 import type { PresenceWord } from '../core/protocol/terms.ts';

@@ -24,7 +24,7 @@ export interface NetworkOptions {
   readonly signIn?: SignIn | undefined;
   /** Called when a node of another cluster is seen on the LAN. */
   readonly otherClusterSeen: (sighting: Sighting) => void;
-  /** Reports a change of `Platform.status`. With `error`, the store will never sync again. */
+  /** Reports a change of the space's status. With `error`, the store will never sync again. */
   readonly changed: (error?: HearsayError) => void;
   /** Wraps the function that opens authenticated connections. */
   readonly wrapDial?: ((dial: DialOnce) => DialOnce) | undefined;

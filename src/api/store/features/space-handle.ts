@@ -14,7 +14,8 @@ import type { ExportedItem } from '../../../runtime/backup/export.ts';
 import type { Replication, Write } from '../../../runtime/node/write.ts';
 import { Emitter } from '../emitter.ts';
 import type { BackendEvents, CatchUpOptions, SpaceBackend } from '../space/backend.ts';
-import type { Copies, ExportOptions, RefreshOptions, SyncedOptions } from '../space/calls.ts';
+import type { Copies } from '../../types/data.ts';
+import type { ExportOptions, RefreshOptions, SyncedOptions } from '../space/calls.ts';
 import { Closing } from '../space/closing.ts';
 import type { SpaceContext } from '../space/context.ts';
 import type { Inspector } from '../space/inspector.ts';
@@ -23,7 +24,8 @@ import { positions } from '../space/positions.ts';
 import { type Space, SpaceApi } from '../space/space-api.ts';
 import type { Demand, WritingHost } from '../space/store-host.ts';
 import { checkWait } from '../space/view.ts';
-import type { Watch, WatchOptions } from '../space/watch.ts';
+import type { Watch } from '../space/watch.ts';
+import type { WatchOptions } from '../../types/data.ts';
 import type { StoreStatus } from '../../types/status.ts';
 
 /** What the handles of one copy share. */

@@ -15,10 +15,12 @@ import type { Replication } from '../../../runtime/node/write.ts';
 import type { Emitter } from '../emitter.ts';
 import type { StoreEvents } from '../events.ts';
 import type { StoreStatus } from '../../types/status.ts';
-import type { Copies, ExportOptions, RefreshOptions, SessionOptions, SyncedOptions } from './calls.ts';
+import type { Copies } from '../../types/data.ts';
+import type { ExportOptions, RefreshOptions, SessionOptions, SyncedOptions } from './calls.ts';
 import type { Inspector } from './inspector.ts';
 import type { WritingHost } from './store-host.ts';
-import type { Watch, WatchOptions } from './watch.ts';
+import type { Watch } from './watch.ts';
+import type { WatchOptions } from '../../types/data.ts';
 
 export interface BackendEvents extends StoreEvents {
   /** The space has begun to close, or has failed. Apps do not see this event. */

@@ -1,4 +1,4 @@
-/** The options and results of a space's methods. */
+/** The options of a space's methods. */
 import type { Level } from '../../../core/quorum/levels.ts';
 import type { Scope } from '../../../runtime/node/scope.ts';
 import type { WriteOptions } from './view.ts';
@@ -35,13 +35,4 @@ export interface ExportOptions {
 export interface SessionOptions extends Omit<WriteOptions, 'operationId'> {
   /** A token from `Session.token`, issued by this store or another member. Resumes that session. */
   readonly token?: string | undefined;
-}
-
-export interface Copies {
-  /** The number of values and tombstones under the key. */
-  readonly events: number;
-  /** Ids of the members that have stored all of them durably. */
-  readonly holders: readonly string[];
-  /** Ids of the remaining members. */
-  readonly missing: readonly string[];
 }

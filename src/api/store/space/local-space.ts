@@ -25,7 +25,8 @@ import type { Feature } from '../features/feature.ts';
 import type { Platform } from '../platform.ts';
 import type { StoreStatus } from '../../types/status.ts';
 import type { BackendEvents, CatchUpOptions, SpaceBackend } from './backend.ts';
-import type { Copies, ExportOptions, RefreshOptions, SyncedOptions } from './calls.ts';
+import type { Copies } from '../../types/data.ts';
+import type { ExportOptions, RefreshOptions, SyncedOptions } from './calls.ts';
 import { Closing } from './closing.ts';
 import { type LeafNotes, SpaceContext } from './context.ts';
 import type { Inspector } from './inspector.ts';
@@ -34,7 +35,8 @@ import { Sessions } from './sessions.ts';
 import { StoreHost } from './store-host.ts';
 import { UndoLog } from './undo-log.ts';
 import { checkWait } from './view.ts';
-import type { Watch, WatchOptions } from './watch.ts';
+import type { Watch } from './watch.ts';
+import type { WatchOptions } from '../../types/data.ts';
 import { Watches } from './watches.ts';
 
 export interface SpaceParts extends Pick<ReplicaOptions, 'founding' | 'space' | 'grant'> {

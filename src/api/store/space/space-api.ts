@@ -13,12 +13,14 @@ import { checkPresence } from '../../../platform/system/checks.ts';
 import type { SpaceEvents, StoreEvents } from '../events.ts';
 import type { StoreStatus } from '../../types/status.ts';
 import type { BackendEvents, SpaceBackend } from './backend.ts';
-import type { Copies, ExportOptions, RefreshOptions, SessionOptions, SyncedOptions } from './calls.ts';
+import type { Copies } from '../../types/data.ts';
+import type { ExportOptions, RefreshOptions, SessionOptions, SyncedOptions } from './calls.ts';
 import type { Inspector } from './inspector.ts';
 import { latest } from './latest.ts';
 import type { Demand } from './store-host.ts';
 import { checkWait, checkWriteOptions, Session, View, type WriteOptions } from './view.ts';
-import type { Watch, WatchOptions } from './watch.ts';
+import type { Watch } from './watch.ts';
+import type { WatchOptions } from '../../types/data.ts';
 
 type ReadMethods = 'watch' | 'refresh' | 'copies' | 'inspect' | 'export' | 'backup' | 'status' | 'watchStatus';
 type WriteMethods = 'with' | 'session' | 'flush' | 'import' | 'share';

@@ -12,7 +12,8 @@ import type { Node } from '../../../runtime/node/node.ts';
 import type { FeedPositions, FeedSource } from '../../../core/replica/feed.ts';
 import { ExpiryClock } from './expiry-clock.ts';
 import { SharedRows } from './shared-rows.ts';
-import { Watch, type WatchHost, type WatchOptions } from './watch.ts';
+import { Watch, type WatchHost } from './watch.ts';
+import type { WatchOptions } from '../../types/data.ts';
 import { PrefixIndex } from '../../../core/sync/prefix-index.ts';
 
 /**
