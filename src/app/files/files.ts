@@ -12,7 +12,7 @@ import { hostOf, sourceOf } from '../live/source.ts';
 import { keepFiles } from '../live/undo-files.ts';
 import { unrecorded } from '../live/unrecorded.ts';
 import { WeakCache } from '../live/weak-cache.ts';
-import { check, checkNames } from '../../platform/system/checks.ts';
+import { check, checkFunction, checkNames, checkSignal } from '../../platform/system/checks.ts';
 import {
   descriptionIn,
   FILE_BYTES_MAX,
@@ -391,8 +391,8 @@ const randomId = (): string => hex(crypto.getRandomValues(new Uint8Array(16)));
 function checkTransfer(options: TransferOptions): void {
   checkNames(options, ['onProgress', 'signal', 'timeoutMs']);
   const { onProgress, signal, timeoutMs = 0 } = options;
-  check('onProgress', onProgress, onProgress === undefined || typeof onProgress === 'function', 'a function');
-  check('signal', signal, signal === undefined || signal instanceof AbortSignal, 'an AbortSignal');
+  if (onProgress !== undefined) checkFunction('onProgress', onProgress);
+  checkSignal(signal);
   check('timeoutMs', timeoutMs, typeof timeoutMs === 'number' && timeoutMs >= 0, 'a number of milliseconds');
 }
 

@@ -27,6 +27,29 @@ export function unknownOption(option: string, names: readonly string[]): Hearsay
   return new HearsayError('InvalidOption', `Unknown option ${option}. Valid options: ${names.join(', ')}.`, { option });
 }
 
+/** Like `checkNames`, but also rejects `options` that are not an object. */
+export function checkOptions(options: object, names: readonly string[]): void {
+  check('options', options, typeof options === 'object' && options !== null, 'an object');
+  checkNames(options, names);
+}
+
+export function checkInteger(option: string, value: unknown, min: number, max = Number.MAX_SAFE_INTEGER): void {
+  if (isCount(value, min, max)) return;
+  throw invalid(option, value, `an integer from ${min.toLocaleString('en-US')} to ${max.toLocaleString('en-US')}`);
+}
+
+export const checkFunction = (option: string, value: unknown): void =>
+  check(option, value, typeof value === 'function', 'a function');
+
+export const checkSignal = (signal: unknown): void =>
+  check('signal', signal, signal === undefined || signal instanceof AbortSignal, 'an AbortSignal');
+
+/** Checks the two options of a call that waits. A timer supports at most 2^31 − 1 ms. */
+export function checkWait({ timeoutMs, signal }: { readonly timeoutMs?: unknown; readonly signal?: unknown }): void {
+  if (timeoutMs !== undefined) checkInteger('timeoutMs', timeoutMs, 1, 2 ** 31 - 1);
+  checkSignal(signal);
+}
+
 /** Validates the single option that a handle method accepts. Throws `InvalidOption`. */
 export function checkHandleOptions(options: TtlOption & BiasOption, name: 'ttlMs' | 'wins'): void {
   check(name, options, typeof options === 'object', `passed as { ${name}: … }`);
@@ -49,6 +72,8 @@ export function invalid(option: string, value: unknown, expected: string): Hears
 }
 
 function shown(value: unknown): string {
+  // `String` throws for an object without a prototype.
+  if (typeof value === 'object' && value !== null && !('toString' in value)) return 'an object';
   const text = typeof value === 'string' ? JSON.stringify(value) : String(value);
   return text.length > 60 ? `${text.slice(0, 60)}…` : text;
 }

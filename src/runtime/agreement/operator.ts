@@ -4,7 +4,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { HearsayError, hasCode } from '../../../crdts/error.ts';
 import type { AgreementOperator, AgreementReport, InitOptions, RecoverOptions } from '../coordination/operator.ts';
 import { VOTERS_MAX } from '../../core/protocol/agreement.ts';
-import { check, checkNames } from '../../platform/system/checks.ts';
+import { check, checkOptions } from '../../platform/system/checks.ts';
 import type { Logger } from '../node/logger.ts';
 import { FULL_MESH_MAX } from '../mesh/neighbours.ts';
 import type { Node } from '../node/node.ts';
@@ -280,11 +280,6 @@ const isIds = (ids: unknown): ids is string[] =>
   Array.isArray(ids) &&
   ids.every((id) => typeof id === 'string' && /^[0-9a-f]{32}$/.test(id)) &&
   new Set(ids).size === ids.length;
-
-function checkOptions(options: object, names: readonly string[]): void {
-  check('options', options, typeof options === 'object' && options !== null, 'an object');
-  checkNames(options, names);
-}
 
 function checkVoters(voters: unknown): void {
   const isValid = isIds(voters) && voters.length > 0 && voters.length <= VOTERS_MAX;

@@ -7,7 +7,8 @@
 import { HearsayError } from '../../../crdts/error.ts';
 import type { AgreedRow, RowKind, RowRange } from '../../core/protocol/agreement.ts';
 import { Task } from '../../platform/system/task.ts';
-import { type CallOptions, checkCall } from './checks.ts';
+import { checkWait } from '../../platform/system/checks.ts';
+import type { CallOptions } from './checks.ts';
 import type { Environment, Gateway } from './gateway.ts';
 import { Isolation } from './isolation.ts';
 import { Turns } from './turns.ts';
@@ -51,7 +52,7 @@ export class Caller {
   /** Every public method starts with this. */
   enter(options: CallOptions): void {
     this.#guard?.();
-    checkCall(options);
+    checkWait(options);
     this.checkOpen();
   }
 

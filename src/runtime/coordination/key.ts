@@ -8,7 +8,8 @@ import { checkName } from '../../core/protocol/agreement-check.ts';
 import type { AgreedRow, Outcome } from '../../core/protocol/agreement.ts';
 import { isOutage, send } from './call.ts';
 import type { Caller } from './caller.ts';
-import { type CallOptions, checkFunction, checkInteger, encoded } from './checks.ts';
+import { checkFunction, checkInteger } from '../../platform/system/checks.ts';
+import { type CallOptions, encoded } from './checks.ts';
 
 /** The default limit of `update`, which may need many rounds on a busy key. */
 const UPDATE_MS = 30_000;

@@ -13,7 +13,8 @@ import { afterTicket, type AgreedRow, type LeaseRow, type Outcome } from '../../
 import type { Task } from '../../platform/system/task.ts';
 import { Call, isOutage, send, TIMEOUT_MS } from './call.ts';
 import type { Caller } from './caller.ts';
-import { type CallOptions, check, checkFunction, checkLabel, checkTtl } from './checks.ts';
+import { check, checkFunction } from '../../platform/system/checks.ts';
+import { type CallOptions, checkLabel, checkTtl } from './checks.ts';
 import { Hold } from './hold.ts';
 import type { AgreedReadOptions } from './key.ts';
 
@@ -152,7 +153,7 @@ async function acquire(caller: Caller, name: string, options: LockOptions, stop?
   caller.enter(options);
   checkTtl('ttlMs', ttlMs);
   checkLabel('owner', owner);
-  check('ifAvailable', typeof ifAvailable === 'boolean', 'a boolean');
+  check('ifAvailable', ifAvailable, typeof ifAvailable === 'boolean', 'a boolean');
   const task = caller.timedTask(`the lease ${JSON.stringify(name)}`, options);
   task.keepAlive();
   const turn = ifAvailable ? undefined : caller.acquires.take(name);

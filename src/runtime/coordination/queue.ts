@@ -5,7 +5,8 @@ import { checkName } from '../../core/protocol/agreement-check.ts';
 import { type AgreedRow, type JobRow, TTL_MS_MAX } from '../../core/protocol/agreement.ts';
 import { send } from './call.ts';
 import type { Caller } from './caller.ts';
-import { type CallOptions, checkInteger, checkLabel, encoded } from './checks.ts';
+import { checkInteger } from '../../platform/system/checks.ts';
+import { type CallOptions, checkLabel, encoded } from './checks.ts';
 import { type Job, type QueueWorker, startWorker, type WorkOptions } from './worker.ts';
 
 export interface AddJobOptions extends CallOptions {

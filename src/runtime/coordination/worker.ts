@@ -18,7 +18,8 @@ import { CLAIM_EXPIRED, type JobRow, type Operation, TTL_MS_MAX } from '../../co
 import { retryDelayMs, type Task } from '../../platform/system/task.ts';
 import { Call, isOutage, TIMEOUT_MS } from './call.ts';
 import type { Caller } from './caller.ts';
-import { checkFunction, checkInteger, checkLabel, checkTtl } from './checks.ts';
+import { checkFunction, checkInteger } from '../../platform/system/checks.ts';
+import { checkLabel, checkTtl } from './checks.ts';
 import { Hold } from './hold.ts';
 import type { Turn } from './turns.ts';
 

@@ -17,7 +17,15 @@ import type { BorrowedCopy } from '../../core/spaces/quorum-reads.ts';
 import type { SlotReport } from '../../core/spaces/report.ts';
 import type { Spaces } from '../../core/spaces/spaces.ts';
 import type { Connection } from '../../platform/transport/contract.ts';
-import { check, checkNames, isCount, isText } from '../../platform/system/checks.ts';
+import {
+  check,
+  checkInteger,
+  checkOptions,
+  checkSignal,
+  checkWait,
+  isCount,
+  isText,
+} from '../../platform/system/checks.ts';
 import { QUORUM_TIMEOUT_MS } from '../node/limits.ts';
 import { type Node, now } from '../node/node.ts';
 import type { Driver } from './driver.ts';
@@ -51,7 +59,7 @@ export class MemberSpaces<Handle = unknown> implements SpacesOperator {
   }
 
   async enable(options: SpacesWait & { readonly copies?: CopyCount | undefined } = {}): Promise<void> {
-    checkOptions(options, ['copies']);
+    checkCall(options, ['copies']);
     const { copies = 'all', timeoutMs = SLOW_TIMEOUT_MS, signal } = options;
     check(
       'copies',
@@ -92,11 +100,11 @@ export class MemberSpaces<Handle = unknown> implements SpacesOperator {
   }
 
   async list(options: ListSpacesOptions = {}): Promise<NamesPage> {
-    checkOptions(options, ['prefix', 'after', 'limit'], []);
+    checkOptions(options, ['prefix', 'after', 'limit']);
     const { prefix = '', after = '', limit = 1_000 } = options;
     checkPart('prefix', prefix);
     checkPart('after', after);
-    check('limit', limit, isCount(limit, 1, 10_000), 'an integer from 1 to 10,000');
+    checkInteger('limit', limit, 1, 10_000);
     const driver = await this.running.whenOn({});
     const names: string[] = [];
     let next: string | null = after;
@@ -115,7 +123,8 @@ export class MemberSpaces<Handle = unknown> implements SpacesOperator {
     options: { readonly prefix?: string | undefined; readonly signal?: AbortSignal | undefined } = {},
     isVisible: (name: string) => boolean = () => true,
   ): AsyncIterable<SpaceChange> {
-    checkOptions(options, ['prefix'], ['signal']);
+    checkOptions(options, ['prefix', 'signal']);
+    checkSignal(options.signal);
     const { prefix = '', signal } = options;
     checkPart('prefix', prefix);
     this.running.on();
@@ -132,7 +141,7 @@ export class MemberSpaces<Handle = unknown> implements SpacesOperator {
   }
 
   async delete(name: string, options: SpacesWait = {}): Promise<{ readonly acknowledged: readonly string[] }> {
-    checkOptions(options);
+    checkCall(options);
     checkSpaceName(name);
     const { timeoutMs = QUORUM_TIMEOUT_MS, signal } = options;
     const driver = await this.running.whenOn(options);
@@ -152,7 +161,7 @@ export class MemberSpaces<Handle = unknown> implements SpacesOperator {
   }
 
   async settled(options: SpacesWait = {}): Promise<void> {
-    checkOptions(options);
+    checkCall(options);
     await this.running.whenOn(options);
     if (await this.running.until(() => this.#isSettled(), options)) return;
     const { moves, local } = this.placement();
@@ -208,7 +217,7 @@ export class MemberSpaces<Handle = unknown> implements SpacesOperator {
   }
 
   async open(name: string, options: SpacesWait = {}, user?: SpaceUser): Promise<Handle> {
-    checkOptions(options);
+    checkCall(options);
     return this.#pin(name, { ...options, user }, (copy, release) => copy.open(release));
   }
 
@@ -301,7 +310,7 @@ export class MemberSpaces<Handle = unknown> implements SpacesOperator {
   }
 
   async *backup(options: SpacesWait = {}): AsyncGenerator<Uint8Array, void> {
-    checkOptions(options);
+    checkCall(options);
     const { timeoutMs = SLOW_TIMEOUT_MS } = options;
     // Many slots are read at once, and Node warns about more than ten listeners on the caller's signal.
     const signal = options.signal && AbortSignal.any([options.signal]);
@@ -410,17 +419,10 @@ export class MemberSpaces<Handle = unknown> implements SpacesOperator {
 export const leavingError = (): HearsayError =>
   new HearsayError('Leaving', 'This node is leaving its cluster. Write to another node.');
 
-function checkOptions(options: object, names: readonly string[] = [], waits = ['timeoutMs', 'signal']): void {
-  check('options', options, typeof options === 'object' && options !== null, 'an object');
-  checkNames(options, [...names, ...waits]);
-  const { timeoutMs, signal } = options as SpacesWait;
-  check(
-    'timeoutMs',
-    timeoutMs,
-    timeoutMs === undefined || isCount(timeoutMs, 1, 2 ** 31 - 1),
-    'an integer from 1 to 2^31-1',
-  );
-  check('signal', signal, signal === undefined || signal instanceof AbortSignal, 'an AbortSignal');
+/** Checks the options of a call that waits. */
+function checkCall(options: SpacesWait, names: readonly string[] = []): void {
+  checkOptions(options, [...names, 'timeoutMs', 'signal']);
+  checkWait(options);
 }
 
 /** Checks a whole name or its beginning. */
