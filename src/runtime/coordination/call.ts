@@ -9,7 +9,7 @@ import { hasCode, HearsayError } from '../../../crdts/error.ts';
 import type { Answer, Operation, Outcome } from '../../core/protocol/agreement.ts';
 import type { Task } from '../../platform/system/task.ts';
 import type { Caller } from './caller.ts';
-import type { CallOptions } from './checks.ts';
+import type { CallOptions } from './arguments.ts';
 import { Stopwatch } from './stopwatch.ts';
 
 /** An election takes up to 2 s. A call that has found no leader after this long fails with `NoMajority`. */

@@ -8,7 +8,7 @@ import { HearsayError } from '../../../crdts/error.ts';
 import type { AgreedRow, RowKind, RowRange } from '../../core/protocol/agreement.ts';
 import { Task } from '../../platform/system/task.ts';
 import { checkWait } from '../../platform/system/checks.ts';
-import type { CallOptions } from './checks.ts';
+import type { CallOptions } from './arguments.ts';
 import type { Environment, Gateway } from './gateway.ts';
 import { Isolation } from './isolation.ts';
 import { Turns } from './turns.ts';

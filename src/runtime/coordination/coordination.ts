@@ -14,7 +14,7 @@ import { type AgreedKey, agreedKey } from './key.ts';
 import { type HeldLock, type LeaseHandle, leaseHandle, lock, type LockOptions } from './lease.ts';
 import { type Queue, queue } from './queue.ts';
 
-export type { CallOptions } from './checks.ts';
+export type { CallOptions } from './arguments.ts';
 export type { AgreedKey, AgreedReadOptions, AgreedUpdate, AgreedValue } from './key.ts';
 export type { HeldLock, Lease, LeaseHandle, LeaseHolder, LeaseOptions, LockOptions } from './lease.ts';
 export type { AddJobOptions, Queue, QueueCounts, QueuedJob } from './queue.ts';

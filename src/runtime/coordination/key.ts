@@ -9,7 +9,7 @@ import type { AgreedRow, Outcome } from '../../core/protocol/agreement.ts';
 import { isOutage, send } from './call.ts';
 import type { Caller } from './caller.ts';
 import { checkFunction, checkInteger } from '../../platform/system/checks.ts';
-import { type CallOptions, encoded } from './checks.ts';
+import { type CallOptions, encoded } from './arguments.ts';
 
 /** The default limit of `update`, which may need many rounds on a busy key. */
 const UPDATE_MS = 30_000;

@@ -14,7 +14,7 @@ import type { Task } from '../../platform/system/task.ts';
 import { Call, isOutage, send, TIMEOUT_MS } from './call.ts';
 import type { Caller } from './caller.ts';
 import { check, checkFunction } from '../../platform/system/checks.ts';
-import { type CallOptions, checkLabel, checkTtl } from './checks.ts';
+import { type CallOptions, checkLabel, checkTtl } from './arguments.ts';
 import { Hold } from './hold.ts';
 import type { AgreedReadOptions } from './key.ts';
 

@@ -6,7 +6,7 @@ import { type AgreedRow, type JobRow, TTL_MS_MAX } from '../../core/protocol/agr
 import { send } from './call.ts';
 import type { Caller } from './caller.ts';
 import { checkInteger } from '../../platform/system/checks.ts';
-import { type CallOptions, checkLabel, encoded } from './checks.ts';
+import { type CallOptions, checkLabel, encoded } from './arguments.ts';
 import { type Job, type QueueWorker, startWorker, type WorkOptions } from './worker.ts';
 
 export interface AddJobOptions extends CallOptions {

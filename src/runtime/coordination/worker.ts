@@ -19,7 +19,7 @@ import { retryDelayMs, type Task } from '../../platform/system/task.ts';
 import { Call, isOutage, TIMEOUT_MS } from './call.ts';
 import type { Caller } from './caller.ts';
 import { checkFunction, checkInteger } from '../../platform/system/checks.ts';
-import { checkLabel, checkTtl } from './checks.ts';
+import { checkLabel, checkTtl } from './arguments.ts';
 import { Hold } from './hold.ts';
 import type { Turn } from './turns.ts';
 
