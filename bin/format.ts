@@ -1,17 +1,10 @@
 /** Compact, human-readable formats for numbers, durations and node names. */
 import type { Member } from '../src/api/client/index.ts';
+import { bytesText } from '../src/api/diagnosis/text.ts';
 import { harmlessLine } from './controls.ts';
 import { oneLine } from './output.ts';
 
-const UNITS = ['B', 'kB', 'MB', 'GB', 'TB', 'PB'];
-
-/** `1.2 MB`. */
-export function bytesText(bytes: number): string {
-  let unit = 0;
-  let number = bytes;
-  for (; number >= 1_000 && unit < UNITS.length - 1; unit++) number /= 1_000;
-  return `${number < 10 && unit > 0 ? number.toFixed(1) : Math.round(number)} ${UNITS[unit]}`;
-}
+export { bytesText };
 
 /** Maps node ids to names. A name that several nodes share gets an id prefix, as in the node's own errors. */
 export function namesOf(members: readonly Pick<Member, 'node' | 'name'>[]): ReadonlyMap<string, string> {

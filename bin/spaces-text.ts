@@ -1,6 +1,7 @@
 /** The lines about spaces in `hearsay status` and `hearsay placement`. Empty until spaces are enabled. */
 import type { SpacesSummary, Status } from '../src/api/client/index.ts';
-import { counted, spacesProblemsOf } from '../src/api/diagnosis/spaces.ts';
+import { counted } from '../src/api/diagnosis/text.ts';
+import { spacesProblemsOf } from '../src/api/diagnosis/spaces.ts';
 import { oneLine } from './output.ts';
 
 export { counted };

@@ -5,6 +5,7 @@
  * Stored data depends on this rule, so it never changes. CRC-32 is in most standard libraries, so other clients can
  * follow it. The count is part of the name: a client with another count sees no keys, instead of some of them.
  */
+import { crc32 } from '../../../crdts/crc32.ts';
 import { ClientError } from './http.ts';
 import { PlainRequests } from './requests.ts';
 import type { Sender } from './sender.ts';
@@ -31,7 +32,7 @@ export class ShardedKeys extends Keys {
 
   /** Returns the name of the key's space. */
   spaceOf(key: string): string {
-    return this.#prefix + (crc32(key) % this.#count);
+    return this.#prefix + (crc32(new TextEncoder().encode(key)) % this.#count);
   }
 
   /** Throws `CrossShard`, as do `watch` and `session`. Use `client.space(name)` for each of `spaces`. */
@@ -49,14 +50,4 @@ export class ShardedKeys extends Keys {
   session(): never {
     return this.keys();
   }
-}
-
-/** The CRC-32 of zlib. */
-function crc32(text: string): number {
-  let crc = -1;
-  for (const byte of new TextEncoder().encode(text)) {
-    crc ^= byte;
-    for (let bit = 0; bit < 8; bit++) crc = (crc >>> 1) ^ (crc & 1 ? 0xedb88320 : 0);
-  }
-  return ~crc >>> 0;
 }

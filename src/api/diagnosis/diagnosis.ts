@@ -7,7 +7,8 @@
  */
 import type { AgreementReport } from '../../runtime/coordination/operator.ts';
 import type { Status } from '../types/responses.ts';
-import { counted, spacesProblemsOf } from './spaces.ts';
+import { bytesText, counted } from './text.ts';
+import { spacesProblemsOf } from './spaces.ts';
 
 export interface Finding {
   /** What was checked, such as `node` or `clocks`. */
@@ -340,16 +341,6 @@ function checkClocks(status: Status | null): Found {
 }
 
 // ---------------------------------------------------------------- text
-
-const UNITS = ['B', 'kB', 'MB', 'GB', 'TB', 'PB'];
-
-/** `1.2 MB`. */
-function bytesText(bytes: number): string {
-  let unit = 0;
-  let number = bytes;
-  for (; number >= 1_000 && unit < UNITS.length - 1; unit++) number /= 1_000;
-  return `${number < 10 && unit > 0 ? number.toFixed(1) : Math.round(number)} ${UNITS[unit]}`;
-}
 
 const OFFSET_UNITS = [
   ['years', 365.25 * 86_400_000],

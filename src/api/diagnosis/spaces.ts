@@ -1,5 +1,6 @@
 /** Finds problems with named spaces and their placement. Like diagnosis.ts, it computes only from a node's status. */
 import type { Status } from '../types/responses.ts';
+import { counted } from './text.ts';
 
 interface Problem {
   readonly state: 'warning' | 'bad';
@@ -9,9 +10,6 @@ interface Problem {
 
 /** The most members that one sentence names. */
 const NAMES_MAX = 3;
-
-export const counted = (count: number, noun: string, plural = `${noun}s`): string =>
-  `${count.toLocaleString('en-US')} ${count === 1 ? noun : plural}`;
 
 /** Returns the problems, worst first. `quote` prepares a member's name for display. */
 export function spacesProblemsOf(

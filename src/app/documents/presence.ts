@@ -23,7 +23,7 @@ import type { Storable, Value } from '../../../crdts/value.ts';
 import { callListener } from '../../platform/system/listeners.ts';
 import { idle, type Timer } from '../../platform/system/timers.ts';
 import { PRESENCE_BYTES_MAX } from '../../core/protocol/messages.ts';
-import type { PresenceWord } from '../../core/protocol/terms.ts';
+import { hex, type PresenceWord } from '../../core/protocol/terms.ts';
 
 /** The part of a store that presence needs. The result of `open` satisfies it, in Node and in browsers. */
 export interface PresenceStore {
@@ -83,7 +83,7 @@ export class Presence<T extends Storable<T> = Value> {
   constructor(store: PresenceStore, key: string, topic = '') {
     this.#store = store;
     this.#path = fromByteString(keyPrefix(key) + topic);
-    this.id = toHex(this.#author);
+    this.id = hex(this.#author);
     store.on('presence', this.#receive);
     store.on('closing', this.#onClosing);
     for (const event of LIFECYCLE_EVENTS) globalThis.addEventListener?.(event, this.#onLifecycle);
@@ -152,7 +152,7 @@ export class Presence<T extends Storable<T> = Value> {
 
   readonly #receive = ({ path, author, number, body }: PresenceWord): void => {
     if (toByteString(path) !== toByteString(this.#path)) return;
-    const id = toHex(author);
+    const id = hex(author);
     const known = this.#others.get(id);
     if (id === this.id || number <= (known?.number ?? 0)) return;
     const isOverdue = performance.now() - this.#sentMs >= OVERDUE_MS;
@@ -203,5 +203,3 @@ export class Presence<T extends Storable<T> = Value> {
     for (const event of LIFECYCLE_EVENTS) globalThis.removeEventListener?.(event, this.#onLifecycle);
   }
 }
-
-const toHex = (bytes: Uint8Array): string => Array.from(bytes, (byte) => byte.toString(16).padStart(2, '0')).join('');

@@ -7,6 +7,7 @@
  */
 import { HearsayError, overLimit } from '../../../crdts/error.ts';
 import { abortWith } from '../../platform/system/abort.ts';
+import { storeClosed } from '../../platform/storage/refusals.ts';
 import { type Live, reportErrors } from '../live/live.ts';
 import { hostOf, sourceOf } from '../live/source.ts';
 import { keepFiles } from '../live/undo-files.ts';
@@ -102,7 +103,7 @@ export class Files {
     this.#members = members;
     this.#hasher = hasher;
     const close = (): void => {
-      this.#closed.abort(new HearsayError('StorageClosed', 'The store is closed. Open it again.'));
+      this.#closed.abort(storeClosed());
       for (const call of this.#calls) call.abort(closed.reason);
       members.close();
     };

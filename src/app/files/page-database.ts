@@ -11,6 +11,7 @@
  * Invariant: blocks exist only while `uploads` or `cached` has an entry with their name.
  */
 import { HearsayError } from '../../../crdts/error.ts';
+import { storeClosed } from '../../platform/storage/refusals.ts';
 
 const TABLES = ['uploads', 'cached', 'blocks'] as const;
 
@@ -52,7 +53,7 @@ export class PageDatabase {
    */
   async run<T>(mode: 'read' | 'write' | 'durable', work: (tables: Tables) => T | Promise<T>): Promise<T> {
     for (let isRetry = false; ; isRetry = true) {
-      if (this.#isClosed) throw new HearsayError('StorageClosed', 'The store is closed. Open it again.');
+      if (this.#isClosed) throw storeClosed();
       try {
         return await transact(await (this.#opened ??= this.#open()), mode, work);
       } catch (error) {

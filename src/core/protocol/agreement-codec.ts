@@ -18,6 +18,7 @@ import type {
   RowKind,
   TableChanges,
 } from './agreement.ts';
+import { HEX } from './terms.ts';
 
 const STATES = ['delayed', 'ready', 'claimed', 'dead'] as const;
 const RESULTS = ['done', 'failed', 'full'] as const;
@@ -31,7 +32,6 @@ const MESSAGE_CHARS_MAX = 2000;
 const ID_BYTES = 16;
 /** Up to this length, copying byte by byte is faster than creating a view to copy from. */
 const SHORT_BYTES_MAX = 32;
-const HEX = Array.from({ length: 256 }, (_, byte) => byte.toString(16).padStart(2, '0'));
 
 function readOneOf<T>(reader: Reader, choices: readonly T[]): T {
   const choice = choices[reader.byte()];

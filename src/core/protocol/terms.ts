@@ -204,7 +204,8 @@ export function unhex(text: string): Uint8Array {
   return bytes;
 }
 
-const HEX = Array.from({ length: 256 }, (_, byte) => byte.toString(16).padStart(2, '0'));
+/** The two hexadecimal digits of each byte. */
+export const HEX = Array.from({ length: 256 }, (_, byte) => byte.toString(16).padStart(2, '0'));
 
 /** Returns the value of a digit `0`–`9` or `a`–`f`. It avoids creating a substring, because links are opened often. */
 function digitOf(text: string, at: number): number {

@@ -6,6 +6,9 @@ export function storageReadOnly(what: string, facts: Readonly<Record<string, unk
   return new HearsayError('StorageReadOnly', `${what} is read-only and cannot be written.`, facts);
 }
 
+/** For a call on a closed store. `storageClosed` is for the storage below it. */
+export const storeClosed = (): HearsayError => new HearsayError('StorageClosed', 'The store is closed. Open it again.');
+
 export function storageClosed(dir: string): HearsayError {
   return new HearsayError('StorageClosed', `The store in ${dir} is closed. Open it again.`, { dir });
 }

@@ -24,7 +24,7 @@ import {
 import type { Answer, RowChange } from '../../core/protocol/agreement.ts';
 import type { Now } from '../../core/protocol/terms.ts';
 import { unreachable } from '../../core/protocol/unreachable.ts';
-import { messageOf } from '../../platform/storage/refusals.ts';
+import { messageOf, storeClosed } from '../../platform/storage/refusals.ts';
 import { isFull } from '../../platform/storage/storage-errors.ts';
 import { soon, type Timer } from '../../platform/system/timers.ts';
 import type { Logger } from '../node/logger.ts';
@@ -189,7 +189,7 @@ export class Driver {
     start: (machine: AgreementMachine, ticket: Ticket, at: Now) => void,
     signal: AbortSignal | undefined,
   ): Promise<Result> {
-    if (this.#isClosed) throw closedError();
+    if (this.#isClosed) throw storeClosed();
     this.#run(() => {});
     if (this.#failure !== null) return Promise.resolve({ type: 'lost' });
     const ticket = ++this.#ticketCount;
@@ -227,7 +227,7 @@ export class Driver {
 
   /** Returns what `read` finds in the view, once that view is durable. */
   async readDurable<Value>(read: () => Value): Promise<Value> {
-    if (this.#isClosed) throw closedError();
+    if (this.#isClosed) throw storeClosed();
     if (this.#isScheduled) this.#turn();
     const value = read();
     await this.#saver.durable();
@@ -383,7 +383,7 @@ export class Driver {
       this.#isClosed = true;
       clearTimeout(this.#timer);
       this.#saver.save();
-      this.#calls.rejectAll(closedError());
+      this.#calls.rejectAll(storeClosed());
     }
     await this.#diskTurn;
     await this.#disk.close().catch(() => {});
@@ -391,5 +391,3 @@ export class Driver {
 }
 
 const DISK_FAILED = ['StorageFailed', 'Check the disk'] as const;
-
-export const closedError = (): HearsayError => new HearsayError('StorageClosed', 'The store is closed. Open it again.');

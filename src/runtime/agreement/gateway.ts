@@ -7,6 +7,7 @@ import { OPEN_MAX } from '../../core/agreement/calls.ts';
 import { isInRange } from '../../core/agreement/table-rows.ts';
 import { FairShare, PROGRAM_USER } from '../../core/cluster/fair-share.ts';
 import { abortWith } from '../../platform/system/abort.ts';
+import { storeClosed } from '../../platform/storage/refusals.ts';
 import type { Gateway } from '../coordination/gateway.ts';
 import { checkRange } from '../../core/protocol/agreement-check.ts';
 import { checkRequest } from '../../core/protocol/agreement-codec.ts';
@@ -21,7 +22,7 @@ import type {
 } from '../../core/protocol/agreement.ts';
 import type { Node } from '../node/node.ts';
 import { Waiters } from '../../platform/system/waiters.ts';
-import { closedError, type Driver, type ViewListener } from './driver.ts';
+import type { Driver, ViewListener } from './driver.ts';
 
 /**
  * The limit on waits, and that on watches. Beyond it, calls are refused with `Overloaded`. Leaves and HTTP clients
@@ -186,13 +187,13 @@ export class MemberGateway implements Gateway {
 
   #check(signal: AbortSignal): void {
     signal.throwIfAborted();
-    if (this.#driver.isClosed) throw closedError();
+    if (this.#driver.isClosed) throw storeClosed();
   }
 
   /** Ends the watches. Call it together with `Driver.close`. */
   close(): void {
-    this.#idleWatchers.rejectAll(closedError());
-    this.#firstView.rejectAll(closedError());
+    this.#idleWatchers.rejectAll(storeClosed());
+    this.#firstView.rejectAll(storeClosed());
   }
 }
 

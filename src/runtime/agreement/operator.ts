@@ -2,6 +2,7 @@
 import { randomBytes } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { HearsayError, hasCode } from '../../../crdts/error.ts';
+import { storeClosed } from '../../platform/storage/refusals.ts';
 import type { AgreementOperator, AgreementReport, InitOptions, RecoverOptions } from '../coordination/operator.ts';
 import { VOTERS_MAX } from '../../core/protocol/agreement.ts';
 import { check, checkOptions } from '../../platform/system/checks.ts';
@@ -9,7 +10,7 @@ import type { Logger } from '../node/logger.ts';
 import { FULL_MESH_MAX } from '../mesh/neighbours.ts';
 import type { Node } from '../node/node.ts';
 import type { WaitOptions } from '../../platform/system/waiters.ts';
-import { closedError, type Driver } from './driver.ts';
+import type { Driver } from './driver.ts';
 import { reportOf } from './report.ts';
 
 /** How long a command waits for members that are still connecting. */
@@ -264,7 +265,7 @@ export class Operator implements AgreementOperator {
   }
 
   #checkRunning(): void {
-    if (this.#driver.isClosed) throw closedError();
+    if (this.#driver.isClosed) throw storeClosed();
     const { failure } = this.#driver;
     if (failure !== null) throw failure;
     if (this.#node.isRemoved) throw refusal('This node was removed from its cluster. Use a current member.');

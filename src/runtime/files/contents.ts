@@ -26,6 +26,7 @@ import {
   KEEP_MS,
 } from '../../core/protocol/files.ts';
 import { unreachable } from '../../core/protocol/unreachable.ts';
+import { storeClosed } from '../../platform/storage/refusals.ts';
 import { FileAllowance } from './allowance.ts';
 import {
   chunkPath,
@@ -76,8 +77,7 @@ export class FileContents {
    * the contents or has discarded the upload, `WriteRefused`, `InvalidRequest`, and the errors of a read or write.
    */
   async ask(request: FileRequest, bytes: Uint8Array = NO_BYTES, asker?: Asker): Promise<FileAnswer> {
-    if (this.#node.state !== 'open')
-      throw this.#node.failure ?? new HearsayError('StorageClosed', 'The store is closed. Open it again.');
+    if (this.#node.state !== 'open') throw this.#node.failure ?? storeClosed();
     switch (request.type) {
       case 'begin':
         return { count: await this.#begin(request, bytes, descriptionIn(request.description), asker) };

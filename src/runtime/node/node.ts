@@ -20,6 +20,7 @@ import type { Edit } from '../../../crdts/engine.ts';
 import { HearsayError } from '../../../crdts/error.ts';
 import type { Path } from '../../../crdts/path.ts';
 import type { Clock } from '../../../crdts/clock.ts';
+import { storeClosed } from '../../platform/storage/refusals.ts';
 import { Write } from './write.ts';
 import { PENDING_BYTES_MAX } from './limits.ts';
 import { type Commit, DURABLE, GroupCommit } from './group-commit.ts';
@@ -240,7 +241,7 @@ export class Node extends ReplicaView {
 
   #checkOpen(): void {
     if (this.#failure !== undefined) throw this.#failure;
-    if (this.#state !== 'open') throw closedError();
+    if (this.#state !== 'open') throw storeClosed();
   }
 
   #admit(user?: string): void {
@@ -294,7 +295,7 @@ export class Node extends ReplicaView {
    */
   batchClosed<Value>(read: () => Value): Promise<Value> {
     if (this.#failure !== undefined) return Promise.reject(this.#failure);
-    if (this.#state === 'closed') return Promise.reject(closedError());
+    if (this.#state === 'closed') return Promise.reject(storeClosed());
     return this.#commits.read(read);
   }
 
@@ -533,7 +534,7 @@ export class Node extends ReplicaView {
   async #close(): Promise<void> {
     try {
       this.stopWriting();
-      this.#rejectWaiters(closedError());
+      this.#rejectWaiters(storeClosed());
       if (this.#state === 'closing') {
         await this.flush();
         // The replica sends its last messages only if all its data is durable, so nothing more may arrive.
@@ -543,11 +544,11 @@ export class Node extends ReplicaView {
         await this.flush();
         this.#run(() => this.#replica.close(now()));
         await this.flush();
-        this.#removals.postpone(DURABLE, closedError());
+        this.#removals.postpone(DURABLE, storeClosed());
       }
     } finally {
       if (this.#state !== 'failed') this.#state = 'closed';
-      this.#commits.rejectReaders(closedError());
+      this.#commits.rejectReaders(storeClosed());
       this.#timer.stop();
       await this.#links.shutDown();
       this.#lastStatus = this.#replica.status(now());
@@ -562,5 +563,3 @@ export class Node extends ReplicaView {
     return this.#lastStatus ?? this.#replica.status(now());
   }
 }
-
-const closedError = (): HearsayError => new HearsayError('StorageClosed', 'The store is closed. Open it again.');

@@ -7,6 +7,7 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { HearsayError } from '../../../crdts/error.ts';
+import { storeClosed } from '../../platform/storage/refusals.ts';
 import type { SpacesWait } from './operator.ts';
 import { type CopyCount, SPACES_BYTE } from '../../core/protocol/spaces.ts';
 import type { LinkId, Now } from '../../core/protocol/terms.ts';
@@ -155,15 +156,15 @@ export class RunningSpaces {
   async #stop(): Promise<void> {
     const { failure } = this.#node;
     for (const watch of this.watches) watch.end(failure);
-    this.#calls.rejectAll(failure ?? closedError());
+    this.#calls.rejectAll(failure ?? storeClosed());
     if (this.driver === undefined) return;
     await Promise.all(Array.from(this.loaded, (copy) => copy.close()));
     void this.driver.commit();
-    await this.driver.end(this.#node.failure ?? closedError());
+    await this.driver.end(this.#node.failure ?? storeClosed());
   }
 
   checkOpen(): void {
-    if (this.#node.state !== 'open') throw this.#node.failure ?? closedError();
+    if (this.#node.state !== 'open') throw this.#node.failure ?? storeClosed();
   }
 
   /** Throws `SpacesOff`, `NotReady`, `StorageClosed`, or the store's failure. */
@@ -249,5 +250,3 @@ export class RunningSpaces {
 
 const SETTINGS_PENDING =
   'This member has not learned from its cluster yet whether spaces are enabled. Retry, or check status().peers.';
-
-const closedError = (): HearsayError => new HearsayError('StorageClosed', 'The store is closed. Open it again.');

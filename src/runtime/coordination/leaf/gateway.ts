@@ -12,6 +12,7 @@ import type { Timers } from '../../../platform/system/timers.ts';
 import type { DialOnce } from '../../../platform/transport/contract.ts';
 import type { SealSelf } from '../../../platform/transport/seal-dialer.ts';
 import { onAbort } from '../../../platform/system/abort.ts';
+import { storeClosed } from '../../../platform/storage/refusals.ts';
 import type { Gateway } from '../gateway.ts';
 import type { AgreementConnection, Cut } from './connection.ts';
 import { Following } from './following.ts';
@@ -178,7 +179,7 @@ export class LeafGateway implements Gateway {
   #close(): void {
     this.#views.close();
     const end = (): void => {
-      this.#closed ??= new HearsayError('StorageClosed', 'The store is closed. Open it again.');
+      this.#closed ??= storeClosed();
       this.#timers.clearTimeout(this.#sweeper);
       this.#members.close(this.#closed);
       this.#notify();
