@@ -103,8 +103,8 @@ export class Leading {
     storage.committing = (marks) => {
       const number = parts.own.committing(storage.last + 1);
       if (number !== undefined) this.#mark(parts.tab, number);
-      const { linkCount, partedMs = marks.get(LAST_CONNECTED) } = parts.node;
-      marks.set(LAST_CONNECTED, linkCount > 0 ? Date.now() : partedMs);
+      const { linkCount, disconnectedMs = marks.get(LAST_CONNECTED) } = parts.node;
+      marks.set(LAST_CONNECTED, linkCount > 0 ? Date.now() : disconnectedMs);
     };
     this.#last = parts.storage.last;
     this.#channel = leaderChannel(parts.name, (message) => this.#received(message));

@@ -14,7 +14,7 @@ import type { HearsayError } from '../../crdts/error.ts';
 import { denied, isCleared } from '../platform/storage/indexeddb/indexeddb-frames.ts';
 import { DURABLE } from '../runtime/node/group-commit.ts';
 import type { Config } from '../runtime/options/options.ts';
-import type { PresenceWord } from '../core/protocol/terms.ts';
+import type { PresenceUpdate } from '../core/protocol/terms.ts';
 import { Emitter } from '../api/store/emitter.ts';
 import type { Store } from '../api/store/store.ts';
 import type { BackendEvents } from '../api/store/space/backend.ts';
@@ -58,7 +58,7 @@ export class TabCoordinator {
   readonly host = new MovingHost(new SpaceContext(this.#notesOfLeader()));
   readonly emitter = new Emitter<BackendEvents>((name) => name === 'status' && this.#forwardStatus());
   /** Called with each presence message that the store receives. */
-  onPresence: (word: PresenceWord) => void = () => {};
+  onPresence: (word: PresenceUpdate) => void = () => {};
   /** Closes the page's store, because a tab destroys it. */
   onDestroy = (): void => {};
   readonly #config: Config;

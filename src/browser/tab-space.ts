@@ -16,7 +16,7 @@ import type { Watch } from '../api/store/space/watch.ts';
 import type { WatchOptions } from '../api/types/data.ts';
 import type { StoreStatus } from '../api/types/status.ts';
 import type { Store } from '../api/store/store.ts';
-import type { PresenceWord } from '../core/protocol/terms.ts';
+import type { PresenceUpdate } from '../core/protocol/terms.ts';
 import type { Level } from '../core/quorum/levels.ts';
 import type { ExportedItem } from '../runtime/backup/export.ts';
 import type { Replication } from '../runtime/node/write.ts';
@@ -49,8 +49,8 @@ export class TabSpace implements SpaceBackend {
     this.#tabs = tabs;
     this.#presence = new BroadcastChannel(`hearsay: ${config.name} (presence)`);
     this.#presence.onmessage = ({ data }) => {
-      if (tabs.store === null) this.emitter.emitSafely('presence', data as PresenceWord);
-      else tabs.store.share(data as PresenceWord);
+      if (tabs.store === null) this.emitter.emitSafely('presence', data as PresenceUpdate);
+      else tabs.store.share(data as PresenceUpdate);
     };
     tabs.onPresence = (word) => this.#onPresence(word);
     tabs.onDestroy = () => void this.#closing.discard();
@@ -117,12 +117,12 @@ export class TabSpace implements SpaceBackend {
     return this.#tabs.elsewhere?.watches.begin(prefix, options) ?? this.#tabs.open().watch(prefix, options);
   }
 
-  share(word: PresenceWord): void {
+  share(word: PresenceUpdate): void {
     if (this.#tabs.store === null) this.#onPresence(word);
     else this.#tabs.store.share(word);
   }
 
-  #onPresence(word: PresenceWord): void {
+  #onPresence(word: PresenceUpdate): void {
     this.emitter.emitSafely('presence', word);
     if (!this.isOver) this.#presence.postMessage(word);
   }

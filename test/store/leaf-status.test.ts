@@ -67,7 +67,7 @@ test('the offline time starts when a connection is lost, even before it closes, 
     },
     unsentCount: () => 0,
     cluster: 'c',
-    partedMs: undefined,
+    disconnectedMs: undefined,
   } as unknown as Node;
   const config = { join: ['http://127.0.0.1:1'], discovery: null, swarm: null } as unknown as Config;
   const metMs = Date.now() - 3 * 86_400_000;

@@ -1,6 +1,6 @@
 /** The events of a store and of a space. */
 import type { HearsayError } from '../../../crdts/error.ts';
-import type { PresenceWord } from '../../core/protocol/terms.ts';
+import type { PresenceUpdate } from '../../core/protocol/terms.ts';
 import type { Sighting } from '../../platform/discovery/contract.ts';
 import type { SignInStatus } from '../../runtime/leaves/sign-in.ts';
 import type { StoreStatus } from '../types/status.ts';
@@ -28,7 +28,7 @@ export interface StoreEvents {
   /** `synced()`, `refresh()` or `session()` is about to resolve. Open documents apply the changes that have arrived. */
   caughtUp: [];
   /** A presence update for a key that this store holds. Used by `hearsay/presence`. */
-  presence: [word: PresenceWord];
+  presence: [word: PresenceUpdate];
   /**
    * A link or member was added, was removed or changed state, or `StoreStatus.sync` changed. Emitted at most once per
    * turn of the event loop.

@@ -117,7 +117,7 @@ export class ReadOnlyStore extends Handles<never> {
       },
     });
     this.#inspector = new Inspector({
-      subject: () => ({ ...replica.subject(now()), told: null }),
+      subject: () => ({ ...replica.subject(now()), advertised: null }),
       batchClosed: async (read) => read(),
       snapshot: async () => inSpace?.snapshot ?? storage.snapshot(),
       repair: () => {

@@ -23,13 +23,13 @@ import type { Storable, Value } from '../../../crdts/value.ts';
 import { callListener } from '../../platform/system/listeners.ts';
 import { idle, type Timer } from '../../platform/system/timers.ts';
 import { PRESENCE_BYTES_MAX } from '../../core/protocol/messages.ts';
-import { hex, type PresenceWord } from '../../core/protocol/terms.ts';
+import { hex, type PresenceUpdate } from '../../core/protocol/terms.ts';
 
 /** The part of a store that presence needs. The result of `open` satisfies it, in Node and in browsers. */
 export interface PresenceStore {
-  share(update: PresenceWord): void;
-  on(name: 'presence', listener: (update: PresenceWord) => void): unknown;
-  off(name: 'presence', listener: (update: PresenceWord) => void): unknown;
+  share(update: PresenceUpdate): void;
+  on(name: 'presence', listener: (update: PresenceUpdate) => void): unknown;
+  off(name: 'presence', listener: (update: PresenceUpdate) => void): unknown;
   on(name: 'closing', listener: () => void): unknown;
   off(name: 'closing', listener: () => void): unknown;
 }
@@ -150,7 +150,7 @@ export class Presence<T extends Storable<T> = Value> {
     if (this.#others.size < size) this.#notify();
   }
 
-  readonly #receive = ({ path, author, number, body }: PresenceWord): void => {
+  readonly #receive = ({ path, author, number, body }: PresenceUpdate): void => {
     if (toByteString(path) !== toByteString(this.#path)) return;
     const id = hex(author);
     const known = this.#others.get(id);

@@ -34,16 +34,16 @@ export function compare(
   return { ...members, ...page, events: page.events + eventsNotHere, eventsNotHere };
 }
 
-const clockOf = ({ identity, told }: Subject, node: string): RelativeClock | undefined =>
-  node === identity.node ? { behind: new Clock(), ahead: new Clock() } : told?.clockOf(node);
+const clockOf = ({ identity, advertised }: Subject, node: string): RelativeClock | undefined =>
+  node === identity.node ? { behind: new Clock(), ahead: new Clock() } : advertised?.clockOf(node);
 
 function describe(subject: Subject, node: string): ComparedMember {
-  const { identity, members, told } = subject;
+  const { identity, members, advertised } = subject;
   const name = nameOf(identity, node);
   if (node === identity.node) return { node, name, knowledge: 'own', silenceS: null };
   if (!members.includes(node))
     throw new HearsayError('MemberUnknown', `No current member has the id ${node}.`, { node });
-  const { link = null, state = null, silenceS = null } = told?.reportOf(node) ?? {};
+  const { link = null, state = null, silenceS = null } = advertised?.reportOf(node) ?? {};
   if (clockOf(subject, node) === undefined) return { node, name, knowledge: 'none', silenceS: null };
   // A link can stay open for a while after its peer has stopped responding.
   const isLive = (link === 'equal' || link === 'syncing') && (state === 'alive' || state === null);

@@ -197,13 +197,13 @@ function seenBy(
 
 /** Reports which members have a dot. */
 export function holdersOfDot(
-  { engine, identity, members, told }: Subject,
+  { engine, identity, members, advertised }: Subject,
   { actor, n }: Dot,
 ): Pick<ExplainedDot, 'holders' | 'missing' | 'unknown'> {
-  if (told === null) return { holders: null, missing: null, unknown: null };
+  if (advertised === null) return { holders: null, missing: null, unknown: null };
   const [holders, missing, unknown]: [string[], string[], string[]] = [[], [], []];
   for (const node of members) {
-    const clock = node === identity.node ? engine.clock : told.clockOf(node);
+    const clock = node === identity.node ? engine.clock : advertised.clockOf(node);
     if (clock === undefined) unknown.push(node);
     else if (clock.has(actor, n)) holders.push(node);
     else missing.push(node);

@@ -42,13 +42,13 @@ export function pending(subject: Subject, { after, limit = LIMIT_DEFAULT }: Page
 }
 
 function explainRecord(subject: Subject, { path, row, entries }: ReadRecord): PendingDelete[] {
-  const { engine, told } = subject;
+  const { engine, advertised } = subject;
   const hasResidue = engine.causalContextOf(row, path) !== null;
   return entries.map((entry) => ({
     ...placeOf(path),
     ...namedDot(subject, entry),
     kind: entry.body.length > 0 ? 'reset' : 'delete',
-    waitsFor: told === null ? null : told.waitsOf(entry).map((wait) => explainWait(subject, wait)),
+    waitsFor: advertised === null ? null : advertised.waitsOf(entry).map((wait) => explainWait(subject, wait)),
     hasResidue,
   }));
 }
@@ -109,8 +109,8 @@ function mayWriteText(writer: string, reason: MayWrite): string {
 const memberText = ({ identity }: Subject, node: string): string => nameOf(identity, node) ?? shortId(node);
 
 /** Describes the member's state if that explains the wait. */
-function stateOf({ told }: Subject, node: string): string {
-  const report = told?.reportOf(node) ?? null;
+function stateOf({ advertised }: Subject, node: string): string {
+  const report = advertised?.reportOf(node) ?? null;
   if (report === null) return '';
   const { state, silenceS, link } = report;
   const silence = silenceS === null ? '' : `, silent for ${duration(1_000 * silenceS)}`;

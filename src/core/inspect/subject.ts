@@ -26,7 +26,7 @@ export interface Subject {
   readonly members: readonly string[];
   readonly journal: Journal;
   /** What peers have advertised. Null for a read-only store. */
-  readonly told: Advertised | null;
+  readonly advertised: Advertised | null;
   /** See `ReplicaOptions.hash`. */
   readonly hash: (bytes: Uint8Array) => Uint8Array;
   /** Wall-clock time. */

@@ -9,11 +9,11 @@ export interface Topology {
 }
 
 /** The list is empty on a leaf and on a read-only store. */
-export function topology({ members, told }: Subject): Topology {
+export function topology({ members, advertised }: Subject): Topology {
   return {
     items: members.flatMap((node) => {
-      const unreachable = told?.unreachableFrom?.(node);
-      const isCurrent = unreachable !== undefined && told?.reportOf(node)?.state === 'alive';
+      const unreachable = advertised?.unreachableFrom?.(node);
+      const isCurrent = unreachable !== undefined && advertised?.reportOf(node)?.state === 'alive';
       return isCurrent ? [{ node, unreachable: unreachable.toSorted() }] : [];
     }),
   };

@@ -1,4 +1,4 @@
-import type { PresenceWord, Role } from './terms.ts';
+import type { PresenceUpdate, Role } from './terms.ts';
 /**
  * All messages that two replicas exchange, as one closed union. docs/internals/PROTOCOL.md describes them in
  * chronological order.
@@ -348,7 +348,7 @@ export interface Trace {
   readonly context: Uint8Array;
 }
 
-export interface Presence extends PresenceWord {
+export interface Presence extends PresenceUpdate {
   readonly type: 'presence';
 }
 

@@ -82,7 +82,7 @@ export interface Removed {
  * A presence message: one participant's ephemeral state for a key. It is sent to all replicas that hold the key, and is
  * never stored.
  */
-export interface PresenceWord {
+export interface PresenceUpdate {
   /** The path prefix of the key. */
   readonly path: Uint8Array;
   /** 8 random bytes that identify the participant. */
@@ -119,7 +119,7 @@ export type Effect =
   /** Events that a peer is tracing have arrived and are in the open batch. `context` is the peer's trace context. */
   | { readonly type: 'traced'; readonly node: string; readonly context: Uint8Array }
   /** A presence message has arrived for a key held here. */
-  | { readonly type: 'presence'; readonly word: PresenceWord }
+  | { readonly type: 'presence'; readonly word: PresenceUpdate }
   /**
    * Close the connection. `code` gives the reason (docs/internals/PROTOCOL.md). Earlier messages in the list must still
    * be sent.

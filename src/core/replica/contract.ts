@@ -27,7 +27,7 @@ import type {
   Pace,
   PathRange,
   PeerReport,
-  PresenceWord,
+  PresenceUpdate,
   RemovalId,
   RequestId,
   Role,
@@ -179,7 +179,7 @@ export interface ReplicaInput {
    */
   removeUnder(prefix: Path, now: Now, user?: string): RemovalId;
   /** Sends a local user's presence update to all replicas that hold the key. They emit the effect `presence`. */
-  share(word: PresenceWord, now: Now): void;
+  share(word: PresenceUpdate, now: Now): void;
   /**
    * Adds a connection that is open in both directions. The replica sends the hello itself.
    *

@@ -22,7 +22,7 @@ import type { Identity } from '../cluster/identity.ts';
 import type { MemberEntry } from '../cluster/membership.ts';
 import { holdsAll, type Prefixes } from '../cluster/prefixes.ts';
 import type { Subject } from '../inspect/subject.ts';
-import type { Effect, LinkId, Now, PathRange, PresenceWord, RemovalId, RequestId } from '../protocol/terms.ts';
+import type { Effect, LinkId, Now, PathRange, PresenceUpdate, RemovalId, RequestId } from '../protocol/terms.ts';
 import type { Level } from '../quorum/levels.ts';
 import type { ClockBases } from '../sync/clock-bases.ts';
 import type { Holders } from '../sync/holders.ts';
@@ -108,7 +108,7 @@ export class Replica implements ReplicaCore {
     return this.removals.begin(prefix, user);
   }
 
-  share(word: PresenceWord, now: Now): void {
+  share(word: PresenceUpdate, now: Now): void {
     this.#parts.enter(now).presence.share(word, now);
   }
 

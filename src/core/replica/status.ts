@@ -151,7 +151,7 @@ export class Status {
       journal,
       hash,
       nowMs: now.wallMs,
-      told: {
+      advertised: {
         clockOf: (node) => tombstones.clockOf(node),
         waitsOf: (tombstone) => tombstones.waitsOf(tombstone, (others ??= tombstones.others())),
         reportOf: (node) => liveness.reportOf(node, (links ??= this.#links()), now),

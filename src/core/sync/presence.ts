@@ -9,7 +9,7 @@
  *
  * ⚑ bounded: input from each peer is rate-limited, and nothing is sent to a silent peer.
  */
-import type { Effect, Now, PresenceWord } from '../protocol/terms.ts';
+import type { Effect, Now, PresenceUpdate } from '../protocol/terms.ts';
 import { toByteString } from '../../../crdts/bytes.ts';
 import type { Path } from '../../../crdts/path.ts';
 import type { Core } from './core.ts';
@@ -45,12 +45,12 @@ export class Presence {
   }
 
   /** Sends an update to all peers that hold its key. */
-  share(update: PresenceWord, now: Now): void {
+  share(update: PresenceUpdate, now: Now): void {
     this.#isNew(update, now);
     this.#broadcast(update, null, now);
   }
 
-  receive(link: Link, update: PresenceWord, now: Now): void {
+  receive(link: Link, update: PresenceUpdate, now: Now): void {
     const path = toByteString(update.path);
     const isAccepted = this.#core.isHeldHere(path) && (link.rights?.isTrustedFor(path) ?? true);
     if (!isAccepted || !this.#hasRoom(link, update, now)) return this.#core.count('presence: passed over');
@@ -61,7 +61,7 @@ export class Presence {
     if (this.#core.role === 'member') this.#broadcast(update, link, now);
   }
 
-  #broadcast(update: PresenceWord, source: Link | null, { monoMs }: Now): void {
+  #broadcast(update: PresenceUpdate, source: Link | null, { monoMs }: Now): void {
     const path: Path = toByteString(update.path);
     const author = toByteString(update.author) + path;
     const silentMs = SILENT_BEATS * 1_000 * this.#core.detector.heartbeatS;
@@ -76,7 +76,7 @@ export class Presence {
     }
   }
 
-  #isNew({ path, author, number }: PresenceWord, { monoMs }: Now): boolean {
+  #isNew({ path, author, number }: PresenceUpdate, { monoMs }: Now): boolean {
     const name = toByteString(author) + toByteString(path);
     const last = this.#known.get(name);
     if (last !== undefined && last.number >= number && monoMs - last.atMs < KNOWN_MS) return false;
@@ -89,7 +89,7 @@ export class Presence {
     return true;
   }
 
-  #hasRoom(link: Link, { path, body }: PresenceWord, { monoMs }: Now): boolean {
+  #hasRoom(link: Link, { path, body }: PresenceUpdate, { monoMs }: Now): boolean {
     const taken = this.#taken.get(link) ?? { bytes: 0, sinceMs: monoMs };
     this.#taken.set(link, taken);
     if (monoMs - taken.sinceMs >= 1_000) {

@@ -16,7 +16,7 @@
 import type { Clock } from '../../../crdts/clock.ts';
 import { encodeMessage } from '../protocol/codec.ts';
 import { FRAME_BYTES_MAX, type Message, WINDOW_BYTES_MAX } from '../protocol/messages.ts';
-import type { Effect, LinkId, PresenceWord } from '../protocol/terms.ts';
+import type { Effect, LinkId, PresenceUpdate } from '../protocol/terms.ts';
 import { Pacer } from './pacer.ts';
 import { encodeClock } from './wire-clock.ts';
 
@@ -97,7 +97,7 @@ export class SendQueue {
   #cutBytes = 0;
   /** Null between members, and before the peer's hello. */
   #pacer: Pacer | null = null;
-  readonly #heldPresence = new Map<string, PresenceWord>();
+  readonly #heldPresence = new Map<string, PresenceUpdate>();
   /** When the peer last acknowledged a part, or had none outstanding. */
   #movedMs: number;
   #arrivedCount = 0;
@@ -242,7 +242,7 @@ export class SendQueue {
   }
 
   /** Sends presence, bypassing the queue. While the connection is busy, only the latest update per `author` is kept. */
-  sendPresence(author: string, update: PresenceWord, nowMs: number): void {
+  sendPresence(author: string, update: PresenceUpdate, nowMs: number): void {
     const held = this.#heldPresence;
     if (held.size < HELD_PRESENCE_MAX || held.has(author)) held.set(author, update);
     this.#pumpPresence(nowMs);

@@ -3,7 +3,7 @@ import { HearsayError } from '../../../crdts/error.ts';
 import type { BiasOption, TtlOption } from '../../../crdts/handles.ts';
 import { PATH_BYTES_MAX } from '../../../crdts/path.ts';
 import { PRESENCE_BYTES_MAX } from '../../core/protocol/messages.ts';
-import type { PresenceWord } from '../../core/protocol/terms.ts';
+import type { PresenceUpdate } from '../../core/protocol/terms.ts';
 
 /**
  * The maximum number of join URLs or leaf interests. Each URL costs a connection, and each interest is checked for
@@ -59,7 +59,7 @@ export function checkHandleOptions(options: TtlOption & BiasOption, name: 'ttlMs
 }
 
 /** Applies the limits that peers enforce on a presence update. Throws `InvalidOption`. */
-export function checkPresence(word: PresenceWord): void {
+export function checkPresence(word: PresenceUpdate): void {
   const { path, author, number, body } = word ?? {};
   const isWord = isBytes(path, PATH_BYTES_MAX) && isBytes(author, 8) && isBytes(body, PRESENCE_BYTES_MAX);
   check('word', word, isWord && isCount(number, 0, Number.MAX_SAFE_INTEGER), 'a presence update');

@@ -329,7 +329,7 @@ export class Driver {
   #tick(): void {
     this.#timerMs = Number.POSITIVE_INFINITY;
     const isRunning = this.#attempt(() => {
-      this.#machine.setPeerClocks(this.#node.subject().told?.wallOffsetsMs() ?? []);
+      this.#machine.setPeerClocks(this.#node.subject().advertised?.wallOffsetsMs() ?? []);
       this.#machine.tick(now());
     });
     if (isRunning) this.#turn();

@@ -173,7 +173,7 @@ export class GroupCommit {
   }
 
   /** Call after a write that started at `beginMs`. May close the open commit early. */
-  wrote(beginMs: number): void {
+  afterWrite(beginMs: number): void {
     const nowMs = performance.now();
     this.#openWritingMs += nowMs - beginMs;
     if (this.#inFlight.length > 0) return;

@@ -44,7 +44,7 @@ export class Links {
   readonly #connections = new Set<Connection>();
   #lastLink = 0;
   #isReceiving = true;
-  #partedMs: number | undefined;
+  #disconnectedMs: number | undefined;
   #arrivedMs = 0;
 
   constructor(parts: LinksParts) {
@@ -59,9 +59,9 @@ export class Links {
     return this.#open.has(link);
   }
 
-  /** See `Node.partedMs`. */
-  get partedMs(): number | undefined {
-    return this.#open.size === 0 ? this.#partedMs : undefined;
+  /** See `Node.disconnectedMs`. */
+  get disconnectedMs(): number | undefined {
+    return this.#open.size === 0 ? this.#disconnectedMs : undefined;
   }
 
   /** When the current message arrived, on the monotonic clock. Recorded only if tracing is on. */
@@ -93,7 +93,7 @@ export class Links {
       this.#connections.delete(connection);
       this.#identified.delete(link);
       logger.info({ remote: connection.remote, link, code, reason }, 'disconnected');
-      this.#partedMs = Date.now();
+      this.#disconnectedMs = Date.now();
       if (this.#open.delete(link)) run(() => replica.disconnect(link, now()));
     };
     run(() => replica.connect(link, now(), isDialer, proven, expected));

@@ -14,7 +14,7 @@
  *
  * Invariants: the replica's effects run in order. The state only moves forward: open, closing, failed, closed.
  */
-import type { Effect, LinkId, Now, PeerState, PresenceWord } from '../../core/protocol/terms.ts';
+import type { Effect, LinkId, Now, PeerState, PresenceUpdate } from '../../core/protocol/terms.ts';
 import type { Dot } from '../../../crdts/dot.ts';
 import type { Edit } from '../../../crdts/engine.ts';
 import { HearsayError } from '../../../crdts/error.ts';
@@ -56,7 +56,7 @@ export interface NodeEvents {
   /** A member's liveness state has changed. */
   readonly livenessState?: ((node: string, state: PeerState) => void) | undefined;
   /** A presence update has arrived from a peer. */
-  readonly presence?: ((word: PresenceWord) => void) | undefined;
+  readonly presence?: ((word: PresenceUpdate) => void) | undefined;
   /**
    * The storage or the replica has failed. Called once. `lostCount` is the number of pending writes that were not
    * awaited.
@@ -161,8 +161,8 @@ export class Node extends ReplicaView {
   /**
    * The wall-clock time at which the last connection ended. Undefined while connected and before the first connection.
    */
-  get partedMs(): number | undefined {
-    return this.#links.partedMs;
+  get disconnectedMs(): number | undefined {
+    return this.#links.disconnectedMs;
   }
 
   get linkCount(): number {
@@ -191,7 +191,7 @@ export class Node extends ReplicaView {
     if (follower !== undefined) this.#commits.open.follow(follower);
     this.#commits.schedule();
     write.settle(this.#commits.open, dots);
-    this.#commits.wrote(begin.monoMs);
+    this.#commits.afterWrite(begin.monoMs);
     return write;
   }
 
@@ -308,7 +308,7 @@ export class Node extends ReplicaView {
   /** On a leaf: whether this member lacks one of the user's writes, including those that the token does not allow it to send. */
   isLacking(member: string): boolean {
     if (this.#state !== 'open') return false;
-    const behind = this.subject().told?.clockOf(member)?.behind;
+    const behind = this.subject().advertised?.clockOf(member)?.behind;
     return behind === undefined || this.#unsent?.writtenAmong(behind).isEmpty === false;
   }
 
@@ -317,10 +317,10 @@ export class Node extends ReplicaView {
     if (unsent === null || this.#state === 'failed' || this.#state === 'closed') return;
     // The writes of a large removal are counted when it ends.
     if (!this.#replica.removals.isIdle) return;
-    const { members, told } = this.subject();
+    const { members, advertised } = this.subject();
     // The clock of a member also has the writes that it has refused.
     const lacking = members.flatMap((member) =>
-      this.#replica.awaitsRefusal(member) ? [] : (told?.clockOf(member)?.behind ?? []),
+      this.#replica.awaitsRefusal(member) ? [] : (advertised?.clockOf(member)?.behind ?? []),
     );
     if (lacking.length === 0) return;
     const before = unsent.count;
@@ -382,7 +382,7 @@ export class Node extends ReplicaView {
   }
 
   /** See `ReplicaCore.share`. Does nothing once the node has failed or closed. */
-  share(word: PresenceWord): void {
+  share(word: PresenceUpdate): void {
     this.#run(() => this.#replica.share(word, now()));
   }
 

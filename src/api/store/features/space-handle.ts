@@ -7,7 +7,7 @@ import { HearsayError } from '../../../../crdts/error.ts';
 import type { Lists } from '../../../../crdts/list-counts.ts';
 import type { Path } from '../../../../crdts/path.ts';
 import type { Entry } from '../../../../crdts/record.ts';
-import type { PresenceWord } from '../../../core/protocol/terms.ts';
+import type { PresenceUpdate } from '../../../core/protocol/terms.ts';
 import type { Level } from '../../../core/quorum/levels.ts';
 import type { BackupOptions } from '../../../runtime/backup/backup.ts';
 import type { ExportedItem } from '../../../runtime/backup/export.ts';
@@ -128,7 +128,7 @@ class HandleBackend implements SpaceBackend {
     return this.#open.inspect();
   }
 
-  share(word: PresenceWord): void {
+  share(word: PresenceUpdate): void {
     if (!this.host.isClosed) this.#copy.space.share(word);
   }
 

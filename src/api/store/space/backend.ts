@@ -7,7 +7,7 @@
  *
  * The methods have the contracts of those in space-api.ts.
  */
-import type { PresenceWord } from '../../../core/protocol/terms.ts';
+import type { PresenceUpdate } from '../../../core/protocol/terms.ts';
 import type { Level } from '../../../core/quorum/levels.ts';
 import type { BackupOptions } from '../../../runtime/backup/backup.ts';
 import type { ExportedItem } from '../../../runtime/backup/export.ts';
@@ -44,7 +44,7 @@ export interface SpaceBackend {
   sessionToken(): Promise<string>;
   copies(key: string): Copies;
   watch(prefix: string, options: WatchOptions): Watch;
-  share(word: PresenceWord): void;
+  share(word: PresenceUpdate): void;
   backup(options: BackupOptions): AsyncGenerator<Uint8Array, void>;
   export(options: ExportOptions): AsyncGenerator<ExportedItem, void>;
   synced(options: SyncedOptions): Promise<void>;

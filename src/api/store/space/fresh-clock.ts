@@ -17,15 +17,15 @@ const NO_KEYS = { start: '', end: '' } as const;
 
 /** Resolves within `WAIT_MS`, and at once on a member or on a leaf that is offline. */
 export async function freshenClock(subject: Subject, quorum: Quorum): Promise<void> {
-  const { identity, members, told } = subject;
-  if (identity.self.role !== 'leaf' || told === null) return;
-  const copies = members.filter((member) => (told.reportOf(member)?.link ?? null) !== null).length;
+  const { identity, members, advertised } = subject;
+  if (identity.self.role !== 'leaf' || advertised === null) return;
+  const copies = members.filter((member) => (advertised.reportOf(member)?.link ?? null) !== null).length;
   if (copies === 0) return;
   const endMs = performance.now() + WAIT_MS;
   try {
     const { acknowledged } = await quorum.pull(NO_KEYS, { copies, timeoutMs: WAIT_MS });
     const clock = new Clock();
-    for (const member of acknowledged) clock.addAll(told.clockOf(member)?.ahead ?? new Clock());
+    for (const member of acknowledged) clock.addAll(advertised.clockOf(member)?.ahead ?? new Clock());
     if (clock.isEmpty) return;
     const token = { cluster: identity.cluster ?? '', clock, isWhole: true };
     await quorum.catchUp(token, { timeoutMs: endMs - performance.now() });

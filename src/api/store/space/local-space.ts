@@ -8,7 +8,7 @@
 import { PATHS_END } from '../../../../crdts/engine.ts';
 import { HearsayError } from '../../../../crdts/error.ts';
 import { endOfPrefix, keyPrefix, keysPrefix, type Path } from '../../../../crdts/path.ts';
-import type { PresenceWord } from '../../../core/protocol/terms.ts';
+import type { PresenceUpdate } from '../../../core/protocol/terms.ts';
 import type { Level } from '../../../core/quorum/levels.ts';
 import { spaceTagOf } from '../../../core/quorum/space-tag.ts';
 import type { ReplicaOptions } from '../../../core/replica/contract.ts';
@@ -243,7 +243,7 @@ export class LocalSpace implements SpaceBackend {
     return this.#watches.size;
   }
 
-  share(word: PresenceWord): void {
+  share(word: PresenceUpdate): void {
     if (this.closing.hasBegun) return;
     this.emitter.emitSafely('presence', word);
     this.node.share(word);

@@ -62,7 +62,7 @@ export class Readiness {
     const isOffline = !hasMember(links);
     // The connection to a lost member may take another moment to close.
     this.#missedMs = isOffline && this.#hasMet ? (this.#missedMs ?? Date.now()) : undefined;
-    const sinceMs = this.#node.partedMs ?? this.#missedMs ?? this.#memory?.metMs ?? this.#reopenedMs;
+    const sinceMs = this.#node.disconnectedMs ?? this.#missedMs ?? this.#memory?.metMs ?? this.#reopenedMs;
     return {
       onlyHere,
       savedOn: complete.length,

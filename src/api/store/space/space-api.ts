@@ -3,7 +3,7 @@
  * default space, and `store.space(name)` returns it for a named one. A backend (backend.ts) reaches the data.
  */
 import { Handles } from '../../../../crdts/handles.ts';
-import type { PresenceWord } from '../../../core/protocol/terms.ts';
+import type { PresenceUpdate } from '../../../core/protocol/terms.ts';
 import type { BackupOptions } from '../../../runtime/backup/backup.ts';
 import type { ExportedItem } from '../../../runtime/backup/export.ts';
 import { importItems, type ImportResult } from '../../../runtime/backup/import.ts';
@@ -173,7 +173,7 @@ export class SpaceApi extends Handles<Write> {
    * Sends an ephemeral presence update to local listeners and to all peers that hold its key. The update is not stored.
    * Used by `hearsay/presence`. Throws `InvalidOption`.
    */
-  share(word: PresenceWord): void {
+  share(word: PresenceUpdate): void {
     checkPresence(word);
     this.#backend.share(word);
   }
