@@ -67,3 +67,6 @@ export function shellWord(text: string): string {
 
 /** Shows the membership status `up` as `joined`. A crashed member keeps that status, and "up" next to "down" would confuse. */
 export const membershipText = (status: string): string => (status === 'up' ? 'joined' : status);
+
+/** Formats a number with thousands separators. */
+export const exactCountText = (count: number): string => count.toLocaleString('en-US');

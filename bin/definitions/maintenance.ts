@@ -1,18 +1,14 @@
 /** Definitions of the maintenance commands. */
 import { type Command, InvalidArgumentError, Option } from 'commander';
 import { collect, parseCount } from '../arguments.ts';
-import type {
-  BackupOptions,
-  CompactOptions,
-  ExportOptions,
-  RestoreOptions,
-  VerifyOptions,
-} from '../commands/maintenance.ts';
+import type { BackupOptions } from '../commands/backup.ts';
+import type { CompactOptions } from '../commands/compact.ts';
 import type { DoctorOptions } from '../commands/doctor.ts';
+import type { ExportOptions } from '../commands/export.ts';
 import type { ImportOptions } from '../commands/import.ts';
+import type { RestoreOptions } from '../commands/restore.ts';
+import type { VerifyOptions } from '../commands/verify.ts';
 import { examples, readOnlyCommand, nodeCommand, withSpace } from './common.ts';
-
-const maintenance = () => import('../commands/maintenance.ts');
 
 /** `restore` checks the range. */
 function parsePart(text: string): [number, number] {
@@ -33,7 +29,7 @@ export function defineMaintenance(program: Command): void {
   withSpace(readOnlyCommand(program, 'verify', 'Read all stored data and report any corruption.'))
     .option('--repair', 'fetch corrupt records again from other members')
     .addHelpText('after', examples('hearsay verify', 'hearsay verify --repair', 'hearsay verify --dir ./.hearsay'))
-    .action(async (options: VerifyOptions) => (await maintenance()).verify(options));
+    .action(async (options: VerifyOptions) => (await import('../commands/verify.ts')).verify(options));
 
   withSpace(readOnlyCommand(program, 'backup', "Write a snapshot of the node's data to a file."))
     .argument('<file>', 'the file to write; - is standard output')
@@ -50,7 +46,9 @@ export function defineMaintenance(program: Command): void {
         'hearsay backup all.backup --cluster',
       ),
     )
-    .action(async (file: string, options: BackupOptions) => (await maintenance()).backup(file, options));
+    .action(async (file: string, options: BackupOptions) =>
+      (await import('../commands/backup.ts')).backup(file, options),
+    );
 
   program
     .command('restore')
@@ -73,7 +71,9 @@ export function defineMaintenance(program: Command): void {
         'hearsay start --dir restored --join http://nas.lan:7717',
       ),
     )
-    .action(async (files: string[], options: RestoreOptions) => (await maintenance()).restoreFiles(files, options));
+    .action(async (files: string[], options: RestoreOptions) =>
+      (await import('../commands/restore.ts')).restoreFiles(files, options),
+    );
 
   withSpace(readOnlyCommand(program, 'export', 'Print the stored values as JSON Lines or CSV, for other programs.'))
     .argument('[prefix]', 'export only keys with this prefix; default: all keys', '')
@@ -83,7 +83,9 @@ export function defineMaintenance(program: Command): void {
       'after',
       examples('hearsay export > all.jsonl', 'hearsay export people/ --format csv --out people.csv'),
     )
-    .action(async (prefix: string, options: ExportOptions) => (await maintenance()).exportValues(prefix, options));
+    .action(async (prefix: string, options: ExportOptions) =>
+      (await import('../commands/export.ts')).exportValues(prefix, options),
+    );
 
   withSpace(
     nodeCommand(program, 'import', 'Write values from CSV, JSON or an export, skipping those that are up to date.'),
@@ -131,5 +133,5 @@ export function defineMaintenance(program: Command): void {
     .option('--salvage', 'drop corrupt data; other members send it again')
     .option('--json', 'print the result as one line of JSON')
     .addHelpText('after', examples('hearsay compact', 'hearsay compact --dir /var/lib/hearsay'))
-    .action(async (options: CompactOptions) => (await maintenance()).compactStore(options));
+    .action(async (options: CompactOptions) => (await import('../commands/compact.ts')).compactStore(options));
 }

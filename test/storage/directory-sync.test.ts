@@ -4,7 +4,7 @@ import { existsSync } from 'node:fs';
 import type * as FsPromises from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { afterEach, expect, test, vi } from 'vitest';
-import { backup } from '../../bin/commands/maintenance.ts';
+import { backup } from '../../bin/commands/backup.ts';
 import { compact, generateKey, restore, saveKey } from '../../src/index.ts';
 import { afterEachTidy, codeThrown, openStore, temporaryDir } from '../support/stores.ts';
 

@@ -1,0 +1,73 @@
+/** `hearsay backup`: writes a full or incremental backup of a node, a space or the cluster to a file. */
+import { createWriteStream } from 'node:fs';
+import { realpath } from 'node:fs/promises';
+import { Readable } from 'node:stream';
+import { pipeline } from 'node:stream/promises';
+import { backupSince } from '../../src/index.ts';
+import type { Client } from '../../src/api/client/index.ts';
+import { tableText } from '../agreement-text.ts';
+import { jsonText } from '../controls.ts';
+import { EXIT, Failure, usageFailure } from '../failure.ts';
+import { bytesText, exactCountText } from '../format.ts';
+import { note, printJson } from '../output.ts';
+import { Progress } from '../progress.ts';
+import { replaceFile, targetOf } from '../output-file.ts';
+import { sourceOf, type NodeOptions } from '../source.ts';
+
+export interface BackupOptions extends NodeOptions {
+  readonly dir?: string;
+  readonly since?: string;
+  readonly cluster?: boolean;
+}
+
+export async function backup(file: string, { json, since, cluster, ...options }: BackupOptions): Promise<void> {
+  if (cluster && options.space)
+    throw usageFailure('--cluster cannot be used with a space.', 'Omit --space, and unset HEARSAY_SPACE.');
+  const target = file === '-' ? file : await targetOf(file);
+  const body = since === undefined ? {} : { since: await backupSince(since) };
+  if (since !== undefined && (await realpath(since)) === target)
+    throw new Failure(EXIT.usage, 'Usage', `Cannot overwrite ${file}: it is the base of this incremental backup.`, {
+      hint: 'Choose another file name. A restore needs both the earlier backup and the new one.',
+    });
+  await using source = await sourceOf(options);
+  if (!cluster && !options.space && !json) await reportMissingSlots(source.client);
+  const chunks = await source.data.backup({ ...body, cluster });
+  let bytes = 0;
+  using progress = new Progress('backup', '', { textOf: bytesText });
+  const stream = Readable.from(
+    counting(chunks, (length) => {
+      bytes += length;
+      progress.show(bytes);
+    }),
+  );
+  if (file === '-') return await pipeline(stream, process.stdout, { end: false });
+  await replaceFile(target, async (part) => {
+    await pipeline(stream, createWriteStream(part));
+    // Check that the file starts and ends as a backup does before it replaces an older one.
+    await backupSince(part);
+  });
+  progress.end();
+  if (json) return await printJson({ file, bytes, since: since ?? null });
+  note(`${file}: ${bytesText(bytes)}${since === undefined ? '' : `, changes since ${since}`}`);
+  if (options.space) return note(`It has only the space ${jsonText(options.space)}.`);
+  // An older node has no such route.
+  const agreement = await source.client.agreement.status().catch(() => undefined);
+  if (agreement === undefined || agreement.state === 'off') return;
+  note(`It has this node's view of agreement (${tableText(agreement)}), but no voting state.`);
+}
+
+async function reportMissingSlots(client: Client): Promise<void> {
+  const { node, spaces } = await client.status();
+  const own = spaces?.members.find((member) => member.node === node);
+  if (spaces === undefined || own === undefined || own.ready + own.draining === spaces.slots) return;
+  note(
+    `This node holds ${exactCountText(own.ready + own.draining)} of ${exactCountText(spaces.slots)} slots, so the backup lacks the spaces in the others. For all spaces, add --cluster.`,
+  );
+}
+
+async function* counting(chunks: AsyncIterable<Uint8Array>, add: (bytes: number) => void): AsyncGenerator<Uint8Array> {
+  for await (const chunk of chunks) {
+    add(chunk.length);
+    yield chunk;
+  }
+}

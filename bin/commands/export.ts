@@ -1,0 +1,106 @@
+/** `hearsay export`: prints the stored values as JSON Lines or CSV, and reports those that are corrupt. */
+import { createWriteStream } from 'node:fs';
+import { writeFile } from 'node:fs/promises';
+import { Readable } from 'node:stream';
+import { pipeline } from 'node:stream/promises';
+import { asciiJson, harmlessJson, jsonText } from '../controls.ts';
+import { EXIT } from '../failure.ts';
+import { exactCountText } from '../format.ts';
+import { Sheet, type SheetItem } from '../import/sheet.ts';
+import { isTerminal, note, printJson } from '../output.ts';
+import { isRecoded } from '../platform.ts';
+import { Progress } from '../progress.ts';
+import { replaceFile, targetOf } from '../output-file.ts';
+import { sourceOf, type NodeOptions } from '../source.ts';
+import { textLines } from '../text.ts';
+import { warnOfWildcards } from '../wildcards.ts';
+
+export interface ExportOptions extends NodeOptions {
+  readonly dir?: string;
+  readonly out?: string;
+  readonly format?: 'jsonl' | 'csv';
+}
+
+export async function exportValues(prefix: string, { out, json, format, ...options }: ExportOptions): Promise<void> {
+  const target = out === undefined ? out : await targetOf(out);
+  await using source = await sourceOf(options);
+  const chunks = await source.data.export(prefix);
+  if (format === 'csv') return await exportCsv(chunks, prefix, target, { out, json });
+  // The name cannot choose the format: CSV leaves data out, and existing scripts expect JSON Lines under any name.
+  if (format === undefined && json !== true && /\.csv$/i.test(out ?? ''))
+    note('Writing JSON Lines. For CSV, add --format csv.');
+  let lines = -1;
+  let tail = '';
+  using progress = new Progress('export', 'items');
+  const seen = Readable.from(
+    (async function* () {
+      const decoder = new TextDecoder();
+      const safe = target === undefined && isRecoded(isTerminal) ? asciiJson : harmlessJson;
+      for await (const chunk of chunks) {
+        for (const byte of chunk) if (byte === 0x0a) lines++;
+        const text = safe(decoder.decode(chunk, { stream: true }));
+        tail = (tail + text).slice(-LAST_LINE_CHARS);
+        // A progress bar would mix with an export that is printed to the terminal.
+        if (target !== undefined || !isTerminal) progress.show(lines);
+        yield Buffer.from(text);
+      }
+    })(),
+  );
+  if (target === undefined) await pipeline(seen, process.stdout, { end: false });
+  else await replaceFile(target, (part) => pipeline(seen, createWriteStream(part)));
+  progress.end();
+  reportMissing(tail);
+  if (lines === 1 && !json) warnOfWildcards(prefix, 'hearsay export');
+  if (target === undefined) return;
+  if (json) await printJson({ file: out, items: lines - 1 });
+  else note(`${out}: ${exactCountText(lines - 1)} items`);
+}
+
+async function exportCsv(
+  chunks: AsyncIterable<Uint8Array>,
+  prefix: string,
+  target: string | undefined,
+  { out, json }: { readonly out: string | undefined; readonly json: boolean | undefined },
+): Promise<void> {
+  const sheet = new Sheet();
+  let itemCount = 0;
+  let last = '';
+  using progress = new Progress('export', 'items');
+  for await (const lines of textLines(chunks, true)) {
+    for (const line of lines) {
+      // Each line is parsed once another follows it, because the last one may be truncated.
+      if (last.startsWith('{"key"')) {
+        sheet.add(JSON.parse(last) as SheetItem);
+        progress.show(++itemCount);
+      }
+      last = line;
+    }
+  }
+  progress.end();
+  const { text, rowCount } = sheet.finish();
+  if (target === undefined) await pipeline(Readable.from([text]), process.stdout, { end: false });
+  else await replaceFile(target, (part) => writeFile(part, text));
+  for (const warning of sheet.warnings()) note(warning);
+  reportMissing(`${last}\n`);
+  if (itemCount === 0 && !json) warnOfWildcards(prefix, 'hearsay export');
+  if (target === undefined) return;
+  if (json) await printJson({ file: out, rows: rowCount, leftOut: sheet.leftOutCount });
+  else note(`${out}: ${exactCountText(rowCount)} ${rowCount === 1 ? 'row' : 'rows'}`);
+}
+
+/** The end line can be long, because it lists some of the keys that have corrupt records. */
+const LAST_LINE_CHARS = 64 * 1024;
+
+function reportMissing(tail: string): void {
+  const last = JSON.parse(tail.slice(tail.lastIndexOf('\n', tail.length - 2) + 1)) as {
+    readonly missing?: { readonly damaged: number; readonly keys: readonly string[] };
+  };
+  if (last.missing === undefined) return;
+  const { damaged, keys } = last.missing;
+  const more = keys.length < damaged ? ', …' : '';
+  note(
+    `${exactCountText(damaged)} left out because ${damaged === 1 ? 'it is' : 'they are'} corrupt on disk: ${keys.map(jsonText).join(', ')}${more}`,
+    'Run "hearsay verify" for details.',
+  );
+  process.exitCode = EXIT.failed;
+}

@@ -1,0 +1,56 @@
+/** `hearsay restore`: builds a data directory from backup files, and says how to start the node. */
+import { restore, type RestoredSpaces } from '../../src/index.ts';
+import { bytesText, exactCountText, shellWord } from '../format.ts';
+import { note, oneLine, print, printJson } from '../output.ts';
+import { ownCommand } from '../platform.ts';
+import { Progress } from '../progress.ts';
+import { counted } from '../spaces-text.ts';
+
+export interface RestoreOptions {
+  readonly dir: string;
+  readonly keepId?: boolean;
+  readonly part?: readonly [i: number, n: number];
+  readonly json?: boolean;
+}
+
+export async function restoreFiles(
+  files: readonly string[],
+  { dir, keepId, part, json }: RestoreOptions,
+): Promise<void> {
+  using progress = new Progress('restore', '', { textOf: bytesText });
+  const restored = await restore({
+    dir,
+    files,
+    keepId,
+    part,
+    onProgress: ({ bytes, bytesTotal }) => progress.show(bytes, bytesTotal),
+  });
+  progress.end();
+  if (json) return await printJson({ dir, ...restored });
+  const { of, node, createdMs, dots } = restored;
+  const who =
+    keepId === true
+      ? `restored ${oneLine(of.name)} with its original id`
+      : `restored ${oneLine(of.name)} as new node ${node.slice(0, 8)}`;
+  await print(`${dir}: ${who}, as of ${new Date(createdMs).toISOString()}, ${exactCountText(dots)} events`);
+  const { start } = ownCommand();
+  note(
+    `Start it with: ${start} --dir ${shellWord(dir)} --join URL`,
+    'Add --key-file FILE if the cluster has a key. The node catches up with another member before it sends anything. If all other members are permanently gone, add --alone.',
+  );
+  if (restored.spaces !== undefined) reportSpaces(restored.spaces);
+  if (restored.hasAgreementView !== true) return;
+  note(
+    'It has a view of agreed keys, leases and queues, but no vote. To make it a voter: hearsay agreement voters',
+    'If most voters are permanently gone: hearsay agreement recover',
+  );
+}
+
+function reportSpaces({ count: spaceCount, copies, missingSlots }: RestoredSpaces): void {
+  const enable = `hearsay spaces enable${copies === null ? '' : ` --copies ${copies}`}`;
+  note(
+    `It has ${counted(spaceCount, 'space')} to hand over to the cluster that it joins. If all old members are gone, remove them and run: ${enable}`,
+  );
+  if (missingSlots.length > 0)
+    note(`The backup lacks the spaces of ${counted(missingSlots.length, 'slot')}, which other members held.`);
+}

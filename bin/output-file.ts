@@ -1,0 +1,41 @@
+/** Writes a command's output file, so that a failure never leaves a partial file in place of an older one. */
+import { open, realpath, rename, rm, stat } from 'node:fs/promises';
+import { dirname } from 'node:path';
+import { EXIT, Failure } from './failure.ts';
+import { syncDirectory } from './sync-directory.ts';
+
+/** Writes a file under a temporary name, and renames it once it is complete and synced to disk. */
+export async function replaceFile(file: string, write: (part: string) => Promise<void>): Promise<void> {
+  const part = `${file}.part`;
+  try {
+    await write(part);
+    const handle = await open(part, 'r+');
+    try {
+      await handle.sync();
+    } finally {
+      await handle.close();
+    }
+    await rename(part, file);
+    syncDirectory(dirname(file));
+  } catch (error) {
+    await rm(part, { force: true });
+    throw systemFailure(file, error);
+  }
+}
+
+/** Returns the path to replace, following symbolic links. Throws if it is a directory, a device or a pipe. */
+export async function targetOf(file: string): Promise<string> {
+  const target = await realpath(file).catch(() => file);
+  const found = await stat(target).catch(() => null);
+  if (found === null || found.isFile()) return target;
+  const what = found.isDirectory() ? 'a directory' : 'a device or a pipe';
+  throw new Failure(EXIT.failed, 'OutputFailed', `Cannot write ${file}: it is ${what}.`, {
+    hint: 'Pass a regular file. To write to standard output, use "hearsay backup -", or "hearsay export" without --out.',
+  });
+}
+
+function systemFailure(file: string, error: unknown): unknown {
+  const { syscall, message } = error as NodeJS.ErrnoException;
+  if (syscall === undefined) return error;
+  return new Failure(EXIT.failed, 'OutputFailed', `Cannot write ${file} (${message}).`, { cause: error });
+}
