@@ -55,7 +55,7 @@ export const trafficText = (sent: number, received: number): string => `↑${byt
 export const sentence = (text: string): string => (/[.?!]$/.test(text) ? text : `${text}.`);
 
 /** Quotes a word for a POSIX shell if necessary. Control characters become escapes in `$'…'`, so a command stays on one line. */
-export function shellWord(text: string): string {
+export function shellQuote(text: string): string {
   if (/^[\w@%+:,./-][\w@%+=:,./-]*$/.test(text)) return text;
   const isPlain = (part: string): boolean => harmlessLine(part) === part;
   if (isPlain(text)) return `'${text.replaceAll("'", `'\\''`)}'`;

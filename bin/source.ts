@@ -10,7 +10,7 @@ import { Client, type Fetch, type Query, type RemoteSpace, type SendOptions } fr
 import { connect, type NodeAddress } from './client.ts';
 import { jsonText } from './controls.ts';
 import { EXIT, Failure } from './failure.ts';
-import { shellWord } from './format.ts';
+import { shellQuote } from './format.ts';
 import { shellSession } from './shell/session.ts';
 
 export interface SourceOptions extends NodeAddress {
@@ -65,7 +65,7 @@ export async function checkHolder({ client }: Source, space: string | undefined)
   const own = (await client.spaces.where(space)).holders.find((holder) => holder.node === node);
   if (own?.state === 'ready' || own?.state === 'draining') return;
   throw new Failure(EXIT.failed, 'NotFound', `${name} does not hold the space ${jsonText(space)}.`, {
-    hint: `Use a member that does. See: hearsay spaces where ${shellWord(space)}`,
+    hint: `Use a member that does. See: hearsay spaces where ${shellQuote(space)}`,
   });
 }
 

@@ -1,5 +1,5 @@
 /** A hint for users who type a wildcard pattern where a key prefix is expected. */
-import { shellWord } from './format.ts';
+import { shellQuote } from './format.ts';
 import { note } from './output.ts';
 
 /**
@@ -10,8 +10,8 @@ export function wildcardHint(text: string, again: string): string | undefined {
   const at = text.search(/[*%]/);
   if (at < 0) return undefined;
   const beginning = text.slice(0, at);
-  const suggestion = `${again}${beginning === '' ? '' : ` ${shellWord(beginning)}`}`;
-  return `Wildcards are not supported: ${shellWord(text)} is matched literally. To match by prefix: ${suggestion}`;
+  const suggestion = `${again}${beginning === '' ? '' : ` ${shellQuote(beginning)}`}`;
+  return `Wildcards are not supported: ${shellQuote(text)} is matched literally. To match by prefix: ${suggestion}`;
 }
 
 export function warnOfWildcards(text: string, again: string): void {

@@ -4,7 +4,7 @@ import { parseValue } from '../arguments.ts';
 import { jsonText } from '../controls.ts';
 import { apart, documentText, summary } from '../documents.ts';
 import { EXIT, Failure, usageFailure } from '../failure.ts';
-import { bytesText, secondsText, shellWord } from '../format.ts';
+import { bytesText, secondsText, shellQuote } from '../format.ts';
 import { keyLine } from '../keys.ts';
 import { isTerminal, type Json, note, oneLine, print, printJson, table, valueCell, valueText } from '../output.ts';
 import { SessionFile } from '../session-file.ts';
@@ -258,7 +258,7 @@ async function* pagesOf<Item>(
     left -= countOf(items);
     cursor = next;
   }
-  note(`More results are available. Use --after ${shellWord(cursor ?? '')}, or --all.`);
+  note(`More results are available. Use --after ${shellQuote(cursor ?? '')}, or --all.`);
 }
 
 const nameOf = ({ key, field }: Listed): string => key ?? field ?? '';

@@ -11,7 +11,7 @@
  */
 import { isOfList } from '../documents.ts';
 import { EXIT, Failure } from '../failure.ts';
-import { shellWord } from '../format.ts';
+import { shellQuote } from '../format.ts';
 import { type Json, note } from '../output.ts';
 import { sourceOf } from '../source.ts';
 import { typesAt } from '../types-at.ts';
@@ -32,7 +32,7 @@ const CHANGES: Readonly<Record<string, (place: string) => string>> = {
 /** Includes the space, so that a suggested command changes the same key. */
 const placeText = (key: string, fieldPath: readonly string[], { space }: PlaceOptions): string =>
   [key, ...fieldPath.flatMap((field) => ['--field', field]), ...(space ? ['--space', space] : [])]
-    .map(shellWord)
+    .map(shellQuote)
     .join(' ');
 
 /** Returns each map on the path to `fields`, and the target itself, with the type that the write changes there. */

@@ -1,6 +1,6 @@
 /** `hearsay restore`: builds a data directory from backup files, and says how to start the node. */
 import { restore, type RestoredSpaces } from '../../src/index.ts';
-import { bytesText, exactCountText, shellWord } from '../format.ts';
+import { bytesText, exactCountText, shellQuote } from '../format.ts';
 import { note, oneLine, print, printJson } from '../output.ts';
 import { ownCommand } from '../platform.ts';
 import { Progress } from '../progress.ts';
@@ -35,7 +35,7 @@ export async function restoreFiles(
   await print(`${dir}: ${who}, as of ${new Date(createdMs).toISOString()}, ${exactCountText(dots)} events`);
   const { start } = ownCommand();
   note(
-    `Start it with: ${start} --dir ${shellWord(dir)} --join URL`,
+    `Start it with: ${start} --dir ${shellQuote(dir)} --join URL`,
     'Add --key-file FILE if the cluster has a key. The node catches up with another member before it sends anything. If all other members are permanently gone, add --alone.',
   );
   if (restored.spaces !== undefined) reportSpaces(restored.spaces);

@@ -4,7 +4,7 @@ import { connect } from '../client.ts';
 import { confirm } from '../confirm.ts';
 import { jsonText } from '../controls.ts';
 import { EXIT, Failure } from '../failure.ts';
-import { namerOf, shellWord } from '../format.ts';
+import { namerOf, shellQuote } from '../format.ts';
 import { isTerminal, note, print, printJson, table, visible } from '../output.ts';
 import { type NodeOptions, sourceOf } from '../source.ts';
 import { copiesText, counted } from '../spaces-text.ts';
@@ -54,7 +54,7 @@ export async function list(
     count += page.names.length;
     after = page.next;
   }
-  if (after !== null) note(`More results are available. Use --after ${shellWord(after ?? '')}, or --all.`);
+  if (after !== null) note(`More results are available. Use --after ${shellQuote(after ?? '')}, or --all.`);
   if (count > 0 || json) return;
   note('No spaces. A space is created by its first write.');
   warnOfWildcards(prefix, 'hearsay spaces list');

@@ -16,7 +16,7 @@ import { parseNodeUrl } from '../client.ts';
 import { harmless } from '../controls.ts';
 import { type Credentials, credentialsOf, endFounding, inviteLine, keyFileOf } from '../credentials.ts';
 import { EXIT, usageFailure } from '../failure.ts';
-import { shellWord } from '../format.ts';
+import { shellQuote } from '../format.ts';
 import { createLogger, type LogLevel, type Logger } from '../logging.ts';
 import { isTerminal, note, oneLine, paint, print, printJson } from '../output.ts';
 import { isLoopbackHost, ownCommand, reachableHosts, stopSignals, urlOf } from '../platform.ts';
@@ -315,7 +315,7 @@ async function introduce(store: Store, options: Settings, credentials: Credentia
       ? served
       : [
           ['space', oneLine(options.space)],
-          ['try', `${ownCommand().client} ls --dir ${shellWord(options.dir)}`],
+          ['try', `${ownCommand().client} ls --dir ${shellQuote(options.dir)}`],
         ]),
     ...(role === 'leaf' ? [] : [['to join', joinLine(store, options, credentials, url)]]),
   ];

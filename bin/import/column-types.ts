@@ -4,7 +4,7 @@
  * A column holds numbers if every cell reads back as typed, booleans if every cell is true or false, and otherwise text. One
  * `007` therefore keeps its whole column as text.
  */
-import { shellWord } from '../format.ts';
+import { shellQuote } from '../format.ts';
 import type { CsvRecord } from './layout.ts';
 import { quoted, refusal, type TableOptions } from './table.ts';
 
@@ -40,7 +40,7 @@ export function whyFraction(records: readonly CsvRecord[], name: string, at: num
   const { line, cells } = records.find((record) => THOUSANDS.test(record.cells[at] ?? '')) ?? {};
   if (cells === undefined) return [];
   return [
-    `Column ${quoted(name)} is read with a decimal point. If ${cells[at]} on line ${line} is a whole number, use --text ${shellWord(name)}`,
+    `Column ${quoted(name)} is read with a decimal point. If ${cells[at]} on line ${line} is a whole number, use --text ${shellQuote(name)}`,
   ];
 }
 
@@ -62,7 +62,7 @@ export function whyText(records: readonly CsvRecord[], name: string, at: number,
   if (cause === undefined || numeric.length < filled.length / 2) return [];
   if (/^0\d|^\d+\.\d+\./.test(cell) || LONG_INTEGER.test(cell)) return [];
   return [
-    `Column ${quoted(name)} is text, because line ${cause.line} has ${quoted(cell)}. For numbers, use --number ${shellWord(name)}`,
+    `Column ${quoted(name)} is text, because line ${cause.line} has ${quoted(cell)}. For numbers, use --number ${shellQuote(name)}`,
   ];
 }
 

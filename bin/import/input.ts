@@ -1,7 +1,7 @@
 /** Opens the input of `hearsay import`, and tells hearsay's own format from others by its first line. */
 import { createReadStream } from 'node:fs';
 import { EXIT, Failure } from '../failure.ts';
-import { shellWord } from '../format.ts';
+import { shellQuote } from '../format.ts';
 import { refuseInputInShell } from '../shell/session.ts';
 import { unreadable } from '../text-file.ts';
 import { textLines } from '../text.ts';
@@ -59,7 +59,7 @@ const BACKUP_START = /^hearsay backup \d+\n/;
 
 function checkBackup(file: string, bytes: Buffer): void {
   if (!BACKUP_START.test(bytes.toString('latin1', 0, 32))) return;
-  const [name, argument] = file === '-' ? ['Standard input', 'FILE'] : [file, shellWord(file)];
+  const [name, argument] = file === '-' ? ['Standard input', 'FILE'] : [file, shellQuote(file)];
   throw new Failure(EXIT.failed, 'InvalidText', `${name} is a backup, not an export.`, {
     hint: `Restore it into a new data directory: hearsay restore ${argument} --dir DIR`,
   });

@@ -2,7 +2,7 @@
 import type { ExportedItem, Value } from '../../src/index.ts';
 import { jsonText } from '../controls.ts';
 import { EXIT, Failure } from '../failure.ts';
-import { shellWord } from '../format.ts';
+import { shellQuote } from '../format.ts';
 import { cutLine } from '../output.ts';
 
 /** A file is held in memory, so that all of it is checked before the first write. */
@@ -79,7 +79,7 @@ export function keyColumnOf(names: readonly string[], wanted: string | undefined
       : `no column is called ${wanted === undefined ? '"id" or "key"' : quoted(wanted)}`;
   throw refusal(
     `Line ${line}: ${problem}. The columns are ${listOf(names)}.`,
-    `Name the column that identifies a row, such as --key ${shellWord((first ?? names[0] ?? 'COLUMN').slice(0, 60))}`,
+    `Name the column that identifies a row, such as --key ${shellQuote((first ?? names[0] ?? 'COLUMN').slice(0, 60))}`,
   );
 }
 

@@ -18,7 +18,7 @@ export interface Line {
   readonly operator: string | undefined;
 }
 
-/** A word with control characters, as a suggested command quotes it (`shellWord`): `$'a\012b'`. */
+/** A word with control characters, as a suggested command quotes it (`shellQuote`): `$'a\012b'`. */
 const OCTAL_QUOTED = /^\$'([^'\\]*(?:\\[0-3][0-7]{2}[^'\\]*)+)'/;
 
 const unescapeOctal = (text: string): string =>

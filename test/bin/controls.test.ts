@@ -3,7 +3,7 @@ import { execFileSync } from 'node:child_process';
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { asciiJson, harmless, harmlessJson, jsonText } from '../../bin/controls.ts';
-import { shellWord } from '../../bin/format.ts';
+import { shellQuote } from '../../bin/format.ts';
 import { parseLine } from '../../bin/shell/words.ts';
 import { run } from '../support/cli-process.ts';
 import { afterEachTidy, openStore } from '../support/stores.ts';
@@ -39,7 +39,7 @@ test('JSON output escapes control characters and keeps its value', () => {
 
 test.skipIf(!hasTool('bash'))('a word in a suggested command stays on one line, and shells read it back', () => {
   const words = [...fc.sample(texts, 200), EVIL, "$(exit 1)`exit 1`'\n"];
-  const command = `printf '%s\\0' ${words.map(shellWord).join(' ')}`;
+  const command = `printf '%s\\0' ${words.map(shellQuote).join(' ')}`;
   expect(command).not.toMatch(/[\n\u2028]/);
   expect(command).not.toMatch(STEERING);
   expect(execFileSync('bash', ['-c', command], { encoding: 'utf8' }).split('\0').slice(0, -1)).toEqual(words);
