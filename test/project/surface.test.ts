@@ -15,18 +15,17 @@ import { entryPoints, publicTypes } from '../support/public-types.ts';
 const expectSurface = (name: string, lines: readonly string[]): Promise<void> =>
   expect(`${lines.join('\n')}\n`).toMatchFileSnapshot(`surface/${name}.txt`);
 
-test('each entry point exports the same values', async () => {
-  const lines: string[] = [];
-  for (const [name, path] of entryPoints()) {
-    const module = (await import(/* @vite-ignore */ new URL(`../../${path}`, import.meta.url).href)) as object;
-    const exported = Object.entries(module).map(([key, value]) => `${name} ${typeof value} ${key}`);
-    lines.push(...exported.sort());
-  }
-  await expectSurface('exports', lines);
-});
+const values: (readonly [entry: string, type: string, name: string])[] = [];
+for (const [entry, path] of [...entryPoints(), ['hearsay (browser)', 'src/browser/index.ts'] as const]) {
+  const module = (await import(/* @vite-ignore */ new URL(`../../${path}`, import.meta.url).href)) as object;
+  for (const [name, value] of Object.entries(module)) values.push([entry, typeof value, name]);
+}
+
+test('each entry point exports the same values', () =>
+  expectSurface('exports', values.map((parts) => parts.join(' ')).sort()));
 
 test('the exported types and the error codes are unchanged', async () => {
-  const lines = publicTypes();
+  const lines = publicTypes(new Set(values.map(([, , name]) => name)));
   const union = lines.find((line) => line.startsWith('ErrorCode = '))!.slice('ErrorCode = '.length);
   const codes = union.match(/\w+/g) ?? [];
   await expectSurface(

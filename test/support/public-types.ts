@@ -34,7 +34,8 @@ export function entryPoints(): (readonly [name: string, path: string])[] {
   );
 }
 
-export function publicTypes(): string[] {
+/** `values` has the names that some entry point exports at run time. */
+export function publicTypes(values: ReadonlySet<string>): string[] {
   const api = new API({ cwd: root });
   try {
     const [project] = api.updateSnapshot({ openProject: join(root, 'tsconfig.build.json') }).getProjects();
@@ -47,7 +48,7 @@ export function publicTypes(): string[] {
     for (const { name, exports } of entries) for (const symbol of exports) printer.add(name, symbol);
     return entries.flatMap(({ name, exports }) => [
       `## ${name}`,
-      ...exports.flatMap((symbol) => printer.linesOf(name, symbol)).map(shortened),
+      ...exports.flatMap((symbol) => printer.linesOf(name, symbol, values.has(symbol.name))).map(shortened),
     ]);
   } finally {
     api.close();
@@ -79,16 +80,27 @@ class Printer {
     if (!this.#exported.has(id)) this.#exported.set(id, { entry, name: symbol.name });
   }
 
-  linesOf(entry: string, exported: Declared): string[] {
+  linesOf(entry: string, exported: Declared, isValue: boolean): string[] {
     const [checker, symbol, { name }] = [this.#checker, this.#resolve(exported), exported];
     const first = this.#exported.get(symbol.id)!;
     if (first.entry !== entry) return [`${name} from ${first.entry}`];
     if (!has(symbol, SymbolFlags.Type)) return [`${name}: ${this.#text(checker.getTypeOfSymbol(symbol)!, 0)}`];
     const type = checker.getDeclaredTypeOfSymbol(symbol);
+    // Only a class that is exported as a value can be constructed.
+    const statics = has(symbol, SymbolFlags.Class) && isValue ? this.#statics(checker.getTypeOfSymbol(symbol)!) : [];
     const members = isComposite(type) && !checker.isArrayLikeType(type) ? this.#members(type, 0) : [];
     return members.length === 0
       ? [`${name} = ${this.#structure(type, 0)}`]
-      : members.map((member) => `${name}.${member}`);
+      : [...statics, ...members].map((member) => `${name}.${member}`);
+  }
+
+  #statics(type: Type): string[] {
+    const constructors = this.#checker.getSignaturesOfType(type, SignatureKind.Construct);
+    const members = this.#members(type, 0).filter((member) => !member.startsWith('prototype:'));
+    return [
+      ...constructors.map((each) => `new ${this.#signature(each, 0)}`),
+      ...members.map((each) => `static ${each}`),
+    ];
   }
 
   #resolve(symbol: Declared): Declared {
@@ -152,9 +164,19 @@ class Printer {
 
   #signature(signature: Signature, depth: number): string {
     const checker = this.#checker;
-    const parameters = signature.getParameters().map((each) => this.#text(checker.getTypeOfSymbol(each)!, depth));
+    const parameters = signature
+      .getParameters()
+      .map((each) => markOf(each) + this.#text(checker.getTypeOfSymbol(each)!, depth));
     return `(${parameters.join(', ')}) => ${this.#text(checker.getReturnTypeOfSignature(signature)!, depth)}`;
   }
+}
+
+/** `...` for a rest parameter, and `?` for one that may be omitted. */
+function markOf(parameter: Declared): string {
+  const node = parameter.valueDeclaration?.resolve() as
+    | Partial<Record<'dotDotDotToken' | 'questionToken' | 'initializer', object>>
+    | undefined;
+  return node?.dotDotDotToken ? '...' : (node?.questionToken ?? node?.initializer) ? '?' : '';
 }
 
 const isComposite = (type: Type): boolean =>
