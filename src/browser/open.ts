@@ -78,7 +78,7 @@ export async function open(options: OpenOptions): Promise<Store> {
       platform: { ...PAGE, warn },
       leafSpace: isBound ? await (await import('./space.ts')).leafSpaceOf(config.space, kept) : null,
       SignIn: seal?.SignIn,
-      attach: ({ context }, signIn) => ({
+      equip: ({ context }, signIn) => ({
         ...servicesOf(seal),
         features: featuresOf(context, () => current(own, true), signIn),
       }),

@@ -156,9 +156,9 @@ test('an empty store is loading until its first data arrives, or for a limited t
   );
   const [first, second] = [sourceOf(online as Store), sourceOf(offline as Store)];
   expect([first.isLoading, second.isLoading]).toEqual([true, true]);
-  first.store.join(member.address as string);
+  online!.join(member.address as string);
   await until(() => !first.isLoading);
-  expect([viewOf(first.store).register('a').get(), second.isLoading]).toEqual([1, true]);
+  expect([viewOf(online!).register('a').get(), second.isLoading]).toEqual([1, true]);
   const step = vi.fn();
   second.onStep(step);
   skippedMs += FIRST_DATA_MS;

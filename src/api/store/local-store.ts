@@ -26,8 +26,8 @@ export interface StoreParts extends Omit<SpaceParts, 'space' | 'grant' | 'readin
   readonly SignIn: typeof SignIn | undefined;
   /** Called when `status().signIn` may have changed. `renewed` is set once the token function has supplied a token. */
   readonly signInChanged?: ((renewed: Token | null) => void) | undefined;
-  /** Attaches the features to the new default space. */
-  readonly attach: (
+  /** Creates the features and services for the new default space. */
+  readonly equip: (
     space: LocalSpace,
     signIn: SignIn | undefined,
   ) => StoreServices & { readonly features: StoreFeatures };
@@ -71,7 +71,8 @@ class LocalStore implements StoreBackend {
     const { config, storage, leafSpace } = parts;
     const signIn = (this.#signIn = parts.SignIn && new parts.SignIn(config, storage, leafSpace?.rightsOf));
     const space = new LocalSpace({ ...parts, space: leafSpace?.options, grant: signIn?.claims }, this.#asOwner());
-    const { features, ...services } = parts.attach(space, signIn);
+    const { features, ...services } = parts.equip(space, signIn);
+    for (const feature of [features.files, features.agreement, features.spaces]) if (feature) space.attach(feature);
     leafSpace?.attachTo(space);
     this.space = space;
     this.features = space.context.features = features;

@@ -87,6 +87,8 @@ export async function openIn(environment: Environment, options: OpenOptions): Pr
   const vote = await loadVote(role === 'member' ? home : null);
   /** Undefined on a leaf. */
   let member: MemberFeatures | undefined;
+  /** What closes the file with this node's vote, if opening fails. */
+  let voting: { close(): Promise<void> } = vote.disk;
   let peers: Peers;
 
   const platform: Platform = {
@@ -103,12 +105,12 @@ export async function openIn(environment: Environment, options: OpenOptions): Pr
     warn: ({ message, code }) => process.emitWarning(message, { type: 'HearsayWarning', code }),
   };
 
-  const attach: StoreParts['attach'] = (space, signIn) => {
+  const equip: StoreParts['equip'] = (space, signIn) => {
     if (role === 'member') {
       member = {
-        files: space.attach(memberFiles(space)),
-        agreement: space.attach(memberAgreement(space, vote)),
-        spaces: space.attach(memberSpaces(space, { platform, limits, preloaded, peers: () => peers.status() })),
+        files: memberFiles(space),
+        agreement: (voting = memberAgreement(space, vote)),
+        spaces: memberSpaces(space, { platform, limits, preloaded, peers: () => peers.status() }),
       };
       answerForwarded(member.spaces.operator, () => space.context.space as Store, { logger, spans });
     }
@@ -137,12 +139,12 @@ export async function openIn(environment: Environment, options: OpenOptions): Pr
       founding: key === null ? undefined : hex(derive(key.sealPsk, 'hearsay cluster 1', 16)),
       leafSpace: config.space !== undefined || isBound ? await environment.leafSpaceOf(config.space, storage) : null,
       SignIn: (options.token ?? options.user) === undefined ? undefined : SignIn,
-      attach,
+      equip,
     });
     space.context.opened();
     return store;
   } catch (error) {
-    await (member?.agreement ?? vote.disk).close();
+    await voting.close();
     throw error;
   }
 }
@@ -157,7 +159,7 @@ function leafFeatures(environment: Environment, space: LocalSpace, signIn: SignI
   return {
     // Files belong to the default space.
     files: space.config.space === undefined ? { dial } : undefined,
-    agreement: space.attach(leafAgreement(space, dial)),
+    agreement: leafAgreement(space, dial),
     spaces: LEAF_SPACES,
   };
 }

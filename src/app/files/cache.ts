@@ -7,7 +7,7 @@
  * for an undo outlive their key by a day, within a size limit of their own.
  */
 import { descriptionIn, type FileDescription, KEEP_MS } from '../../core/protocol/files.ts';
-import type { Store } from '../../api/store/store.ts';
+import type { SpaceApi } from '../../api/store/space/space-api.ts';
 import { blockCountOf } from './blocks.ts';
 import type { KeptBlocks } from './download.ts';
 import { blocksNamed, nameOf, type PageDatabase, resultOf, type Tables } from './page-database.ts';
@@ -46,10 +46,10 @@ export async function hasAllBlocks({ blocks }: Tables, key: string, { file, size
 export class Cache {
   /** The total size of the files that are not pinned. */
   bytesMax = 256 * 2 ** 20;
-  readonly #store: Store;
+  readonly #store: SpaceApi;
   readonly #database: PageDatabase;
 
-  constructor(store: Store, database: PageDatabase) {
+  constructor(store: SpaceApi, database: PageDatabase) {
     this.#store = store;
     this.#database = database;
   }

@@ -23,6 +23,7 @@ import {
 } from '../../core/protocol/files.ts';
 import { hex } from '../../core/protocol/terms.ts';
 import type { FilesFeature } from '../../api/store/features/feature.ts';
+import type { SpaceApi } from '../../api/store/space/space-api.ts';
 import type { Store } from '../../api/store/store.ts';
 import { blockOf, Hasher } from './blocks.ts';
 import { blocksOf } from './download.ts';
@@ -59,7 +60,7 @@ export interface PutOptions extends TransferOptions {
   readonly type?: string | undefined;
 }
 
-const instances = new WeakMap<Store, Files>();
+const instances = new WeakMap<SpaceApi, Files>();
 
 /**
  * Returns the files of a store, always as the same object. In a page, the first call resumes unfinished uploads, so make
@@ -80,7 +81,7 @@ export function filesOf(store: Store, options: FilesOptions = {}): Files {
 }
 
 export class Files {
-  readonly #store: Store;
+  readonly #store: SpaceApi;
   readonly #members: Members;
   readonly #hasher: Hasher;
   readonly #page: PageFiles | undefined;
@@ -94,7 +95,7 @@ export class Files {
   #storedMs = 0;
 
   /** Internal: use `filesOf`. */
-  constructor(store: Store, access: FilesFeature) {
+  constructor(store: SpaceApi, access: FilesFeature) {
     const { name } = access;
     const members = new Members(store, access);
     const hasher = new Hasher(access.hash);

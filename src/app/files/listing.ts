@@ -3,7 +3,7 @@ import { type Live, LiveValue } from '../live/live.ts';
 import { isSameArray, share } from '../live/sharing.ts';
 import { type LiveKey, live } from '../live/values.ts';
 import { descriptionIn, type FileDescription } from '../../core/protocol/files.ts';
-import type { Store } from '../../api/store/store.ts';
+import type { SpaceApi } from '../../api/store/space/space-api.ts';
 import type { Upload } from './outbox.ts';
 import type { Uploader } from './uploader.ts';
 
@@ -47,7 +47,7 @@ function byCodePoints(a: string, b: string): number {
   return (a.codePointAt(at) ?? -1) - (b.codePointAt(at) ?? -1);
 }
 
-export function liveList(store: Store, prefix: string, uploader: Uploader | undefined): Live<readonly FileInfo[]> {
+export function liveList(store: SpaceApi, prefix: string, uploader: Uploader | undefined): Live<readonly FileInfo[]> {
   const keys = live(store, prefix);
   let inputs: readonly unknown[] = [];
   let list: readonly FileInfo[] = Object.freeze([]);

@@ -6,7 +6,7 @@ import { HearsayError, hasCode } from '../../../crdts/error.ts';
 import { unhex } from '../../core/protocol/terms.ts';
 import type { FileAnswer } from '../../core/protocol/files.ts';
 import type { AskMember, FilesFeature } from '../../api/store/features/feature.ts';
-import type { Store } from '../../api/store/store.ts';
+import type { SpaceApi } from '../../api/store/space/space-api.ts';
 import { backoffMs } from '../../core/cluster/backoff.ts';
 import { pause, unlessAborted } from '../../platform/system/abort.ts';
 import { type MemberRoute, routesTo } from '../../platform/transport/member-dial.ts';
@@ -25,7 +25,7 @@ export interface Wait {
 }
 
 export class Members {
-  readonly #store: Store;
+  readonly #store: SpaceApi;
   readonly #access: FilesFeature;
   readonly #connections = new Map<string, FileConnection>();
   /** The member that last transferred a chunk. An interrupted upload resumes only there. */
@@ -35,7 +35,7 @@ export class Members {
   /** When each transfer last made progress. Its chunks are separate attempts, which wait behind each other. */
   readonly #progressMs = new WeakMap<Wait, number>();
 
-  constructor(store: Store, access: FilesFeature) {
+  constructor(store: SpaceApi, access: FilesFeature) {
     this.#store = store;
     this.#access = access;
   }

@@ -1,7 +1,7 @@
 /** The parts of `hearsay/files` that only a page with a persistent store has: its outbox and its cache. */
 import { onRights, rightsOf } from '../live/rights.ts';
 import type { FileDescription } from '../../core/protocol/files.ts';
-import type { Store } from '../../api/store/store.ts';
+import type { SpaceApi } from '../../api/store/space/space-api.ts';
 import { BLOCK_BYTES, type Hasher } from './blocks.ts';
 import { Cache } from './cache.ts';
 import type { Members } from './members.ts';
@@ -20,7 +20,7 @@ export interface PageFilesParts {
   readonly name: string;
   /** A random id of this tab. */
   readonly tab: string;
-  readonly store: Store;
+  readonly store: SpaceApi;
   readonly members: Members;
   readonly hasher: Hasher;
   /** Aborts when the store closes. */

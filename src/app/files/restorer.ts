@@ -21,7 +21,7 @@ import {
   KEEP_OTHERS_BYTES_MAX,
   KEEP_OTHERS_MAX,
 } from '../../core/protocol/files.ts';
-import type { Store } from '../../api/store/store.ts';
+import type { SpaceApi } from '../../api/store/space/space-api.ts';
 import { idle } from '../../platform/system/timers.ts';
 import { gone, isGone, type Members, type Wait } from './members.ts';
 import { nameOf } from './page-database.ts';
@@ -36,7 +36,7 @@ const CHECK_MS = 1_000;
 const SYNC_WAIT_MS = 5_000;
 
 export interface RestorerParts {
-  readonly store: Store;
+  readonly store: SpaceApi;
   readonly members: Members;
   readonly page: PageFiles | undefined;
   /** Aborts when the store closes. */

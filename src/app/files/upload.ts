@@ -11,7 +11,7 @@ import {
   type FileDescription,
   REQUESTS_MAX,
 } from '../../core/protocol/files.ts';
-import type { Store } from '../../api/store/store.ts';
+import type { SpaceApi } from '../../api/store/space/space-api.ts';
 import { BLOCK_CHUNKS, blockCountOf, blockOf, chunksOf, type Hasher } from './blocks.ts';
 import type { Members, Wait } from './members.ts';
 
@@ -51,7 +51,7 @@ export async function hashListOf(
 
 /** Resolves when a member has the file durably. Skips the chunks that the member has from an earlier attempt. */
 export async function upload(
-  store: Store,
+  store: SpaceApi,
   members: Members,
   outgoing: Outgoing,
   wait: Wait,
@@ -91,7 +91,7 @@ function send(members: Members, outgoing: Outgoing, wait: Wait, sent: (bytes: nu
 
 /** Makes a member describe contents that it still has. Throws like `Members.find`. */
 export function restoreOnMember(
-  store: Store,
+  store: SpaceApi,
   members: Members,
   key: string,
   description: FileDescription,
@@ -111,7 +111,7 @@ export function restoreOnMember(
 }
 
 /** After an upload, resolves when this store shows the description, or the member reports that it is outdated. */
-export async function described(store: Store, members: Members, id: ContentsId, wait: Wait): Promise<void> {
+export async function described(store: SpaceApi, members: Members, id: ContentsId, wait: Wait): Promise<void> {
   const value = live(store.register(id.key));
   const untilMs = performance.now() + DESCRIPTION_WAIT_MS;
   for (let polls = 1; descriptionIn(value.get())?.file !== id.file && performance.now() < untilMs; polls++) {

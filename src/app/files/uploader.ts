@@ -7,7 +7,7 @@
 import { HearsayError, hasCode } from '../../../crdts/error.ts';
 import { unlessAborted } from '../../platform/system/abort.ts';
 import { share } from '../live/sharing.ts';
-import type { Store } from '../../api/store/store.ts';
+import type { SpaceApi } from '../../api/store/space/space-api.ts';
 import { isGone, type Members, type Wait } from './members.ts';
 import { idsOf, isShown, type Outbox, type Upload } from './outbox.ts';
 import { HASH_LIST } from './page-database.ts';
@@ -21,7 +21,7 @@ const RUNNING_MAX = 3;
 const ATTEMPT_MS = 5_000;
 
 export interface UploaderParts {
-  readonly store: Store;
+  readonly store: SpaceApi;
   readonly outbox: Outbox;
   readonly members: Members;
   /** The name of the BroadcastChannel on which tabs announce changes to the outbox. */

@@ -1,5 +1,5 @@
 /** Follows the rights of a leaf's token, for the add-ons that keep data outside the store. */
-import type { Store } from '../../api/store/store.ts';
+import type { SpaceApi } from '../../api/store/space/space-api.ts';
 
 export interface Rights {
   readonly read: readonly string[];
@@ -7,14 +7,14 @@ export interface Rights {
 }
 
 /** Returns undefined if the store has no token, or has never received one from its token function. */
-export function rightsOf(store: Store): Rights | undefined {
+export function rightsOf(store: SpaceApi): Rights | undefined {
   const { signIn } = store.status();
   // A token that has stopped covering the leaf's space has no prefixes.
   return signIn?.read.length || signIn?.tokenId ? { read: signIn.read, write: signIn.write } : undefined;
 }
 
 /** Calls `listener` whenever the store adopts other rights, in any tab. Returns a function that stops it. */
-export function onRights(store: Store, listener: (rights: Rights) => void): () => void {
+export function onRights(store: SpaceApi, listener: (rights: Rights) => void): () => void {
   if (store.status().leaf === undefined) return () => {};
   let known = JSON.stringify(rightsOf(store));
   const check = (): void => {

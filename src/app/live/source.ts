@@ -17,7 +17,7 @@ import { type Entry, expiryOf } from '../../../crdts/record.ts';
 import type { Write } from '../../runtime/node/write.ts';
 import { isEvictionPending } from '../../core/replica/holding.ts';
 import { type Observed, type Observer, observeFromOpen, type SpaceContext } from '../../api/store/space/context.ts';
-import type { Store } from '../../api/store/store.ts';
+import type { SpaceApi } from '../../api/store/space/space-api.ts';
 import type { WritingHost } from '../../api/store/space/store-host.ts';
 import { idle, type Timer } from '../../platform/system/timers.ts';
 import { ConsistentView, type Records } from './consistent-view.ts';
@@ -48,14 +48,14 @@ export function sourceOf(owner: object): Source {
   const context: SpaceContext | undefined = hostOf(owner ?? {})?.context;
   if (context?.space === undefined)
     throw new HearsayError('InvalidOption', 'Expected a store from open(), or one of its views or handles.');
-  return (context.observer ??= new Source(context.space as Store)) as Source;
+  return (context.observer ??= new Source(context.space as SpaceApi)) as Source;
 }
 
 // A source that began only with the first subscription could not undo the part of a catch-up that came before it.
 observeFromOpen(sourceOf);
 
 export class Source implements Observer {
-  readonly store: Store;
+  readonly store: SpaceApi;
   readonly #host: WritingHost;
   readonly #view: ConsistentView;
   readonly #stepListeners = new Set<StepListener>();
@@ -82,7 +82,7 @@ export class Source implements Observer {
   /** Set while live values hold what a rule has read: the paths that have changed since its last read. */
   #sinceRule: Set<Path> | undefined;
 
-  constructor(store: Store) {
+  constructor(store: SpaceApi) {
     this.store = store;
     this.#host = hostOf(store);
     this.#view = new ConsistentView(this.#host);

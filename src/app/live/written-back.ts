@@ -11,7 +11,7 @@ import { digits } from '../../core/cluster/notices.ts';
 import { descriptionIn, type FileDescription } from '../../core/protocol/files.ts';
 import { UNLISTED } from '../../core/replica/stored-refusals.ts';
 import { type Refusals, refusalsOf, type StoredRefusal } from '../../api/store/space/refusals.ts';
-import type { Store } from '../../api/store/store.ts';
+import type { SpaceApi } from '../../api/store/space/space-api.ts';
 import { hostOf } from './source.ts';
 
 export interface WrittenBack {
@@ -21,7 +21,7 @@ export interface WrittenBack {
   readonly atMs: number;
 }
 
-const refusalsIn = (store: Store): Refusals => refusalsOf(hostOf(store).context);
+const refusalsIn = (store: SpaceApi): Refusals => refusalsOf(hostOf(store).context);
 
 const refusalOf = (id: string, { key, description, atMs }: WrittenBack, reason = ''): StoredRefusal => ({
   ...{ id, key, fields: [], type: 'register', slot: '', element: NO_BYTES, value: encodeValue({ ...description }) },
@@ -29,7 +29,7 @@ const refusalOf = (id: string, { key, description, atMs }: WrittenBack, reason =
 });
 
 /** Call before the write, so that the description is never durable alone. */
-export function noteWrittenBack(store: Store, files: readonly WrittenBack[]): void {
+export function noteWrittenBack(store: SpaceApi, files: readonly WrittenBack[]): void {
   if (files.length === 0 || !refusalsIn(store).isOfLeaf) return;
   const notes = files.map((file) => refusalOf(UNLISTED + file.description.file, file));
   // The write fails for the same reason, and reports it.
@@ -38,17 +38,17 @@ export function noteWrittenBack(store: Store, files: readonly WrittenBack[]): vo
     .catch(() => {});
 }
 
-export const writtenBackIn = (store: Store): WrittenBack[] =>
+export const writtenBackIn = (store: SpaceApi): WrittenBack[] =>
   refusalsIn(store).unlisted.flatMap(({ key, value, atMs, isDropped }) => {
     const description = isDropped ? undefined : descriptionIn(decodeValue(value));
     return description === undefined ? [] : { key, description, atMs };
   });
 
-export const forgetWrittenBack = (store: Store, { description }: WrittenBack): Promise<void> =>
+export const forgetWrittenBack = (store: SpaceApi, { description }: WrittenBack): Promise<void> =>
   refusalsIn(store).change([UNLISTED + description.file]);
 
 /** Lists the undo as a refused action. Its id is the same in every tab. */
-export function reportLost(store: Store, file: WrittenBack, reason: string): Promise<void> {
+export function reportLost(store: SpaceApi, file: WrittenBack, reason: string): Promise<void> {
   const id = `${digits(Math.floor(file.atMs) * 1_000)}-${file.description.file.slice(0, 16)}-${digits(0)}`;
   return refusalsIn(store).change([], [refusalOf(id, file, reason)]);
 }

@@ -2,6 +2,8 @@
  * How a feature attaches to a space. A feature is created for one space, and `LocalSpace.attach` adds it. The space and its
  * store then call its hooks, in the order in which the features were attached. Every hook is optional.
  *
+ * A tab has its own files and agreement, which it only offers to the app. Their hooks run in the leader's space.
+ *
  * Two features need no hook. Write rules are part of the replica's role, and live values observe a space through its context
  * (space/context.ts).
  */

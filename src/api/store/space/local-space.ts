@@ -14,6 +14,7 @@ import { spaceTagOf } from '../../../core/quorum/space-tag.ts';
 import type { ReplicaOptions } from '../../../core/replica/contract.ts';
 import { Replica } from '../../../core/replica/replica.ts';
 import type { Snapshot, Storage } from '../../../platform/storage/contract.ts';
+import { storeClosed } from '../../../platform/storage/refusals.ts';
 import type { BackupOptions } from '../../../runtime/backup/backup.ts';
 import type { ExportedItem } from '../../../runtime/backup/export.ts';
 import { Node, now } from '../../../runtime/node/node.ts';
@@ -165,9 +166,8 @@ export class LocalSpace implements SpaceBackend {
     });
   }
 
-  attach<Attached extends Feature>(feature: Attached): Attached {
+  attach(feature: Feature): void {
     this.#features.push(feature);
-    return feature;
   }
 
   get features(): readonly Feature[] {
@@ -273,7 +273,7 @@ export class LocalSpace implements SpaceBackend {
 
   /** Returns a snapshot that includes all earlier writes. If the space has failed, it includes the durable ones. */
   async #snapshot(): Promise<Snapshot> {
-    if (this.closing.hasBegun) throw closed();
+    if (this.closing.hasBegun) throw storeClosed();
     if (this.node.failure === undefined)
       await Promise.all([this.flush(), ...this.#features.map(async (feature) => feature.flush?.())]);
     return this.storage.snapshot();
@@ -340,7 +340,7 @@ export class LocalSpace implements SpaceBackend {
 
   /** Throws `StorageClosed`, or the error with which the space has failed. */
   checkOpen(): void {
-    if (this.closing.hasBegun) throw closed();
+    if (this.closing.hasBegun) throw storeClosed();
     if (this.node.failure !== undefined) throw this.node.failure;
   }
 
@@ -357,7 +357,7 @@ export class LocalSpace implements SpaceBackend {
     this.#owner.stopped?.();
     this.emitter.emitSafely('stopped');
     this.#watches.end(error);
-    this.readiness.end(error ?? closed());
+    this.readiness.end(error ?? storeClosed());
   }
 
   close(): Promise<void> {
@@ -403,8 +403,4 @@ function replicaOptionsOf({ config, storage, platform, founding, space, grant }:
     journal: journal ?? undefined,
     isEphemeral: config.storage === 'memory',
   };
-}
-
-function closed(): HearsayError {
-  return new HearsayError('StorageClosed', 'The store is closed. Open it again.');
 }
