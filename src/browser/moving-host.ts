@@ -3,11 +3,11 @@
  * moment: this tab or another one (tab-coordinator.ts).
  */
 import type { Edit } from '../../crdts/engine.ts';
-import { HearsayError } from '../../crdts/error.ts';
 import type { Lists } from '../../crdts/list-counts.ts';
 import type { Path } from '../../crdts/path.ts';
 import type { Entry } from '../../crdts/record.ts';
 import { checkHandleOptions } from '../platform/system/checks.ts';
+import { storeClosed } from '../platform/storage/refusals.ts';
 import type { Write } from '../runtime/node/write.ts';
 import type { Demand, WritingHost } from '../api/store/space/store-host.ts';
 import type { SpaceContext } from '../api/store/space/context.ts';
@@ -26,7 +26,7 @@ export class MovingHost implements WritingHost {
   }
 
   get #writing(): WritingHost {
-    if (this.isClosed) throw closed();
+    if (this.isClosed) throw storeClosed();
     this.onWrite();
     return this.#host;
   }
@@ -36,7 +36,7 @@ export class MovingHost implements WritingHost {
   }
 
   get #host(): WritingHost {
-    if (this.current === undefined) throw closed();
+    if (this.current === undefined) throw storeClosed();
     return this.current;
   }
 
@@ -75,5 +75,3 @@ export class MovingHost implements WritingHost {
     return this.context.aroundWrite(null, () => this.#writing.batch(compose, demand));
   }
 }
-
-export const closed = (): HearsayError => new HearsayError('StorageClosed', 'The store is closed. Open it again.');

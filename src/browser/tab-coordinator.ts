@@ -29,7 +29,8 @@ import { Election } from './election.ts';
 import { Following, NOTHING, until } from './following.ts';
 import { type OpenStore, openTerm, type Term } from './leader-term.ts';
 import { Mirror, watchedIn } from './mirror.ts';
-import { closed, MovingHost } from './moving-host.ts';
+import { storeClosed } from '../platform/storage/refusals.ts';
+import { MovingHost } from './moving-host.ts';
 import { orderOf, type OwnWrites } from './own-writes.ts';
 import { watchPageLifecycle } from './page-lifecycle.ts';
 import { Rescue } from './rescue.ts';
@@ -200,7 +201,7 @@ export class TabCoordinator {
 
   /** Like `store`, but throws if the store is not open in this tab or has been closed. */
   open(): Store {
-    if (this.#here === null || this.host.isClosed) throw this.#failure ?? closed();
+    if (this.#here === null || this.host.isClosed) throw this.#failure ?? storeClosed();
     return this.#here.store;
   }
 
@@ -408,7 +409,7 @@ export class TabCoordinator {
 
   /** Calls a method on the leader tab. */
   ask<Answer>(method: string, ...values: readonly unknown[]): Promise<Answer> {
-    if (this.#elsewhere === null) return Promise.reject(this.#failure ?? closed());
+    if (this.#elsewhere === null) return Promise.reject(this.#failure ?? storeClosed());
     return this.#following.ask(method, ...values) as Promise<Answer>;
   }
 
@@ -547,7 +548,7 @@ export class TabCoordinator {
     } finally {
       leading?.end();
       own?.end();
-      this.#following.end(closed());
+      this.#following.end(storeClosed());
       this.#elsewhere?.mirror.close();
       if (this.#elsewhere !== null) this.#channel.send({ type: 'bye', tab: this.#tab, keepsMark });
       this.#elsewhere = null;

@@ -4,7 +4,7 @@
  */
 import type { Store } from '../api/store/store.ts';
 import type { StoreStatus } from '../api/types/status.ts';
-import { closed } from './moving-host.ts';
+import { storeClosed } from '../platform/storage/refusals.ts';
 import type { Order } from './tabs.ts';
 import type { Termination } from './termination.ts';
 
@@ -53,7 +53,7 @@ export class TabStatus {
     const { orders, isOver, termination } = this.#parts;
     const reported = this.#reported;
     const error = termination.failure;
-    if (reported === undefined) throw error ?? closed();
+    if (reported === undefined) throw error ?? storeClosed();
     const failure = error === undefined ? null : { code: error.code, message: error.message };
     const state = isOver() ? 'closed' : failure === null ? 'open' : 'failed';
     const { leaf, sync } = reported;

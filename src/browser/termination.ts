@@ -7,7 +7,7 @@
  */
 import type { HearsayError } from '../../crdts/error.ts';
 import { isCleared } from '../platform/storage/indexeddb/indexeddb-frames.ts';
-import { closed } from './moving-host.ts';
+import { storeClosed } from '../platform/storage/refusals.ts';
 import { type FromLeader, leaderChannel } from './tabs.ts';
 
 export interface TerminationParts {
@@ -85,7 +85,7 @@ export class Termination {
       this.#isInDoubt = false;
       close();
       // No later failure is reported, and the store does not move.
-      discard((this.#failure ??= closed()));
+      discard((this.#failure ??= storeClosed()));
     }
     if (!isErased || this.#isErased) return;
     this.#isErased = true;
