@@ -56,10 +56,22 @@ afterEachTidy();
 const RELEASES = releases();
 const NEWEST = RELEASES.at(-1) as Release;
 
+const ofThird = <T>(name: string): T => JSON.parse(readFileSync(`${FIXTURES}/40cd10a/${name}.json`, 'utf8')) as T;
+
+/** Release 0.1.0c. Its folder has only what the first release lacks. fixtures-features.test.ts reads the rest of it. */
+const THIRD = {
+  version: '0.1.0c',
+  messages: ofThird<Release['messages']>('messages'),
+  conversations: ofThird<Release['conversations']>('conversations'),
+  stores: ofThird<Release['stores']>('stores'),
+  backups: ofThird<Release['backups']>('backups'),
+  files: ofThird<Pick<Release['files'], 'key' | 'tokens'>>('files'),
+};
+
 /** What has come since the newest release, and so is in no folder yet: empty when a release is made. */
 const NEWER: { readonly messages: readonly Message['type'][]; readonly keySpaces: readonly string[] } = {
-  messages: ['trace', 'presence', 'seat', 'seat-left', 'arrived', 'linked', 'refusal', 'upload'],
-  keySpaces: ['j', 'J', 'p', 'h', 'w', 'i', 'a', 'n', 'v', 'S', 'D', 'P'],
+  messages: [],
+  keySpaces: [],
 };
 
 const optionsOf = (opened: Opened): Partial<ReplicaOptions> => ({ ...opened, random: () => 0.5 });
@@ -122,7 +134,7 @@ async function restored(files: readonly string[]): Promise<string> {
   return dir;
 }
 
-describe.each(RELEASES)('data written by version $version', (release) => {
+describe.each([...RELEASES, THIRD])('data written by version $version', (release) => {
   test.each(release.messages)('[PROTOCOL] a message is read: $name', ({ bytes, number, message: said }) => {
     const frame = decodeFrame(unhex(bytes));
     expect(frame.number).toBe(number);
@@ -186,17 +198,35 @@ describe.each(RELEASES)('data written by version $version', (release) => {
         ...optionsOf({ ...fixture.opened, role: 'member' }),
         interests: undefined,
       });
+      const values = valuesOf(node.replica, fixture.atMs);
       world.connect(node, other, fixture.opened.grant);
       world.run(2_000);
-      expect([...node.closed, ...other.closed]).toEqual([]);
+      // A leaf that was changing its prefixes closes the link once, dials again, and drops the keys that it has sent.
+      const isMoving = fixture.name === 'a leaf that is to hold other keys';
+      if (isMoving) {
+        world.connect(node, other, fixture.opened.grant);
+        world.run(2_000);
+      }
+      expect([...node.closed, ...other.closed]).toEqual(isMoving ? ['PrefixesChanged', 'PrefixesChanged'] : []);
       // A leaf speaks for itself alone: of the others' events it brings the records.
       if (fixture.opened.role === 'member')
         expect(clockJson(other.replica.engine.clock)).toEqual(clockJson(node.replica.engine.clock));
-      expect(valuesOf(other.replica, fixture.atMs)).toEqual(valuesOf(node.replica, fixture.atMs));
+      expect(valuesOf(other.replica, fixture.atMs)).toEqual(values);
+      expect(valuesOf(node.replica, fixture.atMs)).toEqual(isMoving ? [] : values);
       expect(findingsIn(other.store)).toEqual([]);
     });
   });
 
+  test.each(release.backups)('[BACKUP] is restored: $name', expectRestored);
+
+  test.each(release.files.tokens)('[TRUST] a token is accepted: $claims.id', ({ text, claims }) => {
+    const key = parseKey(release.files.key.text);
+    const at = { isRevoked: () => false, nowMs: Date.UTC(2025, 11) };
+    expect(verifyToken(text, key, at)).toMatchObject(claims as TokenClaims);
+  });
+});
+
+describe.each(RELEASES)('files written by version $version', (release) => {
   test('[STORAGE] the LMDB file opens as a store, is written to, and reopens', async () => {
     const dir = temporaryDir();
     cpSync(release.storeDir, dir, { recursive: true });
@@ -213,19 +243,11 @@ describe.each(RELEASES)('data written by version $version', (release) => {
     expect(Array.from(again.scan()).length).toBe(read.length + 1);
   });
 
-  test.each(release.backups)('[BACKUP] is restored: $name', expectRestored);
-
   test.each(release.spaces)('[BACKUP] a store with spaces is read, and its backups are restored', expectSpaces);
 
   test('[TRUST] the key still gives the same cluster', () => {
     const { key } = release.files;
     expect(hex(parseKey(key.text).discoveryTag)).toBe(key.discoveryTag);
-  });
-
-  test.each(release.files.tokens)('[TRUST] a token is accepted: $claims.id', ({ text, claims }) => {
-    const key = parseKey(release.files.key.text);
-    const at = { isRevoked: () => false, nowMs: Date.UTC(2025, 11) };
-    expect(verifyToken(text, key, at)).toMatchObject(claims as TokenClaims);
   });
 
   test('[SESSION] session tokens and feed positions are read', () => {

@@ -505,6 +505,11 @@ function storeFixture(name: string, node: WireNode, opened: Opened, atMs: number
   return { name, opened, atMs, entries: dump(node.store), holds: holdingsOf(node.replica, atMs) };
 }
 
+function withoutLongLists(fixture: StoreFixture): StoreFixture {
+  const { records: _records, members: _members, runs: _runs, ...holds } = fixture.holds;
+  return { ...fixture, holds };
+}
+
 // ---------------------------------------------------------------- conversations
 
 /** The messages that a node with this store sends to an empty one, from its hello until both are in sync. */
@@ -695,7 +700,7 @@ export function makeRelease(): Omit<Release, 'version' | 'storeDir'> {
       member,
       leaf,
       storeFixture('a leaf that is to hold other keys', moved.leaf, moved.opened, atMs),
-      storeFixture('an old member', makeOldMember(), openedAs('kappa'), atMs),
+      withoutLongLists(storeFixture('an old member', makeOldMember(), openedAs('kappa'), atMs)),
     ],
     conversations: [
       conversation('a member to a new member', member, openedAs('zeta')),

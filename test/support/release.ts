@@ -70,8 +70,11 @@ export interface StoreFixture {
   /** The time of writing. Expiry is evaluated at that time. */
   readonly atMs: number;
   readonly entries: readonly (readonly [key: string, value: string])[];
-  readonly holds: Holdings;
+  /** A large store leaves out its long lists. Its fingerprint covers them. */
+  readonly holds: Omit<Holdings, LongList> & Partial<Pick<Holdings, LongList>>;
 }
+
+type LongList = 'records' | 'members' | 'runs';
 
 /** The contents of a store, as JSON. */
 export type Holdings = ReturnType<typeof holdingsOf>;
@@ -124,7 +127,9 @@ export const FIXTURES = fileURLToPath(new URL('../fixtures', import.meta.url));
 
 /** All releases, oldest first. */
 export function releases(): Release[] {
-  const folders = readdirSync(FIXTURES).filter((name) => existsSync(`${FIXTURES}/${name}/messages.json`));
+  const folders = readdirSync(FIXTURES).filter(
+    (name) => name.startsWith('v') && existsSync(`${FIXTURES}/${name}/messages.json`),
+  );
   return folders
     .map((name) => name.slice(1))
     .toSorted((a, b) => a.localeCompare(b, 'en', { numeric: true }))

@@ -53,7 +53,7 @@ export const SHARING: readonly string[] = files(`
   http/json-text http/openapi http/origins http/resume http/roles http/sockets http/spaces inspect/inspect inspect/listing
   live/consistent-view live/undo-property live/values node/cluster node/connection-limit node/mesh node/node
   node/reused-address node/space-leaves node/user-tokens node/wall-clock project/api-reference project/bundle-size project/bundlers
-  project/page-bundle project/crdts-size project/error-codes project/fixtures project/rules protocol/codec quorum/levels
+  project/page-bundle project/crdts-size project/error-codes project/fixtures project/fixtures-features project/rules protocol/codec quorum/levels
   quorum/requests repair/corrupt-values repair/verify replica/feed replica/holding replica/links replica/liveness
   replica/membership replica/removals replica/replica replica/rights replica/writer-ids spaces/parts spaces/space-replica storage/file-owners
   storage/new-rows storage/pending storage/write-ahead-log store/inspector store/leaf-status store/old-clocks
