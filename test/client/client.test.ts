@@ -948,7 +948,7 @@ describe('without Node', () => {
     expect(
       inputs.filter(
         (path) =>
-          !/^(crdts\/|src\/api\/client\/|src\/(api\/http\/(json|path-names)|platform\/system\/(base64|network-reason))\.ts)/.test(
+          !/^(crdts\/|src\/api\/client\/|src\/(api\/http\/(json|path-names)|core\/cluster\/backoff|platform\/system\/(abort|base64|network-reason))\.ts)/.test(
             path,
           ),
       ),
@@ -986,13 +986,13 @@ describe('without Node', () => {
     expect(result).toEqual([[1, 2, 3], 5, '12', ['listing-begins', 'change', 'listing-ends']]);
   });
 
-  test("its types do not need Node's types", async () => {
+  test("its declarations do not need Node's types", async () => {
     const folder = mkdtempSync(join(tmpdir(), 'hearsay-client-'));
     const configuration = {
       extends: join(repository, 'tsconfig.json'),
-      compilerOptions: { types: [], rootDir: repository },
+      compilerOptions: { types: [], skipLibCheck: false, rootDir: repository },
       include: [],
-      files: [join(repository, 'src/api/client/index.ts')],
+      files: [join(repository, 'dist/src/api/client/index.d.ts')],
     };
     writeFileSync(join(folder, 'tsconfig.json'), JSON.stringify(configuration));
     const { failed, output } = await runTool('tsc', ['-p', join(folder, 'tsconfig.json')]);
