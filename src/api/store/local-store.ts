@@ -16,7 +16,7 @@ import type { Observable } from './observation.ts';
 import type { Served, StoreServices } from './platform.ts';
 import type { SyncedOptions } from './space/calls.ts';
 import { LocalSpace, type SpaceOwner, type SpaceParts } from './space/local-space.ts';
-import { checkWait } from './space/view.ts';
+import { checkWait } from '../../platform/system/checks.ts';
 import { Store, type StoreBackend, type StoreFeatures, type TokenOptions } from './store.ts';
 
 export interface StoreParts extends Omit<SpaceParts, 'space' | 'grant' | 'readiness'> {

@@ -23,7 +23,7 @@ import type { LocalSpace } from '../space/local-space.ts';
 import { positions } from '../space/positions.ts';
 import { type Space, SpaceApi } from '../space/space-api.ts';
 import type { Demand, WritingHost } from '../space/store-host.ts';
-import { checkWait } from '../space/view.ts';
+import { checkWait } from '../../../platform/system/checks.ts';
 import type { Watch } from '../space/watch.ts';
 import type { WatchOptions } from '../../types/data.ts';
 import type { StoreStatus } from '../../types/status.ts';

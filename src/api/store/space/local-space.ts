@@ -35,7 +35,7 @@ import { type LeafMemory, Readiness } from './readiness.ts';
 import { Sessions } from './sessions.ts';
 import { StoreHost } from './store-host.ts';
 import { UndoLog } from './undo-log.ts';
-import { checkWait } from './view.ts';
+import { checkWait } from '../../../platform/system/checks.ts';
 import type { Watch } from './watch.ts';
 import type { WatchOptions } from '../../types/data.ts';
 import { Watches } from './watches.ts';

@@ -18,7 +18,8 @@ import type { ExportOptions, RefreshOptions, SessionOptions, SyncedOptions } fro
 import type { Inspector } from './inspector.ts';
 import { latest } from './latest.ts';
 import type { Demand } from './store-host.ts';
-import { checkWait, checkWriteOptions, Session, View, type WriteOptions } from './view.ts';
+import { checkWait } from '../../../platform/system/checks.ts';
+import { checkWriteOptions, Session, View, type WriteOptions } from './view.ts';
 import type { Watch } from './watch.ts';
 import type { WatchOptions } from '../../types/data.ts';
 

@@ -8,8 +8,7 @@ import type { Lists } from '../../../../crdts/list-counts.ts';
 import type { Path } from '../../../../crdts/path.ts';
 import type { Entry } from '../../../../crdts/record.ts';
 import type { Write } from '../../../runtime/node/write.ts';
-import { check, checkNames, isCount } from '../../../platform/system/checks.ts';
-import type { WaitOptions } from '../../../platform/system/waiters.ts';
+import { check, checkNames, checkWait } from '../../../platform/system/checks.ts';
 import type { Level } from '../../../core/quorum/levels.ts';
 import { checkScope, type Scope } from '../../../runtime/node/scope.ts';
 import type { Demand, WritingHost } from './store-host.ts';
@@ -58,16 +57,6 @@ export function checkWriteOptions(options: WriteOptions): Demand {
   checkScope(scope);
   check('sloppy', sloppy, sloppy === undefined || typeof sloppy === 'boolean', 'true or false');
   return { w, timeoutMs, signal, operationId, scope, sloppy };
-}
-
-export function checkWait({ timeoutMs, signal }: WaitOptions): void {
-  check(
-    'timeoutMs',
-    timeoutMs,
-    timeoutMs === undefined || isCount(timeoutMs, 1, 2 ** 31 - 1),
-    'an integer from 1 to 2^31-1',
-  );
-  check('signal', signal, signal === undefined || signal instanceof AbortSignal, 'an AbortSignal');
 }
 
 /** A view of a store whose writes use the options passed to `Store.with`. Reads are the same as on the store. */
