@@ -155,9 +155,10 @@ export async function openTerm(parts: TermParts): Promise<Term> {
     renew: (preferredTab) => void signIn.renew(store, preferredTab).catch(() => {}),
     abandon: parts.abandon,
   }));
+  // This tab applies its own pending orders like those of any other tab. They must be queued in the turn in which it
+  // begins to listen, or a later order could overtake them.
+  following.repeat();
   const takeOver = async (switchOver: () => void): Promise<void> => {
-    // This tab applies its own pending orders like those of any other tab.
-    following.repeat();
     try {
       await leading.recover();
       if (isHoldingLater && interests !== undefined) await store.hold(interests);
