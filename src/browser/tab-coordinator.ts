@@ -182,7 +182,7 @@ export class TabCoordinator {
   }
 
   renewToken(): Promise<void> {
-    return this.wherever(async () => this.#signIn.renew(this.open()), 'renewToken', {}, this.#tab);
+    return this.onLeader(async () => this.#signIn.renew(this.open()), 'renewToken', {}, this.#tab);
   }
 
   get #failure(): HearsayError | undefined {
@@ -417,7 +417,7 @@ export class TabCoordinator {
    * Runs an operation wherever the store is. Calls `here` if it is in this tab. Otherwise sends `method`, `values` and
    * the options to the leader. If the store moves during the call, retries at the new location.
    */
-  async wherever<Answer>(
+  async onLeader<Answer>(
     here: (store: Store, options: SyncedOptions) => Promise<Answer>,
     method: string,
     options: SyncedOptions = {},
@@ -442,10 +442,10 @@ export class TabCoordinator {
   #notesOfLeader(): LeafNotes {
     const here = (): LeafNotes => (this.#here as Term).host.context.notes;
     return {
-      forget: (key) => this.wherever(() => here().forget(key), 'forget', {}, key),
+      forget: (key) => this.onLeader(() => here().forget(key), 'forget', {}, key),
       changeRefusals: (...values) =>
-        this.wherever(() => here().changeRefusals(...values), 'changeRefusals', {}, ...values),
-      noteUndos: (notes) => this.wherever(() => here().noteUndos(notes), 'noteUndos', {}, notes),
+        this.onLeader(() => here().changeRefusals(...values), 'changeRefusals', {}, ...values),
+      noteUndos: (notes) => this.onLeader(() => here().noteUndos(notes), 'noteUndos', {}, notes),
       sendUndoNote: (note, stored) => this.#following.attachUndoNote(note, stored),
     };
   }
@@ -473,7 +473,7 @@ export class TabCoordinator {
 
   /** Asks the leader to `abandon` the store. Throws `WritesUnsent`. */
   abandonIfSent(): Promise<void> {
-    return this.wherever(() => (this.#here as Term).leading.destroy(), 'destroy');
+    return this.onLeader(() => (this.#here as Term).leading.destroy(), 'destroy');
   }
 
   /** Makes all tabs close and forget the store. Call it again, with `isErased`, once the disk is clear. */

@@ -64,7 +64,7 @@ export class TabSpace implements SpaceBackend {
 
   async refresh(key: string, options: RefreshOptions): Promise<Replication> {
     return this.#announceCaughtUp(
-      this.#tabs.wherever((store, remaining) => store.refresh(key, remaining), 'refresh', options, key),
+      this.#tabs.onLeader((store, remaining) => store.refresh(key, remaining), 'refresh', options, key),
     );
   }
 
@@ -79,12 +79,12 @@ export class TabSpace implements SpaceBackend {
     const here = async (store: Store, remaining: SyncedOptions): Promise<void> => {
       await store.session({ ...remaining, token });
     };
-    await this.#announceCaughtUp(this.#tabs.wherever(here, 'catchUp', { timeoutMs, signal }, token));
+    await this.#announceCaughtUp(this.#tabs.onLeader(here, 'catchUp', { timeoutMs, signal }, token));
   }
 
   async sessionToken(): Promise<string> {
     await this.flush();
-    return this.#tabs.wherever(async (store) => (await store.session()).token(), 'sessionToken');
+    return this.#tabs.onLeader(async (store) => (await store.session()).token(), 'sessionToken');
   }
 
   /**
@@ -144,7 +144,7 @@ export class TabSpace implements SpaceBackend {
     if (this.#tabs.store === null) await this.flush();
     else this.emitter.emitSafely('flushing');
     return this.#announceCaughtUp(
-      this.#tabs.wherever((store, remaining) => store.synced(remaining), 'synced', options),
+      this.#tabs.onLeader((store, remaining) => store.synced(remaining), 'synced', options),
     );
   }
 
@@ -153,7 +153,7 @@ export class TabSpace implements SpaceBackend {
   }
 
   async ready(options: SyncedOptions): Promise<void> {
-    return this.#tabs.wherever((store, remaining) => store.ready(remaining), 'ready', options);
+    return this.#tabs.onLeader((store, remaining) => store.ready(remaining), 'ready', options);
   }
 
   status(): StoreStatus {

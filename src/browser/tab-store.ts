@@ -47,7 +47,7 @@ export class TabStore implements StoreBackend {
   async hold(prefixes: readonly string[]): Promise<void> {
     // Copy the array, because one that the app has wrapped in a proxy cannot be sent to another tab.
     const copy = Array.isArray(prefixes) ? [...(prefixes as readonly string[])] : prefixes;
-    return this.#tabs.wherever((store) => store.hold(copy), 'hold', {}, copy);
+    return this.#tabs.onLeader((store) => store.hold(copy), 'hold', {}, copy);
   }
 
   renewToken(): Promise<void> {
@@ -79,11 +79,11 @@ export class TabStore implements StoreBackend {
   }
 
   async revokeToken(id: string): Promise<void> {
-    return this.#tabs.wherever((store) => store.revokeToken(id), 'revokeToken', {}, id);
+    return this.#tabs.onLeader((store) => store.revokeToken(id), 'revokeToken', {}, id);
   }
 
   async remove(node: string, options: { readonly isForced?: boolean }): Promise<void> {
-    return this.#tabs.wherever((store) => store.remove(node, options), 'remove', {}, node, options);
+    return this.#tabs.onLeader((store) => store.remove(node, options), 'remove', {}, node, options);
   }
 
   async metrics(): Promise<string> {

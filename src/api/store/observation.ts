@@ -21,9 +21,9 @@ export interface Observable {
 }
 
 /** Reads the file sizes first, then samples everything else at one instant. */
-export async function observe(look: () => Observable, dir: string | null): Promise<Observed> {
+export async function observe(sample: () => Observable, dir: string | null): Promise<Observed> {
   const disk = dir === null ? null : await diskUse(dir);
-  const { node, status, storage, peers, isReady, watches, http, refused } = look();
+  const { node, status, storage, peers, isReady, watches, http, refused } = sample();
   return {
     status,
     measures: node.measures(),

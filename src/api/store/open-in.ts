@@ -121,9 +121,9 @@ export async function openIn(environment: Environment, options: OpenOptions): Pr
       network: (parts) => (peers = new Peers(parts, environment.dial, { lanes, spaces: running })),
       serve: (parts) => listen(environment, parts, { space, member, peers, hasRules: rules.length > 0 }),
       issuer: issuerOf(space),
-      exporter: (look) =>
+      exporter: (sample) =>
         prometheusExporter(async () => ({
-          ...(await observe(look, dir)),
+          ...(await observe(sample, dir)),
           agreement: member?.agreement.operator.status(),
           spaces: member?.spaces.observe(),
         })),

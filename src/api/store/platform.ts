@@ -42,7 +42,7 @@ export interface StoreServices {
   readonly serve: (parts: ServingParts) => Promise<Served>;
   readonly issuer: Issuer;
   /** Returns a function that renders the metrics as text. */
-  readonly exporter: (look: () => Observable) => () => Promise<string>;
+  readonly exporter: (sample: () => Observable) => () => Promise<string>;
   readonly destroy: (parts: DestroyParts, options: DestroyOptions) => Promise<void>;
 }
 

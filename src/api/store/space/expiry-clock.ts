@@ -7,24 +7,24 @@
 import { idle, type Timer } from '../../../platform/system/timers.ts';
 
 /** The polling interval, and so the maximum delay. Each poll reads one range, which is usually empty. */
-const LOOK_MS = 250;
+const POLL_MS = 250;
 
 export class ExpiryClock {
-  readonly #look: (afterMs: number, nowMs: number) => void;
+  readonly #onExpired: (afterMs: number, nowMs: number) => void;
   #timer: Timer | undefined;
   /** Expiries up to this time have been checked. */
   #seenMs = 0;
 
-  /** `look` checks for expiries in the wall-clock interval (`afterMs`, `nowMs`]. */
-  constructor(look: (afterMs: number, nowMs: number) => void) {
-    this.#look = look;
+  /** `onExpired` checks for expiries in the wall-clock interval (`afterMs`, `nowMs`]. */
+  constructor(onExpired: (afterMs: number, nowMs: number) => void) {
+    this.#onExpired = onExpired;
   }
 
   /** Starts polling from the current time. Idempotent. */
   start(): void {
     if (this.#timer !== undefined) return;
     this.#seenMs = Date.now();
-    this.#timer = idle(setInterval(() => this.#tick(), LOOK_MS));
+    this.#timer = idle(setInterval(() => this.#tick(), POLL_MS));
   }
 
   /** Idempotent. */
@@ -37,6 +37,6 @@ export class ExpiryClock {
     const afterMs = this.#seenMs;
     // If the wall clock is set back, records that had expired will expire again.
     this.#seenMs = Date.now();
-    if (this.#seenMs > afterMs) this.#look(afterMs, this.#seenMs);
+    if (this.#seenMs > afterMs) this.#onExpired(afterMs, this.#seenMs);
   }
 }

@@ -16,7 +16,7 @@ const WAIT_MS = 3_000;
 const NO_KEYS = { start: '', end: '' } as const;
 
 /** Resolves within `WAIT_MS`, and at once on a member or on a leaf that is offline. */
-export async function freshenClock(subject: Subject, quorum: Quorum): Promise<void> {
+export async function refreshClock(subject: Subject, quorum: Quorum): Promise<void> {
   const { identity, members, advertised } = subject;
   if (identity.self.role !== 'leaf' || advertised === null) return;
   const copies = members.filter((member) => (advertised.reportOf(member)?.link ?? null) !== null).length;

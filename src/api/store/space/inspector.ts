@@ -55,7 +55,7 @@ import type { Quorum } from '../../../runtime/node/quorum.ts';
 import { inTurns, nextTurn } from '../../../runtime/node/turns.ts';
 import { PATH_BUCKETS } from '../../../core/repair/fingerprint.ts';
 import { decodePosition, encodePosition } from '../../../core/replica/feed.ts';
-import { freshenClock } from './fresh-clock.ts';
+import { refreshClock } from './fresh-clock.ts';
 
 export interface InspectorHost {
   subject(): Subject;
@@ -101,7 +101,7 @@ const SLICE_MS = 5;
 const PROGRESS_MS = 100;
 /** How long to wait for a repair. The report lists whatever is still missing after that. */
 const REPAIR_MS = 60_000;
-const DOUBT_LOOK_MS = 50;
+const DOUBT_POLL_MS = 50;
 const BELOW_RECORDS =
   'the data file itself is corrupt and cannot be repaired in place; start the node with an empty directory to fetch everything from members';
 const IN_DOUBT =
@@ -149,7 +149,7 @@ export class Inspector {
    */
   async clock(options: PageOptions = {}): Promise<ClockAnswer> {
     checkPage(options);
-    if (options.after === undefined) await this.#freshenClock();
+    if (options.after === undefined) await this.#refreshClock();
     return this.#host.batchClosed(() => {
       const subject = this.#host.subject();
       const clock = toBase64Url(encodePosition(subject.engine.clock));
@@ -157,9 +157,9 @@ export class Inspector {
     });
   }
 
-  async #freshenClock(): Promise<void> {
+  async #refreshClock(): Promise<void> {
     const { quorum } = this.#host;
-    if (quorum !== undefined) await freshenClock(this.#host.subject(), quorum);
+    if (quorum !== undefined) await refreshClock(this.#host.subject(), quorum);
   }
 
   /**
@@ -192,7 +192,7 @@ export class Inspector {
    * equal. On a leaf, it first waits like `clock`. Throws `RecordDamaged`.
    */
   async digests({ signal }: SlowOptions = {}): Promise<BucketDigests> {
-    await this.#freshenClock();
+    await this.#refreshClock();
     return this.#slowly(bucketDigests(this.#host.subject()), signal);
   }
 
@@ -314,7 +314,7 @@ export class Inspector {
     // Members compare contents at their next periodic check, within seconds.
     while (this.#host.isDoubtful() && performance.now() < endMs) {
       signal?.throwIfAborted();
-      await new Promise((resolve) => setTimeout(resolve, DOUBT_LOOK_MS));
+      await new Promise((resolve) => setTimeout(resolve, DOUBT_POLL_MS));
     }
     return null;
   }
@@ -349,16 +349,16 @@ async function* withProgress(
   work: Generator<VerifyProgress, Verified>,
   signal: AbortSignal | undefined,
 ): AsyncGenerator<VerifyEvent, Verified> {
-  let toldMs = performance.now();
-  for (let sliceMs = toldMs; ; ) {
+  let reportedMs = performance.now();
+  for (let sliceMs = reportedMs; ; ) {
     signal?.throwIfAborted();
     const step = work.next();
     if (step.done === true) return step.value;
     const nowMs = performance.now();
     if (nowMs - sliceMs < SLICE_MS) continue;
-    if (nowMs - toldMs >= PROGRESS_MS) {
+    if (nowMs - reportedMs >= PROGRESS_MS) {
       yield { event: 'progress', data: step.value };
-      toldMs = nowMs;
+      reportedMs = nowMs;
     }
     await nextTurn();
     sliceMs = performance.now();

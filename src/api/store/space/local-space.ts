@@ -289,11 +289,11 @@ export class LocalSpace implements SpaceBackend {
     checkWait(options);
     this.checkOpen();
     this.emitter.emitSafely('flushing');
-    const judged = this.undoLog.waitBegins();
+    const correctUndos = this.undoLog.waitBegins();
     const synced = this.readiness.synced(options);
     this.#moved();
     await synced;
-    judged();
+    correctUndos();
     this.emitter.emitSafely('caughtUp');
   }
 

@@ -32,7 +32,7 @@ export class Readiness {
   /** When the store was opened, if it already belonged to a cluster. Only a page records its last contact. */
   readonly #reopenedMs: number | undefined;
   readonly #areFeaturesReady: () => boolean;
-  #hasMet = false;
+  #hasReachedMember = false;
   #isReady = false;
   #end: HearsayError | undefined;
   /** When this object first noticed that no member is connected. */
@@ -61,7 +61,7 @@ export class Readiness {
     );
     const isOffline = !hasMember(links);
     // The connection to a lost member may take another moment to close.
-    this.#missedMs = isOffline && this.#hasMet ? (this.#missedMs ?? Date.now()) : undefined;
+    this.#missedMs = isOffline && this.#hasReachedMember ? (this.#missedMs ?? Date.now()) : undefined;
     const sinceMs = this.#node.disconnectedMs ?? this.#missedMs ?? this.#memory?.metMs ?? this.#reopenedMs;
     return {
       onlyHere,
@@ -71,7 +71,7 @@ export class Readiness {
   }
 
   get isReady(): boolean {
-    return (this.#isReady ||= this.isAlone || (this.#hasMet && this.#areFeaturesReady()));
+    return (this.#isReady ||= this.isAlone || (this.#hasReachedMember && this.#areFeaturesReady()));
   }
 
   /**
@@ -92,7 +92,7 @@ export class Readiness {
    * sync state has changed.
    */
   moved(isWatched: boolean): boolean {
-    this.#hasMet ||= !this.isAlone && this.#node.hasMember;
+    this.#hasReachedMember ||= !this.isAlone && this.#node.hasMember;
     // Features and a subclass have further conditions, which may be met later.
     if (this.isReady) this.#readyWaiters.resolveAll();
     for (const mark of this.#syncWaiters.keys()) if (mark.isReached()) this.#syncWaiters.resolve(mark);

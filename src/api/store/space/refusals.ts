@@ -51,7 +51,7 @@ export class Refusals {
   #isListed: boolean;
   #snapshot = NONE;
   /** What subscribers last heard of. */
-  #told: Snapshot | undefined;
+  #notified: Snapshot | undefined;
   readonly #wakes = new Set<() => void>();
   #timer: Timer | undefined;
   readonly #dismissed: string[] = [];
@@ -99,7 +99,7 @@ export class Refusals {
   /** Deletes the records with these ids, and stores `added`. Resolves when that is durable. Throws `StorageClosed`. */
   async change(removed: readonly string[], added: readonly StoredRefusal[] = []): Promise<void> {
     await this.#context?.notes.changeRefusals(removed, added);
-    this.#tell();
+    this.#notify();
   }
 
   /** Like `change`. The calls of one turn are combined, so that dismissing a long list item by item reads it once. */
@@ -126,21 +126,21 @@ export class Refusals {
     const isDue = this.#isListed && this.#wakes.size > 0;
     if (isDue === (this.#timer !== undefined)) return;
     clearInterval(this.#timer);
-    this.#timer = isDue ? idle(setInterval(this.#tell, POLL_MS)) : undefined;
-    for (const event of EVENTS) this.#owner?.[isDue ? 'on' : 'off'](event, this.#tell);
+    this.#timer = isDue ? idle(setInterval(this.#notify, POLL_MS)) : undefined;
+    for (const event of EVENTS) this.#owner?.[isDue ? 'on' : 'off'](event, this.#notify);
   }
 
-  readonly #tell = (): void => {
+  readonly #notify = (): void => {
     const current = this.#current;
-    if (current === this.#told) return;
-    this.#told = current;
+    if (current === this.#notified) return;
+    this.#notified = current;
     for (const wake of [...this.#wakes]) if (this.#wakes.has(wake)) wake();
   };
 
   #close(): void {
     this.#isListed = false;
     this.#follow();
-    this.#tell();
+    this.#notify();
   }
 
   get #store(): OrderedStore | undefined {

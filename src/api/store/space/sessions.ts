@@ -97,7 +97,7 @@ export class Sessions {
     const { timeoutMs = QUORUM_TIMEOUT_MS } = options;
     const endMs = performance.now() + timeoutMs;
     const isMet = this.#isOfThisCluster(token);
-    if (!isMet) await this.#meetCluster(token, { ...options, timeoutMs });
+    if (!isMet) await this.#awaitCluster(token, { ...options, timeoutMs });
     // This run issued the token, so the store has everything it covers.
     if (!token.isWhole && this.#own.has(this.#nameOf(text))) return;
     const leftMs = isMet ? timeoutMs : Math.max(1, Math.ceil(endMs - performance.now()));
@@ -109,7 +109,7 @@ export class Sessions {
   }
 
   /** A store that has not reached its cluster yet may turn out to belong to the token's cluster. */
-  async #meetCluster(token: SessionToken, options: CatchUpOptions): Promise<void> {
+  async #awaitCluster(token: SessionToken, options: CatchUpOptions): Promise<void> {
     const { node, ready, isReady } = this.#parts;
     if (!isReady() && node.isLone) {
       await ready(options);

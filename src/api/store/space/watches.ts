@@ -43,7 +43,7 @@ export class Watches {
   /** See `Feed.isUnsettled`. */
   readonly #unsettled = new Set<Watch>();
   #batchCount = 0;
-  readonly #expiries = new ExpiryClock((afterMs, nowMs) => this.#tellExpired(afterMs, nowMs));
+  readonly #expiries = new ExpiryClock((afterMs, nowMs) => this.#reportExpired(afterMs, nowMs));
 
   constructor(node: BatchClosing, engine: Watched, positions: FeedPositions, tag = '') {
     this.#node = node;
@@ -98,7 +98,7 @@ export class Watches {
     });
   }
 
-  #tellExpired(afterMs: number, nowMs: number): void {
+  #reportExpired(afterMs: number, nowMs: number): void {
     this.#node.atBatchClose(() => {
       const paths = this.#engine.expired(nowMs, EXPIRED_MAX, afterMs);
       if (paths.length > 0) this.batchClosed(paths);
