@@ -24,7 +24,7 @@ export function NewToken({ onClose }: Closable): VNode {
       made
         ? html`<p>Copy the token for <strong>${made.name}</strong> now. It cannot be shown again.</p>
           <${Copyable} label="Token" text=${made.token} />${done()}`
-        : html`<${TokenForm} modes=${['read', 'write', 'admin']} onMade=${setMade} onClose=${onClose} />`
+        : html`<${TokenForm} modes=${['read', 'write', 'admin']} onCreated=${setMade} onClose=${onClose} />`
     }
   <//>`;
 }
@@ -65,7 +65,7 @@ export function Invite({ onClose }: Closable): VNode {
     }
     if (invitation === null && made === undefined) {
       return html`<p class="muted">This node serves no web app, so the QR code holds its address and a new token.</p>
-        <${TokenForm} modes=${['write', 'read']} onMade=${setMade} onClose=${onClose} />`;
+        <${TokenForm} modes=${['write', 'read']} onCreated=${setMade} onClose=${onClose} />`;
     }
     const link = address + (invitation ? `#invite=${invitation.code}` : `#token=${made?.token}`);
     return html`<${QrCode} text=${link} />
