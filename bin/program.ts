@@ -42,8 +42,8 @@ export function createProgram(version: string, isJson = false): Command {
     .enablePositionalOptions()
     .showHelpAfterError(isJson ? false : '(add --help for usage)')
     .configureOutput({
-      outputError: (provided, write) => {
-        const text = provided.replace(/unknown option '--space(=.*)?'\n.*/s, NO_SPACE);
+      outputError: (message, write) => {
+        const text = message.replace(/unknown option '--space(=.*)?'\n.*/s, NO_SPACE);
         write(isJson ? jsonError('Usage', text.replace(/^error: /, '').trim()) : harmless(text));
       },
     })

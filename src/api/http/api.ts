@@ -226,9 +226,9 @@ export function createApi(store: ApiStore, options: ApiOptions = {}): Api {
     meter?.answered(route?.method ?? null, path, status, ms / 1_000);
     endSpan(span, status, code);
     // Avoid object spread on this hot path: it took a tenth of the time of a small request.
-    const responseHeaders = { requestId, method, route: path, status, code, ms };
+    const fields = { requestId, method, route: path, status, code, ms };
     const isTraced = visit.traceparent !== undefined;
-    logger?.debug(isTraced ? { ...logFieldsOf(visit), ...responseHeaders } : responseHeaders, 'request completed');
+    logger?.debug(isTraced ? { ...logFieldsOf(visit), ...fields } : fields, 'request completed');
   }
 
   // ---------------------------------------------------------------- over a WebSocket

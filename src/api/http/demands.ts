@@ -139,16 +139,16 @@ export async function writing(asking: Asking, write: Work): Promise<Answer> {
 
 async function inSession(asking: Asking, work: () => ResponseBody | Promise<ResponseBody>): Promise<Answer> {
   const session = await sessionOf(asking);
-  const report = async (): Promise<void> => {
+  const setSessionHeader = async (): Promise<void> => {
     if (session !== undefined) asking.responseHeaders[SESSION_HEADER] = await session.token();
   };
   try {
     const answer = { json: await work() };
-    await report();
+    await setSessionHeader();
     return answer;
   } catch (error) {
     // If the session token fails too, report the original error.
-    await report().catch(() => {});
+    await setSessionHeader().catch(() => {});
     throw error;
   }
 }

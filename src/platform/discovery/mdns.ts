@@ -187,11 +187,11 @@ class Mdns implements Discovery {
   #poll(): void {
     this.#pollTimer = this.#timers.setTimeout(() => {
       this.#poll();
-      this.#query();
+      this.#refresh();
     }, POLL_MS);
   }
 
-  #query(): void {
+  #refresh(): void {
     const { gone, changed } = this.#options.events;
     const nowMs = this.#timers.now();
     const interfaces = this.#interfaces();

@@ -187,8 +187,8 @@ function usersOf({ users, space }: AppTestOptions): App['users'] {
     return options;
   };
   return new Map(
-    Object.entries(users).map(([user, functions]) => {
-      const all = [functions].flat().map((rights) => complete(user, rights));
+    Object.entries(users).map(([user, userRights]) => {
+      const all = [userRights].flat().map((rights) => complete(user, rights));
       refuse(all[0] === undefined, `The list of the rights of ${user} is empty.`);
       refuse(
         space !== undefined && all[0]?.spaces === undefined,

@@ -92,7 +92,7 @@ async function lockBySocket(home: string): Promise<DirectoryLock> {
       renameSync(join(home, `${name}.new`), join(home, name));
       return refuseOthers(home, near, name);
     });
-    return { release, isAfterCrash: isAfterCrash };
+    return { release, isAfterCrash };
   } catch (error) {
     await rm(join(home, `${name}.new`), { force: true });
     await release();
