@@ -2,8 +2,8 @@
  * Compares hearsay's records with a Yjs map of as many entries: batch writes, the first sync of an empty replica, and
  * the latency of one hop.
  *
- * y-leveldb stores updates without an fsync, so an awaited write survives a killed process but not a power loss. Two
- * processes sync over a WebSocket, as Yjs providers do.
+ * y-leveldb stores updates without an fsync, so an awaited write survives a killed process, but a power loss may lose
+ * it. Two processes sync over a WebSocket, as Yjs providers do.
  */
 import { once } from 'node:events';
 import type { AddressInfo } from 'node:net';

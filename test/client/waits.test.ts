@@ -143,7 +143,7 @@ describe('a wait that is longer than one request may take', () => {
     expect(error).toMatchObject({ code: 'QuorumNotReached' });
   });
 
-  test('is also split for a read, a session and a leave', async () => {
+  test('is also split for a read and a leave', async () => {
     const { store, back } = await halfThere();
     await store.register('x').set(1);
     const address = store.address ?? '';

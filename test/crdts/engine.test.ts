@@ -680,7 +680,7 @@ describe('the clock in the store', () => {
     expect(new Engine(store).clock.equals(engine.clock)).toBe(true);
   });
 
-  test('updates for every actor are compacted periodically, at a small cost each', () => {
+  test('[stored clock] updates for every actor are compacted periodically, at a small cost each', () => {
     const store = new StrictStore();
     const engine = crowded(store);
     store.bytesPut = 0;
@@ -695,7 +695,7 @@ describe('the clock in the store', () => {
     expect(new Engine(store).clock.equals(engine.clock)).toBe(true);
   });
 
-  test('an unchanged clock writes nothing', () => {
+  test('[stored clock] an unchanged clock writes nothing', () => {
     const store = new StrictStore();
     const engine = crowded(store);
     store.bytesPut = 0;

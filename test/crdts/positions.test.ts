@@ -68,7 +68,7 @@ test('concurrent runs at one position do not interleave, forwards or backwards',
   );
 });
 
-test('alternating inserts at both ends do not lengthen the position names', () => {
+test('writers that take turns at either end do not lengthen the position names', () => {
   const writers = [writer(1), writer(2), writer(3)] as const;
   let [first, last] = [writers[0].between(null, null), ''];
   last = first;

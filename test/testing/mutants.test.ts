@@ -1,5 +1,5 @@
 /**
- * Mutation tests of the simulator. Each rule of docs/internals/RULES.md is removed from the source in turn, and the
+ * Mutation tests of the simulator. Each mutant removes one rule of docs/internals/RULES.md from the source, and the
  * simulator must find a failing schedule, among the saved ones or at random within a small budget. The first failure
  * must be the one that the mutant names.
  *

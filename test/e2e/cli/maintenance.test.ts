@@ -321,7 +321,7 @@ test(
 );
 
 test(
-  'a backup or an export replaces its target only if that is a regular file, and never partially',
+  "a backup or an export replaces its target only if that is a regular file, and never the backup's own base",
   async () => {
     const home = temporaryDir();
     const data = join(home, 'data');
