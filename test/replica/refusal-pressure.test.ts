@@ -52,7 +52,8 @@ test('an upload waits for a large notice on a slow link', () => {
   expect([leaf.count('upload: stalled'), leaf.data.register('title').get()]).toEqual([0, 'good']);
 }, 60_000);
 
-test('a round does not judge a batch while an earlier one waits for the rules', () => {
+/** A leaf writes a parent and its children. The rules cannot judge the parent until `repair` is called. */
+function withWaitingParent(childCount: number) {
   const world = new World();
   let isCorrupt = true;
   const rule: ReadingRule = ({ key }, reader) => {
@@ -62,12 +63,31 @@ test('a round does not judge a batch while an earlier one waits for the rules', 
   const member = world.node('member', { makeRole: roleInNodeWith([rule]) });
   // Without a history, a leaf cannot upload.
   const leaf = world.node('leaf', { role: 'leaf', historyBytes: 0 });
-  for (const key of ['parent', 'child']) leaf.data.register(key).set(1);
+  const children = Array.from({ length: childCount }, (_, n) => `child/${n}`);
+  leaf.data.register('parent').set(1);
+  for (const key of children) leaf.data.register(key).set('x'.repeat(50_000));
   world.connect(leaf, member);
   world.run(1_000);
   expect(member.count('rules: postponed')).toBeGreaterThan(0);
-  isCorrupt = false;
-  if (leaf.links.size === 0) world.connect(leaf, member);
-  world.run(30_000);
-  expect([member.count('rules: refused'), member.data.register('child').get()]).toEqual([0, 1]);
+  const repair = (): void => {
+    isCorrupt = false;
+    if (leaf.links.size === 0) world.connect(leaf, member);
+    world.run(30_000);
+  };
+  const missing = (): string[] => children.filter((key) => member.data.register(key).get() === undefined);
+  return { member, leaf, repair, missing };
+}
+
+// A member holds about 20 children at once.
+test.each([1, 23, 60])('a round does not judge %i batches while an earlier one waits for the rules', (childCount) => {
+  const { member, repair, missing } = withWaitingParent(childCount);
+  repair();
+  expect([member.count('rules: refused'), missing()]).toEqual([0, []]);
+});
+
+test('batches do not wait for ever for one that the leaf has overwritten', () => {
+  const { member, leaf, repair } = withWaitingParent(23);
+  leaf.data.register('parent').set(2);
+  repair();
+  expect(member.data.register('parent').get()).toBe(2);
 });

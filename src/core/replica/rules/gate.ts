@@ -14,7 +14,7 @@
  * turns to refuse a reset. An upload goes to one member.
  *
  * A batch is also postponed while the rules' reads have spent the leaf's budget (src/core/sync/rewrite-budget.ts), or
- * if they meet a corrupt record. The held batches after it may depend on it, so they are postponed with it.
+ * if they meet a corrupt record. The batches after it are then postponed too (waiting-batches.ts).
  */
 import { Clock, clockOf, type DotSet } from '../../../../crdts/clock.ts';
 import type { Dot } from '../../../../crdts/dot.ts';
@@ -33,6 +33,7 @@ import { isNote } from './notes.ts';
 import { READS_MAX } from './reader.ts';
 import { type Change, isCounter, type Refusal } from './rule.ts';
 import { CORRECTION_TIME, except, type PreJoinState } from './values.ts';
+import { WaitingBatches } from './waiting-batches.ts';
 
 /** Bytes held for one leaf, and for all together. Each leaf may always use `HELD_BYTES_MIN`. */
 const HELD_BYTES_MAX = 2 ** 20;
@@ -129,6 +130,7 @@ export class LinkGate implements Gate {
   #turn: { readonly events: Clock; readonly sinceMs: number } | null = null;
   /** How often a batch was postponed because the rules could not judge it. */
   #uncheckedCount = 0;
+  readonly #waiting = new WaitingBatches();
 
   constructor(parts: GateParts) {
     this.#parts = parts;
@@ -281,11 +283,16 @@ export class LinkGate implements Gate {
     }
     const isUndone = this.#undoneElsewhere();
     const uncheckedCount = this.#uncheckedCount;
+    let isWaiting = false;
     this.#held = [];
     for (const batch of batches.values()) {
       if (isKept(batch)) this.#held = this.#held.concat(batch);
       else {
-        const isPostponed = this.#uncheckedCount > uncheckedCount || isUndone(batch) || !this.#decide(batch, 'held');
+        const events = batch.flatMap(({ event }) => event ?? []);
+        isWaiting = this.#waiting.postpones(events, this.#core.engine.clock, isWaiting) || isWaiting;
+        const isPostponed =
+          isWaiting || this.#uncheckedCount > uncheckedCount || isUndone(batch) || !this.#decide(batch, 'held');
+        if (!isWaiting && this.#uncheckedCount > uncheckedCount) this.#waiting.beginWith(events);
         for (const arrival of batch) this.#done(arrival, isPostponed);
       }
     }

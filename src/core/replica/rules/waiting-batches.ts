@@ -1,0 +1,44 @@
+/**
+ * Keeps one leaf's batches in order after the rules could not judge one. Later batches may depend on it, so they are
+ * postponed too, until the earlier ones are in the clock.
+ *
+ * The leaf may have overwritten a postponed batch, and then never sends it again. But a round sends events in order. So
+ * a batch that arrives for the second time waits no longer: whatever is left of the earlier ones has come before it.
+ */
+import type { DotSet } from '../../../../crdts/clock.ts';
+import type { Entry } from '../../../../crdts/record.ts';
+
+/** Beyond this many batches, the oldest is forgotten. */
+const BATCHES_MAX = 10_000;
+
+type Event = Pick<Entry, 'actor' | 'n' | 'time'>;
+
+export class WaitingBatches {
+  /** One event of each postponed batch, oldest first. */
+  #events: Event[] = [];
+
+  /** Call with the events of a batch that the rules could not judge. */
+  beginWith([event]: readonly Event[]): void {
+    if (event !== undefined) this.#events = [copyOf(event)];
+  }
+
+  /** Returns true, and remembers the batch, if it must wait for an earlier one. With `isForced`, it also waits again. */
+  postpones(events: readonly Event[], clock: DotSet, isForced: boolean): boolean {
+    const waiting = this.#events;
+    while (waiting[0] !== undefined && clock.has(waiting[0].actor, waiting[0].n)) waiting.shift();
+    const [event] = events;
+    const index = waiting.findLastIndex(({ time }) => time <= (event?.time ?? -1));
+    const previous = waiting[index];
+    if (event === undefined || previous === undefined) return false;
+    if (events.some(({ actor, n }) => actor === previous.actor && n === previous.n)) {
+      if (!isForced) waiting.splice(0, index + 1);
+      return isForced;
+    }
+    waiting.splice(index + 1, 0, copyOf(event));
+    if (waiting.length > BATCHES_MAX) waiting.shift();
+    return true;
+  }
+}
+
+/** An entry would keep its message in memory. */
+const copyOf = ({ actor, n, time }: Event): Event => ({ actor, n, time });
