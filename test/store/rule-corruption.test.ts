@@ -1,10 +1,11 @@
 /** A member's own corruption is no reason to refuse a write. */
 import { expect, test } from 'vitest';
 import { fromByteString, toByteString } from '../../crdts/bytes.ts';
-import { keyPrefix, typed } from '../../crdts/path.ts';
+import { fieldPrefix, keyPrefix, typed } from '../../crdts/path.ts';
 import { issueToken } from '../../src/platform/auth/issuer.ts';
 import { Client } from '../../src/api/client/index.ts';
 import { refusedWrites } from '../../src/app/accounts/index.ts';
+import { collection, defineCollection, field, rowRules } from '../../src/app/collections/index.ts';
 import { generateKey, type ReadingRule, type Store } from '../../src/index.ts';
 import { hostOf } from '../../src/app/live/source.ts';
 import { afterEachTidy, codeOf, openStore, QUICK, until } from '../support/stores.ts';
@@ -70,11 +71,13 @@ test.each(Object.entries(HANDLERS))(
 );
 
 /** The row still decodes, but its text does not. */
-function corruptPayload(member: Store, name: string, text: string): void {
+function corruptPayload(member: Store, name: string, text: string, inField?: string): void {
   const store = hostOf(member).context?.observed?.engine.store;
-  const row = `r\0\0${typed(keyPrefix(name), 'register')}`;
+  const place = inField === undefined ? keyPrefix(name) : fieldPrefix(typed(keyPrefix(name), 'map'), inField);
+  const row = `r\0\0${typed(place, 'register')}`;
   store?.put(row, fromByteString(toByteString(store.get(row) as Uint8Array).replace(text, `\xff${text.slice(1)}`)));
-  expect(() => member.register(name).get()).toThrow('corrupt');
+  const register = inField === undefined ? member.register(name) : member.map(name).field(inField).register();
+  expect(() => register.get()).toThrow('corrupt');
 }
 
 test('a rule meets a corrupt payload: it is repaired, and the write is accepted', async () => {
@@ -116,3 +119,23 @@ test('an HTTP client is told of the corruption, even if the rule would allow the
   const client = new Client(`http://127.0.0.1:${member.port}`, { token });
   await expect(client.register('a/x').set(1)).rejects.toMatchObject({ code: 'RecordDamaged' });
 });
+
+test.each(['move', 'update'])(
+  'row rules meet a corrupt field: it is repaired, and the %s is accepted',
+  async (what) => {
+    const todos = defineCollection('todos', { title: field<string>(), rank: field<number>() }, { isOrdered: true });
+    const validate = rowRules(todos, { update: () => true });
+    const member = await openStore({ storage: 'memory', key, listen: { port: 0 }, validate, pace });
+    const join = [member.address as string];
+    const other = await openStore({ storage: 'memory', key, join, validate, pace });
+    for (const id of ['1', '2']) collection(member, todos.under('a/')).insert({ id, title: 'earlier', rank: 0 });
+    await member.synced();
+    await until(() => other.map('a/todos/2').get('title') === 'earlier');
+    const leaf = await openLeaf(join);
+    const rows = collection(leaf, todos.under('a/'));
+    corruptPayload(member, 'a/todos/2', 'earlier', 'title');
+    await (what === 'move' ? rows.move('2', { after: null }) : rows.update('2', { rank: 1 }));
+    await leaf.synced();
+    expect([refusedWrites(leaf).get(), member.map('a/todos/2').get('title')]).toEqual([[], 'earlier']);
+  },
+);

@@ -66,28 +66,30 @@ export class RowReader {
   }
 
   #decode(id: string, map: Path, records: Records, nowMs: number): StoredRow | 'leftovers' | undefined {
-    const present = records.filter(([path, entries]) => isPresent(path, entries, nowMs));
+    const present = records.filter(([path, entries]) => readStored(path, () => isPresent(path, entries, nowMs)));
     if (present.length === 0) return undefined;
     const bySuffix = new Map<Path, readonly Entry[]>();
     for (const [path, entries] of present) bySuffix.set(path.slice(map.length), entries);
+    // The error must name the record, so that a member can have it repaired.
+    const valueAt = <Result>(suffix: Path, read: (entries: readonly Entry[], nowMs: number) => Result): Result =>
+      readStored(map + suffix, () => read(bySuffix.get(suffix) ?? [], nowMs));
     const exists = bySuffix.has(ID_SUFFIX);
     if (!exists && bySuffix.has(EDITED_SUFFIX)) return 'leftovers';
     const issues: Issue[] = exists ? [] : [{ field: ID, message: 'a row needs this field, set to its id' }];
     const row: { id: string; [name: string]: unknown } = { id };
     let isUsable = exists;
     for (const [suffix, column] of this.#columns) {
-      const entries = bySuffix.get(suffix) ?? [];
-      if (column.type === 'counter') row[column.name] = Number(counterValue(entries));
+      if (column.type === 'counter') row[column.name] = Number(valueAt(suffix, counterValue));
       else if (column.type === 'set') row[column.name] = elementsOf(column, map + suffix, present, issues);
       else {
         const { length } = issues;
-        row[column.name] = this.#output(id, column, registerValue(entries, nowMs), issues);
+        row[column.name] = this.#output(id, column, valueAt(suffix, registerValue), issues);
         if (issues.length === length) continue;
         if (isValid(column, undefined)) row[column.name] = this.#output(id, column, undefined, []);
         else isUsable = false;
       }
     }
-    const position = registerValue(bySuffix.get(ORDER_SUFFIX) ?? [], nowMs);
+    const position = valueAt(ORDER_SUFFIX, registerValue);
     return {
       id,
       row: isUsable ? row : undefined,

@@ -29,6 +29,7 @@ import { bytesOf, Usage } from './quota.ts';
 import { readerOf, READS_MAX, type RecordSource, type StoredRecord } from './reader.ts';
 import {
   type AnyRule,
+  type BatchRule,
   type Change,
   isCounter,
   type ProposedBatch,
@@ -234,7 +235,7 @@ export class Rules {
         for (const rule of perRecord) yield { path: change.path, ask: () => rule(write, reader) };
       }
     }
-    for (const rule of this.#rules) if (typeof rule !== 'function') yield* rule.judgeBatch(batch);
+    for (const rule of this.#rules) if (typeof rule !== 'function') yield* questionsFrom(rule, batch);
   }
 
   /** A batch that does not grow is always allowed, so that a user can make room. */
@@ -333,6 +334,16 @@ export class Rules {
 
 const dotOf = (entry: Entry | undefined): Dot | null =>
   entry === undefined ? null : { actor: entry.actor, n: entry.n };
+
+/** A rule also reads records between its questions, and may not pass on the error for a corrupt one. */
+function* questionsFrom(rule: BatchRule, batch: ProposedBatch): Generator<Question> {
+  const questions = unlessCorrupt(() => rule.judgeBatch(batch)[Symbol.iterator]());
+  for (;;) {
+    const next = unlessCorrupt(() => questions.next());
+    if (next.done === true) return;
+    yield next.value;
+  }
+}
 
 /** Returns null if the answer of a rule allows the write. Throws if it is no valid answer. */
 function reasonIn(answer: unknown): string | null {
