@@ -120,11 +120,14 @@ export class Work {
     return [...this.#items].some(([{ key, value }, { actor, n }]) => {
       const last = own.findIndex(({ entry }) => entry.actor === actor && entry.n === n);
       if (key !== write.key || last < index) return false;
-      const { path, entry, after, isReset } = own[last] as Write;
+      const { path, entry, after } = own[last] as Write;
       if (isDocument(path)) return true;
       // A reset has no value, unless its batch also adds to the counter.
-      if (isCounter(path) && isReset) return value === undefined || entry.kind === 'live';
-      if (isCounter(path)) return sumsOf(own.slice(0, last + 1), write).includes(Number(value));
+      if (isCounter(path) && entry.kind === 'ghost') return value === undefined;
+      if (isCounter(path)) {
+        const first = own.slice(index, last + 1).findLast(({ isReset }) => isReset) ?? write;
+        return sumsOf(own.slice(0, last + 1), first).includes(Number(value));
+      }
       if (typeOf(path) !== 'register') return true;
       return after === (value === undefined ? NOTHING : textOfBody(encodeValue(value)));
     });

@@ -18,6 +18,7 @@ import type { Engine } from '../../../../crdts/engine.ts';
 import { endOfPrefix, parsePath, type Path } from '../../../../crdts/path.ts';
 import { type Entry, NO_BYTES, ofKind, type Row } from '../../../../crdts/record.ts';
 import { wallMsOf } from '../../../../crdts/timestamp.ts';
+import { counterValue } from '../../../../crdts/types/counter.ts';
 import { decodeValue, encodeValue, overwrite, removeRecord } from '../../../../crdts/types/register.ts';
 import type { Value } from '../../../../crdts/value.ts';
 import { type Claim, FairShare, userOf } from '../../cluster/fair-share.ts';
@@ -278,7 +279,11 @@ function recordsOf(changes: readonly Change[], nowMs: number): RefusedRecord[] {
     // A reset has no value, even if concurrent additions outlast it.
     const written = type === 'counter' && event.kind === 'ghost' ? undefined : newValue;
     const isAddition = type === 'counter' && written !== undefined;
-    const value = isAddition ? Number(newValue) - Number(oldValue ?? 0) : written;
+    // An addition after its writer's reset starts a new chain, which holds just that amount.
+    const isAfterReset = ofKind(change.added, 'ghost').some(({ actor }) => actor === event.actor);
+    const amount = (): number =>
+      isAfterReset ? Number(counterValue([event])) : Number(newValue) - Number(oldValue ?? 0);
+    const value = isAddition ? amount() : written;
     const chunk = type === 'document' ? ofKind(change.added, 'live').at(-1)?.body : undefined;
     return [
       {
