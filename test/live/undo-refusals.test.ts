@@ -77,7 +77,7 @@ async function setUp(device: Device, options: UndoOptions = { groupMs: 0 }, quot
     proxy.mend();
     await settle();
   };
-  return { member, store, history, settle, refused, offline };
+  return { member, proxy, store, history, settle, refused, offline };
 }
 
 const TOO_MUCH = 1_000_000;
@@ -441,6 +441,25 @@ describe.each(['first', undefined])("another user's change back to %s is not tak
     await until(() => own.get() === old);
     expect([history.undo(), own.get()]).toEqual([undefined, old]);
   });
+});
+
+test('the earlier steps can still be undone if a new leader tab corrects an undo', async () => {
+  const { proxy, store, history, settle } = await setUp('a follower tab');
+  const value = store.register('value');
+  for (const to of [3, 4]) await value.set(to);
+  await settle();
+  proxy.cut();
+  await store.batch(() => [value.set(5), store.register('mark').set('bad')]);
+  await value.set(6);
+  await history.undo();
+  await store.flush();
+  await tabs.at(-2)?.close();
+  proxy.mend();
+  await settle();
+  await until(() => value.get() === 4);
+  const seen = [];
+  while (history.undo()) seen.push(value.get());
+  expect(seen).toEqual([3, undefined]);
 });
 
 test("somebody else's refused write leaves this user's steps as they are", async () => {

@@ -17,7 +17,7 @@
  *
  *     this tab: 0 → 1 (refused), 1 → 2      the second change becomes 0 → 2
  */
-import type { Dot } from '../../../crdts/dot.ts';
+import type { Actor, Dot } from '../../../crdts/dot.ts';
 import { isPresent } from '../../../crdts/host.ts';
 import { type Path, typeOf } from '../../../crdts/path.ts';
 import { type Entry, expiryOf, liveEntries, namesOf, ofKind } from '../../../crdts/record.ts';
@@ -142,7 +142,10 @@ export abstract class Trace {
   protected abstract isAlike(a: Entry | undefined, b: Entry | undefined): boolean;
 }
 
-export const newTrace = (path: Path): Trace => (typeOf(path) === 'counter' ? new CounterTrace() : new ValueTrace());
+type IsSameNode = (a: Actor, b: Actor) => boolean;
+
+export const newTrace = (path: Path, isSameNode: IsSameNode): Trace =>
+  typeOf(path) === 'counter' ? new CounterTrace() : new ValueTrace(isSameNode);
 
 const isPlaceholder = ({ actor }: Dot): boolean => actor === '\0\0\0\0\0\0\0\0';
 
@@ -160,6 +163,12 @@ export const isSame = (a: Entry | undefined, b: Entry | undefined): boolean =>
 class ValueTrace extends Trace {
   /** This tab's last write, or the correction of it. Undefined if that left the record absent. */
   #own: Entry | undefined;
+  readonly #isSameNode: IsSameNode;
+
+  constructor(isSameNode: IsSameNode) {
+    super();
+    this.#isSameNode = isSameNode;
+  }
 
   protected note(_: readonly Entry[], after: readonly Entry[], nowMs: number): void {
     const [own] = liveEntries(after, nowMs);
@@ -196,9 +205,16 @@ class ValueTrace extends Trace {
    */
   #isRepair(own: Entry | undefined, entry: Entry): boolean {
     if (own === undefined || this.changes.at(-1)?.isInverse !== true) return false;
-    if (entry.actor !== own.actor && !isPlaceholder(own) && !isPlaceholder(entry)) return false;
     const to = entry.kind === 'ghost' ? undefined : entry;
-    return this.changes.some(({ seen, before }) => !isSame(seen, before) && isSame(seen, own) && isSame(before, to));
+    if (!this.changes.some(({ seen, before }) => !isSame(seen, before) && isSame(seen, own) && isSame(before, to)))
+      return false;
+    // A new leader tab may write with a new actor.
+    return (
+      entry.actor === own.actor ||
+      isPlaceholder(own) ||
+      isPlaceholder(entry) ||
+      this.#isSameNode(entry.actor, own.actor)
+    );
   }
 
   /** Whether the entry is a copy of a value that this tab has replaced. */

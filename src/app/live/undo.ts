@@ -9,9 +9,11 @@
  */
 import type { Clock } from '../../../crdts/clock.ts';
 import { documentsAt } from '../../../crdts/chunk-path.ts';
+import type { Actor } from '../../../crdts/dot.ts';
 import { HearsayError } from '../../../crdts/error.ts';
-import { keysPrefix, type Path } from '../../../crdts/path.ts';
+import { endOfPrefix, keysPrefix, type Path } from '../../../crdts/path.ts';
 import type { Entry } from '../../../crdts/record.ts';
+import { NODES, recordOf } from '../../core/cluster/node-record.ts';
 import { check, checkNames, isCount } from '../../platform/system/checks.ts';
 import { BATCH_BYTES_MAX, BATCH_OPERATIONS_MAX } from '../../runtime/node/limits.ts';
 import type { Write } from '../../runtime/node/write.ts';
@@ -250,12 +252,18 @@ export class UndoHistory {
       }
       // A write that replaces a concurrent one has taken somebody else's change with it.
       if (known?.check(before, nowMs) && known.concurrent(before, nowMs).length > 0) known.isBroken = true;
-      const trace = known === undefined || known.isBroken ? newTrace(path) : known;
+      const trace = known === undefined || known.isBroken ? newTrace(path, this.#isSameNode) : known;
       trace.recordWrite(before, after, nowMs);
       if (records.push({ path, trace, before, after }) > BATCH_OPERATIONS_MAX) break;
     }
     return records;
   }
+
+  readonly #isSameNode = (...actors: Actor[]): boolean =>
+    [...(this.#host.context?.observed?.engine.storedRows(NODES, endOfPrefix(NODES)) ?? [])].some(([path, row]) => {
+      const runs = recordOf(path.slice(NODES.length), row)?.runs ?? [];
+      return actors.every((actor) => runs.some((run) => run.actor === actor));
+    });
 
   #isRecorded(path: Path): boolean {
     return (
