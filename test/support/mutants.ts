@@ -1074,7 +1074,7 @@ export const MUTANTS: readonly Mutant[] = [
       patch(
         'src/core/replica/rules/counters.ts',
         'marks.raise(chain, sum(hadMarks.of(chain), above(chain, from)));',
-        'this.#copy(path, { original: { actor: this.#engine.actor ?? chain.actor, n: 1 }, generation: 1, segment: { from: ZERO, to: { plus: 0, minus: chain.plus - from.plus } } }, null);',
+        'this.#copy(path, { original: { actor: this.#engine.actor ?? chain.actor, n: 1 }, generation: 1, stretch: { from: ZERO, to: { plus: 0, minus: chain.plus - from.plus } } }, null);',
       ),
     ],
   },

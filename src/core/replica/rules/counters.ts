@@ -70,7 +70,7 @@ const marksIn = (entries: readonly Entry[]): Chains =>
   new Chains(ofKind(entries, 'ghost').flatMap(({ body }) => readMark(body)));
 
 /** An amount that must be added again. */
-type Loss = Pick<Copy, 'original' | 'generation'> & { readonly segment: ChainSegment };
+type Loss = Pick<Copy, 'original' | 'generation'> & { readonly stretch: ChainSegment };
 
 export class CounterCorrections {
   readonly #engine: Engine;
@@ -103,29 +103,29 @@ export class CounterCorrections {
     });
     const unwanted = ofKind(added, 'live').filter((entry) => !had.has(chainOf(entry)));
     const isGone = isCounterPresent(before) && !isCounterPresent(except(entries, unwanted));
-    const kept = losses.filter(({ segment }, at) => sizeOf(lengthOf(segment)) > 0 || (isGone && at === 0));
+    const kept = losses.filter(({ stretch }, at) => sizeOf(lengthOf(stretch)) > 0 || (isGone && at === 0));
     for (const loss of merged(kept)) this.#copy(path, loss, refused);
     this.#subtract(path, marks.all, unwanted);
   }
 
   /** A copy that is lost again keeps its original. Its member may have added to it since. */
-  #lossesOf(chain: Chain, segment: ChainSegment): Loss[] {
+  #lossesOf(chain: Chain, stretch: ChainSegment): Loss[] {
     const original = firstDotOf(chain);
     const copy = this.#notes.copyAt(original);
-    if (copy === undefined || copy.segment === null) return [{ original, generation: 1, segment }];
-    const copied = lengthOf(copy.segment);
-    const start = copy.segment.from;
-    const inner = { from: sum(start, least(segment.from, copied)), to: sum(start, least(segment.to, copied)) };
+    if (copy === undefined || copy.stretch === null) return [{ original, generation: 1, stretch }];
+    const copied = lengthOf(copy.stretch);
+    const start = copy.stretch.from;
+    const inner = { from: sum(start, least(stretch.from, copied)), to: sum(start, least(stretch.to, copied)) };
     if (sizeOf(lengthOf(inner)) >= sizeOf(copied)) this.#notes.forget(original);
     return [
-      { original: copy.original, generation: copy.generation + 1, segment: inner },
-      { original, generation: 1, segment: { from: most(segment.from, copied), to: most(segment.to, copied) } },
+      { original: copy.original, generation: copy.generation + 1, stretch: inner },
+      { original, generation: 1, stretch: { from: most(stretch.from, copied), to: most(stretch.to, copied) } },
     ];
   }
 
   #copy(path: Path, loss: Loss, refused: Dot | null): void {
     this.#notes.announce([{ path, refused, ...loss }]);
-    const { plus, minus } = lengthOf(loss.segment);
+    const { plus, minus } = lengthOf(loss.stretch);
     this.#write({
       path,
       decide(keep, { n }) {
@@ -160,20 +160,20 @@ export class CounterCorrections {
       const seen = reset.of(chain);
       if (reset.has(chain)) due.raise(chain, sum(seen, lengthAbove(this.#notes.segmentsOf(firstDotOf(chain)), seen)));
       const copy = this.#notes.copyAt(firstDotOf(chain));
-      if (!copy?.segment) continue;
+      if (!copy?.stretch) continue;
       const refused = evaluated.some((entry) => isSameDot(entry, copy.refused)) ? null : copy.refused;
-      copies.push([chain, { ...copy, refused, segment: copy.segment }]);
+      copies.push([chain, { ...copy, refused, stretch: copy.stretch }]);
     }
     copies.sort(
       ([a, ofA], [b, ofB]) =>
-        sizeOf(ofB.segment.to) - sizeOf(ofA.segment.to) ||
+        sizeOf(ofB.stretch.to) - sizeOf(ofA.stretch.to) ||
         ofB.generation - ofA.generation ||
         byDot(firstDotOf(a), firstDotOf(b)),
     );
     const cancelled: Chain[] = [];
     for (const [at, [chain, copy]] of copies.entries()) {
       const isSpare = copies.slice(0, at).some(([, other]) => overlaps(copy, other));
-      const amount = isSpare ? lengthOf(copy.segment) : resetOf(copy, resets);
+      const amount = isSpare ? lengthOf(copy.stretch) : resetOf(copy, resets);
       if (amount === null) continue;
       due.raise(chain, amount);
       if (sizeOf(above(chain, amount)) === 0) cancelled.push(chain);
@@ -206,24 +206,24 @@ function bodyOf(marks: readonly Chain[]): Uint8Array {
 function merged(losses: readonly Loss[]): readonly Loss[] {
   const [first] = losses.toSorted((a, b) => byDot(a.original, b.original));
   if (first === undefined || losses.length <= COPIES_MAX) return losses;
-  const { from } = first.segment;
-  return [{ ...first, segment: { from, to: losses.map(({ segment }) => lengthOf(segment)).reduce(sum, from) } }];
+  const { from } = first.stretch;
+  return [{ ...first, stretch: { from, to: losses.map(({ stretch }) => lengthOf(stretch)).reduce(sum, from) } }];
 }
 
 function overlaps(a: Loss, b: Loss): boolean {
   if (!isSameDot(a.original, b.original)) return false;
-  const shared = above(least(a.segment.to, b.segment.to), most(a.segment.from, b.segment.from));
-  return sizeOf(shared) > 0 || sizeOf(lengthOf(a.segment)) === 0;
+  const shared = above(least(a.stretch.to, b.stretch.to), most(a.stretch.from, b.stretch.from));
+  return sizeOf(shared) > 0 || sizeOf(lengthOf(a.stretch)) === 0;
 }
 
 /** Returns how much of a copy the resets have seen in its original, or null if they have seen none of it. */
-function resetOf({ original, segment, refused }: Copy & Loss, resets: readonly Entry[]): Totals | null {
+function resetOf({ original, stretch, refused }: Copy & Loss, resets: readonly Entry[]): Totals | null {
   const others = resets.filter((reset) => !isSameDot(reset, refused));
   const marks = marksIn(others);
   // A reset does not list the chains of its own actor, or those that their actor has followed with a newer one.
   const isAfter = ({ actor, n }: Dot): boolean => actor === original.actor && n > original.n;
-  if (others.some(isAfter) || marks.all.map(firstDotOf).some(isAfter)) return lengthOf(segment);
-  const seen = least(above(marks.of({ actor: original.actor, begin: original.n }), segment.from), lengthOf(segment));
+  if (others.some(isAfter) || marks.all.map(firstDotOf).some(isAfter)) return lengthOf(stretch);
+  const seen = least(above(marks.of({ actor: original.actor, begin: original.n }), stretch.from), lengthOf(stretch));
   return sizeOf(seen) > 0 ? seen : null;
 }
 

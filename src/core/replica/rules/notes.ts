@@ -29,6 +29,7 @@ export interface ChainSegment {
   readonly to: Totals;
 }
 
+/** A note stores this object as it is, so its field names are part of the stored format. */
 export interface Copy {
   readonly path: Path;
   /** The dot that first held the value. For a counter, the first dot of the chain. */
@@ -40,7 +41,7 @@ export interface Copy {
   /** For a value: the refused events that caused this copy and those before it. Absent in the notes of earlier releases. */
   readonly causes?: readonly Dot[];
   /** For a counter: the part of the original chain that the copy stands for. */
-  readonly segment: ChainSegment | null;
+  readonly stretch: ChainSegment | null;
 }
 
 export const isNote = (path: Path): boolean => path.startsWith(COPIES) || path.startsWith(SEGMENTS);
@@ -102,11 +103,11 @@ export class Notes {
   }
 
   /** Extends the stretch that ends where this one begins, so that a series of refusals needs one note. */
-  refuse(path: Path, chain: Dot, segment: ChainSegment): void {
+  refuse(path: Path, chain: Dot, stretch: ChainSegment): void {
     const isBefore = ({ to }: ChainSegment): boolean =>
-      to.plus === segment.from.plus && to.minus === segment.from.minus;
-    const { from } = this.segmentsOf(chain).find(isBefore) ?? segment;
-    this.#put(`${SEGMENTS}${nameOf(chain.actor, chain.n)}${from.plus}.${from.minus}`, { path, from, to: segment.to });
+      to.plus === stretch.from.plus && to.minus === stretch.from.minus;
+    const { from } = this.segmentsOf(chain).find(isBefore) ?? stretch;
+    this.#put(`${SEGMENTS}${nameOf(chain.actor, chain.n)}${from.plus}.${from.minus}`, { path, from, to: stretch.to });
   }
 
   #read(path: Path): unknown {

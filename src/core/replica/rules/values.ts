@@ -72,7 +72,7 @@ export class ValueCorrections {
       const generation = (earlier?.generation ?? 0) + 1;
       const others = earlier?.causes?.filter((each) => each.actor !== cause?.actor) ?? [];
       const causes = others.concat(cause ?? []).slice(-CAUSES_MAX);
-      return { path, original: earlier?.original ?? { actor, n }, generation, refused, causes, segment: null };
+      return { path, original: earlier?.original ?? { actor, n }, generation, refused, causes, stretch: null };
     });
     this.#notes.announce(copies);
     // A write for each of many values would store the record as many times.
