@@ -308,6 +308,13 @@ describe('the sources', () => {
     expect(circleIn(new Map(files.map((path) => [path, filesImportedBy(path)])))).toEqual([]);
   });
 
+  test('the HTTP API, its client and the console use only the types of the node', () => {
+    const loaded = ['src/api/http', 'src/api/client', 'src/console']
+      .flatMap(sourceFiles)
+      .flatMap((path) => filesImportedBy(path, isNoType));
+    expect(loaded.filter((path) => /^src\/runtime\/(?!coordination\/)/.test(path))).toEqual([]);
+  });
+
   test('page code does not depend on Node', () => {
     const reached = reachedFrom(sourceFiles(IN_A_PAGE));
     expect(reached).toContain('src/platform/transport/noise.ts');

@@ -57,7 +57,7 @@ interface Other<T> {
   readonly body: Uint8Array;
   readonly number: number;
   readonly receivedMs: number;
-  /** Probes sent since `lastReceivedMs`. */
+  /** Probes sent since `receivedMs`. */
   probes: number;
 }
 

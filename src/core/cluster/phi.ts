@@ -82,7 +82,7 @@ function logTail(z: number): number {
   return (-z * z) / 2 - LOG_SQRT_2_PI - Math.log(fraction);
 }
 
-export interface IntervalStats {
+export interface IntervalOptions {
   /** The configured heartbeat interval. */
   readonly intervalMs: number;
   /** How many intervals are remembered. */
@@ -100,7 +100,7 @@ const BURST = 1 / 4;
 
 /** The latest heartbeat intervals of one peer, in a fixed buffer of 4 bytes per interval. */
 export class HeartbeatWindow {
-  readonly #stats: IntervalStats;
+  readonly #options: IntervalOptions;
   readonly #intervals: Uint32Array;
   /** The number of slots in use, and the index of the next slot. */
   #count = 0;
@@ -110,15 +110,15 @@ export class HeartbeatWindow {
   meanMs = 0;
   deviationMs = 0;
 
-  constructor(stats: IntervalStats) {
-    this.#stats = stats;
+  constructor(options: IntervalOptions) {
+    this.#options = options;
     this.#intervals = new Uint32Array(stats.window);
     this.reset();
   }
 
   /** Clears the statistics, for a peer that has restarted and may be on another machine. */
   reset(): void {
-    const { intervalMs, deviationMinMs } = this.#stats;
+    const { intervalMs, deviationMinMs } = this.#options;
     this.#count = this.#at = this.#sum = this.#sumOfSquares = 0;
     this.#put(intervalMs - deviationMinMs);
     this.#put(intervalMs + deviationMinMs);
@@ -127,19 +127,19 @@ export class HeartbeatWindow {
 
   /** Records the interval since the previous heartbeat. Only the first heartbeat of a burst counts. */
   add(intervalMs: number): void {
-    const { intervalMs: agreedMs, pauseMs } = this.#stats;
+    const { intervalMs: agreedMs, pauseMs } = this.#options;
     if (!(intervalMs >= agreedMs * BURST)) return;
     this.#put(Math.min(intervalMs, agreedMs + pauseMs));
     this.#measure();
   }
 
   phiAfter(silenceMs: number): number {
-    return phiOf((silenceMs - this.meanMs - this.#stats.pauseMs) / this.deviationMs);
+    return phiOf((silenceMs - this.meanMs - this.#options.pauseMs) / this.deviationMs);
   }
 
   /** The silence whose φ is `phiOf(z)`. */
   silenceAt(z: number): number {
-    return this.meanMs + this.#stats.pauseMs + z * this.deviationMs;
+    return this.meanMs + this.#options.pauseMs + z * this.deviationMs;
   }
 
   #put(ms: number): void {
@@ -156,7 +156,7 @@ export class HeartbeatWindow {
   #measure(): void {
     const count = this.#count;
     const variance = (count * this.#sumOfSquares - this.#sum * this.#sum) / (count * count);
-    this.meanMs = Math.max(this.#sum / count, this.#stats.intervalMs);
-    this.deviationMs = Math.max(Math.sqrt(variance), this.#stats.deviationMinMs);
+    this.meanMs = Math.max(this.#sum / count, this.#options.intervalMs);
+    this.deviationMs = Math.max(Math.sqrt(variance), this.#options.deviationMinMs);
   }
 }

@@ -23,7 +23,7 @@ describe('the command', () => {
     expect(loaded).toContainEqual(expect.stringContaining('node_modules/commander/'));
     expect(
       loaded.filter((line) =>
-        /node_modules\/(?!commander\/)|\bsrc\/(index|api\/store|runtime\/(node|mesh)|testing)/.test(line),
+        /node_modules\/(?!commander\/)|\bsrc\/(index|api\/store|runtime\/(?!coordination)|testing)/.test(line),
       ),
     ).toEqual([]);
   });

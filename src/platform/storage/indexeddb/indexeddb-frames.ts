@@ -43,7 +43,7 @@ export type StoreId = string | null;
  */
 const DATABASE_VERSION = 2;
 const FRAMES = 'frames';
-/** The key of the current writer, and the name of the object store that holds it and the store id id. */
+/** The key of the current writer, and the name of the object store that holds it and the store id. */
 const OWNER = 'owner';
 const STORE_ID_KEY = 'birth';
 

@@ -7,7 +7,7 @@
  * - *Truncation.* A file that is shorter than its meta page claims may still be valid, because trailing pages that one
  *   transaction allocated and freed may never have been written. `extentOf` therefore walks the trees to see whether
  *   every reachable page is in the file.
- * - *Corrupt pages.* `segmentsOf` walks the tree of records to find the key ranges that invalid pages make unreadable.
+ * - *Corrupt pages.* `leafRangesOf` walks the tree of records to find the key ranges that invalid pages make unreadable.
  */
 import type { Key } from '../../../../crdts/store.ts';
 import { isKnownHere, LmdbFile, type Meta, type PageNode } from './lmdb-file.ts';
