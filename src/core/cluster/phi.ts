@@ -112,7 +112,7 @@ export class HeartbeatWindow {
 
   constructor(options: IntervalOptions) {
     this.#options = options;
-    this.#intervals = new Uint32Array(stats.window);
+    this.#intervals = new Uint32Array(options.window);
     this.reset();
   }
 
