@@ -1,8 +1,9 @@
 /** The plugins of `hearsay/vite` in a real Vite. test/e2e/browser/apps.test.ts and offline.test.ts test them with a browser. */
 import { once } from 'node:events';
-import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import type { AddressInfo } from 'node:net';
 import { dirname, join } from 'node:path';
+import { fileURLToPath } from 'node:url';
 import { build, createLogger, createServer, type InlineConfig, type Plugin, preview } from 'vite';
 import { expect, test } from 'vitest';
 import { WebSocket } from 'ws';
@@ -178,4 +179,15 @@ test('the service worker lists the files of the build, except large and hidden o
   writeFileSync(join(root, 'public/50% #1.txt'), 'y');
   expect((await built('/app/'))[0]).not.toBe(worker);
   expect((await built('./'))[1]).toContain('src="hearsay-offline.js"');
+});
+
+test("an app's source map leads to hearsay's source", async () => {
+  const root = temporaryDir();
+  mkdirSync(join(root, 'node_modules'));
+  symlinkSync(fileURLToPath(new URL('../..', import.meta.url)), join(root, 'node_modules/hearsay'), 'junction');
+  writeFileSync(join(root, 'index.html'), `<script type="module">import { open } from 'hearsay'; open({});</script>`);
+  const result = await build({ ...configOf(root, hearsay()), build: { sourcemap: true, write: false } });
+  const files = [result].flat().flatMap((each) => ('output' in each ? each.output : []));
+  const sources = files.flatMap((file) => (file.type === 'chunk' ? (file.map?.sources ?? []) : []));
+  expect(sources).toContainEqual(expect.stringMatching(/crdts\/types\/counter\.ts$/));
 });

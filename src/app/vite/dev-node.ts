@@ -30,6 +30,7 @@ import { SYNC_PATH } from '../../platform/transport/contract.ts';
 import { callListener } from '../../platform/system/listeners.ts';
 import { isAllowedHost } from './allowed-hosts.ts';
 import { loadRules } from './rules-file.ts';
+import { sourceMaps } from './source-maps.ts';
 
 /** The options of `open`. `dir` is relative to Vite's root, and defaults to `.hearsay-dev`. */
 export interface DevNodeOptions extends Omit<OpenOptions, 'listen'> {
@@ -53,8 +54,11 @@ export function hearsay(options: DevNodeOptions = {}): Plugin {
     name: 'hearsay',
     config: async (provided, { command }) => ({
       resolve: { dedupe: SINGLE_COPY },
+      // In development, packages are bundled in a step of their own.
+      optimizeDeps: { rolldownOptions: { plugins: [sourceMaps] } },
       ...(command === 'serve' && { server: await hideData(provided, options) }),
     }),
+    load: sourceMaps.load,
     configureServer: (server) => attach(server, options),
     configurePreviewServer: (server) => attach(server, options),
   };
