@@ -521,7 +521,7 @@ export const MUTANTS: readonly Mutant[] = [
       patch(
         'src/core/repair/guard.ts',
         "import type { Core, Now } from '../sync/core.ts';",
-        "import type { Core, Now } from '../sync/core.ts';\nimport { Clock } from '../../crdts/clock.ts';",
+        "import type { Core, Now } from '../sync/core.ts';\nimport { Clock } from '../../../crdts/clock.ts';",
       ),
     ],
     profile: 'rot',
