@@ -53,7 +53,7 @@ test('an upload waits for a large notice on a slow link', () => {
 }, 60_000);
 
 /** A leaf writes a parent and its children. The rules cannot judge the parent until `repair` is called. */
-function withWaitingParent(childCount: number) {
+function withWaitingParent(childCount: number, isOneBatch = false) {
   const world = new World();
   let isCorrupt = true;
   const rule: ReadingRule = ({ key }, reader) => {
@@ -65,14 +65,15 @@ function withWaitingParent(childCount: number) {
   const leaf = world.node('leaf', { role: 'leaf', historyBytes: 0 });
   const children = Array.from({ length: childCount }, (_, n) => `child/${n}`);
   leaf.data.register('parent').set(1);
-  for (const key of children) leaf.data.register(key).set('x'.repeat(50_000));
+  const edits = children.map((key) => setRegister(typed(keyPrefix(key), 'register'), 'x'.repeat(50_000), 0));
+  for (const batch of isOneBatch ? [edits] : edits.map((edit) => [edit])) leaf.replica.write(batch, world.now());
   world.connect(leaf, member);
   world.run(1_000);
   expect(member.count('rules: postponed')).toBeGreaterThan(0);
-  const repair = (): void => {
+  const repair = (runMs = 30_000): void => {
     isCorrupt = false;
     if (leaf.links.size === 0) world.connect(leaf, member);
-    world.run(30_000);
+    world.run(runMs);
   };
   const missing = (): string[] => children.filter((key) => member.data.register(key).get() === undefined);
   return { member, leaf, repair, missing };
@@ -90,4 +91,19 @@ test('batches do not wait for ever for one that the leaf has overwritten', () =>
   leaf.data.register('parent').set(2);
   repair();
   expect(member.data.register('parent').get()).toBe(2);
+});
+
+test('a batch that is released in parts stops waiting too', () => {
+  const { member, repair, missing } = withWaitingParent(60, true);
+  repair();
+  expect([member.count('rules: refused'), missing()]).toEqual([0, []]);
+});
+
+test('a value arrives although the leaf overwrites it before every retry', () => {
+  const { member, leaf, repair } = withWaitingParent(0);
+  for (let n = 2; n < 600; n++) {
+    leaf.data.register('parent').set(n);
+    repair(50);
+  }
+  expect(member.data.register('parent').get()).toBeGreaterThan(500);
 });

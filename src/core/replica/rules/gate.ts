@@ -110,6 +110,9 @@ interface Arrival {
   readonly event: Entry | undefined;
 }
 
+const lastMessageOf = (batch: readonly Arrival[]): number =>
+  batch.reduce((last, { message }) => Math.max(last, message.number), 0);
+
 export class LinkGate implements Gate {
   readonly #parts: GateParts;
   readonly #core: Core;
@@ -263,6 +266,7 @@ export class LinkGate implements Gate {
 
   mayComplete(target: Clock, acked: number): boolean {
     if (!this.hasRules) return true;
+    this.#waiting.roundEnded(acked);
     if (this.#held.length === 0) return acked >= this.#link.refused;
     // A batch that was written during the round may have arrived in part.
     const isOpen = !this.#missingEvents().minus(target).isEmpty;
@@ -292,7 +296,7 @@ export class LinkGate implements Gate {
         isWaiting = this.#waiting.postpones(events, this.#core.engine.clock, isWaiting) || isWaiting;
         const isPostponed =
           isWaiting || this.#uncheckedCount > uncheckedCount || isUndone(batch) || !this.#decide(batch, 'held');
-        if (!isWaiting && this.#uncheckedCount > uncheckedCount) this.#waiting.beginWith(events);
+        if (!isWaiting && this.#uncheckedCount > uncheckedCount) this.#waiting.beginWith(events, lastMessageOf(batch));
         for (const arrival of batch) this.#done(arrival, isPostponed);
       }
     }

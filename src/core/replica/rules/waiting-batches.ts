@@ -4,6 +4,7 @@
  *
  * The leaf may have overwritten a postponed batch, and then never sends it again. But a round sends events in order. So
  * a batch that arrives for the second time waits no longer: whatever is left of the earlier ones has come before it.
+ * For the same reason, nothing waits once a whole round has passed without the first one failing again.
  */
 import type { DotSet } from '../../../../crdts/clock.ts';
 import type { Entry } from '../../../../crdts/record.ts';
@@ -16,10 +17,19 @@ type Event = Pick<Entry, 'actor' | 'n' | 'time'>;
 export class WaitingBatches {
   /** One event of each postponed batch, oldest first. */
   #events: Event[] = [];
+  /** The number of the last message with a record of the first batch. */
+  #firstMessage = 0;
 
-  /** Call with the events of a batch that the rules could not judge. */
-  beginWith([event]: readonly Event[]): void {
-    if (event !== undefined) this.#events = [copyOf(event)];
+  /** Call with the events of a batch that the rules could not judge, and the last message that it came in. */
+  beginWith([event]: readonly Event[], message: number): void {
+    if (event === undefined) return;
+    this.#events = [copyOf(event)];
+    this.#firstMessage = message;
+  }
+
+  /** Call at the end of a round. The leaf knew the fate of the messages up to `acked` when it began that round. */
+  roundEnded(acked: number): void {
+    if (acked >= this.#firstMessage) this.#events = [];
   }
 
   /** Returns true, and remembers the batch, if it must wait for an earlier one. With `isForced`, it also waits again. */
