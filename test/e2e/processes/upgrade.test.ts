@@ -161,7 +161,10 @@ async function formatOf(dir: string): Promise<string> {
 
 const THIS_BUILD = new URL('../../../dist/src/index.js', import.meta.url).href;
 
-describe.skipIf(typeof release === 'string')('a cluster of the last release', { timeout: 120_000 }, () => {
+/** The releases before 0.2.0 share one version number, so `lastRelease` knows only the first of them. */
+const RELEASES = typeof release === 'string' ? [] : [release, { version: '0.1.0c', commit: '40cd10a' }];
+
+describe.skipIf(typeof release === 'string')('a cluster of an earlier release', { timeout: 120_000 }, () => {
   let script = '';
   beforeAll(async () => {
     // Inside of the project, so that it finds packages; and not in a directory that git looks at.
@@ -176,12 +179,11 @@ describe.skipIf(typeof release === 'string')('a cluster of the last release', { 
     return () => rmSync(dirname(script), { recursive: true, force: true });
   });
 
-  test.runIf(isThorough)(
-    '[UPGRADE] is upgraded node by node and rolled back under writes: nothing is lost, and nothing deleted returns',
-    async () => {
-      if (typeof release === 'string') return;
+  test.runIf(isThorough).each(RELEASES)(
+    '[UPGRADE] $version is upgraded node by node and rolled back under writes: nothing is lost, and nothing deleted returns',
+    async ({ version, commit }) => {
       const released = temporaryDir();
-      buildRelease(release, released);
+      buildRelease({ commit }, released);
       const thatBuild = pathToFileURL(join(released, 'dist', 'src', 'index.js')).href;
       const nodes = ['a', 'b', 'c'].map((name) => new Node(name, temporaryDir()));
       const [a, b, c] = nodes as [Node, Node, Node];
@@ -227,9 +229,10 @@ describe.skipIf(typeof release === 'string')('a cluster of the last release', { 
       await replace(a, 'close', THIS_BUILD);
       await replace(b, 'SIGKILL', THIS_BUILD);
       await replace(c, 'close', THIS_BUILD);
-      // Killed, this build leaves a log, of which the released one must not read the half that it knows.
+      // Killed, this build leaves a write-ahead log. The first release has none, and must not open the store without it.
       await c.stop('SIGKILL');
-      await expect(start(c, thatBuild)).rejects.toThrow('knows formats up to');
+      if (version === '0.1.0') await expect(start(c, thatBuild)).rejects.toThrow('knows formats up to');
+      else await start(c, thatBuild).then(() => c.stop('SIGKILL'));
       await start(c, THIS_BUILD);
       await c.stop('close');
       if ((await formatOf(c.dir)) === formatBefore) {
@@ -269,7 +272,7 @@ describe.skipIf(typeof release === 'string')('a cluster of the last release', { 
         expect(await findingsInDir(node.dir)).toEqual([]);
       }
       console.log(
-        `   from ${release.version} and back: ${phases.join(', ')}; without an answer: ${JSON.stringify(ledger.failures)}`,
+        `   from ${version} and back: ${phases.join(', ')}; without an answer: ${JSON.stringify(ledger.failures)}`,
       );
       // Of every kind, most were written, and half of those changed.
       for (const kind of KIND_NAMES) {
