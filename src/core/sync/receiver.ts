@@ -115,7 +115,7 @@ export interface Gate {
   /** Joins or reverts a whole batch at once. Returns false if it is postponed. */
   batch(batch: Batch, seen: Seen, apply: Apply): boolean;
   /** Decides about all held records. Returns false if the round must fail because some were postponed. */
-  mayComplete(target: Clock, acked: number): boolean;
+  mayComplete(target: Clock, acked: number, hasFailed: boolean): boolean;
   /** Decides about the dead dots of a full round. Returns false if the round must fail. */
   mayRemove(dead: Clock): boolean;
   /** Acknowledges a message as soon as neither it nor an earlier one is held. */
@@ -381,7 +381,11 @@ export class Receiver {
     // Always apply the GC watermarks, because the sender considers them advertised. Watermarks that are too high only
     // cause extra full rounds.
     engine.raiseWatermarks(this.#trust.watermarksOf(readClock(this.#link, message.floors)));
-    if (round === null || this.gate?.mayComplete(round.target, round.acked) === false || round.hasFailed) {
+    if (
+      round === null ||
+      this.gate?.mayComplete(round.target, round.acked, round.hasFailed) === false ||
+      round.hasFailed
+    ) {
       this.#core.count('round: complete ignored');
       this.#round = null;
       return this.#acknowledge(true);

@@ -264,9 +264,10 @@ export class LinkGate implements Gate {
     }
   }
 
-  mayComplete(target: Clock, acked: number): boolean {
+  mayComplete(target: Clock, acked: number, hasFailed: boolean): boolean {
     if (!this.hasRules) return true;
-    this.#waiting.roundEnded(acked);
+    // A failed round may have lost the awaited batch before it got here.
+    if (!hasFailed) this.#waiting.roundEnded(acked);
     if (this.#held.length === 0) return acked >= this.#link.refused;
     // A batch that was written during the round may have arrived in part.
     const isOpen = !this.#missingEvents().minus(target).isEmpty;
