@@ -12,7 +12,7 @@ import { open as openRoot } from 'lmdb';
 import { beforeAll, describe, expect, test } from 'vitest';
 import { isThorough } from '../../support/effort.ts';
 import { generateKey } from '../../../src/platform/auth/key.ts';
-import { buildRelease, lastRelease } from '../../support/released.ts';
+import { buildRelease, hasCommit, lastRelease } from '../../support/released.ts';
 import { afterEachTidy, findingsInDir, later, temporaryDir } from '../../support/stores.ts';
 import type { tasks } from '../../support/upgrade-child.ts';
 import { KIND_NAMES, type KindName, KINDS } from '../../support/upgrade-writes.ts';
@@ -162,7 +162,10 @@ async function formatOf(dir: string): Promise<string> {
 const THIS_BUILD = new URL('../../../dist/src/index.js', import.meta.url).href;
 
 /** The releases before 0.2.0 share one version number, so `lastRelease` knows only the first of them. */
-const RELEASES = typeof release === 'string' ? [] : [release, { version: '0.1.0c', commit: '40cd10a' }];
+const RELEASES =
+  typeof release === 'string'
+    ? []
+    : [release, { version: '0.1.0c', commit: '40cd10a' }].filter(({ commit }) => hasCommit(commit));
 
 describe.skipIf(typeof release === 'string')('a cluster of an earlier release', { timeout: 120_000 }, () => {
   let script = '';
