@@ -106,7 +106,12 @@ test('successive refusals of the same fields are one item, and every refused dot
 });
 
 test('more refusals than members hold, a wide batch and the largest value all come back, and survive a restart', async () => {
-  const member = await openMember(() => 'No.');
+  let mostHeld = 0;
+  // Sampled at each verdict. The leaf's status events may all fall where the member holds no notice.
+  const member: Store = await openMember(() => {
+    mostHeld = Math.max(mostHeld, noticeCount(member));
+    return 'No.';
+  });
   const dir = temporaryDir();
   const large = 'x'.repeat(2 ** 20 - 2);
   const offline = await openStore({ dir, role: 'leaf' });
@@ -118,8 +123,6 @@ test('more refusals than members hold, a wide batch and the largest value all co
   await offline.close();
 
   const leaf = await openStore({ dir, role: 'leaf', join: [member.address as string] });
-  let mostHeld = 0;
-  leaf.on('status', () => (mostHeld = Math.max(mostHeld, noticeCount(member))));
   await leaf.synced();
   const items = refusedActions(leaf).get();
   expect(items.slice(0, 700).map(({ writes }) => writes[0]?.value)).toEqual([...Array(700).keys()]);
