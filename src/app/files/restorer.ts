@@ -53,8 +53,6 @@ interface PendingKeep {
   readonly description: FileDescription;
   /** No member has been connected since its description was deleted. */
   isDeleteUnsent: boolean;
-  /** A request for many files has not kept this one. A request of its own tells why. */
-  needsOwnRequest?: true;
 }
 
 /** A running call of `restore`. */
@@ -72,6 +70,8 @@ export class Restorer implements FileKeeper {
   readonly #parts: RestorerParts;
   /** By `nameOf`, oldest first. */
   readonly #pendingKeeps = new Map<string, PendingKeep>();
+  /** Those of them that no request for many files has named yet. The others each need a request of their own. */
+  readonly #ungrouped = new Map<string, PendingKeep>();
   /** By key. */
   readonly #calls = new Map<string, Call>();
   #state: 'idle' | 'offline' | 'asking' = 'idle';
@@ -105,10 +105,12 @@ export class Restorer implements FileKeeper {
     const { members, page } = this.#parts;
     const isPending = this.#isReturning(key) || page?.uploader.shown.has(key) === true;
     const isDeleteUnsent = !isPending && !members.isAnyConnected && this.#state !== 'asking';
-    this.#pendingKeeps.set(nameOf(key, description.file), { key, description, isDeleteUnsent });
+    const [name, pendingKeep] = [nameOf(key, description.file), { key, description, isDeleteUnsent }];
+    this.#pendingKeeps.set(name, pendingKeep);
+    this.#ungrouped.set(name, pendingKeep);
     for (const oldest of this.#pendingKeeps.keys()) {
       if (this.#pendingKeeps.size <= PENDING_KEEPS_MAX) break;
-      this.#pendingKeeps.delete(oldest);
+      this.#forget(oldest);
     }
     // An undo then depends on the members alone.
     page?.cache.keep(key, description).catch(() => {});
@@ -139,7 +141,7 @@ export class Restorer implements FileKeeper {
       if (!this.#pendingKeeps.has(name)) continue;
       // An error shows if the file is brought back.
       await this.#keepOnMember(key, description, Number.POSITIVE_INFINITY).catch(() => {});
-      this.#pendingKeeps.delete(name);
+      this.#forget(name);
     }
     this.#state = 'idle';
     await this.#checkAll();
@@ -149,8 +151,7 @@ export class Restorer implements FileKeeper {
   #nextGroup(): PendingKeep[] {
     const group: PendingKeep[] = [];
     let bytes = 0;
-    for (const pendingKeep of this.#pendingKeeps.values()) {
-      if (pendingKeep.needsOwnRequest) continue;
+    for (const pendingKeep of this.#ungrouped.values()) {
       bytes += new TextEncoder().encode(JSON.stringify(idOf(pendingKeep.key, pendingKeep.description))).length + 1;
       if (group.length > KEEP_OTHERS_MAX || bytes > KEEP_OTHERS_BYTES_MAX) break;
       group.push(pendingKeep);
@@ -165,11 +166,16 @@ export class Restorer implements FileKeeper {
     const answer = await this.#parts.members
       .attempt(first.key, wait, (ask) => ask({ ...first, type: 'keep', others }))
       .catch(() => undefined);
-    for (const [index, pendingKeep] of group.entries()) {
-      if (answer?.kept?.[index] === true)
-        this.#pendingKeeps.delete(nameOf(pendingKeep.key, pendingKeep.description.file));
-      else pendingKeep.needsOwnRequest = true;
+    for (const [index, { key, description }] of group.entries()) {
+      const name = nameOf(key, description.file);
+      if (answer?.kept?.[index] === true) this.#forget(name);
+      else this.#ungrouped.delete(name);
     }
+  }
+
+  #forget(name: string): void {
+    this.#pendingKeeps.delete(name);
+    this.#ungrouped.delete(name);
   }
 
   #keepOnMember(key: string, description: FileDescription, timeoutMs: number): Promise<void> {
