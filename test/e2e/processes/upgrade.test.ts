@@ -1,5 +1,5 @@
 /**
- * A rolling upgrade. Three processes of the last released build are replaced one by one with this build during writes,
+ * A rolling upgrade. Three processes of a released build are replaced one by one with this build during writes,
  * and then rolled back. No acknowledged write is lost, nothing deleted returns, and all three converge. If the released
  * build cannot be built, the test is skipped with the reason.
  */
@@ -161,11 +161,15 @@ async function formatOf(dir: string): Promise<string> {
 
 const THIS_BUILD = new URL('../../../dist/src/index.js', import.meta.url).href;
 
-/** The releases before 0.2.0 share one version number, so `lastRelease` knows only the first of them. */
-const RELEASES =
-  typeof release === 'string'
-    ? []
-    : [release, { version: '0.1.0c', commit: '40cd10a' }].filter(({ commit }) => hasCommit(commit));
+/** The releases before 0.2.0 share one version number and have no tags, so `lastRelease` does not know them. */
+const UNTAGGED = [
+  { version: '0.1.0a', commit: 'd9b3941' },
+  { version: '0.1.0b', commit: '5fd3495' },
+  { version: '0.1.0c', commit: '40cd10a' },
+];
+const RELEASES = typeof release === 'string' ? [] : [release, ...UNTAGGED];
+/** The builds that have no write-ahead log. */
+const WITHOUT_LOG = ['0.1.0', '0.1.0a'];
 
 describe.skipIf(typeof release === 'string')('a cluster of an earlier release', { timeout: 120_000 }, () => {
   let script = '';
@@ -182,9 +186,10 @@ describe.skipIf(typeof release === 'string')('a cluster of an earlier release', 
     return () => rmSync(dirname(script), { recursive: true, force: true });
   });
 
-  test.runIf(isThorough).each(RELEASES)(
+  test.runIf(isThorough).for(RELEASES)(
     '[UPGRADE] $version is upgraded node by node and rolled back under writes: nothing is lost, and nothing deleted returns',
-    async ({ version, commit }) => {
+    async ({ version, commit }, { skip }) => {
+      skip(!hasCommit(commit), `the commit of version ${version} is not in this clone`);
       const released = temporaryDir();
       buildRelease({ commit }, released);
       const thatBuild = pathToFileURL(join(released, 'dist', 'src', 'index.js')).href;
@@ -232,9 +237,9 @@ describe.skipIf(typeof release === 'string')('a cluster of an earlier release', 
       await replace(a, 'close', THIS_BUILD);
       await replace(b, 'SIGKILL', THIS_BUILD);
       await replace(c, 'close', THIS_BUILD);
-      // Killed, this build leaves a write-ahead log. The first release has none, and must not open the store without it.
+      // Killed, this build leaves a write-ahead log. A build that knows none must not open the store without it.
       await c.stop('SIGKILL');
-      if (version === '0.1.0') await expect(start(c, thatBuild)).rejects.toThrow('knows formats up to');
+      if (WITHOUT_LOG.includes(version)) await expect(start(c, thatBuild)).rejects.toThrow('knows formats up to');
       else await start(c, thatBuild).then(() => c.stop('SIGKILL'));
       await start(c, THIS_BUILD);
       await c.stop('close');
