@@ -42,8 +42,8 @@ export const document = <T = Record<string, unknown>>(store: DocumentStore, key:
   new AutomergeDocument<T>(store, key);
 
 /**
- * Returns a document with the stored content and all edits of this device that were refused or withheld and not
- * dismissed, or null if there are none.
+ * Returns a document with the stored content and this device's refused or withheld edits. Dismissed edits are left
+ * out. Returns null if no such edit remains.
  */
 export function refusedDocument<T = Record<string, unknown>>(
   store: DocumentStore,

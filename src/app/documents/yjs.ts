@@ -44,8 +44,8 @@ export interface ProviderEvents {
 }
 
 /**
- * Returns a new document with the stored content and all edits of this device that were refused or withheld and not
- * dismissed, or null if there are none. It is not connected to the store.
+ * Returns a new document with the stored content and this device's refused or withheld edits. Dismissed edits are left
+ * out. Returns null if no such edit remains. It is not connected to the store.
  */
 export function refusedDocument(store: DocumentStore, key: string): Y.Doc | null {
   const changes = withRefusedChanges(store, key, 'yjs');

@@ -1,4 +1,7 @@
-/** Vite ignores the source maps of packages. This plugin loads those of the minified page bundle, so that an app's maps lead to its source. */
+/**
+ * Vite ignores the source maps of packages. This plugin loads those of the minified page bundle, so that an app's
+ * maps lead to hearsay's source.
+ */
 import { readFile } from 'node:fs/promises';
 import { fileURLToPath } from 'node:url';
 import { normalizePath } from 'vite';

@@ -82,7 +82,7 @@ export interface GateParts {
   readonly core: Core;
   readonly now: () => Now;
   readonly wake: (link: Link) => void;
-  readonly evaluate: RuleEvaluator;
+  readonly evaluator: RuleEvaluator;
   readonly holding: Set<LinkGate>;
   readonly link: Link;
   readonly receiveHooks: ReceiveHooks;
@@ -139,7 +139,7 @@ export class LinkGate implements Gate {
     this.#parts = parts;
     this.#core = parts.core;
     this.#link = parts.link;
-    this.#evaluator = parts.evaluate;
+    this.#evaluator = parts.evaluator;
   }
 
   get #token(): Grant | null {

@@ -117,7 +117,7 @@ export class Rules {
   gate(link: Link, receiveHooks: ReceiveHooks): Gate {
     const { core, now, links } = this.#parts;
     const wake = (): void => links.parking?.wake(link);
-    return new LinkGate({ core, now, wake, evaluate: this, holding: this.#holding, link, receiveHooks });
+    return new LinkGate({ core, now, wake, evaluator: this, holding: this.#holding, link, receiveHooks });
   }
 
   /** Call for every change to a record. */

@@ -4,7 +4,7 @@
  *
  * The leaf may have overwritten a postponed batch, and then never sends it again. But a round sends events in order. So
  * a batch that arrives for the second time waits no longer: whatever is left of the earlier ones has come before it.
- * For the same reason, nothing waits once a whole round has passed without the first one failing again.
+ * For the same reason, nothing waits once a later round has delivered all its records without the first one failing again.
  */
 import type { DotSet } from '../../../../crdts/clock.ts';
 import type { Entry } from '../../../../crdts/record.ts';
@@ -27,7 +27,7 @@ export class WaitingBatches {
     this.#firstMessage = message;
   }
 
-  /** Call at the end of a round. The leaf knew the fate of the messages up to `acked` when it began that round. */
+  /** Call at the end of a round that has not failed. The leaf knew the fate of the messages up to `acked` when it began that round. */
   roundEnded(acked: number): void {
     if (acked >= this.#firstMessage) this.#events = [];
   }
