@@ -18,7 +18,6 @@ import { SEEN_AGAIN_MS, SIGHTING_TTL_MS, Sightings, SIGHTINGS_MAX } from '../../
 import { announcement, discoveryContract, Ear, OTHER_TAG, TAG } from './discovery.contract.ts';
 import { FakeTimers } from '../support/fake-timers.ts';
 import { freeUdpPort, multicastProblem } from '../support/multicast.ts';
-import { needs } from '../support/tools.ts';
 
 const undo: (() => unknown)[] = [];
 afterEach(async () => {
@@ -43,7 +42,7 @@ discoveryContract('memory', async () => {
 });
 
 const problem = await multicastProblem('127.0.0.1');
-if (needs(`multicast on loopback: ${problem}`, problem === undefined)) {
+if (problem === undefined) {
   discoveryContract('mDNS', async () => {
     const port = await freeUdpPort();
     return (options) => openMdns({ ...options, port, interfaces: () => loopback });

@@ -1,5 +1,6 @@
 /** What the discovery tests need from this machine's network. */
 import { createSocket } from 'node:dgram';
+import { needs } from './tools.ts';
 
 /** A port that is currently free. */
 export async function freeUdpPort(): Promise<number> {
@@ -10,8 +11,14 @@ export async function freeUdpPort(): Promise<number> {
   return port;
 }
 
-/** Why multicast packets do not loop back on this interface. Undefined if they do. */
+/** Why multicast packets do not loop back on this interface. Undefined if they do. Throws under CI if they do not. */
 export async function multicastProblem(address: string): Promise<string | undefined> {
+  const problem = await probe(address);
+  needs(`multicast on ${address} (${problem})`, problem === undefined);
+  return problem;
+}
+
+async function probe(address: string): Promise<string | undefined> {
   const socket = createSocket({ type: 'udp4', reuseAddr: true });
   try {
     return await new Promise<string | undefined>((resolve) => {

@@ -161,7 +161,7 @@ async function formatOf(dir: string): Promise<string> {
 
 const THIS_BUILD = new URL('../../../dist/src/index.js', import.meta.url).href;
 
-/** The releases before 0.2.0 share one version number and have no tags, so `lastRelease` does not know them. */
+/** The releases before 0.2.0 share one version number and have no tags, so they are named by their commits. */
 const UNTAGGED = [
   { version: '0.1.0a', commit: 'd9b3941' },
   { version: '0.1.0b', commit: '5fd3495' },
