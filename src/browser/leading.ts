@@ -265,6 +265,7 @@ export class Leading {
     if (number <= (before ?? 0)) return null;
     // Set the mark first, because the write may be committed immediately.
     this.#mark(tab, number);
+    if (note !== undefined) this.#parts.node.keepCommitOpen();
     let write: Write;
     try {
       write = 'removeUnder' in what ? host.removeUnder(what.removeUnder, demand) : host.write(what.map(editOf), demand);

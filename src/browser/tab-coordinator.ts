@@ -445,6 +445,7 @@ export class TabCoordinator {
       forget: (key) => this.onLeader(() => here().forget(key), 'forget', {}, key),
       changeRefusals: (...values) =>
         this.onLeader(() => here().changeRefusals(...values), 'changeRefusals', {}, ...values),
+      keepCommitOpen: () => this.#here?.node.keepCommitOpen(),
       noteUndos: (notes) => this.onLeader(() => here().noteUndos(notes), 'noteUndos', {}, notes),
       sendUndoNote: (note, stored) => this.#following.attachUndoNote(note, stored),
     };

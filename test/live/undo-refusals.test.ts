@@ -8,6 +8,7 @@ import { open as openPage } from '../../src/browser/open.ts';
 import { collection, counter, defineCollection, field, set } from '../../src/app/collections/index.ts';
 import { generateKey, issueToken, type OpenOptions, type Rule, type Store } from '../../src/index.ts';
 import { type UndoOptions, undoHistory } from '../../src/app/live/index.ts';
+import { GroupCommit } from '../../src/runtime/node/group-commit.ts';
 import { UndoLog } from '../../src/api/store/space/undo-log.ts';
 import { runs } from '../support/effort.ts';
 import { eventually } from '../support/eventually.ts';
@@ -320,23 +321,39 @@ describe.each(Object.keys(DEVICES) as Device[])('on %s', { timeout: 120_000 }, (
     },
   );
 
-  test('an undo that follows a refused addition at once is refused too, so it needs no correction', async () => {
-    pageCount++;
-    let isCapped = false;
-    // The rule would accept the subtraction, and refuse its correction.
-    const validate: Rule = ({ type, newValue }) => type !== 'counter' || !isCapped || Number(newValue) < 7;
-    const { member, proxy } = await openProxied({ key, validate, pace: QUICK, spaces: spacesOption() });
-    if (device === 'a named space') await member.spaces.enable({ copies: 1 });
-    const store = await DEVICES[device]({ join: [proxy.url], token: tokenOf('ann') });
-    const count = store.counter('n');
-    await count.add(7);
-    await store.synced();
-    isCapped = true;
-    const { undo } = undoHistory(store);
-    void [count.add(5), undo()];
-    for (const _ of [1, 2, 3]) await store.synced();
-    expect(count.get()).toBe(7);
-  });
+  const turns = [0, 1_000].map((turnMs) => ({ turnMs, openDevice: DEVICES[device], where: 'there' }));
+  if (device === 'a follower tab') turns.push({ turnMs: 1_000, openDevice: openTab, where: 'in the leader tab' });
+  test.each(turns)(
+    'an undo in the $turnMs ms turn of a refused addition is refused too, $where',
+    async ({ turnMs, openDevice }) => {
+      pageCount++;
+      let isCapped = false;
+      // The rule would accept the subtraction, and refuse its correction.
+      const validate: Rule = ({ type, newValue }) => type !== 'counter' || !isCapped || Number(newValue) < 7;
+      const { member, proxy } = await openProxied({ key, validate, pace: QUICK, spaces: spacesOption() });
+      if (device === 'a named space') await member.spaces.enable({ copies: 1 });
+      const store = await openDevice({ join: [proxy.url], token: tokenOf('ann') });
+      const count = store.counter('n');
+      await count.add(7);
+      await store.synced();
+      isCapped = true;
+      const { undo } = undoHistory(store);
+      // In a long turn, a commit may close right after a write. Here that is the undo, whose note must still be in it.
+      const spy = vi
+        .spyOn(GroupCommit.prototype, 'afterWrite')
+        .mockImplementationOnce(() => {})
+        .mockImplementationOnce(function (this: GroupCommit, beginMs) {
+          spy.mockRestore();
+          const clock = vi.spyOn(performance, 'now').mockReturnValueOnce(beginMs + turnMs);
+          if (turnMs > 0) this.afterWrite(beginMs);
+          clock.mockRestore();
+        });
+      later(() => spy.mockRestore());
+      void [count.add(5), undo()];
+      for (const _ of [1, 2, 3]) await store.synced();
+      expect(count.get()).toBe(7);
+    },
+  );
 
   // A step with "!" is in a batch that is refused. The rules allow its value. "-" deletes the value.
   test.each([

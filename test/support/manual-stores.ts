@@ -29,7 +29,11 @@ class ManualReplica extends Replica {
         apply(edits);
       });
     const removeUnder = (prefix: Path): Write => write(removalsUnder(host, prefix));
-    Object.assign(host, { context: { space: this, observer: this.#sourceOver(host) }, write, removeUnder });
+    Object.assign(host, {
+      context: { space: this, notes: { keepCommitOpen() {} }, observer: this.#sourceOver(host) },
+      write,
+      removeUnder,
+    });
   }
 
   #sourceOver(host: Host<void>): object {

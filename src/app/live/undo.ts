@@ -162,6 +162,7 @@ export class UndoHistory {
     const { edits, changes, start } = this.#files.plan(turn.step.files, recordEdits);
     if (edits.length + changes.length === 0) return undefined;
     this.#reverting = { turn, files: changes };
+    this.#host.context?.notes.keepCommitOpen();
     // Other histories of this store treat the write as somebody else's.
     const write = unrecorded(this.#source, () => this.#host.write(edits));
     const restored = start();

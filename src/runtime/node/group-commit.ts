@@ -125,6 +125,7 @@ export class GroupCommit {
   readonly #replica: ReplicaOutput;
   #open = new Commit();
   #hasWrites = false;
+  #isKeptOpen = false;
   /** Commits in flight, oldest first. */
   readonly #inFlight: Commit[] = [];
   #isScheduled = false;
@@ -172,11 +173,16 @@ export class GroupCommit {
     this.#openedMs = performance.now();
   }
 
+  /** Keeps the open commit from closing early, so that what follows a write in the same turn is part of it. */
+  keepOpen(): void {
+    this.#isKeptOpen = true;
+  }
+
   /** Call after a write that started at `beginMs`. May close the open commit early. */
   afterWrite(beginMs: number): void {
     const nowMs = performance.now();
     this.#openWritingMs += nowMs - beginMs;
-    if (this.#inFlight.length > 0) return;
+    if (this.#inFlight.length > 0 || this.#isKeptOpen) return;
     // Close once the batch has been open for as long as the last commit took. A slow disk still gets few, large
     // commits.
     const openMs = nowMs - this.#openedMs;
@@ -264,7 +270,7 @@ export class GroupCommit {
     );
     this.#inFlight.push(commit);
     this.#open = new Commit();
-    this.#hasWrites = false;
+    this.#hasWrites = this.#isKeptOpen = false;
     if (batch !== undefined) batchClosed(this.#replica.takeChanged());
     for (const callback of this.#batchCloseWaiters.splice(0)) callback(commit);
   }

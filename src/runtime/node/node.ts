@@ -363,6 +363,11 @@ export class Node extends ReplicaView {
     this.keepAll(() => this.#storage.put(key, value));
   }
 
+  /** See `GroupCommit.keepOpen`. */
+  keepCommitOpen(): void {
+    this.#commits.keepOpen();
+  }
+
   /** Like `keep`, for a function that changes such keys in the storage. If it throws, the node fails. */
   keepAll(write: () => void): void {
     this.#run(() => {

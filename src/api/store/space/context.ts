@@ -36,12 +36,14 @@ export interface KeyHook {
   changing?: ((key: Key, value?: Uint8Array) => void) | undefined;
 }
 
-/** Changes to what a leaf stores about its own writes. None of it is replicated. Each call resolves once it is durable. */
+/** Changes to what a leaf stores about its own writes. None of it is replicated. A promise resolves once its change is durable. */
 export interface LeafNotes {
   /** Deletes a stored key that is not a record. For `hearsay/accounts`. */
   forget(key: Key): Promise<void>;
   /** Deletes and adds stored refusals. For refusals.ts. */
   changeRefusals(removed: readonly string[], added: readonly StoredRefusal[]): Promise<void>;
+  /** Call before a write that gets a note. Otherwise the write may be committed and uploaded without it. */
+  keepCommitOpen(): void;
   /** Stores notes of an undo history. See undo-log.ts. */
   noteUndos(notes: readonly UndoNote[]): Promise<void>;
   /** In a follower tab: sends the note with its write, which was just made. Calls `stored` if the leader has taken it. */

@@ -146,6 +146,7 @@ export class LocalSpace implements SpaceBackend {
         node.change((replica) => replica.refusals?.change(removed, added));
         await node.flush();
       },
+      keepCommitOpen: () => node.keepCommitOpen(),
       noteUndos: async (notes) => {
         this.undoLog.add(notes);
         await node.flush();
