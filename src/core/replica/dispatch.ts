@@ -102,7 +102,7 @@ function handle(parts: Components, peer: Peer, message: Message, number: number,
       return parts.contents.checked(peer, message);
     case 'heard':
       checkIsMember(link);
-      return parts.tombstones.marks.onHeard(link, message.heard);
+      return parts.tombstones.marks.hearing?.onHeard(link, message.heard);
     case 'stable':
       checkIsMember(link);
       parts.tombstones.onStable(link, message.dots);

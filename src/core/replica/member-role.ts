@@ -10,6 +10,7 @@ import type { Row, SentRecord } from '../../../crdts/record.ts';
 import { FailureDetector } from '../cluster/detector.ts';
 import { type Grant, LeafRights } from '../cluster/grants.ts';
 import { unreachable } from '../protocol/unreachable.ts';
+import { ActorHearing } from '../sync/actor-hearing.ts';
 import { Answers } from '../sync/answers.ts';
 import type { Assignment, Core, Now } from '../sync/core.ts';
 import { packGone } from '../sync/gone.ts';
@@ -61,6 +62,7 @@ export class MemberRole implements RoleHooks {
     this.#baseMaker = new BaseMaker(core, (edit) => writing.applyWhole([edit]), parts.baseIntervals);
     this.#vouching = new Vouching(core, parts.hangUp);
     this.writerIds = new WriterIds(core);
+    parts.tombstones.marks.hearing = new ActorHearing(core, parts.tombstones.marks);
     // These two run inside loops over links and records, so the owners of those loops call them directly.
     this.#secondHop = core.forwarding.secondHop = new SecondHop(core.identity);
     links.parking = new Parking({ core, awake: links.awake, now });
