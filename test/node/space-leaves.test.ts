@@ -134,7 +134,9 @@ test('a member that is not a holder relays, and the holder enforces the quota an
   await until(() => leaf.register('too large').get() === undefined);
   expect(space.register('too large').get()).toBeUndefined();
 
-  await holder.revokeToken(leaf.status().signIn?.tokenId as string);
+  const tokenId = leaf.status().signIn?.tokenId as string;
+  await expect(leaf.revokeToken(tokenId)).rejects.toMatchObject({ code: 'NotPermitted' });
+  await holder.revokeToken(tokenId);
   expect(await refusalOf(leaf)).toBe('TokenRevoked');
   await until(() => relay.status().spaceLeaves?.relayed === 0 && holder.status().spaceLeaves?.attached === 0);
 });

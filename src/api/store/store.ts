@@ -220,7 +220,7 @@ export class Store extends SpaceApi {
 
   /**
    * Revokes a token by id. This node refuses leaves that use the token immediately; other members do so once the
-   * revocation reaches them. Throws `InvalidToken`, `StorageClosed`.
+   * revocation reaches them. Throws `InvalidToken`, `StorageClosed`, or `NotPermitted` on a leaf.
    */
   revokeToken(id: string): Promise<void> {
     return this.#backend.revokeToken(id);

@@ -9,6 +9,7 @@ import type { Path } from '../../../crdts/path.ts';
 import type { Row, SentRecord } from '../../../crdts/record.ts';
 import { FailureDetector } from '../cluster/detector.ts';
 import { type Grant, LeafRights } from '../cluster/grants.ts';
+import { Tokens } from '../cluster/tokens.ts';
 import { unreachable } from '../protocol/unreachable.ts';
 import { ActorHearing } from '../sync/actor-hearing.ts';
 import { Answers } from '../sync/answers.ts';
@@ -44,6 +45,7 @@ export class MemberRole implements RoleHooks {
   readonly expiryTurns: ExpiryTurns;
   readonly wallClock: WallClock;
   readonly writerIds: WriterIds;
+  readonly tokens: Tokens;
   readonly #parts: RoleParts;
   readonly #core: Core;
   readonly #baseMaker: BaseMaker;
@@ -62,6 +64,7 @@ export class MemberRole implements RoleHooks {
     this.#baseMaker = new BaseMaker(core, (edit) => writing.applyWhole([edit]), parts.baseIntervals);
     this.#vouching = new Vouching(core, parts.hangUp);
     this.writerIds = new WriterIds(core);
+    this.tokens = new Tokens(core.engine);
     parts.tombstones.marks.hearing = new ActorHearing(core, parts.tombstones.marks);
     // These two run inside loops over links and records, so the owners of those loops call them directly.
     this.#secondHop = core.forwarding.secondHop = new SecondHop(core.identity);

@@ -10,6 +10,7 @@ import type { Row, SentRecord } from '../../../crdts/record.ts';
 import type { FailureDetector } from '../cluster/detector.ts';
 import type { Grant, LeafRights } from '../cluster/grants.ts';
 import type { WriterId } from '../cluster/identity.ts';
+import type { Tokens } from '../cluster/tokens.ts';
 import type { Message } from '../protocol/messages.ts';
 import type { Effect } from '../protocol/terms.ts';
 import type { Core, Now } from '../sync/core.ts';
@@ -65,6 +66,8 @@ export interface RoleHooks extends Pick<Core, 'assign' | 'inPathOrder' | 'packBa
   readonly wallClock: WallClock | null;
   /** The writer ids that leaves have returned. Null on a leaf. */
   readonly writerIds: WriterIds | null;
+  /** Null on a leaf, which gets none of their records. */
+  readonly tokens: Tokens | null;
 
   /** Returns null in a web page. */
   newDetector(self: string): FailureDetector | null;
