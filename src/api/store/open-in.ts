@@ -20,11 +20,13 @@ import { dialWebSocket } from '../../platform/transport/ws.ts';
 import { loadVote } from '../../runtime/agreement/driver.ts';
 import { backupOf } from '../../runtime/backup/backup.ts';
 import { decodeSince } from '../../runtime/backup/format.ts';
+import { ChannelServer, type ServerFor } from '../../runtime/leaves/channel-server.ts';
 import { SignIn } from '../../runtime/leaves/sign-in.ts';
 import { UserTokens } from '../../runtime/leaves/user-tokens.ts';
 import { Peers } from '../../runtime/mesh/peers.ts';
 import { checkOptions } from '../../runtime/options/config.ts';
 import type { Config, OpenOptions } from '../../runtime/options/options.ts';
+import { CONNECTIONS_DEFAULT } from '../../runtime/spaces/leaves/server.ts';
 import { setRunningNode } from '../types/running-node.ts';
 import { destroyStore } from './destroying.ts';
 import { type MemberAgreement, memberAgreement } from './features/agreement.ts';
@@ -116,9 +118,11 @@ export async function openIn(environment: Environment, options: OpenOptions): Pr
     }
     const running = member?.spaces.operator.running;
     const lanes = [member?.agreement.lanes ?? [], running?.lanes ?? []].flat();
+    const channelsMax = config.listen?.connectionsMax ?? CONNECTIONS_DEFAULT;
+    const channels = member && new ChannelServer(channelsMax, (url) => serverFor(space, url));
     return {
       features: member ?? leafFeatures(environment, space, signIn),
-      network: (parts) => (peers = new Peers(parts, environment.dial, { lanes, spaces: running })),
+      network: (parts) => (peers = new Peers(parts, environment.dial, { lanes, channels, spaces: running })),
       serve: (parts) => listen(environment, parts, { space, member, peers, hasRules: rules.length > 0 }),
       issuer: issuerOf(space),
       exporter: (sample) =>
@@ -177,7 +181,7 @@ function listen(
   parts: ServingParts,
   { space, member, peers, hasRules }: Listener,
 ): Promise<Served> {
-  const { config, node, replica, features } = space;
+  const { config, node, replica } = space;
   if (config.listen === null) throw new Error('The store was opened without the option listen.');
   setRunningNode(parts.store, {
     gateway: member?.agreement.gateway,
@@ -191,12 +195,12 @@ function listen(
     where: config.listen,
     config,
     hasRules,
-    accept: (connection, url) => {
-      const server = features.map((feature) => feature.serverFor?.(url)).find((each) => each !== undefined);
-      (server ?? peers).accept(connection);
-    },
+    accept: (connection, url) => (serverFor(space, url) ?? peers).accept(connection),
   });
 }
+
+const serverFor = ({ features }: LocalSpace, url: string | undefined): ReturnType<ServerFor> =>
+  features.map((feature) => feature.serverFor?.(url)).find((each) => each !== undefined);
 
 function issuerOf({ node, config: { key } }: LocalSpace): Issuer {
   return {

@@ -43,6 +43,7 @@ const HAS_SPACES = 512;
 const READS_UPLOADS = 4096;
 const JUDGES = 8192;
 const KEEPS_REFUSALS = 1024;
+const RELAYS = 16384;
 
 const CODES = {
   hello: 1,
@@ -109,6 +110,7 @@ function itemsOf(m: Message): unknown[] {
           (m.hasSpaces ? HAS_SPACES : 0) +
           (m.readsUploads ? READS_UPLOADS : 0) +
           (m.judges ? JUDGES : 0) +
+          (m.relays ? RELAYS : 0) +
           (m.readsPartial ? READS_PARTIAL : 0) +
           (m.hasKeys ? HAS_KEYS : 0) +
           (m.keepsRefusals ? KEEPS_REFUSALS : 0) +
@@ -300,6 +302,7 @@ function readHello(items: Items): Hello {
     ...((flags & HAS_SPACES) !== 0 && { hasSpaces: true }),
     ...((flags & READS_UPLOADS) !== 0 && { readsUploads: true }),
     ...((flags & JUDGES) !== 0 && { judges: true }),
+    ...((flags & RELAYS) !== 0 && { relays: true }),
     ...((flags & HAS_KEYS) !== 0 && { hasKeys: true }),
     ...((flags & KEEPS_REFUSALS) !== 0 && { keepsRefusals: true }),
     ...((flags & READS_SKETCHES) !== 0 && { readsSketches: true }),

@@ -88,6 +88,8 @@ export interface Hello {
   readonly agrees?: true;
   /** The sender is a member that understands the messages of spaces (spaces.ts). */
   readonly readsSpaces?: true;
+  /** The sender is a member that accepts a leaf's channels (src/platform/transport/channels.ts). */
+  readonly relays?: true;
   /** The sender is a member that understands `Upload`. */
   readonly readsUploads?: true;
   /** The sender is a member that applies write rules or a quota to the receiver's writes. */

@@ -2,7 +2,7 @@
 import type { HearsayError } from '../../../crdts/error.ts';
 import type { Sighting } from '../../platform/discovery/contract.ts';
 import type { DialOnce } from '../../platform/transport/contract.ts';
-import type { MeshStatus } from './mesh.ts';
+import type { Mesh, MeshStatus } from './mesh.ts';
 import type { DiscoveryStatus } from '../../platform/discovery/contract.ts';
 import type { Node } from '../node/node.ts';
 import type { Config } from '../options/options.ts';
@@ -37,6 +37,8 @@ export interface Listening {
 }
 
 export interface Network {
+  /** Undefined for a named space that uses the connections of its store. */
+  readonly mesh?: Mesh;
   /** Starts dialling the members and the `join` URLs. Throws `InvalidUrl`, `TooManyPeers`. */
   start(): void;
   /** Stays connected to whichever node answers at `url`. Throws `InvalidUrl`, `TooManyPeers`. */

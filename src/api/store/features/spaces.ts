@@ -1,6 +1,8 @@
 /** The spaces feature of a member: `store.space` and `store.spaces`. src/runtime/spaces/ and space-copy.ts have the parts. */
 import { HearsayError } from '../../../../crdts/error.ts';
 import { isRevoked } from '../../../core/cluster/revocations.ts';
+import { grantIn } from '../../../core/cluster/space-grants.ts';
+import { LOST_QUERY } from '../../../core/protocol/lost-spaces.ts';
 import type { SpacesLimits } from '../../../core/spaces/contract.ts';
 import { hasSpaces } from '../../../core/spaces/keys.ts';
 import { summarize } from '../../../core/spaces/summary.ts';
@@ -9,6 +11,7 @@ import type { ObservedSpaces } from '../../../platform/telemetry/metrics/observe
 import { clusterBackupOf } from '../../../runtime/backup/cluster-backup.ts';
 import { check, checkNames, isCount } from '../../../platform/system/checks.ts';
 import type { OpenOptions } from '../../../runtime/options/options.ts';
+import { lostSpacesServer } from '../../../runtime/spaces/leaves/lost-spaces-server.ts';
 import { asksForSpace, SpaceLeafServer } from '../../../runtime/spaces/leaves/server.ts';
 import { leavingError, MemberSpaces } from '../../../runtime/spaces/member-spaces.ts';
 import type { ApiSpace } from '../../types/api-spaces.ts';
@@ -95,6 +98,7 @@ export function memberSpaces(space: LocalSpace, parts: SpacesParts): MemberSpace
     enabled: () => (node.guard = () => guard(host)),
   });
   const leaves = new SpaceLeafServer(node, member, config);
+  const lost = lostSpacesServer(node, member, config, async (grant, name) => grantIn(grant, name));
   return {
     open: async (name, options) => (await member.open(name, options)).store as unknown as Space,
     operator: member,
@@ -108,11 +112,12 @@ export function memberSpaces(space: LocalSpace, parts: SpacesParts): MemberSpace
     isReady: () => member.running.isInformed,
     status: () => leaves.status(),
     flush: () => member.flush(),
-    serverFor: (url) => (asksForSpace(url) ? leaves : undefined),
+    serverFor: (url) => (asksForSpace(url) ? leaves : url === `?${LOST_QUERY}` ? lost : undefined),
     checkLeave: () => member.running.driver?.machine.checkDrain(),
     leave: (options, next) => member.leave(options, next),
     close: () => {
       leaves.close();
+      lost.close();
       return member.running.stop();
     },
   };

@@ -40,7 +40,7 @@ import { decodeVisitor, encodeVisitor, relay, type Visitor } from './relay.ts';
 const REQUEST_MS = 15_000;
 /** Leaves return at once when a holder list changes, often before it is durable. They wait this long for it. */
 const SETTLING = { pauseMs: 20, triesMax: 50 } as const;
-const CONNECTIONS_DEFAULT = 10_000;
+export const CONNECTIONS_DEFAULT = 10_000;
 /** The characters of addresses in one answer. A leaf needs only a few holders. */
 const ADDRESS_CHARS_MAX = 8_192;
 
