@@ -1,5 +1,6 @@
 /** Carries out `Store.destroy`. A page loads it with its token, or on first use. */
 import { HearsayError } from '../../../crdts/error.ts';
+import type { OrderedStore } from '../../../crdts/store.ts';
 import { check } from '../../platform/system/checks.ts';
 import type { Node } from '../../runtime/node/node.ts';
 import type { Config } from '../../runtime/options/options.ts';
@@ -39,8 +40,12 @@ export function checkSent(count = 0): void {
 
 /** Like `checkSent`, for a node's writes. That includes those that were withheld and that the app has not dismissed. */
 export function checkAllSent(node: Node): void {
-  const withheld = [...node.subject().engine.store.range(WITHHELD, WITHHELD_END)];
-  checkSent(node.unsentCount() + withheld.filter(([, [state]]) => state === LACKING || state === FINAL).length);
+  checkSent(node.unsentCount() + withheldCountIn(node.subject().engine.store));
+}
+
+/** Returns the number of withheld writes that a member is known to lack. */
+export function withheldCountIn(store: OrderedStore): number {
+  return [...store.range(WITHHELD, WITHHELD_END)].filter(([, [state]]) => state === LACKING || state === FINAL).length;
 }
 
 export function refuseClosed(): never {
