@@ -30,6 +30,7 @@ import { CONNECTIONS_DEFAULT } from '../../runtime/spaces/leaves/server.ts';
 import { setRunningNode } from '../types/running-node.ts';
 import { destroyStore } from './destroying.ts';
 import { type MemberAgreement, memberAgreement } from './features/agreement.ts';
+import { splitAuthorize } from './features/authorize-options.ts';
 import type { LeafDial } from './features/feature.ts';
 import { memberFiles } from './features/files.ts';
 import type { leafSpaceOf } from './features/in-space.ts';
@@ -78,7 +79,8 @@ interface MemberFeatures extends StoreFeatures {
 /** Like `open`, in the given environment. */
 export async function openIn(environment: Environment, options: OpenOptions): Promise<Store> {
   const [rules, withSpaces] = splitRules(options);
-  const [limits, others] = splitSpaces(withSpaces);
+  const [limits, withAuthorize] = splitSpaces(withSpaces);
+  const [rights, others] = splitAuthorize(withAuthorize);
   const checked = checkOptions(others);
   const { key, dir, role, logger } = checked;
   // The working directory may change before `destroy`.
@@ -112,7 +114,7 @@ export async function openIn(environment: Environment, options: OpenOptions): Pr
       member = {
         files: memberFiles(space),
         agreement: (voting = memberAgreement(space, vote)),
-        spaces: memberSpaces(space, { platform, limits, preloaded, peers: () => peers.status() }),
+        spaces: memberSpaces(space, { platform, limits, rights, preloaded, peers: () => peers.status() }),
       };
       answerForwarded(member.spaces.operator, () => space.context.space as Store, { logger, spans });
     }

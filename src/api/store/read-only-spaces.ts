@@ -87,6 +87,8 @@ export class ReadOnlySpaces implements ApiSpaces {
   readonly #reject = async (): Promise<never> => this.#refuse();
   readonly enable = this.#reject;
   readonly delete = this.#reject;
+  readonly reauthorize = this.#reject;
+  readonly rights = { grant: this.#reject };
   readonly settled = this.#reject;
   readonly backup = this.#refuse;
   readonly watch = this.#refuse;

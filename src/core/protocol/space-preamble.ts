@@ -1,13 +1,16 @@
 /**
- * The two messages that precede the hello on the connection of a leaf that was opened with `space`:
+ * The messages that precede the hello on the connection of a leaf that was opened with `space`:
  *
- *     leaf    `hsp` 1 · the space's name · its cluster id, if it has one · the members that it is linked to
+ *     leaf    `hsp` 1 · the space's name · its cluster id, if it has one · the members that it is linked to · flags
+ *     member  `hsp` 3 · whether the app decided · the key prefixes that the leaf may read · those that it may write
  *     member  `hsp` 2 · its node id · copies · the holder list · the holders' names and addresses
  *
+ * The dialled member sends `hsp` 3 if the leaf has a token and has set flag 1, also before it refuses for want of a right.
  * A member refuses by closing the connection. The leaf sends nothing else until it has the answer. A member that does
  * not know spaces says hello at once, and so never receives the leaf's data. Later versions may append fields.
  */
 import { decodeUtf8, encodeUtf8, Reader, refuseUnless, Writer } from '../../../crdts/bytes.ts';
+import type { SpaceAccess } from '../cluster/space-grants.ts';
 import { NODE_ID_BYTES } from './messages.ts';
 import { COPIES_MAX, type CopyCount, ENTRIES_MAX, type HolderList, readList, writeList } from './spaces.ts';
 import { hex, unhex } from './terms.ts';
@@ -21,15 +24,19 @@ export const NO_KEY = 0x90;
 /** The most links that a request lists. */
 export const LINKED_MAX = 16;
 const ADDRESSES_MAX = 16;
+const PREFIXES_MAX = 100;
 
 const REQUEST = [0x68, 0x73, 0x70, 1];
 const ANSWER = [0x68, 0x73, 0x70, 2];
+const ACCESS = [0x68, 0x73, 0x70, 3];
 
 export interface SpaceRequest {
   readonly name: string;
   readonly cluster: string | null;
   /** A relay prefers the other holders. */
   readonly linked: readonly string[];
+  /** Whether the leaf learns its rights from the member. Otherwise it goes by its token alone. */
+  readonly readsAccess?: boolean;
 }
 
 export interface Holder {
@@ -46,12 +53,13 @@ export interface SpaceAnswer {
   readonly holders: readonly Holder[];
 }
 
-export function encodeRequest({ name, cluster, linked }: SpaceRequest): Uint8Array {
+export function encodeRequest({ name, cluster, linked, readsAccess }: SpaceRequest): Uint8Array {
   const writer = writerOf(REQUEST);
   writer.blob(encodeUtf8(name));
   writer.blob(unhex(cluster ?? ''));
   writer.varint(linked.length);
   for (const node of linked) writer.bytes(unhex(node));
+  if (readsAccess) writer.byte(1);
   return writer.finish();
 }
 
@@ -59,7 +67,26 @@ export function encodeRequest({ name, cluster, linked }: SpaceRequest): Uint8Arr
 export function decodeRequest(bytes: Uint8Array): SpaceRequest {
   refuseUnless(startsWith(bytes, REQUEST), 'the request for a space');
   const reader = new Reader(bytes, REQUEST.length);
-  return { name: readText(reader), cluster: readCluster(reader), linked: readAll(reader, LINKED_MAX, readId) };
+  const request = { name: readText(reader), cluster: readCluster(reader), linked: readAll(reader, LINKED_MAX, readId) };
+  return !reader.done && reader.byte() & 1 ? { ...request, readsAccess: true } : request;
+}
+
+export function encodeAccess({ isFromApp, read, write }: SpaceAccess): Uint8Array {
+  const writer = writerOf(ACCESS);
+  writer.byte(Number(isFromApp));
+  for (const prefixes of [read, write]) {
+    writer.varint(prefixes.length);
+    for (const prefix of prefixes) writer.blob(encodeUtf8(prefix));
+  }
+  return writer.finish();
+}
+
+/** Returns null for any other kind of message. Throws `Malformed`. */
+export function decodeAccess(bytes: Uint8Array): SpaceAccess | null {
+  if (!startsWith(bytes, ACCESS)) return null;
+  const reader = new Reader(bytes, ACCESS.length);
+  const readPrefixes = (): string[] => readAll(reader, PREFIXES_MAX, readText);
+  return { isFromApp: reader.byte() === 1, read: readPrefixes(), write: readPrefixes() };
 }
 
 export function encodeAnswer({ node, copies, list, holders }: SpaceAnswer): Uint8Array {

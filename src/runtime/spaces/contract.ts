@@ -9,6 +9,7 @@ import type { Connection } from '../../platform/transport/contract.ts';
 import type { Logger } from '../node/logger.ts';
 import type { Node } from '../node/node.ts';
 import type { Driver, DriverOptions } from './driver.ts';
+import type { RightsSettings } from './rights/space-rights.ts';
 
 export interface SpaceRoute {
   /** Whether this member is a serving holder. */
@@ -67,6 +68,7 @@ export interface MemberSpacesOptions<Handle = unknown> {
   readonly storage: Storage;
   readonly logger: Logger;
   readonly limits: Partial<SpacesLimits>;
+  readonly rights?: RightsSettings | undefined;
   readonly backup: (source: ClusterSource, signal: AbortSignal | undefined) => AsyncGenerator<Uint8Array, void>;
   /** Given if the store has spaces. They then start at once. */
   readonly runtime: SpacesRuntime<Handle> | undefined;

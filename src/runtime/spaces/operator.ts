@@ -3,6 +3,8 @@ import type { CopyCount } from '../../core/protocol/spaces.ts';
 import type { NamesPage } from '../../core/spaces/operations.ts';
 import type { PlacementReport, SlotReport } from '../../core/spaces/report.ts';
 import type { LocalSpaces } from '../../core/spaces/spaces.ts';
+import type { Replication } from '../node/write.ts';
+import type { ReauthorizeOptions } from './rights/authorize.ts';
 
 export interface SpacesWait {
   /** Maximum wait in milliseconds, at least 1. */
@@ -48,6 +50,12 @@ export interface SpacesOperator {
    * of its holders has stored the deletion. After `QuorumNotReached`, the deletion still spreads.
    */
   delete(name: string, options?: SpacesWait): Promise<{ readonly acknowledged: readonly string[] }>;
+  /**
+   * Makes every member ask `authorize` again about a user, a space, both or everything. Call it after the answers have
+   * changed. It resolves when this member's connections follow the new answers, and the connected members have the call
+   * or `timeoutMs` is over. The members in `missing` apply it when they are back.
+   */
+  reauthorize(options?: ReauthorizeOptions & SpacesWait): Promise<Replication>;
   /** Reports the members that hold a space, or are about to. */
   where(name: string): SlotReport;
   /** Reports each member's share, and the unfinished moves. */

@@ -9,7 +9,7 @@ const RIGHTS = object(
     mode: oneOf(...TOKEN_MODES),
     prefixes: orNull(list(TEXT)),
     writable: orNull(list(TEXT)),
-    'spaces?': list(object({ 'name?': TEXT, 'prefix?': TEXT, mode: oneOf('read', 'write') })),
+    'spaces?': list(object({ 'name?': TEXT, 'prefix?': TEXT, mode: oneOf('read', 'write'), 'keys?': list(TEXT) })),
     token: orNull(object({ id: TEXT, expiresMs: orNull(NUMBER) })),
   },
   { title: 'Rights', description: 'The key prefixes that the caller may read and write. Null means all keys.' },

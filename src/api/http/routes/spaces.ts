@@ -30,7 +30,7 @@ export function inSpace(route: Route): Route {
   };
 }
 
-const NAME_CODES = ['InvalidSpace', 'SpacesOff'];
+const NAME_CODES = ['AuthorizeFailed', 'InvalidSpace', 'SpacesOff'];
 const LIMIT = { ...integer(1, 10_000), default: 1_000 };
 const PREFIX = { schema: TEXT, description: 'Only spaces whose names begin with this prefix.' };
 
@@ -157,6 +157,17 @@ export const SPACES_ROUTES: readonly Route[] = [
     handle: async (call) => ({
       json: { name: call.space, ...(await spacesOf(call).delete(call.space ?? '', waitOf(call))) },
     }),
+  },
+  {
+    method: 'POST',
+    path: '/v1/reauthorize',
+    summary: "Make every member ask the app's `authorize` again about a user, a space, both or everything",
+    needs: 'admin',
+    query: TIMEOUT_PARAMETER,
+    body: object({ 'user?': TEXT, 'space?': TEXT }),
+    answer: json(object({ acknowledged: list(ID), missing: list(ID) })),
+    codes: ['InvalidOption', 'InvalidSpace', 'SpacesOff', 'StorageReadOnly'],
+    handle: async (call) => ({ json: await spacesOf(call).reauthorize({ ...call.body, ...waitOf(call) }) }),
   },
   {
     method: 'GET',

@@ -7,6 +7,7 @@
  * Two features need no hook. Write rules are part of the replica's role, and live values observe a space through its context
  * (space/context.ts).
  */
+import type { Path } from '../../../../crdts/path.ts';
 import type { FileAnswer, FileRequest } from '../../../core/protocol/files.ts';
 import type { Connection, DialOnce } from '../../../platform/transport/contract.ts';
 import type { SealSelf } from '../../../platform/transport/seal-dialer.ts';
@@ -21,6 +22,8 @@ export interface Feature {
   isReady?(): boolean;
   /** Returns more fields of the space's status. */
   status?(): SpacesStatus;
+  /** A batch has closed. `paths` is null if it changed too many to list. It must not call the replica's inputs. */
+  pathsChanged?(paths: readonly Path[] | null): void;
   /** Makes the feature's own writes durable. Called before a snapshot. */
   flush?(): Promise<void> | undefined;
   /** Returns the server for an incoming connection, if the URL of its request asks for this feature. */

@@ -28,6 +28,7 @@ export const LEAF_SPACES: SpacesFeature = {
     enable: rejectSpaces,
     list: rejectSpaces,
     delete: rejectSpaces,
+    reauthorize: rejectSpaces,
     settled: rejectSpaces,
     backup: refuseSpaces,
     watch: refuseSpaces,

@@ -14,6 +14,7 @@ import type { OpenOptions } from '../../../runtime/options/options.ts';
 import { lostSpacesServer } from '../../../runtime/spaces/leaves/lost-spaces-server.ts';
 import { asksForSpace, SpaceLeafServer } from '../../../runtime/spaces/leaves/server.ts';
 import { leavingError, MemberSpaces } from '../../../runtime/spaces/member-spaces.ts';
+import type { RightsSettings } from '../../../runtime/spaces/rights/space-rights.ts';
 import type { ApiSpace } from '../../types/api-spaces.ts';
 import { isComposing } from '../space/drafting.ts';
 import type { LocalSpace } from '../space/local-space.ts';
@@ -31,6 +32,7 @@ export interface MemberSpacesFeature extends SpacesFeature {
 
 export interface SpacesParts extends Pick<CopySetting, 'platform' | 'peers'> {
   readonly limits: Partial<SpacesLimits>;
+  readonly rights: RightsSettings;
   /** The result of `preloadSpaces`. */
   readonly preloaded: typeof runtimeOf | undefined;
 }
@@ -92,6 +94,7 @@ export function memberSpaces(space: LocalSpace, parts: SpacesParts): MemberSpace
     storage,
     logger: config.logger,
     limits,
+    rights: parts.rights,
     backup: clusterBackupOf,
     runtime: parts.preloaded?.(setting),
     importRuntime: async () => (await importRuntime())(setting),
@@ -112,11 +115,13 @@ export function memberSpaces(space: LocalSpace, parts: SpacesParts): MemberSpace
     isReady: () => member.running.isInformed,
     status: () => leaves.status(),
     flush: () => member.flush(),
+    pathsChanged: (paths) => member.rights.pathsChanged(paths),
     serverFor: (url) => (asksForSpace(url) ? leaves : url === `?${LOST_QUERY}` ? lost : undefined),
     checkLeave: () => member.running.driver?.machine.checkDrain(),
     leave: (options, next) => member.leave(options, next),
     close: () => {
       leaves.close();
+      member.rights.close();
       lost.close();
       return member.running.stop();
     },

@@ -125,6 +125,7 @@ export class LocalSpace implements SpaceBackend {
         batchClosed: (changed) => {
           this.#watches.batchClosed(changed);
           this.context.observer?.pathsChanged(changed);
+          for (const feature of this.#features) feature.pathsChanged?.(changed);
         },
         moved: () => this.#moved(),
         members: () => this.#owner.membersChanged?.(),

@@ -3,7 +3,9 @@
  * dial succeeds only once a holder has answered, so the leaf's replica never sees any other connection.
  */
 import { HearsayError } from '../../../../crdts/error.ts';
+import { NO_ACCESS, type SpaceAccess } from '../../../core/cluster/space-grants.ts';
 import {
+  decodeAccess,
   decodeAnswer,
   encodeRequest,
   NO_KEY,
@@ -18,11 +20,13 @@ import { withQuery } from '../../../platform/transport/member-dial.ts';
 export type Ending = readonly [code: string, reason: string];
 
 const TOO_OLD: Ending = ['VersionMismatch', 'This member does not support spaces. Upgrade it, or join another one.'];
-const MALFORMED: Ending = ['Malformed', 'The member sent an invalid holder list.'];
+const MALFORMED: Ending = ['Malformed', 'The member sent an invalid holder list or invalid rights.'];
 
 /** The callbacks for one connection. */
 export interface Preamble {
   readonly request: SpaceRequest;
+  /** The member has said what the leaf may do. Returns why the connection may not be used, or null. */
+  readonly allowed: (access: SpaceAccess) => Ending | null;
   /** Returns why the connection may not be used, or null. It may cancel the dial. */
   readonly answered: (answer: SpaceAnswer, bytes: Uint8Array) => Ending | null;
   /** The connection is about to be passed on. */
@@ -53,9 +57,12 @@ export function spaceDial(dial: DialOnce, { begin, ended }: SpaceDialParts): Dia
     const connected = (inner: Connection): void => {
       const preamble = begin();
       let outer: Connection | undefined;
+      let access: SpaceAccess | null = null;
       waiting = inner;
       inner.onProgress = () => outer?.onProgress?.();
       inner.onClose = (...ending) => {
+        // A member of an earlier release only refuses.
+        if (!isOver && access === null && ending[0] === 'NotPermitted') preamble.allowed(NO_ACCESS);
         if (outer === undefined) return fail(ending);
         outer.onClose(...ending);
         ended(ending, preamble);
@@ -63,11 +70,18 @@ export function spaceDial(dial: DialOnce, { begin, ended }: SpaceDialParts): Dia
       inner.onMessage = (bytes) => {
         if (outer !== undefined) return outer.onMessage(bytes);
         if (bytes.length === 1 && bytes[0] === NO_KEY) return;
+        if (isOver) return;
+        const isFirst = access === null;
         let answer: SpaceAnswer | null;
         try {
+          access ??= decodeAccess(bytes);
           answer = decodeAnswer(bytes);
         } catch {
           return fail(MALFORMED);
+        }
+        if (isFirst && access !== null) {
+          const ending = preamble.allowed(access);
+          return ending === null ? undefined : fail(ending);
         }
         if (answer === null) return fail(TOO_OLD);
         const refusal = preamble.answered(answer, bytes);

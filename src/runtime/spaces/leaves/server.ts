@@ -8,16 +8,19 @@
  *
  * ⚑ leaf-serving: a leaf syncs only with a serving holder. A pending one may lack data, and may never become ready.
  *
+ * The member that the leaf has dialled decides its rights, and closes the connection when they change.
+ *
  * Limits: the port limits the connections that it accepts. A holder also takes up to `connectionsMax` relayed leaves.
  */
 import { HearsayError } from '../../../../crdts/error.ts';
 import { FairShare, userOf } from '../../../core/cluster/fair-share.ts';
-import { grantIn, spaceNotCovered } from '../../../core/cluster/space-grants.ts';
+import { spaceNotCovered } from '../../../core/cluster/space-grants.ts';
 import { checkSpaceName } from '../../../core/cluster/space-name.ts';
 import type { ListedLeaf } from '../../mesh/arrivals.ts';
 import { FRAME_BYTES_MAX } from '../../../core/protocol/messages.ts';
 import {
   decodeRequest,
+  encodeAccess,
   encodeAnswer,
   type Holder,
   NO_KEY,
@@ -34,6 +37,7 @@ import type { Config } from '../../options/options.ts';
 import { provenOf } from '../../leaves/proven.ts';
 import type { AttachedLeaf } from '../contract.ts';
 import type { MemberSpaces } from '../member-spaces.ts';
+import { grantFrom } from '../rights/space-rights.ts';
 import { decodeVisitor, encodeVisitor, relay, type Visitor } from './relay.ts';
 
 /** The time allowed between the handshake and the request. */
@@ -70,6 +74,8 @@ export class SpaceLeafServer {
   readonly #tunnels: FairShare;
   /** The connections that are waiting or relayed. The others belong to the replicas of their spaces. */
   readonly #own = new Set<Connection>();
+  /** Aborted when a connection from the port ends. */
+  readonly #lives = new WeakMap<Connection, AbortController>();
 
   constructor(node: Node, spaces: MemberSpaces, config: Config) {
     this.#node = node;
@@ -89,13 +95,18 @@ export class SpaceLeafServer {
 
   #admitted(connection: Connection): void {
     const timer = setTimeout(() => connection.close('Silence', 'The leaf named no space.'), REQUEST_MS).unref();
-    this.#hold(connection, () => clearTimeout(timer));
+    const life = new AbortController();
+    this.#lives.set(connection, life);
+    this.#hold(connection, () => {
+      clearTimeout(timer);
+      life.abort(null);
+    });
     connection.onMessage = (bytes) => {
       clearTimeout(timer);
       expectSilence(connection);
-      void this.#serve(connection, () => {
+      void this.#serve(connection, async () => {
         const request = decodeRequest(bytes);
-        return [this.#visitorOf(connection, request), request.linked];
+        return [await this.#visitorOf(connection, request, life.signal), request.linked];
       });
     };
   }
@@ -109,7 +120,7 @@ export class SpaceLeafServer {
     if (!claim.take()) return refuse();
     this.#hold(tunnel, () => claim.release());
     expectSilence(tunnel);
-    void this.#serve(tunnel, () => [visitor, null]);
+    void this.#serve(tunnel, async () => [visitor, null]);
   }
 
   #hold(connection: Connection, closed?: () => void): void {
@@ -121,7 +132,8 @@ export class SpaceLeafServer {
   }
 
   /** The rights come first, so that a leaf learns nothing about a space that its token does not cover. */
-  #visitorOf(connection: Connection, { name: space, cluster }: SpaceRequest): Visitor {
+  async #visitorOf(connection: Connection, request: SpaceRequest, signal: AbortSignal): Promise<Visitor> {
+    const { name: space, cluster, readsAccess } = request;
     checkSpaceName(space);
     const own = this.#node.cluster;
     // A leaf that met a member before it had a cluster has that member's id instead.
@@ -130,18 +142,24 @@ export class SpaceLeafServer {
     const address = connection.remote;
     const proven = provenOf(connection);
     if (proven === undefined) return { space, address };
-    const rights = proven.grant && grantIn(proven.grant, space);
-    if (!rights) throw spaceNotCovered(space);
-    const { spaces: _, ...grant } = rights;
+    const token = proven.grant;
+    if (token === undefined) throw spaceNotCovered(space);
+    const refusal = this.#admission.refusalOf(token);
+    if (refusal !== undefined) throw refusal;
+    const changed = (): void => connection.close('PrefixesChanged', "The leaf's rights have changed. Reconnect.");
+    const access = await this.#spaces.rights.access(token, space, { signal, changed });
+    if (readsAccess && !signal.aborted) connection.send(encodeAccess(access));
+    // A leaf of an earlier release goes by its token, and would sync nothing.
+    if (!readsAccess && access.isFromApp) throw spaceNotCovered(space);
+    const { spaces: _, ...grant } = grantFrom(token, space, access);
     return { space, address, proof: { node: proven.node, grant } };
   }
 
   /** `read` returns the leaf and the members that it is linked to, or null if it may not be relayed. Never rejects. */
-  async #serve(connection: Connection, read: () => [Visitor, readonly string[] | null]): Promise<void> {
+  async #serve(connection: Connection, read: () => Promise<[Visitor, readonly string[] | null]>): Promise<void> {
     try {
-      const [visitor, linked] = read();
-      // A tunnel opens within a call to `Spaces`, which must return before it is called again.
-      await Promise.resolve();
+      // A tunnel opens within a call to `Spaces`, which must return before it is called again. The wait ensures that.
+      const [visitor, linked] = await read();
       for (let tries = 0; this.#own.has(connection); tries++) {
         const refusal = visitor.proof && this.#admission.refusalOf(visitor.proof.grant);
         if (refusal !== undefined) throw refusal;
@@ -175,6 +193,7 @@ export class SpaceLeafServer {
     this.#relayedCount++;
     relay(connection, tunnel, () => {
       this.#relayedCount--;
+      this.#lives.get(connection)?.abort(null);
       this.#own.delete(connection);
     });
     return true;

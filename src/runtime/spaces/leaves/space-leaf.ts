@@ -11,6 +11,7 @@
 
 import type { OrderedStore } from '../../../../crdts/store.ts';
 import type { MemberEntry } from '../../../core/cluster/membership.ts';
+import type { SpaceAccess } from '../../../core/cluster/space-grants.ts';
 import { spaceDeleted } from '../../../core/cluster/space-name.ts';
 import { decodeAnswer, LINKED_MAX, type SpaceAnswer } from '../../../core/protocol/space-preamble.ts';
 import type { Replica } from '../../../core/replica/replica.ts';
@@ -21,6 +22,7 @@ import { isRefusal } from '../../../platform/transport/redial.ts';
 import type { Network, NetworkOptions } from '../../mesh/network.ts';
 import { now } from '../../node/node.ts';
 import { type Ending, type Preamble, spaceDial } from './dial.ts';
+import { KnownRights } from './known-rights.ts';
 
 /** The latest answer, so that the leaf knows the holders when it starts. */
 const ANSWER_KEY = 'h\0\0l';
@@ -44,6 +46,7 @@ export interface SpaceStatus {
 export class SpaceLeaf {
   /** For `ReplicaOptions.space`. */
   readonly options: ReturnType<typeof spaceOptions>;
+  readonly rights: KnownRights;
   readonly #name: string;
   /** The holder of each open link. */
   readonly #links = new Map<Preamble, string>();
@@ -56,6 +59,7 @@ export class SpaceLeaf {
 
   constructor(name: string, storage: OrderedStore) {
     this.#name = name;
+    this.rights = new KnownRights(name, storage);
     this.#load(storage.get(ANSWER_KEY));
     this.options = spaceOptions({
       name,
@@ -110,8 +114,15 @@ export class SpaceLeaf {
   #begin(): Preamble {
     const { node, signIn } = this.#parts;
     const token = signIn?.token;
+    const tokenId = this.rights.claims?.id;
     const preamble: Preamble = {
-      request: { name: this.#name, cluster: node.cluster, linked: [...this.#links.values()].slice(0, LINKED_MAX) },
+      request: {
+        name: this.#name,
+        cluster: node.cluster,
+        linked: [...this.#links.values()].slice(0, LINKED_MAX),
+        readsAccess: true,
+      },
+      allowed: (access) => (tokenId === this.rights.claims?.id ? this.#allowed(access) : NEW_TOKEN),
       answered: (answer, bytes) => (token === signIn?.token ? this.#answered(answer, bytes) : NEW_TOKEN),
       opened: (holder) => {
         this.#links.set(preamble, holder);
@@ -120,6 +131,15 @@ export class SpaceLeaf {
       },
     };
     return preamble;
+  }
+
+  #allowed(access: SpaceAccess): Ending | null {
+    try {
+      if (this.rights.learn(access, this.#parts.node)) this.#parts.changed();
+      return null;
+    } catch (error) {
+      return ['Lost', (error as Error).message];
+    }
   }
 
   #answered(answer: SpaceAnswer, bytes: Uint8Array): Ending | null {
