@@ -93,7 +93,8 @@ test('a token opens only the spaces that it names, with their modes', async () =
   expect(codeThrown(() => filesOf(reader))).toBe('InvalidOption');
   expect(await outcomeOf(reader.agreed('a').get())).toBe('InvalidOption');
   const outside = await openStore({ storage: 'memory', role: 'leaf', join: [member.address as string], token });
-  await eventually(() => expect(outside.status().peers.targets[0]?.refusal).toMatch(/^OutsideGrant/));
+  await outside.synced();
+  expect([...outside.keys('')]).toEqual([]);
 });
 
 test('a member creates at most spacesMax spaces for a user, also after a restart', async () => {
@@ -279,7 +280,8 @@ test('a member that says hello at once receives nothing but the request', async 
   await leaf.register('a').set(1);
   expect(await refusalOf(leaf)).toBe('VersionMismatch');
   await until(() => received.length > 0);
-  for (const bytes of received) expect(bytes).toEqual(encodeRequest({ name: 'team:7', cluster: null, linked: [] }));
+  for (const bytes of received)
+    expect(bytes).toEqual(encodeRequest({ name: 'team:7', cluster: null, linked: [], readsAccess: true }));
 });
 
 test('a member closes a connection with an invalid request', async () => {

@@ -7,6 +7,7 @@
  */
 import { HearsayError } from '../../../crdts/error.ts';
 import { type Grant, writableOf } from './grants.ts';
+import { eitherOf } from './prefixes.ts';
 
 /** The key prefixes that a user may read and write in one space. `read` includes `write`, and is empty for no right. */
 export interface SpaceAccess {
@@ -25,7 +26,7 @@ export function grantIn(grant: Grant, space: string): Grant | null {
     prefix === undefined ? space === name : space.startsWith(prefix),
   );
   if (rights.length === 0) return null;
-  const keysOf = (some: typeof rights): string[] => outermost(some.flatMap(({ keys = [''] }) => keys));
+  const keysOf = (some: typeof rights): readonly string[] => outermost(some.flatMap(({ keys = [''] }) => keys));
   return grantWith(grant, space, {
     read: keysOf(rights),
     write: keysOf(rights.filter(({ mode }) => mode === 'write')),
@@ -49,11 +50,7 @@ export const accessOf = (grant: Grant): SpaceAccess => ({
 });
 
 /** Sorts the prefixes, and drops those that another one contains. */
-export function outermost(prefixes: readonly string[]): string[] {
-  const kept: string[] = [];
-  for (const prefix of prefixes.toSorted()) if (!kept.some((outer) => prefix.startsWith(outer))) kept.push(prefix);
-  return kept;
-}
+export const outermost = (prefixes: readonly string[]): readonly string[] => eitherOf(prefixes, []) ?? [''];
 
 export const spaceNotCovered = (space: string, isFromApp = false): HearsayError =>
   new HearsayError(

@@ -231,7 +231,7 @@ function readUserClaims(reader: Reader, prefixes: readonly string[]): UserClaims
       mode: TOKEN_MODES[flags & 1],
       [flags & 2 ? 'prefix' : 'name']: decodeUtf8(reader.blob()),
       ...(flags & 4 && { keys: readTexts(reader) }),
-    } as SpaceRight;
+    } as unknown as SpaceRight;
   });
   return {
     writable,

@@ -1,7 +1,6 @@
 /** The spaces feature of a member: `store.space` and `store.spaces`. src/runtime/spaces/ and space-copy.ts have the parts. */
 import { HearsayError } from '../../../../crdts/error.ts';
 import { isRevoked } from '../../../core/cluster/revocations.ts';
-import { grantIn } from '../../../core/cluster/space-grants.ts';
 import { LOST_QUERY } from '../../../core/protocol/lost-spaces.ts';
 import type { SpacesLimits } from '../../../core/spaces/contract.ts';
 import { hasSpaces } from '../../../core/spaces/keys.ts';
@@ -101,7 +100,7 @@ export function memberSpaces(space: LocalSpace, parts: SpacesParts): MemberSpace
     enabled: () => (node.guard = () => guard(host)),
   });
   const leaves = new SpaceLeafServer(node, member, config);
-  const lost = lostSpacesServer(node, member, config, async (grant, name) => grantIn(grant, name));
+  const lost = lostSpacesServer(node, member, config);
   return {
     open: async (name, options) => (await member.open(name, options)).store as unknown as Space,
     operator: member,

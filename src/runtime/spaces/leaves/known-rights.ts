@@ -14,7 +14,7 @@ import { decodeAccess, encodeAccess } from '../../../core/protocol/space-preambl
 import type { Node } from '../../node/node.ts';
 
 /** The member's latest message about the leaf's rights. */
-const ACCESS_KEY = 'h\0\0g';
+const ACCESS_KEY = 'h\0\0m';
 
 const UNKNOWN = { read: [''], write: [''] };
 
@@ -49,8 +49,7 @@ export class KnownRights {
   learn(access: SpaceAccess, node: Node): boolean {
     const { claims } = this;
     const known = this.#access;
-    if (claims === undefined || (known !== null && `${encodeAccess(known)}` === `${encodeAccess(access)}`))
-      return false;
+    if (claims === undefined || JSON.stringify(known) === JSON.stringify(access)) return false;
     // Only `authorize` takes away what it has granted. This member was started without it.
     if (known?.isFromApp && !access.isFromApp && access.read.length === 0) return false;
     const before = JSON.stringify(this.rightsOf(claims));

@@ -5,7 +5,7 @@
  * Invariant: a loss is reported only if it is certain, because the device then erases the space.
  */
 import { HearsayError, hasCode } from '../../../../crdts/error.ts';
-import type { Grant } from '../../../core/cluster/grants.ts';
+import type { SpaceAccess } from '../../../core/cluster/space-grants.ts';
 import { isSpaceName } from '../../../core/cluster/space-name.ts';
 import { decodeNames, encodeLosses, type Loss } from '../../../core/protocol/lost-spaces.ts';
 import type { Connection } from '../../../platform/transport/contract.ts';
@@ -22,12 +22,9 @@ const LOOKUPS_MAX = 8;
 const QUESTION_MS = 60_000;
 const HOLDER_MS = 5_000;
 
-/** Resolves to null if the token gives no right in the space. Rejects if that is not known. */
-export type RightsIn = (grant: Grant, space: string) => Promise<Grant | null>;
-
 type Answer = (names: readonly string[], isOver: () => boolean) => Promise<ReadonlyMap<string, Loss>>;
 
-export function lostSpacesServer(node: Node, spaces: MemberSpaces, config: Config, rightsIn: RightsIn): FeatureServer {
+export function lostSpacesServer(node: Node, spaces: MemberSpaces, config: Config): FeatureServer {
   const serve = (channel: Connection, answer: Answer, ended?: () => void): FeatureSession => {
     let isOver = false;
     const timer = setTimeout(() => channel.close('Silence', 'The question took too long.'), QUESTION_MS).unref();
@@ -64,7 +61,7 @@ export function lostSpacesServer(node: Node, spaces: MemberSpaces, config: Confi
       const answer: Answer = async (names, isOver) => {
         const refusal = grant && server.refusalOf(grant);
         if (refusal !== undefined) throw refusal;
-        const rights = grant && (await readable(names, (name) => rightsIn(grant, name), isOver));
+        const rights = grant && (await readable(names, (name) => spaces.rights.access(grant, name), isOver));
         // A user learns nothing about a space that they may not read.
         const losses = await deletedOf(spaces, rights === undefined ? names : names.filter((name) => rights.get(name)));
         for (const [name, isReadable] of rights ?? []) if (!isReadable) losses.set(name, 'NotPermitted');
@@ -79,7 +76,7 @@ export function lostSpacesServer(node: Node, spaces: MemberSpaces, config: Confi
 /** Leaves out the names whose lookup failed. */
 async function readable(
   names: readonly string[],
-  rightsIn: (name: string) => Promise<Grant | null>,
+  rightsIn: (name: string) => Promise<SpaceAccess>,
   isOver: () => boolean,
 ): Promise<Map<string, boolean>> {
   const answers = new Map<string, boolean>();
@@ -87,7 +84,7 @@ async function readable(
   const work = async (): Promise<void> => {
     for (let name = rest.pop(); name !== undefined && !isOver(); name = rest.pop()) {
       const rights = await rightsIn(name).catch(() => undefined);
-      if (rights !== undefined) answers.set(name, rights !== null);
+      if (rights !== undefined) answers.set(name, rights.read.length > 0);
     }
   };
   await Promise.all(Array.from({ length: LOOKUPS_MAX }, work));

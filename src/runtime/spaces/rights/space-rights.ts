@@ -114,8 +114,8 @@ export class SpaceRights {
   }
 
   /** Stores the call for all members. `applied` resolves when this member's connections follow the new answers. */
-  reauthorize(call: ReauthorizeOptions): { readonly write: Write; applied(): Promise<unknown> } {
-    const applied = () => Promise.allSettled(this.#namedBy(call).map(({ asking }) => asking));
+  reauthorize(call: ReauthorizeOptions): { readonly write: Write; readonly applied: () => Promise<unknown> } {
+    const applied = () => Promise.allSettled(this.#namedBy(call).flatMap(({ asking }) => asking ?? []));
     return { write: this.#calls.write(call), applied };
   }
 
