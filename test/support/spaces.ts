@@ -64,3 +64,22 @@ export function holdersOf(stores: readonly Store[], name: string): { holders: St
   const holders = stores.filter((store) => ids.has(store.status().node));
   return { holders, others: stores.filter((store) => !holders.includes(store)) };
 }
+
+/**
+ * Like `openCluster`, but the members advertise an address at which nobody listens, as if they were behind a proxy. A
+ * leaf then reaches only the member that it joins.
+ */
+export async function openHiddenCluster(count: number, { copies, each, ...options }: ClusterOptions = {}): Promise<Store[]> {
+  const closed = await openMember(options);
+  await closed.close();
+  const addresses = [`${closed.address}/closed`];
+  const stores: Store[] = [];
+  for (let index = 0; index < count; index++) {
+    const join = stores.map((store) => store.address as string);
+    stores.push(await openMember({ name: `m${index}`, addresses, join, ...options, ...each?.(index) }));
+  }
+  await Promise.all(stores.map((store) => store.ready()));
+  await stores[0]?.spaces.enable({ copies });
+  await allSettled(stores);
+  return stores;
+}

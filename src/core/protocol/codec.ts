@@ -77,6 +77,7 @@ const CODES = {
   linked: 29,
   refusal: 30,
   upload: 31,
+  holds: 32,
 } as const satisfies Record<Message['type'], number>;
 
 export const MESSAGE_TYPES = Object.keys(CODES) as readonly Message['type'][];
@@ -157,9 +158,11 @@ function itemsOf(m: Message): unknown[] {
     case 'copies':
       return [m.shard, m.records];
     case 'fetch':
-      return [m.shard, m.told, m.request, m.start, m.end];
+      return [m.shard, m.told, m.request, m.start, m.end, m.copies];
     case 'fetched':
-      return [m.shard, m.told, m.request];
+      return [m.shard, m.told, m.request, m.members];
+    case 'holds':
+      return [m.shard, m.dots, m.node];
     case 'alive-range':
       return [m.shard, m.start, m.end, m.scope, m.held, m.seen];
     case 'trace':
@@ -390,9 +393,18 @@ function read(type: Message['type'], items: Items): Message {
         request: items.count(),
         start: items.bytes(),
         end: items.bytes(),
+        ...(!items.isOver && { copies: items.count() }),
       };
     case 'fetched':
-      return { type, shard: items.count(), told: items.bytes(), request: items.count() };
+      return {
+        type,
+        shard: items.count(),
+        told: items.bytes(),
+        request: items.count(),
+        ...(!items.isOver && { members: items.ids(LINKED_MAX) }),
+      };
+    case 'holds':
+      return { type, shard: items.count(), dots: items.bytes(), node: items.bytesOrEmpty(16) };
     case 'alive-range':
       return {
         type,

@@ -294,6 +294,8 @@ export interface Fetch {
   readonly request: number;
   readonly start: Uint8Array;
   readonly end: Uint8Array;
+  /** From a leaf: the member also reads the range from this many members, itself included, and then replies again. */
+  readonly copies?: number | undefined;
 }
 
 /**
@@ -305,6 +307,19 @@ export interface Fetched {
   readonly shard: number;
   readonly told: Uint8Array;
   readonly request: number;
+  /** In the second reply to a `fetch` with `copies`: the ids of the members whose records the reply includes. */
+  readonly members?: Uint8Array | undefined;
+}
+
+/**
+ * From a leaf: asks which other members have these dots, and `node` is empty. From a member: `node` has these of them
+ * durably.
+ */
+export interface Holds {
+  readonly type: 'holds';
+  readonly shard: number;
+  readonly dots: Uint8Array;
+  readonly node: Uint8Array;
 }
 
 /**
@@ -442,6 +457,7 @@ export type Message =
   | Copies
   | Fetch
   | Fetched
+  | Holds
   | AliveRange
   | Trace
   | Presence

@@ -28,6 +28,7 @@ import { receiveUpload } from '../sync/upload/receive.ts';
 import { decodeClock, encodeClock } from '../sync/wire-clock.ts';
 import { BaseMaker, basesOfRound } from './base-maker.ts';
 import { ExpiryTurns } from './expiry-turns.ts';
+import { LeafQuorums } from './leaf-quorums.ts';
 import { checkIsMember } from './leaves.ts';
 import { Leaving, type LeavingParts } from './leaving.ts';
 import { Parking } from './parking.ts';
@@ -51,6 +52,7 @@ export class MemberRole implements RoleHooks {
   readonly #baseMaker: BaseMaker;
   readonly #secondHop: SecondHop;
   readonly #vouching: Vouching;
+  readonly #leafQuorums: LeafQuorums;
   readonly #accounts: Accounts = new Map();
 
   constructor(parts: RoleParts, rules: readonly AnyRule[]) {
@@ -63,6 +65,7 @@ export class MemberRole implements RoleHooks {
     this.wallClock = new WallClock(core);
     this.#baseMaker = new BaseMaker(core, (edit) => writing.applyWhole([edit]), parts.baseIntervals);
     this.#vouching = new Vouching(core, parts.hangUp);
+    this.#leafQuorums = new LeafQuorums(parts);
     this.writerIds = new WriterIds(core);
     this.tokens = new Tokens(core.engine);
     parts.tombstones.marks.hearing = new ActorHearing(core, parts.tombstones.marks);
@@ -118,7 +121,8 @@ export class MemberRole implements RoleHooks {
     this.rules.linkAccepted(link);
   }
 
-  handle({ link, traces }: Peer, message: RoleMessage, now: Now): void {
+  handle(peer: Peer, message: RoleMessage, now: Now): void {
+    const { link, traces } = peer;
     switch (message.type) {
       case 'ask-stable':
         if (this.#vouching.asked(link, message.dots, now.monoMs)) return;
@@ -127,9 +131,12 @@ export class MemberRole implements RoleHooks {
         checkIsMember(link);
         return this.#parts.contents.guard.buckets(link, message.sums, message.isAnswer);
       case 'fetch':
+        this.#leafQuorums.fetching(peer, message, now);
         return this.#vouching.polled(link, message);
       case 'fetched':
         return this.#vouching.answered(link, message.request);
+      case 'holds':
+        return this.#leafQuorums.asked(link, message, now);
       case 'linked':
         return this.#secondHop.onLinked(link, message);
       case 'seat':
@@ -142,6 +149,10 @@ export class MemberRole implements RoleHooks {
       default:
         return unreachable(message);
     }
+  }
+
+  peerAdvanced(node: string, now: Now): void {
+    this.#leafQuorums.peerAdvanced(node, now);
   }
 
   joined(link: Link, records: readonly SentRecord[]): void {
@@ -159,6 +170,7 @@ export class MemberRole implements RoleHooks {
 
   closed(link: Link): void {
     this.writerIds.closed(link);
+    this.#leafQuorums.closed(link);
   }
 
   // ---------------------------------------------------------------- local events
