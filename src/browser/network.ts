@@ -58,6 +58,8 @@ export class PageNetwork implements Network {
       redialCapMs: REDIAL_CAP_MS[config.isWan ? 'wan' : 'lan'],
       dialTimeoutMs: DIAL_TIMEOUT_MS,
       lateDialMs: LATE_DIAL_MS,
+      // The browser would block them as mixed content, or take a member's loopback address for the user's own machine.
+      isTlsOnly: (globalThis as { location?: { protocol: string } }).location?.protocol === 'https:',
     });
   }
 

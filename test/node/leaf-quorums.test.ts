@@ -23,9 +23,19 @@ test.each([
   const leaf = await openStore({ storage: 'memory', role: 'leaf', space, join, token });
   const everyone = places.holders.map(idOf).toSorted();
 
-  const receipt = await leaf.with({ w: 'all', ...PATIENT }).register('plan').set('first');
+  const receipt = await leaf
+    .with({ w: 'all', ...PATIENT })
+    .register('plan')
+    .set('first');
   expect(receipt.acknowledged.toSorted()).toEqual(everyone);
-  const writes = Array.from({ length: 300 }, async () => await leaf.with({ w: 'quorum', ...PATIENT }).counter('n').add(1));
+  const writes = Array.from(
+    { length: 300 },
+    async () =>
+      await leaf
+        .with({ w: 'quorum', ...PATIENT })
+        .counter('n')
+        .add(1),
+  );
   for (const { acknowledged } of await Promise.all(writes)) expect(acknowledged.length).toBeGreaterThan(1);
   const earlier = await leaf.register('later').set('asked afterwards');
   await leaf.synced();
@@ -37,7 +47,10 @@ test.each([
   const down = places.holders.find((holder) => idOf(holder) !== link?.node) as Store;
   const missing = [idOf(down)];
   await down.close();
-  const next = await leaf.with({ w: 'quorum', ...PATIENT }).register('plan').set('second');
+  const next = await leaf
+    .with({ w: 'quorum', ...PATIENT })
+    .register('plan')
+    .set('second');
   expect(next.acknowledged.toSorted()).toEqual(everyone.filter((node) => node !== missing[0]));
   expect((await leaf.refresh('plan', { r: 'quorum', ...PATIENT })).missing).toEqual(missing);
   await expect(next.replicated({ copies: 'all', timeoutMs: 300 })).rejects.toMatchObject({ code: 'QuorumNotReached' });

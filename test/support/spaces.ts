@@ -69,7 +69,10 @@ export function holdersOf(stores: readonly Store[], name: string): { holders: St
  * Like `openCluster`, but the members advertise an address at which nobody listens, as if they were behind a proxy. A
  * leaf then reaches only the member that it joins.
  */
-export async function openHiddenCluster(count: number, { copies, each, ...options }: ClusterOptions = {}): Promise<Store[]> {
+export async function openHiddenCluster(
+  count: number,
+  { copies, each, ...options }: ClusterOptions = {},
+): Promise<Store[]> {
   const closed = await openMember(options);
   await closed.close();
   const addresses = [`${closed.address}/closed`];

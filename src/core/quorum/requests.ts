@@ -401,7 +401,8 @@ export class Requests {
     for (const pending of this.#reads.values()) {
       if (!pending.asked.delete(node)) continue;
       // The member's second answer, for the others, is lost. It is asked again when it returns.
-      if (pending.batch === null && this.#isIndirect(pending) && pending.acknowledged.delete(node)) pending.missing.add(node);
+      if (pending.batch === null && this.#isIndirect(pending) && pending.acknowledged.delete(node))
+        pending.missing.add(node);
       if (pending.acknowledged.has(node)) continue;
       this.#unanswered(node, now);
       this.#fillUp(pending, now);

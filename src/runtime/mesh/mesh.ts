@@ -78,6 +78,8 @@ export interface MeshOptions {
   readonly graceMs?: number | undefined;
   /** Expands an address into the URLs to dial, and throws if it is invalid. Default: `syncUrls`. */
   readonly urlsOf?: ((text: string) => readonly string[]) | undefined;
+  /** Ignores the addresses without TLS that other nodes advertise. A join URL is the user's choice, and is dialled. */
+  readonly isTlsOnly?: boolean | undefined;
   /** 0 <= random() < 1. Default `Math.random`. */
   readonly random?: (() => number) | undefined;
   readonly timers?: Timers | undefined;
@@ -168,7 +170,7 @@ export class Mesh {
     this.#urlsOf = options.urlsOf ?? syncUrls;
     this.#targets = new Targets({
       self: options.self,
-      urlsOf: this.#urlsOf,
+      urlsOf: (text) => this.#urlsOf(text).filter((url) => !options.isTlsOnly || url.startsWith('wss:')),
       timers: this.#timers,
       isLinked: (target) => this.#isLinked(target),
       addressAdded: (target) => this.#kick(target),
