@@ -85,14 +85,14 @@ export class LeafQuorums {
   // ---------------------------------------------------------------- reads
 
   /** Call for each `fetch`. Above the limit the leaf gets only this member's own answer, and so misses its quorum. */
-  fetching({ link, sender }: Peer, fetch: Fetch, now: Now): void {
-    if (fetch.copies === undefined || fetch.copies < 2 || link.info?.role !== 'leaf') return;
+  fetching({ link, sender }: Peer, question: Fetch, now: Now): void {
+    if (question.copies === undefined || question.copies < 2 || link.info?.role !== 'leaf') return;
     const { requests, linkTimers, batches } = this.#parts.replica;
     const reads = this.#reads.get(link) ?? new Map<Claim, RequestId>();
     const claim = this.#room.claim(userOf(link.proven?.grant), () => this.#cancel(reads, claim));
     if (!claim.take()) return;
-    const range = { start: boundOf(fetch.start), end: boundOf(fetch.end) };
-    const { request } = fetch;
+    const range = { start: boundOf(question.start), end: boundOf(question.end) };
+    const { request } = question;
     let outcome: Outcome | undefined;
     const done = (result: Outcome): void => {
       outcome = result;
@@ -104,7 +104,7 @@ export class LeafQuorums {
       linkTimers.isAdvanceDue = true;
     };
     try {
-      const id = requests.read(range, fetch.copies, now.monoMs + READ_MS, now, batches.durable, null, done);
+      const id = requests.read(range, question.copies, now.monoMs + READ_MS, now, batches.durable, null, done);
       if (outcome === undefined) this.#reads.set(link, reads.set(claim, id));
     } catch (error) {
       claim.release();
