@@ -50,6 +50,8 @@ export interface StartOptions {
   readonly qr?: boolean;
   readonly connections?: number;
   readonly spacesLoaded?: number;
+  readonly zone?: string;
+  readonly weight?: number;
   readonly alone?: boolean;
   readonly rejoin?: boolean;
   readonly pace?: 'lan' | 'wan' | 'fast';
@@ -162,7 +164,10 @@ function storeOptions(options: Settings, { key, token, isFounding }: Credentials
     token,
     rejoin,
     interests: prefix,
-    spaces: options.spacesLoaded === undefined ? undefined : { loadedMax: options.spacesLoaded },
+    spaces:
+      (options.spacesLoaded ?? options.zone ?? options.weight) === undefined
+        ? undefined
+        : { loadedMax: options.spacesLoaded, zone: options.zone, weight: options.weight },
     space: options.space,
     listen:
       options.space !== undefined

@@ -47,11 +47,16 @@ export class RemoteSpaces {
     this.#client = client;
   }
 
-  /** Enables spaces, once per cluster. `copies` defaults to `all` and cannot be changed later. */
+  /** Enables spaces, once per cluster. `copies` defaults to `all`. */
   enable({ copies, ...wait }: WaitOptions & { readonly copies?: CopyCount | undefined } = {}): Promise<{
     readonly copies: CopyCount;
   }> {
     return this.#ask('POST', '/v1/spaces', { body: { copies }, ...waiting(wait), waitMs: wait.timeoutMs ?? ENABLE_MS });
+  }
+
+  /** Changes how many members hold each space. The data moves afterwards, as `placement` shows. */
+  setCopies(copies: CopyCount, wait: WaitOptions = {}): Promise<{ readonly copies: CopyCount }> {
+    return this.#ask('PUT', '/v1/placement', { body: { copies }, ...waiting(wait) });
   }
 
   /** Returns one page of the spaces that the client may read. `limit` is 1–10,000, default 1,000. */

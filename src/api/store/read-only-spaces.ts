@@ -86,6 +86,7 @@ export class ReadOnlySpaces implements ApiSpaces {
   readonly #refuse = (): never => this.#parts.refuse();
   readonly #reject = async (): Promise<never> => this.#refuse();
   readonly enable = this.#reject;
+  readonly setCopies = this.#reject;
   readonly delete = this.#reject;
   readonly reauthorize = this.#reject;
   readonly rights = { grant: this.#reject };

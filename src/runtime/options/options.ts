@@ -150,7 +150,15 @@ export interface OpenOptions {
    * Members only: `loadedMax` is the most spaces that are open at once, 1–1,000,000. Replication may load an eighth
    * more. Each takes about 50 kB. Default: 2,000.
    */
-  readonly spaces?: { readonly loadedMax?: number | undefined } | undefined;
+  readonly spaces?:
+    | {
+        readonly loadedMax?: number | undefined;
+        /** The member's rack or site. A space's copies are spread over zones. Default: the last one, or none (`''`). */
+        readonly zone?: string | undefined;
+        /** The member's relative share of the spaces, 0.001–1,000. Default: the last one, or 1. */
+        readonly weight?: number | undefined;
+      }
+    | undefined;
   /**
    * Members only: says what a user may do in a named space that their token does not cover. Give every member the same
    * function, and call `store.spaces.reauthorize` when its answers change. Needs `key`.

@@ -67,12 +67,7 @@ export class MemberSpaces<Handle = unknown> implements SpacesOperator {
   async enable(options: SpacesWait & { readonly copies?: CopyCount | undefined } = {}): Promise<void> {
     checkCall(options, ['copies']);
     const { copies = 'all', timeoutMs = SLOW_TIMEOUT_MS, signal } = options;
-    check(
-      'copies',
-      copies,
-      copies === 'all' || isCount(copies, 1, COPIES_MAX),
-      `'all' or an integer from 1 to ${COPIES_MAX}`,
-    );
+    checkCopies(copies);
     const endMs = performance.now() + timeoutMs;
     const leftMs = (): number => endMs - performance.now();
     if (!(await this.running.until(() => this.#isMember, { timeoutMs, signal }))) {
@@ -89,6 +84,23 @@ export class MemberSpaces<Handle = unknown> implements SpacesOperator {
     await this.running.ask<void>(driver, (machine, at, done) => machine.enable(copies, at, done), signal);
     // The slots are empty, so they reach their owners quickly. Until then quorums would count fewer holders.
     if (!wasOn) await this.running.until(() => this.#isSettled(), { timeoutMs: leftMs(), signal });
+  }
+
+  async setCopies(copies: CopyCount, options: SpacesWait = {}): Promise<void> {
+    checkCall(options);
+    checkCopies(copies);
+    const { timeoutMs = QUORUM_TIMEOUT_MS, signal } = options;
+    const driver = await this.running.whenOn(options);
+    this.#node.guard?.();
+    await this.running.ask<void>(driver, (machine, at, done) => machine.setCopies(copies, at, done), signal);
+    const isKnown = await this.running.until(() => driver.machine.isChangeKnown, { timeoutMs, signal });
+    if (this.copies !== copies) {
+      const text = `Cannot change the number of copies. Another member has set it to ${this.copies} at the same time.`;
+      throw new HearsayError('SpacesRefused', text, { copies: this.copies });
+    }
+    if (isKnown) return;
+    const text = `Some members did not confirm the number of copies in ${timeoutMs} ms. It is stored here and will replicate.`;
+    throw new HearsayError('Timeout', text, { timeoutMs });
   }
 
   /** Whether this node knows the other members, and whether spaces are enabled. */
@@ -447,6 +459,11 @@ export const leavingError = (): HearsayError =>
 function checkCall(options: SpacesWait, names: readonly string[] = []): void {
   checkOptions(options, [...names, 'timeoutMs', 'signal']);
   checkWait(options);
+}
+
+function checkCopies(copies: CopyCount): void {
+  const isValid = copies === 'all' || isCount(copies, 1, COPIES_MAX);
+  check('copies', copies, isValid, `'all' or an integer from 1 to ${COPIES_MAX}`);
 }
 
 /** Checks a whole name or its beginning. */

@@ -34,10 +34,16 @@ export interface SpacesOperator {
   /** How many members hold each space, or null while spaces are not enabled. */
   readonly copies: CopyCount | null;
   /**
-   * Enables spaces, once per cluster. `copies` defaults to `all` and cannot be changed later. Every member must be
-   * connected. Repeating the call with the same `copies` does nothing. Throws `SpacesRefused`.
+   * Enables spaces, once per cluster. `copies` defaults to `all`. Every member must be connected.
+   * Repeating the call with the same `copies` does nothing, also after `setCopies`. Throws `SpacesRefused`.
    */
   enable(options?: SpacesWait & { readonly copies?: CopyCount | undefined }): Promise<void>;
+  /**
+   * Changes how many members hold each space. Resolves once the reachable members know; `settled` waits for the data.
+   * Throws `SpacesRefused` if a member runs an older release, if one is unreachable and the number falls, if half are
+   * unreachable, or if a concurrent change wins. After `Timeout`, the change still spreads.
+   */
+  setCopies(copies: CopyCount, options?: SpacesWait): Promise<void>;
   /** Lists the cluster's spaces by name. Throws `QuorumNotReached` if all holders of some spaces are unreachable. */
   list(options?: ListSpacesOptions): Promise<NamesPage>;
   /** Yields the names of the spaces that change on this member. A slow reader gets each name once. */

@@ -10,7 +10,20 @@ import type { ApiSpaces } from '../../types/api-spaces.ts';
 import { coversSpace } from '../server/callers.ts';
 import { TIMEOUT_PARAMETER } from '../demands.ts';
 import { type Answer, type Call, isWrite, json, type Route, type ServerEvent } from '../route.ts';
-import { BOOLEAN, COUNT, ID, integer, list, object, oneOf, orNull, type Schema, table, TEXT } from '../schema.ts';
+import {
+  BOOLEAN,
+  COUNT,
+  ID,
+  integer,
+  list,
+  NUMBER,
+  object,
+  oneOf,
+  orNull,
+  type Schema,
+  table,
+  TEXT,
+} from '../schema.ts';
 
 /** Returns the route as it is served under `/v1/spaces/{name}/`. The pipeline gives its handler that space as the store. */
 export function inSpace(route: Route): Route {
@@ -53,18 +66,21 @@ const WHERE = object(
   { title: 'SpaceLocation' },
 );
 
-const DIRECTION = oneOf('in', 'out', 'removed');
+const DIRECTION = oneOf('in', 'out', 'removed', 'copies');
 
 const SHARES = {
   copies: COPIES,
   slots: COUNT,
   unknownSlots: COUNT,
   unavailableSlots: COUNT,
+  oneZoneSlots: { ...COUNT, description: 'The slots in which the holders of one zone are a write quorum.' },
   members: list(
     object({
       node: ID,
       standing: oneOf('active', 'joining', 'leaving', 'removed', 'unaware'),
       isReachable: BOOLEAN,
+      zone: orNull(TEXT),
+      weight: NUMBER,
       owned: COUNT,
       ready: COUNT,
       pending: COUNT,
@@ -191,6 +207,21 @@ export const SPACES_ROUTES: readonly Route[] = [
     answer: json(PLACEMENT),
     codes: ['SpacesOff', 'StorageReadOnly'],
     handle: (call) => ({ json: spacesOf(call).placement() }),
+  },
+  {
+    method: 'PUT',
+    path: '/v1/placement',
+    summary: 'Change how many members hold each space',
+    needs: 'admin',
+    query: TIMEOUT_PARAMETER,
+    body: object({ copies: COPIES }),
+    answer: json(object({ copies: COPIES })),
+    codes: ['Leaving', 'SpacesOff', 'SpacesRefused', 'StorageReadOnly', 'Timeout'],
+    handle: async (call) => {
+      const copies = call.body['copies'] as CopyCount;
+      await spacesOf(call).setCopies(copies, waitOf(call));
+      return { json: { copies } };
+    },
   },
 ];
 

@@ -26,6 +26,7 @@ export const LEAF_SPACES: SpacesFeature = {
   operator: {
     copies: null,
     enable: rejectSpaces,
+    setCopies: rejectSpaces,
     list: rejectSpaces,
     delete: rejectSpaces,
     reauthorize: rejectSpaces,

@@ -236,10 +236,8 @@ export class SpaceLeafServer {
   /** Returns false, and closes the connection, if there is no list to send. */
   #answer(connection: Connection, space: string): boolean {
     const quorums = this.#spaces.quorumsOf(space);
-    const { copies } = this.#spaces;
     const node = this.#node.id;
-    const bytes =
-      quorums && copies && encodeAnswer({ node, copies, list: quorums.list, holders: this.#holders(quorums.listed) });
+    const bytes = quorums && encodeAnswer({ node, ...quorums.forLeaf(), holders: this.#holders(quorums.listed) });
     if (bytes && bytes.length <= FRAME_BYTES_MAX) {
       connection.send(bytes);
       return true;
