@@ -172,11 +172,6 @@ test('a leaf follows its space to a new holder without a warning, and loses no w
   later(() => clearInterval(timer));
   const second = await openMember({ key }, [first]);
   await allSettled([first, second]);
-  for (const [i, leaf] of leaves.entries()) {
-    // A space that has moved tells its leaf the new address. The others may move faster than their leaves reconnect.
-    if (first.spaces.where(NAMES[i] as string).holders[0]?.node !== idOf(second)) leaf.join(second.address as string);
-    else await eventually(() => expect(leaf.status().members.map(({ node }) => node)).toEqual([idOf(second)]));
-  }
   await first.leave({ timeoutMs: 50_000 });
   clearInterval(timer);
   for (const [i, leaf] of leaves.entries()) {
@@ -187,6 +182,25 @@ test('a leaf follows its space to a new holder without a warning, and loses no w
     expect(leaf.status().members.map(({ node }) => node)).toEqual([idOf(second)]);
   }
   expect(warnings).toEqual([]);
+});
+
+test('a leaf that was offline while every member that it used has left finds the cluster again', async () => {
+  const [first, second] = await cluster(2);
+  const name = NAMES.find((each) => holdersOf([first], each).holders.length > 0) as string;
+  const token = issueToken(key, { user: 'ann', write: [''], spaces: [{ name, mode: 'write' }] });
+  const settings = [name, undefined].map((space) => ({ space, token, dir: temporaryDir() }));
+  const start = { address: first.address };
+  for (const options of settings) {
+    await using leaf = await openLeaf(start, name, options);
+    await leaf.register('plan').set('before');
+    await leaf.synced();
+  }
+  await first.leave({ timeoutMs: 50_000 });
+  for (const options of settings) {
+    const leaf = await openLeaf(start, name, options);
+    const { acknowledged } = await leaf.with({ w: 'quorum', timeoutMs: 50_000 }).register('plan').set('after');
+    expect(acknowledged).toEqual([idOf(second)]);
+  }
 });
 
 test('a directory is bound to its space, keeps offline writes, and can be destroyed', async () => {
@@ -281,7 +295,9 @@ test('a member that says hello at once receives nothing but the request', async 
   expect(await refusalOf(leaf)).toBe('VersionMismatch');
   await until(() => received.length > 0);
   for (const bytes of received)
-    expect(bytes).toEqual(encodeRequest({ name: 'team:7', cluster: null, linked: [], readsAccess: true }));
+    expect(bytes).toEqual(
+      encodeRequest({ name: 'team:7', cluster: null, linked: [], readsAccess: true, readsMembers: true }),
+    );
 });
 
 test('a member closes a connection with an invalid request', async () => {

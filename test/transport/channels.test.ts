@@ -72,6 +72,15 @@ test("the owner's messages pass through, and a closed connection closes every ch
   expect([one, two].map(({ closes }) => closes.map(({ code }) => code))).toEqual([['Closing'], ['TokenExpired']]);
 });
 
+test("a refusal of the connection's owner is not taken for a refusal of a channel", async () => {
+  const { there, open } = await connect();
+  const [channel] = (await open('space')) as [Probe];
+  there.close('NotPermitted', 'a key of the default space');
+  expect((await channel.closed()).closes).toEqual([
+    { code: 'Lost', reason: 'NotPermitted: a key of the default space' },
+  ]);
+});
+
 test('a channel beyond the limit is refused, and closing one makes room', async () => {
   const { accepted, open } = await connect();
   const probes = await open(...Array.from({ length: CHANNELS_MAX + 1 }, (_, i) => `${i}`));

@@ -6,16 +6,11 @@
  * The rights inside a space are an ordinary grant, so a space's replica enforces them as the default space's does.
  */
 import { HearsayError } from '../../../crdts/error.ts';
+import type { SpaceAccess } from '../protocol/space-preamble.ts';
 import { type Grant, writableOf } from './grants.ts';
 import { eitherOf } from './prefixes.ts';
 
-/** The key prefixes that a user may read and write in one space. `read` includes `write`, and is empty for no right. */
-export interface SpaceAccess {
-  readonly read: readonly string[];
-  readonly write: readonly string[];
-  /** Whether `authorize` has decided, and not the token. */
-  readonly isFromApp: boolean;
-}
+export type { SpaceAccess };
 
 export const NO_ACCESS: SpaceAccess = { read: [], write: [], isFromApp: false };
 

@@ -35,6 +35,15 @@ const BULK_BYTES = 512;
 const PROGRESS_MS = 500;
 const TEXT_CHARS_MAX = 500;
 
+/** The close codes of a connection that are also true of its channels. `NotPermitted`, say, is about one space. */
+const SHARED_CODES: ReadonlySet<string> = new Set([
+  'Closing',
+  'Lost',
+  'PrefixesChanged',
+  'TokenExpired',
+  'TokenRevoked',
+]);
+
 /** Takes ownership of a channel that the peer has opened. It must set the callbacks immediately. */
 export type AcceptChannel = (channel: Connection, query: string) => void;
 
@@ -73,9 +82,11 @@ export class Channels {
       this.#progressed(undefined);
     };
     connection.onClose = (code, reason) => {
-      this.#ending = [code, reason];
+      const ending: readonly [string, string] = (this.#ending = SHARED_CODES.has(code)
+        ? [code, reason]
+        : ['Lost', `${code}: ${reason}`]);
       onClose(code, reason);
-      for (const channel of [...this.#open.values()]) if (this.#remove(channel)) channel.end.onClose(code, reason);
+      for (const channel of [...this.#open.values()]) if (this.#remove(channel)) channel.end.onClose(...ending);
     };
   }
 

@@ -26,6 +26,8 @@ export interface Feature {
   pathsChanged?(paths: readonly Path[] | null): void;
   /** Makes the feature's own writes durable. Called before a snapshot. */
   flush?(): Promise<void> | undefined;
+  /** Called when the membership table has changed. */
+  membersChanged?(): void;
   /** Returns the server for an incoming connection, if the URL of its request asks for this feature. */
   serverFor?(url: string | undefined): { accept(connection: Connection): void } | undefined;
   /** Throws if `node` must not be removed from the cluster. */

@@ -130,6 +130,7 @@ export function memberSpaces(space: LocalSpace, parts: SpacesParts): MemberSpace
     status: () => leaves.status(),
     flush: () => member.flush(),
     pathsChanged: (paths) => member.rights.pathsChanged(paths),
+    membersChanged: () => leaves.news.membersChanged(),
     serverFor: (url) => (asksForSpace(url) ? leaves : url === `?${LOST_QUERY}` ? lost : undefined),
     checkLeave: () => member.running.driver?.machine.checkDrain(),
     leave: (options, next) => member.leave(options, next),

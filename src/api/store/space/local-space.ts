@@ -128,7 +128,9 @@ export class LocalSpace implements SpaceBackend {
           for (const feature of this.#features) feature.pathsChanged?.(changed);
         },
         moved: () => this.#moved(),
-        members: () => this.#owner.membersChanged?.(),
+        members: () => {
+          for (const each of [this.#owner, ...this.#features]) each.membersChanged?.();
+        },
         presence: (word) => this.emitter.emitSafely('presence', word),
         livenessState: (peer, state) => this.#owner.suspected?.(peer, state !== 'alive'),
         failed: (error, lostCount) => this.#failed(error, lostCount),

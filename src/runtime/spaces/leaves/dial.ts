@@ -7,7 +7,9 @@ import { NO_ACCESS, type SpaceAccess } from '../../../core/cluster/space-grants.
 import {
   decodeAccess,
   decodeAnswer,
+  decodeMembers,
   encodeRequest,
+  type Holder,
   NO_KEY,
   SPACE_QUERY,
   type SpaceAnswer,
@@ -20,7 +22,7 @@ import { withQuery } from '../../../platform/transport/member-dial.ts';
 export type Ending = readonly [code: string, reason: string];
 
 const TOO_OLD: Ending = ['VersionMismatch', 'This member does not support spaces. Upgrade it, or join another one.'];
-const MALFORMED: Ending = ['Malformed', 'The member sent an invalid holder list or invalid rights.'];
+const MALFORMED: Ending = ['Malformed', 'The member sent an invalid list of members or invalid rights.'];
 
 /** The callbacks for one connection. */
 export interface Preamble {
@@ -36,11 +38,13 @@ export interface Preamble {
 export interface SpaceDialParts {
   /** Called for each connection, after its handshake. */
   readonly begin: () => Preamble;
+  /** A member has listed the members' addresses in `bytes`. */
+  readonly listed: (members: readonly Holder[], bytes: Uint8Array) => void;
   /** A dial has failed, or a connection has closed. `preamble` is set if the connection had been passed on. */
   readonly ended: (ending: Ending, preamble?: Preamble) => void;
 }
 
-export function spaceDial(dial: DialOnce, { begin, ended }: SpaceDialParts): DialOnce {
+export function spaceDial(dial: DialOnce, { begin, listed, ended }: SpaceDialParts): DialOnce {
   return (url, opened, failed) => {
     let isOver = false;
     let waiting: Connection | undefined;
@@ -68,6 +72,13 @@ export function spaceDial(dial: DialOnce, { begin, ended }: SpaceDialParts): Dia
         ended(ending, preamble);
       };
       inner.onMessage = (bytes) => {
+        let members: Holder[] | null;
+        try {
+          members = decodeMembers(bytes);
+        } catch {
+          return inner.close(...MALFORMED);
+        }
+        if (members !== null) return listed(members, bytes);
         if (outer !== undefined) return outer.onMessage(bytes);
         if (bytes.length === 1 && bytes[0] === NO_KEY) return;
         if (isOver) return;

@@ -38,6 +38,7 @@ import { provenOf } from '../../leaves/proven.ts';
 import type { AttachedLeaf } from '../contract.ts';
 import type { MemberSpaces } from '../member-spaces.ts';
 import { grantFrom } from '../rights/space-rights.ts';
+import { MemberNews } from './member-news.ts';
 import { decodeVisitor, encodeVisitor, relay, type Visitor } from './relay.ts';
 
 /** The time allowed between the handshake and the request. */
@@ -62,6 +63,7 @@ interface Visit extends Visitor {
 export const asksForSpace = (url = ''): boolean => url.split('?', 2)[1]?.split('&').includes(SPACE_QUERY) ?? false;
 
 export class SpaceLeafServer {
+  readonly news: MemberNews;
   /** The leaves that sync with this member, oldest first. */
   readonly #visits = new Set<Visit>();
   #visitCount = 0;
@@ -78,6 +80,7 @@ export class SpaceLeafServer {
   readonly #lives = new WeakMap<Connection, AbortController>();
 
   constructor(node: Node, spaces: MemberSpaces, config: Config) {
+    this.news = new MemberNews(node);
     this.#node = node;
     this.#spaces = spaces;
     this.#config = config;
@@ -106,7 +109,9 @@ export class SpaceLeafServer {
       expectSilence(connection);
       void this.#serve(connection, async () => {
         const request = decodeRequest(bytes);
-        return [await this.#visitorOf(connection, request, life.signal), request.linked];
+        const visitor = await this.#visitorOf(connection, request, life.signal);
+        if (request.readsMembers) this.news.add(connection, life.signal);
+        return [visitor, request.linked];
       });
     };
   }

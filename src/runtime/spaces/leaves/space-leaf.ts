@@ -23,6 +23,7 @@ import type { Network, NetworkOptions } from '../../mesh/network.ts';
 import { now } from '../../node/node.ts';
 import { type Ending, type Preamble, spaceDial } from './dial.ts';
 import { KnownRights } from './known-rights.ts';
+import { SpareMembers } from './spare-members.ts';
 
 /** The latest answer, so that the leaf knows the holders when it starts. */
 const ANSWER_KEY = 'h\0\0l';
@@ -48,17 +49,21 @@ export class SpaceLeaf {
   readonly options: ReturnType<typeof spaceOptions>;
   readonly rights: KnownRights;
   readonly #name: string;
+  readonly #storage: OrderedStore;
   /** The holder of each open link. */
   readonly #links = new Map<Preamble, string>();
   #answer: SpaceAnswer | null = null;
   #quorums: Quorums | null = null;
   #refusal: SpaceStatus['refusal'] = null;
+  /** Undefined if the space uses the connections of a store, which knows all members. */
+  #spares: SpareMembers | undefined;
   #parts!: NetworkOptions;
   #network!: Network;
   #replica!: SpaceReplica;
 
   constructor(name: string, storage: OrderedStore) {
     this.#name = name;
+    this.#storage = storage;
     this.rights = new KnownRights(name, storage);
     this.#load(storage.get(ANSWER_KEY));
     this.options = spaceOptions({
@@ -99,8 +104,14 @@ export class SpaceLeaf {
     this.#parts = parts;
     parts.node.change((replica) => (this.#replica = new SpaceReplica(replica as Replica)));
     const wrapDial = (dial: DialOnce): DialOnce =>
-      spaceDial(dial, { begin: () => this.#begin(), ended: (...values) => this.#ended(...values) });
-    return (this.#network = create({ ...parts, wrapDial }));
+      spaceDial(dial, {
+        begin: () => this.#begin(),
+        listed: (...values) => this.#spares?.learn(...values),
+        ended: (...values) => this.#ended(...values),
+      });
+    const { mesh } = (this.#network = create({ ...parts, wrapDial }));
+    this.#spares = mesh && new SpareMembers(this.#storage, parts.node, mesh);
+    return this.#network;
   }
 
   get status(): SpaceStatus {
@@ -121,6 +132,7 @@ export class SpaceLeaf {
         cluster: node.cluster,
         linked: [...this.#links.values()].slice(0, LINKED_MAX),
         readsAccess: true,
+        readsMembers: this.#spares !== undefined,
       },
       allowed: (access) => (tokenId === this.rights.claims?.id ? this.#allowed(access) : NEW_TOKEN),
       answered: (answer, bytes) => (token === signIn?.token ? this.#answered(answer, bytes) : NEW_TOKEN),
@@ -164,6 +176,7 @@ export class SpaceLeaf {
     const before = JSON.stringify(this.status);
     const { config, changed } = this.#parts;
     if (preamble !== undefined) this.#links.delete(preamble);
+    this.#spares?.linkEnded();
     if (this.#refusal?.code === 'SpaceDeleted') return;
     if (code === 'SpaceDeleted') {
       const error = spaceDeleted(this.#name);
