@@ -145,6 +145,15 @@ export type { ExportOptions, RefreshOptions, SessionOptions, SyncedOptions } fro
 export type { Space } from './api/store/space/space-api.ts';
 export type { Store, TokenOptions } from './api/store/store.ts';
 export type { SpaceEvents, StoreEvents } from './api/store/events.ts';
+export type {
+  Device,
+  DeviceSpace,
+  DeviceStatus,
+  DropOptions,
+  LostSpace,
+  Tally,
+  UnsavedCounts,
+} from './api/types/device.ts';
 export type { StoreStatus } from './api/types/status.ts';
 export { open } from './api/store/open.ts';
 export type {

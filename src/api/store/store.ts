@@ -9,6 +9,7 @@ import type { IssueOptions } from '../../platform/auth/issuer.ts';
 import type { Coordinating } from '../../runtime/coordination/coordination.ts';
 import type { AgreementOperator } from '../../runtime/coordination/operator.ts';
 import type { SpacesOperator, SpacesWait } from '../../runtime/spaces/operator.ts';
+import type { Device } from '../types/device.ts';
 import type { DestroyOptions } from './destroying.ts';
 import type { AgreementFeature, Feature, SpaceFeatures } from './features/feature.ts';
 import type { Served } from './platform.ts';
@@ -30,6 +31,7 @@ export interface TokenOptions {
 export interface SpacesFeature extends Feature {
   readonly open: (name: string, options?: SpacesWait) => Promise<Space>;
   readonly operator: SpacesOperator;
+  readonly device: Device;
 }
 
 export interface StoreFeatures extends SpaceFeatures {
@@ -75,9 +77,10 @@ export class Store extends SpaceApi {
   /** Returns a handle for a work queue with at-least-once delivery. */
   readonly queue: Coordinating['queue'];
   /**
-   * Members only: opens a space, a named key space with its own clock. Its first write creates it. It never waits for
-   * the network, but at the limit of loaded spaces it waits up to `timeoutMs` (default 5,000) for one to be closed.
-   * Throws `SpacesOff`, `InvalidSpace`, `SpaceDeleted`, `Overloaded`. See docs/guides/SPACES.md.
+   * Opens a space, a named key space with its own clock. Its first write creates it. It never waits for the network.
+   * At the limit of loaded spaces, a member waits up to `timeoutMs` (default 5,000) for one to be closed. Throws
+   * `InvalidSpace`, `Overloaded`, on a member `SpacesOff` and `SpaceDeleted`, and on a leaf `TooManySpaces` and the
+   * errors of a storage. See docs/guides/SPACES.md.
    */
   readonly space: (name: string, options?: SpacesWait) => Promise<Space>;
 
@@ -96,6 +99,11 @@ export class Store extends SpaceApi {
   /** Members only: enables, lists, watches and deletes spaces, and reports where they are. */
   get spaces(): SpacesOperator {
     return this.#backend.features.spaces.operator;
+  }
+
+  /** Leaves only: lists and drops the spaces on this device, and waits until all of them are saved. */
+  get device(): Device {
+    return this.#backend.features.spaces.device;
   }
 
   /** Members only: turns agreement on, changes its voters, recovers it and reports its state. */
@@ -236,8 +244,8 @@ export class Store extends SpaceApi {
   }
 
   /**
-   * Leaves only: closes the store and removes its data from the disk and from the memory of every tab. Use it when the
-   * user signs out. Afterwards, handles and live values read as empty. Members keep their copies.
+   * Leaves only: closes the store and removes it, with all its spaces, from the disk and from the memory of every tab. Use
+   * it when the user signs out. Afterwards, handles and live values read as empty. Members keep their copies.
    *
    * Throws `WritesUnsent`, and changes nothing, while a write or a file is on no member, unless `isForced` is set. Also
    * throws `InvalidOption` for a member or a `Storage` of your own, `StorageClosed` after `close`, and `StorageFailed`;

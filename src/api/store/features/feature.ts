@@ -24,6 +24,8 @@ export interface Feature {
   status?(): SpacesStatus;
   /** A batch has closed. `paths` is null if it changed too many to list. It must not call the replica's inputs. */
   pathsChanged?(paths: readonly Path[] | null): void;
+  /** Called after each turn in which something happened. If `isWatched`, returns whether its status has changed. */
+  moved?(isWatched: boolean): boolean;
   /** Makes the feature's own writes durable. Called before a snapshot. */
   flush?(): Promise<void> | undefined;
   /** Called when the membership table has changed. */

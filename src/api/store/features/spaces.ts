@@ -22,6 +22,7 @@ import type { LocalSpace } from '../space/local-space.ts';
 import type { Space } from '../space/space-api.ts';
 import type { StoreHost } from '../space/store-host.ts';
 import type { SpacesFeature } from '../store.ts';
+import { LEAF_SPACES } from './refusing.ts';
 import type { CopySetting, runtimeOf, SpaceCopy } from './space-copy.ts';
 
 export interface MemberSpacesFeature extends SpacesFeature {
@@ -47,7 +48,7 @@ export function splitSpaces(options: OpenOptions): [limits: DriverLimits, others
   const { spaces, ...others } = options;
   if (spaces === undefined) return [{}, others];
   check('spaces', spaces, typeof spaces === 'object' && spaces !== null, 'an object such as { loadedMax: 2000 }');
-  check('spaces', spaces, options.role !== 'leaf', 'omitted for a leaf, which has one space');
+  check('spaces', spaces, options.role !== 'leaf', 'omitted for a leaf');
   checkNames(spaces, ['loadedMax', 'zone', 'weight']);
   const {
     loadedMax,
@@ -119,6 +120,7 @@ export function memberSpaces(space: LocalSpace, parts: SpacesParts): MemberSpace
   return {
     open: async (name, options) => (await member.open(name, options)).store as unknown as Space,
     operator: member,
+    device: LEAF_SPACES.device,
     leaves,
     observe: () => {
       if (member.copies === null || node.state !== 'open') return undefined;

@@ -313,7 +313,10 @@ export class LocalSpace implements SpaceBackend {
 
   /** Called after each turn of the event loop in which something happened. */
   #moved(): void {
-    if (this.readiness.moved(this.emitter.count('status') > 0)) this.emitStatus();
+    const isWatched = this.emitter.count('status') > 0;
+    let isChanged = this.readiness.moved(isWatched);
+    for (const feature of this.#features) if (feature.moved?.(isWatched)) isChanged = true;
+    if (isChanged) this.emitStatus();
   }
 
   emitStatus(): void {
