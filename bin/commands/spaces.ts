@@ -4,7 +4,7 @@ import { connect } from '../client.ts';
 import { confirm } from '../confirm.ts';
 import { jsonText } from '../controls.ts';
 import { EXIT, Failure } from '../failure.ts';
-import { namerOf, shellQuote } from '../format.ts';
+import { bytesText, namerOf, shellQuote } from '../format.ts';
 import { isTerminal, note, print, printJson, table, visible } from '../output.ts';
 import { type NodeOptions, sourceOf } from '../source.ts';
 import { copiesText, counted } from '../spaces-text.ts';
@@ -102,6 +102,30 @@ export async function where(name: string, { json, ...options }: NodeOptions): Pr
   const head = ['MEMBER', 'STATE', 'OWNER', 'REACHABLE'];
   for (const line of isTerminal ? table(head, rows) : rows.map((row) => row.join('\t'))) await print(line);
   note(`The name ${jsonText(name)} belongs to slot ${location.slot}, whether or not such a space exists.`);
+}
+
+export async function usage(name: string, { json, ...options }: NodeOptions): Promise<void> {
+  await using source = await sourceOf(options);
+  const answer = await source.client.spaces.usage(name);
+  if (json) return await printJson(answer);
+  const { keys, bytes, quota } = answer;
+  await print(`${counted(keys, 'key')}, ${bytesText(bytes)}`);
+  if (quota !== null) await print(`Quota: ${bytesText(quota.usedBytes)} of ${bytesText(quota.limitBytes)} used`);
+}
+
+export interface ReauthorizeOptions extends NodeOptions {
+  readonly user?: string;
+  /** ms */
+  readonly timeout?: number;
+}
+
+export async function reauthorize({ json, user, space, timeout, ...options }: ReauthorizeOptions): Promise<void> {
+  const client = connect(options);
+  const answer = await client.spaces.reauthorize({ user, space, timeoutMs: timeout });
+  if (json) return printJson(answer);
+  note(`${counted(answer.acknowledged.length, 'member')} will ask again now.`);
+  if (answer.missing.length === 0) return;
+  note(`These will when they are back: ${answer.missing.map(namerOf(await client.members())).join(', ')}`);
 }
 
 export interface DeleteSpaceOptions extends NodeOptions {

@@ -86,6 +86,7 @@ export function defineNode(program: Command): void {
         .default('strict'),
     )
     .option('--rules <file>', 'members: a JavaScript or TypeScript module with write rules for leaves and HTTP clients')
+    .option('--authorize <file>', 'members: a module whose function authorize says what a user may do in a space')
     .option(
       '--journal <entries>',
       'keep this many replaced or deleted values for hearsay explain; default: none',

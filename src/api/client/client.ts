@@ -54,7 +54,7 @@ export interface TokenOptions {
 export interface IssueOptions {
   /** The application's id of the user: 1–255 bytes of UTF-8, without control characters. */
   readonly user: string;
-  /** Key prefixes that the user may read. `read` and `write` together need 1–100 prefixes, or 0 with `spaces`. */
+  /** Key prefixes that the user may read. `read` and `write` together have up to 100. Default: none. */
   readonly read?: readonly string[] | undefined;
   /** Key prefixes that the user may read and write. */
   readonly write?: readonly string[] | undefined;
@@ -64,7 +64,10 @@ export interface IssueOptions {
   readonly quotaBytes?: number | undefined;
   /** Up to 100 named spaces, or prefixes of their names, such as `{ name: 'team:7', mode: 'write' }`. */
   readonly spaces?:
-    | readonly ({ readonly mode: 'read' | 'write' } & ({ readonly name: string } | { readonly prefix: string }))[]
+    | readonly ({ readonly mode: 'read' | 'write'; readonly keys?: readonly string[] | undefined } & (
+        | { readonly name: string }
+        | { readonly prefix: string }
+      ))[]
     | undefined;
   /** How many spaces each member creates for this user, 0–10,000. Default: 100. */
   readonly spacesMax?: number | undefined;

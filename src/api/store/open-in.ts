@@ -235,7 +235,7 @@ function listen(
   setRunningNode(parts.store, {
     gateway: member?.agreement.gateway,
     spaces: member?.spaces.operator,
-    spaceLeaves: () => member?.spaces.leaves.attached() ?? [],
+    spaceLeaves: () => member?.spaces.leaves.links() ?? [],
     links: () => node.status().links,
     arrivalOf: (link) => peers.arrivals.of(link),
     isRevoked: (_, token) => isRevoked(replica.engine, token),

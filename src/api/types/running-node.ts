@@ -5,7 +5,7 @@
 import type { TokenCheck } from '../../platform/auth/issuer.ts';
 import type { Gateway } from '../../runtime/coordination/gateway.ts';
 import type { LinkId, LinkStatus } from '../../core/protocol/terms.ts';
-import type { Arrival, ListedLeaf } from '../../runtime/mesh/arrivals.ts';
+import type { Arrival, ListedLink } from '../../runtime/mesh/arrivals.ts';
 import type { ApiSpaces } from './api-spaces.ts';
 import type { ApiStore } from './api-store.ts';
 
@@ -18,8 +18,8 @@ export interface RunningNode {
   readonly gateway?: (() => Promise<Gateway>) | undefined;
   /** Undefined on a leaf. */
   readonly spaces?: ApiSpaces | undefined;
-  /** The leaves that sync with this member's spaces, oldest first. */
-  readonly spaceLeaves?: (() => readonly ListedLeaf[]) | undefined;
+  /** The links of leaves to named spaces, oldest first. */
+  readonly spaceLeaves?: (() => readonly ListedLink[]) | undefined;
 }
 
 const nodes = new WeakMap<ApiStore, RunningNode>();

@@ -149,7 +149,7 @@ export class Peers implements Network {
     });
     if (id !== undefined && proven?.role !== 'leaf') for (const lanes of this.#users.lanes) lanes.add(id, connection);
     if (id !== undefined && !isDialer && proven?.role !== 'member') this.#users.channels?.add(connection);
-    if (id !== undefined) this.arrivals.add(id, connection, proven?.grant ?? null);
+    if (id !== undefined) this.arrivals.add(id, connection, proven);
     meshLink ??= this.mesh.accepted(connection);
   }
 

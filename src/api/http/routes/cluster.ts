@@ -117,7 +117,7 @@ const STATUS: Schema = object(
       { attached: COUNT, relayed: COUNT },
       {
         description:
-          'Present while spaces are enabled: the leaves that sync with a space here, and those that this member relays.',
+          'Present while spaces are enabled: the links of leaves that sync with a space here, and those that this member relays.',
       },
     ),
     peers: object({
@@ -133,6 +133,10 @@ const STATUS: Schema = object(
     refused: COUNTS,
     'agreement?': REPORT,
     'spaces?': SPACES_SUMMARY,
+    'leafCount?': {
+      ...COUNT,
+      description: 'Present with `spaces`: the connected leaves. A device with several spaces is one.',
+    },
   },
   { title: 'Status', description: 'The status of the node: `StoreStatus` in the library.' },
 );

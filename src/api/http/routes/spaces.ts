@@ -7,6 +7,8 @@ import type { NamesPage } from '../../../core/spaces/operations.ts';
 import { type SpacesSummary, summarize } from '../../../core/spaces/summary.ts';
 import type { SpaceChange } from '../../../runtime/spaces/operator.ts';
 import type { ApiSpaces } from '../../types/api-spaces.ts';
+import { runningNodeOf } from '../../types/running-node.ts';
+import { connectedLeaves } from '../data/connected-leaves.ts';
 import { coversSpace } from '../server/callers.ts';
 import { TIMEOUT_PARAMETER } from '../demands.ts';
 import { type Answer, type Call, isWrite, json, type Route, type ServerEvent } from '../route.ts';
@@ -107,11 +109,14 @@ export const SPACES_SUMMARY = object(
   { title: 'SpacesSummary', description: 'The placement, with moves grouped by member.' },
 );
 
-/** Returns the field `spaces` of the status. A data directory has no connections, so it has no placement. */
-export function spacesStatusOf({ context }: Call, state: string): { readonly spaces?: SpacesSummary } {
+/** Returns the fields `spaces` and `leafCount` of the status. A data directory has no connections, so it has no placement. */
+export function spacesStatusOf(
+  { context, store }: Call,
+  state: string,
+): { readonly spaces?: SpacesSummary; readonly leafCount?: number } {
   const spaces = context.spaces();
   if (spaces === undefined || spaces.copies === null || state !== 'open') return {};
-  return { spaces: summarize(spaces.placement()) };
+  return { spaces: summarize(spaces.placement()), leafCount: connectedLeaves(runningNodeOf(store)).length };
 }
 
 const PLACEMENT = object(

@@ -16,7 +16,7 @@ import { HearsayError } from '../../../../crdts/error.ts';
 import { FairShare, userOf } from '../../../core/cluster/fair-share.ts';
 import { spaceNotCovered } from '../../../core/cluster/space-grants.ts';
 import { checkSpaceName } from '../../../core/cluster/space-name.ts';
-import type { ListedLeaf } from '../../mesh/arrivals.ts';
+import type { ListedLink } from '../../mesh/arrivals.ts';
 import { FRAME_BYTES_MAX } from '../../../core/protocol/messages.ts';
 import {
   decodeRequest,
@@ -55,7 +55,7 @@ const FIRST_NUMBER = 10 ** 12;
 interface Visit extends Visitor {
   readonly number: number;
   readonly sinceMs: number;
-  /** Undefined while the space is loading. */
+  /** Undefined while the space is loading, and if the leaf is relayed. */
   attached?: AttachedLeaf;
 }
 
@@ -67,7 +67,7 @@ export class SpaceLeafServer {
   /** The leaves that sync with this member, oldest first. */
   readonly #visits = new Set<Visit>();
   #visitCount = 0;
-  #relayedCount = 0;
+  readonly #relayed = new Set<Visit>();
   readonly #node: Node;
   readonly #spaces: MemberSpaces;
   readonly #config: Config;
@@ -195,18 +195,23 @@ export class SpaceLeafServer {
   #relay(connection: Connection, visitor: Visitor, holder: string): boolean {
     const tunnel = this.#spaces.tunnel(holder, 'leaf', encodeVisitor(visitor));
     if (tunnel === undefined) return false;
-    this.#relayedCount++;
+    const visit = this.#visitOf(visitor);
+    this.#relayed.add(visit);
     relay(connection, tunnel, () => {
-      this.#relayedCount--;
+      this.#relayed.delete(visit);
       this.#lives.get(connection)?.abort(null);
       this.#own.delete(connection);
     });
     return true;
   }
 
+  #visitOf(visitor: Visitor): Visit {
+    return { ...visitor, number: FIRST_NUMBER + this.#visitCount++, sinceMs: Date.now() };
+  }
+
   async #attach(inner: Connection, visitor: Visitor): Promise<void> {
     const { space, address, proof } = visitor;
-    const visit: Visit = { ...visitor, number: FIRST_NUMBER + this.#visitCount++, sinceMs: Date.now() };
+    const visit = this.#visitOf(visitor);
     let isAnswered = false;
     let missed: [code: string, reason: string] | undefined;
     const outer: Connection = {
@@ -263,22 +268,24 @@ export class SpaceLeafServer {
 
   status(): { readonly spaceLeaves?: { readonly attached: number; readonly relayed: number } } {
     if (this.#spaces.copies === null) return {};
-    return { spaceLeaves: { attached: this.#visits.size, relayed: this.#relayedCount } };
+    return { spaceLeaves: { attached: this.#visits.size, relayed: this.#relayed.size } };
   }
 
-  /** The leaves that sync with this member, oldest first. */
-  attached(): ListedLeaf[] {
+  /** The links that sync with this member, and then those that it relays, each oldest first. */
+  links(): ListedLink[] {
     const linksOf = new Map<Node, ReadonlyMap<LinkId | void, LinkStatus>>();
-    return [...this.#visits].flatMap(({ space, address, proof, number, sinceMs, attached }) => {
-      if (attached === undefined) return [];
-      const { node, link } = attached;
+    const statusOf = ({ node, link }: AttachedLeaf): LinkStatus | undefined => {
       if (!linksOf.has(node)) linksOf.set(node, new Map(node.status().links.map((each) => [each.link, each])));
       const status = linksOf.get(node)?.get(link);
-      if (status?.role !== 'leaf') return [];
-      return [
-        { status: { ...status, link: number }, arrival: { address, sinceMs, grant: proof?.grant ?? null }, space },
-      ];
-    });
+      return status?.role === 'leaf' ? status : undefined;
+    };
+    const loaded = [...this.#visits].filter(({ attached }) => attached !== undefined);
+    return [...loaded, ...this.#relayed].map(({ space, address, proof, number, sinceMs, attached }) => ({
+      link: number,
+      arrival: { address, sinceMs, grant: proof?.grant ?? null, node: proof?.node },
+      space,
+      status: attached && (() => statusOf(attached)),
+    }));
   }
 
   /** Closes the connections that no space owns. */
