@@ -28,10 +28,11 @@ const REMEDIES: Readonly<Record<string, string>> = {
 };
 
 export interface PageNetworkOptions extends NetworkOptions {
-  readonly dial: DialOnce;
+  readonly dialAs: (node: Node) => DialOnce;
 }
 
 export class PageNetwork implements Network {
+  readonly dialAs: Network['dialAs'];
   readonly #config: Config;
   readonly #node: Node;
   readonly mesh: Mesh;
@@ -41,7 +42,9 @@ export class PageNetwork implements Network {
     if (!(event as { persisted?: boolean }).persisted) this.#node.change((replica, at) => replica.close(at));
   };
 
-  constructor({ config, node, dial, wrapDial }: PageNetworkOptions) {
+  constructor({ config, node, dialAs, wrapDial }: PageNetworkOptions) {
+    const dial = dialAs(node);
+    this.dialAs = dialAs;
     this.#config = config;
     this.#node = node;
     this.mesh = new Mesh({

@@ -145,10 +145,12 @@ function refuseIssuing(): never {
 function servicesOf(seal: typeof Seal | null): StoreServices {
   return {
     network: (parts) => {
-      const { node } = parts;
-      const self = (): SealSelf => ({ node: unhex(node.id), cluster: unhex(node.cluster ?? '') });
-      const dial = seal && parts.signIn?.dialling((token) => seal.sealedDial(dialSocket, token, self));
-      return new PageNetwork({ ...parts, dial: dial ?? dialInTheOpen });
+      const dialAs: PageNetwork['dialAs'] = (node) => {
+        const self = (): SealSelf => ({ node: unhex(node.id), cluster: unhex(node.cluster ?? '') });
+        const dial = seal && parts.signIn?.dialling((token) => seal.sealedDial(dialSocket, token, self));
+        return dial ?? dialInTheOpen;
+      };
+      return new PageNetwork({ ...parts, dialAs });
     },
     serve: async () => {
       throw notInBrowser('listening', 'Pages cannot accept connections.');

@@ -22,7 +22,7 @@ test.each([
   const network = new PageNetwork({
     config: { role: 'leaf', join: ['http://localhost:7717'], logger: silent },
     node: { id: 'page', members: () => members, dialFailed: () => {} },
-    dial: (url: string) => {
+    dialAs: () => (url: string) => {
       dialled.push(url);
       return { cancel: () => {} };
     },

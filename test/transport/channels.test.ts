@@ -6,11 +6,13 @@ import { type Connection, type DialOnce } from '../../src/platform/transport/con
 import { memoryNetwork } from '../support/memory-transport.ts';
 import { pair, Probe, transportContract } from './transport.contract.ts';
 
+const NODE = new Uint8Array(16);
+
 transportContract('a channel', async (accept) => {
   const network = memoryNetwork();
   const { url } = network.listen((connection) => void new Channels(connection, accept));
   const dial: DialOnce = (to, opened, failed) =>
-    network.dial(to, (connection) => opened(new Channels(connection).open('')), failed);
+    network.dial(to, (connection) => opened(new Channels(connection).open(NODE, '')), failed);
   const messageBytesMax = FRAME_BYTES_MAX + 512;
   return { dial, url, deadUrl: 'memory://nobody', stall: () => {}, close: async () => {}, messageBytesMax };
 });
@@ -38,7 +40,7 @@ async function connect() {
   void new Channels(there.connection, accept);
   const channels = new Channels(here.connection);
   const open = async (...queries: string[]): Promise<Probe[]> => {
-    const probes = queries.map((query) => new Probe(channels.open(query)));
+    const probes = queries.map((query) => new Probe(channels.open(NODE, query)));
     const count = there.messages.length;
     here.send('opened');
     await there.received(count + 1);
@@ -94,7 +96,7 @@ test.each([
   ['a truncated frame', []],
   ['an unknown kind', [9, 1]],
   ['credit for bytes that were never sent', [3, 1]],
-  ['an id that was used before', [0, 1]],
+  ['an id that was used before', [0, 1, ...NODE]],
 ])('%s closes the connection', async (_, rest) => {
   const { here, open } = await connect();
   await open('first');

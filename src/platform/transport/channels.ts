@@ -2,9 +2,10 @@
  * *Channels*: many connections inside the one between a leaf and a member. A channel stands for a dial with a query, and
  * needs no handshake of its own. Only the leaf opens channels.
  *
- *     0x43 · open · id · query          0x43 · close · id · code · reason
+ *     0x43 · open · id · node · query   0x43 · close · id · code · reason
  *     0x43 · data · id · message        0x43 · credit · bytes received since the previous credit
  *
+ * Each space of a leaf has its own node id, so `open` names one. A token proves no more about an id in a handshake.
  * Other messages pass through to the connection's owner, the replica of the default space.
  *
  * The channels of a connection share one send window, and take turns by message. So they cannot overflow the
@@ -12,8 +13,8 @@
  *
  * Limits: `CHANNELS_MAX` per connection, and `BUFFER_BYTES_MAX` queued per channel, as for any connection.
  */
-import { decodeUtf8, encodeUtf8, Reader, refuseUnless, Writer } from '../../../crdts/bytes.ts';
-import { FRAME_BYTES_MAX, WINDOW_BYTES_MAX } from '../../core/protocol/messages.ts';
+import { concat, decodeUtf8, encodeUtf8, Reader, refuseUnless, Writer } from '../../../crdts/bytes.ts';
+import { FRAME_BYTES_MAX, NODE_ID_BYTES, WINDOW_BYTES_MAX } from '../../core/protocol/messages.ts';
 import { BUFFER_BYTES_MAX, type Connection, messageTooLong } from './contract.ts';
 import type { SealedConnection } from './sealed.ts';
 
@@ -91,21 +92,23 @@ export class Channels {
   }
 
   /** The channel can be used at once. The member refuses by closing it. */
-  open(query: string): Connection {
+  open(node: Uint8Array, query: string): Connection {
     const channel = this.#add(++this.#lastId);
-    if (this.#ending === undefined) this.#connection.send(frameOf(OPEN, channel.id, encodeUtf8(query)));
+    if (this.#ending === undefined) this.#connection.send(frameOf(OPEN, channel.id, concat([node, encodeUtf8(query)])));
     else this.#close(channel, ...this.#ending);
     return channel.end;
   }
 
-  #add(id: number): Channel {
+  /** `node` is the id that the peer has named for the channel. */
+  #add(id: number, node?: Uint8Array): Channel {
     const connection = this.#connection;
+    const { proven } = connection as Partial<SealedConnection>;
     const channel: Channel = {
       id,
       queue: [],
       queuedBytes: 0,
       end: {
-        ...('proven' in connection && { proven: (connection as SealedConnection).proven }),
+        ...(proven && { proven: { ...proven, node: node ?? proven.node } }),
         remote: connection.remote,
         get bufferedBytes() {
           return channel.queuedBytes;
@@ -180,6 +183,7 @@ export class Channels {
   #read(bytes: Uint8Array): () => void {
     const reader = new Reader(bytes, 1);
     const [kind, number] = [reader.byte(), reader.varint()];
+    const node = kind === OPEN ? Uint8Array.from(reader.bytes(NODE_ID_BYTES)) : undefined;
     const body = reader.bytes(reader.left);
     if (kind === DATA) return () => this.#deliver(number, body, bytes.length);
     if (kind === CREDIT) {
@@ -192,7 +196,7 @@ export class Channels {
     const accept = this.#accept;
     refuseUnless(kind === OPEN && accept !== undefined && number > this.#lastId, 'a channel');
     return () => {
-      const { end } = this.#add((this.#lastId = number));
+      const { end } = this.#add((this.#lastId = number), node);
       if (this.#open.size <= CHANNELS_MAX) accept(end, text);
       else end.close('Overloaded', `A connection carries at most ${CHANNELS_MAX} channels. Close some spaces.`);
     };

@@ -140,7 +140,6 @@ interface Join {
 }
 
 export class Mesh {
-  readonly dial: DialOnce;
   /** Oldest first. */
   readonly dialled = new Set<DialledLink>();
   /** Called when `dialled` has grown. */
@@ -162,7 +161,6 @@ export class Mesh {
 
   constructor(options: MeshOptions) {
     this.#options = options;
-    this.dial = options.dial;
     this.#timers = options.timers ?? processTimers;
     this.#sightings = new RateLimit(SIGHTINGS_BURST, SIGHTINGS_PER_SECOND, this.#timers.now());
     this.#random = options.random ?? Math.random;

@@ -43,6 +43,8 @@ export interface Network {
   start(): void;
   /** Stays connected to whichever node answers at `url`. Throws `InvalidUrl`, `TooManyPeers`. */
   join(url: string): void;
+  /** Returns a dial that authenticates with the store's key or token, and with the id of `node`. */
+  dialAs(node: Node): DialOnce;
   /** Dials every missing node without waiting for its backoff. */
   redial(): void;
   /** Call when the membership table changes. */

@@ -54,6 +54,7 @@ export class Peers implements Network {
   readonly mesh: Mesh;
   readonly #listener: SealListener | null;
   readonly #options: NetworkOptions;
+  readonly #dialSocket: DialOnce;
   readonly #users: LinkUsers;
   #listening: Listening | null = null;
   #discovery: Discovery | null = null;
@@ -71,7 +72,8 @@ export class Peers implements Network {
     this.#node = node;
     this.#logger = logger;
     const pace = isWan ? 'wan' : 'lan';
-    const dial = this.#sealed((url, opened, failed) => dialSocket(url, opened, failed, SOCKET_OPTIONS));
+    this.#dialSocket = (url, opened, failed) => dialSocket(url, opened, failed, SOCKET_OPTIONS);
+    const dial = this.dialAs(node);
     this.mesh = new Mesh({
       self: () => node.id,
       role,
@@ -107,13 +109,14 @@ export class Peers implements Network {
     this.#machine = watchMachine({ changed: () => this.#addressesChanged() });
   }
 
-  #self(): SealSelf {
-    return { node: unhex(this.#node.id), cluster: unhex(this.#node.cluster ?? '') };
+  #self({ id, cluster } = this.#node): SealSelf {
+    return { node: unhex(id), cluster: unhex(cluster ?? '') };
   }
 
-  #sealed(dialSocket: DialOnce): DialOnce {
+  dialAs(node: Node): DialOnce {
+    const dialSocket = this.#dialSocket;
     const { key } = this.#config;
-    const self = (): SealSelf => this.#self();
+    const self = (): SealSelf => this.#self(node);
     if (key !== null) return sealedDial(dialSocket, { credentials: { kind: 'member', key }, self });
     return (
       this.#options.signIn?.dialling((token) =>

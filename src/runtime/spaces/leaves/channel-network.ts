@@ -9,14 +9,14 @@
  */
 import { HearsayError } from '../../../../crdts/error.ts';
 import { idle, type Timer } from '../../../platform/system/timers.ts';
-import type { Connection, Dial } from '../../../platform/transport/contract.ts';
+import type { Connection, Dial, DialOnce } from '../../../platform/transport/contract.ts';
 import { ended, NEVER_DIALLED, opened, REDIAL_CAP_MS } from '../../../platform/transport/redial.ts';
 import { provenOf } from '../../leaves/proven.ts';
 import { channelDial } from '../../mesh/channel-dial.ts';
 import { LATE_DIAL_MS } from '../../mesh/dialler.ts';
 import type { DialledLink, Mesh } from '../../mesh/mesh.ts';
 import type { Network, NetworkOptions, PeersStatus } from '../../mesh/network.ts';
-import { now } from '../../node/node.ts';
+import { type Node, now } from '../../node/node.ts';
 
 export interface SharedParts {
   readonly store: Network;
@@ -65,8 +65,8 @@ export class ChannelNetwork implements Network {
     if ([...this.#routes.values()].some(({ isOldHolder }) => isOldHolder !== true)) return;
     const link = this.#choose();
     if (link === undefined) return;
-    const { wrapDial = (dial) => dial } = this.#options;
-    const dial = wrapDial(link.relays ? channelDial(link) : this.#shared.mesh.dial);
+    const { node, wrapDial = (dial) => dial } = this.#options;
+    const dial = wrapDial(link.relays ? channelDial(link, () => node.id) : this.dialAs(node));
     const route: Route = {
       dial: dial(
         link.url,
@@ -141,6 +141,10 @@ export class ChannelNetwork implements Network {
 
   join(url: string): void {
     this.#shared.store.join(url);
+  }
+
+  dialAs(node: Node): DialOnce {
+    return this.#shared.store.dialAs(node);
   }
 
   status(): PeersStatus {

@@ -13,6 +13,8 @@ import { askLost } from './ask-lost.ts';
 import { ChannelNetwork } from './channel-network.ts';
 
 const ANSWER_MS = 60_000;
+/** The question about lost spaces depends only on the token. */
+const NOBODY = '0'.repeat(32);
 
 export class SharedNetwork {
   readonly #store: Network;
@@ -56,7 +58,7 @@ export class SharedNetwork {
     for (let at = 0; at < names.length; at += NAMES_MAX) {
       const link = [...this.#mesh.dialled].findLast(({ relays }) => relays);
       if (link === undefined) throw new HearsayError('Unreachable', 'No member can say which spaces are lost.');
-      const answer = await askLost(openChannel(link, LOST_QUERY), names.slice(at, at + NAMES_MAX), ANSWER_MS);
+      const answer = await askLost(openChannel(link, NOBODY, LOST_QUERY), names.slice(at, at + NAMES_MAX), ANSWER_MS);
       for (const [name, loss] of answer) losses.set(name, loss);
     }
     return losses;
