@@ -13,6 +13,8 @@ export interface Proxy {
   /** The port for new connections. Change it if the node restarts on another port. */
   targetPort: number;
   readonly connectionCount: number;
+  /** In both directions. */
+  readonly byteCount: number;
   close(): Promise<void>;
 }
 
@@ -40,6 +42,7 @@ export async function startProxy(targetPort: number, line?: Line): Promise<Proxy
   const sockets = new Set<Socket>();
   let isCut = false;
   let connectionCount = 0;
+  let byteCount = 0;
   const breakAll = (): void => {
     for (const socket of sockets) socket.destroy();
   };
@@ -59,6 +62,7 @@ export async function startProxy(targetPort: number, line?: Line): Promise<Proxy
       });
       if (line === undefined) socket.pipe(other);
       else relaySlowly(socket, other, line);
+      socket.on('data', (data) => (byteCount += data.length));
     }
   });
   await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
@@ -67,6 +71,9 @@ export async function startProxy(targetPort: number, line?: Line): Promise<Proxy
     targetPort,
     get connectionCount() {
       return connectionCount;
+    },
+    get byteCount() {
+      return byteCount;
     },
     cut() {
       isCut = true;

@@ -147,7 +147,7 @@ export async function openIn(environment: Environment, options: OpenOptions): Pr
           space,
           platform,
           signIn,
-          network: (parts) => new Peers(parts, environment.dial, { lanes: [] }),
+          storeNetwork: () => peers,
           equip: (named) => leafFeatures(environment, named, signIn),
         },
         home === null ? inMemory : environment.directories.spaces(home, space),
@@ -187,7 +187,7 @@ export async function openIn(environment: Environment, options: OpenOptions): Pr
       SignIn: (options.token ?? options.user) === undefined ? undefined : SignIn,
       equip,
     });
-    await leaf?.start(peers).catch(async (error: unknown) => {
+    await leaf?.start().catch(async (error: unknown) => {
       await store.close();
       throw error;
     });

@@ -20,12 +20,20 @@ export interface SpaceStorages extends Pick<Shelf<Loaded>, 'erase' | 'sizeOf' | 
 
 export interface LeafSpaces extends SpacesFeature {
   readonly device: DeviceSpaces<ConnectedSpace>;
-  /** Call once the store has started, with its network. */
-  start(network: Network): Promise<void>;
+  /** Call once the store has started. */
+  start(): Promise<void>;
+}
+
+export interface LeafHome extends Omit<DeviceHome, 'network'> {
+  /** Returns the network of the default space, which is created after its features. */
+  readonly storeNetwork: () => Network;
 }
 
 /** Without `storages`, as for a `Storage` of the app's own, no space can be opened. */
-export function leafSpaces(home: DeviceHome, storages: SpaceStorages | undefined): LeafSpaces {
+export function leafSpaces(leaf: LeafHome, storages: SpaceStorages | undefined): LeafSpaces {
+  let network: SharedNetwork | undefined;
+  const shared = (): SharedNetwork => (network ??= new SharedNetwork(leaf.storeNetwork()));
+  const home: DeviceHome = { ...leaf, network: (options) => shared().create(options) };
   const place = storages ?? { open: refuseStorage, erase: async () => {}, sizeOf: async () => 0 };
   const guard = (writer: LocalSpace): void => {
     if (!isComposing) return;
@@ -48,7 +56,7 @@ export function leafSpaces(home: DeviceHome, storages: SpaceStorages | undefined
   return {
     operator: LEAF_SPACES.operator,
     device,
-    start: (network) => device.start(new SharedNetwork(network)),
+    start: () => device.start(shared()),
     open: async (name) => {
       if (storages === undefined) refuseStorage();
       const { loaded, release } = await device.retain(name);
