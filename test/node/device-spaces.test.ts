@@ -1,15 +1,21 @@
 /** `store.space` and `store.device` on a leaf in Node, against a running member. */
 import { cpSync, existsSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
+import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { TURNS_MAX } from '../../src/api/store/device/background.ts';
+import { Client } from '../../src/api/client/index.ts';
 import { refusedWrites, withheldWrites } from '../../src/app/accounts/index.ts';
 import {
+  backupInfo,
+  compact,
   generateKey,
   type IssueOptions,
   issueToken,
   type LostSpace,
   type OpenOptions,
+  openReadOnly,
+  restore,
   type Store,
 } from '../../src/index.ts';
 import { DATA_FILE } from '../../src/platform/storage/lmdb/directory.ts';
@@ -274,3 +280,37 @@ test.each(['lost', 'deleted'])(
     expect(await read(again, 'team:kept')).toBe('team:kept');
   },
 );
+
+test('inspection, compaction and backups of a directory account for its spaces', async () => {
+  const dir = temporaryDir();
+  const leaf = await openLeaf(null, { dir, ...OFFLINE });
+  await write(leaf, 'team:1');
+  await write(leaf, 'team:2', 'x'.repeat(900_000));
+  await leaf.close();
+  const second = await openLeaf(null, { dir, ...OFFLINE });
+  await write(second, 'team:2', 'short');
+  await second.close();
+  const { bytesBefore, bytesAfter } = await compact({ dir, salvage: true });
+  expect(bytesBefore - bytesAfter).toBeGreaterThan(800_000);
+
+  const [whole, one] = [join(temporaryDir(), 'whole'), join(temporaryDir(), 'one')];
+  {
+    await using view = await openReadOnly({ dir });
+    const client = new Client('http://directory', { fetch: view.fetch });
+    expect((await client.status()).device).toMatchObject({ isSaved: false, unsent: 3, spaces: 2 });
+    expect(await client.spaces.list({ limit: 1 })).toEqual({ names: ['team:1'], next: 'team:1' });
+    expect(await view.spaces.list({ after: 'team:1' })).toEqual({ names: ['team:2'], next: null });
+    expect(await client.space('team:2').register('title').get()).toBe('short');
+    expect(await outcomeOf(view.space('team:3'))).toBe('StorageMissing');
+    await writeFile(whole, view.backup());
+    await writeFile(one, (await view.space('team:1')).backup());
+  }
+  expect((await backupInfo(whole)).spacesLeftOut).toBe(2);
+  const restored = join(temporaryDir(), 'restored');
+  expect(await restore({ dir: restored, files: [one] })).toMatchObject({ space: 'team:1' });
+  const server = await member();
+  await (await openLeaf(server, { dir: restored, space: 'team:1' })).synced();
+  expect(await read(server, 'team:1')).toBe('team:1');
+  await (await openLeaf(server, { dir })).device.saved();
+  expect(await read(server, 'team:2')).toBe('short');
+});

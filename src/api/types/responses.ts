@@ -128,7 +128,7 @@ export interface Target extends Omit<TargetStatus, 'sources' | 'refusal'> {
 /** The fields of a store's status that `Status` declares as they are. */
 type CommonStatus = Omit<
   StoreStatus,
-  'clockTrouble' | 'members' | 'sync' | 'state' | 'peers' | 'refused' | 'signIn' | 'space' | 'spaceLeaves'
+  'clockTrouble' | 'members' | 'sync' | 'state' | 'peers' | 'refused' | 'signIn' | 'space' | 'local' | 'spaceLeaves'
 >;
 
 /** The response of `GET /v1/status`. It has more fields than are declared here; see docs/reference/HTTP.md. */

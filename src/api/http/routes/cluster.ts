@@ -113,6 +113,10 @@ const STATUS: Schema = object(
           'Present on a leaf. `onlyHere`: writes that no member is known to have. `savedOn`: members that have all writes. `offlineSinceMs`: since when no member has been connected.',
       },
     ),
+    'device?': object(
+      { isSaved: BOOLEAN, unsent: COUNT, withheld: COUNT, refused: COUNT, uncounted: COUNT, spaces: COUNT },
+      { description: 'Present on a leaf: its unsaved work in all spaces, and the number of its named spaces.' },
+    ),
     'spaceLeaves?': object(
       { attached: COUNT, relayed: COUNT },
       {

@@ -11,16 +11,17 @@ import { storeClosed } from '../../../platform/storage/refusals.ts';
 import { checkWait } from '../../../platform/system/checks.ts';
 import { type WaitOptions, Waiters } from '../../../platform/system/waiters.ts';
 import type { SignIn } from '../../../runtime/leaves/sign-in.ts';
+import { listedIn } from '../../../runtime/leaves/space-list.ts';
 import type { SharedNetwork } from '../../../runtime/spaces/leaves/shared-network.ts';
 import type { Device, DeviceSpace, DeviceStatus, DropOptions } from '../../types/device.ts';
 import { checkSent, type DestroyedSpaces } from '../destroying.ts';
 import type { LocalSpace } from '../space/local-space.ts';
 import { Background } from './background.ts';
+import { entryOf } from './entries.ts';
 import { watchLosses } from './loss-watch.ts';
 import type { Loaded, Shelf } from './shelf.ts';
 import { Slot, type SlotParts } from './slot.ts';
-import { entriesIn } from './space-list.ts';
-import { NOTHING, Tallier, totalOf } from './tally.ts';
+import { deviceStatusOf, NOTHING, Tallier, totalOf } from './tally.ts';
 
 /** Each costs about 300 bytes of memory while it is closed. */
 export const DEVICE_SPACES_MAX = 10_000;
@@ -52,7 +53,8 @@ export class DeviceSpaces<Space extends Loaded> implements Device, DestroyedSpac
     this.#signIn = signIn;
     this.#tallier = new Tallier(home);
     this.#parts = { home, shelf, rightsIn: (name) => this.#rightsIn(name), changed: () => this.#changed() };
-    for (const [name, entry] of entriesIn(home.storage)) this.#slots.set(name, new Slot(this.#parts, name, entry));
+    for (const [name, bytes] of listedIn(home.storage))
+      this.#slots.set(name, new Slot(this.#parts, name, entryOf(bytes)));
     home.attach({
       status: () => ({ device: this.status() }),
       moved: (isWatched) => this.#moved(isWatched),
@@ -183,13 +185,8 @@ export class DeviceSpaces<Space extends Loaded> implements Device, DestroyedSpac
     const { context } = this.#home;
     const present = context.isDestroyed ? [] : this.#present;
     const tallies = context.isDestroyed ? [] : [this.#tallier.read(), ...present.map(({ tally }) => tally)];
-    const sums = { unsent: this.#parts.shelf.homeFiles?.() ?? 0, withheld: 0, refused: 0 };
-    let uncounted = Number(this.#isDiscovering);
-    for (const tally of tallies) {
-      if (tally === undefined) uncounted++;
-      else for (const kind of ['unsent', 'withheld', 'refused'] as const) sums[kind] += tally[kind];
-    }
-    const status = { isSaved: totalOf(sums) + uncounted === 0, ...sums, uncounted, spaces: present.length };
+    tallies.push(this.#isDiscovering ? undefined : { ...NOTHING, unsent: this.#parts.shelf.homeFiles?.() ?? 0 });
+    const status = deviceStatusOf(tallies, present.length);
     // A caller that sees an unreported status must also be told when the reported one returns.
     if (this.#reported !== '' && this.#reported !== JSON.stringify(status)) this.#reported = '';
     return status;

@@ -4,7 +4,7 @@ import { failureOf } from '../../../runtime/node/failure.ts';
 import type { LostSpace, Tally } from '../../types/device.ts';
 import type { LocalSpace } from '../space/local-space.ts';
 import type { Loaded, Shelf } from './shelf.ts';
-import { type Entry, saveEntry } from './space-list.ts';
+import { type Entry, saveEntry } from './entries.ts';
 import { NOTHING, totalOf } from './tally.ts';
 
 /** How long the background leaves a space alone after it has failed. */

@@ -1,7 +1,8 @@
 /** Counts the user's work in one space of a leaf that is on no member. */
+import type { OrderedStore } from '../../../../crdts/store.ts';
 import { REFUSED, UNLISTED } from '../../../core/replica/stored-refusals.ts';
 import { FINAL, LACKING, WITHHELD, WITHHELD_END } from '../../../core/replica/withholding.ts';
-import type { Tally, UnsavedCounts } from '../../types/device.ts';
+import type { DeviceStatus, Tally, UnsavedCounts } from '../../types/device.ts';
 import type { LocalSpace } from '../space/local-space.ts';
 import { withheldIn } from '../space/withheld-items.ts';
 
@@ -35,18 +36,33 @@ export class Tallier {
     const unsent = state === 'held' || replica.isDirty ? node.unsentCount() : 0;
     if (!this.#isStale && this.#last?.unsent === unsent && this.#last.state === state) return this.#last;
     this.#isStale = false;
-    const { store } = replica.engine;
     try {
-      const withheld =
-        state === 'held'
-          ? countOf(store.range(WITHHELD, WITHHELD_END), ([, [mark]]) => mark === LACKING || mark === FINAL)
-          : countOf(withheldIn(store));
-      return (this.#last = { state, unsent, withheld, refused: countOf(store.range(REFUSED, REFUSED + UNLISTED)) });
+      return (this.#last = { state, unsent, ...handedBackIn(replica.engine.store, state) });
     } catch {
       // The storage reports its own failure.
       return (this.#last = undefined);
     }
   }
+}
+
+export function handedBackIn(store: OrderedStore, state: Tally['state']): Omit<UnsavedCounts, 'unsent'> {
+  // While a space is held, a withheld write that no member has checked still counts as unsent.
+  const withheld =
+    state === 'held'
+      ? countOf(store.range(WITHHELD, WITHHELD_END), ([, [mark]]) => mark === LACKING || mark === FINAL)
+      : countOf(withheldIn(store));
+  return { withheld, refused: countOf(store.range(REFUSED, REFUSED + UNLISTED)) };
+}
+
+/** Sums the tallies. Undefined stands for one that is unknown. */
+export function deviceStatusOf(tallies: readonly (UnsavedCounts | undefined)[], spaces: number): DeviceStatus {
+  const sums = { unsent: 0, withheld: 0, refused: 0 };
+  let uncounted = 0;
+  for (const tally of tallies) {
+    if (tally === undefined) uncounted++;
+    else for (const kind of ['unsent', 'withheld', 'refused'] as const) sums[kind] += tally[kind];
+  }
+  return { isSaved: totalOf(sums) + uncounted === 0, ...sums, uncounted, spaces };
 }
 
 function countOf<Item>(items: Iterable<Item>, counts = (_: Item): boolean => true): number {

@@ -7,6 +7,7 @@
 import { createHash } from 'node:crypto';
 import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
+import { HearsayError } from '../../../../crdts/error.ts';
 import { statOf } from './directory.ts';
 
 export const SPACES_DIR = 'spaces';
@@ -27,6 +28,14 @@ export function spaceDirectories(dir: string): string[] {
   return readdirSync(parent)
     .filter((name) => DIRECTORY_NAME.test(name))
     .map((name) => join(parent, name));
+}
+
+/** Throws `StorageMissing` if the store in `dir` is what an interrupted `destroy` has left. */
+export function refuseDestroyed(dir: string): void {
+  if (statOf(join(dir, DESTROYED_FILE)) === undefined) return;
+  throw new HearsayError('StorageMissing', `The store in ${dir} was destroyed. Open it to remove what is left.`, {
+    dir,
+  });
 }
 
 /** The size of the files in one space's directory. */

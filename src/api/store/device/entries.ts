@@ -1,18 +1,14 @@
 /**
- * The durable list of a device's spaces. It is kept in the storage of the default space, under keys that are not records.
+ * The entries of the durable list of a device's spaces (src/runtime/leaves/space-list.ts). They are stored as JSON.
  *
  * Invariant: a tally in the list is never too low. An entry loses its tally, durably, before its space is loaded, and gets
  * a new one when the space has closed. After a crash, the spaces without a tally are loaded and counted.
  */
-import { decodeUtf8, encodeUtf8, fromByteString, toByteString } from '../../../../crdts/bytes.ts';
-import type { OrderedStore } from '../../../../crdts/store.ts';
+import { decodeUtf8, encodeUtf8 } from '../../../../crdts/bytes.ts';
 import { isCount } from '../../../platform/system/checks.ts';
+import { listKeyOf } from '../../../runtime/leaves/space-list.ts';
 import type { Tally } from '../../types/device.ts';
 import type { LocalSpace } from '../space/local-space.ts';
-
-/** Followed by a space's name in UTF-8. The value is an `Entry` in JSON. */
-export const SPACE_LIST = 'h\0\0e';
-export const SPACE_LIST_END = 'h\0\0f';
 
 export interface Entry {
   readonly tally?: Tally | undefined;
@@ -22,13 +18,8 @@ export interface Entry {
   readonly isErasing?: true;
 }
 
-export function* entriesIn(store: OrderedStore): Generator<[name: string, entry: Entry]> {
-  for (const [key, bytes] of store.range(SPACE_LIST, SPACE_LIST_END))
-    yield [decodeUtf8(fromByteString(key.slice(SPACE_LIST.length))), entryOf(bytes)];
-}
-
 /** A corrupt entry is one without a tally. */
-function entryOf(bytes: Uint8Array): Entry {
+export function entryOf(bytes: Uint8Array): Entry {
   try {
     const entry = JSON.parse(decodeUtf8(bytes)) as Entry;
     const { unsent, withheld, refused } = entry.tally ?? {};
@@ -41,7 +32,7 @@ function entryOf(bytes: Uint8Array): Entry {
 
 /** Stores or deletes an entry. Resolves when that is durable. It also works while the store is closing. */
 export function saveEntry({ node, storage }: LocalSpace, name: string, entry: Entry | undefined): Promise<void> {
-  const key = SPACE_LIST + toByteString(encodeUtf8(name));
+  const key = listKeyOf(name);
   node.keepAll(() => (entry === undefined ? storage.delete(key) : storage.put(key, encodeUtf8(JSON.stringify(entry)))));
   return node.flush();
 }
