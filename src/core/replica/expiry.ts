@@ -19,6 +19,9 @@ import type { ExpiryTurns } from './expiry-turns.ts';
 /** The prefix of the contents of files (src/runtime/files/records.ts). Only the record that keeps a copy expires. */
 export const FILE_CONTENTS: Path = `${SYSTEM}F`;
 
+/** The prefix of what a move into this space has noted (src/runtime/backup/move-plan.ts). */
+export const MOVE_NOTES: Path = `${SYSTEM}v`;
+
 const RECORDS_A_SWEEP = 500;
 
 export interface ExpiryParts {
@@ -63,7 +66,12 @@ export class Expiry {
   #isMine(path: Path): boolean {
     if (path.startsWith(OPERATIONS)) return true;
     if (this.#parts.turns === null) return false;
-    return !path.startsWith(SYSTEM) || path.startsWith(REVOKED) || path.startsWith(FILE_CONTENTS);
+    return (
+      !path.startsWith(SYSTEM) ||
+      path.startsWith(REVOKED) ||
+      path.startsWith(FILE_CONTENTS) ||
+      path.startsWith(MOVE_NOTES)
+    );
   }
 
   /**

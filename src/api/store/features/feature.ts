@@ -11,6 +11,7 @@ import type { Path } from '../../../../crdts/path.ts';
 import type { FileAnswer, FileRequest } from '../../../core/protocol/files.ts';
 import type { Connection, DialOnce } from '../../../platform/transport/contract.ts';
 import type { SealSelf } from '../../../platform/transport/seal-dialer.ts';
+import type { FileTransfer } from '../../../runtime/backup/file-transfer.ts';
 import type { Coordinating } from '../../../runtime/coordination/coordination.ts';
 import type { Gateway } from '../../../runtime/coordination/gateway.ts';
 import type { AgreementOperator } from '../../../runtime/coordination/operator.ts';
@@ -52,6 +53,8 @@ export type LeafDial = (self: () => SealSelf) => Promise<DialOnce>;
 export interface FilesFeature extends Feature {
   /** Members only: carries out a request on this node. */
   readonly ask?: AskMember;
+  /** Members only: for the HTTP API, exports, imports and moves. */
+  readonly transfer?: FileTransfer;
   /** Leaves only. */
   readonly dial?: LeafDial;
   /** The name of a page's store, if the browser keeps it. */

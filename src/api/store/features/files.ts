@@ -1,5 +1,6 @@
 /** The files feature of a member, which stores, serves and frees contents. A leaf only dials members for them. */
 import { FILES_QUERY } from '../../../core/protocol/files.ts';
+import { FileTransfer } from '../../../runtime/backup/file-transfer.ts';
 import { FileContents } from '../../../runtime/files/contents.ts';
 import { FileServer } from '../../../runtime/files/server.ts';
 import { FileSweeper } from '../../../runtime/files/sweeper.ts';
@@ -17,6 +18,7 @@ export function memberFiles({ node, config, emitter }: LocalSpace): FilesFeature
   });
   return {
     ask: (request, bytes) => contents.ask(request, bytes),
+    transfer: new FileTransfer(node, (...values) => contents.ask(...values), config.dir),
     serverFor: (url) => (asksForFiles(url) ? server : undefined),
   };
 }
