@@ -134,10 +134,11 @@ export async function openIn(environment: Environment, options: OpenOptions): Pr
 
   const equip: StoreParts['equip'] = (space, signIn) => {
     if (role === 'member') {
+      const files = memberFiles(space);
       member = {
-        files: memberFiles(space),
+        files,
         agreement: (voting = memberAgreement(space, vote)),
-        spaces: memberSpaces(space, { platform, limits, rights, preloaded, peers: () => peers.status() }),
+        spaces: memberSpaces(space, { platform, limits, rights, files, preloaded, peers: () => peers.status() }),
       };
       answerForwarded(member.spaces.operator, () => space.context.space as Store, { logger, spans });
     } else if (config.space === undefined) {
@@ -211,8 +212,7 @@ function leafFeatures(
       : sealedDial(environment.dial, { credentials: { kind: 'leaf', token }, self });
   };
   return {
-    // Files belong to the default space.
-    files: space.config.space === undefined ? { dial } : undefined,
+    files: { dial, space: space.config.space },
     agreement: leafAgreement(space, dial),
   };
 }
