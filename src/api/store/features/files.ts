@@ -39,7 +39,11 @@ export function memberFiles({ node, config, emitter }: LocalSpace): MemberFiles 
       return (site) => {
         const files = named.loaded(site);
         const ask: FileContents['ask'] = (...values) => files.contents.ask(...values);
-        return { ask, transfer: new FileTransfer(site.node, ask, config.dir), close: async () => named.unloaded(files) };
+        return {
+          ask,
+          transfer: new FileTransfer(site.node, ask, config.dir),
+          close: async () => named.unloaded(files),
+        };
       };
     },
   };
