@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest';
 import { generateKey, issueToken, type Store } from '../../src/index.ts';
 import { holdersOf, openHiddenCluster } from '../support/spaces.ts';
-import { afterEachTidy, openStore } from '../support/stores.ts';
+import { afterEachTidy, openStore, until } from '../support/stores.ts';
 
 afterEachTidy();
 
@@ -55,4 +55,38 @@ test.each([
   expect((await leaf.refresh('plan', { r: 'quorum', ...PATIENT })).missing).toEqual(missing);
   await expect(next.replicated({ copies: 'all', timeoutMs: 300 })).rejects.toMatchObject({ code: 'QuorumNotReached' });
   await expect(leaf.refresh('plan', { r: 'all', timeoutMs: 300 })).rejects.toMatchObject({ code: 'QuorumNotReached' });
+});
+
+test('[same-list] a write that waits while the holders change is confirmed only by members that have it', async () => {
+  const members = await openHiddenCluster(3, { key, copies: 2 });
+  const { holders, others } = holdersOf(members, 'team:7');
+  const [kept, lost, relay] = [...holders, ...others] as [Store, Store, Store];
+  const lostId = idOf(lost);
+  const leaf = await openStore({
+    storage: 'memory',
+    role: 'leaf',
+    space: 'team:7',
+    join: [relay.address as string],
+    token,
+  });
+  await leaf
+    .with({ w: 'all', ...PATIENT })
+    .register('plan')
+    .set('first');
+  await lost.close();
+  // The relay is no holder, so its guest copy must not count.
+  const guest = await relay.space('team:7');
+  const write = await leaf.register('plan').set('second');
+  const waiting = write.replicated({ copies: 'all', timeoutMs: 50_000 });
+  await until(() => guest.register('plan').get() === 'second');
+  await expect(write.replicated({ copies: 'all', timeoutMs: 300 })).rejects.toMatchObject({
+    facts: { missing: expect.arrayContaining([lostId]) },
+  });
+  await guest.close();
+
+  await kept.remove(lostId, { isForced: true });
+  const { acknowledged } = await waiting;
+  const listed = kept.spaces.where('team:7').holders.map(({ node }) => node);
+  expect(acknowledged).toContain(idOf(kept));
+  expect([listed.includes(lostId), acknowledged.every((node) => listed.includes(node))]).toEqual([false, true]);
 });

@@ -669,6 +669,13 @@ export const MUTANTS: readonly Mutant[] = [
     profile: 'membership',
   },
   {
+    rule: 'leaf-counts',
+    without: 'a member reports only the dots that the other member has',
+    failure: 'FalseAcknowledgement',
+    patches: [patch('src/core/replica/leaf-quorums.ts', '.minus(peer.behind);', ';')],
+    profile: 'quorums',
+  },
+  {
     rule: 'durable-ack',
     without: 'an acknowledgement counts once it is durable',
     failure: 'FalseAcknowledgement',

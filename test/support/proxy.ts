@@ -13,6 +13,8 @@ export interface Proxy {
   /** The port for new connections. Change it if the node restarts on another port. */
   targetPort: number;
   readonly connectionCount: number;
+  /** The connections that have not ended. */
+  readonly openCount: number;
   /** In both directions. */
   readonly byteCount: number;
   close(): Promise<void>;
@@ -71,6 +73,9 @@ export async function startProxy(targetPort: number, line?: Line): Promise<Proxy
     targetPort,
     get connectionCount() {
       return connectionCount;
+    },
+    get openCount() {
+      return Math.ceil(sockets.size / 2);
     },
     get byteCount() {
       return byteCount;

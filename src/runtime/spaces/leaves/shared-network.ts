@@ -27,8 +27,12 @@ export class SharedNetwork {
     if (store.mesh === undefined) throw new TypeError('Only the network of a store can be shared.');
     this.#store = store;
     this.#mesh = store.mesh;
+    let [oldest] = this.#mesh.dialled;
     this.#mesh.onDialled = () => {
-      const isFirst = this.#mesh.dialled.size === 1;
+      // After a new token, the first new link may open before the last old one has ended.
+      const { dialled } = this.#mesh;
+      const isFirst = oldest === undefined || !dialled.has(oldest);
+      if (isFirst) [oldest] = dialled;
       // The mesh reports a link while the default space's replica is still handling its hello.
       queueMicrotask(() => {
         for (const space of this.#spaces) space.redial();
@@ -42,7 +46,7 @@ export class SharedNetwork {
     return new ChannelNetwork(options, { store: this.#store, mesh: this.#mesh, running: this.#spaces });
   }
 
-  /** Calls `listener` whenever the store reaches a member after it had none, and at once if it has one. */
+  /** Calls `listener` at once if the store has a link, and for a new link if its oldest one has ended since the last call. */
   onLinked(listener: () => void): () => void {
     this.#listeners.add(listener);
     if (this.#mesh.dialled.size > 0) listener();
