@@ -64,7 +64,7 @@ export async function open(options: OpenOptions): Promise<Store> {
     return {
       // Files belong to the default space.
       files: spaces ? undefined : { name: keptName, hash: sha256, dial },
-      agreement: pageAgreement({ context, name: keptName, isInSpace: spaces !== null, dial }),
+      agreement: pageAgreement({ context, name: keptName && (spaces?.nameInSpace(name, space) ?? name), dial }),
       spaces: LEAF_SPACES,
     };
   };
@@ -96,7 +96,7 @@ export async function open(options: OpenOptions): Promise<Store> {
   const backend = new TabStore(shared, tabs, features);
   const store = (context.space = new Store(backend));
   await backend.start(seal);
-  if (!spaces) void seal?.guardViews(name, features.agreement);
+  void seal?.guardViews(shared.name, features.agreement);
   context.opened();
   return store;
 }

@@ -91,7 +91,7 @@ test('a token opens only the spaces that it names, with their modes', async () =
   expect(reader.register('plan').get()).toBe('secret');
   expect(codeThrown(() => reader.register('plan').set('mine'))).toBe('NotPermitted');
   expect(codeThrown(() => filesOf(reader))).toBe('InvalidOption');
-  expect(await outcomeOf(reader.agreed('a').get())).toBe('InvalidOption');
+  expect(await outcomeOf(reader.agreed('a').get())).toBe('AgreementOff');
   const outside = await openStore({ storage: 'memory', role: 'leaf', join: [member.address as string], token });
   await outside.synced();
   expect([...outside.keys('')]).toEqual([]);

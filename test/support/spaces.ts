@@ -11,6 +11,12 @@ export const QUICK_SPACES: DriverLimits = { idleMs: 400, compareMs: 200, retryMs
 export const spacesOption = (limits: DriverLimits = {}): NonNullable<OpenOptions['spaces']> =>
   ({ [Symbol.for('hearsay.spaces.limits')]: { ...QUICK_SPACES, ...limits } }) as object;
 
+/** Members share this process, so a busy one must not look dead to the others. */
+export const PATIENT = {
+  pace: { roundDelayMs: 20, checkMs: 200, silenceMs: 10_000, sweepMs: 50 },
+  detector: { heartbeatS: 0.2, deviationMinS: 0.15 },
+} as const;
+
 export interface MemberOptions extends OpenOptions {
   readonly limits?: DriverLimits | undefined;
 }
@@ -21,9 +27,7 @@ export function openMember({ limits, ...options }: MemberOptions = {}, others: r
     ...(options.dir === undefined && { storage: 'memory' }),
     listen: { port: 0, console: false },
     join: others.slice(0, 1).map((store) => store.address as string),
-    // Members share this process, so a busy one must not look dead to the others.
-    pace: { roundDelayMs: 20, checkMs: 200, silenceMs: 10_000, sweepMs: 50 },
-    detector: { heartbeatS: 0.2, deviationMinS: 0.15 },
+    ...PATIENT,
     spaces: spacesOption(limits),
     ...options,
   });

@@ -11,8 +11,6 @@
  * library, including bigints, dates and bytes. Errors are `ClientError`, with the codes in docs/reference/ERRORS.md. An
  * aborted call throws the reason of its signal.
  */
-import type { Storable, Value } from '../../../crdts/value.ts';
-import type { AgreedKey, HeldLock, LeaseHandle, LockOptions, Queue } from '../../runtime/coordination/coordination.ts';
 import type { AgreementReport, InitOptions, RecoverOptions } from '../../runtime/coordination/operator.ts';
 import type { Finding } from '../diagnosis/diagnosis.ts';
 import type {
@@ -27,7 +25,6 @@ import type {
   Topology,
   Usage,
 } from '../types/responses.ts';
-import { lazyHandle, loaded } from './coordinating.ts';
 import type { CallOptions } from './requests.ts';
 import { ClientError, idSegment, type SenderOptions, type SendOptions, textOf } from './http.ts';
 import { Sender } from './sender.ts';
@@ -124,28 +121,6 @@ export class Client extends RemoteSpace {
   }
 
   // ---------------------------------------------------------------- agreement (docs/guides/AGREEMENT.md)
-
-  /** Returns a handle for a linearizable key. Its local view is that of the node. */
-  agreed<T extends Storable<T> = Value>(key: string): AgreedKey<T> {
-    return lazyHandle(this.#sender, 'agreed', key);
-  }
-
-  /** Waits for the lease `name`, and runs `run` while this client renews it. */
-  async lock<Result>(
-    name: string,
-    run: (lock: HeldLock) => Result | Promise<Result>,
-    options?: LockOptions,
-  ): Promise<Result> {
-    return (await loaded(this.#sender)).lock(name, run, options);
-  }
-
-  lease(name: string): LeaseHandle {
-    return lazyHandle(this.#sender, 'lease', name);
-  }
-
-  queue<T extends Storable<T> = Value>(name: string): Queue<T> {
-    return lazyHandle(this.#sender, 'queue', name);
-  }
 
   get agreement(): RemoteAgreement {
     const send = (

@@ -14,7 +14,7 @@ import { KEY_ROUTES } from './routes/keys.ts';
 import { LEAF_ROUTES } from './routes/leaves.ts';
 import { NODE_ROUTES } from './routes/node.ts';
 import { RIGHTS_ROUTE, SPACE_RIGHTS_ROUTE } from './routes/rights.ts';
-import { inSpace, SPACES_ROUTES } from './routes/spaces.ts';
+import { agreedInSpace, inSpace, SPACES_ROUTES } from './routes/spaces.ts';
 import { SPACE_USAGE_ROUTE, USAGE_ROUTES } from './routes/usage.ts';
 import { RESOLVE_ROUTE } from './routes/resolve.ts';
 import { USER_TOKEN_ROUTES } from './routes/user-tokens.ts';
@@ -54,6 +54,7 @@ export const ROUTES: readonly Route[] = [
   ...DATA_ROUTES.map(inSpace),
   inSpace(SPACE_USAGE_ROUTE),
   SPACE_RIGHTS_ROUTE,
+  ...[...AGREED_ROUTES, ...GATEWAY_ROUTES].map(agreedInSpace),
   DOCUMENT_ROUTE,
 ];
 

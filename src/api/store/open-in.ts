@@ -136,8 +136,15 @@ export async function openIn(environment: Environment, options: OpenOptions): Pr
     if (role === 'member') {
       member = {
         files: memberFiles(space),
-        agreement: (voting = memberAgreement(space, vote)),
-        spaces: memberSpaces(space, { platform, limits, rights, preloaded, peers: () => peers.status() }),
+        agreement: (voting = memberAgreement(space, vote, () => member!.spaces.operator)),
+        spaces: memberSpaces(space, {
+          platform,
+          limits,
+          rights,
+          preloaded,
+          peers: () => peers.status(),
+          callsIn: (name) => member!.agreement.callsIn(name),
+        }),
       };
       answerForwarded(member.spaces.operator, () => space.context.space as Store, { logger, spans });
     } else if (config.space === undefined) {
@@ -234,6 +241,7 @@ function listen(
   if (config.listen === null) throw new Error('The store was opened without the option listen.');
   setRunningNode(parts.store, {
     gateway: member?.agreement.gateway,
+    gatewayIn: member?.agreement.gatewayIn,
     spaces: member?.spaces.operator,
     spaceLeaves: () => member?.spaces.leaves.links() ?? [],
     links: () => node.status().links,

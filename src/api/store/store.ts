@@ -6,7 +6,6 @@
 import type { ListedToken } from '../../core/cluster/tokens.ts';
 import type { Invitation } from '../../platform/auth/invitation.ts';
 import type { IssueOptions } from '../../platform/auth/issuer.ts';
-import type { Coordinating } from '../../runtime/coordination/coordination.ts';
 import type { AgreementOperator } from '../../runtime/coordination/operator.ts';
 import type { SpacesOperator, SpacesWait } from '../../runtime/spaces/operator.ts';
 import type { Device } from '../types/device.ts';
@@ -68,14 +67,6 @@ export interface StoreBackend {
 export class Store extends SpaceApi {
   readonly #backend: StoreBackend;
 
-  /** Returns a handle for a linearizable key, with compare-and-set. See docs/guides/AGREEMENT.md. */
-  readonly agreed: Coordinating['agreed'];
-  /** Runs a function while holding a lease that no other caller in the cluster holds. */
-  readonly lock: Coordinating['lock'];
-  /** Returns a handle for the lease that `lock` uses, to hold it without a function or to see who holds it. */
-  readonly lease: Coordinating['lease'];
-  /** Returns a handle for a work queue with at-least-once delivery. */
-  readonly queue: Coordinating['queue'];
   /**
    * Opens a space, a named key space with its own clock. Its first write creates it. It never waits for the network.
    * At the limit of loaded spaces, a member waits up to `timeoutMs` (default 5,000) for one to be closed. Throws
@@ -88,12 +79,7 @@ export class Store extends SpaceApi {
   constructor(backend: StoreBackend) {
     super(backend.space);
     this.#backend = backend;
-    const { agreement, spaces } = backend.features;
-    this.agreed = (key) => agreement.calls.agreed(key);
-    this.lock = (name, run, options) => agreement.calls.lock(name, run, options);
-    this.lease = (name) => agreement.calls.lease(name);
-    this.queue = (name) => agreement.calls.queue(name);
-    this.space = spaces.open;
+    this.space = backend.features.spaces.open;
   }
 
   /** Members only: enables, lists, watches and deletes spaces, and reports where they are. */

@@ -4,6 +4,7 @@
  */
 import type { TokenCheck } from '../../platform/auth/issuer.ts';
 import type { Gateway } from '../../runtime/coordination/gateway.ts';
+import type { Grant } from '../../core/cluster/grants.ts';
 import type { LinkId, LinkStatus } from '../../core/protocol/terms.ts';
 import type { Arrival, ListedLink } from '../../runtime/mesh/arrivals.ts';
 import type { ApiSpaces } from './api-spaces.ts';
@@ -16,6 +17,8 @@ export interface RunningNode {
   readonly isRevoked: TokenCheck['isRevoked'];
   /** Reaches the agreement table. It checks no permissions. */
   readonly gateway?: (() => Promise<Gateway>) | undefined;
+  /** The same for a named space. `grant` only limits the number of spaces. */
+  readonly gatewayIn?: ((space: string, grant: Grant | undefined) => Gateway) | undefined;
   /** Undefined on a leaf. */
   readonly spaces?: ApiSpaces | undefined;
   /** The links of leaves to named spaces, oldest first. */

@@ -41,6 +41,7 @@ const AGREES = 128;
 const READS_SPACES = 256;
 const HAS_SPACES = 512;
 const READS_UPLOADS = 4096;
+const AGREES_IN_SPACES = 2 ** 18;
 const JUDGES = 8192;
 const KEEPS_REFUSALS = 1024;
 const RELAYS = 16384;
@@ -107,6 +108,7 @@ function itemsOf(m: Message): unknown[] {
           (m.readsGone ? READS_GONE : 0) +
           (m.rests ? RESTS : 0) +
           (m.agrees ? AGREES : 0) +
+          (m.agreesInSpaces ? AGREES_IN_SPACES : 0) +
           (m.readsSpaces ? READS_SPACES : 0) +
           (m.hasSpaces ? HAS_SPACES : 0) +
           (m.readsUploads ? READS_UPLOADS : 0) +
@@ -301,6 +303,7 @@ function readHello(items: Items): Hello {
     ...((flags & READS_PARTIAL) !== 0 && { readsPartial: true }),
     ...((flags & RESTS) !== 0 && { rests: true }),
     ...((flags & AGREES) !== 0 && { agrees: true }),
+    ...((flags & AGREES_IN_SPACES) !== 0 && { agreesInSpaces: true }),
     ...((flags & READS_SPACES) !== 0 && { readsSpaces: true }),
     ...((flags & HAS_SPACES) !== 0 && { hasSpaces: true }),
     ...((flags & READS_UPLOADS) !== 0 && { readsUploads: true }),

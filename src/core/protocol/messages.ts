@@ -86,6 +86,8 @@ export interface Hello {
   readonly rests?: true;
   /** The sender is a member that understands agreement's messages (src/runtime/mesh/lanes.ts). */
   readonly agrees?: true;
+  /** The sender understands the agreed names of spaces (agreement-names.ts). */
+  readonly agreesInSpaces?: true;
   /** The sender is a member that understands the messages of spaces (spaces.ts). */
   readonly readsSpaces?: true;
   /** The sender is a member that accepts a leaf's channels (src/platform/transport/channels.ts). */

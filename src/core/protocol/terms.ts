@@ -111,6 +111,7 @@ export type Effect =
       readonly role: Role;
       /** See `Hello`. */
       readonly agrees?: true | undefined;
+      readonly agreesInSpaces?: true | undefined;
       readonly readsSpaces?: true | undefined;
       readonly hasSpaces?: true | undefined;
       readonly relays?: true | undefined;

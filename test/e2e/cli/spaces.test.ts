@@ -65,7 +65,7 @@ test('commands use the chosen space, on any member and in a directory', async ()
   ]);
   expect(err.split('\n').filter((line) => line.startsWith('error:'))).toEqual(
     [
-      'only in the default space',
+      '[AgreementOff]',
       'does not hold the space',
       '--space is empty',
       '--sloppy needs --space',

@@ -45,6 +45,12 @@ export function inSpace(route: Route): Route {
   };
 }
 
+/** Returns a route of agreed keys, leases or queues for a named space. Every member has the table, so none forwards it. */
+export function agreedInSpace(route: Route): Route {
+  const codes = [...(route.codes ?? []), ...NAME_CODES, 'SpaceDeleted', 'AgreementRefused', 'TooManySpaces'];
+  return { ...inSpace(route), scope: 'named', codes };
+}
+
 const NAME_CODES = ['AuthorizeFailed', 'InvalidSpace', 'SpacesOff'];
 const LIMIT = { ...integer(1, 10_000), default: 1_000 };
 const PREFIX = { schema: TEXT, description: 'Only spaces whose names begin with this prefix.' };

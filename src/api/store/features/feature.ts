@@ -60,14 +60,19 @@ export interface FilesFeature extends Feature {
   readonly hash?: (bytes: Uint8Array) => Uint8Array;
 }
 
-export interface AgreementFeature extends Feature {
+export interface AgreementCalls {
   /** `agreed`, `lock`, `lease` and `queue`. */
   readonly calls: Coordinating;
-  readonly operator: AgreementOperator;
   /** Reaches the agreement table. It is called for every request, so it must be cheap after the first call. */
   readonly gateway: () => Promise<Gateway>;
-  /** Stops workers and releases leases, while the connections are still open. Undefined if none was ever used. */
+  /** Returns calls with their own workers and leases, for one handle of a space. */
+  readonly fork: (gateway?: () => Promise<Gateway>) => AgreementCalls;
+  /** Stops workers and releases leases, also those of forks, while the connections are still open. Undefined if there are none. */
   readonly release: () => Promise<void> | undefined;
+}
+
+export interface AgreementFeature extends Feature, AgreementCalls {
+  readonly operator: AgreementOperator;
 }
 
 /** The features that code outside the store uses. A space lacks those that do not work in it. */

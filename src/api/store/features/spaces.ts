@@ -32,7 +32,7 @@ export interface MemberSpacesFeature extends SpacesFeature {
   observe(): ObservedSpaces | undefined;
 }
 
-export interface SpacesParts extends Pick<CopySetting, 'platform' | 'peers'> {
+export interface SpacesParts extends Pick<CopySetting, 'callsIn' | 'platform' | 'peers'> {
   readonly rights: RightsSettings;
   readonly limits: DriverLimits;
   /** The result of `preloadSpaces`. */
