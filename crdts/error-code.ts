@@ -11,7 +11,6 @@ export type ErrorCode =
   | 'AppMissing'
   | 'AskExpected'
   | 'AskRepeated'
-  | 'AuthorizeFailed'
   | 'BackupAhead'
   | 'BackupBroken'
   | 'BackupForeign'

@@ -7,21 +7,11 @@ import { isComposing } from '../api/store/space/drafting.ts';
 import type { Coordinating, QueueWorker } from '../runtime/coordination/coordination.ts';
 import type { AgreementParts, PageAgreement, PageCall } from './agreement.ts';
 
-export const pageAgreement = (parts: AgreementParts): AgreementFeature =>
-  standIn(async () => {
-    const { startAgreement } = await import('./agreement.ts');
-    return () => startAgreement(parts);
-  });
-
-/** `load` resolves with the function that makes the real calls. */
-function standIn(load: () => Promise<() => PageAgreement>): AgreementFeature {
+export function pageAgreement(parts: AgreementParts): AgreementFeature {
   let started: PageAgreement | undefined;
-  let isReleased = false;
   const start = async (): Promise<PageAgreement> => {
-    const make = await load();
-    started ??= make();
-    if (isReleased) void started.release();
-    return started;
+    const { startAgreement } = await import('./agreement.ts');
+    return (started ??= startAgreement(parts));
   };
   /** The promise also stands in for a worker and for a watch. */
   const call = (...values: PageCall): unknown => {
@@ -57,10 +47,6 @@ function standIn(load: () => Promise<() => PageAgreement>): AgreementFeature {
     calls: calls as Coordinating,
     operator: LEAF_AGREEMENT_OPERATOR,
     gateway: async () => (await start()).gateway(),
-    fork: () => standIn(async () => (await start()).fork),
-    release: () => {
-      isReleased = true;
-      return started?.release();
-    },
+    release: () => started?.release(),
   };
 }

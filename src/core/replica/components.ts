@@ -202,7 +202,6 @@ export class Components extends Inputs {
     tombstones: this.tombstones,
     writing: this.writing,
     history: this.history,
-    replica: this,
     shown: (path, row) => this.removals.notes.shown(path, row),
     isEphemeral: this.options.isEphemeral ?? false,
     baseIntervals: this.options.baseIntervals,
@@ -251,7 +250,7 @@ export class Components extends Inputs {
     hangUp: this.hangUp,
     effect: this.effect,
   });
-  readonly requests: Requests = new Requests({
+  readonly requests = new Requests({
     core: this.core,
     clockOf: this.#clockOf,
     isTrusted: (node) => this.liveness.isTrusted(node, this.now),

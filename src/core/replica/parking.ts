@@ -222,7 +222,6 @@ export class Parking implements ParkingHooks {
       case 'presence':
       case 'part-ack':
       case 'ask-stable':
-      case 'holds':
       case 'linked':
       case 'bye':
         return false;

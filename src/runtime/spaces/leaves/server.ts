@@ -8,19 +8,16 @@
  *
  * ⚑ leaf-serving: a leaf syncs only with a serving holder. A pending one may lack data, and may never become ready.
  *
- * The member that the leaf has dialled decides its rights, and closes the connection when they change.
- *
  * Limits: the port limits the connections that it accepts. A holder also takes up to `connectionsMax` relayed leaves.
  */
 import { HearsayError } from '../../../../crdts/error.ts';
 import { FairShare, userOf } from '../../../core/cluster/fair-share.ts';
-import { spaceNotCovered } from '../../../core/cluster/space-grants.ts';
+import { grantIn, spaceNotCovered } from '../../../core/cluster/space-grants.ts';
 import { checkSpaceName } from '../../../core/cluster/space-name.ts';
-import type { ListedLink } from '../../mesh/arrivals.ts';
+import type { ListedLeaf } from '../../mesh/arrivals.ts';
 import { FRAME_BYTES_MAX } from '../../../core/protocol/messages.ts';
 import {
   decodeRequest,
-  encodeAccess,
   encodeAnswer,
   type Holder,
   NO_KEY,
@@ -37,15 +34,13 @@ import type { Config } from '../../options/options.ts';
 import { provenOf } from '../../leaves/proven.ts';
 import type { AttachedLeaf } from '../contract.ts';
 import type { MemberSpaces } from '../member-spaces.ts';
-import { grantFrom } from '../rights/space-rights.ts';
-import { MemberNews } from './member-news.ts';
 import { decodeVisitor, encodeVisitor, relay, type Visitor } from './relay.ts';
 
 /** The time allowed between the handshake and the request. */
 const REQUEST_MS = 15_000;
 /** Leaves return at once when a holder list changes, often before it is durable. They wait this long for it. */
 const SETTLING = { pauseMs: 20, triesMax: 50 } as const;
-export const CONNECTIONS_DEFAULT = 10_000;
+const CONNECTIONS_DEFAULT = 10_000;
 /** The characters of addresses in one answer. A leaf needs only a few holders. */
 const ADDRESS_CHARS_MAX = 8_192;
 
@@ -55,7 +50,7 @@ const FIRST_NUMBER = 10 ** 12;
 interface Visit extends Visitor {
   readonly number: number;
   readonly sinceMs: number;
-  /** Undefined while the space is loading, and if the leaf is relayed. */
+  /** Undefined while the space is loading. */
   attached?: AttachedLeaf;
 }
 
@@ -63,11 +58,10 @@ interface Visit extends Visitor {
 export const asksForSpace = (url = ''): boolean => url.split('?', 2)[1]?.split('&').includes(SPACE_QUERY) ?? false;
 
 export class SpaceLeafServer {
-  readonly news: MemberNews;
   /** The leaves that sync with this member, oldest first. */
   readonly #visits = new Set<Visit>();
   #visitCount = 0;
-  readonly #relayed = new Set<Visit>();
+  #relayedCount = 0;
   readonly #node: Node;
   readonly #spaces: MemberSpaces;
   readonly #config: Config;
@@ -76,11 +70,8 @@ export class SpaceLeafServer {
   readonly #tunnels: FairShare;
   /** The connections that are waiting or relayed. The others belong to the replicas of their spaces. */
   readonly #own = new Set<Connection>();
-  /** Aborted when a connection from the port ends. */
-  readonly #lives = new WeakMap<Connection, AbortController>();
 
   constructor(node: Node, spaces: MemberSpaces, config: Config) {
-    this.news = new MemberNews(node);
     this.#node = node;
     this.#spaces = spaces;
     this.#config = config;
@@ -98,20 +89,13 @@ export class SpaceLeafServer {
 
   #admitted(connection: Connection): void {
     const timer = setTimeout(() => connection.close('Silence', 'The leaf named no space.'), REQUEST_MS).unref();
-    const life = new AbortController();
-    this.#lives.set(connection, life);
-    this.#hold(connection, () => {
-      clearTimeout(timer);
-      life.abort(null);
-    });
+    this.#hold(connection, () => clearTimeout(timer));
     connection.onMessage = (bytes) => {
       clearTimeout(timer);
       expectSilence(connection);
-      void this.#serve(connection, async () => {
+      void this.#serve(connection, () => {
         const request = decodeRequest(bytes);
-        const visitor = await this.#visitorOf(connection, request, life.signal);
-        if (request.readsMembers) this.news.add(connection, life.signal);
-        return [visitor, request.linked];
+        return [this.#visitorOf(connection, request), request.linked];
       });
     };
   }
@@ -125,7 +109,7 @@ export class SpaceLeafServer {
     if (!claim.take()) return refuse();
     this.#hold(tunnel, () => claim.release());
     expectSilence(tunnel);
-    void this.#serve(tunnel, async () => [visitor, null]);
+    void this.#serve(tunnel, () => [visitor, null]);
   }
 
   #hold(connection: Connection, closed?: () => void): void {
@@ -137,8 +121,7 @@ export class SpaceLeafServer {
   }
 
   /** The rights come first, so that a leaf learns nothing about a space that its token does not cover. */
-  async #visitorOf(connection: Connection, request: SpaceRequest, signal: AbortSignal): Promise<Visitor> {
-    const { name: space, cluster, readsAccess } = request;
+  #visitorOf(connection: Connection, { name: space, cluster }: SpaceRequest): Visitor {
     checkSpaceName(space);
     const own = this.#node.cluster;
     // A leaf that met a member before it had a cluster has that member's id instead.
@@ -147,24 +130,18 @@ export class SpaceLeafServer {
     const address = connection.remote;
     const proven = provenOf(connection);
     if (proven === undefined) return { space, address };
-    const token = proven.grant;
-    if (token === undefined) throw spaceNotCovered(space);
-    const refusal = this.#admission.refusalOf(token);
-    if (refusal !== undefined) throw refusal;
-    const changed = (): void => connection.close('PrefixesChanged', "The leaf's rights have changed. Reconnect.");
-    const access = await this.#spaces.rights.access(token, space, { signal, changed });
-    if (readsAccess && !signal.aborted) connection.send(encodeAccess(access));
-    // A leaf of an earlier release goes by its token, and would sync nothing.
-    if (!readsAccess && access.isFromApp) throw spaceNotCovered(space);
-    const { spaces: _, ...grant } = grantFrom(token, space, access);
+    const rights = proven.grant && grantIn(proven.grant, space);
+    if (!rights) throw spaceNotCovered(space);
+    const { spaces: _, ...grant } = rights;
     return { space, address, proof: { node: proven.node, grant } };
   }
 
   /** `read` returns the leaf and the members that it is linked to, or null if it may not be relayed. Never rejects. */
-  async #serve(connection: Connection, read: () => Promise<[Visitor, readonly string[] | null]>): Promise<void> {
+  async #serve(connection: Connection, read: () => [Visitor, readonly string[] | null]): Promise<void> {
     try {
-      // A tunnel opens within a call to `Spaces`, which must return before it is called again. The wait ensures that.
-      const [visitor, linked] = await read();
+      const [visitor, linked] = read();
+      // A tunnel opens within a call to `Spaces`, which must return before it is called again.
+      await Promise.resolve();
       for (let tries = 0; this.#own.has(connection); tries++) {
         const refusal = visitor.proof && this.#admission.refusalOf(visitor.proof.grant);
         if (refusal !== undefined) throw refusal;
@@ -195,23 +172,17 @@ export class SpaceLeafServer {
   #relay(connection: Connection, visitor: Visitor, holder: string): boolean {
     const tunnel = this.#spaces.tunnel(holder, 'leaf', encodeVisitor(visitor));
     if (tunnel === undefined) return false;
-    const visit = this.#visitOf(visitor);
-    this.#relayed.add(visit);
+    this.#relayedCount++;
     relay(connection, tunnel, () => {
-      this.#relayed.delete(visit);
-      this.#lives.get(connection)?.abort(null);
+      this.#relayedCount--;
       this.#own.delete(connection);
     });
     return true;
   }
 
-  #visitOf(visitor: Visitor): Visit {
-    return { ...visitor, number: FIRST_NUMBER + this.#visitCount++, sinceMs: Date.now() };
-  }
-
   async #attach(inner: Connection, visitor: Visitor): Promise<void> {
     const { space, address, proof } = visitor;
-    const visit = this.#visitOf(visitor);
+    const visit: Visit = { ...visitor, number: FIRST_NUMBER + this.#visitCount++, sinceMs: Date.now() };
     let isAnswered = false;
     let missed: [code: string, reason: string] | undefined;
     const outer: Connection = {
@@ -246,8 +217,10 @@ export class SpaceLeafServer {
   /** Returns false, and closes the connection, if there is no list to send. */
   #answer(connection: Connection, space: string): boolean {
     const quorums = this.#spaces.quorumsOf(space);
+    const { copies } = this.#spaces;
     const node = this.#node.id;
-    const bytes = quorums && encodeAnswer({ node, ...quorums.forLeaf(), holders: this.#holders(quorums.listed) });
+    const bytes =
+      quorums && copies && encodeAnswer({ node, copies, list: quorums.list, holders: this.#holders(quorums.listed) });
     if (bytes && bytes.length <= FRAME_BYTES_MAX) {
       connection.send(bytes);
       return true;
@@ -268,24 +241,22 @@ export class SpaceLeafServer {
 
   status(): { readonly spaceLeaves?: { readonly attached: number; readonly relayed: number } } {
     if (this.#spaces.copies === null) return {};
-    return { spaceLeaves: { attached: this.#visits.size, relayed: this.#relayed.size } };
+    return { spaceLeaves: { attached: this.#visits.size, relayed: this.#relayedCount } };
   }
 
-  /** The links that sync with this member, and then those that it relays, each oldest first. */
-  links(): ListedLink[] {
+  /** The leaves that sync with this member, oldest first. */
+  attached(): ListedLeaf[] {
     const linksOf = new Map<Node, ReadonlyMap<LinkId | void, LinkStatus>>();
-    const statusOf = ({ node, link }: AttachedLeaf): LinkStatus | undefined => {
+    return [...this.#visits].flatMap(({ space, address, proof, number, sinceMs, attached }) => {
+      if (attached === undefined) return [];
+      const { node, link } = attached;
       if (!linksOf.has(node)) linksOf.set(node, new Map(node.status().links.map((each) => [each.link, each])));
       const status = linksOf.get(node)?.get(link);
-      return status?.role === 'leaf' ? status : undefined;
-    };
-    const loaded = [...this.#visits].filter(({ attached }) => attached !== undefined);
-    return [...loaded, ...this.#relayed].map(({ space, address, proof, number, sinceMs, attached }) => ({
-      link: number,
-      arrival: { address, sinceMs, grant: proof?.grant ?? null, node: proof?.node },
-      space,
-      status: attached && (() => statusOf(attached)),
-    }));
+      if (status?.role !== 'leaf') return [];
+      return [
+        { status: { ...status, link: number }, arrival: { address, sinceMs, grant: proof?.grant ?? null }, space },
+      ];
+    });
   }
 
   /** Closes the connections that no space owns. */
