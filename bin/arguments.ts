@@ -161,3 +161,9 @@ export function parseSpace(text: string): string {
 
 /** Collects the values of a repeatable option. */
 export const collect = (value: string, before: readonly string[] = []): readonly string[] => [...before, value];
+
+export function parseWeight(text: string): number {
+  const weight = /^\d+(\.\d+)?$/.test(text) ? Number(text) : 0;
+  if (weight >= 0.001 && weight <= 1_000) return weight;
+  throw new InvalidArgumentError('It must be a number from 0.001 to 1000.');
+}

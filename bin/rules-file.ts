@@ -1,5 +1,5 @@
 /**
- * Loads the module that `hearsay start --rules` names. It usually imports the app's `schema.ts`, which Node 20 cannot
+ * Loads the modules that `hearsay start --rules` and `--authorize` name. One usually imports the app's `schema.ts`, which Node 20 cannot
  * load. Later versions cannot either if it has an enum, or an import without an extension. The app's own tsx or Vite
  * loads such a module.
  */
@@ -7,12 +7,14 @@ import { existsSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { dirname, resolve } from 'node:path';
 import { pathToFileURL } from 'node:url';
-import type { AnyRule } from '../src/index.ts';
+import type { AnyRule, Authorize } from '../src/index.ts';
 import { usageFailure } from './failure.ts';
 import { oneLine } from './output.ts';
 
 const HINT =
   "The file's default export must be a rule or an array of rules, as in: export default [schemaRule(todos), rowRules(todos, { … })]";
+const AUTHORIZE_HINT =
+  "The file must export the function by name, as in: export async function authorize({ user, claims, space }) { return 'write'; }";
 const TOOL_HINT =
   'If it uses TypeScript, run "npm install tsx" in the project that has this file. hearsay then loads it with tsx.';
 
@@ -24,25 +26,36 @@ const BUNDLER_CODES = [
   'ERR_UNSUPPORTED_NODE_MODULES_TYPE_STRIPPING',
 ];
 
-type Exports = { readonly default?: unknown; readonly __esModule?: unknown };
+type Exports = { readonly default?: unknown; readonly authorize?: unknown; readonly __esModule?: unknown };
 type Tsx = { tsImport(url: string, parent: string): Promise<Exports> };
 type Vite = { runnerImport?(path: string, config: object): Promise<{ module: Exports }> };
 /** An entry of `exports` in a package.json. */
 type Target = string | { readonly import?: Target; readonly default?: Target };
 
 export async function rulesIn(file: string): Promise<readonly AnyRule[]> {
-  const path = resolve(file);
-  const cannotLoad = (why: unknown, hint: string): Error =>
-    usageFailure(`Cannot load the rules in ${oneLine(file)}: ${oneLine(messageOf(why))}`, hint);
-  if (!existsSync(path)) throw cannotLoad('there is no such file.', HINT);
-  const exports = await (import(pathToFileURL(path).href) as Promise<Exports>).catch(async (error: unknown) => {
-    if (!needsTool(error)) throw cannotLoad(error, HINT);
-    const loaded = await loadWithTool(path).catch((cause: unknown) => Promise.reject(cannotLoad(cause, HINT)));
-    return loaded ?? Promise.reject(cannotLoad(error, TOOL_HINT));
-  });
-  const rules = [defaultOf(exports)].flat();
+  const rules = [defaultOf(await load(file, 'the rules', HINT))].flat();
   if (rules.length === 0 || !rules.every(isRule)) throw usageFailure(`${oneLine(file)} exports no rule.`, HINT);
   return rules;
+}
+
+/** The export is named, so that one file can have the rules too, and a rule is never mistaken for it. */
+export async function authorizeIn(file: string): Promise<Authorize> {
+  const exports = await load(file, 'authorize', AUTHORIZE_HINT);
+  const { authorize = Object(exports.default).authorize } = exports;
+  if (typeof authorize === 'function') return authorize as Authorize;
+  throw usageFailure(`${oneLine(file)} exports no function named authorize.`, AUTHORIZE_HINT);
+}
+
+async function load(file: string, what: string, usage: string): Promise<Exports> {
+  const path = resolve(file);
+  const cannotLoad = (why: unknown, hint: string): Error =>
+    usageFailure(`Cannot load ${what} in ${oneLine(file)}: ${oneLine(messageOf(why))}`, hint);
+  if (!existsSync(path)) throw cannotLoad('there is no such file.', usage);
+  return (import(pathToFileURL(path).href) as Promise<Exports>).catch(async (error: unknown) => {
+    if (!needsTool(error)) throw cannotLoad(error, usage);
+    const loaded = await loadWithTool(path).catch((cause: unknown) => Promise.reject(cannotLoad(cause, usage)));
+    return loaded ?? Promise.reject(cannotLoad(error, TOOL_HINT));
+  });
 }
 
 const messageOf = (error: unknown): string => (error instanceof Error ? error.message : String(error));

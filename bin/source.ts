@@ -7,10 +7,12 @@
  */
 import { setImmediate } from 'node:timers/promises';
 import { Client, type Fetch, type Query, type RemoteSpace, type SendOptions } from '../src/api/client/index.ts';
+import { counted } from '../src/api/diagnosis/text.ts';
 import { connect, type NodeAddress } from './client.ts';
 import { jsonText } from './controls.ts';
 import { EXIT, Failure } from './failure.ts';
 import { shellQuote } from './format.ts';
+import { note } from './output.ts';
 import { shellSession } from './shell/session.ts';
 
 export interface SourceOptions extends NodeAddress {
@@ -67,6 +69,18 @@ export async function checkHolder({ client }: Source, space: string | undefined)
   throw new Failure(EXIT.failed, 'NotFound', `${name} does not hold the space ${jsonText(space)}.`, {
     hint: `Use a member that does. See: hearsay spaces where ${shellQuote(space)}`,
   });
+}
+
+/** For commands that read a whole store. On a leaf they cover one space, so this names the others. */
+export async function noteLeafSpaces({ client }: Source, { dir, space }: SourceOptions): Promise<void> {
+  if (space) return;
+  // The token may not allow the request.
+  const count = (await client.status().catch(() => undefined))?.device?.spaces ?? 0;
+  if (count === 0) return;
+  const where = `--dir ${dir === undefined ? 'DIR' : shellQuote(dir)}`;
+  note(
+    `This leaves out the leaf's ${counted(count, 'named space')}. For each, use ${where} --space NAME. See: hearsay spaces list ${where}`,
+  );
 }
 
 export const dataOf = (client: Client, space: string | undefined): RemoteSpace =>

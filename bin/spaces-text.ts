@@ -13,7 +13,8 @@ export const copiesText = (copies: number | 'all'): string =>
   copies === 'all' ? 'every member' : counted(copies, 'member');
 
 /** Returns labels and their texts. */
-export function spacesFacts({ spaces }: Status): (readonly [string, string])[] {
+export function spacesFacts({ spaces, device }: Status): (readonly [string, string])[] {
+  if (device !== undefined && device.spaces > 0) return [['spaces', deviceText(device)]];
   if (spaces === undefined) return [];
   const { stored, loaded, guests } = spaces.local;
   const here = [
@@ -25,6 +26,13 @@ export function spacesFacts({ spaces }: Status): (readonly [string, string])[] {
     ['spaces', `each on ${copiesText(spaces.copies)}; ${here.join(', ')}`],
     ['placement', unfinishedText(spaces) ?? 'settled'],
   ];
+}
+
+function deviceText({ spaces, isSaved, unsent, withheld, refused, uncounted }: NonNullable<Status['device']>): string {
+  const counts = Object.entries({ unsent, withheld, refused }).filter(([, count]) => count > 0);
+  const parts = counts.map(([kind, count]) => counted(count, `${kind} write`));
+  if (uncounted > 0) parts.push(`${counted(uncounted, 'space')} not counted`);
+  return `${spaces.toLocaleString('en-US')} on this device; ${isSaved ? 'everything is saved' : parts.join(', ')}`;
 }
 
 export const moveCountOf = ({ moves }: SpacesSummary): number => moves.reduce((sum, { slots }) => sum + slots, 0);

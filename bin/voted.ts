@@ -1,9 +1,9 @@
 /** Requests of the commands for agreed keys and queues. */
-import { type Client, ClientError, type Query } from '../src/api/client/index.ts';
+import { ClientError, type Query, type RemoteSpace } from '../src/api/client/index.ts';
 import { connect } from './client.ts';
 import { EXIT, Failure, HINTS } from './failure.ts';
 import { isTerminal, print, printJson, table } from './output.ts';
-import type { NodeOptions } from './source.ts';
+import { dataOf, type NodeOptions } from './source.ts';
 
 export interface VotedOptions extends NodeOptions {
   /** ms */
@@ -25,7 +25,13 @@ export async function change<Answer extends object>(
   await client.health();
   const waitMs = (timeoutMs ?? 0) + Number(body?.['waitMs'] ?? 0);
   try {
-    return (await client.request<Answer>(method, path, { query: { ...query, timeoutMs }, body, waitMs })).json;
+    return (
+      await dataOf(client, options.space).request<Answer>(method, path, {
+        query: { ...query, timeoutMs },
+        body,
+        waitMs,
+      })
+    ).json;
   } catch (error) {
     if (!(error instanceof ClientError) || !IN_DOUBT.has(error.code)) throw error;
     const why = error.code === 'OutcomeUnknown' ? 'The voters did not answer in time.' : error.message;
@@ -48,7 +54,7 @@ export async function printListing<Item>(
   options: NodeOptions,
   { head, rowOf, ...from }: Listing<Item>,
 ): Promise<number> {
-  const items = await itemsOf<Item>(connect(options), from.path, from.query);
+  const items = await itemsOf<Item>(dataOf(connect(options), options.space), from.path, from.query);
   if (options.json) for (const item of items) await printJson(item);
   else if (items.length > 0) {
     const rows = items.map(rowOf);
@@ -57,7 +63,7 @@ export async function printListing<Item>(
   return items.length;
 }
 
-async function itemsOf<Item>(client: Client, path: string, query: Query): Promise<Item[]> {
+async function itemsOf<Item>(client: RemoteSpace, path: string, query: Query): Promise<Item[]> {
   type Page = { readonly items: readonly Item[]; readonly next: string | null };
   const items: Item[] = [];
   for (let after: string | undefined; ; ) {

@@ -11,6 +11,7 @@ export type ErrorCode =
   | 'AppMissing'
   | 'AskExpected'
   | 'AskRepeated'
+  | 'AuthorizeFailed'
   | 'BackupAhead'
   | 'BackupBroken'
   | 'BackupForeign'

@@ -122,6 +122,12 @@ export { type ClusterKey, generateKey, parseKey } from './platform/auth/key.ts';
 export { type IssueOptions, issueToken } from './platform/auth/issuer.ts';
 export type { SpaceStatus } from './runtime/spaces/leaves/space-leaf.ts';
 export type { SpaceRight } from './core/cluster/grants.ts';
+export type {
+  Authorization,
+  Authorize,
+  AuthorizeRequest,
+  ReauthorizeOptions,
+} from './runtime/spaces/rights/authorize.ts';
 export type { Invitation } from './platform/auth/invitation.ts';
 export { type KeySource, loadKey, saveKey } from './platform/auth/key-file.ts';
 export type { ContentsOptions, Inspector } from './api/store/space/inspector.ts';
@@ -139,6 +145,15 @@ export type { ExportOptions, RefreshOptions, SessionOptions, SyncedOptions } fro
 export type { Space } from './api/store/space/space-api.ts';
 export type { Store, TokenOptions } from './api/store/store.ts';
 export type { SpaceEvents, StoreEvents } from './api/store/events.ts';
+export type {
+  Device,
+  DeviceSpace,
+  DeviceStatus,
+  DropOptions,
+  LostSpace,
+  Tally,
+  UnsavedCounts,
+} from './api/types/device.ts';
 export type { StoreStatus } from './api/types/status.ts';
 export { open } from './api/store/open.ts';
 export type {

@@ -4,7 +4,7 @@ import { parseValue } from '../arguments.ts';
 import { connect } from '../client.ts';
 import { EXIT, Failure } from '../failure.ts';
 import { type Json, note, oneLine, paint, print, printJson, valueCell, valueText } from '../output.ts';
-import type { NodeOptions } from '../source.ts';
+import { dataOf, type NodeOptions } from '../source.ts';
 import { change, printListing, type VotedOptions } from '../voted.ts';
 
 export interface AgreedOptions extends VotedOptions {
@@ -26,7 +26,10 @@ const pathOf = (name: string): string => `/v1/agreed/${keySegment(name)}`;
 
 export async function get(name: string, { json, local, timeout, ...options }: AgreedOptions): Promise<void> {
   const query = { local, timeoutMs: timeout };
-  const { json: row } = await connect(options).request<Row>('GET', pathOf(name), { query, waitMs: timeout });
+  const { json: row } = await dataOf(connect(options), options.space).request<Row>('GET', pathOf(name), {
+    query,
+    waitMs: timeout,
+  });
   if (json) return printJson(row);
   if (row.value === undefined) throw new Failure(EXIT.failed, 'RecordDamaged', 'The value cannot be decoded.');
   await print(valueText(row.value));
@@ -59,7 +62,7 @@ export async function watch(name: string, { json, count = Infinity, ...options }
   process.once('SIGINT', () => stopping.abort());
   process.once('SIGTERM', () => stopping.abort());
   let left = count;
-  for await (const item of connect(options).agreed(name).watch({ signal: stopping.signal })) {
+  for await (const item of dataOf(connect(options), options.space).agreed(name).watch({ signal: stopping.signal })) {
     const { version } = item;
     const value = item.value === undefined ? undefined : toJson(item.value);
     if (json) await printJson({ name, version, value });

@@ -12,7 +12,7 @@ import { bytesText, exactCountText } from '../format.ts';
 import { note, printJson } from '../output.ts';
 import { Progress } from '../progress.ts';
 import { replaceFile, targetOf } from '../output-file.ts';
-import { sourceOf, type NodeOptions } from '../source.ts';
+import { noteLeafSpaces, sourceOf, type NodeOptions } from '../source.ts';
 
 export interface BackupOptions extends NodeOptions {
   readonly dir?: string;
@@ -30,6 +30,7 @@ export async function backup(file: string, { json, since, cluster, ...options }:
       hint: 'Choose another file name. A restore needs both the earlier backup and the new one.',
     });
   await using source = await sourceOf(options);
+  await noteLeafSpaces(source, options);
   if (!cluster && !options.space && !json) await reportMissingSlots(source.client);
   const chunks = await source.data.backup({ ...body, cluster });
   let bytes = 0;

@@ -227,6 +227,8 @@ export interface IssueOptions extends NodeOptions {
   readonly write?: readonly string[];
   readonly readSpace?: readonly string[];
   readonly writeSpace?: readonly string[];
+  readonly readKeys?: readonly string[];
+  readonly writeKeys?: readonly string[];
   readonly spacesMax?: number;
   /** ms */
   readonly ttl?: number;
@@ -238,16 +240,24 @@ export interface IssueOptions extends NodeOptions {
 
 export async function issueToken(
   user: string,
-  { json, read, write, readSpace, writeSpace, spacesMax, ttl, quota, claims, ...options }: IssueOptions,
+  {
+    json,
+    read,
+    write,
+    readSpace,
+    writeSpace,
+    readKeys,
+    writeKeys,
+    spacesMax,
+    ttl,
+    quota,
+    claims,
+    ...options
+  }: IssueOptions,
 ): Promise<void> {
-  const rights = [...spaceRightsOf('read', readSpace), ...spaceRightsOf('write', writeSpace)];
+  const rights = [...spaceRightsOf('read', readSpace, readKeys), ...spaceRightsOf('write', writeSpace, writeKeys)];
   // Older nodes refuse the field.
   const spaces = rights.length > 0 ? rights : undefined;
-  if (read === undefined && write === undefined && spaces === undefined)
-    throw usageFailure(
-      'The token would allow nothing.',
-      'Pass --read, --write or both, or --read-space or --write-space.',
-    );
   if (ttl === 0 || (ttl ?? 0) > USER_TTL_MS_MAX)
     throw usageFailure('--ttl must be longer than 0 and at most 30d.', 'For a longer life, use: hearsay token create');
   const appClaims = claims === undefined ? undefined : claimsIn(claims);
@@ -263,6 +273,12 @@ export async function issueToken(
   });
   if (json) return printJson(answer);
   note(`Issued token ${answer.id}. It expires at ${new Date(answer.expiresMs).toISOString()}, and is not listed.`);
+  if ((read ?? write ?? spaces) === undefined)
+    note(
+      "It allows only what the members' authorize grants. For more, pass --read, --write, --read-space or --write-space.",
+    );
+  for (const each of readKeys ?? []) warnOfWildcards(each, '--read-keys');
+  for (const each of writeKeys ?? []) warnOfWildcards(each, '--write-keys');
   for (const each of read ?? []) warnOfWildcards(each, '--read');
   for (const each of write ?? []) warnOfWildcards(each, '--write');
   await print(answer.token);
@@ -277,8 +293,10 @@ function claimsIn(text: string): Record<string, unknown> {
   throw usageFailure('--claims must be a JSON object.', `For example: --claims '{"role":"admin"}'`);
 }
 
-const spaceRightsOf = (mode: 'read' | 'write', names: readonly string[] = []): SpaceRight[] =>
-  names.map((name) => (name.endsWith('*') ? { prefix: name.slice(0, -1), mode } : { name, mode }));
+function spaceRightsOf(mode: 'read' | 'write', names: readonly string[] = [], keys?: readonly string[]): SpaceRight[] {
+  if (keys !== undefined && names.length === 0) throw usageFailure(`--${mode}-keys requires --${mode}-space.`);
+  return names.map((name) => (name.endsWith('*') ? { prefix: name.slice(0, -1), mode, keys } : { name, mode, keys }));
+}
 
 const USER_TTL_MS_MAX = 30 * 86_400_000;
 

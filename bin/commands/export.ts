@@ -11,7 +11,7 @@ import { isTerminal, note, printJson } from '../output.ts';
 import { isRecoded } from '../platform.ts';
 import { Progress } from '../progress.ts';
 import { replaceFile, targetOf } from '../output-file.ts';
-import { sourceOf, type NodeOptions } from '../source.ts';
+import { noteLeafSpaces, sourceOf, type NodeOptions } from '../source.ts';
 import { textLines } from '../text.ts';
 import { warnOfWildcards } from '../wildcards.ts';
 
@@ -24,6 +24,7 @@ export interface ExportOptions extends NodeOptions {
 export async function exportValues(prefix: string, { out, json, format, ...options }: ExportOptions): Promise<void> {
   const target = out === undefined ? out : await targetOf(out);
   await using source = await sourceOf(options);
+  await noteLeafSpaces(source, options);
   const chunks = await source.data.export(prefix);
   if (format === 'csv') return await exportCsv(chunks, prefix, target, { out, json });
   // The name cannot choose the format: CSV leaves data out, and existing scripts expect JSON Lines under any name.

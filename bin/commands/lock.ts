@@ -12,12 +12,14 @@ import { constants, hostname } from 'node:os';
 import { isatty } from 'node:tty';
 import type { HeldLock } from '../../src/api/client/index.ts';
 import { connect, type NodeAddress } from '../client.ts';
+import { dataOf } from '../source.ts';
 import { EXIT, Failure } from '../failure.ts';
 import { oneLine } from '../output.ts';
 import { stopSignals } from '../platform.ts';
 
 /** Durations are in ms. */
 export interface LockOptions extends NodeAddress {
+  readonly space?: string;
   readonly nonblock?: boolean;
   readonly wait?: number;
   readonly conflictExitCode?: number;
@@ -54,7 +56,7 @@ export async function lock(name: string, command: readonly string[], options: Lo
   };
   try {
     const settings = { ttlMs: ttl, owner, ifAvailable: nonblock, timeoutMs: wait, signal: waiting.signal };
-    process.exitCode = await connect(options).lock(name, holding, settings);
+    process.exitCode = await dataOf(connect(options), options.space).lock(name, holding, settings);
   } catch (error) {
     if (waiting.signal.aborted) return void (process.exitCode = codeOf(waiting.signal.reason as NodeJS.Signals));
     const { code, message } = error as { code?: string; message: string };

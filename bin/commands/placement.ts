@@ -1,10 +1,11 @@
 /** `hearsay placement`: each member's share of the slots, and the unfinished moves, grouped by member. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Client, SpacesSummary, Status } from '../../src/api/client/index.ts';
+import { hasSites } from '../../src/api/diagnosis/spaces.ts';
 import { connect } from '../client.ts';
 import { EXIT, Failure } from '../failure.ts';
 import { namerOf } from '../format.ts';
-import { note, paint, print, printJson, table } from '../output.ts';
+import { note, oneLine, paint, print, printJson, table } from '../output.ts';
 import { Progress } from '../progress.ts';
 import type { NodeOptions } from '../source.ts';
 import { moveCountOf, spacesFacts, spacesProblemLines, unfinishedText } from '../spaces-text.ts';
@@ -95,12 +96,14 @@ export function placementLines(status: StatusWithSpaces): string[] {
   const nameOf = namerOf(status.members);
   const byName = (a: { readonly node: string }, b: { readonly node: string }): number =>
     nameOf(a.node).localeCompare(nameOf(b.node));
+  const isSpread = hasSites(status.spaces);
   const memberRows = status.spaces.members.toSorted(byName).map((member) => {
-    const { node, standing, isReachable, owned, ready, pending, draining } = member;
+    const { node, standing, isReachable, zone, weight, owned, ready, pending, draining } = member;
     const arriving = moves.find((group) => group.node === node && group.direction === 'in')?.slots ?? 0;
     return [
       nameOf(node),
       standing + (isReachable || standing === 'removed' ? '' : ', unreachable'),
+      ...(isSpread ? [oneLine(zone ?? ''), String(weight)] : []),
       `${Math.round((100 * owned) / slots)} %`,
       ...[owned, ready, pending, draining].map(String),
       owned === 0 ? '' : `${Math.floor((100 * (owned - arriving)) / owned)} %`,
@@ -113,12 +116,25 @@ export function placementLines(status: StatusWithSpaces): string[] {
     ...spacesProblemLines(status).map((text) => paint(`! ${text}`, 'red')),
     ...spacesFacts(status).map(([label, text]) => `${paint(label.padEnd(9), 'dim')} ${text}`),
     '',
-    ...table(['MEMBER', 'STANDING', 'SHARE', 'OWNED', 'READY', 'PENDING', 'DRAINING', 'IN PLACE'], memberRows),
+    ...table(
+      [
+        'MEMBER',
+        'STANDING',
+        ...(isSpread ? ['ZONE', 'WEIGHT'] : []),
+        'SHARE',
+        'OWNED',
+        'READY',
+        'PENDING',
+        'DRAINING',
+        'IN PLACE',
+      ],
+      memberRows,
+    ),
     ...(moves.length === 0 ? [] : ['', ...table(['MEMBER', 'MOVE', 'SLOTS', 'WAITS FOR'], moveRows)]),
   ];
 }
 
-const MOVES = { in: 'gains', out: 'gives up', removed: 'was removed' } as const;
+const MOVES = { in: 'gains', out: 'gives up', removed: 'was removed', copies: 'changes copies' } as const;
 
 /** Names unreachable members first, because a narrow terminal cuts off the rest. */
 const waitsText = ({ waitsFor }: SpacesSummary['moves'][number], nameOf: (node: string) => string): string =>

@@ -39,6 +39,10 @@ export async function restoreFiles(
     'Add --key-file FILE if the cluster has a key. The node catches up with another member before it sends anything. If all other members are permanently gone, add --alone.',
   );
   if (restored.spaces !== undefined) reportSpaces(restored.spaces);
+  if (restored.spacesLeftOut !== undefined)
+    note(
+      `The backup lacks the leaf's ${counted(restored.spacesLeftOut, 'named space')}. They sync again when the app opens them.`,
+    );
   if (restored.hasAgreementView !== true) return;
   note(
     'It has a view of agreed keys, leases and queues, but no vote. To make it a voter: hearsay agreement voters',

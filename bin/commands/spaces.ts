@@ -1,14 +1,15 @@
-/** `hearsay spaces`: enables, lists, locates and deletes named spaces. */
-import { ClientError } from '../../src/api/client/index.ts';
+/** `hearsay spaces`: enables, lists, locates and deletes named spaces, and changes their number of copies. */
+import { ClientError, type Status } from '../../src/api/client/index.ts';
 import { connect } from '../client.ts';
 import { confirm } from '../confirm.ts';
 import { jsonText } from '../controls.ts';
 import { EXIT, Failure } from '../failure.ts';
-import { namerOf, shellQuote } from '../format.ts';
+import { bytesText, namerOf, shellQuote } from '../format.ts';
 import { isTerminal, note, print, printJson, table, visible } from '../output.ts';
 import { type NodeOptions, sourceOf } from '../source.ts';
 import { copiesText, counted } from '../spaces-text.ts';
 import { warnOfWildcards } from '../wildcards.ts';
+import { statusWithSpaces } from './placement.ts';
 
 export interface EnableOptions extends NodeOptions {
   readonly copies?: number | 'all';
@@ -17,16 +18,42 @@ export interface EnableOptions extends NodeOptions {
 export async function enable({ json, copies, ...options }: EnableOptions): Promise<void> {
   const client = connect(options);
   const members = (await client.members()).filter(({ isCurrent, role }) => isCurrent && role === 'member');
-  const answer = await client.spaces.enable({ copies }).catch((error: unknown) => {
+  const answer = await client.spaces.enable({ copies }).catch(nameMissing(members));
+  if (json) return printJson(answer);
+  await print(`Spaces are enabled. Each space is kept on ${copiesText(answer.copies)}.`);
+  noteNextSteps(answer.copies, members.length);
+}
+
+export interface CopiesOptions extends NodeOptions {
+  readonly yes?: boolean;
+}
+
+export async function setCopies(copies: number | 'all', { json, yes, ...options }: CopiesOptions): Promise<void> {
+  const client = connect(options);
+  const { members, spaces } = await statusWithSpaces(client);
+  if (!yes && copies !== 'all' && (spaces.copies === 'all' || copies < spaces.copies)) {
+    if (!json) note(`Each space is kept on ${copiesText(spaces.copies)}. This erases all its copies but ${copies}.`);
+    await confirm('Lowering the number of copies', 'lower');
+  }
+  const answer = await client.spaces.setCopies(copies).catch(nameMissing(members));
+  if (json) return printJson(answer);
+  await print(`Each space will be kept on ${copiesText(copies)}.`);
+  noteNextSteps(copies, spaces.members.filter(({ standing }) => standing === 'active').length);
+}
+
+/** Adds the names of the members that a refusal is about. */
+const nameMissing =
+  (members: Status['members']) =>
+  (error: unknown): never => {
     const missing = error instanceof ClientError && error.code === 'SpacesRefused' && error.facts['missing'];
     if (!Array.isArray(missing)) throw error;
     const hint = `These members did not agree: ${(missing as string[]).map(namerOf(members)).join(', ')}. See: hearsay status`;
     throw new Failure(EXIT.failed, 'SpacesRefused', (error as Error).message, { hint, cause: error });
-  });
-  if (json) return printJson(answer);
-  await print(`Spaces are enabled. Each space is kept on ${copiesText(answer.copies)}.`);
-  if (answer.copies !== 'all' && members.length < answer.copies)
-    note(`The cluster has only ${counted(members.length, 'member')}, so spaces have fewer copies until more join.`);
+  };
+
+function noteNextSteps(copies: number | 'all', memberCount: number): void {
+  if (copies !== 'all' && memberCount < copies)
+    note(`The cluster has only ${counted(memberCount, 'member')}, so spaces have fewer copies until more join.`);
   note('To wait until every member has its share: hearsay placement --wait');
 }
 
@@ -75,6 +102,30 @@ export async function where(name: string, { json, ...options }: NodeOptions): Pr
   const head = ['MEMBER', 'STATE', 'OWNER', 'REACHABLE'];
   for (const line of isTerminal ? table(head, rows) : rows.map((row) => row.join('\t'))) await print(line);
   note(`The name ${jsonText(name)} belongs to slot ${location.slot}, whether or not such a space exists.`);
+}
+
+export async function usage(name: string, { json, ...options }: NodeOptions): Promise<void> {
+  await using source = await sourceOf(options);
+  const answer = await source.client.spaces.usage(name);
+  if (json) return await printJson(answer);
+  const { keys, bytes, quota } = answer;
+  await print(`${counted(keys, 'key')}, ${bytesText(bytes)}`);
+  if (quota !== null) await print(`Quota: ${bytesText(quota.usedBytes)} of ${bytesText(quota.limitBytes)} used`);
+}
+
+export interface ReauthorizeOptions extends NodeOptions {
+  readonly user?: string;
+  /** ms */
+  readonly timeout?: number;
+}
+
+export async function reauthorize({ json, user, space, timeout, ...options }: ReauthorizeOptions): Promise<void> {
+  const client = connect(options);
+  const answer = await client.spaces.reauthorize({ user, space, timeoutMs: timeout });
+  if (json) return printJson(answer);
+  note(`${counted(answer.acknowledged.length, 'member')} will ask again now.`);
+  if (answer.missing.length === 0) return;
+  note(`These will when they are back: ${answer.missing.map(namerOf(await client.members())).join(', ')}`);
 }
 
 export interface DeleteSpaceOptions extends NodeOptions {

@@ -21,7 +21,7 @@ import { createLogger, type LogLevel, type Logger } from '../logging.ts';
 import { isTerminal, note, oneLine, paint, print, printJson } from '../output.ts';
 import { isLoopbackHost, ownCommand, reachableHosts, stopSignals, urlOf } from '../platform.ts';
 import { appUrlOf, inviteUrl, qrLines } from '../qr.ts';
-import { rulesIn } from '../rules-file.ts';
+import { authorizeIn, rulesIn } from '../rules-file.ts';
 import { wildcardHint } from '../wildcards.ts';
 
 export interface StartOptions {
@@ -50,6 +50,8 @@ export interface StartOptions {
   readonly qr?: boolean;
   readonly connections?: number;
   readonly spacesLoaded?: number;
+  readonly zone?: string;
+  readonly weight?: number;
   readonly alone?: boolean;
   readonly rejoin?: boolean;
   readonly pace?: 'lan' | 'wan' | 'fast';
@@ -58,6 +60,7 @@ export interface StartOptions {
   readonly durability: 'strict' | 'relaxed';
   readonly journal?: number;
   readonly rules?: string;
+  readonly authorize?: string;
   readonly logLevel: LogLevel;
   readonly json?: boolean;
 }
@@ -81,11 +84,14 @@ export async function start(flags: StartOptions, version: string): Promise<void>
     if (hint !== undefined) logger.warn({ prefix }, hint);
   }
   const validate = options.rules === undefined ? undefined : await rulesIn(options.rules);
+  const authorize = options.authorize === undefined ? undefined : await authorizeIn(options.authorize);
   const credentials = await credentialsOf({ ...options, keyNeeded: keyNeed(options) });
-  const store = await open({ ...storeOptions(options, credentials, logger), validate }).catch((error: unknown) => {
-    credentials.giveUp();
-    throw error;
-  });
+  const store = await open({ ...storeOptions(options, credentials, logger), validate, authorize }).catch(
+    (error: unknown) => {
+      credentials.giveUp();
+      throw error;
+    },
+  );
   stopOnSignal(store, logger);
   store.on('error', (error) => {
     process.stderr.write(`${paint('error:', 'red', process.stderr)} ${harmless(error.message)} [${error.code}]\n`);
@@ -138,7 +144,8 @@ const isForOthers = ({ lan, serve, role }: StartOptions): boolean =>
 const isFolder = (path: string): boolean => existsSync(path) && statSync(path).isDirectory();
 
 /** Returns the option that requires a cluster key, if any. */
-function keyNeed({ lan, swarm, host, cors, serve }: Settings): string | undefined {
+function keyNeed({ lan, swarm, host, cors, serve, authorize }: Settings): string | undefined {
+  if (authorize !== undefined) return '--authorize';
   if (lan === true) return '--lan';
   if (serve !== undefined && !isLoopbackHost(host)) return '--serve';
   if (cors !== undefined) return '--cors';
@@ -162,7 +169,10 @@ function storeOptions(options: Settings, { key, token, isFounding }: Credentials
     token,
     rejoin,
     interests: prefix,
-    spaces: options.spacesLoaded === undefined ? undefined : { loadedMax: options.spacesLoaded },
+    spaces:
+      (options.spacesLoaded ?? options.zone ?? options.weight) === undefined
+        ? undefined
+        : { loadedMax: options.spacesLoaded, zone: options.zone, weight: options.weight },
     space: options.space,
     listen:
       options.space !== undefined

@@ -5,7 +5,7 @@ import { EXIT, Failure } from '../failure.ts';
 import { bytesText, exactCountText, sentence } from '../format.ts';
 import { print, printJson, valueCell } from '../output.ts';
 import { Progress } from '../progress.ts';
-import { checkHolder, sourceOf, type NodeOptions } from '../source.ts';
+import { checkHolder, noteLeafSpaces, sourceOf, type NodeOptions } from '../source.ts';
 import { counted } from '../spaces-text.ts';
 
 export interface VerifyOptions extends NodeOptions {
@@ -18,6 +18,7 @@ const FINDINGS_SHOWN = 50;
 
 export async function verify({ json, repair = false, ...options }: VerifyOptions): Promise<void> {
   await using source = await sourceOf(options);
+  await noteLeafSpaces(source, options);
   await checkHolder(source, options.space);
   let before: VerifyReport | undefined;
   let report: VerifyReport | undefined;

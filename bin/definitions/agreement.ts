@@ -6,7 +6,7 @@ import type { InitOptions, RecoverOptions } from '../commands/agreement.ts';
 import type { LockOptions } from '../commands/lock.ts';
 import type { QueueOptions } from '../commands/queue.ts';
 import type { NodeOptions } from '../source.ts';
-import { addressCommand, examples, readOnlyCommand, nodeCommand, VALUES, withoutSpace } from './common.ts';
+import { addressCommand, examples, readOnlyCommand, nodeCommand, VALUES, withSpace } from './common.ts';
 
 const agreed = () => import('../commands/agreed.ts');
 const queue = () => import('../commands/queue.ts');
@@ -25,9 +25,13 @@ const span =
     throw new InvalidArgumentError(`It must be a duration from ${minMs}ms to 7d.`);
   };
 
+/** A command that reads the node's view of one space. */
+const viewCommand = (parent: Command, name: string, description: string): Command =>
+  withSpace(nodeCommand(parent, name, description));
+
 /** A command that needs a majority of the voters. */
 const votedCommand = (parent: Command, name: string, description: string): Command =>
-  nodeCommand(parent, name, description).option(
+  viewCommand(parent, name, description).option(
     '--timeout <duration>',
     'how long to wait for the voters, up to 1m; default: 5s',
     parseTimeout(1),
@@ -41,7 +45,8 @@ export function defineAgreement(program: Command): void {
 }
 
 function defineAgreed(program: Command): void {
-  const keys = withoutSpace(program.command('agreed'))
+  const keys = program
+    .command('agreed')
     .description('Read and write agreed keys, which support compare-and-set.')
     .addHelpText('after', examples('hearsay agreed set name:ann 7 --create', 'hearsay agreed get name:ann'));
 
@@ -69,12 +74,12 @@ function defineAgreed(program: Command): void {
     .addHelpText('after', examples('hearsay agreed del name:ann'))
     .action(async (name: string, options: AgreedOptions) => (await agreed()).remove(name, options));
 
-  nodeCommand(keys, 'list', "List the agreed keys in the node's view, with their versions and values.")
+  viewCommand(keys, 'list', "List the agreed keys in the node's view, with their versions and values.")
     .argument('[start]', 'list only the names that start with this text', '')
     .addHelpText('after', examples('hearsay agreed list name:'))
     .action(async (prefix: string, options: NodeOptions) => (await agreed()).list(prefix, options));
 
-  nodeCommand(keys, 'watch', 'Print the version and value of an agreed key, and each change, until Ctrl-C.')
+  viewCommand(keys, 'watch', 'Print the version and value of an agreed key, and each change, until Ctrl-C.')
     .argument('<name>')
     .option('-n, --count <lines>', 'exit after this many lines', parseCount(1, 1_000_000_000))
     .addHelpText('after', examples('hearsay agreed watch stock'))
@@ -88,9 +93,7 @@ code is that of the command. If the lock is lost, the command gets SIGTERM and
 then SIGKILL, and the exit code is 8.`;
 
 function defineLock(program: Command): void {
-  withoutSpace(
-    addressCommand(program, 'lock', 'Run a command while holding a lock that spans all machines, like flock.'),
-  )
+  withSpace(addressCommand(program, 'lock', 'Run a command while holding a lock that spans all machines, like flock.'))
     .usage('[options] <name> -- <command...>')
     .argument('<name>', 'the name of the lock')
     .argument('<command...>', 'the program and its arguments')
@@ -111,7 +114,8 @@ function defineLock(program: Command): void {
 }
 
 function defineQueue(program: Command): void {
-  const queues = withoutSpace(program.command('queue'))
+  const queues = program
+    .command('queue')
     // The long argument lists leave less room than commander needs by default to wrap the descriptions.
     .configureHelp({ minWidthToWrap: 30 })
     .description('Add, claim and finish the jobs of work queues.')
@@ -166,7 +170,7 @@ function defineQueue(program: Command): void {
     );
   }
 
-  nodeCommand(queues, 'list', "List the jobs of a queue, or the depths of all queues, from the node's view.")
+  viewCommand(queues, 'list', "List the jobs of a queue, or the depths of all queues, from the node's view.")
     .argument('[queue]')
     .addOption(new Option('--state <state>', 'list only these jobs').choices(['delayed', 'ready', 'claimed', 'dead']))
     .addHelpText('after', examples('hearsay queue list', 'hearsay queue list mail --state dead'))

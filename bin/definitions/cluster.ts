@@ -98,6 +98,8 @@ export function defineCluster(program: Command): void {
     .option('--write <prefixes...>', 'allow reading and writing keys with these prefixes')
     .option('--read-space <names...>', 'allow reading these spaces; a final * matches any ending')
     .option('--write-space <names...>', 'allow reading and writing these spaces; a final * matches any ending')
+    .option('--read-keys <prefixes...>', 'limit --read-space to keys with these prefixes')
+    .option('--write-keys <prefixes...>', 'limit --write-space to keys with these prefixes')
     .option(
       '--spaces-max <count>',
       'how many spaces each member creates for the user; default: 100',
@@ -105,7 +107,7 @@ export function defineCluster(program: Command): void {
     )
     .option('--ttl <duration>', 'expire after this time, at most 30d; default: 1h', parseDuration)
     .option('--quota <bytes>', 'size quota in bytes; default: none', parseCount(0, 2 ** 52))
-    .option('--claims <json>', "your application's own claims for write rules, as a JSON object")
+    .option('--claims <json>', "your application's own claims for write rules and authorize, as a JSON object")
     .addHelpText(
       'after',
       examples(

@@ -2,7 +2,6 @@
 import { type Command, Option } from 'commander';
 import { collect, parseCount, parseLevel, parseTimeout, URL_DEFAULT } from '../arguments.ts';
 import { usageFailure } from '../failure.ts';
-import { shellSession } from '../shell/session.ts';
 
 export const TYPES = [
   'register',
@@ -71,18 +70,6 @@ export function withSpace(command: Command): Command {
       // It usually comes from an unset shell variable, and must not mean the default space.
       throw usageFailure('--space is empty.', 'Pass the name of a space, or omit --space.');
     });
-}
-
-/** Refuses the command while a space is chosen. Its names would seem to belong to that space, but are shared by all. */
-export function withoutSpace(command: Command): Command {
-  return command.hook('preAction', () => {
-    const session = shellSession();
-    if (!(session === undefined ? process.env['HEARSAY_SPACE'] : session.space)) return;
-    throw usageFailure(
-      'Agreed keys, locks and queues exist only in the default space.',
-      session === undefined ? 'Unset HEARSAY_SPACE for this command.' : 'Type "use" to return to the default space.',
-    );
-  });
 }
 
 /** A command that reads or writes a key, or a field of the map under a key. */

@@ -1,6 +1,6 @@
 /** Definitions of `start`, `demo`, `simulate` and `completion`, which need no running node. */
 import { Argument, type Command, Option } from 'commander';
-import { parseCount, parseSpace, PORT_DEFAULT } from '../arguments.ts';
+import { parseCount, parseWeight, parseSpace, PORT_DEFAULT } from '../arguments.ts';
 import type { Shell } from '../commands/completion.ts';
 import type { DemoOptions } from '../commands/demo.ts';
 import type { SimulateOptions } from '../commands/simulate.ts';
@@ -76,6 +76,8 @@ export function defineNode(program: Command): void {
       'members: the most spaces in memory at once; default: 2000',
       parseCount(1, 1_000_000),
     )
+    .option('--zone <name>', "members: the rack or site; a space's copies are spread over zones; default: the last one")
+    .option('--weight <number>', 'members: the relative share of the spaces; default: the last one, or 1', parseWeight)
     .option('--rejoin', 'rejoin under a new id after this node was removed')
     .option('--lan-port <port>', 'UDP port for LAN discovery; default: 5353', parseCount(1, 65_535))
     .addOption(
@@ -84,6 +86,7 @@ export function defineNode(program: Command): void {
         .default('strict'),
     )
     .option('--rules <file>', 'members: a JavaScript or TypeScript module with write rules for leaves and HTTP clients')
+    .option('--authorize <file>', 'members: a module whose function authorize says what a user may do in a space')
     .option(
       '--journal <entries>',
       'keep this many replaced or deleted values for hearsay explain; default: none',

@@ -2,7 +2,13 @@
 import { type Command, InvalidArgumentError, Option } from 'commander';
 import { parseCount, parseDuration, parseSpace, parseTimeout } from '../arguments.ts';
 import type { PlacementOptions } from '../commands/placement.ts';
-import type { DeleteSpaceOptions, EnableOptions, ListSpacesOptions } from '../commands/spaces.ts';
+import type {
+  CopiesOptions,
+  DeleteSpaceOptions,
+  EnableOptions,
+  ListSpacesOptions,
+  ReauthorizeOptions,
+} from '../commands/spaces.ts';
 import type { NodeOptions } from '../source.ts';
 import { examples, readOnlyCommand, nodeCommand } from './common.ts';
 
@@ -22,9 +28,15 @@ export function defineSpaces(program: Command): void {
     .addHelpText('after', examples('hearsay spaces enable --copies 3', 'hearsay set title Plans --space team:7'));
 
   nodeCommand(commands, 'enable', 'Enable spaces for the cluster. Every member must be connected.')
-    .option('--copies <members>', 'members that keep each space, or all; cannot be changed; default: all', parseCopies)
+    .option('--copies <members>', 'members that keep each space, or all; default: all', parseCopies)
     .addHelpText('after', examples('hearsay spaces enable --copies 3'))
     .action(async (options: EnableOptions) => (await spaces()).enable(options));
+
+  nodeCommand(commands, 'copies', 'Change how many members keep each space. Reads and writes continue meanwhile.')
+    .argument('<members>', 'members that keep each space, or all', parseCopies)
+    .option('--yes', 'do not ask for confirmation before lowering the number')
+    .addHelpText('after', examples('hearsay spaces copies 3', 'hearsay placement --wait'))
+    .action(async (copies: number | 'all', options: CopiesOptions) => (await spaces()).setCopies(copies, options));
 
   readOnlyCommand(commands, 'list', "List the cluster's spaces, or those stored in a directory.")
     .argument('[start]', 'list only the names that start with this text', '')
@@ -38,6 +50,21 @@ export function defineSpaces(program: Command): void {
     .argument('<space>', 'the name of the space', parseSpace)
     .addHelpText('after', examples('hearsay spaces where team:7'))
     .action(async (name: string, options: NodeOptions) => (await spaces()).where(name, options));
+
+  readOnlyCommand(commands, 'usage', 'Show the size of the keys that you may read in a space, and your quota.')
+    .argument('<space>', 'the name of the space', parseSpace)
+    .addHelpText('after', examples('hearsay spaces usage team:7'))
+    .action(async (name: string, options: NodeOptions) => (await spaces()).usage(name, options));
+
+  nodeCommand(commands, 'reauthorize', "Make every member ask the app's authorize function again.")
+    .option('--user <user>', 'only about this user')
+    .option('--space <space>', 'only about this space', parseSpace)
+    .option('--timeout <duration>', 'how long to wait for the connected members; default: 5s', parseTimeout(10))
+    .addHelpText(
+      'after',
+      examples('hearsay spaces reauthorize --user ann --space team:7', 'hearsay spaces reauthorize'),
+    )
+    .action(async (options: ReauthorizeOptions) => (await spaces()).reauthorize(options));
 
   nodeCommand(commands, 'delete', 'Delete a space on all members and leaves. Its name cannot be used again.')
     .argument('<space>', 'the name of the space', parseSpace)

@@ -59,7 +59,7 @@ export class Runner {
     const isJson = words.includes('--json');
     const stopping = new AbortController();
     const restoreSignals = catchSignals((signal) => stopping.abort(signal));
-    setShellSession({ ...this.#shared, space: this.space, words, signal: stopping.signal });
+    setShellSession({ ...this.#shared, words, signal: stopping.signal });
     let exitCode: number;
     try {
       const [name = ''] = words;
@@ -83,7 +83,7 @@ export class Runner {
 
   /** Completion uses the connection between commands. */
   #idle(): void {
-    setShellSession({ ...this.#shared, space: this.space, words: [], signal: new AbortController().signal });
+    setShellSession({ ...this.#shared, words: [], signal: new AbortController().signal });
   }
 
   /** Points a command at the shell's space, and its node or directory, unless the line names its own. */

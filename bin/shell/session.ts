@@ -11,8 +11,6 @@ export interface Session {
   readonly words: readonly string[];
   /** Aborted on Ctrl-C. It cancels the command's requests. */
   readonly signal: AbortSignal;
-  /** The space that `use` has chosen. Empty for the default space. */
-  readonly space: string;
   /** Hold the shell's connection, by URL scheme. */
   readonly agents: { readonly http: Agent; readonly https: Agent };
   /** The directory that the shell has open, if any. */

@@ -6,8 +6,8 @@ import { Reader } from '../../crdts/bytes.ts';
 import { LeafGateway } from '../runtime/coordination/leaf/gateway.ts';
 import type { ViewStorage } from '../runtime/coordination/leaf/views.ts';
 import { answered } from '../platform/storage/indexeddb/indexeddb-frames.ts';
-import { type AgreementCalls, callsThrough, refuseInBatch, refuseInSpace } from '../api/store/features/coordinating.ts';
-import type { LeafDial } from '../api/store/features/feature.ts';
+import { callsThrough, refuseInBatch } from '../api/store/features/coordinating.ts';
+import type { AgreementCalls, LeafDial } from '../api/store/features/feature.ts';
 import type { SpaceContext } from '../api/store/space/context.ts';
 import type { Store } from '../api/store/store.ts';
 import type { Coordinating } from '../runtime/coordination/coordination.ts';
@@ -18,7 +18,6 @@ export interface AgreementParts {
   readonly context: SpaceContext;
   /** The name of the store, if the browser keeps it. */
   readonly name: string | false;
-  readonly isInSpace: boolean;
   readonly dial: LeafDial;
 }
 
@@ -28,17 +27,23 @@ export type PageCall = [kind: keyof Coordinating, parameters: unknown[], method?
 export interface PageAgreement extends AgreementCalls {
   /** Carries out the call of a stand-in. A handle's stand-in has every method, and those that the handle lacks do nothing. */
   invoke(wasInBatch: boolean, call: PageCall): unknown;
+  readonly fork: () => PageAgreement;
 }
 
 type Methods = Readonly<Record<string, (...values: unknown[]) => unknown>>;
 
-export function startAgreement({ context, name, isInSpace, dial }: AgreementParts): PageAgreement {
+export function startAgreement({ context, name, dial }: AgreementParts): PageAgreement {
   const store = context.space as Store;
   const storage = name === false ? null : storageOf(`hearsay agreed: ${name}`, context);
-  const gateway = isInSpace ? null : new LeafGateway({ store, dial, finish: () => agreement.release(), storage });
-  const agreement: AgreementCalls = callsThrough(store, async () => gateway ?? refuseInSpace());
+  const gateway = new LeafGateway({ store, dial, finish: () => agreement.release(), storage });
+  const agreement: AgreementCalls = callsThrough(store, async () => gateway);
+  return invoking(agreement);
+}
+
+function invoking(agreement: AgreementCalls): PageAgreement {
   return {
     ...agreement,
+    fork: () => invoking(agreement.fork()),
     invoke: (wasInBatch, [kind, parameters, method, values]) => {
       refuseInBatch(wasInBatch);
       const result = (agreement.calls as unknown as Methods)[kind]!(...parameters);

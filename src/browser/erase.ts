@@ -1,5 +1,5 @@
 /**
- * Removes what a browser keeps of a store: its database, the databases of its files (files/page-database.ts) and of
+ * Removes what a browser keeps of a store and of each of its spaces: its database, the databases of its files (files/page-database.ts) and of
  * its agreed rows (agreement.ts), and its entries in `localStorage` (rescue.ts, kept-token.ts).
  */
 import { answered, denied } from '../platform/storage/indexeddb/indexeddb-frames.ts';
@@ -10,6 +10,9 @@ import type { StoreEvents } from '../api/store/events.ts';
 import type { StoreStatus } from '../api/types/status.ts';
 import { placeOf } from './kept-token.ts';
 import type { MovingHost } from './moving-host.ts';
+import { nameInSpace } from './space-names.ts';
+import { filesOf, NO_TAB, readStored, type Stored, storedSpaces, uploadCountOf, viewsOf } from './stored.ts';
+import { leaderChannel } from './tabs.ts';
 
 /** See `TabCoordinator`. */
 interface Tabs {
@@ -22,33 +25,88 @@ interface Tabs {
   abandon(isErased?: boolean): void;
 }
 
-/** See `Store.destroy`. First all tabs close the store, then this one clears the disk, then all emit `destroyed`. */
+/**
+ * See `Store.destroy`. First all tabs close the store, then this one clears the disk, then all emit `destroyed`. The
+ * store's own database goes last, so that a call after an interruption still knows whose spaces to remove.
+ */
 export async function destroyPage(tabs: Tabs, name: string, { isForced }: DestroyOptions): Promise<void> {
   const { host } = tabs;
   const { context } = host;
   if (!context.isDestroyed && host.isClosed) refuseClosed();
+  const spaces = new OwnSpaces(name, tabs.status().signIn?.user);
   try {
-    if (isForced !== true && !context.isDestroyed) await abandonIfSent(tabs, name);
+    if (isForced !== true && !context.isDestroyed) await abandonIfSent(tabs, name, spaces);
   } catch (error) {
     // The leader's answer is to close the store in all tabs.
     if (!context.isDestroyed) throw error;
   }
   if (!context.isDestroyed) tabs.abandon();
-  if (!tabs.isErased) await eraseOnce(context, () => erase(name).then(() => tabs.abandon(true)));
+  if (tabs.isErased) return;
+  await eraseOnce(context, async () => {
+    await Promise.all([...(await spaces.find()).keys()].map(eraseSpace));
+    await erase(name);
+    tabs.abandon(true);
+  });
 }
 
-async function abandonIfSent(tabs: Tabs, name: string): Promise<void> {
-  checkSent(await uploadCountOf(name));
-  const { failure, leaf } = tabs.status();
+async function abandonIfSent(tabs: Tabs, name: string, spaces: OwnSpaces): Promise<void> {
   // A store that has failed has no leader.
-  if (failure !== null) return checkSent(leaf?.onlyHere);
-  tabs.emitter.emitSafely('flushing');
-  await tabs.flush();
+  const hasFailed = tabs.status().failure !== null;
+  if (!hasFailed) {
+    tabs.emitter.emitSafely('flushing');
+    await tabs.flush();
+  }
+  const found = [...(await spaces.find()).values()];
+  const counts = await Promise.all([uploadCountOf(name), ...found.map((space) => space.unsentCount())]);
+  const count = counts.reduce((sum, each) => sum + each);
+  if (count > 0 || hasFailed) return checkSent(count + (tabs.status().leaf?.onlyHere ?? 0));
   await tabs.abandonIfSent();
 }
 
-const filesOf = (name: string): string => `hearsay files: ${name}`;
-const viewsOf = (name: string): string => `hearsay agreed: ${name}`;
+/** Finds the spaces that go with a store: those of its user, and those of no user. It reads each database once. */
+class OwnSpaces {
+  readonly #name: string;
+  readonly #user: string | null | undefined;
+  readonly #read = new Map<string, Stored>();
+
+  /** `user` is missing if the store was opened with neither a token nor a user. Its database then tells. */
+  constructor(name: string, user: string | null | undefined) {
+    this.#name = name;
+    this.#user = user;
+  }
+
+  /** Returns them by the names of their databases. */
+  async find(): Promise<Map<string, Stored>> {
+    const own = new Map<string, Stored>();
+    for (const space of await storedSpaces(this.#name)) {
+      const name = nameInSpace(this.#name, space);
+      const stored = await this.#stored(name);
+      if (stored.user === undefined || stored.user === (this.#user ?? (await this.#stored(this.#name)).user))
+        own.set(name, stored);
+    }
+    return own;
+  }
+
+  async #stored(name: string): Promise<Stored> {
+    if (!this.#read.has(name)) this.#read.set(name, await readStored(name));
+    return this.#read.get(name) as Stored;
+  }
+}
+
+/**
+ * Makes all tabs close and forget a space, also those that opened it with `open({ space })`, and removes it from the
+ * disk. `name` is that of its database. Throws `StorageFailed`.
+ */
+export async function eraseSpace(name: string): Promise<void> {
+  const channel = leaderChannel(name, () => {});
+  try {
+    channel.send({ type: 'destroy', leader: NO_TAB });
+    await erase(name);
+    channel.send({ type: 'destroy', leader: NO_TAB, isErased: true });
+  } finally {
+    channel.close();
+  }
+}
 
 /** Starts agreement if the page has saved agreed rows, so that it removes those that its token stops covering. */
 export async function guardViews(name: string, agreement: AgreementFeature): Promise<void> {
@@ -56,29 +114,6 @@ export async function guardViews(name: string, agreement: AgreementFeature): Pro
     if ((await indexedDB.databases()).some((each) => each.name === viewsOf(name))) await agreement.gateway();
   } catch {
     // Nothing can read the rows before agreement starts, and it then removes them.
-  }
-}
-
-/** Returns the number of uploads and deletes of files that no member has, even if the page has not loaded `hearsay/files`. */
-async function uploadCountOf(name: string): Promise<number> {
-  const request = indexedDB.open(filesOf(name));
-  let isMissing = false;
-  request.onupgradeneeded = () => {
-    isMissing = true;
-    request.transaction?.abort();
-  };
-  let database: IDBDatabase | undefined;
-  try {
-    database = await answered(request);
-    const uploads = await answered<{ state: string }[]>(
-      database.transaction('uploads').objectStore('uploads').getAll(),
-    );
-    return uploads.filter(({ state }) => state === 'waiting' || state === 'deleted').length;
-  } catch (error) {
-    if (isMissing) return 0;
-    throw denied(name, 'IndexedDB', error);
-  } finally {
-    database?.close();
   }
 }
 

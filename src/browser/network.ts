@@ -28,23 +28,26 @@ const REMEDIES: Readonly<Record<string, string>> = {
 };
 
 export interface PageNetworkOptions extends NetworkOptions {
-  readonly dial: DialOnce;
+  readonly dialAs: (node: Node) => DialOnce;
 }
 
 export class PageNetwork implements Network {
+  readonly dialAs: Network['dialAs'];
   readonly #config: Config;
   readonly #node: Node;
-  readonly #mesh: Mesh;
-  readonly #retryAll = (): void => this.#mesh.kickAll();
+  readonly mesh: Mesh;
+  readonly #retryAll = (): void => this.mesh.kickAll();
   /** A store in memory ends with its page. Closing the replica hands its writer id back, and the store stays readable. */
   readonly #unload = (event: Event): void => {
     if (!(event as { persisted?: boolean }).persisted) this.#node.change((replica, at) => replica.close(at));
   };
 
-  constructor({ config, node, dial, wrapDial }: PageNetworkOptions) {
+  constructor({ config, node, dialAs, wrapDial }: PageNetworkOptions) {
+    const dial = dialAs(node);
+    this.dialAs = dialAs;
     this.#config = config;
     this.#node = node;
-    this.#mesh = new Mesh({
+    this.mesh = new Mesh({
       self: () => node.id,
       role: config.role,
       dial: wrapDial?.(dial) ?? dial,
@@ -58,11 +61,13 @@ export class PageNetwork implements Network {
       redialCapMs: REDIAL_CAP_MS[config.isWan ? 'wan' : 'lan'],
       dialTimeoutMs: DIAL_TIMEOUT_MS,
       lateDialMs: LATE_DIAL_MS,
+      // The browser would block them as mixed content, or take a member's loopback address for the user's own machine.
+      isTlsOnly: (globalThis as { location?: { protocol: string } }).location?.protocol === 'https:',
     });
   }
 
   start(): void {
-    for (const url of this.#config.join) this.#mesh.join(url);
+    for (const url of this.#config.join) this.mesh.join(url);
     this.membersChanged();
     for (const hint of HINTS) globalThis.addEventListener?.(hint, this.#retryAll);
     if (this.#config.storage === 'memory') globalThis.addEventListener?.('pagehide', this.#unload);
@@ -70,11 +75,15 @@ export class PageNetwork implements Network {
 
   #connect(connection: Connection, link: MeshLink): void {
     const proven = provenOf(connection);
-    this.#node.connect(connection, { isDialer: true, proven, identified: (node) => link.identified(node) });
+    this.#node.connect(connection, {
+      isDialer: true,
+      proven,
+      identified: (node, { relays }) => link.identified(node, relays),
+    });
   }
 
   join(url: string): void {
-    this.#mesh.join(url);
+    this.mesh.join(url);
   }
 
   redial(): void {
@@ -83,11 +92,11 @@ export class PageNetwork implements Network {
 
   membersChanged(): void {
     const others = this.#node.members().filter((member) => member.node !== this.#node.id && isCurrent(member));
-    this.#mesh.setMembers(others);
+    this.mesh.setMembers(others);
   }
 
   suspected(peer: string, isSuspected: boolean): void {
-    this.#mesh.setSuspected(peer, isSuspected);
+    this.mesh.setSuspected(peer, isSuspected);
   }
 
   async listening(): Promise<never> {
@@ -99,13 +108,13 @@ export class PageNetwork implements Network {
   }
 
   status(): PeersStatus {
-    return { ...this.#mesh.status(), refusedProofs: null, discovery: null, swarmConnections: null };
+    return { ...this.mesh.status(), refusedProofs: null, discovery: null, swarmConnections: null };
   }
 
   async stop(): Promise<void> {
     for (const hint of HINTS) globalThis.removeEventListener?.(hint, this.#retryAll);
     globalThis.removeEventListener?.('pagehide', this.#unload);
-    this.#mesh.stop();
+    this.mesh.stop();
   }
 }
 

@@ -64,7 +64,7 @@ export async function open(options: OpenOptions): Promise<Store> {
     return {
       // Files belong to the default space.
       files: spaces ? undefined : { name: keptName, hash: sha256, dial },
-      agreement: pageAgreement({ context, name: keptName, isInSpace: spaces !== null, dial }),
+      agreement: pageAgreement({ context, name: keptName && (spaces?.nameInSpace(name, space) ?? name), dial }),
       spaces: LEAF_SPACES,
     };
   };
@@ -96,7 +96,7 @@ export async function open(options: OpenOptions): Promise<Store> {
   const backend = new TabStore(shared, tabs, features);
   const store = (context.space = new Store(backend));
   await backend.start(seal);
-  if (!spaces) void seal?.guardViews(name, features.agreement);
+  void seal?.guardViews(shared.name, features.agreement);
   context.opened();
   return store;
 }
@@ -145,10 +145,12 @@ function refuseIssuing(): never {
 function servicesOf(seal: typeof Seal | null): StoreServices {
   return {
     network: (parts) => {
-      const { node } = parts;
-      const self = (): SealSelf => ({ node: unhex(node.id), cluster: unhex(node.cluster ?? '') });
-      const dial = seal && parts.signIn?.dialling((token) => seal.sealedDial(dialSocket, token, self));
-      return new PageNetwork({ ...parts, dial: dial ?? dialInTheOpen });
+      const dialAs: PageNetwork['dialAs'] = (node) => {
+        const self = (): SealSelf => ({ node: unhex(node.id), cluster: unhex(node.cluster ?? '') });
+        const dial = seal && parts.signIn?.dialling((token) => seal.sealedDial(dialSocket, token, self));
+        return dial ?? dialInTheOpen;
+      };
+      return new PageNetwork({ ...parts, dialAs });
     },
     serve: async () => {
       throw notInBrowser('listening', 'Pages cannot accept connections.');

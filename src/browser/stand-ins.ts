@@ -7,11 +7,21 @@ import { isComposing } from '../api/store/space/drafting.ts';
 import type { Coordinating, QueueWorker } from '../runtime/coordination/coordination.ts';
 import type { AgreementParts, PageAgreement, PageCall } from './agreement.ts';
 
-export function pageAgreement(parts: AgreementParts): AgreementFeature {
-  let started: PageAgreement | undefined;
-  const start = async (): Promise<PageAgreement> => {
+export const pageAgreement = (parts: AgreementParts): AgreementFeature =>
+  standIn(async () => {
     const { startAgreement } = await import('./agreement.ts');
-    return (started ??= startAgreement(parts));
+    return () => startAgreement(parts);
+  });
+
+/** `load` resolves with the function that makes the real calls. */
+function standIn(load: () => Promise<() => PageAgreement>): AgreementFeature {
+  let started: PageAgreement | undefined;
+  let isReleased = false;
+  const start = async (): Promise<PageAgreement> => {
+    const make = await load();
+    started ??= make();
+    if (isReleased) void started.release();
+    return started;
   };
   /** The promise also stands in for a worker and for a watch. */
   const call = (...values: PageCall): unknown => {
@@ -47,6 +57,10 @@ export function pageAgreement(parts: AgreementParts): AgreementFeature {
     calls: calls as Coordinating,
     operator: LEAF_AGREEMENT_OPERATOR,
     gateway: async () => (await start()).gateway(),
-    release: () => started?.release(),
+    fork: () => standIn(async () => (await start()).fork),
+    release: () => {
+      isReleased = true;
+      return started?.release();
+    },
   };
 }

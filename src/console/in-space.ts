@@ -1,6 +1,6 @@
 /** Runs the Data or Why page in the space that the URL names, below a bar that chooses another one. */
 import type { FunctionComponent, VNode } from 'preact';
-import { useMemo, useState } from 'preact/hooks';
+import { useState } from 'preact/hooks';
 import { typedIn } from './data/forms.ts';
 import { Name } from './data/parts.ts';
 import { Dialog } from './dialog.ts';
@@ -19,13 +19,16 @@ export const inSpace =
     const { client, rights, isAdmin } = outer;
     // A URL cannot hold the names "." and "..", and no space has them.
     const name = /^\.{0,2}$/.test(params['space'] ?? '') ? undefined : params['space'];
-    const session = useMemo(() => (name === undefined ? outer : sessionIn(outer, name)), [outer, name]);
+    const enter = async (signal: AbortSignal) =>
+      name === undefined ? null : { name, session: await sessionIn(outer, name, signal) };
+    const { data: entered, error } = usePoll(enter, null, [client, rights.token?.id, name]);
+    const session = name === undefined ? outer : entered?.name === name ? entered.session : undefined;
     const { data: isOn } = usePoll(async (signal) => isAdmin && 'spaces' in (await client.status({ signal })), null);
     const [isChoosing, setChoosing] = useState(false);
     // A token that names only spaces has no prefixes.
-    const isClosed = session.rights.prefixes?.length === 0;
+    const isClosed = session?.rights.prefixes?.length === 0;
     return html`${
-      (isOn || rights.spaces || name) &&
+      (isOn || rights.spaces || name || isClosed) &&
       html`<div class="row space-bar">
         <span class="muted">Space</span>
         <strong>${name === undefined ? 'Default' : html`<span class="mono"><${Name} text=${name} /></span>`}</strong>
@@ -33,9 +36,13 @@ export const inSpace =
       </div>`
     }
     ${
-      isClosed
-        ? html`<${Empty} title="Your token does not cover this space" />`
-        : html`<${SessionContext.Provider} key=${name} value=${session}><${component} params=${params} /><//>`
+      session === undefined
+        ? error
+          ? html`<${ErrorNotice} error=${error} />`
+          : html`<${Loading} />`
+        : isClosed
+          ? html`<${Empty} title="Your token does not cover this space" />`
+          : html`<${SessionContext.Provider} key=${name} value=${session}><${component} params=${params} /><//>`
     }
     ${isChoosing && html`<${Chooser} page=${page} onClose=${() => setChoosing(false)} />`}`;
   };

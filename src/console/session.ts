@@ -1,7 +1,7 @@
 /** The client and the caller's rights, which the shell provides to every page. */
 import { createContext } from 'preact';
 import { useContext } from 'preact/hooks';
-import type { Client, RemoteSpace, Rights } from '../api/client/index.ts';
+import { type Client, ClientError, type RemoteSpace, type Rights } from '../api/client/index.ts';
 
 export interface Session {
   /** app.ts notices a rejected token or an unreachable node within seconds, so pages need only show the error. */
@@ -25,14 +25,17 @@ export function sessionOf(client: Client, rights: Rights): Session {
   };
 }
 
-/** Returns the session inside a named space. A right to a space covers all of its keys. */
-export function sessionIn({ client, rights, isAdmin }: Session, name: string): Session {
-  const modes = isAdmin
-    ? ['write']
-    : (rights.spaces ?? [])
-        .filter((right) => (right.prefix === undefined ? right.name === name : name.startsWith(right.prefix)))
-        .map(({ mode }) => mode);
-  const inside = { ...rights, prefixes: modes.length > 0 ? null : [], writable: modes.includes('write') ? null : [] };
+/** Returns the session inside a named space. Only the node knows the rights there, because it may ask the app. */
+export async function sessionIn(
+  { client, rights, isAdmin }: Session,
+  name: string,
+  signal: AbortSignal,
+): Promise<Session> {
+  const refused = (error: unknown): Rights => {
+    if (error instanceof ClientError && error.code === 'NotPermitted') return { ...rights, prefixes: [], writable: [] };
+    throw error;
+  };
+  const inside = isAdmin ? rights : await client.spaces.rights(name, { signal }).catch(refused);
   return { ...sessionOf(client, inside), space: client.space(name) };
 }
 

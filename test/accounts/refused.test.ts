@@ -81,6 +81,23 @@ test.each([undefined, 'team:7'])('each action is one item in the terms of the sc
   ).toBe(false);
 });
 
+test('a refused addition after a reset is not summed with the refused additions before it', async () => {
+  let isLocked = false;
+  const member = await openMember(() => !isLocked || 'Locked.');
+  const leaf = await openLeaf(member.address);
+  const count = leaf.counter('n');
+  await count.add(10);
+  await leaf.synced();
+  isLocked = true;
+  const resetAndAdd = () => leaf.batch(() => void [count.reset(), count.add(1)]);
+  for (const action of [() => count.add(1), () => count.add(2), resetAndAdd]) {
+    await action();
+    await leaf.synced();
+  }
+  const items = refusedActions(leaf, []).get();
+  expect(items.flatMap(({ writes }) => writes.map(({ value }) => value))).toEqual([3, 1]);
+});
+
 test('successive refusals of the same fields are one item, and every refused dot stays known', async () => {
   let isLocked = false;
   const member = await openMember(() => !isLocked || 'Locked.');

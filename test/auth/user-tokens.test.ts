@@ -141,7 +141,6 @@ test.each<[string, object]>([
   ['a long user', { user: 'é'.repeat(128) }],
   ['a control character in the user', { user: 'a\0c' }],
   ['a lone surrogate in the user', { user: '\ud800' }],
-  ['no rights', { read: [], write: undefined }],
   ['a string instead of a list', { write: 'user:ann/' }],
   ['a missing prefix', { write: [undefined] }],
   ['101 prefixes', { read: Array.from({ length: 100 }, (_, i) => `${i}`) }],

@@ -616,15 +616,20 @@ describe('the routes', () => {
     'GET /v1/spaces/{name}': (c) => c.spaces.where('a/b'),
     'DELETE /v1/spaces/{name}': (c) => c.spaces.delete('a/b', { timeoutMs: 1_000 }),
     'GET /v1/space-changes': (c) => expect(c.spaces.watch({ prefix: 'a' }).next()).rejects.toThrow('ended the stream'),
+    'POST /v1/reauthorize': (c) => c.spaces.reauthorize({ user: 'ann', space: 'a/b', timeoutMs: 1_000 }),
+    'GET /v1/spaces/{name}/rights': (c) => c.spaces.rights('a/b'),
+    'GET /v1/spaces/{name}/usage': (c) => c.spaces.usage('a/b $& 100% é'),
     'GET /v1/placement': (c) => c.spaces.placement(),
     'GET /v1/export': (c) => c.export('a'),
     'POST /v1/import': (c) => c.import([{ key: 'a', type: 'register', value: new Date(0) }]),
   };
 
-  const inSpace = ROUTES.filter(({ scope }) => scope === 'space').map(({ method, path }) => {
-    const call = calls[`${method} ${path.replace('/spaces/{name}', '')}`]!;
-    return [`${method} ${path}`, (c: Client) => call(c.space('a/b $& 100% é') as Client)] as const;
-  });
+  const inSpace = ROUTES.filter(({ scope, method, path }) => scope === 'space' && !(`${method} ${path}` in calls)).map(
+    ({ method, path }) => {
+      const call = calls[`${method} ${path.replace('/spaces/{name}', '')}`]!;
+      return [`${method} ${path}`, (c: Client) => call(c.space('a/b $& 100% é') as Client)] as const;
+    },
+  );
   const allCalls = [...Object.entries(calls), ...inSpace];
 
   test('each have a client method', () => {

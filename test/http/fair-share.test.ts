@@ -232,7 +232,7 @@ test.each([
 ])('at the limit on %s that wait for the voters, the oldest of the user who holds most is lost', async (_, n, size) => {
   const member = await openMember({ key });
   await member.agreement.init();
-  const gateway = await gatewayOf(member);
+  const gateway = await gatewayOf({ store: member });
   const since = await gateway.since(new AbortController().signal);
   const value = encodeValue('x'.repeat(size > 1 ? size - 8 : 1));
   let count = 0;

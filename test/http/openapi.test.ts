@@ -151,7 +151,7 @@ const REQUESTS: readonly (readonly [request: string, status: number, body?: obje
   ['DELETE /v1/tokens/0123456789abcdef', 200],
   ['DELETE /v1/tokens/none', 400],
   ['POST /v1/user-tokens', 200, { user: 'ann', write: ['a'], read: ['b'], ttlMs: 60_000, quotaBytes: 1 }],
-  ['POST /v1/user-tokens', 400, { user: 'ann' }],
+  ['POST /v1/user-tokens', 400, { user: 'ann', spaces: [{ name: 'a', mode: 'read', keys: [] }] }],
   ['POST /v1/user-tokens/revoke', 200, { user: 'ann' }],
   ['POST /v1/user-tokens/revoke', 400, { user: '' }],
   ['DELETE /v1/members/none', 404],
@@ -259,7 +259,9 @@ const CHECKED_ELSEWHERE = new Set<string>([
     (each) => `${each.method} ${each.path}`,
   ),
   // test/http/spaces.test.ts
-  ...ROUTES.filter(({ path }) => /^\/v1\/(space|placement)/.test(path)).map((each) => `${each.method} ${each.path}`),
+  ...ROUTES.filter(({ path }) => /^\/v1\/(space|placement|reauthorize)/.test(path)).map(
+    (each) => `${each.method} ${each.path}`,
+  ),
   ...STREAMS.map((stream) => stream.join(' ')),
 ]);
 

@@ -57,6 +57,8 @@ const REQUESTS: readonly (readonly [request: string, status: number, body?: obje
   ['POST /digests', 200, {}],
   ['GET /find', 200],
   ['POST /import', 200, { items: [{ key: 'c', type: 'register', value: 1 }] }],
+  ['GET /usage', 200],
+  ['GET /rights', 200],
   ['GET /export', 200],
   ['GET /backup', 200],
   ['POST /backup', 200, {}],
@@ -98,9 +100,10 @@ test('every route of a space answers as the document says, on a holder and throu
   await ask(other, 'POST', '/v1/spaces', 409, { copies: 'all' });
   await ask(other, 'GET', '/v1/spaces', 200);
   await ask(other, 'GET', '/v1/placement', 200);
+  await ask(other, 'POST', '/v1/reauthorize', 200, { user: 'ann' });
   await ask(other, 'GET', '/v1/spaces/a%0Ab/keys', 400);
   await ask(other, 'GET', '/v1/space-changes?since=1', 400);
-  const routes = ROUTES.filter(({ path }) => /^\/v1\/(space|placement)/.test(path));
+  const routes = ROUTES.filter(({ path }) => /^\/v1\/(space|placement|reauthorize)/.test(path));
   expect([...asked].toSorted()).toEqual(routes.map(({ method, path }) => `${method} ${path}`).toSorted());
   expect([...holder.keys(), ...other.keys()]).toEqual([]);
 });

@@ -91,9 +91,10 @@ test('a token opens only the spaces that it names, with their modes', async () =
   expect(reader.register('plan').get()).toBe('secret');
   expect(codeThrown(() => reader.register('plan').set('mine'))).toBe('NotPermitted');
   expect(codeThrown(() => filesOf(reader))).toBe('InvalidOption');
-  expect(await outcomeOf(reader.agreed('a').get())).toBe('InvalidOption');
+  expect(await outcomeOf(reader.agreed('a').get())).toBe('AgreementOff');
   const outside = await openStore({ storage: 'memory', role: 'leaf', join: [member.address as string], token });
-  await eventually(() => expect(outside.status().peers.targets[0]?.refusal).toMatch(/^OutsideGrant/));
+  await outside.synced();
+  expect([...outside.keys('')]).toEqual([]);
 });
 
 test('a member creates at most spacesMax spaces for a user, also after a restart', async () => {
@@ -134,7 +135,9 @@ test('a member that is not a holder relays, and the holder enforces the quota an
   await until(() => leaf.register('too large').get() === undefined);
   expect(space.register('too large').get()).toBeUndefined();
 
-  await holder.revokeToken(leaf.status().signIn?.tokenId as string);
+  const tokenId = leaf.status().signIn?.tokenId as string;
+  await expect(leaf.revokeToken(tokenId)).rejects.toMatchObject({ code: 'NotPermitted' });
+  await holder.revokeToken(tokenId);
   expect(await refusalOf(leaf)).toBe('TokenRevoked');
   await until(() => relay.status().spaceLeaves?.relayed === 0 && holder.status().spaceLeaves?.attached === 0);
 });
@@ -169,11 +172,6 @@ test('a leaf follows its space to a new holder without a warning, and loses no w
   later(() => clearInterval(timer));
   const second = await openMember({ key }, [first]);
   await allSettled([first, second]);
-  for (const [i, leaf] of leaves.entries()) {
-    // A space that has moved tells its leaf the new address. The others may move faster than their leaves reconnect.
-    if (first.spaces.where(NAMES[i] as string).holders[0]?.node !== idOf(second)) leaf.join(second.address as string);
-    else await eventually(() => expect(leaf.status().members.map(({ node }) => node)).toEqual([idOf(second)]));
-  }
   await first.leave({ timeoutMs: 50_000 });
   clearInterval(timer);
   for (const [i, leaf] of leaves.entries()) {
@@ -184,6 +182,25 @@ test('a leaf follows its space to a new holder without a warning, and loses no w
     expect(leaf.status().members.map(({ node }) => node)).toEqual([idOf(second)]);
   }
   expect(warnings).toEqual([]);
+});
+
+test('a leaf that was offline while every member that it used has left finds the cluster again', async () => {
+  const [first, second] = await cluster(2);
+  const name = NAMES.find((each) => holdersOf([first], each).holders.length > 0) as string;
+  const token = issueToken(key, { user: 'ann', write: [''], spaces: [{ name, mode: 'write' }] });
+  const settings = [name, undefined].map((space) => ({ space, token, dir: temporaryDir() }));
+  const start = { address: first.address };
+  for (const options of settings) {
+    await using leaf = await openLeaf(start, name, options);
+    await leaf.register('plan').set('before');
+    await leaf.synced();
+  }
+  await first.leave({ timeoutMs: 50_000 });
+  for (const options of settings) {
+    const leaf = await openLeaf(start, name, options);
+    const { acknowledged } = await leaf.with({ w: 'quorum', timeoutMs: 50_000 }).register('plan').set('after');
+    expect(acknowledged).toEqual([idOf(second)]);
+  }
 });
 
 test('a directory is bound to its space, keeps offline writes, and can be destroyed', async () => {
@@ -277,7 +294,10 @@ test('a member that says hello at once receives nothing but the request', async 
   await leaf.register('a').set(1);
   expect(await refusalOf(leaf)).toBe('VersionMismatch');
   await until(() => received.length > 0);
-  for (const bytes of received) expect(bytes).toEqual(encodeRequest({ name: 'team:7', cluster: null, linked: [] }));
+  for (const bytes of received)
+    expect(bytes).toEqual(
+      encodeRequest({ name: 'team:7', cluster: null, linked: [], readsAccess: true, readsMembers: true }),
+    );
 });
 
 test('a member closes a connection with an invalid request', async () => {

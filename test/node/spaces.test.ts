@@ -75,7 +75,7 @@ describe('on one member', () => {
       code('InvalidOption'),
     );
     const leaf = await openStore({ storage: 'memory', role: 'leaf' });
-    await expect(leaf.space('a')).rejects.toMatchObject(code('InvalidOption'));
+    await expect(leaf.spaces.list()).rejects.toMatchObject(code('InvalidOption'));
   });
 
   test('spaces have separate keys, and closing the store keeps writes that were not awaited', async () => {

@@ -91,7 +91,7 @@ describe('the voting file', () => {
 
   test('refuses a newer format', async () => {
     const { bytes, load } = await written();
-    bytes.write('2', 13);
+    bytes.write('3', 13);
     bytes.writeUInt32BE(crc32(bytes.subarray(0, 39)), 39);
     await expect(load(bytes)).rejects.toMatchObject({ code: 'FormatTooNew' });
   });

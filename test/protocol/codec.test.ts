@@ -85,8 +85,15 @@ const messages: { readonly [K in Message['type']]: fc.Arbitrary<Extract<Message,
   refusal: fc.record({ type: type('refusal'), shard, dots: bytes() }),
   buckets: fc.record({ type: type('buckets'), shard, sums: bytes(4096), isAnswer: fc.boolean() }),
   copies: fc.record({ type: type('copies'), shard, records: bytes() }),
-  fetch: fc.record({ type: type('fetch'), shard, told: bytes(), request: count, start: bytes(), end: bytes() }),
-  fetched: fc.record({ type: type('fetched'), shard, told: bytes(), request: count }),
+  fetch: perhapsWith(
+    { copies: 2 },
+    { type: type('fetch'), shard, told: bytes(), request: count, start: bytes(), end: bytes() },
+  ),
+  fetched: perhapsWith(
+    { members: new Uint8Array(32) },
+    { type: type('fetched'), shard, told: bytes(), request: count },
+  ),
+  holds: fc.record({ type: type('holds'), shard, dots: bytes(), node: bytesOrNone(16) }),
   'alive-range': fc.record({
     type: type('alive-range'),
     shard,

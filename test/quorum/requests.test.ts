@@ -2,7 +2,7 @@
  * Requests that wait for members (src/core/quorum/requests.ts), between replicas over real messages. The simulator
  * covers interleavings.
  */
-import type { Outcome, RequestId } from '../../src/core/protocol/terms.ts';
+import type { LinkId, Outcome, RequestId } from '../../src/core/protocol/terms.ts';
 import { describe, expect, it } from 'vitest';
 import type { Dot } from '../../crdts/dot.ts';
 import { endOfPrefix, keyPrefix, typed } from '../../crdts/path.ts';
@@ -116,5 +116,63 @@ describe('a read', () => {
     expect(() => a.replica.read(RANGE, 2, Infinity, world.now())).toThrow(
       expect.objectContaining({ code: 'Overloaded' }),
     );
+  });
+});
+
+describe('[leaf-counts] a leaf with one link', () => {
+  function behindOne(): { world: World; entry: WireNode; far: WireNode; leaf: WireNode; link: LinkId } {
+    const { world, nodes } = mesh(3);
+    const [entry, , far] = nodes as [WireNode, WireNode, WireNode];
+    const leaf = world.node('leaf', { role: 'leaf' });
+    const link = world.connect(leaf, entry);
+    world.run(1_000);
+    return { world, entry, far, leaf, link };
+  }
+  const add = addToCounter(typed(keyPrefix('x'), 'counter'), 1);
+  const separate = (world: World, one: WireNode): void => {
+    for (const link of [...one.links.keys()]) world.cut(link);
+  };
+
+  it('waits for a member that is away, and across its own reconnection', () => {
+    const { world, entry, far, leaf, link } = behindOne();
+    separate(world, far);
+    const dots = leaf.replica.write([add], world.now());
+    const [quorum, all] = (['quorum', 'all'] as const).map((level) =>
+      leaf.replica.awaitCopies(dots, level, Infinity, world.now()),
+    ) as [RequestId, RequestId];
+    const read = leaf.replica.read(RANGE, 'all', Infinity, world.now());
+    world.settle();
+    expect(outcomeOf(leaf, quorum)).toMatchObject({ isReached: true, missing: [far.replica.node] });
+    world.cut(link);
+    world.connect(leaf, entry);
+    // Longer than a member remembers a question.
+    world.run(12_000);
+    expect([outcomeOf(leaf, all), outcomeOf(leaf, read)]).toEqual([undefined, undefined]);
+    world.connect(far, entry);
+    world.run(2_000);
+    expect([outcomeOf(leaf, all)?.isReached, outcomeOf(leaf, read)?.isReached]).toEqual([true, true]);
+  });
+
+  it('reads a write that its own member had not received', () => {
+    const { world, entry, far, leaf } = behindOne();
+    separate(world, far);
+    far.data.counter('x').add(7);
+    world.settle();
+    const request = leaf.replica.read(RANGE, 'all', Infinity, world.now());
+    world.settle();
+    expect([outcomeOf(leaf, request), leaf.data.counter('x').get()]).toEqual([undefined, 0]);
+    world.connect(far, entry);
+    world.settle();
+    expect([outcomeOf(leaf, request)?.isReached, leaf.data.counter('x').get()]).toEqual([true, 7]);
+  });
+
+  it('asks once per commit, however many writes wait', () => {
+    const { world, leaf } = behindOne();
+    const requests = Array.from({ length: 500 }, () =>
+      leaf.replica.awaitCopies(leaf.replica.write([add], world.now()), 'quorum', Infinity, world.now()),
+    );
+    world.run(900);
+    expect(requests.every((request) => outcomeOf(leaf, request)?.isReached)).toBe(true);
+    expect(world.sent.filter(({ message }) => message?.type === 'holds').length).toBeLessThan(12);
   });
 });

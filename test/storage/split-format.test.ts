@@ -26,7 +26,7 @@ async function formatOf(dir: string): Promise<string> {
   return Buffer.from(file.rootEntries.get('format') ?? []).toString('latin1');
 }
 
-test('a directory has format 4 from the commit that splits a counter, and 5 from the first key of spaces', async () => {
+test('a directory has format 4 from the commit that splits a counter, 5 with spaces, and 6 once copies change', async () => {
   const dir = temporaryDir();
   for (const [key, format] of [
     [PLAIN, 'hearsay 3'],
@@ -34,6 +34,8 @@ test('a directory has format 4 from the commit that splits a counter, and 5 from
     [PLAIN, 'hearsay 4'],
     ['Pc', 'hearsay 5'],
     [SPLIT, 'hearsay 5'],
+    ['Pv', 'hearsay 6'],
+    ['Pc', 'hearsay 6'],
   ] as const) {
     const storage = await openLmdb({ dir });
     // The first commits go to LMDB, and later ones to the write-ahead log.
@@ -50,6 +52,7 @@ test.each([
   [PLAIN, 'hearsay 3'],
   [SPLIT, 'hearsay 4'],
   ['Da', 'hearsay 5'],
+  ['Pv', 'hearsay 6'],
 ])('a restored directory with the key %j has the format %s once it is finished', async (key, format) => {
   const dir = temporaryDir();
   const storage = await openLmdb({ dir, isUnfinished: true });

@@ -241,7 +241,7 @@ export const MUTANTS: readonly Mutant[] = [
     failure: 'CounterNotExact',
     patches: [
       patch(
-        'src/core/sync/reset-tombstones.ts',
+        'src/core/sync/actor-hearing.ts',
         'for (const { actor } of chains) yield* this.#unheard(actor, heard);',
         '',
       ),
@@ -271,7 +271,7 @@ export const MUTANTS: readonly Mutant[] = [
     failure: 'CounterNotExact',
     patches: [
       patch(
-        'src/core/sync/reset-tombstones.ts',
+        'src/core/sync/actor-hearing.ts',
         'if (member !== identity.node && !nodes.has(member)) yield',
         "if (!nodes.has(node ?? '')) yield",
       ),
@@ -307,7 +307,7 @@ export const MUTANTS: readonly Mutant[] = [
     failure: 'CounterNotExact',
     patches: [
       patch(
-        'src/core/sync/reset-tombstones.ts',
+        'src/core/sync/actor-hearing.ts',
         "if (node !== null && !this.#hasUploaded(actor, nodes)) yield { for: 'leaf', actor, node };",
         '',
       ),
@@ -667,6 +667,13 @@ export const MUTANTS: readonly Mutant[] = [
       ),
     ],
     profile: 'membership',
+  },
+  {
+    rule: 'leaf-counts',
+    without: 'a member reports only the dots that the other member has',
+    failure: 'FalseAcknowledgement',
+    patches: [patch('src/core/replica/leaf-quorums.ts', '.minus(peer.behind);', ';')],
+    profile: 'quorums',
   },
   {
     rule: 'durable-ack',

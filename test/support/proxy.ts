@@ -13,6 +13,10 @@ export interface Proxy {
   /** The port for new connections. Change it if the node restarts on another port. */
   targetPort: number;
   readonly connectionCount: number;
+  /** The connections that have not ended. */
+  readonly openCount: number;
+  /** In both directions. */
+  readonly byteCount: number;
   close(): Promise<void>;
 }
 
@@ -40,6 +44,7 @@ export async function startProxy(targetPort: number, line?: Line): Promise<Proxy
   const sockets = new Set<Socket>();
   let isCut = false;
   let connectionCount = 0;
+  let byteCount = 0;
   const breakAll = (): void => {
     for (const socket of sockets) socket.destroy();
   };
@@ -59,6 +64,7 @@ export async function startProxy(targetPort: number, line?: Line): Promise<Proxy
       });
       if (line === undefined) socket.pipe(other);
       else relaySlowly(socket, other, line);
+      socket.on('data', (data) => (byteCount += data.length));
     }
   });
   await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
@@ -67,6 +73,12 @@ export async function startProxy(targetPort: number, line?: Line): Promise<Proxy
     targetPort,
     get connectionCount() {
       return connectionCount;
+    },
+    get openCount() {
+      return Math.ceil(sockets.size / 2);
+    },
+    get byteCount() {
+      return byteCount;
     },
     cut() {
       isCut = true;

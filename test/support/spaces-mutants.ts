@@ -39,6 +39,23 @@ export const SPACES_MUTANTS: readonly SpacesMutant[] = [
     'slot.fetched.size > 0',
   ]),
   mutant('drain-first', 'both-step-down', 'Stale', ['core/spaces/hand-over', "state === 'ready'", 'false']),
+  mutant('joint-write', 'half-lowered', 'Stale', [
+    'core/spaces/holder-list',
+    'Math.max(...this.counts.map((count) => this.#writeCountFor(count, level)))',
+    'Math.min(...this.counts.map((count) => this.#writeCountFor(count, level)))',
+  ]),
+  mutant('joint-read', 'lowered-alone', 'Stale', [
+    'core/spaces/holder-list',
+    'Math.max(...sizes)',
+    'Math.min(...sizes)',
+  ]),
+  mutant('change-catch-up', 'lowered-alone', 'Stale', [
+    'core/spaces/hand-over',
+    'this.#hasCaughtUp(slot, quorums)',
+    'true',
+  ]),
+  mutant('change-first', 'lagging-heir', 'Stale', ['core/spaces/holder-list', 'this.counts.length > 1', 'false']),
+  mutant('raise-last', 'raised-without-one', 'Stuck', ['core/spaces/copy-counts', 'quorums.ready.has(node)', 'true']),
   mutant('removal-noted', 'dead-witness', 'Stale', [
     'core/spaces/holder-list',
     '!rest.every(({ noted }) => noted.includes(node))',

@@ -11,6 +11,12 @@ export const QUICK_SPACES: DriverLimits = { idleMs: 400, compareMs: 200, retryMs
 export const spacesOption = (limits: DriverLimits = {}): NonNullable<OpenOptions['spaces']> =>
   ({ [Symbol.for('hearsay.spaces.limits')]: { ...QUICK_SPACES, ...limits } }) as object;
 
+/** Members share this process, so a busy one must not look dead to the others. */
+export const PATIENT = {
+  pace: { roundDelayMs: 20, checkMs: 200, silenceMs: 10_000, sweepMs: 50 },
+  detector: { heartbeatS: 0.2, deviationMinS: 0.15 },
+} as const;
+
 export interface MemberOptions extends OpenOptions {
   readonly limits?: DriverLimits | undefined;
 }
@@ -21,9 +27,7 @@ export function openMember({ limits, ...options }: MemberOptions = {}, others: r
     ...(options.dir === undefined && { storage: 'memory' }),
     listen: { port: 0, console: false },
     join: others.slice(0, 1).map((store) => store.address as string),
-    // Members share this process, so a busy one must not look dead to the others.
-    pace: { roundDelayMs: 20, checkMs: 200, silenceMs: 10_000, sweepMs: 50 },
-    detector: { heartbeatS: 0.2, deviationMinS: 0.15 },
+    ...PATIENT,
     spaces: spacesOption(limits),
     ...options,
   });
@@ -63,4 +67,26 @@ export function holdersOf(stores: readonly Store[], name: string): { holders: St
   const ids = new Set(stores[0]?.spaces.where(name).holders.map(({ node }) => node));
   const holders = stores.filter((store) => ids.has(store.status().node));
   return { holders, others: stores.filter((store) => !holders.includes(store)) };
+}
+
+/**
+ * Like `openCluster`, but the members advertise an address at which nobody listens, as if they were behind a proxy. A
+ * leaf then reaches only the member that it joins.
+ */
+export async function openHiddenCluster(
+  count: number,
+  { copies, each, ...options }: ClusterOptions = {},
+): Promise<Store[]> {
+  const closed = await openMember(options);
+  await closed.close();
+  const addresses = [`${closed.address}/closed`];
+  const stores: Store[] = [];
+  for (let index = 0; index < count; index++) {
+    const join = stores.map((store) => store.address as string);
+    stores.push(await openMember({ name: `m${index}`, addresses, join, ...options, ...each?.(index) }));
+  }
+  await Promise.all(stores.map((store) => store.ready()));
+  await stores[0]?.spaces.enable({ copies });
+  await allSettled(stores);
+  return stores;
 }

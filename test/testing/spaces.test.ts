@@ -26,6 +26,19 @@ test('every invariant holds under random faults', { timeout }, async () => {
   expect(reached.filter((name) => !counts.has(name))).toEqual([]);
 });
 
+test('every invariant holds while the number of copies and the zones change', { timeout }, async () => {
+  const counts = await passing('changing', runs(isThorough ? 6 : 3));
+  expect(counts.get('fault: the number of copies changes')).toBeGreaterThan(0);
+});
+
+test('of two concurrent changes of the number of copies, the greater wins', { timeout }, async () => {
+  await passing('two-operators', runs(1));
+});
+
+test('losing one of three zones loses no quorum write', { timeout }, async () => {
+  await passing('lost-zone', runs(1));
+});
+
 test('a slot with more spaces than fit a page is listed and moved', { timeout }, async () => {
   expect((await passing('long-directory', 1)).get('copy: erased')).toBe(210);
 });

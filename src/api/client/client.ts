@@ -11,8 +11,6 @@
  * library, including bigints, dates and bytes. Errors are `ClientError`, with the codes in docs/reference/ERRORS.md. An
  * aborted call throws the reason of its signal.
  */
-import type { Storable, Value } from '../../../crdts/value.ts';
-import type { AgreedKey, HeldLock, LeaseHandle, LockOptions, Queue } from '../../runtime/coordination/coordination.ts';
 import type { AgreementReport, InitOptions, RecoverOptions } from '../../runtime/coordination/operator.ts';
 import type { Finding } from '../diagnosis/diagnosis.ts';
 import type {
@@ -27,7 +25,6 @@ import type {
   Topology,
   Usage,
 } from '../types/responses.ts';
-import { lazyHandle, loaded } from './coordinating.ts';
 import type { CallOptions } from './requests.ts';
 import { ClientError, idSegment, type SenderOptions, type SendOptions, textOf } from './http.ts';
 import { Sender } from './sender.ts';
@@ -54,7 +51,7 @@ export interface TokenOptions {
 export interface IssueOptions {
   /** The application's id of the user: 1–255 bytes of UTF-8, without control characters. */
   readonly user: string;
-  /** Key prefixes that the user may read. `read` and `write` together need 1–100 prefixes, or 0 with `spaces`. */
+  /** Key prefixes that the user may read. `read` and `write` together have up to 100. Default: none. */
   readonly read?: readonly string[] | undefined;
   /** Key prefixes that the user may read and write. */
   readonly write?: readonly string[] | undefined;
@@ -64,7 +61,10 @@ export interface IssueOptions {
   readonly quotaBytes?: number | undefined;
   /** Up to 100 named spaces, or prefixes of their names, such as `{ name: 'team:7', mode: 'write' }`. */
   readonly spaces?:
-    | readonly ({ readonly mode: 'read' | 'write' } & ({ readonly name: string } | { readonly prefix: string }))[]
+    | readonly ({ readonly mode: 'read' | 'write'; readonly keys?: readonly string[] | undefined } & (
+        | { readonly name: string }
+        | { readonly prefix: string }
+      ))[]
     | undefined;
   /** How many spaces each member creates for this user, 0–10,000. Default: 100. */
   readonly spacesMax?: number | undefined;
@@ -121,28 +121,6 @@ export class Client extends RemoteSpace {
   }
 
   // ---------------------------------------------------------------- agreement (docs/guides/AGREEMENT.md)
-
-  /** Returns a handle for a linearizable key. Its local view is that of the node. */
-  agreed<T extends Storable<T> = Value>(key: string): AgreedKey<T> {
-    return lazyHandle(this.#sender, 'agreed', key);
-  }
-
-  /** Waits for the lease `name`, and runs `run` while this client renews it. */
-  async lock<Result>(
-    name: string,
-    run: (lock: HeldLock) => Result | Promise<Result>,
-    options?: LockOptions,
-  ): Promise<Result> {
-    return (await loaded(this.#sender)).lock(name, run, options);
-  }
-
-  lease(name: string): LeaseHandle {
-    return lazyHandle(this.#sender, 'lease', name);
-  }
-
-  queue<T extends Storable<T> = Value>(name: string): Queue<T> {
-    return lazyHandle(this.#sender, 'queue', name);
-  }
 
   get agreement(): RemoteAgreement {
     const send = (

@@ -41,15 +41,31 @@ type RowJson = Readonly<Record<string, Json>>;
 
 const coordinations = new WeakMap<Sender, Coordination>();
 
-/** Returns the same one for each client. It closes when the client's signal aborts. */
+/** The senders that have a coordination, by their client's signal. Each `client.space()` makes one, so they are held weakly. */
+const senders = new WeakMap<AbortSignal, Set<WeakRef<Sender>>>();
+const collected = new FinalizationRegistry<() => void>((forget) => forget());
+
+/** Returns the same one for each sender. It closes when the client's signal aborts. */
 export function coordinationOf(sender: Sender): Coordination {
   const known = coordinations.get(sender);
   if (known !== undefined) return known;
   const coordination = coordinate(new HttpGateway(sender), systemEnvironment);
   coordinations.set(sender, coordination);
-  if (sender.signal?.aborted) void coordination.close();
-  sender.signal?.addEventListener('abort', () => void coordination.close(), { once: true });
+  const { signal } = sender;
+  if (signal?.aborted) void coordination.close();
+  else if (signal !== undefined) collected.register(sender, closeWith(signal, new WeakRef(sender)));
   return coordination;
+}
+
+/** Returns a function that undoes it. */
+function closeWith(signal: AbortSignal, sender: WeakRef<Sender>): () => void {
+  const all = senders.get(signal) ?? new Set();
+  if (!senders.has(signal)) {
+    senders.set(signal, all);
+    signal.addEventListener('abort', () => all.forEach((each) => void coordinations.get(each.deref()!)?.close()));
+  }
+  all.add(sender);
+  return () => all.delete(sender);
 }
 
 class HttpGateway implements Gateway {
@@ -163,6 +179,8 @@ class HttpGateway implements Gateway {
     if (hasCode(error, CLOSING)) return this.#sender.unreachable('it is shutting down', error);
     if (code === 'AnswerInvalid' && (status ?? 0) >= 500) return this.#sender.unreachable(`status ${status}`, error);
     if (code !== 'RouteUnknown') return error;
+    if (this.#sender.isInSpace)
+      return new HearsayError('AgreementRefused', 'The node is too old for agreement in spaces. Upgrade every member.');
     return new HearsayError(
       'AgreementOff',
       'The node is too old for agreement. Upgrade it, then run "hearsay agreement init".',

@@ -42,6 +42,10 @@ export class Sender {
     return this.#failover.current.base;
   }
 
+  get isInSpace(): boolean {
+    return this.#root !== '/v1/';
+  }
+
   get options(): SenderOptions {
     return this.#failover.current.options;
   }

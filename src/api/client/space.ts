@@ -15,6 +15,8 @@ import type {
   VerifyEvent,
 } from '../../core/inspect/reports.ts';
 import type { Copies, ExportedItem, ImportResult, ListedKey, Page, Resolution, Written } from '../types/responses.ts';
+import type { AgreedKey, HeldLock, LeaseHandle, LockOptions, Queue } from '../../runtime/coordination/coordination.ts';
+import { lazyHandle, loaded } from './coordinating.ts';
 import { checkedChunks } from './end-markers.ts';
 import { eventsOf, type ServerEvent } from './events.ts';
 import {
@@ -172,6 +174,30 @@ export class RemoteSpace extends Keys {
 
   copies(key: string, { signal }: CallOptions = {}): Promise<Copies> {
     return this.#ask('GET', `/v1/copies/${keySegment(key)}`, { signal });
+  }
+
+  // ---------------------------------------------------------------- agreement (docs/guides/AGREEMENT.md)
+
+  /** Returns a handle for a linearizable key. Its local view is that of the node. */
+  agreed<T extends Storable<T> = Value>(key: string): AgreedKey<T> {
+    return lazyHandle(this.#sender, 'agreed', key);
+  }
+
+  /** Waits for the lease `name`, and runs `run` while this client renews it. */
+  async lock<Result>(
+    name: string,
+    run: (lock: HeldLock) => Result | Promise<Result>,
+    options?: LockOptions,
+  ): Promise<Result> {
+    return (await loaded(this.#sender)).lock(name, run, options);
+  }
+
+  lease(name: string): LeaseHandle {
+    return lazyHandle(this.#sender, 'lease', name);
+  }
+
+  queue<T extends Storable<T> = Value>(name: string): Queue<T> {
+    return lazyHandle(this.#sender, 'queue', name);
   }
 
   // ---------------------------------------------------------------- diagnostics

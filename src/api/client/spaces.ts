@@ -2,6 +2,7 @@
 import type { CopyCount } from '../../core/protocol/spaces.ts';
 import type { SlotReport } from '../../core/spaces/report.ts';
 import type * as operator from '../../runtime/spaces/operator.ts';
+import type { Rights, SpaceUsage } from '../types/responses.ts';
 import { ClientError, type SendOptions, spacePath } from './http.ts';
 import type { CallOptions } from './requests.ts';
 import type { RemoteSpace } from './space.ts';
@@ -47,11 +48,16 @@ export class RemoteSpaces {
     this.#client = client;
   }
 
-  /** Enables spaces, once per cluster. `copies` defaults to `all` and cannot be changed later. */
+  /** Enables spaces, once per cluster. `copies` defaults to `all`. */
   enable({ copies, ...wait }: WaitOptions & { readonly copies?: CopyCount | undefined } = {}): Promise<{
     readonly copies: CopyCount;
   }> {
     return this.#ask('POST', '/v1/spaces', { body: { copies }, ...waiting(wait), waitMs: wait.timeoutMs ?? ENABLE_MS });
+  }
+
+  /** Changes how many members hold each space. The data moves afterwards, as `placement` shows. */
+  setCopies(copies: CopyCount, wait: WaitOptions = {}): Promise<{ readonly copies: CopyCount }> {
+    return this.#ask('PUT', '/v1/placement', { body: { copies }, ...waiting(wait) });
   }
 
   /** Returns one page of the spaces that the client may read. `limit` is 1–10,000, default 1,000. */
@@ -67,6 +73,28 @@ export class RemoteSpaces {
 
   where(name: string, { signal }: CallOptions = {}): Promise<SpaceLocation> {
     return this.#ask('GET', spacePath(name), { signal });
+  }
+
+  /** Returns what the client may do in a space. Throws `NotPermitted` if that is nothing. */
+  rights(name: string, { signal }: CallOptions = {}): Promise<Rights> {
+    return this.#ask('GET', `${spacePath(name)}/rights`, { signal });
+  }
+
+  /** Returns the size of the keys that the client may read in a space, and its quota there. */
+  usage(name: string, { signal }: CallOptions = {}): Promise<SpaceUsage> {
+    return this.#ask('GET', `${spacePath(name)}/usage`, { signal });
+  }
+
+  /** Makes every member ask `authorize` again. The members in `missing` do so when they are back. */
+  reauthorize({
+    user,
+    space,
+    ...wait
+  }: WaitOptions & { readonly user?: string | undefined; readonly space?: string | undefined } = {}): Promise<{
+    readonly acknowledged: readonly string[];
+    readonly missing: readonly string[];
+  }> {
+    return this.#ask('POST', '/v1/reauthorize', { body: { user, space }, ...waiting(wait) });
   }
 
   /** Deletes a space for good. Its name cannot be used again. */

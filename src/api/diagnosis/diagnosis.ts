@@ -222,7 +222,9 @@ function checkSpaces(status: Status, quote: Quote): Found[] {
   if (status.spaces === undefined || problems.length > 0) return problems;
   const moveCount = status.spaces.moves.reduce((sum, { slots }) => sum + slots, 0);
   const moves = moveCount === 0 ? 'is on its owners' : `is available, with ${counted(moveCount, 'move')} left`;
-  return [good(`Every slot ${moves}. This node stores ${counted(status.spaces.local.stored, 'space')}.`)];
+  const zones = [...new Set(status.spaces.members.flatMap(({ zone }) => zone || []))].toSorted().map(quote);
+  const spread = zones.length === 0 ? '' : ` Quorum writes survive the loss of any one zone: ${zones.join(', ')}.`;
+  return [good(`Every slot ${moves}. This node stores ${counted(status.spaces.local.stored, 'space')}.${spread}`)];
 }
 
 // ---------------------------------------------------------------- agreement

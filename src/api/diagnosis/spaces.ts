@@ -11,6 +11,10 @@ interface Problem {
 /** The most members that one sentence names. */
 const NAMES_MAX = 3;
 
+/** Whether any member has a zone or a weight. */
+export const hasSites = ({ members }: NonNullable<Status['spaces']>): boolean =>
+  members.some(({ zone, weight }) => typeof zone === 'string' && (zone !== '' || weight !== 1));
+
 /** Returns the problems, worst first. `quote` prepares a member's name for display. */
 export function spacesProblemsOf(
   { members, spaces }: Pick<Status, 'members' | 'spaces'>,
@@ -49,6 +53,22 @@ export function spacesProblemsOf(
   // A current build opens its lane for spaces as soon as it is linked.
   const old = absent.filter(({ node, standing }) => standing === 'unaware' && memberOf(node)?.peer?.link);
   if (old.length > 0) add(`Members run a version too old to own slots: ${namesOf(old)}.`, 'Upgrade them.');
+  // The status of an older node has no zones.
+  const zoneless = spaces.members.filter(({ zone, standing }) => !zone && standing !== 'removed');
+  const older = zoneless.filter(({ zone, standing }) => zone === null && standing !== 'unaware');
+  if (older.length > 0 && hasSites(spaces))
+    add(`Zones and weights are ignored, because members run an older release: ${namesOf(older)}.`, 'Upgrade them.');
+  else if (spaces.members.some(({ zone }) => zone)) {
+    const unnamed = zoneless.filter(({ standing }) => standing === 'active');
+    if (unnamed.length > 0) add(`Members have no zone: ${namesOf(unnamed)}.`, 'Start them with --zone.');
+    if (spaces.oneZoneSlots > 0)
+      add(
+        `Losing one zone can lose quorum writes in ${counted(spaces.oneZoneSlots, 'slot')}.`,
+        moves.length > 0
+          ? 'Check again when the moves have ended.'
+          : 'Use at least three copies, and three zones of similar size.',
+      );
+  }
   if (local.guests > 0 && moves.length === 0) {
     add(
       `This node has ${counted(local.guests, 'guest copy', 'guest copies')} of spaces that other members hold. Keep its directory.`,

@@ -7,14 +7,26 @@
  *
  * `answer` runs these steps in order. It throws errors, and the entry point turns them into responses.
  *
- * Invariants: at most 1 KiB of an unauthenticated body is read. A stream ends when its token expires or is revoked.
+ * Invariants: at most 1 KiB of an unauthenticated body is read. A stream ends when its token expires or is revoked,
+ * and any request when `authorize` takes a right away.
  */
 import type { IncomingMessage } from 'node:http';
 import { HearsayError } from '../../../crdts/error.ts';
+import type { Grant } from '../../core/cluster/grants.ts';
+import { spaceNotCovered } from '../../core/cluster/space-grants.ts';
 import type { Span, Spans } from '../../platform/telemetry/spans.ts';
 import type { ApiSpaces } from '../types/api-spaces.ts';
 import type { ApiStore } from '../types/api-store.ts';
-import { type Admission, callerFor, callerOf, checkMode, checkPrefix, hasEnded, OWNER } from './server/callers.ts';
+import {
+  type Admission,
+  callerAs,
+  callerFor,
+  callerOf,
+  checkMode,
+  checkPrefix,
+  hasEnded,
+  OWNER,
+} from './server/callers.ts';
 import { namesIntoPath } from './path-names.ts';
 import { type Reply, replyOf } from './reply.ts';
 import {
@@ -105,12 +117,15 @@ export class Pipeline {
     const target = parseTarget(url);
     const { route, space, part } = findRoute(visit.method, target);
     visit.route = route;
-    const caller = callerFor(this.#callerOf(visit, route), route, space);
+    const isForwarded = visit.forwardedFor !== undefined;
+    const known = this.#callerOf(visit, route);
+    // The forwarder has sent the rights inside the space.
+    const listed = isForwarded ? known : callerFor(known, route, space);
+    const caller = listed ?? (await this.#authorize(visit, route, known, space as string));
     checkMode(caller, route);
     const query = new Query(target.query, route.query);
     checkPrefix(caller, route, part, query);
-    const isForwarded = visit.forwardedFor !== undefined;
-    if (visit.request !== null || isForwarded) this.#letIn(visit, route, caller);
+    if (listed !== undefined && (visit.request !== null || isForwarded)) this.#letIn(visit, route, caller);
     if (visit.turn !== undefined) await this.#waitFor(visit.turn, visit);
     const { headers, signal, requestId, traceparent, responseHeaders, slot } = visit;
     checkHeaders(headers, route.headers);
@@ -149,6 +164,21 @@ export class Pipeline {
     // The fact tells a client that it may send a write to another node.
     if (this.#isClosing) throw closing({ hasRun: false });
     return request === null ? (forwardedFor ?? OWNER) : callerOf(request, this.#parts.admission, bearer);
+  }
+
+  /** Asks for the rights in a space that the token does not cover. The request has its slot while it waits. */
+  async #authorize(visit: Visit, route: Route, caller: Caller, space: string): Promise<Caller> {
+    const spaces = this.#parts.spaces();
+    if (spaces === undefined) throw spaceNotCovered(space);
+    this.#letIn(visit, route, caller);
+    const slot = visit.slot as Slot;
+    const changed = (): void => slot.abort(rightsChanged(route, space));
+    // The signal must exist before the wait, or it would miss a client that disconnects meanwhile.
+    const isGone = visit.signal();
+    const follow = { signal: this.slots.lifeOf(slot), changed, isGainIgnored: true };
+    const grant = await spaces.rights.grant(caller.token as Grant, space, follow);
+    isGone.throwIfAborted();
+    return callerAs(grant);
   }
 
   /** Throws `Overloaded`. */
@@ -213,6 +243,13 @@ export const closing = (facts?: { readonly hasRun: false }): HearsayError =>
     'The node is shutting down. Use another node. Completed writes are kept and will replicate.',
     facts,
   );
+
+/** The retry learns whether the right is lost, or the app has only failed to answer. */
+function rightsChanged({ method }: Route, space: string): HearsayError {
+  const text = `The user's right to the space ${JSON.stringify(space)} was not confirmed while the request ran.`;
+  if (method === 'GET') return new HearsayError('AuthorizeFailed', `${text} Retry.`, { space });
+  return new HearsayError('OutcomeUnknown', `${text} The write may have been applied.`, { space });
+}
 
 const rawOf = (sent: SentBody): RawBody =>
   'json' in sent ? { media: 'application/json', isRaw: false, bytes: Buffer.from(JSON.stringify(sent.json)) } : sent;

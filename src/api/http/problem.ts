@@ -85,6 +85,7 @@ const STATUS_OF_CODE: Readonly<Record<string, number>> = {
   SpacesRefused: 409,
   SpaceDeleted: 410,
   SpaceUnavailable: 503,
+  AuthorizeFailed: 503,
   InvalidKey: 400,
   InvalidOption: 400,
   AgreementOff: 409,

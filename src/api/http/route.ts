@@ -29,10 +29,11 @@ export interface Route {
   /** A segment in braces is a parameter. `{name}` is a space, and `{key}` takes the rest of the path. openapi.ts lists them all. */
   readonly path: string;
   /**
-   * `space`: a data route that runs inside the space `{name}`. `spaces`: a route about spaces, to which a token's key
+   * `space`: a data route that runs inside the space `{name}`. `named`: a route with the rights of that space, which any
+   * member answers. `spaces`: a route about spaces, to which a token's key
    * prefixes do not apply. By default, a route belongs to the node or its default space.
    */
-  readonly scope?: 'space' | 'spaces';
+  readonly scope?: 'space' | 'named' | 'spaces';
   /** One line for the OpenAPI document. */
   readonly summary: string;
   readonly needs: Needs;

@@ -13,9 +13,9 @@ import { INVITATION_ROUTES } from './routes/invitations.ts';
 import { KEY_ROUTES } from './routes/keys.ts';
 import { LEAF_ROUTES } from './routes/leaves.ts';
 import { NODE_ROUTES } from './routes/node.ts';
-import { RIGHTS_ROUTE } from './routes/rights.ts';
-import { inSpace, SPACES_ROUTES } from './routes/spaces.ts';
-import { USAGE_ROUTES } from './routes/usage.ts';
+import { RIGHTS_ROUTE, SPACE_RIGHTS_ROUTE } from './routes/rights.ts';
+import { agreedInSpace, inSpace, SPACES_ROUTES } from './routes/spaces.ts';
+import { SPACE_USAGE_ROUTE, USAGE_ROUTES } from './routes/usage.ts';
 import { RESOLVE_ROUTE } from './routes/resolve.ts';
 import { USER_TOKEN_ROUTES } from './routes/user-tokens.ts';
 
@@ -52,6 +52,9 @@ export const ROUTES: readonly Route[] = [
   ...NODE_BACKUP_ROUTES,
   ...SPACES_ROUTES,
   ...DATA_ROUTES.map(inSpace),
+  inSpace(SPACE_USAGE_ROUTE),
+  SPACE_RIGHTS_ROUTE,
+  ...[...AGREED_ROUTES, ...GATEWAY_ROUTES].map(agreedInSpace),
   DOCUMENT_ROUTE,
 ];
 

@@ -1,5 +1,6 @@
 /** Carries out `Store.destroy`. A page loads it with its token, or on first use. */
 import { HearsayError } from '../../../crdts/error.ts';
+import type { OrderedStore } from '../../../crdts/store.ts';
 import { check } from '../../platform/system/checks.ts';
 import type { Node } from '../../runtime/node/node.ts';
 import type { Config } from '../../runtime/options/options.ts';
@@ -11,10 +12,21 @@ export interface DestroyOptions {
   readonly isForced?: boolean | undefined;
 }
 
+/** The named spaces of the store. */
+export interface DestroyedSpaces {
+  /** Makes `unsavedCount` exact. */
+  count(): Promise<void>;
+  /** Their unsent and withheld writes. A space that cannot be read counts as one. */
+  unsavedCount(): number;
+  /** Makes them refuse writes and read as empty. */
+  abandon(): void;
+}
+
 export interface DestroyParts {
   readonly config: Config;
   readonly node: Node;
   readonly context: SpaceContext;
+  readonly spaces?: DestroyedSpaces | undefined;
   /** Closes the store. Never rejects, because a failed last commit does not matter. */
   readonly shut: () => Promise<void>;
   readonly erased: () => void;
@@ -38,9 +50,13 @@ export function checkSent(count = 0): void {
 }
 
 /** Like `checkSent`, for a node's writes. That includes those that were withheld and that the app has not dismissed. */
-export function checkAllSent(node: Node): void {
-  const withheld = [...node.subject().engine.store.range(WITHHELD, WITHHELD_END)];
-  checkSent(node.unsentCount() + withheld.filter(([, [state]]) => state === LACKING || state === FINAL).length);
+export function checkAllSent(node: Node, others = 0): void {
+  checkSent(others + node.unsentCount() + withheldCountIn(node.subject().engine.store));
+}
+
+/** Returns the number of withheld writes that a member is known to lack. */
+export function withheldCountIn(store: OrderedStore): number {
+  return [...store.range(WITHHELD, WITHHELD_END)].filter(([, [state]]) => state === LACKING || state === FINAL).length;
 }
 
 export function refuseClosed(): never {
@@ -49,7 +65,7 @@ export function refuseClosed(): never {
 
 /** For a store that no other tab shares. `erase` removes its files. */
 export async function destroyStore(
-  { config: { role, storage }, node, context, shut, erased }: DestroyParts,
+  { config: { role, storage }, node, context, spaces, shut, erased }: DestroyParts,
   { isForced }: DestroyOptions,
   erase?: () => Promise<void>,
 ): Promise<void> {
@@ -57,10 +73,12 @@ export async function destroyStore(
   check('storage', '(an object)', storage === null || storage === 'memory', "'memory' or omitted for destroy()");
   // A store that has failed can be destroyed too.
   await node.flush().catch(() => {});
+  if (spaces !== undefined && isForced !== true) await spaces.count();
   if (!context.isDestroyed) {
     if (node.state.startsWith('clos')) refuseClosed();
-    if (isForced !== true) checkAllSent(node);
+    if (isForced !== true) checkAllSent(node, spaces?.unsavedCount());
     void shut();
+    spaces?.abandon();
     context.showEmpty();
   }
   await eraseOnce(context, async () => {

@@ -3,6 +3,7 @@ import type { HearsayError } from '../../../crdts/error.ts';
 import type { PresenceUpdate } from '../../core/protocol/terms.ts';
 import type { Sighting } from '../../platform/discovery/contract.ts';
 import type { SignInStatus } from '../../runtime/leaves/sign-in.ts';
+import type { LostSpace } from '../types/device.ts';
 import type { StoreStatus } from '../types/status.ts';
 
 /** A listener that throws or rejects is logged with `console.error`, and affects neither the store nor other listeners. */
@@ -21,6 +22,8 @@ export interface StoreEvents {
   closing: [];
   /** `status().signIn.isNeeded` has become true. Emitted in every tab. */
   signInNeeded: [status: SignInStatus];
+  /** Leaves only: a space's data has been removed, because the user may no longer read it or it was deleted. */
+  spaceLost: [space: LostSpace];
   /** `destroy()` has removed the data. Emitted in every tab. The store is closed and reads as empty. */
   destroyed: [];
   /** `flush()`, `synced()`, a backup or an export begins. Open documents write their buffered changes, so that the call covers them. */

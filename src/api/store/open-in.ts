@@ -9,7 +9,7 @@ import { roleInNodeWith } from '../../core/replica/roles.ts';
 import { createToken } from '../../platform/auth/issuer.ts';
 import { derive } from '../../platform/auth/key.ts';
 import type { Storage } from '../../platform/storage/contract.ts';
-import { eraseLmdb } from '../../platform/storage/lmdb/erase.ts';
+import { eraseLmdb, finishErasure } from '../../platform/storage/lmdb/erase.ts';
 import { openLmdb } from '../../platform/storage/lmdb/lmdb.ts';
 import { memoryStorage } from '../../platform/storage/memory.ts';
 import { sha256 } from '../../platform/system/hash.ts';
@@ -20,14 +20,20 @@ import { dialWebSocket } from '../../platform/transport/ws.ts';
 import { loadVote } from '../../runtime/agreement/driver.ts';
 import { backupOf } from '../../runtime/backup/backup.ts';
 import { decodeSince } from '../../runtime/backup/format.ts';
+import { ChannelServer, type ServerFor } from '../../runtime/leaves/channel-server.ts';
 import { SignIn } from '../../runtime/leaves/sign-in.ts';
 import { UserTokens } from '../../runtime/leaves/user-tokens.ts';
 import { Peers } from '../../runtime/mesh/peers.ts';
 import { checkOptions } from '../../runtime/options/config.ts';
 import type { Config, OpenOptions } from '../../runtime/options/options.ts';
+import { CONNECTIONS_DEFAULT } from '../../runtime/spaces/leaves/server.ts';
 import { setRunningNode } from '../types/running-node.ts';
 import { destroyStore } from './destroying.ts';
+import { type LeafSpaces, leafSpaces, type SpaceStorages } from './device/leaf-spaces.ts';
+import { memorySpaces } from './device/memory-spaces.ts';
 import { type MemberAgreement, memberAgreement } from './features/agreement.ts';
+import { splitAuthorize } from './features/authorize-options.ts';
+import { diskSpaces } from './features/disk-spaces.ts';
 import type { LeafDial } from './features/feature.ts';
 import { memberFiles } from './features/files.ts';
 import type { leafSpaceOf } from './features/in-space.ts';
@@ -49,10 +55,20 @@ import { Inspector } from './space/inspector.ts';
 import type { LocalSpace } from './space/local-space.ts';
 import type { Store, StoreFeatures } from './store.ts';
 
-/** The parts of a store that use sockets or load code on demand. `testApp` replaces them. */
+/** What the option `dir` leads to. */
+export interface Directories {
+  open(dir: string, config: Config): Promise<Storage>;
+  /** The storages of a leaf's named spaces. `space` is its default space. */
+  spaces(dir: string, space: LocalSpace): SpaceStorages;
+  /** Removes a closed store and its spaces. */
+  erase(dir: string): Promise<void>;
+}
+
+/** The parts of a store that use sockets or files, or load code on demand. `testApp` replaces them. */
 export interface Environment {
   readonly dial: typeof dialWebSocket;
   readonly serve: typeof serve;
+  readonly directories: Directories;
   readonly openSpans: () => Promise<Platform['spans']>;
   readonly preloadSpaces: typeof preloadSpaces;
   readonly leafSpaceOf: typeof leafSpaceOf;
@@ -62,6 +78,14 @@ export interface Environment {
 export const NODE: Environment = {
   dial: dialWebSocket,
   serve,
+  directories: {
+    open: async (dir, { durability }) => {
+      await finishErasure(dir);
+      return openLmdb({ dir, durability });
+    },
+    spaces: diskSpaces,
+    erase: eraseLmdb,
+  },
   openSpans,
   preloadSpaces,
   leafSpaceOf: async (...values) => (await import('./features/in-space.ts')).leafSpaceOf(...values),
@@ -76,20 +100,23 @@ interface MemberFeatures extends StoreFeatures {
 /** Like `open`, in the given environment. */
 export async function openIn(environment: Environment, options: OpenOptions): Promise<Store> {
   const [rules, withSpaces] = splitRules(options);
-  const [limits, others] = splitSpaces(withSpaces);
+  const [limits, withAuthorize] = splitSpaces(withSpaces);
+  const [rights, others] = splitAuthorize(withAuthorize);
   const checked = checkOptions(others);
   const { key, dir, role, logger } = checked;
   // The working directory may change before `destroy`.
   const home = dir === null ? null : resolve(dir);
   const spans = await environment.openSpans();
-  const storage = await openStorage(checked);
+  const storage = await openStorage(environment, checked);
   const [config, isBound, preloaded] = await readSaved(environment, checked, storage);
   const vote = await loadVote(role === 'member' ? home : null);
   /** Undefined on a leaf. */
   let member: MemberFeatures | undefined;
   /** What closes the file with this node's vote, if opening fails. */
   let voting: { close(): Promise<void> } = vote.disk;
-  let peers: Peers;
+  let peers!: Peers;
+  /** Undefined on a member, and with the option `space`. */
+  let leaf: LeafSpaces | undefined;
 
   const platform: Platform = {
     hash: sha256,
@@ -109,16 +136,37 @@ export async function openIn(environment: Environment, options: OpenOptions): Pr
     if (role === 'member') {
       member = {
         files: memberFiles(space),
-        agreement: (voting = memberAgreement(space, vote)),
-        spaces: memberSpaces(space, { platform, limits, preloaded, peers: () => peers.status() }),
+        agreement: (voting = memberAgreement(space, vote, () => member!.spaces.operator)),
+        spaces: memberSpaces(space, {
+          platform,
+          limits,
+          rights,
+          preloaded,
+          peers: () => peers.status(),
+          callsIn: (name) => member!.agreement.callsIn(name),
+        }),
       };
       answerForwarded(member.spaces.operator, () => space.context.space as Store, { logger, spans });
+    } else if (config.space === undefined) {
+      const inMemory = config.storage === 'memory' ? memorySpaces() : undefined;
+      leaf = leafSpaces(
+        {
+          space,
+          platform,
+          signIn,
+          storeNetwork: () => peers,
+          equip: (named) => leafFeatures(environment, named, signIn),
+        },
+        home === null ? inMemory : environment.directories.spaces(home, space),
+      );
     }
     const running = member?.spaces.operator.running;
     const lanes = [member?.agreement.lanes ?? [], running?.lanes ?? []].flat();
+    const channelsMax = config.listen?.connectionsMax ?? CONNECTIONS_DEFAULT;
+    const channels = member && new ChannelServer(channelsMax, (url) => serverFor(space, url));
     return {
-      features: member ?? leafFeatures(environment, space, signIn),
-      network: (parts) => (peers = new Peers(parts, environment.dial, { lanes, spaces: running })),
+      features: member ?? { ...leafFeatures(environment, space, signIn), spaces: leaf ?? LEAF_SPACES },
+      network: (parts) => (peers = new Peers(parts, environment.dial, { lanes, channels, spaces: running })),
       serve: (parts) => listen(environment, parts, { space, member, peers, hasRules: rules.length > 0 }),
       issuer: issuerOf(space),
       exporter: (sample) =>
@@ -127,7 +175,12 @@ export async function openIn(environment: Environment, options: OpenOptions): Pr
           agreement: member?.agreement.operator.status(),
           spaces: member?.spaces.observe(),
         })),
-      destroy: (parts, how) => destroyStore(parts, how, home === null ? undefined : () => eraseLmdb(home)),
+      destroy: (parts, how) =>
+        destroyStore(
+          { ...parts, spaces: leaf?.device },
+          how,
+          home === null ? undefined : () => environment.directories.erase(home),
+        ),
     };
   };
 
@@ -141,6 +194,10 @@ export async function openIn(environment: Environment, options: OpenOptions): Pr
       SignIn: (options.token ?? options.user) === undefined ? undefined : SignIn,
       equip,
     });
+    await leaf?.start().catch(async (error: unknown) => {
+      await store.close();
+      throw error;
+    });
     space.context.opened();
     return store;
   } catch (error) {
@@ -149,7 +206,11 @@ export async function openIn(environment: Environment, options: OpenOptions): Pr
   }
 }
 
-function leafFeatures(environment: Environment, space: LocalSpace, signIn: SignIn | undefined): StoreFeatures {
+function leafFeatures(
+  environment: Environment,
+  space: LocalSpace,
+  signIn: SignIn | undefined,
+): Omit<StoreFeatures, 'spaces'> {
   const dial: LeafDial = async (self) => {
     const token = signIn?.token ?? null;
     return token === null
@@ -160,7 +221,6 @@ function leafFeatures(environment: Environment, space: LocalSpace, signIn: SignI
     // Files belong to the default space.
     files: space.config.space === undefined ? { dial } : undefined,
     agreement: leafAgreement(space, dial),
-    spaces: LEAF_SPACES,
   };
 }
 
@@ -177,12 +237,13 @@ function listen(
   parts: ServingParts,
   { space, member, peers, hasRules }: Listener,
 ): Promise<Served> {
-  const { config, node, replica, features } = space;
+  const { config, node, replica } = space;
   if (config.listen === null) throw new Error('The store was opened without the option listen.');
   setRunningNode(parts.store, {
     gateway: member?.agreement.gateway,
+    gatewayIn: member?.agreement.gatewayIn,
     spaces: member?.spaces.operator,
-    spaceLeaves: () => member?.spaces.leaves.attached() ?? [],
+    spaceLeaves: () => member?.spaces.leaves.links() ?? [],
     links: () => node.status().links,
     arrivalOf: (link) => peers.arrivals.of(link),
     isRevoked: (_, token) => isRevoked(replica.engine, token),
@@ -191,12 +252,12 @@ function listen(
     where: config.listen,
     config,
     hasRules,
-    accept: (connection, url) => {
-      const server = features.map((feature) => feature.serverFor?.(url)).find((each) => each !== undefined);
-      (server ?? peers).accept(connection);
-    },
+    accept: (connection, url) => (serverFor(space, url) ?? peers).accept(connection),
   });
 }
+
+const serverFor = ({ features }: LocalSpace, url: string | undefined): ReturnType<ServerFor> =>
+  features.map((feature) => feature.serverFor?.(url)).find((each) => each !== undefined);
 
 function issuerOf({ node, config: { key } }: LocalSpace): Issuer {
   return {
@@ -227,7 +288,8 @@ async function readSaved(
   }
 }
 
-async function openStorage({ dir, storage, durability }: Config): Promise<Storage> {
-  if (dir !== null) return openLmdb({ dir, durability });
+async function openStorage({ directories }: Environment, config: Config): Promise<Storage> {
+  const { dir, storage } = config;
+  if (dir !== null) return directories.open(dir, config);
   return storage === 'memory' || storage === null ? memoryStorage() : storage;
 }

@@ -17,6 +17,8 @@ export interface ReadOnlySpacesParts {
   readonly dir: string;
   readonly snapshot: Snapshot;
   readonly open: (name: string) => Promise<ApiStore>;
+  /** Set for a leaf that has named spaces. */
+  readonly leafNames: readonly string[] | undefined;
   /** Throws `StorageReadOnly`. */
   readonly refuse: () => never;
 }
@@ -40,7 +42,11 @@ export class ReadOnlySpaces implements ApiSpaces {
     check('prefix', prefix, isText(prefix), 'a string');
     check('after', after, isText(after), 'a string');
     check('limit', limit, isCount(limit, 1, 10_000), 'an integer from 1 to 10,000');
-    const rows = this.#stored.rows.named(prefix, after, limit + 1);
+    const isListed = (name: string): boolean =>
+      name.startsWith(prefix) && Buffer.compare(Buffer.from(name), Buffer.from(after)) > 0;
+    const rows =
+      this.#parts.leafNames?.filter(isListed).map((name) => ({ name, isDeleted: false })) ??
+      this.#stored.rows.named(prefix, after, limit + 1);
     const page = rows.slice(0, limit);
     const next = rows.length > limit ? (page.at(-1)?.name ?? null) : null;
     return { names: page.filter(({ isDeleted }) => !isDeleted).map(({ name }) => name), next };
@@ -70,7 +76,7 @@ export class ReadOnlySpaces implements ApiSpaces {
   }
 
   has(name: string): boolean {
-    return this.#stored.rows.get(name)?.isDeleted === false;
+    return this.#parts.leafNames?.includes(name) ?? this.#stored.rows.get(name)?.isDeleted === false;
   }
 
   route(): SpaceRoute {
@@ -86,7 +92,10 @@ export class ReadOnlySpaces implements ApiSpaces {
   readonly #refuse = (): never => this.#parts.refuse();
   readonly #reject = async (): Promise<never> => this.#refuse();
   readonly enable = this.#reject;
+  readonly setCopies = this.#reject;
   readonly delete = this.#reject;
+  readonly reauthorize = this.#reject;
+  readonly rights = { grant: this.#reject };
   readonly settled = this.#reject;
   readonly backup = this.#refuse;
   readonly watch = this.#refuse;

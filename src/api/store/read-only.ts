@@ -25,7 +25,9 @@ import { createApi, responseOf } from '../http/api.ts';
 import { decodeSince } from '../../runtime/backup/format.ts';
 import type { Snapshot, Storage } from '../../platform/storage/contract.ts';
 import { openLmdb } from '../../platform/storage/lmdb/lmdb.ts';
+import { refuseDestroyed } from '../../platform/storage/lmdb/space-directories.ts';
 import { Inspector } from './space/inspector.ts';
+import { ReadOnlyDevice } from './read-only-device.ts';
 import { ReadOnlySpaces } from './read-only-spaces.ts';
 import type { SpacesOperator } from '../../runtime/spaces/operator.ts';
 import { refusingOperator } from './features/refusing.ts';
@@ -51,6 +53,7 @@ export interface OpenReadOnlyOptions {
  * failure.
  */
 export async function openReadOnly({ dir }: OpenReadOnlyOptions): Promise<ReadOnlyStore> {
+  refuseDestroyed(dir);
   const storage = legible(await openLmdb({ dir, readOnly: true }));
   try {
     return new ReadOnlyStore(dir, storage);
@@ -95,6 +98,8 @@ export class ReadOnlyStore extends Handles<never> {
   readonly #replica: Replica;
   readonly #inspector: Inspector;
   readonly #spaces: ReadOnlySpaces;
+  /** Undefined unless this is a leaf with named spaces. */
+  readonly #device: ReadOnlyDevice<ReadOnlyStore> | undefined;
   readonly #inSpace: InSpace | undefined;
   readonly #api = createApi(this, { spaces: () => this.#spaces });
 
@@ -108,7 +113,11 @@ export class ReadOnlyStore extends Handles<never> {
     this.#snapshot = snapshot;
     this.#replica = replica;
     this.#inSpace = inSpace;
+    const isLeaf = replica.identity.self.role === 'leaf';
+    const device = isLeaf ? new ReadOnlyDevice(dir, snapshot, (below) => openReadOnly({ dir: below })) : undefined;
+    this.#device = device?.names.length === 0 ? undefined : device;
     this.#spaces = new ReadOnlySpaces({
+      leafNames: this.#device?.names,
       dir,
       snapshot,
       open: (name) => this.space(name),
@@ -143,6 +152,7 @@ export class ReadOnlyStore extends Handles<never> {
       peers: NO_PEERS,
       isReady: false,
       refused: {},
+      ...(this.#device && { device: this.#device.status(this.#replica) }),
     };
   }
 
@@ -163,9 +173,10 @@ export class ReadOnlyStore extends Handles<never> {
 
   /**
    * Returns a view of this directory's copy of a space, from the same snapshot. It needs no closing, and ends with this
-   * store. Throws `InvalidSpace`, `SpaceDeleted`, or `StorageMissing` if the directory has no copy.
+   * store. A leaf's space has a snapshot of its own, taken at the first call. Throws `InvalidSpace`, `SpaceDeleted`, or `StorageMissing` if the directory has no copy.
    */
   async space(name: string): Promise<ReadOnlyStore> {
+    if (this.#device !== undefined) return this.#device.space(name);
     const snapshot = this.#spaces.snapshotOf(name);
     return new ReadOnlyStore(this.#dir, this.#storage, { name, snapshot, member: this.#snapshot });
   }
@@ -253,6 +264,7 @@ export class ReadOnlyStore extends Handles<never> {
   async close(): Promise<void> {
     if (this.#inSpace !== undefined) return;
     this.#snapshot.close();
+    await this.#device?.close();
     await this.#storage.close();
   }
 

@@ -6,9 +6,9 @@
 import type { ListedToken } from '../../core/cluster/tokens.ts';
 import type { Invitation } from '../../platform/auth/invitation.ts';
 import type { IssueOptions } from '../../platform/auth/issuer.ts';
-import type { Coordinating } from '../../runtime/coordination/coordination.ts';
 import type { AgreementOperator } from '../../runtime/coordination/operator.ts';
 import type { SpacesOperator, SpacesWait } from '../../runtime/spaces/operator.ts';
+import type { Device } from '../types/device.ts';
 import type { DestroyOptions } from './destroying.ts';
 import type { AgreementFeature, Feature, SpaceFeatures } from './features/feature.ts';
 import type { Served } from './platform.ts';
@@ -30,6 +30,7 @@ export interface TokenOptions {
 export interface SpacesFeature extends Feature {
   readonly open: (name: string, options?: SpacesWait) => Promise<Space>;
   readonly operator: SpacesOperator;
+  readonly device: Device;
 }
 
 export interface StoreFeatures extends SpaceFeatures {
@@ -66,18 +67,11 @@ export interface StoreBackend {
 export class Store extends SpaceApi {
   readonly #backend: StoreBackend;
 
-  /** Returns a handle for a linearizable key, with compare-and-set. See docs/guides/AGREEMENT.md. */
-  readonly agreed: Coordinating['agreed'];
-  /** Runs a function while holding a lease that no other caller in the cluster holds. */
-  readonly lock: Coordinating['lock'];
-  /** Returns a handle for the lease that `lock` uses, to hold it without a function or to see who holds it. */
-  readonly lease: Coordinating['lease'];
-  /** Returns a handle for a work queue with at-least-once delivery. */
-  readonly queue: Coordinating['queue'];
   /**
-   * Members only: opens a space, a named key space with its own clock. Its first write creates it. It never waits for
-   * the network, but at the limit of loaded spaces it waits up to `timeoutMs` (default 5,000) for one to be closed.
-   * Throws `SpacesOff`, `InvalidSpace`, `SpaceDeleted`, `Overloaded`. See docs/guides/SPACES.md.
+   * Opens a space, a named key space with its own clock. Its first write creates it. It never waits for the network.
+   * At the limit of loaded spaces, a member waits up to `timeoutMs` (default 5,000) for one to be closed. Throws
+   * `InvalidSpace`, `Overloaded`, on a member `SpacesOff` and `SpaceDeleted`, and on a leaf `TooManySpaces` and the
+   * errors of a storage. See docs/guides/SPACES.md.
    */
   readonly space: (name: string, options?: SpacesWait) => Promise<Space>;
 
@@ -85,17 +79,17 @@ export class Store extends SpaceApi {
   constructor(backend: StoreBackend) {
     super(backend.space);
     this.#backend = backend;
-    const { agreement, spaces } = backend.features;
-    this.agreed = (key) => agreement.calls.agreed(key);
-    this.lock = (name, run, options) => agreement.calls.lock(name, run, options);
-    this.lease = (name) => agreement.calls.lease(name);
-    this.queue = (name) => agreement.calls.queue(name);
-    this.space = spaces.open;
+    this.space = backend.features.spaces.open;
   }
 
   /** Members only: enables, lists, watches and deletes spaces, and reports where they are. */
   get spaces(): SpacesOperator {
     return this.#backend.features.spaces.operator;
+  }
+
+  /** Leaves only: lists and drops the spaces on this device, and waits until all of them are saved. */
+  get device(): Device {
+    return this.#backend.features.spaces.device;
   }
 
   /** Members only: turns agreement on, changes its voters, recovers it and reports its state. */
@@ -220,7 +214,7 @@ export class Store extends SpaceApi {
 
   /**
    * Revokes a token by id. This node refuses leaves that use the token immediately; other members do so once the
-   * revocation reaches them. Throws `InvalidToken`, `StorageClosed`.
+   * revocation reaches them. Throws `InvalidToken`, `StorageClosed`, or `NotPermitted` on a leaf.
    */
   revokeToken(id: string): Promise<void> {
     return this.#backend.revokeToken(id);
@@ -236,8 +230,8 @@ export class Store extends SpaceApi {
   }
 
   /**
-   * Leaves only: closes the store and removes its data from the disk and from the memory of every tab. Use it when the
-   * user signs out. Afterwards, handles and live values read as empty. Members keep their copies.
+   * Leaves only: closes the store and removes it, with all its spaces, from the disk and from the memory of every tab. Use
+   * it when the user signs out. Afterwards, handles and live values read as empty. Members keep their copies.
    *
    * Throws `WritesUnsent`, and changes nothing, while a write or a file is on no member, unless `isForced` is set. Also
    * throws `InvalidOption` for a member or a `Storage` of your own, `StorageClosed` after `close`, and `StorageFailed`;

@@ -5,6 +5,7 @@ import type { SpaceChange, SpacesOperator, SpacesWait } from '../../runtime/spac
 import type { SpaceRoute } from '../../runtime/spaces/contract.ts';
 import type { TunnelKind } from '../../runtime/spaces/tunnels.ts';
 import type { SpaceUser } from '../../runtime/spaces/open-spaces.ts';
+import type { SpaceRights } from '../../runtime/spaces/rights/space-rights.ts';
 import type { ApiStore } from './api-store.ts';
 
 /** An open space. Operations on the cluster, such as `remove`, are not available on it. */
@@ -15,6 +16,7 @@ export interface ApiSpace {
 }
 
 export interface ApiSpaces extends SpacesOperator {
+  readonly rights: Pick<SpaceRights, 'grant'>;
   /** Throws `SpacesOff`, `InvalidSpace`, or `SpaceDeleted` if this member knows of the deletion. */
   route(name: string): SpaceRoute;
   /** Whether this member stores a copy of the space. */

@@ -17,6 +17,7 @@ import type {
   VerifyEvent,
   WholeOptions,
 } from '../../core/inspect/reports.ts';
+import type { Size } from '../../core/inspect/size.ts';
 import type { Level } from '../../core/protocol/terms.ts';
 import type { ExportedItem } from '../../runtime/backup/export.ts';
 import type { AgreementOperator } from '../../runtime/coordination/operator.ts';
@@ -74,6 +75,7 @@ export interface ApiInspector {
   recordDigests(buckets: readonly number[], options: PageOptions & Slow): Promise<object>;
   find(options: FindOptions & Slow): Promise<object>;
   verify(options: Slow & { readonly repair: boolean }): AsyncIterable<VerifyEvent>;
+  size(options: Slow & { readonly prefixes: readonly string[] }): Promise<Size>;
   list(options: ListOptions & Slow): Promise<ThingPage>;
   elements(key: string, options: ElementOptions & Slow): Promise<ElementPage>;
   things(

@@ -128,7 +128,7 @@ export interface Target extends Omit<TargetStatus, 'sources' | 'refusal'> {
 /** The fields of a store's status that `Status` declares as they are. */
 type CommonStatus = Omit<
   StoreStatus,
-  'clockTrouble' | 'members' | 'sync' | 'state' | 'peers' | 'refused' | 'signIn' | 'space' | 'spaceLeaves'
+  'clockTrouble' | 'members' | 'sync' | 'state' | 'peers' | 'refused' | 'signIn' | 'space' | 'local' | 'spaceLeaves'
 >;
 
 /** The response of `GET /v1/status`. It has more fields than are declared here; see docs/reference/HTTP.md. */
@@ -137,6 +137,8 @@ export interface Status extends CommonStatus {
   readonly agreement?: AgreementReport;
   /** Absent on a leaf, and until spaces are enabled. */
   readonly spaces?: SpacesSummary;
+  /** The number of leaves that `leaves()` lists. Present with `spaces`, except on older nodes. */
+  readonly leafCount?: number;
   readonly role: 'member' | 'leaf';
   /** A wall-clock problem that is current or occurred within the last day. Older nodes omit it. */
   readonly clockTrouble?: Pick<ClockTrouble, 'kind' | 'offsetMs'> | null;
@@ -174,7 +176,12 @@ export interface Rights {
   /** The key prefixes that it may write. Null means all keys. */
   readonly writable: readonly string[] | null;
   /** The named spaces that a user token covers, each by its name or by a prefix of names. */
-  readonly spaces?: readonly { readonly name?: string; readonly prefix?: string; readonly mode: 'read' | 'write' }[];
+  readonly spaces?: readonly {
+    readonly name?: string;
+    readonly prefix?: string;
+    readonly mode: 'read' | 'write';
+    readonly keys?: readonly string[];
+  }[];
   /** Null if it sent no token. */
   readonly token: { readonly id: string; readonly expiresMs: number | null } | null;
 }
@@ -193,8 +200,14 @@ export interface ConnectedLeaf {
   readonly state: LinkState;
   /** The remote address of the connection. */
   readonly address: string;
-  /** Absent for the default space. */
+  /** The space of `link` and of the rights in `token`. Absent for the default space. */
   readonly space?: string;
+  /** The named spaces that it syncs with or through the node, and its rights in each. Absent if there are none. */
+  readonly spaces?: readonly {
+    readonly name: string;
+    readonly prefixes: readonly string[];
+    readonly writable: readonly string[];
+  }[];
   /** Wall-clock time at which the leaf connected. */
   readonly sinceMs: number;
   readonly eventsToSend: number;
@@ -232,6 +245,15 @@ export interface IssuedToken {
   readonly id: string;
   readonly user: string;
   readonly expiresMs: number;
+}
+
+/** How much of a named space the caller may read, and how much of their quota it takes. */
+export interface SpaceUsage {
+  readonly keys: number;
+  /** Each value counts with its key, and a file with its size. */
+  readonly bytes: number;
+  /** Null if the token has no quota. `usedBytes` is the size of the keys that the caller may write, whoever wrote them. */
+  readonly quota: { readonly usedBytes: number; readonly limitBytes: number } | null;
 }
 
 /** How much a node stores. All fields are null for a token that may read only some prefixes. */

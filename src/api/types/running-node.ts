@@ -4,8 +4,9 @@
  */
 import type { TokenCheck } from '../../platform/auth/issuer.ts';
 import type { Gateway } from '../../runtime/coordination/gateway.ts';
+import type { Grant } from '../../core/cluster/grants.ts';
 import type { LinkId, LinkStatus } from '../../core/protocol/terms.ts';
-import type { Arrival, ListedLeaf } from '../../runtime/mesh/arrivals.ts';
+import type { Arrival, ListedLink } from '../../runtime/mesh/arrivals.ts';
 import type { ApiSpaces } from './api-spaces.ts';
 import type { ApiStore } from './api-store.ts';
 
@@ -16,10 +17,12 @@ export interface RunningNode {
   readonly isRevoked: TokenCheck['isRevoked'];
   /** Reaches the agreement table. It checks no permissions. */
   readonly gateway?: (() => Promise<Gateway>) | undefined;
+  /** The same for a named space. `grant` only limits the number of spaces. */
+  readonly gatewayIn?: ((space: string, grant: Grant | undefined) => Gateway) | undefined;
   /** Undefined on a leaf. */
   readonly spaces?: ApiSpaces | undefined;
-  /** The leaves that sync with this member's spaces, oldest first. */
-  readonly spaceLeaves?: (() => readonly ListedLeaf[]) | undefined;
+  /** The links of leaves to named spaces, oldest first. */
+  readonly spaceLeaves?: (() => readonly ListedLink[]) | undefined;
 }
 
 const nodes = new WeakMap<ApiStore, RunningNode>();

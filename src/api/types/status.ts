@@ -5,6 +5,7 @@ import type { SignInStatus } from '../../runtime/leaves/sign-in.ts';
 import type { PeersStatus } from '../../runtime/mesh/network.ts';
 import type { NodeState } from '../../runtime/node/node.ts';
 import type { SpaceStatus } from '../../runtime/spaces/leaves/space-leaf.ts';
+import type { DeviceStatus, Tally } from './device.ts';
 
 export interface StoreStatus extends Omit<ReplicaStatus, 'sync'>, SpacesStatus {
   /**
@@ -46,7 +47,11 @@ export interface LeafStatus {
 export type PortRefusal = 'garbage' | 'handshake' | 'subprotocol' | 'origin' | 'tooMany' | 'badMessage';
 
 export interface SpacesStatus {
-  /** Only with the option `space`: whether the leaf reaches its space, and why not. */
+  /** Only for a leaf's store: whether everything is saved, in all its spaces. */
+  readonly device?: DeviceStatus;
+  /** Only for a space from a leaf's `store.space`: its part of `device`. Absent if it has failed. */
+  readonly local?: Tally;
+  /** Only for a leaf's named space: whether the leaf reaches it, and why not. */
   readonly space?: SpaceStatus;
   /** Members only, while spaces are enabled: the connected leaves of spaces. They are not among `links`. */
   readonly spaceLeaves?: { readonly attached: number; readonly relayed: number };

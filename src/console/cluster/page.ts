@@ -46,7 +46,7 @@ export function ClusterPage(): VNode {
   const { status, graph } = data;
   const { level, sentence, advice } = safetyOf(status, graph);
   const members = plural(status.members.filter(({ isCurrent }) => isCurrent).length, 'member');
-  const leafCount = status.links.filter(({ role }) => role === 'leaf').length;
+  const leafCount = status.leafCount ?? status.links.filter(({ role }) => role === 'leaf').length;
   const leaves = leafCount > 0 ? ` and ${plural(leafCount, 'connected leaf', 'connected leaves')}` : '';
   return html`<${PageHeader} title="Cluster" lead=${`${members}${leaves}, as seen from ${status.name}`} />
     <div class="notice safety ${TONES[level]}">

@@ -5,7 +5,7 @@ import { spacesProblemsOf } from '../../api/diagnosis/spaces.ts';
 import { formatCount, plural } from '../format.ts';
 import { html } from '../html.ts';
 
-const MOVES = { in: 'gains', out: 'gives up', removed: 'was removed from' } as const;
+const MOVES = { in: 'gains', out: 'gives up', removed: 'was removed from', copies: 'changes the copies of' } as const;
 
 /** Renders nothing until spaces are enabled. */
 export function Placement({ status }: { readonly status: Status }): VNode | null {
@@ -15,12 +15,14 @@ export function Placement({ status }: { readonly status: Status }): VNode | null
   const nameOf = (id: string): string => members.find(({ node }) => node === id)?.name ?? id.slice(0, 8);
   const isStuck = moves.some(({ stuckSlots }) => stuckSlots > 0);
   const [tone, state] = isStuck ? ['warn', 'stuck'] : moves.length > 0 ? ['info', 'moving'] : ['', 'no moves'];
-  const row = ({ node, standing, isReachable, owned }: (typeof spaces.members)[number]): VNode => {
+  const row = ({ node, standing, isReachable, zone, weight, owned }: (typeof spaces.members)[number]): VNode => {
     const own = moves.filter((group) => group.node === node);
     const placed = owned - (own.find(({ direction }) => direction === 'in')?.slots ?? 0);
     return html`<li key=${node}>
       <div>
         <strong><bdi>${nameOf(node)}</bdi></strong>${' '}
+        ${zone && html`<span class="badge">zone <bdi>${zone}</bdi></span> `}
+        ${weight !== 1 && html`<span class="badge">weight ${weight}</span> `}
         ${standing !== 'active' && html`<span class="badge warn">${standing}</span>`}
         ${!isReachable && standing !== 'removed' && html`<span class="badge bad">unreachable</span>`}
       </div>

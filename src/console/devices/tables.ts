@@ -41,7 +41,7 @@ export function Leaves({ version, onRevoke }: TableProps): VNode {
       <td data-label="Signed in">
         ${target ? html`<span class="muted">${'user' in target ? 'User ' : 'Token '}</span><bdi>${labelOf(target)}</bdi>` : 'No token'}
       </td>
-      <td data-label="Access">${rightsOf(token)}</td>
+      <td data-label="Access">${spacesOf(leaf)}</td>
       <td data-label="Connected" title=${formatTime(sinceMs)}>${formatAgo(sinceMs)}</td>
       <td data-label="Lag">
         <span class="badge ${state === 'equal' ? 'good' : 'info'}" title="${eventsToSend} to send, ${eventsToReceive} to receive">
@@ -117,11 +117,39 @@ export const labelOf = (target: Revocable): string => ('user' in target ? target
 const revokeButton = (target: Revocable, onRevoke: TableProps['onRevoke']): VNode =>
   html`<button class="small danger" aria-label="Revoke ${labelOf(target)}" onClick=${() => onRevoke(target)}>Revoke</button>`;
 
-/** A user token may write some of its prefixes and only read the others. Without a token, a leaf may write everything. */
-function rightsOf(token: ConnectedLeaf['token']): VNode[] {
-  const { prefixes, writable } = token ?? { prefixes: [''], writable: [''] };
+/** A device has up to 256 spaces open. The others are folded away. */
+const SPACES_SHOWN = 3;
+
+/** One line per space. Without a token, a leaf may write everything. */
+function spacesOf({ token, space, spaces = [] }: ConnectedLeaf): VNode {
+  const own = token ?? { prefixes: [''], writable: [''] };
+  const hasDefault = space === undefined && own.prefixes.length > 0;
+  if (spaces.length === 0) return hasDefault ? html`${rightsOf(own)}` : html`<span class="muted">No space open</span>`;
+  const line = (label: VNode, rights: KeyRights): VNode =>
+    html`<div class="space-rights">${label}${rightsOf(rights)}</div>`;
+  const lines = [
+    ...(hasDefault ? [line(html`<span class="muted">Default space</span>`, own)] : []),
+    ...spaces.map((each) => line(html`<bdi class="mono">${each.name}</bdi>`, each)),
+  ];
+  const shownCount = lines.length > SPACES_SHOWN + 1 ? SPACES_SHOWN : lines.length;
+  const more = lines.slice(shownCount);
+  return html`<div class="leaf-spaces">
+    ${lines.slice(0, shownCount)}
+    ${more.length > 0 && html`<details><summary class="muted">${more.length} more spaces</summary>${more}</details>`}
+  </div>`;
+}
+
+interface KeyRights {
+  readonly prefixes: readonly string[];
+  readonly writable: readonly string[];
+}
+
+/** A user may write some prefixes and only read the others. */
+function rightsOf({ prefixes, writable }: KeyRights): VNode[] {
   const rights = { write: writable, read: prefixes.filter((prefix) => !writable.includes(prefix)) };
-  return Object.entries(rights).flatMap(([mode, covered]) => (covered.length > 0 ? [accessOf(mode, covered)] : []));
+  return Object.entries(rights).flatMap(([mode, covered]) =>
+    covered.length > 0 ? [html`<span class="right">${accessOf(mode, covered)}</span>${' '}`] : [],
+  );
 }
 
 /** A token has up to 100 prefixes. The others are in a tooltip. */

@@ -11,6 +11,7 @@
  */
 import { refuseUnless } from '../../../crdts/bytes.ts';
 import { hasCode } from '../../../crdts/error.ts';
+import { isInSpace } from '../protocol/agreement-names.ts';
 import { VOTERS_MAX } from '../protocol/agreement.ts';
 import type { AgreedRow, AgreementRequest, RowKind, RowRange } from '../protocol/agreement.ts';
 import type { LinkId, Now } from '../protocol/terms.ts';
@@ -50,6 +51,8 @@ const OFF = 'Agreement is off. Turn it on for the cluster with `hearsay agreemen
 const CONFLICT =
   'Two groups of members each have their own agreement table. ' +
   'Run `hearsay agreement recover` on a member with the table to keep.';
+const SHUT_OUT =
+  'A member runs a release without agreement in spaces. It cannot vote or update its view until it is upgraded.';
 
 export class Agreement implements AgreementMachine {
   readonly #member: Member;
@@ -84,15 +87,29 @@ export class Agreement implements AgreementMachine {
     return this.#member.view.rows.range(range);
   }
 
+  get spaceRows(): AgreementMachine['spaceRows'] {
+    return this.#member.view.rows;
+  }
+
   status(): AgreementStatus {
     return statusOf(this.#member, this.#router.route);
   }
 
-  connect(link: LinkId, node: string, now: Now): void {
+  connect(link: LinkId, node: string, now: Now, isOld = false): void {
     this.disconnect(link, now);
     const lane = new Lane(Math.min(this.#member.options.limits?.messageBytes ?? Infinity, FRAME_BYTES_MAX));
-    const peer = { link, node, lane, lastReceivedMs: now.monoMs, hasSentFrame: false, state: null, advertised: null };
+    const peer = {
+      link,
+      node,
+      lane,
+      isOld,
+      lastReceivedMs: now.monoMs,
+      hasSentFrame: false,
+      state: null,
+      advertised: null,
+    };
     this.#member.peers.set(link, peer);
+    if (isOld && this.#member.view.rows.hasSpaces) this.#member.log('warn', SHUT_OUT, { peer: node });
   }
 
   disconnect(link: LinkId, now: Now): void {
@@ -333,6 +350,12 @@ export class Agreement implements AgreementMachine {
   #route(pending: Pending, call: Exclude<Call, { type: 'recover' }>, hops: number): void {
     const { isOn, foundings } = this.#member;
     const { route } = this.#router;
+    const old = this.#oldPeerIn(call);
+    if (old !== undefined) {
+      if (call.type === 'wait') return this.#calls.park(pending);
+      const text = `Member ${old.node} runs a release without agreed keys, locks and queues in spaces. Upgrade every member.`;
+      return pending.fail('AgreementRefused', text);
+    }
     if (route?.via === null && this.#leader !== null) {
       this.#leader.take(pending, call);
       return this.#dropResigned();
@@ -346,6 +369,15 @@ export class Agreement implements AgreementMachine {
       'NoMajority',
       'No agreement leader is reachable. An election is running, or too few voters are connected.',
     );
+  }
+
+  /** Returns the member that keeps a call in a space from running: it is on the way, or the first row would shut it out. */
+  #oldPeerIn(call: Exclude<Call, { type: 'recover' }>): Peer | undefined {
+    if (call.type === 'voters' || !isInSpace(call.type === 'wait' ? call : call.request.operation)) return undefined;
+    const via = this.#router.route?.via;
+    if (via?.isOld === true) return via;
+    const { peers, view } = this.#member;
+    return call.type === 'wait' || view.rows.hasSpaces ? undefined : [...peers.values()].find(({ isOld }) => isOld);
   }
 
   /** Lets every part react to a change of the links, the peers' states, the foundings or the promise. */

@@ -9,6 +9,7 @@
  */
 import type { AgreedRow, AgreementRequest, Answer, RowChange, RowKind, RowRange } from '../protocol/agreement.ts';
 import type { LinkId, Now } from '../protocol/terms.ts';
+import type { Rows } from './table-rows.ts';
 
 /** Chosen by the platform, to match an effect with its call. */
 export type Ticket = number;
@@ -64,8 +65,15 @@ export type AgreementEffect =
   /**
    * Append these bytes to the voting state, fsync, and call `persisted(number)`. With `isWhole` they atomically replace
    * it. The machine decides when to do that, so the state stays within a small multiple of the table's size.
+   * With `hasSpaces` the bytes may have rows of named spaces, so older releases must not read them.
    */
-  | { readonly type: 'persist'; readonly number: number; readonly bytes: Uint8Array; readonly isWhole: boolean }
+  | {
+      readonly type: 'persist';
+      readonly number: number;
+      readonly bytes: Uint8Array;
+      readonly isWhole: boolean;
+      readonly hasSpaces?: boolean;
+    }
   | { readonly type: 'answer'; readonly ticket: Ticket; readonly answer: Answer }
   | { readonly type: 'wake'; readonly ticket: Ticket }
   /** A command has ended. `error` is null if it succeeded. Commands time out by themselves. */
@@ -121,8 +129,8 @@ export interface AgreementStatus {
 }
 
 export interface AgreementMachine {
-  /** Adds a link to a current member that supports agreement. Two links to one node id mean two processes. */
-  connect(link: LinkId, node: string, now: Now): void;
+  /** Adds a link to a current member that supports agreement. Two links to one node id mean two processes. See `Peer.isOld`. */
+  connect(link: LinkId, node: string, now: Now, isOld?: boolean): void;
   disconnect(link: LinkId, now: Now): void;
   /** Never throws, whatever the bytes. */
   receive(link: LinkId, bytes: Uint8Array, now: Now): void;
@@ -148,5 +156,7 @@ export interface AgreementMachine {
   /** The revision of the view. 0 while agreement is off. */
   readonly revision: number;
   rows(range: RowRange): AgreedRow[];
+  /** The rows of named spaces in the view. */
+  readonly spaceRows: Pick<Rows, 'spaces' | 'inSpace'>;
   status(): AgreementStatus;
 }

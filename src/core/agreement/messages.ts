@@ -141,7 +141,7 @@ const call = union<Call>({
   request: { request: { write: rows.writeRequest, read: rows.readRequest } },
   wait: {
     kind: { write: rows.writeKind, read: rows.readKind },
-    name: { write: rows.writeText, read: rows.readText },
+    name: { write: rows.writeText, read: rows.readRowName },
     after: count,
   },
   voters: { voters: voterNodes },

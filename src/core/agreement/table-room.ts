@@ -10,6 +10,14 @@
  *
  * So one queue alone stops at 6.2 MiB, and whenever a queue is refused, a much smaller one is not. The last rule is the
  * dynamic threshold of shared-memory switches (Choudhury and Hahne, 1998).
+ *
+ * A write in a named space must also keep all named spaces together within a limit. A space's leases count apart from
+ * its keys and jobs, so that its own backlog does not stop its locks.
+ *
+ *     a space of up to 4 KiB              6 MiB
+ *     a larger space                      4 MiB less three times its size
+ *
+ * So one space alone stops at 1 MiB. Large spaces leave 2 MiB to small ones, and all of them 2 MiB to the default space.
  */
 import type { AgreedRow } from '../protocol/agreement.ts';
 
@@ -20,3 +28,7 @@ export function roomFor(row: AgreedRow, isNew: boolean, queueBytes: number, tabl
   if (queueBytes <= tableBytes / 256) return (tableBytes * 30) / 32;
   return (tableBytes * 28) / 32 - (isNew ? queueBytes / 8 : 0);
 }
+
+/** Returns the most bytes that all named spaces may have after a write to one of `spaceBytes`, which includes the write. */
+export const roomForSpaces = (spaceBytes: number, tableBytes: number): number =>
+  spaceBytes <= tableBytes / 2048 ? (tableBytes * 3) / 4 : tableBytes / 2 - 3 * spaceBytes;

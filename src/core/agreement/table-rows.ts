@@ -1,13 +1,14 @@
 /** The rows of the agreement table in order, with their size and counts. A view is just this. */
-import { utf8Length } from '../protocol/agreement-check.ts';
+import { ROW_KINDS, utf8Length } from '../protocol/agreement-check.ts';
 import { changeOf } from '../protocol/agreement-codec.ts';
+import { isInSpace, nameIn, spaceOf } from '../protocol/agreement-names.ts';
 import type { AgreedRow, JobRow, RowChange, RowId, RowRange } from '../protocol/agreement.ts';
 import { SortedList } from './sorted-list.ts';
 
 /** What a row costs besides its texts and value. It is more than the rest of its encoding. */
 const ROW_BYTES = 64;
 
-/** A unique string that sorts by kind, name and job id. Names contain no NUL. */
+/** A unique string that sorts by kind, name and job id. Job ids contain no NUL. */
 export const keyOf = ({ kind, name, job }: RowId): string => `${kind[0]}${name}\0${kind === 'job' ? job : ''}`;
 
 export const compareTexts = (a: string, b: string): number => (a === b ? 0 : a < b ? -1 : 1);
@@ -35,8 +36,11 @@ export function bytesOf(row: AgreedRow | null): number {
 export const changeBytesOf = ({ name, job = '', row }: RowChange): number =>
   row === null ? ROW_BYTES + utf8Length(name + job) : bytesOf(row);
 
-export const isInRange = ({ kind, name }: RowId, range: RowRange): boolean =>
-  kind === range.kind && (range.isPrefix === true ? name.startsWith(range.name) : name === range.name);
+/** The empty prefix selects only the default space. */
+export const isInRange = (id: RowId, range: RowRange): boolean =>
+  id.kind === range.kind &&
+  isInSpace(id) === isInSpace(range) &&
+  (range.isPrefix === true ? id.name.startsWith(range.name) : id.name === range.name);
 
 /** Returns the changes that turn `before` into `after`. Neither has an id twice. Equal versions mean equal rows. */
 export function changesBetween(before: Iterable<AgreedRow>, after: Iterable<AgreedRow>): RowChange[] {
@@ -59,11 +63,19 @@ export interface RowCounts {
   readonly jobCounts: Readonly<Record<JobRow['state'], number>>;
 }
 
+/** What a space's leases count toward the table's limit, and what its keys and jobs do. */
+export interface SpaceUsage {
+  leaseBytes: number;
+  dataBytes: number;
+}
+
 export class Rows {
   readonly #rows = new SortedList<RowId, AgreedRow>(compareIds);
   /** By kind, and for jobs by state. */
   readonly #counts = { key: 0, lease: 0, delayed: 0, ready: 0, claimed: 0, dead: 0 };
   #bytes = 0;
+  #spaceBytes = 0;
+  readonly #spaces = new Map<string, SpaceUsage>();
 
   constructor(rows: Iterable<AgreedRow> = []) {
     for (const row of rows) this.set(row, row);
@@ -100,11 +112,31 @@ export class Rows {
   /** Returns the rows in the order of name and job id. */
   range(range: RowRange): AgreedRow[] {
     const found: AgreedRow[] = [];
-    for (const row of this.#rows.from({ kind: range.kind, name: range.name, job: '' })) {
+    // The names in spaces sort before all others.
+    for (const row of this.#rows.from({ kind: range.kind, name: range.name || '\x01', job: '' })) {
       if (!isInRange(row, range)) break;
       found.push(row);
     }
     return found;
+  }
+
+  get hasSpaces(): boolean {
+    return this.#spaceBytes > 0;
+  }
+
+  /** The part of `bytes` that is in named spaces. */
+  get spaceBytes(): number {
+    return this.#spaceBytes;
+  }
+
+  /** The named spaces that have rows. */
+  get spaces(): ReadonlyMap<string, SpaceUsage> {
+    return this.#spaces;
+  }
+
+  /** Returns the rows of all kinds in a named space. */
+  inSpace(space: string): AgreedRow[] {
+    return ROW_KINDS.flatMap((kind) => this.range({ kind, name: nameIn(space, ''), isPrefix: true }));
   }
 
   all(): AgreedRow[] {
@@ -119,6 +151,14 @@ export class Rows {
   #count(row: AgreedRow | null, sign: number): void {
     if (row === null) return;
     this.#counts[row.kind === 'job' ? row.state : row.kind] += sign;
-    this.#bytes += sign * bytesOf(row);
+    const bytes = sign * bytesOf(row);
+    this.#bytes += bytes;
+    const space = spaceOf(row.name);
+    if (space === undefined) return;
+    this.#spaceBytes += bytes;
+    const usage = this.#spaces.get(space) ?? { leaseBytes: 0, dataBytes: 0 };
+    usage[row.kind === 'lease' ? 'leaseBytes' : 'dataBytes'] += bytes;
+    if (usage.leaseBytes + usage.dataBytes > 0) this.#spaces.set(space, usage);
+    else this.#spaces.delete(space);
   }
 }

@@ -8,6 +8,7 @@
  * Rows are immutable, so answers, changes and views can share them.
  */
 import { changeOf } from '../protocol/agreement-codec.ts';
+import { isInSpace, spaceOf } from '../protocol/agreement-names.ts';
 import { TABLE_BYTES_MAX } from '../protocol/agreement.ts';
 import type {
   AgreedRow,
@@ -24,7 +25,7 @@ import type {
 import { SortedList } from './sorted-list.ts';
 import { expired, renumbered, resultOf, targetOf, timeoutOf, waiting } from './table-operations.ts';
 import type { Write } from './table-operations.ts';
-import { roomFor } from './table-room.ts';
+import { roomFor, roomForSpaces } from './table-room.ts';
 import { bytesOf, changeBytesOf, compareTexts, keyOf, Rows } from './table-rows.ts';
 
 export const OUTCOMES_MAX = 10_000;
@@ -44,6 +45,8 @@ const compareAges = (a: Age, b: Age): number =>
   compareTexts(a.name, b.name) || a.added - b.added || compareTexts(a.job, b.job);
 
 export class Table {
+  /** Whether any row was ever in a named space. */
+  hasHeldSpaces = false;
   readonly #rows = new Rows();
   /** The ready jobs, by queue and age. */
   readonly #ready = new SortedList<Age, JobRow>(compareAges);
@@ -82,7 +85,7 @@ export class Table {
     return this.#revision;
   }
 
-  get rows(): Pick<Rows, 'bytes' | 'get' | 'range' | 'all' | 'counts'> {
+  get rows(): Pick<Rows, 'bytes' | 'get' | 'range' | 'all' | 'counts' | 'hasSpaces'> {
     return this.#rows;
   }
 
@@ -232,8 +235,16 @@ export class Table {
     const growth = bytesOf(next) - bytesOf(row);
     if (next === null || growth <= 0) return false;
     const queueBytes = (this.#queueBytes.get(next.name) ?? 0) + growth;
+    if (this.#overflowsSpace(next, growth)) return true;
     // ⚑ agreed-room
     return this.#rows.bytes + growth > roomFor(next, row === null, queueBytes, this.#bytesMax);
+  }
+
+  #overflowsSpace({ kind, name }: AgreedRow, growth: number): boolean {
+    const space = spaceOf(name);
+    if (space === undefined) return false;
+    const used = this.#rows.spaces.get(space)?.[kind === 'lease' ? 'leaseBytes' : 'dataBytes'] ?? 0;
+    return this.#rows.spaceBytes + growth > roomForSpaces(used + growth, this.#bytesMax);
   }
 
   /** A full table must still work off its jobs, so it omits their texts instead of growing, the less useful one first. */
@@ -245,7 +256,8 @@ export class Table {
 
   #answer(operation: Operation, { revision, result }: Remembered): Answer {
     if (result === 'full') {
-      const what = operation.type === 'enqueue' ? 'has no room for more jobs of this queue' : 'is full';
+      const inDefault = operation.type === 'enqueue' ? 'has no room for more jobs of this queue' : 'is full';
+      const what = isInSpace(operation) ? 'has no more room for this space' : inDefault;
       const message = `The agreement table ${what} (${this.#bytesMax} bytes in all). Delete keys, or finish or discard jobs.`;
       return { type: 'refused', code: 'AgreementFull', message };
     }
@@ -262,6 +274,7 @@ export class Table {
 
   #set(id: RowId, row: AgreedRow | null): void {
     const before = this.#rows.set(id, row);
+    this.hasHeldSpaces ||= isInSpace(id);
     if (id.kind === 'job') {
       const bytes = (this.#queueBytes.get(id.name) ?? 0) + bytesOf(row) - bytesOf(before);
       if (bytes > 0) this.#queueBytes.set(id.name, bytes);

@@ -47,7 +47,14 @@ export class ViewFeed {
     if (head === null) return;
     for (const [peer, follower] of this.followers) {
       if ((follower.position?.revision ?? 0) >= view.revision || peer.lane.isCongested) continue;
-      member.send(peer, { type: 'view', serial: follower.serial, head, ...view.changesSince(follower.position) });
+      // A view without some rows could be passed on, or become the table in a recovery. So it falls behind instead.
+      if (peer.isOld && view.rows.hasSpaces) continue;
+      member.send(peer, {
+        type: 'view',
+        serial: follower.serial,
+        head,
+        ...view.changesSince(follower.position, peer.isOld),
+      });
       follower.position = view.position;
     }
   }

@@ -1,5 +1,6 @@
 /** A member's copy of the rows as of a decided step, and the recent changes with which it brings others up to date. */
 import { changeOf } from '../protocol/agreement-codec.ts';
+import { isInSpace } from '../protocol/agreement-names.ts';
 import type { RowChange } from '../protocol/agreement.ts';
 import type { AgreementEffect, SavedView } from './contract.ts';
 import type { Foundings } from './foundings.ts';
@@ -85,10 +86,14 @@ export class View {
     this.rows = rows;
   }
 
-  /** Returns what takes another view from `position` to this one. */
-  changesSince(position: messages.ViewPosition | null): Pick<messages.MessageOf<'view'>, 'isWhole' | 'changes'> {
+  /** Returns what takes another view from `position` to this one. `isOld` is as for `Voter.stepsSince`. */
+  changesSince(
+    position: messages.ViewPosition | null,
+    isOld = false,
+  ): Pick<messages.MessageOf<'view'>, 'isWhole' | 'changes'> {
     const isRelated = position !== null && position.founding === this.head?.founding.id;
-    const first = isRelated ? this.#recent.findLastIndex(({ from }) => from <= position.revision) : -1;
+    let first = isRelated ? this.#recent.findLastIndex(({ from }) => from <= position.revision) : -1;
+    if (isOld && this.#recent.slice(first).some(({ changes }) => changes.some(isInSpace))) first = -1;
     const isWhole = first < 0;
     if (this.#encoded?.first !== first) {
       const changes = isWhole

@@ -68,7 +68,7 @@ export interface Grant {
   readonly quotaBytes?: number;
   /** The named spaces that the token covers. Absent if there are none. */
   readonly spaces?: readonly SpaceRight[];
-  /** How many spaces each member creates for the user. Present with `spaces`. */
+  /** How many spaces each member creates for the user. Always present with `spaces`. */
   readonly spacesMax?: number;
   /** The application's own claims. Absent if there are none. */
   readonly claims?: AppClaims;
@@ -77,11 +77,12 @@ export interface Grant {
 /** What an application says about a user in their token, such as `{ role: 'admin' }`. The values are JSON. */
 export type AppClaims = { readonly [name: string]: unknown };
 
-/** A right to all keys of one space, or of every space whose name starts with `prefix`. `write` includes reading. */
-export type SpaceRight = { readonly mode: 'read' | 'write' } & (
-  | { readonly name: string; readonly prefix?: undefined }
-  | { readonly prefix: string; readonly name?: undefined }
-);
+/** A right to one space, or to every space whose name starts with `prefix`. `write` includes reading. */
+export type SpaceRight = {
+  readonly mode: 'read' | 'write';
+  /** The key prefixes that it covers. Default: all keys. */
+  readonly keys?: readonly string[] | undefined;
+} & ({ readonly name: string; readonly prefix?: undefined } | { readonly prefix: string; readonly name?: undefined });
 
 /** A peer's identity, authenticated before its hello. */
 export interface Proven {
@@ -155,8 +156,6 @@ export class LeafRights {
   covers(interests: readonly Path[] | null): boolean {
     if (this.#prefixes === null) return true;
     const prefixes = this.#prefixes;
-    // A token that names only spaces is refused, because its leaf's node record would grow the default clock.
-    if (prefixes.length === 0) return false;
     return interests?.every((interest) => interest === SYSTEM || isUnder(prefixes, interest)) ?? false;
   }
 

@@ -22,7 +22,7 @@
  * Adding a member replaces at most one owner per shard. Removing a member frees only its own slots. A member that owns
  * nothing has no effect.
  *
- * A shard here is a slot of spaces. src/core/spaces/owners.ts gives all members the same weight and zone, and
+ * A shard here is a slot of spaces. src/core/spaces/owners.ts knows the members' weights and zones, and
  * src/core/spaces/hand-over.ts moves the data.
  *
  * Sources: Thaler, Ravishankar, *Using name-based mappings to increase hit rates* (1998); Schindelhauer, Schomaker,

@@ -1,11 +1,18 @@
 /**
- * What a token allows in a named space. A user token lists its spaces by name or by the prefix of their names, and each
- * right covers all keys of a space. An `admin` token covers every space, and other listed tokens cover none.
+ * What a caller may do in a named space. A user token lists spaces by name or by the prefix of their names, each with all
+ * keys or some key prefixes. An `admin` token covers every space, and other listed tokens cover none. For a space that a
+ * user's token does not cover, a member asks the app (src/runtime/spaces/rights/).
  *
  * The rights inside a space are an ordinary grant, so a space's replica enforces them as the default space's does.
  */
 import { HearsayError } from '../../../crdts/error.ts';
-import type { Grant } from './grants.ts';
+import type { SpaceAccess } from '../protocol/space-preamble.ts';
+import { type Grant, writableOf } from './grants.ts';
+import { eitherOf } from './prefixes.ts';
+
+export type { SpaceAccess };
+
+export const NO_ACCESS: SpaceAccess = { read: [], write: [], isFromApp: false };
 
 /** Returns the rights inside the space, or null if the token does not cover it. Rights add up. */
 export function grantIn(grant: Grant, space: string): Grant | null {
@@ -14,13 +21,37 @@ export function grantIn(grant: Grant, space: string): Grant | null {
     prefix === undefined ? space === name : space.startsWith(prefix),
   );
   if (rights.length === 0) return null;
-  const isWritable = rights.some(({ mode }) => mode === 'write');
-  return { ...grant, mode: isWritable ? 'write' : 'read', prefixes: [''], writable: isWritable ? [''] : [] };
+  const keysOf = (some: typeof rights): readonly string[] => outermost(some.flatMap(({ keys = [''] }) => keys));
+  return grantWith(grant, space, {
+    read: keysOf(rights),
+    write: keysOf(rights.filter(({ mode }) => mode === 'write')),
+  });
 }
 
-export const spaceNotCovered = (space: string): HearsayError =>
+/** Returns the grant that a token's holder has inside the space. */
+export function grantWith({ spaces: _, ...token }: Grant, name: string, access: Omit<SpaceAccess, 'isFromApp'>): Grant {
+  const { read: prefixes, write: writable } = access;
+  const mode = writable.length > 0 ? 'write' : 'read';
+  // A holder of an earlier release takes a forwarded request's rights from `spaces`, as rights to all keys. It must
+  // refuse a narrower grant, so only a whole one lists the space.
+  const isWhole = prefixes[0] === '' && (writable[0] ?? '') === '';
+  return { ...token, mode, prefixes, writable, ...(isWhole && { spaces: [{ name, mode }] }) };
+}
+
+export const accessOf = (grant: Grant): SpaceAccess => ({
+  read: grant.prefixes,
+  write: writableOf(grant),
+  isFromApp: false,
+});
+
+/** Sorts the prefixes, and drops those that another one contains. */
+export const outermost = (prefixes: readonly string[]): readonly string[] => eitherOf(prefixes, []) ?? [''];
+
+export const spaceNotCovered = (space: string, isFromApp = false): HearsayError =>
   new HearsayError(
     'NotPermitted',
-    `The token does not cover the space ${JSON.stringify(space)}. Issue one that lists it in "spaces".`,
+    isFromApp
+      ? `The app's authorize function gives the user no right to the space ${JSON.stringify(space)}.`
+      : `The token does not cover the space ${JSON.stringify(space)}. Issue one that lists it in "spaces".`,
     { space },
   );

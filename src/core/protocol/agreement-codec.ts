@@ -6,6 +6,7 @@
 import { decodeUtf8, encodeUtf8, malformed, refuseUnless } from '../../../crdts/bytes.ts';
 import type { Reader, Writer } from '../../../crdts/bytes.ts';
 import { checkOperation, isAscii, isNameText, isRequestId, ROW_KINDS } from './agreement-check.ts';
+import { plainName, spaceOf } from './agreement-names.ts';
 import { ATTEMPTS_MAX, CHANGES_MAX, NAME_BYTES_MAX, TTL_MS_MAX, VALUE_BYTES_MAX } from './agreement.ts';
 import type {
   AgreedRow,
@@ -45,17 +46,30 @@ export const writeKind = (writer: Writer, kind: RowKind): void => writer.byte(RO
 export const writeText = (writer: Writer, text: string): void =>
   isAscii(text) ? writer.byteStringBlob(text) : writer.blob(encodeUtf8(text));
 
-/** Reads a name, a prefix, an owner or an error text. */
-export function readText(reader: Reader): string {
-  const length = readUpTo(reader, NAME_BYTES_MAX);
+function readUtf8(reader: Reader, bytesMax: number): string {
+  const length = readUpTo(reader, bytesMax);
   // Most names are ASCII, and reading them this way allocates only the string.
   let text = reader.byteString(length);
   if (!isAscii(text)) {
     reader.at -= length;
     text = decodeUtf8(reader.bytes(length));
   }
+  return text;
+}
+
+/** Reads a prefix, an owner or an error text. */
+export function readText(reader: Reader): string {
+  const text = readUtf8(reader, NAME_BYTES_MAX);
   refuseUnless(isNameText(text), 'an agreed name');
   return text;
+}
+
+/** Reads the name of a row, which may be in a space. */
+export function readRowName(reader: Reader): string {
+  const name = readUtf8(reader, 2 * NAME_BYTES_MAX);
+  const [space, plain] = [spaceOf(name), plainName(name)];
+  refuseUnless(plain !== '' && isNameText(plain) && space !== '' && isNameText(space ?? ''), 'an agreed name');
+  return name;
 }
 
 function readName(reader: Reader): string {
@@ -114,7 +128,7 @@ function writeRowId(writer: Writer, { kind, name, job }: RowId): void {
 
 function readRowId(reader: Reader): RowId {
   const kind = readKind(reader);
-  const name = readName(reader);
+  const name = readRowName(reader);
   return kind === 'job' ? { kind, name, job: readName(reader) } : { kind, name };
 }
 
@@ -254,7 +268,7 @@ function writeFields(writer: Writer, operation: Exclude<Operation, { type: 'read
 function readOperation(reader: Reader): Operation {
   const type = readOneOf(reader, TYPES);
   if (type === 'read') return { type, ...readRowId(reader) };
-  const name = readName(reader);
+  const name = readRowName(reader);
   if (type === 'put') {
     const version = readFlag(reader) ? reader.varint() : null;
     return { type, name, version, value: readFlag(reader) ? readValue(reader) : null };
@@ -271,11 +285,11 @@ function readOperation(reader: Reader): Operation {
   return { type, name, job, token };
 }
 
-/** The operation of the result passes `checkOperation`. */
+/** The operation of the result passes `checkOperation`, except that its name may be in a space. */
 export function readRequest(reader: Reader): AgreementRequest {
   const request = { id: readId(reader), since: reader.varint(), operation: readOperation(reader) };
   try {
-    checkOperation(request.operation);
+    checkOperation({ ...request.operation, name: plainName(request.operation.name) });
   } catch {
     throw malformed('an agreement operation');
   }

@@ -6,6 +6,9 @@
  *
  * Each call has an id, can be cancelled, and can end with `failed`. `received` returns the member's send window, and
  * the member answers each `ping` with `pong`.
+ *
+ * A leaf in a named space first sends `enter`, and waits for a second `hello`. All names are then those of the space.
+ * An older member closes the connection instead.
  */
 import { decodeUtf8, Reader, refuseUnless, Writer } from '../../../crdts/bytes.ts';
 import {
@@ -43,7 +46,8 @@ export type LeafCall =
 export type LeafMessage =
   | ({ readonly id: number } & (LeafCall | { readonly type: 'cancel' }))
   | { readonly type: 'received'; readonly bytes: number }
-  | { readonly type: 'ping' };
+  | { readonly type: 'ping' }
+  | { readonly type: 'enter'; readonly space: string };
 
 export type Reply =
   | { readonly type: 'revision'; readonly revision: number }
@@ -69,7 +73,7 @@ export const classOf = ({ type }: LeafCall): keyof typeof OPEN_MAX =>
 
 /** `G`. No sync message starts with it, so a leaf recognizes a member that takes the connection for a sync link. */
 const MAGIC = 0x47;
-const LEAF_TYPES = ['since', 'submit', 'wait', 'watch', 'cancel', 'received', 'ping'] as const;
+const LEAF_TYPES = ['since', 'submit', 'wait', 'watch', 'cancel', 'received', 'ping', 'enter'] as const;
 const MEMBER_TYPES = ['hello', 'revision', 'answer', 'woken', 'rows', 'failed', 'pong'] as const;
 
 const shared = new Writer();
@@ -113,6 +117,7 @@ export function encodeLeafMessage(message: LeafMessage): Uint8Array {
   if (message.type === 'submit') writeRequest(writer, message.request);
   else if (message.type === 'watch') writeRange(writer, message.range);
   else if (message.type === 'received') writer.varint(message.bytes);
+  else if (message.type === 'enter') writeText(writer, message.space);
   else if (message.type === 'wait') {
     writeKind(writer, message.kind);
     writeText(writer, message.name);
@@ -125,6 +130,7 @@ export function encodeLeafMessage(message: LeafMessage): Uint8Array {
 export const decodeLeafMessage = (bytes: Uint8Array): LeafMessage =>
   decode(bytes, LEAF_TYPES, (reader, type): LeafMessage => {
     if (type === 'ping') return { type };
+    if (type === 'enter') return { type, space: readText(reader) };
     if (type === 'received') return { type, bytes: reader.varint() };
     const id = reader.varint();
     if (type === 'submit') return { type, id, request: readRequest(reader) };

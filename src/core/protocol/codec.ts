@@ -41,8 +41,10 @@ const AGREES = 128;
 const READS_SPACES = 256;
 const HAS_SPACES = 512;
 const READS_UPLOADS = 4096;
+const AGREES_IN_SPACES = 2 ** 18;
 const JUDGES = 8192;
 const KEEPS_REFUSALS = 1024;
+const RELAYS = 16384;
 
 const CODES = {
   hello: 1,
@@ -76,6 +78,7 @@ const CODES = {
   linked: 29,
   refusal: 30,
   upload: 31,
+  holds: 32,
 } as const satisfies Record<Message['type'], number>;
 
 export const MESSAGE_TYPES = Object.keys(CODES) as readonly Message['type'][];
@@ -105,10 +108,12 @@ function itemsOf(m: Message): unknown[] {
           (m.readsGone ? READS_GONE : 0) +
           (m.rests ? RESTS : 0) +
           (m.agrees ? AGREES : 0) +
+          (m.agreesInSpaces ? AGREES_IN_SPACES : 0) +
           (m.readsSpaces ? READS_SPACES : 0) +
           (m.hasSpaces ? HAS_SPACES : 0) +
           (m.readsUploads ? READS_UPLOADS : 0) +
           (m.judges ? JUDGES : 0) +
+          (m.relays ? RELAYS : 0) +
           (m.readsPartial ? READS_PARTIAL : 0) +
           (m.hasKeys ? HAS_KEYS : 0) +
           (m.keepsRefusals ? KEEPS_REFUSALS : 0) +
@@ -155,9 +160,11 @@ function itemsOf(m: Message): unknown[] {
     case 'copies':
       return [m.shard, m.records];
     case 'fetch':
-      return [m.shard, m.told, m.request, m.start, m.end];
+      return [m.shard, m.told, m.request, m.start, m.end, m.copies];
     case 'fetched':
-      return [m.shard, m.told, m.request];
+      return [m.shard, m.told, m.request, m.members];
+    case 'holds':
+      return [m.shard, m.dots, m.node];
     case 'alive-range':
       return [m.shard, m.start, m.end, m.scope, m.held, m.seen];
     case 'trace':
@@ -296,10 +303,12 @@ function readHello(items: Items): Hello {
     ...((flags & READS_PARTIAL) !== 0 && { readsPartial: true }),
     ...((flags & RESTS) !== 0 && { rests: true }),
     ...((flags & AGREES) !== 0 && { agrees: true }),
+    ...((flags & AGREES_IN_SPACES) !== 0 && { agreesInSpaces: true }),
     ...((flags & READS_SPACES) !== 0 && { readsSpaces: true }),
     ...((flags & HAS_SPACES) !== 0 && { hasSpaces: true }),
     ...((flags & READS_UPLOADS) !== 0 && { readsUploads: true }),
     ...((flags & JUDGES) !== 0 && { judges: true }),
+    ...((flags & RELAYS) !== 0 && { relays: true }),
     ...((flags & HAS_KEYS) !== 0 && { hasKeys: true }),
     ...((flags & KEEPS_REFUSALS) !== 0 && { keepsRefusals: true }),
     ...((flags & READS_SKETCHES) !== 0 && { readsSketches: true }),
@@ -387,9 +396,18 @@ function read(type: Message['type'], items: Items): Message {
         request: items.count(),
         start: items.bytes(),
         end: items.bytes(),
+        ...(!items.isOver && { copies: items.count() }),
       };
     case 'fetched':
-      return { type, shard: items.count(), told: items.bytes(), request: items.count() };
+      return {
+        type,
+        shard: items.count(),
+        told: items.bytes(),
+        request: items.count(),
+        ...(!items.isOver && { members: items.ids(LINKED_MAX) }),
+      };
+    case 'holds':
+      return { type, shard: items.count(), dots: items.bytes(), node: items.bytesOrEmpty(16) };
     case 'alive-range':
       return {
         type,

@@ -86,8 +86,12 @@ export interface Hello {
   readonly rests?: true;
   /** The sender is a member that understands agreement's messages (src/runtime/mesh/lanes.ts). */
   readonly agrees?: true;
+  /** The sender understands the agreed names of spaces (agreement-names.ts). */
+  readonly agreesInSpaces?: true;
   /** The sender is a member that understands the messages of spaces (spaces.ts). */
   readonly readsSpaces?: true;
+  /** The sender is a member that accepts a leaf's channels (src/platform/transport/channels.ts). */
+  readonly relays?: true;
   /** The sender is a member that understands `Upload`. */
   readonly readsUploads?: true;
   /** The sender is a member that applies write rules or a quota to the receiver's writes. */
@@ -292,6 +296,8 @@ export interface Fetch {
   readonly request: number;
   readonly start: Uint8Array;
   readonly end: Uint8Array;
+  /** From a leaf: the member also reads the range from this many members, itself included, and then replies again. */
+  readonly copies?: number | undefined;
 }
 
 /**
@@ -303,6 +309,19 @@ export interface Fetched {
   readonly shard: number;
   readonly told: Uint8Array;
   readonly request: number;
+  /** In the second reply to a `fetch` with `copies`: the ids of the members whose records the reply includes. */
+  readonly members?: Uint8Array | undefined;
+}
+
+/**
+ * From a leaf: asks which other members have these dots, and `node` is empty. From a member: `node` has these of them
+ * durably.
+ */
+export interface Holds {
+  readonly type: 'holds';
+  readonly shard: number;
+  readonly dots: Uint8Array;
+  readonly node: Uint8Array;
 }
 
 /**
@@ -440,6 +459,7 @@ export type Message =
   | Copies
   | Fetch
   | Fetched
+  | Holds
   | AliveRange
   | Trace
   | Presence

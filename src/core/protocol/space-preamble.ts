@@ -1,9 +1,12 @@
 /**
- * The two messages that precede the hello on the connection of a leaf that was opened with `space`:
+ * The messages that precede the hello on the connection of a leaf that was opened with `space`:
  *
- *     leaf    `hsp` 1 · the space's name · its cluster id, if it has one · the members that it is linked to
+ *     leaf    `hsp` 1 · the space's name · its cluster id, if it has one · the members that it is linked to · flags
+ *     member  `hsp` 3 · whether the app decided · the key prefixes that the leaf may read · those that it may write
+ *     member  `hsp` 4 · some members' addresses; with flag 2, and again at any time when they change
  *     member  `hsp` 2 · its node id · copies · the holder list · the holders' names and addresses
  *
+ * The dialled member sends `hsp` 3 if the leaf has a token and has set flag 1, also before it refuses for want of a right.
  * A member refuses by closing the connection. The leaf sends nothing else until it has the answer. A member that does
  * not know spaces says hello at once, and so never receives the leaf's data. Later versions may append fields.
  */
@@ -20,16 +23,33 @@ export const NO_KEY = 0x90;
 
 /** The most links that a request lists. */
 export const LINKED_MAX = 16;
+/** The most members that `hsp` 4 lists. */
+export const MEMBERS_MAX = 16;
 const ADDRESSES_MAX = 16;
+const PREFIXES_MAX = 100;
 
 const REQUEST = [0x68, 0x73, 0x70, 1];
 const ANSWER = [0x68, 0x73, 0x70, 2];
+const ACCESS = [0x68, 0x73, 0x70, 3];
+const MEMBERS = [0x68, 0x73, 0x70, 4];
 
 export interface SpaceRequest {
   readonly name: string;
   readonly cluster: string | null;
   /** A relay prefers the other holders. */
   readonly linked: readonly string[];
+  /** Whether the leaf learns its rights from the member. Otherwise it goes by its token alone. */
+  readonly readsAccess?: boolean;
+  /** Whether the leaf wants the members' addresses. A store that has the default space knows them. */
+  readonly readsMembers?: boolean;
+}
+
+/** The key prefixes that a user may read and write in one space. `read` includes `write`, and is empty for no right. */
+export interface SpaceAccess {
+  readonly read: readonly string[];
+  readonly write: readonly string[];
+  /** Whether `authorize` has decided, and not the token. */
+  readonly isFromApp: boolean;
 }
 
 export interface Holder {
@@ -46,12 +66,13 @@ export interface SpaceAnswer {
   readonly holders: readonly Holder[];
 }
 
-export function encodeRequest({ name, cluster, linked }: SpaceRequest): Uint8Array {
+export function encodeRequest({ name, cluster, linked, readsAccess, readsMembers }: SpaceRequest): Uint8Array {
   const writer = writerOf(REQUEST);
   writer.blob(encodeUtf8(name));
   writer.blob(unhex(cluster ?? ''));
   writer.varint(linked.length);
   for (const node of linked) writer.bytes(unhex(node));
+  if (readsAccess || readsMembers) writer.byte((readsAccess ? 1 : 0) + (readsMembers ? 2 : 0));
   return writer.finish();
 }
 
@@ -59,7 +80,31 @@ export function encodeRequest({ name, cluster, linked }: SpaceRequest): Uint8Arr
 export function decodeRequest(bytes: Uint8Array): SpaceRequest {
   refuseUnless(startsWith(bytes, REQUEST), 'the request for a space');
   const reader = new Reader(bytes, REQUEST.length);
-  return { name: readText(reader), cluster: readCluster(reader), linked: readAll(reader, LINKED_MAX, readId) };
+  const request = { name: readText(reader), cluster: readCluster(reader), linked: readAll(reader, LINKED_MAX, readId) };
+  const flags = reader.done ? 0 : reader.byte();
+  return {
+    ...request,
+    ...((flags & 1) !== 0 && { readsAccess: true }),
+    ...((flags & 2) !== 0 && { readsMembers: true }),
+  };
+}
+
+export function encodeAccess({ isFromApp, read, write }: SpaceAccess): Uint8Array {
+  const writer = writerOf(ACCESS);
+  writer.byte(Number(isFromApp));
+  for (const prefixes of [read, write]) {
+    writer.varint(prefixes.length);
+    for (const prefix of prefixes) writer.blob(encodeUtf8(prefix));
+  }
+  return writer.finish();
+}
+
+/** Returns null for any other kind of message. Throws `Malformed`. */
+export function decodeAccess(bytes: Uint8Array): SpaceAccess | null {
+  if (!startsWith(bytes, ACCESS)) return null;
+  const reader = new Reader(bytes, ACCESS.length);
+  const readPrefixes = (): string[] => readAll(reader, PREFIXES_MAX, readText);
+  return { isFromApp: reader.byte() === 1, read: readPrefixes(), write: readPrefixes() };
 }
 
 export function encodeAnswer({ node, copies, list, holders }: SpaceAnswer): Uint8Array {
@@ -67,13 +112,7 @@ export function encodeAnswer({ node, copies, list, holders }: SpaceAnswer): Uint
   writer.bytes(unhex(node));
   writer.varint(copies === 'all' ? 0 : copies);
   writeList(writer, list);
-  writer.varint(holders.length);
-  for (const holder of holders) {
-    writer.bytes(unhex(holder.node));
-    writer.blob(encodeUtf8(holder.name));
-    writer.varint(holder.addresses.length);
-    for (const address of holder.addresses) writer.blob(encodeUtf8(address));
-  }
+  writeHolders(writer, holders);
   return writer.finish();
 }
 
@@ -85,13 +124,35 @@ export function decodeAnswer(bytes: Uint8Array): SpaceAnswer | null {
   const copies = reader.varint();
   refuseUnless(copies <= COPIES_MAX, 'the number of copies');
   const list = readList(reader);
-  const holders = readAll(reader, ENTRIES_MAX, () => ({
-    node: readId(reader),
-    name: readText(reader),
-    addresses: readAll(reader, ADDRESSES_MAX, readText),
-  }));
+  const holders = readAll(reader, ENTRIES_MAX, readHolder);
   return { node, copies: copies === 0 ? 'all' : copies, list, holders };
 }
+
+export function encodeMembers(members: readonly Holder[]): Uint8Array {
+  const writer = writerOf(MEMBERS);
+  writeHolders(writer, members);
+  return writer.finish();
+}
+
+/** Returns null for any other kind of message. Throws `Malformed`. */
+export const decodeMembers = (bytes: Uint8Array): Holder[] | null =>
+  startsWith(bytes, MEMBERS) ? readAll(new Reader(bytes, MEMBERS.length), MEMBERS_MAX, readHolder) : null;
+
+function writeHolders(writer: Writer, holders: readonly Holder[]): void {
+  writer.varint(holders.length);
+  for (const holder of holders) {
+    writer.bytes(unhex(holder.node));
+    writer.blob(encodeUtf8(holder.name));
+    writer.varint(holder.addresses.length);
+    for (const address of holder.addresses) writer.blob(encodeUtf8(address));
+  }
+}
+
+const readHolder = (reader: Reader): Holder => ({
+  node: readId(reader),
+  name: readText(reader),
+  addresses: readAll(reader, ADDRESSES_MAX, readText),
+});
 
 function writerOf(start: readonly number[]): Writer {
   const writer = new Writer();

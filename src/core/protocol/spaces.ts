@@ -4,6 +4,9 @@
  *
  * A message that carries a holder list is *fenced*: what it says counts only at a receiver that has the same list.
  * Every field is checked when it is decoded. A message of an unknown type is ignored.
+ *
+ * A release with a fixed number of copies must not act on a changed number, or on zones. A message that depends on them
+ * has `LATER` added to its type, so that such a release ignores it.
  */
 import { decodeUtf8, encodeUtf8, Reader, refuseUnless, Writer } from '../../../crdts/bytes.ts';
 import { NODE_ID_BYTES } from './messages.ts';
@@ -22,6 +25,11 @@ export const ROWS_MAX = 200;
 export const ENTRIES_MAX = 1_000;
 /** The most copies that a cluster can ask for, other than `all`. */
 export const COPIES_MAX = 50;
+/** The longest name of a zone, in UTF-8 bytes. */
+export const ZONE_BYTES_MAX = 64;
+/** The greatest weight of a member. Weights are sent in thousandths. */
+export const WEIGHT_MAX = 1_000;
+export const WEIGHT_STEPS = 1_000;
 
 /** How many members hold each space. */
 export type CopyCount = number | 'all';
@@ -37,6 +45,11 @@ export interface HolderEntry {
   readonly state: HolderState;
   /** The holders that this member knows to be removed from the cluster, sorted. */
   readonly noted: readonly string[];
+  /**
+   * The number of copies that the holder has adopted, followed by the earlier ones from which it has not caught up yet.
+   * Left out, it is the number with which spaces were enabled.
+   */
+  readonly copies?: readonly CopyCount[] | undefined;
 }
 
 /** Sorted by node. Empty while the slot's list is unknown. */
@@ -48,6 +61,22 @@ export interface Participant {
   readonly version: number;
   /** It is about to leave, and owns no slots. */
   readonly isDraining: boolean;
+  /** Left out for a release that has no zones and cannot change the number of copies. */
+  readonly site?: Site | undefined;
+}
+
+/** Where a member is, and its relative share of the slots. */
+export interface Site {
+  /** Empty if it has none. */
+  readonly zone: string;
+  readonly weight: number;
+}
+
+/** The latest change of the number of copies. */
+export interface CopiesChange {
+  /** 1 for the first change. */
+  readonly version: number;
+  readonly copies: CopyCount;
 }
 
 /** A directory row, as far as members compare it. */
@@ -112,15 +141,13 @@ export type ControlMessage =
   | Question
   | Answer
   /** Sent when a lane opens, when the settings change, and periodically. */
-  | {
+  | (Settings & {
       readonly type: 'summary';
-      readonly copies: CopyCount;
-      readonly participants: readonly Participant[];
       /** One hash per group of holder lists. */
       readonly lists: readonly bigint[];
       /** One hash of the sums of the slots that both sides hold. */
       readonly sums: bigint;
-    }
+    })
   /** With `isAsked`, the receiver replies with its own lists of these slots. */
   | { readonly type: 'lists'; readonly isAsked: boolean; readonly lists: readonly Fence[] }
   /** Replies to a summary whose `sums` differ. */
@@ -145,16 +172,32 @@ const TYPES = [
   'answer',
 ] as const;
 
+/** Added to a message's type, and to the state of a holder entry that has `copies`. */
+const LATER = 0x80;
+/** The adopted number of copies, the greatest earlier one, and `all`. */
+const ENTRY_COPIES_MAX = 3;
+
 const writer = new Writer();
 
 export function encodeSpacesMessage(message: SpacesMessage): Uint8Array {
   writer.reset().byte(SPACES_BYTE);
-  writer.byte(TYPES.indexOf(message.type));
+  writer.byte(TYPES.indexOf(message.type) + (isLater(message) ? LATER : 0));
   if ('id' in message) writer.varint(message.id);
   if ('list' in message) writeFence(writer, message);
   writeFields(message);
   return writer.finish();
 }
+
+function isLater(message: SpacesMessage): boolean {
+  if (message.type === 'summary') return message.change !== undefined || hasSites(message.participants);
+  const fences = message.type === 'lists' ? message.lists : 'list' in message ? [message] : [];
+  return fences.some(({ list }) => list.some(({ copies }) => copies !== undefined));
+}
+
+/** Whether zones and weights decide the owners: some member has one, and all of them know how. */
+export const hasSites = (participants: readonly Participant[]): boolean =>
+  participants.every(({ site }) => site !== undefined) &&
+  participants.some(({ site }) => site?.zone !== '' || site.weight !== 1);
 
 function writeFields(message: SpacesMessage): void {
   switch (message.type) {
@@ -171,9 +214,10 @@ function writeFields(message: SpacesMessage): void {
       writeText(writer, message.code);
       return writeText(writer, message.reason.slice(0, 500));
     case 'summary':
-      writeSettings(writer, message);
+      writeFirstSettings(writer, message);
       for (const hash of message.lists) writeHash(writer, hash);
-      return writeHash(writer, message.sums);
+      writeHash(writer, message.sums);
+      return writeLaterSettings(writer, message);
     case 'lists':
       writer.byte(Number(message.isAsked));
       return writeAll(writer, message.lists, (fence) => writeFence(writer, fence));
@@ -204,7 +248,7 @@ function writeFields(message: SpacesMessage): void {
 /** Returns null for an unknown type. Later versions may append fields, which are ignored. Throws `Malformed`. */
 export function decodeSpacesMessage(bytes: Uint8Array): SpacesMessage | null {
   const reader = new Reader(bytes, 1);
-  const type = TYPES[reader.byte()];
+  const type = TYPES[reader.byte() % LATER];
   switch (type) {
     case undefined:
       return null;
@@ -224,13 +268,11 @@ export function decodeSpacesMessage(bytes: Uint8Array): SpacesMessage | null {
       return { type, id: reader.varint(), header: reader.blob() };
     case 'close':
       return { type, id: reader.varint(), code: readText(reader), reason: readText(reader) };
-    case 'summary':
-      return {
-        type,
-        ...readSettings(reader),
-        lists: Array.from({ length: LIST_GROUPS }, () => readHash(reader)),
-        sums: readHash(reader),
-      };
+    case 'summary': {
+      const first = readFirstSettings(reader);
+      const lists = Array.from({ length: LIST_GROUPS }, () => readHash(reader));
+      return { type, lists, sums: readHash(reader), ...readLaterSettings(reader, first) };
+    }
     case 'lists':
       return { type, isAsked: reader.byte() === 1, lists: readAll(reader, SLOTS, () => readFence(reader)) };
     case 'sums':
@@ -260,12 +302,21 @@ export function decodeSpacesMessage(bytes: Uint8Array): SpacesMessage | null {
 // ---------------------------------------------------------------- parts that are also stored
 
 export interface Settings {
+  /** The number with which spaces were enabled. */
   readonly copies: CopyCount;
+  readonly change?: CopiesChange | undefined;
   readonly participants: readonly Participant[];
 }
 
-export function writeSettings(to: Writer, { copies, participants }: Settings): void {
-  to.varint(copies === 'all' ? 0 : copies);
+export function writeSettings(to: Writer, settings: Settings): void {
+  writeFirstSettings(to, settings);
+  writeLaterSettings(to, settings);
+}
+
+export const readSettings = (reader: Reader): Settings => readLaterSettings(reader, readFirstSettings(reader));
+
+function writeFirstSettings(to: Writer, { copies, participants }: Settings): void {
+  writeCopies(to, copies);
   writeAll(to, participants, ({ node, version, isDraining }) => {
     to.bytes(unhex(node));
     to.varint(version);
@@ -273,38 +324,77 @@ export function writeSettings(to: Writer, { copies, participants }: Settings): v
   });
 }
 
-export function readSettings(reader: Reader): Settings {
-  const copies = reader.varint();
-  refuseUnless(copies <= COPIES_MAX, 'the number of copies');
+function readFirstSettings(reader: Reader): Settings {
+  const copies = readCopies(reader);
   const participants = readAll(reader, ENTRIES_MAX, () => ({
     node: readNode(reader),
     version: reader.varint(),
     isDraining: reader.byte() === 1,
   }));
-  return { copies: copies === 0 ? 'all' : copies, participants };
+  return { copies, participants };
+}
+
+/** The fields that older releases neither write nor read. A version or a weight of 0 means that there is none. */
+function writeLaterSettings(to: Writer, { change, participants }: Settings): void {
+  if (change === undefined && participants.every(({ site }) => site === undefined)) return;
+  to.varint(change?.version ?? 0);
+  if (change !== undefined) writeCopies(to, change.copies);
+  for (const { site } of participants) {
+    to.varint(Math.round((site?.weight ?? 0) * WEIGHT_STEPS));
+    if (site !== undefined) writeText(to, site.zone);
+  }
+}
+
+function readLaterSettings(reader: Reader, first: Settings): Settings {
+  if (reader.done) return first;
+  const version = reader.varint();
+  const change = version === 0 ? undefined : { version, copies: readCopies(reader) };
+  const participants = first.participants.map((participant) => {
+    const weight = reader.varint() / WEIGHT_STEPS;
+    if (weight === 0) return participant;
+    const zone = reader.blob();
+    refuseUnless(weight <= WEIGHT_MAX && zone.length <= ZONE_BYTES_MAX, 'a zone or a weight');
+    return { ...participant, site: { zone: decodeUtf8(zone), weight } };
+  });
+  return { copies: first.copies, ...(change && { change }), participants };
+}
+
+const writeCopies = (to: Writer, copies: CopyCount): void => to.varint(copies === 'all' ? 0 : copies);
+
+function readCopies(reader: Reader): CopyCount {
+  const copies = reader.varint();
+  refuseUnless(copies <= COPIES_MAX, 'the number of copies');
+  return copies === 0 ? 'all' : copies;
 }
 
 export function writeList(to: Writer, list: HolderList): void {
-  writeAll(to, list, ({ node, version, state, noted }) => {
+  writeAll(to, list, ({ node, version, state, noted, copies }) => {
     to.bytes(unhex(node));
     to.varint(version);
-    to.byte(HOLDER_STATES.indexOf(state));
+    to.byte(HOLDER_STATES.indexOf(state) + (copies === undefined ? 0 : LATER));
     writeAll(to, noted, (removed) => to.bytes(unhex(removed)));
+    if (copies !== undefined) writeAll(to, copies, (count) => writeCopies(to, count));
   });
 }
 
 export function readList(reader: Reader): HolderList {
-  const list = readAll(reader, ENTRIES_MAX, () => ({
-    node: readNode(reader),
-    version: reader.varint(),
-    state: readOneOf(reader, HOLDER_STATES),
-    noted: readAll(reader, ENTRIES_MAX, () => readNode(reader)),
-  }));
+  const list = readAll(reader, ENTRIES_MAX, () => readEntry(reader));
   refuseUnless(
     list.every(({ node }, i) => node > (list[i - 1]?.node ?? '')),
     'the order of a holder list',
   );
   return list;
+}
+
+function readEntry(reader: Reader): HolderEntry {
+  const [node, version, code] = [readNode(reader), reader.varint(), reader.byte()];
+  const state = HOLDER_STATES[code % LATER];
+  refuseUnless(state !== undefined, 'a choice');
+  const noted = readAll(reader, ENTRIES_MAX, () => readNode(reader));
+  if (code < LATER) return { node, version, state, noted };
+  const copies = readAll(reader, ENTRY_COPIES_MAX, () => readCopies(reader));
+  refuseUnless(copies.length > 0, 'the copies of a holder');
+  return { node, version, state, noted, copies };
 }
 
 export function writeHash(to: Writer, hash: bigint): void {

@@ -111,8 +111,10 @@ export type Effect =
       readonly role: Role;
       /** See `Hello`. */
       readonly agrees?: true | undefined;
+      readonly agreesInSpaces?: true | undefined;
       readonly readsSpaces?: true | undefined;
       readonly hasSpaces?: true | undefined;
+      readonly relays?: true | undefined;
     }
   /** A member's liveness state has changed, as seen from this node. `reason` is human-readable. */
   | { readonly type: 'verdict'; readonly node: string; readonly state: PeerState; readonly reason: string }

@@ -20,6 +20,8 @@
  *
  * sync/holders.ts decides which answers are enough. In a space, the requests start again when its holders change.
  *
+ * A leaf that is linked to too few members asks those about the others (replica/leaf-quorums.ts).
+ *
  * If the deadline passes, the outcome lists which members responded and which did not. A write is not rolled back, and
  * it replicates like any other.
  *
@@ -30,11 +32,13 @@
  * Source: DeCandia et al., *Dynamo* (2007), §4.5 (R, W, N) and §5 (read repair).
  */
 import type { Effect, Now, Outcome, PathRange, RequestId } from '../protocol/terms.ts';
-import { Clock } from '../../../crdts/clock.ts';
+import { Clock, dotsOf } from '../../../crdts/clock.ts';
 import type { Dot } from '../../../crdts/dot.ts';
 import { HearsayError } from '../../../crdts/error.ts';
 import { keyRange } from '../../../crdts/path.ts';
-import type { SentRecord } from '../../../crdts/record.ts';
+import { NO_BYTES, type SentRecord } from '../../../crdts/record.ts';
+import { readIds } from '../protocol/ids.ts';
+import { encodeClock } from '../sync/wire-clock.ts';
 import { bytesOf } from '../sync/answers.ts';
 import { admit, type Breaker, CLOSED, failed } from './breaker.ts';
 import type { Level } from './levels.ts';
@@ -55,6 +59,9 @@ const REQUESTS_MAX = 10_000;
  */
 const HEDGE_SHARE = 0.5;
 
+/** A leaf repeats its question about other members at this interval, because a member forgets it. */
+const ASK_MS = 1_000;
+
 /** For a leaf, the reply covers only its prefixes. */
 const ALL_KEYS: PathRange = { start: keyRange('').start, end: keyRange('').end };
 
@@ -68,6 +75,8 @@ interface Pending {
   readonly acknowledged: Set<string>;
   /** Members that count and have not acknowledged. */
   readonly missing: Set<string>;
+  /** Gets the outcome, in place of an effect. */
+  readonly done?: ((outcome: Outcome) => void) | undefined;
 }
 
 interface PendingWrite extends Pending {
@@ -121,6 +130,11 @@ export class Requests {
   /** True if the members are known for every pending request. */
   #isCounted = true;
   #nextMs = Number.POSITIVE_INFINITY;
+  /** On a leaf: all dots up to those of the pending writes, which keeps the clock small, and the most copies required. */
+  #wanted = { dots: new Clock(), required: 0 };
+  /** When to ask about them next, and the batch that the last question waits for. */
+  #askMs = 0;
+  #askedBatch = 0;
 
   constructor(parts: RequestParts) {
     this.#parts = parts;
@@ -149,6 +163,7 @@ export class Requests {
       dots,
       batch: this.#core.batch(),
     };
+    if (this.#writes.size === 0 && this.#wanted.required > 0) this.#wanted = { dots: new Clock(), required: 0 };
     this.#writes.set(pending.id, pending);
     this.#beginWrite(pending, durable);
     if (this.#writes.has(pending.id)) this.#core.space?.demand(isSloppy);
@@ -160,6 +175,23 @@ export class Requests {
     for (const node of [...pending.missing]) this.#acknowledge(pending, node);
     this.#acknowledgeOwn(pending, durable);
     this.#settleWrite(pending);
+    const { dots, quorum } = pending;
+    if (this.#core.role === 'member' || quorum === null || quorum.required < 2) return;
+    for (const { actor, n } of dots instanceof Clock ? dotsOf(dots) : dots) this.#wanted.dots.add(actor, 1, n);
+    this.#wanted.required = Math.max(this.#wanted.required, quorum.required);
+    this.#askMs = 0;
+  }
+
+  /** On a leaf with too few links: asks who else has the pending writes. It asks once per commit at most. */
+  askForCopies(durable: number, { monoMs }: Now): void {
+    const { engine, memberLinks } = this.#core;
+    const { dots, required } = this.#wanted;
+    if (this.#writes.size === 0 || required <= memberLinks.size || monoMs < this.#askMs || durable < this.#askedBatch)
+      return;
+    this.#askMs = monoMs + ASK_MS;
+    this.#askedBatch = this.#core.batch();
+    const question = { type: 'holds', shard: engine.shard, dots: encodeClock(dots), node: NO_BYTES } as const;
+    for (const link of memberLinks) if (link.isReady) link.send(question, this.#askedBatch);
   }
 
   /** Waits until the records that `copies` members have in the range are durable here. Throws `Overloaded`. */
@@ -170,6 +202,7 @@ export class Requests {
     now: Now,
     durable: number,
     clock: Clock | null = null,
+    done?: Pending['done'],
   ): RequestId {
     const hedgeMs = now.monoMs + this.#hedgeDelayMs;
     const begun = this.#begin(copies, clock === null ? 'read' : 'session', deadlineMs);
@@ -181,6 +214,7 @@ export class Requests {
       aliveCounts: new Map(),
       hedgeMs,
       clock,
+      done,
       batch: null,
     };
     this.#reads.set(pending.id, pending);
@@ -275,8 +309,18 @@ export class Requests {
     }
   }
 
-  #acknowledge(pending: PendingWrite, node: string): boolean {
-    const clock = this.#parts.clockOf(node);
+  /** On a leaf: a member reports that `node` has these dots durably. */
+  held(node: string, dots: Clock): void {
+    const clock = { has: dots.has.bind(dots), hasAll: dots.contains.bind(dots) };
+    for (const pending of this.#writes.values())
+      if (pending.missing.has(node) && this.#acknowledge(pending, node, clock)) this.#settleWrite(pending);
+  }
+
+  #acknowledge(
+    pending: PendingWrite,
+    node: string,
+    clock: Pick<PeerClock, 'has' | 'hasAll'> | undefined = this.#parts.clockOf(node),
+  ): boolean {
     if (clock === undefined || node === this.#core.identity.node) return false;
     const hasAll =
       pending.dots instanceof Clock
@@ -304,7 +348,13 @@ export class Requests {
    * Called when a member has sent everything that it has in the range. ⚑ refused-since: any record rejected since the
    * member was asked may belong to the range, so the member is then asked again.
    */
-  fetched({ info, refused }: Link, request: RequestId, durable: number, now: Now): void {
+  fetched(
+    { info, refused }: Link,
+    request: RequestId,
+    durable: number,
+    now: Now,
+    members: Uint8Array = NO_BYTES,
+  ): void {
     const pending = this.#reads.get(request);
     const node = info?.node ?? '';
     const before = pending?.asked.get(node);
@@ -316,6 +366,7 @@ export class Requests {
     }
     pending.missing.delete(node);
     pending.acknowledged.add(node);
+    for (const other of readIds(members)) if (pending.missing.delete(other)) pending.acknowledged.add(other);
     this.#settleRead(pending, durable, now);
   }
 
@@ -341,13 +392,18 @@ export class Requests {
 
   /** Called when a link to a member becomes ready, so that pending reads can ask it. */
   ready(now: Now): void {
+    this.#askMs = 0;
     for (const pending of this.#reads.values()) this.#fillUp(pending, now);
   }
 
   /** Called when a link closes. Requests sent over it will get no reply. */
   closed(node: string, now: Now): void {
     for (const pending of this.#reads.values()) {
-      if (!pending.asked.delete(node) || pending.acknowledged.has(node)) continue;
+      if (!pending.asked.delete(node)) continue;
+      // The member's second answer, for the others, is lost. It is asked again when it returns.
+      if (pending.batch === null && this.#isIndirect(pending) && pending.acknowledged.delete(node))
+        pending.missing.add(node);
+      if (pending.acknowledged.has(node)) continue;
       this.#unanswered(node, now);
       this.#fillUp(pending, now);
     }
@@ -383,6 +439,7 @@ export class Requests {
 
   #askMore(pending: PendingRead, count: number, now: Now): void {
     if (count <= 0) return;
+    const copies = this.#isIndirect(pending) ? pending.quorum?.required : undefined;
     const candidates: Link[] = [];
     for (const link of this.#core.memberLinks) {
       const node = link.info?.node;
@@ -399,9 +456,17 @@ export class Requests {
       const end = bytesOf(pending.range.end);
       const advertised = link.takeUnadvertised(now.monoMs);
       const { shard } = this.#core.engine;
-      link.send({ type: 'fetch', shard, told: advertised, request: pending.id, start, end }, this.#core.batch());
+      link.send(
+        { type: 'fetch', shard, told: advertised, request: pending.id, start, end, copies },
+        this.#core.batch(),
+      );
       this.#core.count('read: member asked');
     }
+  }
+
+  /** Whether this is a leaf with fewer links than the read needs answers. */
+  #isIndirect({ quorum }: PendingRead): boolean {
+    return this.#core.role === 'leaf' && (quorum?.required ?? 0) > Math.max(1, this.#core.memberLinks.size);
   }
 
   /** Discards the answers of the overtaken members. A member whose answer is on its way is asked again after it. */
@@ -458,7 +523,8 @@ export class Requests {
     }
     if (pending.batch === null && pending.clock !== null && !this.#core.engine.clock.contains(pending.clock)) return;
     pending.batch ??= this.#core.batch();
-    if (durable < pending.batch) return;
+    // The answer to a leaf waits for the commit itself.
+    if (durable < pending.batch && !pending.done) return;
     this.#reads.delete(pending.id);
     this.#report(pending, true);
   }
@@ -471,7 +537,7 @@ export class Requests {
     this.#report(pending, true);
   }
 
-  #report({ id, quorum, acknowledged, missing }: Pending, isReached: boolean): void {
+  #report({ id, quorum, acknowledged, missing, done }: Pending, isReached: boolean): void {
     const outcome: Outcome = {
       request: id,
       isReached,
@@ -480,7 +546,8 @@ export class Requests {
       missing: [...missing],
       ...(isReached && quorum?.isSloppy?.(acknowledged) === true && { isSloppy: true }),
     };
-    this.#parts.effect({ type: 'outcome', outcome });
+    if (done) done(outcome);
+    else this.#parts.effect({ type: 'outcome', outcome });
   }
 
   // ---------------------------------------------------------------- time

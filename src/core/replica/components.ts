@@ -202,6 +202,7 @@ export class Components extends Inputs {
     tombstones: this.tombstones,
     writing: this.writing,
     history: this.history,
+    replica: this,
     shown: (path, row) => this.removals.notes.shown(path, row),
     isEphemeral: this.options.isEphemeral ?? false,
     baseIntervals: this.options.baseIntervals,
@@ -250,7 +251,7 @@ export class Components extends Inputs {
     hangUp: this.hangUp,
     effect: this.effect,
   });
-  readonly requests = new Requests({
+  readonly requests: Requests = new Requests({
     core: this.core,
     clockOf: this.#clockOf,
     isTrusted: (node) => this.liveness.isTrusted(node, this.now),

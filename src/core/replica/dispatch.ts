@@ -9,7 +9,7 @@ import { Clock } from '../../../crdts/clock.ts';
 import { HearsayError } from '../../../crdts/error.ts';
 import { decodeFrame, type Frame } from '../protocol/codec.ts';
 import type { Message } from '../protocol/messages.ts';
-import type { Now } from '../protocol/terms.ts';
+import { hex, type Now } from '../protocol/terms.ts';
 import { unreachable } from '../protocol/unreachable.ts';
 import { readClock } from '../sync/leaf-clocks.ts';
 import type { Receiver } from '../sync/receiver.ts';
@@ -33,7 +33,10 @@ export function dispatch(parts: Components, peer: Peer, bytes: Uint8Array, now: 
   }
   if (link.state !== 'closed') parts.ownEvents.checkActor(link);
   parts.liveness.taken(link, now);
-  if (link.info?.role === 'member') parts.requests.peerAdvanced(link.info.node);
+  if (link.info?.role === 'member') {
+    parts.requests.peerAdvanced(link.info.node);
+    parts.roleHooks.peerAdvanced?.(link.info.node, now);
+  }
   parts.links.noteIdentity(link);
   return true;
 }
@@ -102,7 +105,7 @@ function handle(parts: Components, peer: Peer, message: Message, number: number,
       return parts.contents.checked(peer, message);
     case 'heard':
       checkIsMember(link);
-      return parts.tombstones.marks.onHeard(link, message.heard);
+      return parts.tombstones.marks.hearing?.onHeard(link, message.heard);
     case 'stable':
       checkIsMember(link);
       parts.tombstones.onStable(link, message.dots);
@@ -115,7 +118,11 @@ function handle(parts: Components, peer: Peer, message: Message, number: number,
       if (link.info?.role !== 'member') return;
       if (message.request === TABLE_REQUEST) return parts.roster.answered(link);
       parts.roleHooks.handle(peer, message, now);
-      return parts.requests.fetched(link, message.request, parts.batches.durable, now);
+      return parts.requests.fetched(link, message.request, parts.batches.durable, now, message.members);
+    case 'holds':
+      if (link.info?.role === 'member' && parts.core.role === 'leaf')
+        return parts.requests.held(hex(message.node), decodeClock(message.dots));
+      return parts.roleHooks.handle(peer, message, now);
     case 'ask-stable':
     case 'buckets':
     case 'linked':

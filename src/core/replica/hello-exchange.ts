@@ -134,7 +134,13 @@ export class HelloExchange {
       readsSketches: true,
       readsPartial: true,
       rests: true,
-      ...(role === 'member' && { agrees: true, readsSpaces: true, readsUploads: true }),
+      ...(role === 'member' && {
+        agrees: true,
+        agreesInSpaces: true,
+        readsSpaces: true,
+        readsUploads: true,
+        relays: true,
+      }),
       ...(this.#parts.appliesRules(link) && { judges: true }),
       ...(role === 'leaf' && { keepsRefusals: true }),
       ...(identity.hasSpaces && { hasSpaces: true }),
@@ -185,8 +191,18 @@ export class HelloExchange {
     link.recordPeerTime(hello.wallMs, now);
     // Report this even for a duplicate link. Otherwise the dialler never learns which node has the address, and keeps
     // dialling.
-    const { role, agrees, readsSpaces, hasSpaces } = hello;
-    this.#parts.effect({ type: 'identified', link: link.id, node, role, agrees, readsSpaces, hasSpaces });
+    const { role, agrees, agreesInSpaces, readsSpaces, hasSpaces, relays } = hello;
+    this.#parts.effect({
+      type: 'identified',
+      link: link.id,
+      node,
+      role,
+      agrees,
+      agreesInSpaces,
+      readsSpaces,
+      hasSpaces,
+      relays,
+    });
     if (!this.#isKept(link, link.info, now))
       return this.hangUp(link, 'Duplicate', 'The two nodes already have a link.');
     if (hello.rests === true && hello.role !== this.#core.role) link.heartbeat.allowRest();

@@ -23,6 +23,7 @@ export class LeafRole implements RoleHooks {
   readonly expiryTurns = null;
   readonly wallClock: WallClock | null = null;
   readonly writerIds = null;
+  readonly tokens = null;
   /** Null in a web page, which answers no reads. */
   protected readonly answers: typeof Answers | null = null;
   readonly #core: Core;

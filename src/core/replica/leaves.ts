@@ -10,7 +10,7 @@
  */
 import type { Path } from '../../../crdts/path.ts';
 import { type Grant, type LeafRights, notPermitted } from '../cluster/grants.ts';
-import { REVOKED, Tokens } from '../cluster/tokens.ts';
+import { REVOKED } from '../cluster/revocations.ts';
 import type { Core } from '../sync/core.ts';
 import type { Link } from '../sync/link.ts';
 
@@ -36,14 +36,12 @@ export interface LeavesParts {
 }
 
 export class Leaves {
-  readonly tokens: Tokens;
   readonly #parts: LeavesParts;
   /** Whether a token was revoked since the links were last checked. */
   #isAnyRevoked = false;
 
   constructor(parts: LeavesParts) {
     this.#parts = parts;
-    this.tokens = new Tokens(parts.core.engine);
   }
 
   /** Grants a leaf its rights after its hello. Returns the reason to refuse the link, or null to accept it. */

@@ -9,7 +9,9 @@ import type { Path } from '../../../crdts/path.ts';
 import type { Row, SentRecord } from '../../../crdts/record.ts';
 import { FailureDetector } from '../cluster/detector.ts';
 import { type Grant, LeafRights } from '../cluster/grants.ts';
+import { Tokens } from '../cluster/tokens.ts';
 import { unreachable } from '../protocol/unreachable.ts';
+import { ActorHearing } from '../sync/actor-hearing.ts';
 import { Answers } from '../sync/answers.ts';
 import type { Assignment, Core, Now } from '../sync/core.ts';
 import { packGone } from '../sync/gone.ts';
@@ -26,6 +28,7 @@ import { receiveUpload } from '../sync/upload/receive.ts';
 import { decodeClock, encodeClock } from '../sync/wire-clock.ts';
 import { BaseMaker, basesOfRound } from './base-maker.ts';
 import { ExpiryTurns } from './expiry-turns.ts';
+import { LeafQuorums } from './leaf-quorums.ts';
 import { checkIsMember } from './leaves.ts';
 import { Leaving, type LeavingParts } from './leaving.ts';
 import { Parking } from './parking.ts';
@@ -43,11 +46,13 @@ export class MemberRole implements RoleHooks {
   readonly expiryTurns: ExpiryTurns;
   readonly wallClock: WallClock;
   readonly writerIds: WriterIds;
+  readonly tokens: Tokens;
   readonly #parts: RoleParts;
   readonly #core: Core;
   readonly #baseMaker: BaseMaker;
   readonly #secondHop: SecondHop;
   readonly #vouching: Vouching;
+  readonly #leafQuorums: LeafQuorums;
   readonly #accounts: Accounts = new Map();
 
   constructor(parts: RoleParts, rules: readonly AnyRule[]) {
@@ -60,7 +65,10 @@ export class MemberRole implements RoleHooks {
     this.wallClock = new WallClock(core);
     this.#baseMaker = new BaseMaker(core, (edit) => writing.applyWhole([edit]), parts.baseIntervals);
     this.#vouching = new Vouching(core, parts.hangUp);
+    this.#leafQuorums = new LeafQuorums(parts);
     this.writerIds = new WriterIds(core);
+    this.tokens = new Tokens(core.engine);
+    parts.tombstones.marks.hearing = new ActorHearing(core, parts.tombstones.marks);
     // These two run inside loops over links and records, so the owners of those loops call them directly.
     this.#secondHop = core.forwarding.secondHop = new SecondHop(core.identity);
     links.parking = new Parking({ core, awake: links.awake, now });
@@ -113,7 +121,8 @@ export class MemberRole implements RoleHooks {
     this.rules.linkAccepted(link);
   }
 
-  handle({ link, traces }: Peer, message: RoleMessage, now: Now): void {
+  handle(peer: Peer, message: RoleMessage, now: Now): void {
+    const { link, traces } = peer;
     switch (message.type) {
       case 'ask-stable':
         if (this.#vouching.asked(link, message.dots, now.monoMs)) return;
@@ -122,9 +131,12 @@ export class MemberRole implements RoleHooks {
         checkIsMember(link);
         return this.#parts.contents.guard.buckets(link, message.sums, message.isAnswer);
       case 'fetch':
+        this.#leafQuorums.fetching(peer, message, now);
         return this.#vouching.polled(link, message);
       case 'fetched':
         return this.#vouching.answered(link, message.request);
+      case 'holds':
+        return this.#leafQuorums.asked(link, message, now);
       case 'linked':
         return this.#secondHop.onLinked(link, message);
       case 'seat':
@@ -137,6 +149,10 @@ export class MemberRole implements RoleHooks {
       default:
         return unreachable(message);
     }
+  }
+
+  peerAdvanced(node: string, now: Now): void {
+    this.#leafQuorums.peerAdvanced(node, now);
   }
 
   joined(link: Link, records: readonly SentRecord[]): void {
@@ -154,6 +170,7 @@ export class MemberRole implements RoleHooks {
 
   closed(link: Link): void {
     this.writerIds.closed(link);
+    this.#leafQuorums.closed(link);
   }
 
   // ---------------------------------------------------------------- local events

@@ -2,6 +2,7 @@
  * The operations that concern a node as a whole: its membership in the cluster, its view of other members, and tokens.
  * Their records are in the default space, so call them only on that space's replica.
  */
+import { HearsayError } from '../../../crdts/error.ts';
 import type { ListedToken, TokenEntry } from '../cluster/tokens.ts';
 import type { Now } from '../protocol/terms.ts';
 import type { Components } from './components.ts';
@@ -65,25 +66,27 @@ export class NodeOperations implements ReplicaAdmin {
   // ---------------------------------------------------------------- tokens
 
   isRevoked(token: string): boolean {
-    return this.#parts.leaves.tokens.isRevoked(token);
+    return this.#parts.roleHooks.tokens?.isRevoked(token) ?? false;
   }
 
   revoke(token: string, now: Now): void {
-    const { leaves, writing } = this.#parts.enter(now);
+    const { roleHooks, writing } = this.#parts.enter(now);
+    if (roleHooks.tokens === null)
+      throw new HearsayError('NotPermitted', 'A leaf cannot revoke a token. Use a member.');
     writing.ensureActor();
-    leaves.tokens.revoke(token, (edit) => writing.apply(edit), now.wallMs);
+    roleHooks.tokens.revoke(token, (edit) => writing.apply(edit), now.wallMs);
     this.#progress.advance(now);
   }
 
   noteToken(token: TokenEntry, now: Now): void {
+    const { roleHooks, writing } = this.#parts.enter(now);
     // Tokens are made with the cluster key, which only members have.
-    if (this.#parts.core.role === 'leaf') return;
-    const { leaves, writing } = this.#parts.enter(now);
+    if (roleHooks.tokens === null) return;
     writing.ensureActor();
-    leaves.tokens.note(token, (edit) => writing.apply(edit), now.wallMs);
+    roleHooks.tokens.note(token, (edit) => writing.apply(edit), now.wallMs);
   }
 
   tokens(): ListedToken[] {
-    return this.#parts.leaves.tokens.list();
+    return this.#parts.roleHooks.tokens?.list() ?? [];
   }
 }

@@ -222,6 +222,7 @@ export class Parking implements ParkingHooks {
       case 'presence':
       case 'part-ack':
       case 'ask-stable':
+      case 'holds':
       case 'linked':
       case 'bye':
         return false;

@@ -39,6 +39,7 @@ export class Progress {
     parts.leaves.advance();
     parts.liveness.advance(now);
     parts.space?.advance(now);
+    parts.requests.askForCopies(parts.batches.durable, now);
     const { isSilent } = cluster;
     parts.linkTimers.isAdvanceDue = only !== undefined;
     if (only !== undefined) this.#advanceLink(only, isSilent, now);

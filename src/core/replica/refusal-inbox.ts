@@ -99,6 +99,8 @@ export class RefusalInbox {
   #folded(state: RefusalState, batch: RefusedBatch): RefusedBatch {
     const { records } = batch;
     if (records.some(({ type, isDropped }) => type === 'document' || isDropped)) return batch;
+    // A record has two events if its counter was reset before the addition. That does not continue earlier additions.
+    if (batch.dots.dotCount > records.length && records.some(({ type }) => type === 'counter')) return batch;
     const previous = new Map<string, StoredRefusal>();
     let last: StoredRefusal | undefined;
     for (const each of refusalsIn(this.#engine.store, '', batchOf((records[0] as RefusedRecord).id), true)) {

@@ -200,8 +200,10 @@ export class Replica implements ReplicaCore {
   // ---------------------------------------------------------------- ReplicaQuorums
 
   awaitCopies(dots: readonly Dot[] | Clock, copies: Level, deadlineMs: number, now: Now, isSloppy = false): RequestId {
-    const { batches, requests } = this.#parts.enter(now);
-    return requests.write(dots, copies, deadlineMs, batches.durable, isSloppy);
+    const { batches, core, requests } = this.#parts.enter(now);
+    const request = requests.write(dots, copies, deadlineMs, batches.durable, isSloppy);
+    if (core.role === 'leaf') this.#progress.advance(now);
+    return request;
   }
 
   read(range: PathRange, copies: Level, deadlineMs: number, now: Now): RequestId {

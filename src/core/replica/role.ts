@@ -10,8 +10,10 @@ import type { Row, SentRecord } from '../../../crdts/record.ts';
 import type { FailureDetector } from '../cluster/detector.ts';
 import type { Grant, LeafRights } from '../cluster/grants.ts';
 import type { WriterId } from '../cluster/identity.ts';
+import type { Tokens } from '../cluster/tokens.ts';
 import type { Message } from '../protocol/messages.ts';
 import type { Effect } from '../protocol/terms.ts';
+import type { Requests } from '../quorum/requests.ts';
 import type { Core, Now } from '../sync/core.ts';
 import type { Link } from '../sync/link.ts';
 import type { ReceiveHooks } from '../sync/receiver.ts';
@@ -37,6 +39,12 @@ export interface RoleParts {
   readonly writing: Writing;
   /** Null on a member. */
   readonly history: History | null;
+  /** Components that are created after the role, so its constructor must not use them. */
+  readonly replica: {
+    readonly requests: Requests;
+    readonly batches: { readonly durable: number };
+    readonly linkTimers: { isAdvanceDue: boolean };
+  };
   readonly shown: RulesParts['shown'];
   /** See `ReplicaOptions`. */
   readonly isEphemeral: boolean;
@@ -51,7 +59,7 @@ export type RoleMaker = (parts: RoleParts) => RoleHooks;
 /** The messages that a member and a leaf handle differently. */
 export type RoleMessage = Extract<
   Message,
-  { type: 'ask-stable' | 'buckets' | 'fetch' | 'fetched' | 'linked' | 'seat' | 'seat-left' | 'trace' }
+  { type: 'ask-stable' | 'buckets' | 'fetch' | 'fetched' | 'holds' | 'linked' | 'seat' | 'seat-left' | 'trace' }
 >;
 
 export interface RoleHooks extends Pick<Core, 'assign' | 'inPathOrder' | 'packBases' | 'packGone'> {
@@ -65,6 +73,8 @@ export interface RoleHooks extends Pick<Core, 'assign' | 'inPathOrder' | 'packBa
   readonly wallClock: WallClock | null;
   /** The writer ids that leaves have returned. Null on a leaf. */
   readonly writerIds: WriterIds | null;
+  /** Null on a leaf, which gets none of their records. */
+  readonly tokens: Tokens | null;
 
   /** Returns null in a web page. */
   newDetector(self: string): FailureDetector | null;
@@ -80,6 +90,8 @@ export interface RoleHooks extends Pick<Core, 'assign' | 'inPathOrder' | 'packBa
   /** A link was accepted, after the peer's hello. */
   linkAccepted(link: Link): void;
   handle(peer: Peer, message: RoleMessage, now: Now): void;
+  /** A message from this member was handled. */
+  peerAdvanced?(node: string, now: Now): void;
   /** Records from the peer were joined. */
   joined(link: Link, records: readonly SentRecord[]): void;
   /** The peer has started to write under `link.actor`. */

@@ -34,6 +34,8 @@ export interface SpacesOptions {
   /** Asks for a `tick` as soon as the current call has returned. */
   readonly wake: () => void;
   readonly limits?: Partial<SpacesLimits> | undefined;
+  /** This member's zone and weight. What is left out stays as it was stored. */
+  readonly site?: { readonly zone?: string | undefined; readonly weight?: number | undefined } | undefined;
   /** For the simulator: fewer slots than `SLOTS`, the same on all members. */
   readonly slotCount?: number | undefined;
 }

@@ -7,12 +7,14 @@
  *
  * A pending holder that had rows of its own, as after a restore, also gives them to the other owners before it is ready.
  * Releasing moves no data. The slot's spaces become guest copies, and guests.ts erases those later.
- * A member that is down keeps its slots. Only leaving, removal and joining change the owners.
+ * A member that is down keeps its slots. Only the membership and the settings change the owners.
+ * The entry also follows the number of copies (copy-counts.ts).
  */
-import type { HolderState } from '../protocol/spaces.ts';
+import type { CopyCount, HolderEntry, HolderState } from '../protocol/spaces.ts';
 import type { CopiesParts } from './copies.ts';
+import { adoptedCount, countsOf, withEarlier } from './copy-counts.ts';
 import type { Fetching } from './fetching.ts';
-import { entryOf, type Quorums } from './holder-list.ts';
+import { entryOf, isServing, type Quorums } from './holder-list.ts';
 import type { Slot } from './lists.ts';
 
 /** A step that waits for other members is repeated after this many times `retryMs`. */
@@ -97,10 +99,37 @@ export class HandOver {
     const hasNewRemovals = state !== 'released' && noted.some((node) => !own?.noted.includes(node));
     const next = hasNewRemovals ? state : this.#nextState(slot, quorums, state);
     slot.hasOwnRows = next === 'pending' ? this.#hasOwnRows(slot) : undefined;
-    if (next === state && !hasNewRemovals) return;
+    const copies = next === 'released' ? undefined : this.#nextCounts(slot, quorums, own);
+    if (next === state && !hasNewRemovals && (next === 'released' || copies?.join() === own?.copies?.join())) return;
     if (next === 'released') slot.markUnverified();
     else if (state === 'pending' && next === 'ready') slot.isVerified = true;
-    lists.declare(slot, { state: next, noted });
+    lists.declare(slot, { state: next, noted, ...(copies && { copies }) });
+  }
+
+  /** Returns undefined for the number with which spaces were enabled. */
+  #nextCounts(slot: Slot, quorums: Quorums, entry: HolderEntry | undefined): readonly CopyCount[] | undefined {
+    const { owners } = this.#parts;
+    const [first, wanted] = [owners.firstCopies, owners.copies] as [CopyCount, CopyCount];
+    const own = entry === undefined || entry.state === 'released' ? [] : countsOf(entry, first);
+    const count = adoptedCount({ quorums, own, wanted, owners: owners.of(slot.number) });
+    // ⚑ change-catch-up: the earlier numbers go only after a fetch under a list that has the new one.
+    const isDone = own.length > 1 && own[0] === count && this.#hasCaughtUp(slot, quorums);
+    // A pending holder fetches the slot anyway.
+    const counts = isDone || !isServing(entry?.state ?? 'released') ? [count] : withEarlier(count, own);
+    return counts.length === 1 && count === first ? undefined : counts;
+  }
+
+  /** Whether this serving holder has fetched the slot from a read quorum. If not, it goes on fetching. */
+  #hasCaughtUp(slot: Slot, quorums: Quorums): boolean {
+    const { context, lists } = this.#parts;
+    const self = lists.isVerified(slot) ? [context.node] : [];
+    if (quorums.isRead('quorum', new Set([...self, ...slot.fetched]))) return true;
+    this.#catchUp(
+      slot,
+      quorums,
+      [...quorums.listed].filter((node) => !slot.fetched.has(node)),
+    );
+    return false;
   }
 
   #nextState(slot: Slot, quorums: Quorums, state: HolderState): HolderState {

@@ -10,6 +10,8 @@
  * then include one that has the write, before and after the move.
  *
  * With `copies: 'all'`, N follows the list. Quorums then overlap while members join, and while one at a time leaves.
+ *
+ * Each entry also says which N its holder has adopted (copy-counts.ts). While they differ, a quorum must suit them all.
  */
 import {
   type CopyCount,
@@ -35,7 +37,8 @@ export const nextVersion = (entry: { readonly version: number } | undefined): nu
 const compareEntries = (a: HolderEntry, b: HolderEntry): number =>
   a.version - b.version ||
   HOLDER_STATES.indexOf(b.state) - HOLDER_STATES.indexOf(a.state) ||
-  (a.noted.length + b.noted.length === 0 ? 0 : compareTexts(a.noted.join(), b.noted.join()));
+  (a.noted.length + b.noted.length === 0 ? 0 : compareTexts(a.noted.join(), b.noted.join())) ||
+  compareTexts(a.copies?.join() ?? '', b.copies?.join() ?? '');
 
 const compareTexts = (a: string, b: string): number => Number(a > b) - Number(a < b);
 
@@ -74,23 +77,40 @@ export class Quorums {
   readonly ready: ReadonlySet<string>;
   /** N: the most copies that a level can ask for. It is at most the number of listed holders. */
   readonly copies: number;
-  readonly #wanted: CopyCount;
+  /** Every N that a listed holder names. There are several only while the number of copies changes. */
+  readonly counts: readonly CopyCount[];
+  readonly #unnamed: CopyCount;
 
+  /** `copies` applies to the entries that name none. */
   constructor(list: HolderList, copies: CopyCount) {
     const listed = listedOf(list);
     const nodesIn = (isIn: (state: HolderState) => boolean): Set<string> =>
       new Set(listed.filter(({ state }) => isIn(state)).map(({ node }) => node));
     this.list = list;
+    this.#unnamed = copies;
     this.listed = nodesIn(() => true);
     this.serving = nodesIn(isServing);
     this.ready = nodesIn((state) => state === 'ready');
-    this.copies = copies === 'all' ? listed.length : Math.min(copies, listed.length);
-    this.#wanted = copies;
+    this.counts = listed.length === 0 ? [copies] : [...new Set(listed.flatMap((entry) => entry.copies ?? copies))];
+    this.copies = Math.min(listed.length, ...this.counts.filter((count) => count !== 'all'));
   }
 
-  /** ⚑ write-all-but: with L listed holders, a write needs L − (N − W) of them. Infinity if the level is impossible. */
+  /** The list and the number for a leaf. Unless the number is changing, they have the form that every release reads. */
+  forLeaf(): { readonly list: HolderList; readonly copies: CopyCount } {
+    const [copies, ...others] = this.counts as [CopyCount, ...CopyCount[]];
+    if (others.length > 0) return { list: this.list, copies: this.#unnamed };
+    return { list: this.list.map(({ copies: _, ...entry }) => entry), copies };
+  }
+
+  /** ⚑ joint-write: a holder that has caught up for a smaller N must not miss later writes. Infinity if impossible. */
   writeCount(level: Level): number {
-    const n = this.#wanted === 'all' && level === 'quorum' ? Math.max(1, this.ready.size) : this.copies;
+    return Math.max(...this.counts.map((count) => this.#writeCountFor(count, level)));
+  }
+
+  /** ⚑ write-all-but: with L listed holders, a write needs L − (N − W) of them. */
+  #writeCountFor(count: CopyCount, level: Level): number {
+    const all = level === 'quorum' ? Math.max(1, this.ready.size) : this.listed.size;
+    const n = count === 'all' ? all : Math.min(count, this.listed.size);
     const w = countOf(level, n) ?? Number.POSITIVE_INFINITY;
     return w > n ? Number.POSITIVE_INFINITY : this.listed.size - (n - w);
   }
@@ -100,9 +120,13 @@ export class Quorums {
     return countIn(this.listed, acknowledged) >= this.writeCount(level) && countIn(this.serving, acknowledged) > 0;
   }
 
-  /** The number of serving holders that a read needs, unless all listed holders answer. */
+  /**
+   * The number of serving holders that a read needs, unless all listed holders answer.
+   * ⚑ joint-read: a holder that still names a greater N may lack writes that were acknowledged under it.
+   */
   readCount(level: Level): number {
-    return countOf(level, this.#wanted === 'all' ? this.listed.size : this.#wanted) ?? Number.POSITIVE_INFINITY;
+    const sizes = this.counts.map((count) => (count === 'all' ? this.listed.size : count));
+    return countOf(level, Math.max(...sizes)) ?? Number.POSITIVE_INFINITY;
   }
 
   /** ⚑ read-serving: a pending holder may lack acknowledged writes, so it counts only if every holder answers. */
@@ -113,8 +137,11 @@ export class Quorums {
 
   /** ⚑ erase-n: whether enough ready holders have confirmed for a member to give up the slot, or a guest copy. */
   isHandedOver(confirmed: ReadonlySet<string>): boolean {
-    const required = this.#wanted === 'all' ? majorityOf(this.listed.size) : this.#wanted;
-    const possible = this.#wanted === 'all' ? Math.max(1, this.ready.size) : required;
+    // ⚑ change-first: the holders that stay may not have caught up yet.
+    if (this.counts.length > 1) return false;
+    const [count] = this.counts as [CopyCount];
+    const required = count === 'all' ? majorityOf(this.listed.size) : count;
+    const possible = count === 'all' ? Math.max(1, this.ready.size) : required;
     return countIn(this.ready, confirmed) >= Math.min(required, possible);
   }
 }

@@ -12,6 +12,7 @@
  *     Pn              the next copy number
  *     Pl slot         the slot's holder list
  *     Pc              the number of copies, and the participants
+ *     Pv              present once the number of copies has changed; it raises the store's format
  *     Pt              the number of slots, if a test has lowered it
  *     Pu user 0 name  this member has created the space for the user
  *     Pb              the name of a leaf's space; a leaf has none of the other keys
@@ -29,6 +30,7 @@ export const ERASING = 'Pe';
 export const NEXT_COPY = 'Pn';
 export const LISTS = 'Pl';
 export const SETTINGS = 'Pc';
+export const CHANGED = 'Pv';
 export const SLOT_COUNT = 'Pt';
 export const CREATED = 'Pu';
 

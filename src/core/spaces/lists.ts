@@ -72,6 +72,7 @@ export class Slot {
 export interface ListsParts {
   readonly context: Context;
   readonly peers: Peers;
+  /** The number of copies with which spaces were enabled. */
   readonly copies: () => CopyCount;
   /** Called as soon as a list has changed, and again with `isSettled` once it is durable. */
   readonly changed: (slot: Slot) => void;
@@ -143,7 +144,7 @@ export class Lists {
   }
 
   /** Changes this member's own entry. */
-  declare(slot: Slot, change: Pick<HolderEntry, 'state' | 'noted'>, list = slot.list): void {
+  declare(slot: Slot, change: Pick<HolderEntry, 'state' | 'noted' | 'copies'>, list = slot.list): void {
     const { node } = this.#context;
     const version = nextVersion(entryOf(list, node));
     this.#set(slot, mergeLists(list, [{ ...change, node, version }]));
@@ -176,10 +177,10 @@ export class Lists {
   }
 
   /** A peer has an entry of this member that is missing here, so this disk was rolled back. It must catch up again. */
-  #refute(slot: Slot, list: HolderList, { state, noted }: HolderEntry): void {
+  #refute(slot: Slot, list: HolderList, { state, noted, copies }: HolderEntry): void {
     this.#context.count('slot: rolled back');
     slot.markUnverified();
-    this.declare(slot, { state: state === 'released' ? state : 'pending', noted }, list);
+    this.declare(slot, { state: state === 'released' ? state : 'pending', noted, copies }, list);
   }
 
   /** Recomputes all quorums, after the number of copies or this member's id has changed. */

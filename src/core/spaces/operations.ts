@@ -1,4 +1,4 @@
-/** The operations that ask other members: enabling spaces, listing them, and deleting one. */
+/** The operations that ask other members: enabling spaces, changing their copies, listing them, and deleting one. */
 import { HearsayError } from '../../../crdts/error.ts';
 import {
   type Answer,
@@ -10,8 +10,10 @@ import {
 } from '../protocol/spaces.ts';
 import type { Done } from './contract.ts';
 import type { Copies, CopiesParts } from './copies.ts';
+import { sizeOf } from './copy-counts.ts';
 import { mergeLists } from './holder-list.ts';
 import { keyOfName } from './keys.ts';
+import { isLaterChange } from './owners.ts';
 import type { Peer } from './peer.ts';
 import { ACCEPTED, REFUSED } from './peers.ts';
 
@@ -104,9 +106,14 @@ export class Operations {
   }
 
   #confirm(wanted: CopyCount, done: Done): void {
-    const { copies } = this.#parts.owners;
-    if (copies === wanted) return this.#parts.context.afterDurable(() => done(null));
-    done(refused(`They are already enabled with copies: ${copies}, which cannot be changed.`, { copies }));
+    const { copies, firstCopies } = this.#parts.owners;
+    // A program that enables spaces at each start must still start after an operator has changed the number.
+    if (wanted === copies || wanted === firstCopies) return this.#parts.context.afterDurable(() => done(null));
+    done(
+      refused(`They are already enabled with copies: ${copies}. To change that, run "hearsay spaces copies".`, {
+        copies,
+      }),
+    );
   }
 
   /** A promise outlasts the question, so two members that propose at once cannot both succeed. */
@@ -122,6 +129,32 @@ export class Operations {
     if (owners.copies !== null || !this.#promise(peer.node)) return peer.sendControl({ ...REFUSED, id });
     const slots = lists.slots.map(({ number }) => number).filter((number) => directory.counts[number] !== 0);
     peer.sendControl({ ...ACCEPTED, id, ...(slots.length > 0 && { slots }) });
+  }
+
+  // ---------------------------------------------------------------- changing the number of copies
+
+  /** The change is safe whoever is down. The conditions keep it from blocking writes, or from being overruled later. */
+  setCopies(copies: CopyCount, done: Done): void {
+    const { context, owners, peers } = this.#parts;
+    if (copies === owners.copies) return context.afterDurable(() => done(null));
+    const refuse = (reason: string, missing: readonly string[]): void =>
+      done(new HearsayError('SpacesRefused', `Cannot change the number of copies. ${reason}`, { missing }));
+    const { members } = owners;
+    const older = members.filter((node) => owners.siteOf(node) === undefined);
+    if (older.length > 0)
+      return refuse('Some members run an older release, or have not connected yet. Upgrade or start them.', older);
+    const missing = members.filter((node) => node !== context.node && !peers.isReachable(node));
+    if (missing.length > 0 && sizeOf(copies) < sizeOf(owners.copies as CopyCount))
+      return refuse('To lower it, every member must be connected. Start or remove the others.', missing);
+    if (2 * missing.length >= members.length) return refuse('A majority of the members must be connected.', missing);
+    owners.changeCopies(copies);
+    context.afterDurable(() => done(null));
+  }
+
+  /** Whether every reachable member has stored the latest change that this one knows. */
+  get isChangeKnown(): boolean {
+    const { owners, peers } = this.#parts;
+    return peers.all().every(({ node, change }) => !peers.isReachable(node) || !isLaterChange(owners.change, change));
   }
 
   // ---------------------------------------------------------------- listing

@@ -3,24 +3,31 @@
  *
  * A member is a *participant* once it has learned that spaces are enabled. An older build never becomes one, and so owns
  * nothing. Members may disagree about owners for a while. That is safe, because only holders count for quorums.
+ *
+ * Zones and weights apply only while every participant runs a release that has them. Otherwise the members would compute
+ * different owners for good.
  */
 import type { MemberStatus } from '../cluster/membership.ts';
-import { ownersOf } from '../cluster/placement.ts';
+import { ownersOf, type Placed } from '../cluster/placement.ts';
 import {
+  type CopiesChange,
   type CopyCount,
   ENTRIES_MAX,
+  hasSites,
   type Participant,
   readSettings,
   type Settings,
+  type Site,
   SLOTS,
   writeSettings,
 } from '../protocol/spaces.ts';
 import { readChecked } from './checked.ts';
 import type { Context } from './context.ts';
 import type { KnownMember } from './contract.ts';
+import { sizeOf } from './copy-counts.ts';
 import { written } from './directory.ts';
 import { nextVersion } from './holder-list.ts';
-import { SETTINGS, SLOT_COUNT } from './keys.ts';
+import { CHANGED, SETTINGS, SLOT_COUNT } from './keys.ts';
 import type { Eligibility } from './summary.ts';
 
 export interface OwnersParts {
@@ -29,18 +36,35 @@ export interface OwnersParts {
   readonly changed: () => void;
   /** This member has changed its own entry, or the number of copies. */
   readonly declared: () => void;
+  /** Spaces were enabled, or another part of the cluster has enabled them with more copies. */
   readonly copiesChanged: () => void;
 }
 
+const NO_SITE: Site = { zone: '', weight: 1 };
+
+const textOf = (site: Site | undefined): string => (site === undefined ? '' : `${site.weight} ${site.zone}`);
+
+/** An older release passes entries on without their sites, so at the same version one with a site wins. */
+const isNewer = (a: Participant, b: Participant): boolean =>
+  (a.version - b.version || Number(a.isDraining) - Number(b.isDraining) || Number(textOf(a.site) > textOf(b.site))) > 0;
+
+/** Of two concurrent changes, the one with more copies wins. */
+export const isLaterChange = (a: CopiesChange | undefined, b: CopiesChange | undefined): boolean =>
+  a !== undefined &&
+  (b === undefined || a.version > b.version || (a.version === b.version && sizeOf(a.copies) > sizeOf(b.copies)));
+
 export class Owners {
-  /** Null until spaces are enabled. */
-  copies: CopyCount | null = null;
+  /** The number of copies with which spaces were enabled. Null until then. */
+  firstCopies: CopyCount | null = null;
+  change: CopiesChange | undefined;
+  readonly #site: Site;
   readonly #parts: OwnersParts;
   readonly #participants = new Map<string, Participant>();
   #statuses = new Map<string, MemberStatus>();
   #isDraining = false;
   /** The members that can own slots, sorted. */
   #candidates: readonly string[] = [];
+  #placed: readonly Placed[] = [];
   #rankings: (readonly string[] | undefined)[] = [];
 
   constructor(parts: OwnersParts) {
@@ -49,15 +73,29 @@ export class Owners {
     const settings = readChecked(SETTINGS, saved, readSettings);
     // Spaces are then off here, until a peer sends the settings or they are enabled again.
     if (saved !== undefined && settings === undefined) parts.context.corrupt(SETTINGS);
-    if (settings === undefined) return;
-    const { copies, participants } = settings;
-    this.copies = copies;
-    for (const participant of participants) this.#participants.set(participant.node, participant);
+    this.firstCopies = settings?.copies ?? null;
+    this.change = settings?.change;
+    for (const participant of settings?.participants ?? []) this.#participants.set(participant.node, participant);
+    // A start without the options must not move data.
+    const kept = this.siteOf(parts.context.node) ?? NO_SITE;
+    const { zone = kept.zone, weight = kept.weight } = parts.context.options.site ?? {};
+    this.#site = { zone, weight };
+  }
+
+  /** The number of copies that the cluster wants. Null until spaces are enabled. */
+  get copies(): CopyCount | null {
+    return this.change?.copies ?? this.firstCopies;
+  }
+
+  /** Undefined if the member runs an older release, or has not announced itself. */
+  siteOf(node: string): Site | undefined {
+    return this.#participants.get(node)?.site;
   }
 
   /** Null until spaces are enabled. */
   get settings(): Settings | null {
-    return this.copies === null ? null : { copies: this.copies, participants: [...this.#participants.values()] };
+    const { firstCopies: copies, change } = this;
+    return copies === null ? null : { copies, change, participants: [...this.#participants.values()] };
   }
 
   get isDraining(): boolean {
@@ -87,9 +125,7 @@ export class Owners {
 
   /** All candidates, from the best owner of the slot to the worst. */
   ranking(slot: number): readonly string[] {
-    const members = (): { id: string; weight: number; zone: string }[] =>
-      this.#candidates.map((id) => ({ id, weight: 1, zone: '' }));
-    return (this.#rankings[slot] ??= ownersOf(slot, members(), Infinity, this.#parts.context.options.hash));
+    return (this.#rankings[slot] ??= ownersOf(slot, this.#placed, Infinity, this.#parts.context.options.hash));
   }
 
   of(slot: number): readonly string[] {
@@ -111,20 +147,26 @@ export class Owners {
   }
 
   /** Adopts settings. If two parts of a cluster enabled spaces separately, the greater number of copies wins. */
-  merge({ copies, participants }: Settings): void {
-    const before = this.copies;
-    const isMore = before === null || (before !== 'all' && (copies === 'all' || copies > before));
+  merge({ copies, change, participants }: Settings): void {
+    const before = this.firstCopies;
+    const isMore = before === null || sizeOf(copies) > sizeOf(before);
+    const isChanged = isLaterChange(change, this.change);
     const newer = participants.filter((each) => {
       const known = this.#participants.get(each.node);
-      if (known === undefined) return !this.#isGone(each.node);
-      return each.version > known.version || (each.version === known.version && each.isDraining && !known.isDraining);
+      return known === undefined ? !this.#isGone(each.node) : isNewer(each, known);
     });
-    if (!isMore && newer.length === 0) return;
+    if (!isMore && !isChanged && newer.length === 0) return;
     for (const each of newer)
       if (this.#participants.size < ENTRIES_MAX - 1 || this.#participants.has(each.node))
         this.#participants.set(each.node, each);
-    if (isMore) this.copies = copies;
+    if (isMore) this.firstCopies = copies;
     const { context } = this.#parts;
+    if (isChanged) {
+      this.change = change;
+      context.isForced = true;
+      context.log('info', 'the number of copies has changed', { copies: this.copies });
+      this.#parts.declared();
+    }
     if (isMore && context.slotCount !== SLOTS)
       context.putChecked(
         SLOT_COUNT,
@@ -133,7 +175,20 @@ export class Owners {
     if (isMore && before !== null)
       this.#parts.context.log('warn', 'spaces were enabled twice with different copies; using the greater', { copies });
     if (isMore) this.#parts.copiesChanged();
-    this.#update(true, isMore);
+    this.#update(true, isMore || isChanged);
+  }
+
+  changeCopies(copies: CopyCount): void {
+    this.merge({ ...(this.settings as Settings), change: { version: nextVersion(this.change), copies } });
+  }
+
+  /** A member has sent its own entry without a site. If it had one, it was downgraded, and cannot withdraw that itself. */
+  forgetSite(node: string): void {
+    const known = this.#participants.get(node);
+    if (known?.site === undefined) return;
+    this.#participants.set(node, { node, version: nextVersion(known), isDraining: known.isDraining });
+    this.#parts.declared();
+    this.#update(true);
   }
 
   /** Stores the settings again. */
@@ -150,16 +205,18 @@ export class Owners {
   #update(isUnsaved: boolean, hasChanged = false): void {
     const { context, changed, declared } = this.#parts;
     const own = this.#participants.get(context.node);
-    const isWrong = own?.isDraining !== this.#isDraining;
+    const isWrong = own?.isDraining !== this.#isDraining || textOf(own.site) !== textOf(this.#site);
     if (isWrong)
       this.#participants.set(context.node, {
         node: context.node,
         version: nextVersion(own),
         isDraining: this.#isDraining,
+        site: this.#site,
       });
-    if (isWrong || isUnsaved) {
-      for (const node of this.#participants.keys())
-        if (this.#isGone(node) && node !== context.node) this.#participants.delete(node);
+    const gone = [...this.#participants.keys()].filter((node) => this.#isGone(node) && node !== context.node);
+    for (const node of gone) this.#participants.delete(node);
+    if (isWrong || isUnsaved || gone.length > 0) {
+      if (this.change !== undefined) context.putChecked(CHANGED, new Uint8Array());
       context.putChecked(
         SETTINGS,
         written((writer) => writeSettings(writer, this.settings as Settings)),
@@ -170,8 +227,10 @@ export class Owners {
       .filter(({ node, isDraining }) => !isDraining && this.#statuses.get(node) === 'up')
       .map(({ node }) => node)
       .toSorted();
-    const isSame = candidates.join() === this.#candidates.join();
-    if (!isSame) [this.#candidates, this.#rankings] = [candidates, []];
+    const isSpread = hasSites([...this.#participants.values()]);
+    const placed = candidates.map((id) => ({ id, ...((isSpread && this.siteOf(id)) || NO_SITE) }));
+    const isSame = JSON.stringify(placed) === JSON.stringify(this.#placed);
+    if (!isSame) [this.#candidates, this.#placed, this.#rankings] = [candidates, placed, []];
     if (!isSame || hasChanged) changed();
   }
 }

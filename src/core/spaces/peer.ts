@@ -8,6 +8,7 @@ import { HearsayError } from '../../../crdts/error.ts';
 import {
   type ChannelMessage,
   type ControlMessage,
+  type CopiesChange,
   encodeSpacesMessage,
   type SpacesMessage,
 } from '../protocol/spaces.ts';
@@ -72,6 +73,8 @@ export class Peer {
   isClosed = false;
   /** When the next summary is due. */
   summaryMs = 0;
+  /** The change of the number of copies in its last summary. */
+  change: CopiesChange | undefined;
   readonly #context: Context;
   /** Calls a channel's `onClose` later, outside the caller's stack. */
   readonly #later: (action: () => void) => void;

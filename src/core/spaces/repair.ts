@@ -6,7 +6,7 @@ import { SLOTS } from '../protocol/spaces.ts';
 import { checkedBytes } from './checked.ts';
 import type { Copies, CopiesParts } from './copies.ts';
 import { nameOfCopy } from './directory.ts';
-import { COPIES, LISTS, NEXT_COPY, numberOfKey, SETTINGS, SLOT_SUMS } from './keys.ts';
+import { CHANGED, COPIES, LISTS, NEXT_COPY, numberOfKey, SETTINGS, SLOT_SUMS } from './keys.ts';
 import { StoredSpaces } from './stored.ts';
 import { rowOfStored } from './stored-row.ts';
 
@@ -24,7 +24,7 @@ function rewrite({ context, directory, lists, owners }: RepairParts, key: Key, s
   if (checkedBytes(key, context.store.get(key)) === null) context.delete(key);
   const slot = numberOfKey(key.slice(LISTS.length));
   if (space !== undefined) directory.repairRow(space);
-  else if (key === SETTINGS) owners.rewrite();
+  else if (key === SETTINGS || key === CHANGED) owners.rewrite();
   else if (key === NEXT_COPY) directory.repairNextCopy();
   else if (key.startsWith(SLOT_SUMS) && slot < SLOTS) directory.repairSum(slot);
   else if (key.startsWith(LISTS) && slot < context.slotCount) lists.rewrite(lists.at(slot));

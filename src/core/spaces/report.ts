@@ -1,7 +1,8 @@
 /** Describes where slots are and which moves are unfinished, as far as this member knows. */
-import type { CopyCount, HolderState } from '../protocol/spaces.ts';
+import type { CopyCount, HolderEntry, HolderState } from '../protocol/spaces.ts';
 import type { CopiesParts } from './copies.ts';
-import { isServing, stateOf } from './holder-list.ts';
+import { countsOf, sizeOf } from './copy-counts.ts';
+import { entryOf, isServing, stateOf } from './holder-list.ts';
 import type { Slot } from './lists.ts';
 import type { MemberPlacement } from './summary.ts';
 
@@ -23,8 +24,8 @@ export interface SlotReport {
 export interface Move {
   readonly slot: number;
   readonly node: string;
-  /** Whether the member gains the slot, gives it up, or was removed from the cluster. */
-  readonly direction: 'in' | 'out' | 'removed';
+  /** Whether the member gains the slot, gives it up, was removed, or has yet to adopt the number of copies. */
+  readonly direction: 'in' | 'out' | 'removed' | 'copies';
   readonly state: HolderState;
   /** The members whose step or answer comes next. If the move needs unreachable ones, it names only those. */
   readonly waitsFor: readonly string[];
@@ -37,6 +38,8 @@ export interface PlacementReport {
   readonly unknownSlots: number;
   /** Slots with fewer reachable serving holders than a quorum read needs. */
   readonly unavailableSlots: number;
+  /** Slots in which the holders of one zone are a write quorum. 0 if no member has a zone. */
+  readonly oneZoneSlots: number;
   readonly members: readonly MemberPlacement[];
   readonly moves: readonly Move[];
 }
@@ -58,6 +61,8 @@ export function reportOf(parts: CopiesParts, copies: CopyCount): PlacementReport
     node,
     standing: owners.eligibilityOf(node),
     isReachable: node === context.node || peers.isReachable(node),
+    zone: owners.siteOf(node)?.zone ?? null,
+    weight: owners.siteOf(node)?.weight ?? 1,
     owned: 0,
     ready: 0,
     pending: 0,
@@ -70,6 +75,7 @@ export function reportOf(parts: CopiesParts, copies: CopyCount): PlacementReport
   for (const slot of lists.slots) {
     const { holders } = slotReportOf(parts, slot);
     const serving = holders.filter(({ state, isReachable }) => isReachable && isServing(state));
+    const changing = changingOf(parts, slot, holders);
     for (const holder of holders) {
       const { node, state, isOwner } = holder;
       const counts = members.get(node) ?? none(node);
@@ -78,15 +84,50 @@ export function reportOf(parts: CopiesParts, copies: CopyCount): PlacementReport
       if (state !== 'released') counts[state]++;
       if (isServing(state) && serving.every((other) => other === holder)) counts.alone++;
       if (!isOwner || state !== 'ready') moves.push(moveOf(parts, slot, holder, holders));
+      else if (changing.includes(holder)) moves.push(changeOf(parts, slot, holder, holders));
     }
     const reachable = new Set(holders.filter(({ isReachable }) => isReachable).map(({ node }) => node));
     if (slot.quorums?.isRead('quorum', reachable) !== true) unavailableSlots++;
   }
   const unknownSlots = lists.slots.filter(({ quorums }) => quorums === null).length;
-  return { copies, slots: lists.slots.length, unknownSlots, unavailableSlots, members: [...members.values()], moves };
+  const hasZones = owners.members.some((node) => owners.siteOf(node)?.zone);
+  const oneZoneSlots = hasZones ? lists.slots.filter((slot) => isInOneZone(parts, slot)).length : 0;
+  const slots = lists.slots.length;
+  return { copies, slots, unknownSlots, unavailableSlots, oneZoneSlots, members: [...members.values()], moves };
 }
 
-function moveOf({ owners }: CopiesParts, slot: Slot, holder: SlotHolder, holders: readonly SlotHolder[]): Move {
+/** Members without a zone count as one zone. */
+function isInOneZone({ owners }: CopiesParts, { quorums }: Slot): boolean {
+  const listed = [...(quorums?.listed ?? [])];
+  const zoneOf = (node: string): string => owners.siteOf(node)?.zone ?? '';
+  const inZone = (zone: string): Set<string> => new Set(listed.filter((node) => zoneOf(node) === zone));
+  return [...new Set(listed.map(zoneOf))].some((zone) => quorums?.isWritten('quorum', inZone(zone)));
+}
+
+const countsIn = ({ owners }: CopiesParts, slot: Slot, node: string): readonly CopyCount[] =>
+  countsOf(entryOf(slot.list, node) as HolderEntry, owners.firstCopies as CopyCount);
+
+/** The listed holders that have not finished adopting the wanted number of copies. */
+const changingOf = (parts: CopiesParts, slot: Slot, holders: readonly SlotHolder[]): SlotHolder[] =>
+  holders.filter(
+    ({ node, state }) => state !== 'released' && countsIn(parts, slot, node).join() !== `${parts.owners.copies}`,
+  );
+
+/** A greater number waits for the new owners, and catching up waits for a read quorum. */
+function changeOf(parts: CopiesParts, slot: Slot, holder: SlotHolder, holders: readonly SlotHolder[]): Move {
+  const { node, state } = holder;
+  const [adopted] = countsIn(parts, slot, node) as [CopyCount];
+  const reachable = new Set(holders.filter(({ isReachable }) => isReachable).map((each) => each.node));
+  const isAwaited = (other: SlotHolder): boolean =>
+    sizeOf(adopted) < sizeOf(parts.owners.copies as CopyCount)
+      ? other.isOwner && other.state !== 'ready'
+      : !other.isReachable && slot.quorums?.isRead('quorum', reachable) !== true;
+  const awaited = holder.isReachable ? holders.filter(isAwaited).map((each) => each.node) : [];
+  return { slot: slot.number, node, direction: 'copies', state, waitsFor: awaited.length > 0 ? awaited : [node] };
+}
+
+function moveOf(parts: CopiesParts, slot: Slot, holder: SlotHolder, holders: readonly SlotHolder[]): Move {
+  const { owners } = parts;
   const { node, state, isOwner } = holder;
   const direction = isOwner ? 'in' : owners.statusOf(node) === 'removed' ? 'removed' : 'out';
   // Nobody waits for a removed member: the other holders only have to note its removal.
@@ -100,7 +141,8 @@ function moveOf({ owners }: CopiesParts, slot: Slot, holder: SlotHolder, holders
     awaited = others.filter((other) => other.state !== 'released');
   else if (holder.isReachable && !isOwner && state !== 'ready') {
     const unready = others.filter((other) => other.isOwner && other.state !== 'ready');
-    awaited = unready.length > 0 ? unready : others.filter((other) => other.isOwner);
+    const first = unready.length > 0 ? unready : changingOf(parts, slot, others);
+    awaited = first.length > 0 ? first : others.filter((other) => other.isOwner);
   }
   const reachable = new Set(holders.filter(({ isReachable }) => isReachable).map((each) => each.node));
   const canFinish =

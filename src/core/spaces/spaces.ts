@@ -78,7 +78,7 @@ export class Spaces {
     const lists: Lists = new Lists({
       context,
       peers,
-      copies: () => owners.copies ?? 'all',
+      copies: () => owners.firstCopies ?? 'all',
       changed: (slot) => {
         this.#copies.listChanged(slot);
         this.#handOver.listChanged(slot);
@@ -291,6 +291,17 @@ export class Spaces {
   /** Enables spaces for the cluster. The membership must be known. Fails with `SpacesRefused`. */
   enable(copies: CopyCount, now: Now, done: Done): void {
     this.#run(now, () => this.#operations.enable(copies, done));
+  }
+
+  /** Starts a change of the number of copies. Throws `SpacesOff`, and fails with `SpacesRefused`. */
+  setCopies(copies: CopyCount, now: Now, done: Done): void {
+    this.checkOn();
+    this.#run(now, () => this.#operations.setCopies(copies, done));
+  }
+
+  /** Whether every reachable member has stored the current number of copies. */
+  get isChangeKnown(): boolean {
+    return this.#operations.isChangeKnown;
   }
 
   /**

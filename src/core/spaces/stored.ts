@@ -57,7 +57,8 @@ export class StoredSpaces {
 
   /** Null if spaces are not enabled, as after a restore. */
   get copies(): CopyCount | null {
-    return readChecked(SETTINGS, this.store.get(SETTINGS), readSettings)?.copies ?? null;
+    const settings = readChecked(SETTINGS, this.store.get(SETTINGS), readSettings);
+    return (settings?.change ?? settings)?.copies ?? null;
   }
 
   /** The slots of which `node` is no serving holder. Its copies in them, if any, may be incomplete. */

@@ -1,6 +1,6 @@
 /**
  * Condenses a placement report (report.ts) for the status, the metrics and the console. A report lists up to several
- * moves per slot. A summary has at most three groups of moves per member.
+ * moves per slot. A summary has at most four groups of moves per member.
  *
  * This file imports nothing, so that the client's declarations can use its types.
  */
@@ -16,6 +16,9 @@ export interface MemberPlacement {
   readonly standing: Eligibility;
   /** Whether this member can reach it about spaces. */
   readonly isReachable: boolean;
+  /** Empty if it has none. Null if its release has no zones, or it has not announced itself. */
+  readonly zone: string | null;
+  readonly weight: number;
   /** Numbers of slots. */
   readonly owned: number;
   readonly ready: number;
@@ -25,10 +28,10 @@ export interface MemberPlacement {
   readonly alone: number;
 }
 
-/** The slots that one member gains, gives up, or held when it was removed. */
+/** The slots that one member gains, gives up, held when it was removed, or keeps under another number of copies. */
 export interface MoveGroup {
   readonly node: string;
-  readonly direction: 'in' | 'out' | 'removed';
+  readonly direction: 'in' | 'out' | 'removed' | 'copies';
   readonly slots: number;
   /** Those that wait for an unreachable member. */
   readonly stuckSlots: number;
@@ -41,6 +44,7 @@ export interface SpacesSummary {
   readonly slots: number;
   readonly unknownSlots: number;
   readonly unavailableSlots: number;
+  readonly oneZoneSlots: number;
   readonly members: readonly MemberPlacement[];
   readonly moves: readonly MoveGroup[];
   /** The spaces on this member. */
@@ -52,17 +56,26 @@ interface Summarized extends Omit<SpacesSummary, 'moves'> {
 }
 
 export function summarize(placement: Summarized): SpacesSummary {
-  const { copies, slots, unknownSlots, unavailableSlots, members } = placement;
+  const { copies, slots, unknownSlots, unavailableSlots, oneZoneSlots, members } = placement;
   const { stored, loaded, guests } = placement.local;
   const reachable = new Set(members.filter(({ isReachable }) => isReachable).map(({ node }) => node));
   const moves = members.flatMap(({ node }) => {
     const own = placement.moves.filter((move) => move.node === node);
-    return (['in', 'out', 'removed'] as const).flatMap((direction) => {
+    return (['in', 'out', 'removed', 'copies'] as const).flatMap((direction) => {
       const waits = own.filter((move) => move.direction === direction).map(({ waitsFor }) => waitsFor);
       return waits.length === 0 ? [] : [{ node, direction, ...tally(waits, reachable) }];
     });
   });
-  return { copies, slots, unknownSlots, unavailableSlots, members, moves, local: { stored, loaded, guests } };
+  return {
+    copies,
+    slots,
+    unknownSlots,
+    unavailableSlots,
+    oneZoneSlots,
+    members,
+    moves,
+    local: { stored, loaded, guests },
+  };
 }
 
 /** `waits` has the awaited members of each slot. */

@@ -27,6 +27,7 @@ import { HearsayError } from '../../../crdts/error.ts';
 import { type Path, PATH_BYTES_MAX } from '../../../crdts/path.ts';
 import { NO_BYTES, type Row, type SentRecord } from '../../../crdts/record.ts';
 import type { Fetch } from '../protocol/messages.ts';
+import type { PathRange } from '../protocol/terms.ts';
 import type { Core } from './core.ts';
 import { isBelow } from './watermarks.ts';
 import type { Link } from './link.ts';
@@ -48,6 +49,8 @@ interface Answer {
   at: Path;
   /** Combined length of the requested start and end paths. */
   readonly bytes: number;
+  /** See `Fetched.members`. */
+  readonly members: Uint8Array | undefined;
 }
 
 export class Answers {
@@ -72,11 +75,16 @@ export class Answers {
     if (this.#answers.length >= limit) {
       throw new HearsayError('TooManyRequests', 'The peer has too many open requests.', { limit });
     }
-    const ranges = this.#link.permittedRanges(boundOf(question.start), boundOf(question.end));
+    this.enqueue(question.request, { start: boundOf(question.start), end: boundOf(question.end) });
+  }
+
+  /** Queues an answer. With `members`, this replica has read the range from them since the request arrived. */
+  enqueue(request: number, range: PathRange, members?: Uint8Array): void {
+    const ranges = this.#link.permittedRanges(range.start, range.end);
     ranges.forEach(({ start, end }, i) => {
       const isLast = i === ranges.length - 1;
       const bytes = start.length + end.length;
-      this.#answers.push({ request: isLast ? question.request : null, at: start, end, bytes });
+      this.#answers.push({ request: isLast ? request : null, at: start, end, bytes, members });
       this.#link.queue.asked(bytes);
     });
   }
@@ -168,7 +176,8 @@ export class Answers {
     if (answer.request === null) return;
     const advertised = this.#link.takeUnadvertised(nowMs);
     const { shard } = this.#core.engine;
-    this.#link.send({ type: 'fetched', shard, told: advertised, request: answer.request }, this.#core.batch());
+    const { request, members } = answer;
+    this.#link.send({ type: 'fetched', shard, told: advertised, request, members }, this.#core.batch());
     this.#core.count('read: answered');
   }
 }
@@ -180,7 +189,7 @@ function isOneDocument(path: Path, before: Path): boolean {
 }
 
 /** Converts a range bound to a path. Bytes beyond the maximum path length have no effect and are dropped. */
-const boundOf = (bytes: Uint8Array): Path => toByteString(bytes.subarray(0, PATH_BYTES_MAX + 1));
+export const boundOf = (bytes: Uint8Array): Path => toByteString(bytes.subarray(0, PATH_BYTES_MAX + 1));
 
 const writer = new Writer();
 

@@ -132,7 +132,7 @@ export class Tombstones {
     }
     this.#count(page.length - droppedCount, blockedCount);
     this.marks.askAbout(marks);
-    this.marks.reportHeard(now);
+    this.marks.hearing?.reportHeard(now);
     return droppedCount > 0 && this.#after !== undefined;
   }
 
@@ -215,7 +215,7 @@ export class Tombstones {
     const names = namesOf(free);
     this.#core.engine.dropTombstones(found.path, found.row, { has: (actor, n) => names.has(actor + n) });
     for (const entry of free) {
-      this.marks.dropped(entry, evidence);
+      this.marks.hearing?.dropped(entry, evidence);
       this.#core.count('ghost: dropped');
     }
   }
@@ -330,7 +330,7 @@ export class Tombstones {
   /** Forgets the members' clocks, and what was concluded from them. */
   forgetClocks(): void {
     this.#members.clear();
-    this.marks.forget();
+    this.marks.hearing?.forget();
   }
 
   /** The last known clocks of members. The caller must update them when the local clock grows. */

@@ -6,7 +6,16 @@ import { isSpaceName } from '../../core/cluster/space-name.ts';
 import { hex } from '../../core/protocol/terms.ts';
 import { ClusterKey, parseKey } from './key.ts';
 import { nodePrimitives } from './node-primitives.ts';
-import { decodeClaims, invalidToken, newClaims, parseToken, pskOf, Token, type TokenClaims } from './token.ts';
+import {
+  decodeClaims,
+  invalidToken,
+  newClaims,
+  parseToken,
+  pskOf,
+  Token,
+  TOKEN_PREFIXES_MAX,
+  type TokenClaims,
+} from './token.ts';
 
 /** `expiresMs` is rounded up to a whole second. Throws `InvalidToken` for invalid claims. */
 export function createToken(key: ClusterKey, wanted: Omit<TokenClaims, 'id'>, id: string = randomId()): Token {
@@ -17,7 +26,7 @@ export function createToken(key: ClusterKey, wanted: Omit<TokenClaims, 'id'>, id
 export interface IssueOptions {
   /** The application's id of the user: 1–255 bytes of UTF-8, without control characters. It is not secret. */
   readonly user: string;
-  /** Key prefixes that the user may read. `read` and `write` together need 1–100 prefixes, or 0 with `spaces`. */
+  /** Key prefixes that the user may read. `read` and `write` together have up to 100. Default: none. */
   readonly read?: readonly string[] | undefined;
   /** Key prefixes that the user may read and write. */
   readonly write?: readonly string[] | undefined;
@@ -25,7 +34,10 @@ export interface IssueOptions {
   readonly ttlMs?: number | undefined;
   /** The size quota, which members enforce in each space separately. Default: none. */
   readonly quotaBytes?: number | undefined;
-  /** Up to 100 named spaces, or prefixes of their names, such as `{ name: 'team:7', mode: 'write' }`. */
+  /**
+   * Up to 100 named spaces, or prefixes of their names, such as `{ name: 'team:7', mode: 'write' }`. `keys` limits a
+   * right to some key prefixes. For any other space, members ask `authorize`.
+   */
   readonly spaces?: readonly SpaceRight[] | undefined;
   /** How many spaces each member creates for this user, 0–10,000. Default: 100. */
   readonly spacesMax?: number | undefined;
@@ -73,25 +85,31 @@ export function issueUserToken(key: ClusterKey, options: IssueOptions, nowMs: nu
     user,
     issuedMs: Math.max(nowMs, cutoffMs + 1),
     ...(quotaBytes !== undefined && { quotaBytes }),
-    ...spaceClaimsOf(options),
+    ...spaceClaimsOf(options, read.length + write.length > 0),
     ...appClaimsOf(options),
   } as const;
   return createToken(key, claims, randomId(12));
 }
 
 /** Throws `InvalidToken`. */
-function spaceClaimsOf({ spaces = [], spacesMax }: IssueOptions): Pick<TokenClaims, 'spaces' | 'spacesMax'> {
+function spaceClaimsOf(
+  { spaces = [], spacesMax }: IssueOptions,
+  hasPrefixes: boolean,
+): Pick<TokenClaims, 'spaces' | 'spacesMax'> {
   if (!Array.isArray(spaces) || spaces.length > SPACE_RIGHTS_MAX)
     throw invalidToken(`spaces must be an array of at most ${SPACE_RIGHTS_MAX} rights`);
   const wrong = spaces.findIndex((right) => !isSpaceRight(right));
   if (wrong >= 0) {
     throw invalidToken(
-      `spaces[${wrong}] must be { name, mode } or { prefix, mode }, with a valid space name and the mode "read" or "write"`,
+      `spaces[${wrong}] must be { name, mode } or { prefix, mode }, with a valid space name and the mode "read" or "write". Its optional keys must be an array of one or more key prefixes`,
     );
   }
   if (spacesMax !== undefined && !(Number.isInteger(spacesMax) && spacesMax >= 0 && spacesMax <= SPACES_MAX.max))
     throw invalidToken(`spacesMax must be a whole number from 0 to ${SPACES_MAX.max}`);
-  return spaces.length === 0 ? {} : { spaces, spacesMax: spacesMax ?? SPACES_MAX.default };
+  if (new Set(spaces.flatMap(({ keys = [] }: SpaceRight) => keys)).size > TOKEN_PREFIXES_MAX)
+    throw invalidToken(`its spaces may have at most ${TOKEN_PREFIXES_MAX} different key prefixes`);
+  if (spaces.length === 0 && spacesMax === undefined && hasPrefixes) return {};
+  return { ...(spaces.length > 0 && { spaces }), spacesMax: spacesMax ?? SPACES_MAX.default };
 }
 
 /** A token without any keeps version 2, which earlier releases accept. Throws `InvalidToken`. */
@@ -115,16 +133,20 @@ function isJson(value: unknown, levelsLeft: number): boolean {
 }
 
 function isSpaceRight(right: unknown): boolean {
-  const { mode, name, prefix, ...others } = (right ?? {}) as Record<string, unknown>;
+  const { mode, name, prefix, keys = [''], ...others } = (right ?? {}) as Record<string, unknown>;
   if ((mode !== 'read' && mode !== 'write') || Object.keys(others).length > 0) return false;
+  if (!Array.isArray(keys) || keys.length === 0 || keys.length > TOKEN_PREFIXES_MAX) return false;
+  if (![...keys].every((key) => typeof key === 'string' && !/\p{Surrogate}/u.test(key))) return false;
   if (prefix === undefined) return isSpaceName(name);
   return name === undefined && typeof prefix === 'string' && (isSpaceName(prefix) || /^\.{0,2}$/.test(prefix));
 }
 
+export const isUser = (user: unknown): boolean =>
+  typeof user === 'string' && /^[^\p{Cc}\p{Surrogate}]+$/u.test(user) && Buffer.byteLength(user) <= USER_BYTES_MAX;
+
 /** Throws `InvalidToken`. */
 export function checkUser(user: unknown): void {
-  const isText = typeof user === 'string' && /^[^\p{Cc}\p{Surrogate}]+$/u.test(user);
-  if (isText && Buffer.byteLength(user) <= USER_BYTES_MAX) return;
+  if (isUser(user)) return;
   const text = `A user id is a string of 1–${USER_BYTES_MAX} bytes without control characters.`;
   throw new HearsayError('InvalidToken', text);
 }

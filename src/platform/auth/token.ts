@@ -14,10 +14,14 @@
  * alone shows that its revocation may expire. Its claims continue after the prefixes:
  *
  *     one byte per prefix (1 if it is writable) · user · issue time (in ms) · quota (in bytes plus 1, 0 for none) ·
- *     number of spaces · per space: flags (1 writable, 2 a name prefix) and the name · if there are any, `spacesMax`
+ *     number of spaces · per space: flags (1 writable, 2 a name prefix, 4 limited), the name, and if it is limited its
+ *     number of key prefixes and those · if there are any spaces, `spacesMax`
  *
- * A token that names spaces may have no prefixes. A user token with the application's own claims has version 3, and ends
- * with those as JSON text. The text always begins with `ht1_`, so a node that does not know a version reports that as
+ * A user token may have no prefixes. If it has `spacesMax` but no spaces, it lists the empty name, which no space has.
+ * One with the application's own claims has version 3, and ends with those as JSON text. One with a limited right has
+ * version 4, with or without such claims, so that earlier releases refuse it.
+ *
+ * The text always begins with `ht1_`, so a node that does not know a version reports that as
  * the reason for its refusal.
  *
  * A member can derive any token's secret from its claims, so verifying a token needs no stored state except
@@ -61,7 +65,7 @@ export interface TokenClaims {
   readonly quotaBytes?: number;
   /** The named spaces that the token covers. Absent if there are none. */
   readonly spaces?: readonly SpaceRight[];
-  /** How many spaces each member creates for the user. Present with `spaces`. */
+  /** How many spaces each member creates for the user. Always present with `spaces`. */
   readonly spacesMax?: number;
   /** The application's own claims. Absent if there are none. */
   readonly claims?: AppClaims;
@@ -149,7 +153,7 @@ export function newClaims(wanted: TokenClaims): [TokenClaims, Uint8Array] {
   const idDigits = wanted.user === undefined ? 16 : 24;
   const wrong =
     (id.length === idDigits && /^[0-9a-f]+$/.test(id) ? undefined : `the id must be ${idDigits} hexadecimal digits`) ??
-    wrongWith({ mode, expiresS, prefixes }, wanted.spaces?.length) ??
+    wrongWith({ mode, expiresS, prefixes }, wanted.spacesMax ?? wanted.spaces?.[0]) ??
     (expiresMs !== null && expiresS === 0 ? 'the expiry is out of range' : undefined);
   if (wrong !== undefined) throw invalidToken(wrong);
   const bytes = encodeClaims({ ...wanted, expiresMs: expiresS * 1000, prefixes });
@@ -183,15 +187,15 @@ function parseClaims(bytes: Uint8Array): TokenClaims {
 
 function readClaims(reader: Reader): TokenClaims {
   const version = reader.byte();
-  if (version < 1 || version > 3) throw invalidToken(`it has version ${version}, but this node supports 1 to 3`);
+  if (version < 1 || version > 4) throw invalidToken(`it has version ${version}, but this node supports 1 to 4`);
   const id = hex(reader.bytes(version === 1 ? 8 : 12));
   const mode = TOKEN_MODES[reader.byte()] ?? 'none';
   const expiresS = reader.varint();
-  const prefixes = Array.from({ length: reader.byte() }, () => decodeUtf8(reader.blob()));
+  const prefixes = readTexts(reader);
   const ofUser = version === 1 ? undefined : readUserClaims(reader, prefixes);
   if (
     mode === 'none' ||
-    wrongWith({ mode, expiresS, prefixes }, ofUser?.spaces?.length) !== undefined ||
+    wrongWith({ mode, expiresS, prefixes }, ofUser?.spacesMax) !== undefined ||
     (ofUser && (expiresS === 0 || mode !== (ofUser.writable.length > 0 ? 'write' : 'read')))
   )
     throw invalidToken('its claims are invalid');
@@ -201,9 +205,11 @@ function readClaims(reader: Reader): TokenClaims {
     expiresMs: expiresS === 0 ? null : expiresS * 1000,
     prefixes,
     ...ofUser,
-    ...(version === 3 && { claims: readAppClaims(reader) }),
+    ...((version === 3 || (version === 4 && !reader.done)) && { claims: readAppClaims(reader) }),
   };
 }
+
+const readTexts = (reader: Reader): string[] => Array.from({ length: reader.byte() }, () => decodeUtf8(reader.blob()));
 
 /** The result is frozen, because every rule on a link gets the same object. */
 function readAppClaims(reader: Reader): AppClaims {
@@ -221,21 +227,27 @@ function readUserClaims(reader: Reader, prefixes: readonly string[]): UserClaims
   const quotaBytes = reader.varint() - 1;
   const spaces = Array.from({ length: reader.byte() }, () => {
     const flags = reader.byte();
-    return { mode: TOKEN_MODES[flags & 1], [flags & 2 ? 'prefix' : 'name']: decodeUtf8(reader.blob()) } as SpaceRight;
+    return {
+      mode: TOKEN_MODES[flags & 1],
+      [flags & 2 ? 'prefix' : 'name']: decodeUtf8(reader.blob()),
+      ...(flags & 4 && { keys: readTexts(reader) }),
+    } as unknown as SpaceRight;
   });
   return {
     writable,
     user,
     issuedMs,
     ...(quotaBytes >= 0 && { quotaBytes }),
-    ...(spaces.length > 0 && { spaces, spacesMax: reader.varint() }),
+    ...(spaces.some(({ name }) => name !== '') && { spaces }),
+    ...(spaces.length > 0 && { spacesMax: reader.varint() }),
   };
 }
 
 function encodeClaims(claims: TokenClaims): Uint8Array {
-  const { id, mode, expiresMs, prefixes, writable = [], user, issuedMs = 0, quotaBytes = -1, spaces = [] } = claims;
+  const { id, mode, expiresMs, prefixes, writable = [], user, issuedMs = 0, quotaBytes = -1 } = claims;
+  const { spaces = claims.spacesMax === undefined ? [] : [{ name: '', mode: 'read' } as SpaceRight] } = claims;
   const writer = new Writer();
-  writer.byte(user === undefined ? 1 : claims.claims === undefined ? 2 : 3);
+  writer.byte(user === undefined ? 1 : spaces.some(({ keys }) => keys) ? 4 : claims.claims === undefined ? 2 : 3);
   writer.bytes(unhex(id));
   writer.byte(TOKEN_MODES.indexOf(mode));
   writer.varint((expiresMs ?? 0) / 1000);
@@ -248,8 +260,10 @@ function encodeClaims(claims: TokenClaims): Uint8Array {
     writer.varint(quotaBytes + 1);
     writer.byte(spaces.length);
     for (const right of spaces) {
-      writer.byte((right.mode === 'write' ? 1 : 0) + (right.prefix === undefined ? 0 : 2));
+      writer.byte((right.mode === 'write' ? 1 : 0) + (right.prefix === undefined ? 0 : 2) + (right.keys ? 4 : 0));
       writer.blob(encoder.encode(right.prefix ?? right.name));
+      if (right.keys) writer.byte(right.keys.length);
+      for (const prefix of right.keys ?? []) writer.blob(encoder.encode(prefix));
     }
     if (spaces.length > 0) writer.varint(claims.spacesMax ?? 0);
     if (claims.claims !== undefined) writer.blob(encoder.encode(JSON.stringify(claims.claims)));
@@ -263,10 +277,11 @@ interface Raw {
   readonly prefixes: readonly string[];
 }
 
-function wrongWith({ mode, expiresS, prefixes }: Raw, spaceCount = 0): string | undefined {
+/** `forSpaces` is defined if the token may be used in named spaces. It then needs no prefix. */
+function wrongWith({ mode, expiresS, prefixes }: Raw, forSpaces: unknown): string | undefined {
   if (!TOKEN_MODES.includes(mode)) return `the mode must be one of ${TOKEN_MODES.join(', ')}`;
   if (!Number.isInteger(expiresS) || expiresS < 0 || expiresS > EXPIRY_S_MAX) return 'the expiry is out of range';
-  if (prefixes.length + spaceCount === 0 || prefixes.length > TOKEN_PREFIXES_MAX)
+  if ((prefixes.length === 0 && forSpaces === undefined) || prefixes.length > TOKEN_PREFIXES_MAX)
     return `it needs 1–${TOKEN_PREFIXES_MAX} prefixes`;
   if (prefixes.some((prefix) => !isWellFormed(prefix))) return 'prefixes must be valid Unicode';
   if (prefixes.some((prefix, i) => i > 0 && prefix <= (prefixes[i - 1] as string))) return 'prefixes must be sorted';

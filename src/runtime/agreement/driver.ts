@@ -99,7 +99,8 @@ export class Driver {
     this.#disk = vote.disk;
     this.#saver = new ViewSaver(node, store);
     this.lanes = new Lanes(node, LANE, {
-      opened: (link, peer) => this.#run((machine, at) => machine.connect(link, peer, at)),
+      opened: (link, peer, hello) =>
+        this.#run((machine, at) => machine.connect(link, peer, at, hello?.agreesInSpaces !== true)),
       received: (link, bytes) => this.#run((machine, at) => machine.receive(link, bytes, at)),
       closed: (link) => this.#run((machine, at) => machine.disconnect(link, at)),
     });
@@ -176,7 +177,7 @@ export class Driver {
   }
 
   /** The machine, for reading only. */
-  get state(): Pick<AgreementMachine, 'revision' | 'rows' | 'status' | 'isPeerLeaving'> {
+  get state(): Pick<AgreementMachine, 'revision' | 'rows' | 'spaceRows' | 'status' | 'isPeerLeaving'> {
     if (!this.#isClosed && this.#id !== this.#node.id) this.#run(() => {});
     return this.#machine;
   }
@@ -351,7 +352,12 @@ export class Driver {
     if (last === undefined) return;
     const wholeAt = waiting.findLastIndex(({ isWhole }) => isWhole);
     const entries = waiting.slice(Math.max(0, wholeAt)).map(({ bytes }) => bytes);
-    await this.#disk.write(this.#id, entries, wholeAt >= 0);
+    await this.#disk.write(
+      this.#id,
+      entries,
+      wholeAt >= 0,
+      waiting.some(({ hasSpaces }) => hasSpaces),
+    );
     this.#run((current, at) => current === machine && machine.persisted(last.number, at));
   }
 

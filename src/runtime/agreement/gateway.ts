@@ -1,7 +1,8 @@
 /**
  * A member's `Gateway`. The store's handles, the HTTP API and the server for leaves share it. It validates and limits
- * calls, and leaves permissions to its callers.
+ * calls, and leaves permissions to its callers. With `space`, a call is about that space's names (space-gateways.ts).
  */
+import { createHash } from 'node:crypto';
 import { HearsayError } from '../../../crdts/error.ts';
 import { OPEN_MAX } from '../../core/agreement/calls.ts';
 import { isInRange } from '../../core/agreement/table-rows.ts';
@@ -11,6 +12,7 @@ import { storeClosed } from '../../platform/storage/refusals.ts';
 import type { Gateway } from '../coordination/gateway.ts';
 import { checkRange } from '../../core/protocol/agreement-check.ts';
 import { checkRequest } from '../../core/protocol/agreement-codec.ts';
+import { nameIn, plainName } from '../../core/protocol/agreement-names.ts';
 import type {
   AgreedRow,
   AgreementRequest,
@@ -65,8 +67,9 @@ export class MemberGateway implements Gateway {
   }
 
   /** Reads the view at once. Unlike `view`, it may return rows that this member has not saved yet. */
-  rows(range: RowRange): AgreedRow[] {
-    return this.#driver.state.rows(range);
+  rows(range: RowRange, space?: string): AgreedRow[] {
+    const rows = this.#driver.state.rows(rangeIn(space, range));
+    return space === undefined ? rows : rows.map(plain);
   }
 
   /** See `Driver.onView`. */
@@ -89,7 +92,7 @@ export class MemberGateway implements Gateway {
     return this.revision;
   }
 
-  async submit(request: AgreementRequest, signal: AbortSignal, user?: string): Promise<Answer> {
+  async submit(request: AgreementRequest, signal: AbortSignal, user?: string, space?: string): Promise<Answer> {
     this.#check(signal);
     checkRequest(request);
     const { failure } = this.#driver;
@@ -107,8 +110,12 @@ export class MemberGateway implements Gateway {
       if (!count.take()) return this.#refusal();
       size.add(bytes);
       this.#requestBytes.trim();
-      const answer = this.#driver.call((machine, ticket, at) => machine.submit(ticket, request, at), ended.signal);
-      return (await answer) as Answer;
+      const sent = space === undefined ? request : requestIn(space, request);
+      const call = this.#driver.call((machine, ticket, at) => machine.submit(ticket, sent, at), ended.signal);
+      const answer = (await call) as Answer;
+      return space !== undefined && answer.type === 'outcome'
+        ? { ...answer, row: answer.row && plain(answer.row) }
+        : answer;
     } catch (error) {
       // It may have reached the leader. Its caller repeats it with the same id.
       if (error === REVOKED) return { type: 'lost' };
@@ -125,30 +132,31 @@ export class MemberGateway implements Gateway {
     return { type: 'refused', code: 'Overloaded', message };
   }
 
-  async wait(kind: RowKind, name: string, after: number, signal: AbortSignal): Promise<void> {
+  async wait(kind: RowKind, name: string, after: number, signal: AbortSignal, space?: string): Promise<void> {
     this.#check(signal);
     checkRange({ kind, name });
     if (this.#waitCount >= CALLS_MAX) throw overloaded('waits for locks, keys and jobs');
     this.#waitCount++;
     try {
-      await this.#driver.call((machine, ticket, at) => machine.wait(ticket, kind, name, after, at), signal);
+      const stored = space === undefined ? name : nameIn(space, name);
+      await this.#driver.call((machine, ticket, at) => machine.wait(ticket, kind, stored, after, at), signal);
     } finally {
       this.#waitCount--;
     }
   }
 
-  async view(range: RowRange, signal: AbortSignal): Promise<ViewedRows> {
+  async view(range: RowRange, signal: AbortSignal, space?: string): Promise<ViewedRows> {
     this.#check(signal);
     checkRange(range);
     if (this.revision === 0) await this.since(signal);
-    return this.#driver.readDurable(() => ({ revision: this.revision, rows: this.rows(range) }));
+    return this.#driver.readDurable(() => ({ revision: this.revision, rows: this.rows(range, space) }));
   }
 
-  async *watch(range: RowRange, signal: AbortSignal): AsyncGenerator<ViewedRows, void> {
+  async *watch(range: RowRange, signal: AbortSignal, space?: string): AsyncGenerator<ViewedRows, void> {
     checkRange(range);
     if (this.#watchCount >= CALLS_MAX) throw overloaded('watches of agreed rows');
-    const watcher: Watcher = { range, isChanged: false };
-    const index = range.isPrefix === true ? '' : range.name;
+    const watcher: Watcher = { range: rangeIn(space, range), isChanged: false };
+    const index = range.isPrefix === true ? '' : watcher.range.name;
     const watchers = this.#watchers.get(index) ?? new Set();
     this.#watchers.set(index, watchers.add(watcher));
     this.#watchCount++;
@@ -158,7 +166,7 @@ export class MemberGateway implements Gateway {
         this.#check(signal);
         yield await this.#driver.readDurable(() => {
           watcher.isChanged = false;
-          return { revision: this.revision, rows: this.rows(range) };
+          return { revision: this.revision, rows: this.rows(range, space) };
         });
         this.#check(signal);
         if (!watcher.isChanged) await this.#idleWatchers.wait(watcher, { signal });
@@ -196,6 +204,18 @@ export class MemberGateway implements Gateway {
     this.#firstView.rejectAll(storeClosed());
   }
 }
+
+const rangeIn = (space: string | undefined, range: RowRange): RowRange =>
+  space === undefined ? range : { ...range, name: nameIn(space, range.name) };
+
+/** The id changes too. Otherwise an idempotency key that is used in two spaces would repeat the first outcome. */
+const requestIn = (space: string, { id, since, operation }: AgreementRequest): AgreementRequest => ({
+  id: createHash('sha256').update(nameIn(space, id)).digest('hex').slice(0, 32),
+  since,
+  operation: { ...operation, name: nameIn(space, operation.name) },
+});
+
+const plain = (row: AgreedRow): AgreedRow => ({ ...row, name: plainName(row.name) });
 
 const offError = (): HearsayError =>
   new HearsayError('AgreementOff', 'Agreement is off in this cluster. Turn it on with "hearsay agreement init".');

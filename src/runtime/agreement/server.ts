@@ -2,7 +2,7 @@
 import type { ClusterKey } from '../../platform/auth/key.ts';
 import type { Gateway } from '../coordination/gateway.ts';
 import { AGREEMENT_QUERY } from '../../core/protocol/agreement-leaf.ts';
-import { AgreementSession, memberLimits, type SessionParts } from './session.ts';
+import { AgreementSession, memberLimits, type SessionParts, type SessionSpaces } from './session.ts';
 import { FeatureServer } from '../leaves/feature-server.ts';
 import type { Logger } from '../node/logger.ts';
 import type { Node } from '../node/node.ts';
@@ -16,10 +16,11 @@ const CHECK_MS = 5_000;
 export const asksForAgreement = (url = ''): boolean => new URLSearchParams(url.split('?', 2)[1]).has(AGREEMENT_QUERY);
 
 export class AgreementServer extends FeatureServer {
-  constructor(node: Node, gateway: Gateway, key: ClusterKey | null, logger: Logger) {
+  constructor(node: Node, gateway: Gateway, spaces: SessionSpaces, key: ClusterKey | null, logger: Logger) {
     const parts: SessionParts = {
       node,
       gateway,
+      spaces,
       logger,
       limits: memberLimits(),
       nowMs: () => performance.now(),

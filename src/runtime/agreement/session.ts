@@ -3,11 +3,12 @@
  * connection cannot outlive its rights. A call counts against the limits until its last reply has been sent.
  */
 import { createHash } from 'node:crypto';
-import { HearsayError } from '../../../crdts/error.ts';
+import { HearsayError, hasCode } from '../../../crdts/error.ts';
 import { bytesOf, changesBetween } from '../../core/agreement/table-rows.ts';
 import { splitChanges } from '../../core/agreement/table.ts';
 import { type Claim, FairShare, userOf } from '../../core/cluster/fair-share.ts';
 import { type Grant, writableOf } from '../../core/cluster/grants.ts';
+import { isSpaceName } from '../../core/cluster/space-name.ts';
 import type { Gateway } from '../coordination/gateway.ts';
 import { checkRange, permissionOf } from '../../core/protocol/agreement-check.ts';
 import {
@@ -58,9 +59,17 @@ const SILENCE_MS = 150_000;
 /** The longest wait for the leaf to confirm what it was sent. */
 const STALL_MS = 60_000;
 
+/** How a session reaches named spaces. */
+export interface SessionSpaces {
+  readonly gatewayIn: (space: string, grant: Grant | undefined) => Gateway;
+  /** Resolves with the token's rights inside the space. Rejects with `NotPermitted`, or for now with `AuthorizeFailed`. */
+  grantIn(token: Grant, space: string, follow?: { signal: AbortSignal; changed(): void }): Promise<Grant>;
+}
+
 export interface SessionParts {
   readonly node: { readonly id: string };
   readonly gateway: Gateway;
+  readonly spaces?: SessionSpaces;
   readonly logger: Logger;
   /** Monotonic time. */
   readonly nowMs: () => number;
@@ -73,6 +82,8 @@ interface Call {
   readonly id: number;
   readonly class: keyof typeof OPEN_MAX;
   readonly ended: AbortController;
+  /** The rights in the connection's space. Undefined if the leaf needed no token. */
+  grant: Grant | undefined;
   requestBytes: number;
   watchedBytes: number;
 }
@@ -89,6 +100,9 @@ export class AgreementSession {
   readonly #claims: Partial<Record<keyof Usage, Claim>> = {};
   /** The reply that each call waits to send, oldest first. */
   readonly #unsent = new Map<Call, { readonly reply: Reply; readonly sent: () => void }>();
+  #gateway: Gateway;
+  /** Undefined for the default space. */
+  #space: string | undefined;
   #unconfirmedBytes = 0;
   #lastReceivedMs: number;
   #sentMs = 0;
@@ -99,6 +113,7 @@ export class AgreementSession {
     this.#grant = grant;
     this.#parts = parts;
     this.#closed = closed;
+    this.#gateway = parts.gateway;
     this.#lastReceivedMs = parts.nowMs();
     this.#scope = grant?.user === undefined ? `token ${grant?.id ?? ''}` : `user ${grant.user}`;
     connection.onClose = (code, reason) => this.close(code, reason);
@@ -112,7 +127,20 @@ export class AgreementSession {
       this.#lastReceivedMs = this.#parts.nowMs();
       this.#receive(message);
     };
-    connection.send(encodeMemberMessage({ type: 'hello', node: parts.node.id, scope: this.#scope }));
+    this.#greet();
+  }
+
+  #greet(): void {
+    this.#connection.send(encodeMemberMessage({ type: 'hello', node: this.#parts.node.id, scope: this.#scope }));
+  }
+
+  #enter(space: string): void {
+    const { spaces } = this.#parts;
+    if (spaces === undefined || this.#space !== undefined || this.#calls.size > 0 || !isSpaceName(space))
+      return this.close('Malformed', 'The connection cannot enter this space.');
+    this.#space = space;
+    this.#gateway = spaces.gatewayIn(space, this.#grant);
+    this.#greet();
   }
 
   /** Closes the connection if its token has ended, or the leaf is silent or does not read. */
@@ -143,6 +171,7 @@ export class AgreementSession {
 
   #receive(message: LeafMessage): void {
     if (message.type === 'ping') return this.#connection.send(encodeMemberMessage({ type: 'pong' }));
+    if (message.type === 'enter') return this.#enter(message.space);
     if (message.type === 'received') {
       this.#unconfirmedBytes = Math.max(0, this.#unconfirmedBytes - message.bytes);
       return this.#flush();
@@ -152,7 +181,14 @@ export class AgreementSession {
     if (message.type === 'cancel') return known && this.#end(known);
     if (known !== undefined) return this.close('Malformed', 'A call id is in use.');
     if (this.#closeIfEnded(id)) return;
-    const call = { id, class: classOf(message), ended: new AbortController(), requestBytes: 0, watchedBytes: 0 };
+    const call = {
+      id,
+      class: classOf(message),
+      ended: new AbortController(),
+      grant: this.#grant,
+      requestBytes: 0,
+      watchedBytes: 0,
+    };
     // This reply is not queued, because no limit would count it. The transport closes if the leaf does not read.
     if (!this.#reserve(call.class, 1)) return this.#send(id, failureOf(overloaded(`open ${call.class} calls`)));
     this.#calls.set(id, call);
@@ -193,44 +229,63 @@ export class AgreementSession {
         return this.close('Internal', 'The call could not be handled.');
       }
       // The leaf should go to another member, and cannot know whether its requests were executed.
-      if (error.code.startsWith('Storage')) return this.close(error.code, error.message);
+      if (error.code.startsWith('Storage') || hasCode(error, TEMPORARY)) return this.close(error.code, error.message);
       await this.#reply(call, failureOf(error));
     }
-    this.#end(call, false);
+    // Aborting costs time, and only `#authorize` needs it here.
+    this.#end(call, this.#space !== undefined && call.class !== 'request');
+  }
+
+  /** Gives a call in a named space its rights there. If they change during a wait or watch, the leaf connects again. */
+  async #authorize(call: Call, space: string): Promise<void> {
+    if (this.#grant === undefined) return;
+    const { signal } = call.ended;
+    const changed = (): void => this.close('PrefixesChanged', 'The rights in the space have changed.');
+    const follow = call.class === 'request' ? undefined : { signal, changed };
+    call.grant = await this.#parts.spaces!.grantIn(this.#grant, space, follow);
+    signal.throwIfAborted();
   }
 
   async #answer(call: Call, message: Exclude<LeafCall, { type: 'watch' }>): Promise<Reply> {
     const { signal } = call.ended;
-    const { gateway } = this.#parts;
+    const gateway = this.#gateway;
     if (message.type === 'since') return { type: 'revision', revision: await gateway.since(signal) };
     if (message.type === 'submit') return { type: 'answer', answer: await this.#submit(call, message.request) };
     const { kind, name, after } = message;
     checkRange({ kind, name });
-    this.#checkPermitted('read', name);
+    if (this.#space !== undefined) await this.#authorize(call, this.#space);
+    checkPermitted(call, 'read', name);
     await gateway.wait(kind, name, after, signal);
     return { type: 'woken' };
   }
 
-  #submit(call: Call, request: AgreementRequest): Promise<Answer> {
+  async #submit(call: Call, request: AgreementRequest): Promise<Answer> {
     const { operation } = request;
-    this.#checkPermitted(permissionOf(operation), operation.name);
     const bytes = 'value' in operation ? (operation.value?.length ?? 0) : 0;
     if (!this.#reserve('requestBytes', bytes)) throw overloaded('bytes in open requests');
     call.requestBytes = bytes;
+    try {
+      if (this.#space !== undefined) await this.#authorize(call, this.#space);
+    } catch (error) {
+      if (hasCode(error, TEMPORARY)) return { type: 'unavailable', reason: error.message };
+      throw error;
+    }
+    checkPermitted(call, permissionOf(operation), operation.name);
     // Whatever id a leaf chooses, it cannot match one of another token, and so neither learn nor block its outcome.
     const id = createHash('sha256').update(`${request.id}${this.#scope}`).digest('hex').slice(0, 32);
-    return this.#parts.gateway.submit({ ...request, id }, call.ended.signal, userOf(this.#grant));
+    return this.#gateway.submit({ ...request, id }, call.ended.signal, userOf(this.#grant));
   }
 
   /** While a reply waits for the leaf, the gateway skips the states in between. */
   async #watch(call: Call, range: RowRange): Promise<void> {
     const { signal } = call.ended;
     checkRange(range);
-    if (range.isPrefix !== true) this.#checkPermitted('read', range.name);
+    if (this.#space !== undefined) await this.#authorize(call, this.#space);
+    if (range.isPrefix !== true) checkPermitted(call, 'read', range.name);
     let sent: readonly AgreedRow[] | null = null;
-    for await (const { revision, rows: all } of this.#parts.gateway.watch(range, signal)) {
+    for await (const { revision, rows: all } of this.#gateway.watch(range, signal)) {
       signal.throwIfAborted();
-      const rows = all.filter(({ name }) => this.#permits('read', name));
+      const rows = all.filter(({ name }) => permits(call, 'read', name));
       const bytes = rows.reduce((sum, row) => sum + bytesOf(row), (all.length - rows.length) * HIDDEN_ROW_BYTES);
       if (!this.#reserve('watchedBytes', bytes - call.watchedBytes)) throw overloaded('watched rows');
       call.watchedBytes = bytes;
@@ -242,17 +297,6 @@ export class AgreementSession {
         await this.#reply(call, { type: 'rows', revision, changes: part.rows, isLast: part === parts.at(-1) });
       }
     }
-  }
-
-  #permits(permission: 'read' | 'write', name: string): boolean {
-    const grant = this.#grant;
-    if (grant === undefined) return true;
-    return (permission === 'read' ? grant.prefixes : writableOf(grant)).some((prefix) => name.startsWith(prefix));
-  }
-
-  #checkPermitted(permission: 'read' | 'write', name: string): void {
-    if (this.#permits(permission, name)) return;
-    throw new HearsayError('NotPermitted', `This leaf's token may not ${permission} ${JSON.stringify(name)}.`);
   }
 
   /** Resolves when the reply has been sent, or the call has ended. */
@@ -280,6 +324,19 @@ export class AgreementSession {
     this.#sentMs = this.#parts.nowMs();
     this.#connection.send(bytes);
   }
+}
+
+/** The member cannot tell the leaf's rights in a space now. */
+const TEMPORARY = ['NotReady', 'AuthorizeFailed'] as const;
+
+function permits({ grant }: Call, permission: 'read' | 'write', name: string): boolean {
+  if (grant === undefined) return true;
+  return (permission === 'read' ? grant.prefixes : writableOf(grant)).some((prefix) => name.startsWith(prefix));
+}
+
+function checkPermitted(call: Call, permission: 'read' | 'write', name: string): void {
+  if (permits(call, permission, name)) return;
+  throw new HearsayError('NotPermitted', `This leaf's token may not ${permission} ${JSON.stringify(name)}.`);
 }
 
 const failureOf = ({ code, message }: HearsayError): Reply => ({ type: 'failed', code, message });

@@ -11,6 +11,9 @@
  * it is not the first, no marker follows it, and part of it is missing or still zero. Any other damage discards the whole
  * state: a voter that forgot only some of its promises could break them.
  *
+ * The version is 2 once the entries may have rows of named spaces. An older release would take those for damage, and
+ * discard the state. It refuses the version instead.
+ *
  * The marker is random, so that no stored value can pass for a frame.
  */
 import { randomBytes } from 'node:crypto';
@@ -27,6 +30,7 @@ const NEW_FILE = `${VOTING_FILE}.new`;
 
 const MAGIC = Buffer.from('hearsay vote 1\n');
 const VERSION_AT = MAGIC.length - 2;
+const SPACES_VERSION = '2'.charCodeAt(0);
 const NODE_BYTES = 16;
 const MARKER_BYTES = 8;
 const MARKER_AT = MAGIC.length + NODE_BYTES;
@@ -45,7 +49,7 @@ export type Found =
 /** Where the state machine's entries go. Calls must not overlap. After a rejection, only `close` may be called. */
 export interface VotingDisk {
   /** Resolves when the entries are durable. With `isWhole` they replace all others. */
-  write(node: string, entries: readonly Uint8Array[], isWhole: boolean): Promise<void>;
+  write(node: string, entries: readonly Uint8Array[], isWhole: boolean, hasSpaces?: boolean): Promise<void>;
   /** Removes the state. */
   erase(): Promise<void>;
   close(): Promise<void>;
@@ -61,6 +65,7 @@ export class VotingFile implements VotingDisk {
   /** The end of the last frame, and of the file. */
   #end = 0;
   #size = 0;
+  #hasSpaces = false;
 
   constructor(dir: string) {
     this.#dir = dir;
@@ -77,6 +82,7 @@ export class VotingFile implements VotingDisk {
     if (typeof read === 'string') return { type: 'corrupt', reason: read };
     this.#handle = await open(path, 'r+');
     this.#marker = read.marker;
+    this.#hasSpaces = bytes[VERSION_AT] === SPACES_VERSION;
     this.#size = this.#end = read.end;
     await this.#handle.truncate(read.end);
     // The previous process may have been killed before its fsync, and this one is about to rely on what it read.
@@ -85,8 +91,23 @@ export class VotingFile implements VotingDisk {
     return { type: 'state', node: read.node, entries: read.entries };
   }
 
-  write(node: string, entries: readonly Uint8Array[], isWhole: boolean): Promise<void> {
-    return isWhole || this.#handle === null ? this.#replace(node, entries) : this.#append(this.#handle, entries);
+  async write(node: string, entries: readonly Uint8Array[], isWhole: boolean, hasSpaces = false): Promise<void> {
+    const handle = this.#handle;
+    if (isWhole || handle === null) return this.#replace(node, entries, hasSpaces);
+    if (hasSpaces && !this.#hasSpaces) {
+      this.#hasSpaces = true;
+      // The header lies in one sector, so it is written whole or not at all.
+      await handle.write(this.#headerOf(node), 0, HEADER_BYTES, 0);
+      await handle.datasync();
+    }
+    return this.#append(handle, entries);
+  }
+
+  #headerOf(node: string): Buffer {
+    const header = Buffer.concat([MAGIC, Buffer.from(node, 'hex'), this.#marker], HEADER_BYTES);
+    if (this.#hasSpaces) header[VERSION_AT] = SPACES_VERSION;
+    header.writeUInt32BE(crc32(header.subarray(0, -4)), HEADER_BYTES - 4);
+    return header;
   }
 
   async #append(handle: FileHandle, entries: readonly Uint8Array[]): Promise<void> {
@@ -101,12 +122,11 @@ export class VotingFile implements VotingDisk {
     this.#end += frame.length;
   }
 
-  async #replace(node: string, entries: readonly Uint8Array[]): Promise<void> {
+  async #replace(node: string, entries: readonly Uint8Array[], hasSpaces: boolean): Promise<void> {
     await this.close();
     this.#marker = randomBytes(MARKER_BYTES);
-    const header = Buffer.concat([MAGIC, Buffer.from(node, 'hex'), this.#marker], HEADER_BYTES);
-    header.writeUInt32BE(crc32(header.subarray(0, -4)), HEADER_BYTES - 4);
-    const bytes = Buffer.concat([header, frameOf(this.#marker, entries)]);
+    this.#hasSpaces = hasSpaces;
+    const bytes = Buffer.concat([this.#headerOf(node), frameOf(this.#marker, entries)]);
     const path = join(this.#dir, NEW_FILE);
     this.#handle = await open(path, 'w', 0o600);
     await this.#handle.writeFile(bytes);
@@ -155,7 +175,7 @@ interface Parsed {
 /** Returns the reason if the file is corrupt. */
 function parse(bytes: Buffer, path: string): Parsed | string {
   if (!isIntact(bytes, 0, HEADER_BYTES)) return 'its header is corrupt';
-  if (bytes[VERSION_AT] !== MAGIC[VERSION_AT])
+  if (bytes[VERSION_AT] !== MAGIC[VERSION_AT] && bytes[VERSION_AT] !== SPACES_VERSION)
     throw new HearsayError('FormatTooNew', `${path} was written by a newer version of hearsay. Use that version.`);
   const marker = Buffer.from(bytes.subarray(MARKER_AT, MARKER_AT + MARKER_BYTES));
   const entries: Uint8Array[] = [];

@@ -1,10 +1,14 @@
 /** `compact({ dir })` shrinks a store's data file to the size of its contents. */
+import { basename } from 'node:path';
 import { NO_BYTES } from '../../../crdts/record.ts';
+import { hasCode } from '../../../crdts/error.ts';
 import { LEAF_SPACE_KEY, savedIdentity } from '../../core/cluster/identity.ts';
 import { hasSpaces } from '../../core/spaces/keys.ts';
 import type { Storage } from '../../platform/storage/contract.ts';
 import { compactLmdb, type Gap, type Settle } from '../../platform/storage/lmdb/compact.ts';
 import { openLmdb } from '../../platform/storage/lmdb/lmdb.ts';
+import { spaceDirectories, spaceDirectory } from '../../platform/storage/lmdb/space-directories.ts';
+import { listedIn } from '../leaves/space-list.ts';
 import { hasCorrupt, type Lost, settle } from './salvage.ts';
 
 export interface CompactOptions {
@@ -17,7 +21,7 @@ export interface CompactOptions {
 }
 
 export interface Compacted {
-  /** The size of the data file. */
+  /** The size of the data file, and those of a leaf's spaces. */
   readonly bytesBefore: number;
   readonly bytesAfter: number;
   /** Describes the unreadable data that `salvage` dropped, if there was any. */
@@ -26,12 +30,40 @@ export interface Compacted {
 
 /**
  * Rewrites the store in `dir` without the free space that deletes and overwrites left. The new file replaces the old
- * one atomically, so a crash leaves one of them intact. Needs enough free disk space for the new file.
+ * one atomically, so a crash leaves one of them intact. Needs enough free disk space for the new file. The spaces of a
+ * leaf follow, one at a time.
  *
  * Throws `StorageLocked` if a node has the store open. Also throws `StorageMissing`, `FormatForeign`, `FormatTooNew`,
  * `StorageTorn`, `StorageFull` or `PageDamaged`.
  */
 export async function compact({ dir, salvage = false }: CompactOptions): Promise<Compacted> {
+  let { bytesBefore, bytesAfter, lost } = await compactOne(dir, salvage);
+  for (const [below, name] of await spacesBelow(dir)) {
+    const space = await compactOne(below, salvage).catch((error: unknown) => {
+      // The leaf was killed while it was creating or removing this space.
+      if (!hasCode(error, ['StorageMissing'])) throw error;
+    });
+    bytesBefore += space?.bytesBefore ?? 0;
+    bytesAfter += space?.bytesAfter ?? 0;
+    if (space?.lost !== undefined) lost = together(lost, { ...space.lost, spaces: [name] });
+  }
+  return { bytesBefore, bytesAfter, ...(lost !== undefined && { lost }) };
+}
+
+/** The directories of a leaf's spaces, each with the name of the space, or its own if the leaf does not list it. */
+async function spacesBelow(dir: string): Promise<[dir: string, name: string][]> {
+  const directories = spaceDirectories(dir);
+  if (directories.length === 0) return [];
+  const storage = await openLmdb({ dir, readOnly: true });
+  try {
+    const names = new Map(Array.from(listedIn(storage), ([name]) => [spaceDirectory(dir, name), name]));
+    return directories.map((below) => [below, names.get(below) ?? basename(below)]);
+  } finally {
+    await storage.close();
+  }
+}
+
+async function compactOne(dir: string, salvage: boolean): Promise<Compacted> {
   let lost: Lost | undefined;
   const settleAll: Settle = async (store, gaps, hadSpaces) => {
     if (hadSpaces) keepBound(store);
@@ -64,13 +96,21 @@ async function leaveOutCorrupt(dir: string): Promise<Lost | undefined> {
 async function withSpaces(storage: Storage, gaps: readonly Gap[], lost: Lost | undefined): Promise<Lost | undefined> {
   if (!hasSpaces(storage)) return lost;
   const more = await (await import('./spaces-salvage.ts')).settleSpaces(storage, gaps);
-  if (more === undefined) return lost;
-  const { records = 0, isAtLeast = false, keys = [], isIdentityLost = false } = lost ?? {};
+  return more === undefined ? lost : together(lost, more);
+}
+
+const SPACES_NAMED = 1_000;
+
+function together(
+  lost: Lost | undefined,
+  more: Pick<Lost, 'records' | 'isAtLeast'> & { readonly spaces: readonly string[] },
+): Lost {
+  const { records = 0, isAtLeast = false, keys = [], spaces = [], isIdentityLost = false } = lost ?? {};
   return {
     records: records + more.records,
     isAtLeast: isAtLeast || more.isAtLeast,
     keys,
-    spaces: more.spaces,
+    spaces: [...spaces, ...more.spaces].slice(0, SPACES_NAMED),
     isIdentityLost,
   };
 }

@@ -84,6 +84,8 @@ export interface BackupHeader extends BackupClocks {
   readonly disowned?: string | undefined;
   /** The view of the agreement table (agreement-view.ts). Absent while agreement is off. */
   readonly agreement?: string | undefined;
+  /** The number of named spaces of a leaf, which the backup does not contain. Absent if it has none. */
+  readonly spacesLeftOut?: number | undefined;
 }
 
 export const HOLDING_KEYS: readonly Key[] = ['h\0\0', 'w\0\0'];
@@ -302,6 +304,7 @@ const isHeader = ({
   holding,
   agreement,
   spaces,
+  spacesLeftOut = 0,
 }: BackupHeader): boolean =>
   [id, node].every(isId) &&
   [cluster, since].every((each) => each === null || isId(each)) &&
@@ -311,6 +314,7 @@ const isHeader = ({
   (holding === undefined || isTexts(holding)) &&
   (agreement === undefined || typeof agreement === 'string') &&
   (spaces === undefined || isSpaces(spaces)) &&
+  Number.isSafeInteger(spacesLeftOut) &&
   Number.isFinite(createdMs);
 
 const isClocks = ({ bases, removals }: BackupClocks): boolean =>

@@ -21,6 +21,7 @@ import { HearsayError } from '../../../crdts/error.ts';
 import type { Path } from '../../../crdts/path.ts';
 import type { Row, SentRecord } from '../../../crdts/record.ts';
 import { dotOfKey, isWide, keyOfDot } from '../../../crdts/records.ts';
+import { listedIn } from '../leaves/space-list.ts';
 import { packView } from './agreement-view.ts';
 import {
   type Alive,
@@ -117,6 +118,7 @@ function headerOf(store: OrderedStore, engine: Engine, since: BackupSince | null
   const [entry] = engine.read(pathOfNode(saved.node)).entries;
   const { clock, floors, bases, removals } = clocksOf(engine);
   const agreement = packView(store);
+  const spacesLeftOut = saved.role === 'leaf' ? [...listedIn(store)].length : 0;
   return {
     type: 'header',
     header: {
@@ -132,6 +134,7 @@ function headerOf(store: OrderedStore, engine: Engine, since: BackupSince | null
       ...(agreement !== '' && { agreement }),
       ...(removals && { removals }),
       ...(spaces && { spaces }),
+      ...(spacesLeftOut > 0 && { spacesLeftOut }),
     },
   };
 }

@@ -85,6 +85,8 @@ export interface Restored {
   readonly hasAgreementView?: true;
   /** Set for a leaf that holds a named space. Open it with that option. */
   readonly space?: string;
+  /** See `BackupInfo`. */
+  readonly spacesLeftOut?: number;
   /**
    * Set for a member whose backup has spaces. They can be used once the node has joined a cluster with spaces, or once spaces are
    * enabled again.
@@ -106,6 +108,8 @@ export interface BackupInfo {
   readonly isIncremental: boolean;
   /** Absent if the store had no spaces. */
   readonly spaces?: BackupSpaces;
+  /** Set for a leaf that had this many named spaces. Each needs its own backup. */
+  readonly spacesLeftOut?: number;
 }
 
 /** The most shares: one slot each. */
@@ -179,12 +183,13 @@ export async function backupSince(file: string): Promise<string> {
 
 /** Describes the backup in `file`. It checks and throws like `backupSince`. */
 export async function backupInfo(file: string): Promise<BackupInfo> {
-  const { node, name, createdMs, since, spaces } = await headerIn(file);
+  const { node, name, createdMs, since, spaces, spacesLeftOut } = await headerIn(file);
   return {
     of: { node, name },
     createdMs,
     isIncremental: since !== null,
     ...(spaces && { spaces: withoutSums(spaces) }),
+    ...(spacesLeftOut !== undefined && { spacesLeftOut }),
   };
 }
 
@@ -377,7 +382,18 @@ export class Building {
     // Without its name, a leaf would sync the space's data into the default space.
     const space = role === 'leaf' ? header.spaces?.name : undefined;
     if (space !== undefined) this.#store.put(LEAF_SPACE_KEY, Buffer.from(space));
-    const restored = { node, cluster, role, of, createdMs, dots, fingerprint, ...(space !== undefined && { space }) };
+    const { spacesLeftOut } = header;
+    const restored = {
+      node,
+      cluster,
+      role,
+      of,
+      createdMs,
+      dots,
+      fingerprint,
+      ...(space !== undefined && { space }),
+      ...(spacesLeftOut !== undefined && { spacesLeftOut }),
+    };
     return header.agreement === undefined ? restored : { ...restored, hasAgreementView: true };
   }
 }

@@ -39,9 +39,9 @@ export class LeafAdmission {
       });
   }
 
-  /** Takes ownership of the connection. */
+  /** Takes ownership of the connection. A channel is proven already, by the link that carries it. */
   accept(connection: Connection): void {
-    if (this.#listener === null) this.#opened(connection);
+    if (this.#listener === null || 'proven' in connection) this.#opened(connection);
     else this.#listener.accept(connection);
   }
 

@@ -85,6 +85,14 @@ export interface SignInEvents {
   readonly redial: () => void;
 }
 
+/** A user of the token besides the default space, such as a named space of the same store. */
+export interface TokenFollower {
+  /** There is a new token. No connection has used it yet. */
+  readonly renewed: () => void;
+  /** `status` has changed. */
+  readonly changed?: () => void;
+}
+
 export class SignIn {
   readonly #config: Config;
   readonly #storage: OrderedStore;
@@ -112,6 +120,7 @@ export class SignIn {
   readonly #waiting = new Set<() => void>();
   /** The open connections that were made with the current token. */
   readonly #connections = new Set<Connection>();
+  readonly #followers = new Set<TokenFollower>();
 
   /** `rightsOf` returns what the claims allow in the store's space. Throws `UserMismatch`. */
   constructor(config: Config, storage: OrderedStore, rightsOf = (claims: TokenClaims): TokenClaims => claims) {
@@ -131,6 +140,11 @@ export class SignIn {
   /** The rights of the current token. Until the function has returned one, those of the previous run. */
   get claims(): TokenClaims | undefined {
     return this.#claims && this.#rightsOf(this.#claims);
+  }
+
+  /** Like `claims`, for all spaces. */
+  get allClaims(): TokenClaims | undefined {
+    return this.#claims;
   }
 
   get status(): SignInStatus {
@@ -188,6 +202,27 @@ export class SignIn {
     this.#isNeeded = isNeeded;
     this.#reason = reason;
     this.#events.changed(isNewlyNeeded && this.status, this.#token === this.#config.token ? null : this.#token);
+    for (const follower of [...this.#followers]) follower.changed?.();
+  }
+
+  // ---------------------------------------------------------------- named spaces
+
+  /** Returns a function that stops it. */
+  follow(follower: TokenFollower): () => void {
+    this.#followers.add(follower);
+    return () => void this.#followers.delete(follower);
+  }
+
+  /** Throws `UserMismatch` if the storage of a space belongs to another user, or the function may yet name another. */
+  checkUser(storage: OrderedStore): void {
+    userOf(storage, this.#user ?? (this.#config.fetchToken && ''));
+  }
+
+  /** Marks the storage of a space as that of this store's user. */
+  noteUser(node: Node, storage: OrderedStore): void {
+    const user = this.#user;
+    if (user !== undefined && savedIn(storage).user === undefined)
+      node.keep(KEY, new TextEncoder().encode(JSON.stringify({ user } satisfies Saved)));
   }
 
   // ---------------------------------------------------------------- calling the function
@@ -263,6 +298,7 @@ export class SignIn {
     this.#takenMs = now().monoMs;
     this.#save();
     this.#plan();
+    for (const follower of [...this.#followers]) follower.renewed();
     for (const dial of this.#waiting) dial();
     this.#events.redial();
     this.#report(false, null);

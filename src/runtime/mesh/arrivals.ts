@@ -4,7 +4,7 @@
  *
  * There is one entry per open connection, so the limit on connections also limits this table.
  */
-import type { Grant } from '../../core/cluster/grants.ts';
+import type { Grant, Proven } from '../../core/cluster/grants.ts';
 import type { LinkId, LinkStatus } from '../../core/protocol/terms.ts';
 import type { Connection } from '../../platform/transport/contract.ts';
 
@@ -14,20 +14,28 @@ export interface Arrival {
   readonly address: string;
   /** Null for a member, and in a cluster without a key. */
   readonly grant: Grant | null;
+  /** The id that the peer has proven. Absent in a cluster without a key. */
+  readonly node?: string | undefined;
 }
 
-export interface ListedLeaf {
-  readonly status: LinkStatus;
-  readonly arrival: Arrival | undefined;
+/** A leaf's link to one space. */
+export interface ListedLink {
+  /** Unique on this node, and higher for a later link of the same kind. */
+  readonly link: number;
+  readonly arrival: Arrival;
+  /** Absent for the default space. */
   readonly space?: string;
+  /** Returns undefined before the leaf's hello. Absent if this member only relays the link. */
+  readonly status?: (() => LinkStatus | undefined) | undefined;
 }
 
 export class Arrivals {
   readonly #byLink = new Map<LinkId, Arrival>();
 
   /** Call after the node has set the connection's handlers. */
-  add(link: LinkId, connection: Connection, grant: Grant | null): void {
-    this.#byLink.set(link, { sinceMs: Date.now(), address: connection.remote, grant });
+  add(link: LinkId, connection: Connection, proven: Proven | undefined): void {
+    const { node, grant = null } = proven ?? {};
+    this.#byLink.set(link, { sinceMs: Date.now(), address: connection.remote, grant, node });
     const { onClose } = connection;
     connection.onClose = (code, reason) => {
       this.#byLink.delete(link);

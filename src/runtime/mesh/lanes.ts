@@ -23,7 +23,7 @@ export interface LaneKind {
 }
 
 export interface LaneEvents {
-  opened(link: LinkId, peer: string): void;
+  opened(link: LinkId, peer: string, greeting?: Greeting): void;
   received(link: LinkId, bytes: Uint8Array): void;
   closed(link: LinkId): void;
 }
@@ -33,6 +33,7 @@ export interface Greeting {
   readonly node: string;
   readonly role: 'member' | 'leaf';
   readonly agrees?: boolean | undefined;
+  readonly agreesInSpaces?: boolean | undefined;
   readonly readsSpaces?: boolean | undefined;
   readonly hasSpaces?: boolean | undefined;
 }
@@ -108,7 +109,7 @@ export class Lanes {
       if (status === 'left' || status === 'removed') continue;
       lane.state = 'open';
       if (this.#isStopped) this.#stop(lane);
-      else this.#events.opened(link, lane.peer);
+      else this.#events.opened(link, lane.peer, lane.greeting);
       for (const bytes of lane.held.splice(0)) this.#take(link, lane, bytes);
     }
   }

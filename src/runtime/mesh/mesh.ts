@@ -29,6 +29,7 @@ import { HearsayError } from '../../../crdts/error.ts';
 import { Choice } from './choice.ts';
 import { Dialler } from './dialler.ts';
 import { processTimers, type Timers } from '../../platform/system/timers.ts';
+import type { Channels } from '../../platform/transport/channels.ts';
 import type { Connection, DialOnce } from '../../platform/transport/contract.ts';
 import { ended, isRefusal, kicked, opened } from '../../platform/transport/redial.ts';
 import type { Expected } from '../../core/replica/hello-exchange.ts';
@@ -77,6 +78,8 @@ export interface MeshOptions {
   readonly graceMs?: number | undefined;
   /** Expands an address into the URLs to dial, and throws if it is invalid. Default: `syncUrls`. */
   readonly urlsOf?: ((text: string) => readonly string[]) | undefined;
+  /** Ignores the addresses without TLS that other nodes advertise. A join URL is the user's choice, and is dialled. */
+  readonly isTlsOnly?: boolean | undefined;
   /** 0 <= random() < 1. Default `Math.random`. */
   readonly random?: (() => number) | undefined;
   readonly timers?: Timers | undefined;
@@ -94,10 +97,21 @@ export interface Refusal {
 export interface MeshLink {
   /** The nodes known to have the dialled address. Undefined if there are none or the connection was accepted. */
   readonly expected?: Expected | undefined;
-  /** Reports the node id from the hello. Later calls are ignored. */
-  identified(node: string): void;
+  /** Reports the node id and the flag `relays` from the hello. Later calls are ignored. */
+  identified(node: string, relays?: boolean): void;
   /** Reports that the connection ended. Needed only if the caller later replaces its `onClose`. Idempotent. */
   ended(code: string, reason: string): void;
+}
+
+/** An open link that this node has dialled. On a leaf, its named spaces and features use it too (channel-dial.ts). */
+export interface DialledLink {
+  readonly node: string;
+  readonly url: string;
+  readonly connection: Connection;
+  /** Whether the member accepts channels. */
+  readonly relays: boolean | undefined;
+  /** Made on first use. */
+  channels?: Channels;
 }
 
 export interface MeshStatus {
@@ -116,6 +130,7 @@ interface Link extends MeshLink {
   /** The attempt that opened the link, or null once that attempt has ended. */
   attempt: Attempt | null;
   isOver: boolean;
+  dialled?: DialledLink;
 }
 
 /** A join URL: the addresses that it expands to, and its target. */
@@ -125,6 +140,10 @@ interface Join {
 }
 
 export class Mesh {
+  /** Oldest first. */
+  readonly dialled = new Set<DialledLink>();
+  /** Called when `dialled` has grown. */
+  onDialled: (() => void) | undefined;
   readonly #options: MeshOptions;
   readonly #timers: Timers;
   readonly #random: () => number;
@@ -149,7 +168,7 @@ export class Mesh {
     this.#urlsOf = options.urlsOf ?? syncUrls;
     this.#targets = new Targets({
       self: options.self,
-      urlsOf: this.#urlsOf,
+      urlsOf: (text) => this.#urlsOf(text).filter((url) => !options.isTlsOnly || url.startsWith('wss:')),
       timers: this.#timers,
       isLinked: (target) => this.#isLinked(target),
       addressAdded: (target) => this.#kick(target),
@@ -410,7 +429,7 @@ export class Mesh {
       expected: attempt === null ? undefined : this.#expectedAt(attempt.url),
       node: null,
       isOver: false,
-      identified: (node) => this.#identified(link, node),
+      identified: (node, relays) => this.#identified(link, node, relays),
       ended: (code, reason) => this.#ended(link, code, reason),
     };
     return link;
@@ -431,7 +450,7 @@ export class Mesh {
     };
   }
 
-  #identified(link: Link, node: string): void {
+  #identified(link: Link, node: string, relays: boolean | undefined): void {
     if (link.isOver || link.node !== null || this.#isStopped) return;
     // The replica closes this link with `SelfConnection`, which marks the address as this node's own.
     if (node === this.#options.self()) return;
@@ -441,7 +460,13 @@ export class Mesh {
     else links.add(link);
     const { attempt } = link;
     link.attempt = null;
-    if (attempt !== null) this.#reached(attempt, node);
+    if (attempt !== null) {
+      this.dialled.add(
+        (link.dialled = { node, relays, url: attempt.url, connection: attempt.connection as Connection }),
+      );
+      this.#reached(attempt, node);
+      this.onDialled?.();
+    }
     const target = this.#targets.of(node) ?? this.#choice.connected(node);
     if (target === undefined) return;
     if (!target.hasConnected) {
@@ -487,6 +512,7 @@ export class Mesh {
   #ended(link: Link, code: string, reason: string): void {
     if (link.isOver) return;
     link.isOver = true;
+    this.dialled.delete(link.dialled as DialledLink);
     const { attempt, node } = link;
     if (attempt !== null) {
       if (code === 'SelfConnection') this.#targets.own.found(attempt.url, this.#timers.now());

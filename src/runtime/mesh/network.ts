@@ -2,7 +2,7 @@
 import type { HearsayError } from '../../../crdts/error.ts';
 import type { Sighting } from '../../platform/discovery/contract.ts';
 import type { DialOnce } from '../../platform/transport/contract.ts';
-import type { MeshStatus } from './mesh.ts';
+import type { Mesh, MeshStatus } from './mesh.ts';
 import type { DiscoveryStatus } from '../../platform/discovery/contract.ts';
 import type { Node } from '../node/node.ts';
 import type { Config } from '../options/options.ts';
@@ -37,10 +37,14 @@ export interface Listening {
 }
 
 export interface Network {
+  /** Undefined for a named space that uses the connections of its store. */
+  readonly mesh?: Mesh;
   /** Starts dialling the members and the `join` URLs. Throws `InvalidUrl`, `TooManyPeers`. */
   start(): void;
   /** Stays connected to whichever node answers at `url`. Throws `InvalidUrl`, `TooManyPeers`. */
   join(url: string): void;
+  /** Returns a dial that authenticates with the store's key or token, and with the id of `node`. */
+  dialAs(node: Node): DialOnce;
   /** Dials every missing node without waiting for its backoff. */
   redial(): void;
   /** Call when the membership table changes. */

@@ -29,6 +29,7 @@ import type { Logger } from '../node/logger.ts';
 import { Mesh, type MeshLink } from './mesh.ts';
 import type { Listening, Network, NetworkOptions, PeersStatus } from './network.ts';
 import type { Node } from '../node/node.ts';
+import type { ChannelServer } from '../leaves/channel-server.ts';
 import { provenOf } from '../leaves/proven.ts';
 import { isCurrent } from '../../core/cluster/membership.ts';
 
@@ -41,6 +42,7 @@ const SOCKET_OPTIONS = { handshakeTimeoutMs: DIAL_TIMEOUT_MS.wan + LATE_DIAL_MS 
 /** What else runs on a member's links. */
 export interface LinkUsers {
   readonly lanes: readonly Lanes[];
+  readonly channels?: ChannelServer | undefined;
   readonly spaces?: Pick<Network, 'membersChanged' | 'suspected' | 'stop'> | undefined;
 }
 
@@ -49,9 +51,10 @@ export class Peers implements Network {
   readonly #config: Config;
   readonly #node: Node;
   readonly #logger: Logger;
-  readonly #mesh: Mesh;
+  readonly mesh: Mesh;
   readonly #listener: SealListener | null;
   readonly #options: NetworkOptions;
+  readonly #dialSocket: DialOnce;
   readonly #users: LinkUsers;
   #listening: Listening | null = null;
   #discovery: Discovery | null = null;
@@ -69,8 +72,9 @@ export class Peers implements Network {
     this.#node = node;
     this.#logger = logger;
     const pace = isWan ? 'wan' : 'lan';
-    const dial = this.#sealed((url, opened, failed) => dialSocket(url, opened, failed, SOCKET_OPTIONS));
-    this.#mesh = new Mesh({
+    this.#dialSocket = (url, opened, failed) => dialSocket(url, opened, failed, SOCKET_OPTIONS);
+    const dial = this.dialAs(node);
+    this.mesh = new Mesh({
       self: () => node.id,
       role,
       dial: options.wrapDial?.(dial) ?? dial,
@@ -100,18 +104,19 @@ export class Peers implements Network {
   }
 
   start(): void {
-    for (const url of this.#config.join) this.#mesh.join(url);
+    for (const url of this.#config.join) this.mesh.join(url);
     this.membersChanged();
     this.#machine = watchMachine({ changed: () => this.#addressesChanged() });
   }
 
-  #self(): SealSelf {
-    return { node: unhex(this.#node.id), cluster: unhex(this.#node.cluster ?? '') };
+  #self({ id, cluster } = this.#node): SealSelf {
+    return { node: unhex(id), cluster: unhex(cluster ?? '') };
   }
 
-  #sealed(dialSocket: DialOnce): DialOnce {
+  dialAs(node: Node): DialOnce {
+    const dialSocket = this.#dialSocket;
     const { key } = this.#config;
-    const self = (): SealSelf => this.#self();
+    const self = (): SealSelf => this.#self(node);
     if (key !== null) return sealedDial(dialSocket, { credentials: { kind: 'member', key }, self });
     return (
       this.#options.signIn?.dialling((token) =>
@@ -141,36 +146,37 @@ export class Peers implements Network {
       proven,
       expected: link?.expected,
       identified: (node, greeting) => {
-        meshLink?.identified(node);
+        meshLink?.identified(node, greeting.relays);
         for (const lanes of this.#users.lanes) lanes.identified(greeting.link, greeting);
       },
     });
     if (id !== undefined && proven?.role !== 'leaf') for (const lanes of this.#users.lanes) lanes.add(id, connection);
-    if (id !== undefined) this.arrivals.add(id, connection, proven?.grant ?? null);
-    meshLink ??= this.#mesh.accepted(connection);
+    if (id !== undefined && !isDialer && proven?.role !== 'member') this.#users.channels?.add(connection);
+    if (id !== undefined) this.arrivals.add(id, connection, proven);
+    meshLink ??= this.mesh.accepted(connection);
   }
 
   // ---------------------------------------------------------------- notifications
 
   join(url: string): void {
-    this.#mesh.join(url);
+    this.mesh.join(url);
   }
 
   redial(): void {
-    this.#mesh.kickAll();
+    this.mesh.kickAll();
   }
 
   membersChanged(): void {
     for (const lanes of this.#users.lanes) lanes.membersChanged();
     this.#users.spaces?.membersChanged();
     // Every member would refuse a removed node, and it can get a new id only by restarting.
-    if (this.#node.isRemoved) return this.#mesh.stop();
+    if (this.#node.isRemoved) return this.mesh.stop();
     const others = this.#node.members().filter((member) => member.node !== this.#node.id && isCurrent(member));
-    this.#mesh.setMembers(others);
+    this.mesh.setMembers(others);
   }
 
   suspected(peer: string, isSuspected: boolean): void {
-    this.#mesh.setSuspected(peer, isSuspected);
+    this.mesh.setSuspected(peer, isSuspected);
     this.#users.spaces?.suspected(peer, isSuspected);
   }
 
@@ -190,7 +196,7 @@ export class Peers implements Network {
       tag: tagOf(key.discoveryTag),
       events: {
         seen: (sighting, isOurs) => this.#seen(sighting, isOurs),
-        gone: (node) => this.#mesh.forgetSighting(node),
+        gone: (node) => this.mesh.forgetSighting(node),
         changed: () => this.#machine?.poll(),
         warned: (error) => {
           if (error === null) this.#logger.info({}, 'LAN discovery recovered');
@@ -205,13 +211,13 @@ export class Peers implements Network {
     if (!isOurs) return this.#options.otherClusterSeen(sighting);
     const { node, urls } = sighting;
     const isRemoved = this.#node.members().some((member) => member.node === node && member.status === 'removed');
-    if (!isRemoved && node !== this.#node.id) this.#mesh.sighted({ node, addresses: urls });
+    if (!isRemoved && node !== this.#node.id) this.mesh.sighted({ node, addresses: urls });
   }
 
   /** The machine has woken up or its addresses have changed, so look for all missing nodes now. */
   #addressesChanged(): void {
     this.#announce();
-    this.#mesh.kickAll();
+    this.mesh.kickAll();
     this.#seeker?.again();
   }
 
@@ -223,7 +229,7 @@ export class Peers implements Network {
         this.#discovery?.search();
         this.#swarm?.refresh();
       },
-      missingCount: () => this.#mesh.missingCount,
+      missingCount: () => this.mesh.missingCount,
     });
   }
 
@@ -234,7 +240,7 @@ export class Peers implements Network {
     if (listening === null || this.#isStopped) return;
     const { host, port, isTls } = listening;
     const urls = addresses ?? ownUrls(host, port, isTls, networkInterfaces());
-    this.#mesh.setOwnAddresses(urls);
+    this.mesh.setOwnAddresses(urls);
     if (role === 'member') this.#node.announce(urls);
     if (key !== null) {
       const tag = tagOf(key.discoveryTag);
@@ -269,7 +275,7 @@ export class Peers implements Network {
 
   status(): PeersStatus {
     return {
-      ...this.#mesh.status(),
+      ...this.mesh.status(),
       refusedProofs: this.#listener === null ? null : Object.fromEntries(this.#listener.refusedCounts),
       discovery: this.#discovery?.status ?? null,
       swarmConnections: this.#swarm?.connectionCount ?? null,
@@ -281,7 +287,7 @@ export class Peers implements Network {
     this.#isStopped = true;
     this.#machine?.stop();
     this.#seeker?.stop();
-    this.#mesh.stop();
+    this.mesh.stop();
     this.#listener?.close();
     await Promise.all([this.#users.spaces?.stop(), this.#discovery?.stop(), this.#swarm?.close()]);
   }

@@ -9,6 +9,7 @@ import { syncUrl } from '../../platform/transport/sync-url.ts';
 import type { ClusterKey } from '../../platform/auth/key.ts';
 import type { Token } from '../../platform/auth/token.ts';
 import type { JournalBounds } from '../../core/inspect/journal.ts';
+import type { Authorize } from '../spaces/rights/authorize.ts';
 import type { AnyRule } from '../../core/replica/rules/rule.ts';
 import { NAME_CHARS_MAX } from '../../core/protocol/messages.ts';
 import type { Pace, Role } from '../../core/protocol/terms.ts';
@@ -149,7 +150,24 @@ export interface OpenOptions {
    * Members only: `loadedMax` is the most spaces that are open at once, 1–1,000,000. Replication may load an eighth
    * more. Each takes about 50 kB. Default: 2,000.
    */
-  readonly spaces?: { readonly loadedMax?: number | undefined } | undefined;
+  readonly spaces?:
+    | {
+        readonly loadedMax?: number | undefined;
+        /** The member's rack or site. A space's copies are spread over zones. Default: the last one, or none (`''`). */
+        readonly zone?: string | undefined;
+        /** The member's relative share of the spaces, 0.001–1,000. Default: the last one, or 1. */
+        readonly weight?: number | undefined;
+      }
+    | undefined;
+  /**
+   * Members only: says what a user may do in a named space that their token does not cover. Give every member the same
+   * function, and call `store.spaces.reauthorize` when its answers change. Needs `key`.
+   */
+  readonly authorize?: Authorize | undefined;
+  /** How long an answer of `authorize` is used, up to one hour. Default: 5 minutes. */
+  readonly authorizeCacheMs?: number | undefined;
+  /** How long a member waits for an answer of `authorize`, up to one minute. Default: 10 s. */
+  readonly authorizeTimeoutMs?: number | undefined;
 }
 
 /**

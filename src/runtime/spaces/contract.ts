@@ -2,13 +2,14 @@
 import type { Proven } from '../../core/cluster/grants.ts';
 import type { SpacesWait } from './operator.ts';
 import type { LinkId } from '../../core/protocol/terms.ts';
-import type { CopyParts, RunningCopy, SpacesLimits } from '../../core/spaces/contract.ts';
+import type { CopyParts, RunningCopy } from '../../core/spaces/contract.ts';
 import type { BorrowedCopy, QuorumRows } from '../../core/spaces/quorum-reads.ts';
 import type { Snapshot, Storage } from '../../platform/storage/contract.ts';
 import type { Connection } from '../../platform/transport/contract.ts';
 import type { Logger } from '../node/logger.ts';
 import type { Node } from '../node/node.ts';
-import type { Driver, DriverOptions } from './driver.ts';
+import type { RightsSettings } from './rights/space-rights.ts';
+import type { Driver, DriverLimits, DriverOptions } from './driver.ts';
 
 export interface SpaceRoute {
   /** Whether this member is a serving holder. */
@@ -66,7 +67,8 @@ export interface MemberSpacesOptions<Handle = unknown> {
   readonly node: Node;
   readonly storage: Storage;
   readonly logger: Logger;
-  readonly limits: Partial<SpacesLimits>;
+  readonly rights?: RightsSettings | undefined;
+  readonly limits: DriverLimits;
   readonly backup: (source: ClusterSource, signal: AbortSignal | undefined) => AsyncGenerator<Uint8Array, void>;
   /** Given if the store has spaces. They then start at once. */
   readonly runtime: SpacesRuntime<Handle> | undefined;

@@ -13,7 +13,7 @@ import { randomBytes } from 'node:crypto';
 import { HearsayError } from '../../../crdts/error.ts';
 import type { Now } from '../../core/protocol/terms.ts';
 import { unreachable } from '../../core/protocol/unreachable.ts';
-import type { CopyParts, RunningCopy, SpacesEffect, SpacesLimits } from '../../core/spaces/contract.ts';
+import type { CopyParts, RunningCopy, SpacesEffect, SpacesLimits, SpacesOptions } from '../../core/spaces/contract.ts';
 import { Spaces } from '../../core/spaces/spaces.ts';
 import type { Storage } from '../../platform/storage/contract.ts';
 import { sha256 } from '../../platform/system/hash.ts';
@@ -23,7 +23,7 @@ import type { Logger } from '../node/logger.ts';
 import { type Node, now } from '../node/node.ts';
 
 /** Only tests set `slotCount`, which must be the same on all members and in all runs. */
-export type DriverLimits = Partial<SpacesLimits> & { readonly slotCount?: number | undefined };
+export type DriverLimits = Partial<SpacesLimits> & Pick<SpacesOptions, 'slotCount' | 'site'>;
 
 export interface DriverOptions {
   /** The node of the default space. */
@@ -75,6 +75,7 @@ export class Driver {
       wake: () => this.#schedule(),
       limits,
       slotCount: limits.slotCount,
+      site: limits.site,
     });
   }
 

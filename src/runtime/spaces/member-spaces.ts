@@ -16,6 +16,7 @@ import type { NamesPage } from '../../core/spaces/operations.ts';
 import type { BorrowedCopy } from '../../core/spaces/quorum-reads.ts';
 import type { SlotReport } from '../../core/spaces/report.ts';
 import type { Spaces } from '../../core/spaces/spaces.ts';
+import { isUser } from '../../platform/auth/issuer.ts';
 import type { Connection } from '../../platform/transport/contract.ts';
 import {
   check,
@@ -28,16 +29,20 @@ import {
 } from '../../platform/system/checks.ts';
 import { QUORUM_TIMEOUT_MS } from '../node/limits.ts';
 import { type Node, now } from '../node/node.ts';
+import type { Replication } from '../node/write.ts';
 import type { Driver } from './driver.ts';
 import { LoadTurns } from './load-turns.ts';
 import { NameWatch } from './name-watch.ts';
 import { OpenSpaces, type SpaceUser } from './open-spaces.ts';
 import { type AcceptTunnel, headerOf, type TunnelKind } from './tunnels.ts';
 import type { AttachedLeaf, ClusterSource, MemberSpacesOptions, NodeCopy, SpaceRoute } from './contract.ts';
+import type { ReauthorizeOptions } from './rights/authorize.ts';
+import { SpaceRights } from './rights/space-rights.ts';
 import { RunningSpaces, SLOW_TIMEOUT_MS } from './running-spaces.ts';
 
 export class MemberSpaces<Handle = unknown> implements SpacesOperator {
   readonly running: RunningSpaces;
+  readonly rights: SpaceRights;
   /** Whether this member is handing over its spaces in order to leave. */
   isLeaving = false;
   readonly #options: MemberSpacesOptions;
@@ -50,6 +55,7 @@ export class MemberSpaces<Handle = unknown> implements SpacesOperator {
     this.#node = options.node;
     this.#open = new OpenSpaces(options.limits.loadedMax);
     this.running = new RunningSpaces(options);
+    this.rights = new SpaceRights(options.node, options.logger, options.rights);
   }
 
   // ---------------------------------------------------------------- the cluster's spaces
@@ -61,12 +67,7 @@ export class MemberSpaces<Handle = unknown> implements SpacesOperator {
   async enable(options: SpacesWait & { readonly copies?: CopyCount | undefined } = {}): Promise<void> {
     checkCall(options, ['copies']);
     const { copies = 'all', timeoutMs = SLOW_TIMEOUT_MS, signal } = options;
-    check(
-      'copies',
-      copies,
-      copies === 'all' || isCount(copies, 1, COPIES_MAX),
-      `'all' or an integer from 1 to ${COPIES_MAX}`,
-    );
+    checkCopies(copies);
     const endMs = performance.now() + timeoutMs;
     const leftMs = (): number => endMs - performance.now();
     if (!(await this.running.until(() => this.#isMember, { timeoutMs, signal }))) {
@@ -83,6 +84,23 @@ export class MemberSpaces<Handle = unknown> implements SpacesOperator {
     await this.running.ask<void>(driver, (machine, at, done) => machine.enable(copies, at, done), signal);
     // The slots are empty, so they reach their owners quickly. Until then quorums would count fewer holders.
     if (!wasOn) await this.running.until(() => this.#isSettled(), { timeoutMs: leftMs(), signal });
+  }
+
+  async setCopies(copies: CopyCount, options: SpacesWait = {}): Promise<void> {
+    checkCall(options);
+    checkCopies(copies);
+    const { timeoutMs = QUORUM_TIMEOUT_MS, signal } = options;
+    const driver = await this.running.whenOn(options);
+    this.#node.guard?.();
+    await this.running.ask<void>(driver, (machine, at, done) => machine.setCopies(copies, at, done), signal);
+    const isKnown = await this.running.until(() => driver.machine.isChangeKnown, { timeoutMs, signal });
+    if (this.copies !== copies) {
+      const text = `Cannot change the number of copies. Another member has set it to ${this.copies} at the same time.`;
+      throw new HearsayError('SpacesRefused', text, { copies: this.copies });
+    }
+    if (isKnown) return;
+    const text = `Some members did not confirm the number of copies in ${timeoutMs} ms. It is stored here and will replicate.`;
+    throw new HearsayError('Timeout', text, { timeoutMs });
   }
 
   /** Whether this node knows the other members, and whether spaces are enabled. */
@@ -149,6 +167,24 @@ export class MemberSpaces<Handle = unknown> implements SpacesOperator {
     const start = (machine: Spaces, at: Now, done: Done<readonly string[]>): void =>
       machine.delete(name, at.monoMs + timeoutMs, at, done);
     return { acknowledged: await this.running.ask(driver, start, signal) };
+  }
+
+  async reauthorize(options: ReauthorizeOptions & SpacesWait = {}): Promise<Replication> {
+    checkCall(options, ['user', 'space']);
+    const { user, space, timeoutMs, signal } = options;
+    check('user', user, user === undefined || isUser(user), 'a user id');
+    if (space !== undefined) checkSpaceName(space);
+    await this.running.whenOn(options);
+    const { write, applied } = this.rights.reauthorize({ user, space });
+    const receipt = await write;
+    const linked = this.#others().filter((node) => this.running.isConnected(node) && !this.running.isSuspected(node));
+    const copies = Math.min(1 + linked.length, this.#node.quorum.memberCount ?? 1);
+    const replicated = receipt.replicated({ copies, timeoutMs, signal }).catch((error: unknown) => {
+      if (!hasCode(error, ['QuorumNotReached'])) throw error;
+      return error.facts as unknown as Replication;
+    });
+    const [{ acknowledged, missing }] = await Promise.all([replicated, applied()]);
+    return { acknowledged, missing };
   }
 
   where(name: string): SlotReport {
@@ -423,6 +459,11 @@ export const leavingError = (): HearsayError =>
 function checkCall(options: SpacesWait, names: readonly string[] = []): void {
   checkOptions(options, [...names, 'timeoutMs', 'signal']);
   checkWait(options);
+}
+
+function checkCopies(copies: CopyCount): void {
+  const isValid = copies === 'all' || isCount(copies, 1, COPIES_MAX);
+  check('copies', copies, isValid, `'all' or an integer from 1 to ${COPIES_MAX}`);
 }
 
 /** Checks a whole name or its beginning. */

@@ -3,6 +3,8 @@ import type { CopyCount } from '../../core/protocol/spaces.ts';
 import type { NamesPage } from '../../core/spaces/operations.ts';
 import type { PlacementReport, SlotReport } from '../../core/spaces/report.ts';
 import type { LocalSpaces } from '../../core/spaces/spaces.ts';
+import type { Replication } from '../node/write.ts';
+import type { ReauthorizeOptions } from './rights/authorize.ts';
 
 export interface SpacesWait {
   /** Maximum wait in milliseconds, at least 1. */
@@ -32,10 +34,16 @@ export interface SpacesOperator {
   /** How many members hold each space, or null while spaces are not enabled. */
   readonly copies: CopyCount | null;
   /**
-   * Enables spaces, once per cluster. `copies` defaults to `all` and cannot be changed later. Every member must be
-   * connected. Repeating the call with the same `copies` does nothing. Throws `SpacesRefused`.
+   * Enables spaces, once per cluster. `copies` defaults to `all`. Every member must be connected.
+   * Repeating the call with the same `copies` does nothing, also after `setCopies`. Throws `SpacesRefused`.
    */
   enable(options?: SpacesWait & { readonly copies?: CopyCount | undefined }): Promise<void>;
+  /**
+   * Changes how many members hold each space. Resolves once the reachable members know; `settled` waits for the data.
+   * Throws `SpacesRefused` if a member runs an older release, if one is unreachable and the number falls, if half are
+   * unreachable, or if a concurrent change wins. After `Timeout`, the change still spreads.
+   */
+  setCopies(copies: CopyCount, options?: SpacesWait): Promise<void>;
   /** Lists the cluster's spaces by name. Throws `QuorumNotReached` if all holders of some spaces are unreachable. */
   list(options?: ListSpacesOptions): Promise<NamesPage>;
   /** Yields the names of the spaces that change on this member. A slow reader gets each name once. */
@@ -48,6 +56,12 @@ export interface SpacesOperator {
    * of its holders has stored the deletion. After `QuorumNotReached`, the deletion still spreads.
    */
   delete(name: string, options?: SpacesWait): Promise<{ readonly acknowledged: readonly string[] }>;
+  /**
+   * Makes every member ask `authorize` again about a user, a space, both or everything. Call it after the answers have
+   * changed. It resolves when this member's connections follow the new answers, and the connected members have the call
+   * or `timeoutMs` is over. The members in `missing` apply it when they are back.
+   */
+  reauthorize(options?: ReauthorizeOptions & SpacesWait): Promise<Replication>;
   /** Reports the members that hold a space, or are about to. */
   where(name: string): SlotReport;
   /** Reports each member's share, and the unfinished moves. */

@@ -7,12 +7,12 @@
 import type { Channel } from '../../core/spaces/contract.ts';
 import type { Logger } from '../node/logger.ts';
 
-/** What a tunnel carries: forwarded HTTP requests, or a relayed leaf. */
-export type TunnelKind = 'http' | 'leaf';
+/** What a tunnel carries: forwarded HTTP requests, a relayed leaf, or the question which spaces were deleted. */
+export type TunnelKind = 'http' | 'leaf' | 'deleted';
 
 export type AcceptTunnel = (channel: Channel, header: Uint8Array) => void;
 
-const KINDS: readonly TunnelKind[] = ['http', 'leaf'];
+const KINDS: readonly TunnelKind[] = ['http', 'leaf', 'deleted'];
 
 export const headerOf = (kind: TunnelKind, header: Uint8Array): Uint8Array =>
   Buffer.concat([Uint8Array.of(KINDS.indexOf(kind)), header]);

@@ -5,7 +5,7 @@
 import { HearsayError } from '../../../crdts/error.ts';
 import { runtimeOf } from '../../api/store/features/space-copy.ts';
 import { leafSpaceOf } from '../../api/store/features/in-space.ts';
-import type { Environment } from '../../api/store/open-in.ts';
+import { type Environment, NODE } from '../../api/store/open-in.ts';
 import { roleInNodeWith } from '../../core/replica/roles.ts';
 import { HttpMeter } from '../../platform/telemetry/http-meter.ts';
 import type { Connection } from '../../platform/transport/contract.ts';
@@ -46,6 +46,7 @@ export class Line {
   get environment(): Environment {
     return {
       dial: this.#dial,
+      directories: NODE.directories,
       serve: async (_, { where: { host, port }, accept }) => {
         this.#network.set(port, { line: this, accept });
         const refused = { garbage: 0, handshake: 0, subprotocol: 0, origin: 0, tooMany: 0, badMessage: 0 };

@@ -30,8 +30,14 @@ const WEIGHTS = {
   'a leaf goes offline': 1,
 };
 
-type Fault = keyof typeof WEIGHTS;
-export const FAULTS = Object.keys(WEIGHTS) as readonly Fault[];
+/** What an operator does in the runs that change the settings. */
+const CHANGES = {
+  'the number of copies changes': 10,
+  'a member restarts in another zone': 2,
+};
+
+type Fault = keyof typeof WEIGHTS | keyof typeof CHANGES;
+export const FAULTS = Object.keys(WEIGHTS) as readonly (keyof typeof WEIGHTS)[];
 
 const MEMBERS_MAX = 8;
 
@@ -45,12 +51,13 @@ export class Faults {
   #hasRemoved = false;
   #isOver = false;
 
-  constructor(world: World, spaces: readonly string[]) {
+  constructor(world: World, spaces: readonly string[], isChanging = false) {
     const random = (this.#random = world.newRandom());
     this.#world = world;
     this.#spaces = spaces;
     this.#weights = Object.fromEntries(FAULTS.map((fault) => [fault, WEIGHTS[fault] * random.pick([0, 0.3, 1, 1, 3])]));
     this.#weights['the network heals'] = WEIGHTS['the network heals'];
+    if (isChanging) Object.assign(this.#weights, CHANGES);
   }
 
   async injectFor(ms: number, gapMs: number): Promise<void> {
@@ -74,7 +81,8 @@ export class Faults {
     const other = random.pick(members);
     const isRunning = member.spaces !== null;
     const isUp = (each: Member): boolean => each.statusOf(each.node) === 'up';
-    const mayShrink = world.copies !== 'all' || !(this.#hasRemoved || members.some(({ isLeaving }) => isLeaving));
+    const isSteady = !this.#hasRemoved && !members.some(({ isLeaving }) => isLeaving);
+    const mayShrink = !world.mayBeAll || isSteady;
     // Somebody else must know the holder lists and the membership.
     const knowsAll = (each: Member): boolean =>
       isUp(each) &&
@@ -86,7 +94,7 @@ export class Faults {
       case 'a member leaves':
         return isRunning && isUp(member) && mayShrink && world.leave(member);
       case 'a member stays':
-        if (!member.isLeaving || world.copies === 'all') return false;
+        if (!member.isLeaving || world.mayBeAll) return false;
         world.stay(member);
         return true;
       case 'a member is removed with its disk':
@@ -99,8 +107,17 @@ export class Faults {
         return (this.#hasRemoved = true);
       case 'a member crashes':
       case 'a member loses power':
-        if (!isRunning || (member.isLeaving && world.copies === 'all')) return false;
+        if (!isRunning || (member.isLeaving && world.mayBeAll)) return false;
         world.crash(member, fault === 'a member crashes' ? 'crash' : 'power cut', random);
+        return this.#startLater(member);
+      case 'the number of copies changes': {
+        const copies = random.pick([1, 1, 2, 3, 3, 4, 5, 'all'] as const);
+        return (copies !== 'all' || isSteady) && world.setCopies(member, copies) && `${copies}, on ${member.name}`;
+      }
+      case 'a member restarts in another zone':
+        if (!isRunning || member.isLeaving) return false;
+        world.crash(member, 'crash', random);
+        member.site = world.newSite();
         return this.#startLater(member);
       case 'a disk is slow':
         member.machine.commitMs = 300;

@@ -40,6 +40,8 @@ export interface Holding {
   readonly name: string;
   readonly clock: Clock;
   readonly isServing: boolean;
+  /** The fewest serving holders of a quorum read that includes it. */
+  readonly readCount: number;
 }
 
 const keyOf = ({ actor, n }: Dot): string => formatDot(actor, n);
@@ -119,16 +121,18 @@ export class Ledger {
     return later.some((each) => each.path === write.path && each.isRemoval && each.lostCount > 0 && !isIn(clock, each));
   }
 
-  /** `readCount` serving holders make a quorum read. It is null if reads promise nothing. */
-  checkDisks(holdings: readonly Holding[], readCount: number | null, writes: readonly Write[] = this.writes): void {
+  /** Without `doQuorumsOverlap`, reads promise nothing. */
+  checkDisks(holdings: readonly Holding[], doQuorumsOverlap: boolean, writes: readonly Write[] = this.writes): void {
     if (this.deletion !== null) return;
     for (const write of writes) {
       const holders = holdings.filter(({ clock }) => isIn(clock, write));
       if (holders.length + write.lostCount < write.promisedCount)
         failure('Lost', `${write.label} was promised ${write.promisedCount} copies, and is on [${namesOf(holders)}].`);
-      if (readCount === null || write.isForgotten) continue;
+      if (!doQuorumsOverlap || write.isForgotten) continue;
       const lacking = holdings.filter((holding) => holding.isServing && !holders.includes(holding));
-      if (write.isOnQuorum && lacking.length >= readCount)
+      const isQuorum = (count: number): boolean =>
+        lacking.filter(({ readCount }) => readCount <= count).length >= count;
+      if (write.isOnQuorum && lacking.some(({ readCount }) => isQuorum(readCount)))
         failure('Stale', `A quorum acknowledged ${write.label}, but the read quorum [${namesOf(lacking)}] lacks it.`);
       if (write.isEverywhere && lacking.length > 0)
         failure('Session', `${write.label} was taken to be on all holders, but [${namesOf(lacking)}] lack it.`);

@@ -4,6 +4,7 @@
  * The default space is not simulated. Its membership table is a plain map here, which the world spreads by gossip.
  */
 import { MEMBER_STATUSES, type MemberStatus } from '../../core/cluster/membership.ts';
+import type { Site } from '../../core/protocol/spaces.ts';
 import type { LinkId, Now } from '../../core/protocol/terms.ts';
 import type { CopyParts, Pin, SpacesEffect, SpacesLimits } from '../../core/spaces/contract.ts';
 import type { SpaceHost } from '../../core/spaces/space-replica.ts';
@@ -49,6 +50,8 @@ export class Member {
   readonly view = new Map<string, Known>();
   /** It has begun to drain in this run. */
   isLeaving = false;
+  /** Read at each start. */
+  site: Site = { zone: '', weight: 1 };
   readonly links = new Map<LinkId, End>();
   readonly #platform: Platform;
   readonly #suspects = new Set<string>();
@@ -84,6 +87,7 @@ export class Member {
       wake: () => this.#tickAt(machine.now().monoMs),
       limits: this.#platform.limits,
       slotCount: this.#platform.slotCount,
+      site: this.site,
     });
     this.#publishMembers();
   }

@@ -18,7 +18,7 @@ import type { World } from './world.ts';
 const REST_MS = 60_000;
 
 export function ownersIn({ members, copies }: World, slot: number): Member[] {
-  const placed = members.map(({ node }) => ({ id: node, weight: 1, zone: '' }));
+  const placed = members.map(({ node, site }) => ({ id: node, ...site }));
   const owners = ownersOf(slot, placed, copies === 'all' ? Number.POSITIVE_INFINITY : copies, cheapHash);
   return members.filter(({ node }) => owners.includes(node));
 }
@@ -43,6 +43,7 @@ export async function comeToRest(world: World): Promise<void> {
 }
 
 function stopFaults(world: World): void {
+  world.noteCopies();
   const { network, members, copies } = world;
   world.timeline.note('all faults end');
   network.heal();
@@ -75,6 +76,7 @@ function firstProblem(world: World, find: (world: World, ledger: Ledger) => stri
 }
 
 function problemOfLists(world: World): string | undefined {
+  world.noteCopies();
   const { members } = world;
   const leaving = members.find(({ isLeaving }) => isLeaving);
   if (leaving !== undefined) return `${leaving.name} has not left.`;
@@ -85,6 +87,10 @@ function problemOfLists(world: World): string | undefined {
     const isReady = ({ node }: Member): boolean => listed.some((each) => each.node === node && each.state === 'ready');
     if (listed.length !== owners.length || !owners.every(isReady))
       return `Slot ${slot} belongs on ${owners.map(({ name }) => name).join()}, but its list is ${JSON.stringify(list)}.`;
+    const changing = members.find(
+      ({ spaces }) => world.counts.size > 0 && (spaces?.copies !== world.copies || spaces.placement().moves.length > 0),
+    );
+    if (changing !== undefined) return `${changing.name} reports moves. Slot ${slot} has ${JSON.stringify(list)}.`;
     const other = members.find((member) => !isSameList(list, world.listOn(member, slot)));
     if (other !== undefined) return `${other.name} has another list of slot ${slot}.`;
   }

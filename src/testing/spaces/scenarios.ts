@@ -17,20 +17,20 @@ import { cheapHash } from '../kit/random.ts';
 import type { Operation } from './copy.ts';
 import type { Write } from './ledger.ts';
 import type { Member, Opened } from './member.ts';
-import { comeToRest, settle } from './rest.ts';
+import { settle } from './rest.ts';
 import type { World } from './world.ts';
 
-const SPACE = 's';
+export const SPACE = 's';
 /** Long enough for a hand-over or a sync among connected members. */
-const STEP_MS = 120;
+export const STEP_MS = 120;
 
-const set: Operation = (store) => store.register('x').set(1);
+export const set: Operation = (store) => store.register('x').set(1);
 const remove: Operation = (store) => store.register('x').delete();
 
 type Five = [Member, Member, Member, Member, Member];
 
 /** Returns `copies` holders, and after them members that know the holder list but have not joined yet. */
-async function begin(world: World, copies: number, total: number, founders = copies): Promise<Five> {
+export async function begin(world: World, copies: number, total: number, founders = copies): Promise<Five> {
   const placed = Array.from({ length: total }, () => ({ id: hex(world.random.bytes(16)), weight: 1, zone: '' }));
   const nodes = ownersOf(0, placed, total, cheapHash).toReversed();
   world.copies = copies;
@@ -44,17 +44,17 @@ async function begin(world: World, copies: number, total: number, founders = cop
 }
 
 /** A scenario that does not reach its situation tests nothing. */
-async function must(what: string, isTrue: boolean | Promise<boolean>): Promise<void> {
+export async function must(what: string, isTrue: boolean | Promise<boolean>): Promise<void> {
   if (!(await isTrue)) failure('Stuck', `The scenario expected this: ${what}.`);
 }
 
-const becomes = (world: World, member: Member, state: string): Promise<void> =>
+export const becomes = (world: World, member: Member, state: string): Promise<void> =>
   must(
     `${member.name} becomes ${state}`,
     world.until(() => stateOf(world.listOn(member, 0), member.node) === state, 2_000),
   );
 
-const isWritten = (world: World, member: Member, operation: Operation, level: 'quorum' | 'all'): Promise<void> =>
+export const isWritten = (world: World, member: Member, operation: Operation, level: 'quorum' | 'all'): Promise<void> =>
   must(`a write on ${member.name} is acknowledged`, world.write(member, SPACE, operation, level));
 
 const hasNoTombstone = (world: World, { copy }: Pick<Opened, 'copy'>): Promise<void> =>
@@ -560,7 +560,7 @@ async function restoredOwner(world: World): Promise<void> {
   world.checkDisks();
 }
 
-const SCRIPTS = {
+export const SCRIPTS = {
   'outdated-writer': outdatedWriter,
   'forgetful-witness': forgetfulWitness,
   'lone-founder': loneFounder,
@@ -589,7 +589,3 @@ const SCRIPTS = {
   'crossed-fetches': crossedFetches,
   'last-removal': lastRemoval,
 };
-
-export const SCENARIOS: Readonly<Record<string, (world: World) => Promise<void>>> = Object.fromEntries(
-  Object.entries(SCRIPTS).map(([name, script]) => [name, (world) => script(world).then(() => comeToRest(world))]),
-);

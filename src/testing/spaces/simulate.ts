@@ -1,18 +1,21 @@
 /** Runs the simulation of spaces for a series of seeds, and reports what it reached and what failed. */
 import { formatSeries, runSeries, type SeriesOptions, type SeriesReport } from '../kit/series.ts';
+import { CHANGE_SCRIPTS } from './changes.ts';
 import { Faults } from './faults.ts';
 import { comeToRest, settle } from './rest.ts';
 import { MEASUREMENTS } from './scale.ts';
-import { SCENARIOS } from './scenarios.ts';
+import { SCRIPTS } from './scenarios.ts';
 import { startWorkload } from './workload.ts';
 import { World } from './world.ts';
 
 /** One to seven members, a few slots and spaces, a drawn mix of all faults, and every kind of request. */
-async function mixed(world: World, spaceCount: number): Promise<void> {
+async function mixed(world: World, spaceCount: number, isChanging = false): Promise<void> {
   const { random, network } = world;
   world.copies = random.pick([1, 2, 2, 3, 3, 3, 3, 3, 4, 5, 'all', 'all'] as const);
   world.isRelaxed = random.chance(0.3);
   network.delayMs = random.pick([2, 2, 20]);
+  if (isChanging && random.chance(0.5))
+    world.newSite = () => ({ zone: random.pick(['', 'x', 'y', 'z']), weight: random.pick([0.5, 1, 1, 3]) });
   const wanted = world.copies === 'all' ? 3 : world.copies;
   for (let count = random.pick([1, wanted, wanted + 1, wanted + 2]); count > 0; count--) world.addMember();
   world.timeline.note(`copies: ${world.copies}, slots: ${world.slotCount}, loadedMax: ${world.limits.loadedMax}`);
@@ -23,10 +26,17 @@ async function mixed(world: World, spaceCount: number): Promise<void> {
   world.gossipShare = random.pick([0.02, 0.1, 1]);
   network.lateShare = random.pick([0, 0, 0.02]);
   const endWorkload = startWorkload(world, spaces, random.pick([60, 200]));
-  await new Faults(world, spaces).injectFor(5_000, random.pick([150, 400, 800]));
+  await new Faults(world, spaces, isChanging).injectFor(5_000, random.pick([150, 400, 800]));
   endWorkload();
   await comeToRest(world);
 }
+
+const SCENARIOS: Readonly<Record<string, (world: World) => Promise<void>>> = Object.fromEntries(
+  Object.entries({ ...SCRIPTS, ...CHANGE_SCRIPTS }).map(([name, script]) => [
+    name,
+    (world) => script(world).then(() => comeToRest(world)),
+  ]),
+);
 
 const PROFILES: Readonly<Record<string, (world: World) => Promise<void>>> = {
   'one-slot': (world) => mixed(world, 1),
@@ -35,18 +45,19 @@ const PROFILES: Readonly<Record<string, (world: World) => Promise<void>>> = {
     world.limits = { ...world.limits, loadedMax: world.random.pick([3, 4]) };
     return mixed(Object.assign(world, { slotCount: 2 }), 7);
   },
+  changing: (world) => mixed(Object.assign(world, { slotCount: 2 }), 2, true),
   ...SCENARIOS,
   ...MEASUREMENTS,
 };
 
-/** `one-slot`, `mixed`, `crowded`, the scenarios that each aim at a rule, and the measurements. */
+/** `one-slot`, `mixed`, `crowded`, `changing`, the scenarios that each aim at a rule, and the measurements. */
 export const SPACES_PROFILES: readonly string[] = Object.keys(PROFILES);
 
-/** One seed in four goes through the scenarios. The others take turns among the three random profiles. */
+/** One seed in five goes through the scenarios. The others take turns among the four random profiles. */
 function profileOf(seed: number): string {
   const scenarios = Object.keys(SCENARIOS);
-  const turn = Math.abs(seed % 4);
-  return (turn === 0 ? scenarios[Math.abs(seed / 4) % scenarios.length] : SPACES_PROFILES[turn - 1]) as string;
+  const turn = Math.abs(seed % 5);
+  return (turn === 0 ? scenarios[Math.abs(seed / 5) % scenarios.length] : SPACES_PROFILES[turn - 1]) as string;
 }
 
 export const simulateSpaces = (options: SeriesOptions): Promise<SeriesReport> =>

@@ -2,13 +2,23 @@
 import { Reader } from '../../../crdts/bytes.ts';
 import { Engine } from '../../../crdts/engine.ts';
 import { shardOf } from '../../core/cluster/placement.ts';
-import { type CopyCount, decodeSpacesMessage, type HolderList, readList } from '../../core/protocol/spaces.ts';
+import {
+  type CopyCount,
+  decodeSpacesMessage,
+  type HolderList,
+  readList,
+  readSettings,
+  type Settings,
+  type Site,
+} from '../../core/protocol/spaces.ts';
 import { hex, type Outcome } from '../../core/protocol/terms.ts';
 import { type Level, majorityOf } from '../../core/quorum/levels.ts';
-import { checkedBytes } from '../../core/spaces/checked.ts';
+import { checkedBytes, readChecked } from '../../core/spaces/checked.ts';
 import type { SpacesLimits } from '../../core/spaces/contract.ts';
-import { isServing, mergeLists, stateOf } from '../../core/spaces/holder-list.ts';
-import { keyOfSlot, LISTS } from '../../core/spaces/keys.ts';
+import { countsOf, sizeOf } from '../../core/spaces/copy-counts.ts';
+import { entryOf, isServing, mergeLists, stateOf } from '../../core/spaces/holder-list.ts';
+import { keyOfSlot, LISTS, SETTINGS } from '../../core/spaces/keys.ts';
+import { isLaterChange } from '../../core/spaces/owners.ts';
 import type { BorrowedCopy } from '../../core/spaces/quorum-reads.ts';
 import type { Backup } from '../core/disk.ts';
 import { failure } from '../kit/failure.ts';
@@ -44,7 +54,12 @@ export class World extends SeededWorld implements Platform {
     scrubMs: 300,
   };
   slotCount = 1;
+  /** The number of copies to enable spaces with. After changes, `noteCopies` sets it to the one that has won. */
   copies: CopyCount = 3;
+  /** Every number of copies that was asked for. */
+  readonly counts = new Set<CopyCount>();
+  /** Gives each new member its zone and weight. */
+  newSite = (): Site => ({ zone: '', weight: 1 });
   isRelaxed = false;
   /** The chance that a member hears a connected member's table in one step. */
   gossipShare = 1;
@@ -131,6 +146,7 @@ export class World extends SeededWorld implements Platform {
     const machine = new Machine(name, this.timeline, this.newRandom());
     Object.assign(machine, { disk: new Disk(backup), isRelaxed: this.isRelaxed, onMoved: () => this.checkDisks() });
     const member = new Member(node, machine, this);
+    member.site = this.newSite();
     member.setStatus(node, this.members.length === 0 ? 'up' : 'joining');
     this.timeline.note(`${name} joins as ${node}`);
     this.members.push(member);
@@ -154,6 +170,39 @@ export class World extends SeededWorld implements Platform {
     members[0]?.drive((spaces, now) => spaces.enable(this.copies, now, (error) => (outcome = error)));
     await this.until(() => outcome !== undefined, 5_000);
     if (outcome !== null) failure('Stuck', `Enabling spaces failed without a fault: ${outcome?.message}`);
+  }
+
+  /** Asks a member to change the number of copies. Returns false if it refuses at once. */
+  setCopies(member: Member, copies: CopyCount): boolean {
+    if ((member.spaces?.copies ?? null) === null) return false;
+    let isRefused = false;
+    member.drive((spaces, now) => spaces.setCopies(copies, now, (error) => (isRefused = error !== null)));
+    if (isRefused) return false;
+    this.counts.add(this.copies).add(copies);
+    for (const { writes } of this.ledgers.values())
+      for (const write of writes) write.promisedCount = Math.min(write.promisedCount, this.#keptCount);
+    return true;
+  }
+
+  /** Sets `copies` to the latest change that any member has. A crash or a concurrent change may have undone others. */
+  noteCopies(): void {
+    const all = this.counts.size === 0 ? [] : this.members.flatMap((member) => this.#settingsOn(member) ?? []);
+    const latest = all.reduce((a, b) => (isLaterChange(b.change, a?.change) ? b : a), all[0]);
+    this.copies = (latest?.change ?? latest)?.copies ?? this.copies;
+  }
+
+  #settingsOn({ machine }: Member): Settings | undefined {
+    return readChecked(SETTINGS, machine.disk.stored.get(SETTINGS), readSettings);
+  }
+
+  /** Whether some slot may be under `copies: 'all'`. */
+  get mayBeAll(): boolean {
+    return this.copies === 'all' || this.counts.has('all');
+  }
+
+  /** The copies of a write that members must not erase. */
+  get #keptCount(): number {
+    return Math.min(...[this.copies, ...this.counts].map((count) => (count === 'all' ? 1 : count)));
   }
 
   /** Ends a member's process. With `random`, a random part of what can be lost survives. */
@@ -308,7 +357,7 @@ export class World extends SeededWorld implements Platform {
     const names = acknowledged.map((node) => this.members.find((member) => member.node === node)?.name ?? node);
     for (const write of writes) {
       this.timeline.note(`${write.label} is acknowledged by ${names.join(', ')}${isSloppy ? ', sloppily' : ''}`);
-      write.promisedCount = Math.min(acknowledged.length, this.copies === 'all' ? 1 : this.copies);
+      write.promisedCount = Math.min(acknowledged.length, this.#keptCount);
       write.isOnQuorum = isQuorum && isSloppy !== true;
     }
     if (isSloppy === true) this.timeline.count('writes that counted guests');
@@ -411,13 +460,20 @@ export class World extends SeededWorld implements Platform {
     const holdings: Holding[] = this.members.map((member) => ({
       name: member.name,
       clock: member.machine.disk.clockOf(space),
-      isServing: this.#isServing(member, space),
+      ...this.#standingOf(member, space),
     }));
     for (const { machine, space: held } of this.leaves)
-      if (held === space) holdings.push({ name: machine.name, clock: machine.disk.clockOf(null), isServing: false });
-    // With 'all', the size of a quorum depends on the reader's list, so only the reads themselves are checked.
-    const readCount = this.copies === 'all' ? Number.POSITIVE_INFINITY : majorityOf(this.copies);
-    ledger.checkDisks(holdings, this.doQuorumsOverlap ? readCount : null, writes);
+      if (held === space)
+        holdings.push({ name: machine.name, clock: machine.disk.clockOf(null), isServing: false, readCount: 0 });
+    ledger.checkDisks(holdings, this.doQuorumsOverlap, writes);
+  }
+
+  /** With 'all', the size of a quorum depends on the reader's list, so only the reads themselves are checked. */
+  #standingOf(member: Member, space: string): Pick<Holding, 'isServing' | 'readCount'> {
+    const entry = entryOf(this.listOn(member, this.slotOf(space)), member.node);
+    if (entry === undefined || !isServing(entry.state)) return { isServing: false, readCount: 0 };
+    const first = (this.counts.size > 0 && this.#settingsOn(member)?.copies) || this.copies;
+    return { isServing: true, readCount: majorityOf(Math.max(...countsOf(entry, first).map(sizeOf))) };
   }
 
   async run(main: () => Promise<void>): Promise<void> {

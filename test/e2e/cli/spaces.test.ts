@@ -9,7 +9,7 @@ import { spacesProblemsOf } from '../../../src/api/diagnosis/spaces.ts';
 import type { Store } from '../../../src/index.ts';
 import { type MemberPlacement, summarize } from '../../../src/core/spaces/summary.ts';
 import { type Outcome, run } from '../../support/cli-process.ts';
-import { holdersOf, openCluster, openMember } from '../../support/spaces.ts';
+import { holdersOf, openCluster, openMember, spacesOption } from '../../support/spaces.ts';
 import { afterEachTidy, temporaryDir } from '../../support/stores.ts';
 
 afterEachTidy();
@@ -65,7 +65,7 @@ test('commands use the chosen space, on any member and in a directory', async ()
   ]);
   expect(err.split('\n').filter((line) => line.startsWith('error:'))).toEqual(
     [
-      'only in the default space',
+      '[AgreementOff]',
       'does not hold the space',
       '--space is empty',
       '--sloppy needs --space',
@@ -101,6 +101,18 @@ test('a stuck hand-over is reported and cancelled, and finishes once the lost me
   expect(await registerOn(bob).get()).toBe('kept');
 });
 
+test('copies are changed after a confirmation, and zones are shown', async () => {
+  const zones = ['x', 'y'];
+  const [ann] = await openCluster(2, { copies: 1, each: (i) => ({ spaces: { ...spacesOption(), zone: zones[i] } }) });
+  const lines = ['doctor', 'spaces copies 2', 'placement --wait', 'doctor', 'spaces copies 1', 'spaces copies 51'];
+  const { out, err } = await script(ann as Store, lines);
+  expect(out).toMatch(/Losing one zone can lose quorum writes in 32 slots[^]*Each space will be kept on 2 members/);
+  expect(out).toMatch(/^m1\s+active\s+y\s+1\s+100 %/m);
+  expect(out).toContain('Quorum writes survive the loss of any one zone: x, y.');
+  expect(err).toContain('Lowering the number of copies needs confirmation.');
+  expect(ann?.spaces.copies).toBe(2);
+});
+
 test('no move waits for a removed member', async () => {
   const [ann, , , dan] = (await openCluster(4, { copies: 3 })) as [Store, Store, Store, Store];
   const lost = dan.status().node;
@@ -132,6 +144,7 @@ test('moves are grouped by member, and each problem names its members', () => {
     slots: 1_024,
     unknownSlots: 0,
     unavailableSlots: 0,
+    oneZoneSlots: 0,
     members: [
       member('a', { owned: 1_024, ready: 24, pending: 1_000 }),
       member('b', { owned: 1_024, ready: 1_024, isReachable: false }),

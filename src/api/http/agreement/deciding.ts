@@ -54,9 +54,10 @@ export const VIEW_CODES = ['AgreementOff', 'InvalidKey', 'InvalidOption', 'KeyEm
 export const READ_CODES = [...VIEW_CODES, 'AgreementConflict', 'NoMajority', 'StorageFull'];
 export const CHANGE_CODES = [...READ_CODES, 'AgreementFull', 'OutcomeUnknown', 'ValueTooDeep', 'ValueTooLarge'];
 
-/** Throws `StorageReadOnly` for a directory, and `NotPermitted` on a leaf. */
-export async function gatewayOf(store: ApiStore): Promise<Gateway> {
-  const gateway = await runningNodeOf(store)?.gateway?.();
+/** Returns the gateway to the request's space. Throws `StorageReadOnly` for a directory, and `NotPermitted` on a leaf. */
+export async function gatewayOf({ store, space, caller }: Pick<Call, 'store'> & Partial<Call>): Promise<Gateway> {
+  const node = runningNodeOf(store);
+  const gateway = space === undefined ? await node?.gateway?.() : node?.gatewayIn?.(space, caller?.token ?? undefined);
   if (gateway !== undefined) return gateway;
   const code = store.status().state === 'read-only' ? 'StorageReadOnly' : 'NotPermitted';
   throw new HearsayError(code, 'Only a running member serves agreed keys, leases and queues over HTTP.');
@@ -85,7 +86,7 @@ export async function decide(call: Call, operationWith: (id: string) => Operatio
   const operation = operationWith(requestIdOf(caller, idempotencyKey, part));
   const id = requestIdOf(caller, idempotencyKey, part, operation.type);
   checkOperation(operation);
-  const gateway = await gatewayOf(call.store);
+  const gateway = await gatewayOf(call);
   const timeoutMs = query.number('timeoutMs') ?? TIMEOUT_MS;
   using deadline = new Deadline(call, timeoutMs);
   const { signal } = deadline;
@@ -166,7 +167,7 @@ export async function decideWithin(
     const waitedMs = Math.floor(performance.now() - beganMs);
     const outcome = { ...(await decide(call, () => operation, ticket)), waitedMs };
     if (outcome.isDone || waitMs === 0 || deadline.hasPassed) return outcome;
-    const gateway = await gatewayOf(store);
+    const gateway = await gatewayOf(call);
     const room = waiters.get(store) ?? new FairShare(WAITING_MAX);
     waiters.set(store, room);
     // The last try was refused, so a request that loses its room has acquired nothing.

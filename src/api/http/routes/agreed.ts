@@ -199,19 +199,20 @@ export const AGREED_ROUTES: readonly Route[] = [
 // ---------------------------------------------------------------- reading
 
 async function readRow(call: Call, kind: 'key' | 'lease', what: string): Promise<Answer> {
-  const { part: name, query, store, signal } = call;
+  const { part: name, query, signal } = call;
   const isLocal = query.flag('local');
   const { revision, row } = isLocal
-    ? await (await gatewayOf(store)).view({ kind, name }, signal()).then((view) => ({ ...view, row: view.rows[0] }))
+    ? await (await gatewayOf(call)).view({ kind, name }, signal()).then((view) => ({ ...view, row: view.rows[0] }))
     : await decide(call, () => ({ type: 'read', kind, name }));
   if (!row) throw new HearsayError('NotFound', `There is no ${what} ${JSON.stringify(name)}.`, { revision });
   return { json: { ...rowJson(row), revision, isPossiblyStale: isLocal } };
 }
 
 /** Returns the rows under the request's prefix and after its cursor, sorted in the order that the cursor uses. */
-async function rowsAfter({ store, query, signal }: Call, kind: 'key' | 'lease' | 'job') {
+async function rowsAfter(call: Call, kind: 'key' | 'lease' | 'job') {
+  const { query, signal } = call;
   const range = { kind, name: query.text('prefix') ?? '', isPrefix: true };
-  const { revision, rows } = await (await gatewayOf(store)).view(range, signal());
+  const { revision, rows } = await (await gatewayOf(call)).view(range, signal());
   const after = query.text('after');
   const later = after === undefined ? rows : rows.filter(({ name }) => name > after);
   return { revision, rows: later.toSorted((a, b) => Number(a.name > b.name) - Number(a.name < b.name)) };
@@ -237,8 +238,9 @@ async function listQueues(call: Call): Promise<Answer> {
   return { json: { revision, items, next: null } };
 }
 
-async function listJobs({ store, part: name, query, signal }: Call): Promise<Answer> {
-  const { revision, rows } = await (await gatewayOf(store)).view({ kind: 'job', name }, signal());
+async function listJobs(call: Call): Promise<Answer> {
+  const { part: name, query, signal } = call;
+  const { revision, rows } = await (await gatewayOf(call)).view({ kind: 'job', name }, signal());
   const [after = -1, wanted] = [query.number('after'), query.text('state')];
   const jobs = (rows as readonly JobRow[])
     .filter(({ added, state }) => added > after && state === (wanted ?? state))

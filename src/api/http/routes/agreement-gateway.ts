@@ -40,7 +40,7 @@ export const GATEWAY_ROUTES: readonly Route[] = [
     needs: 'read',
     answer: json(object({ revision: COUNT })),
     codes: READ_CODES,
-    handle: async ({ store, signal }) => ({ json: { revision: await (await gatewayOf(store)).since(signal()) } }),
+    handle: async (call) => ({ json: { revision: await (await gatewayOf(call)).since(call.signal()) } }),
   },
   {
     method: 'GET',
@@ -93,8 +93,9 @@ export const GATEWAY_ROUTES: readonly Route[] = [
   },
 ];
 
-async function watch({ store, query, signal }: Call): Promise<Answer> {
-  const gateway = await gatewayOf(store);
+async function watch(call: Call): Promise<Answer> {
+  const { query, signal } = call;
+  const gateway = await gatewayOf(call);
   const kind = query.text<RowKind>('kind') ?? 'key';
   const range = { kind, name: query.text('prefix') ?? '', isPrefix: !query.flag('exact') };
   checkRange(range);
@@ -104,7 +105,8 @@ async function watch({ store, query, signal }: Call): Promise<Answer> {
   return { events: untilAborted(eventsOf(query.flag('once') ? [first] : gateway.watch(range, ended)), ended) };
 }
 
-async function tryOnce({ store, body, caller, signal }: Call): Promise<Answer> {
+async function tryOnce(call: Call): Promise<Answer> {
+  const { body, caller, signal } = call;
   const { value, ...fields } = body['operation'] as { type: Operation['type']; name: string; value?: unknown };
   const isChange = fields.type !== 'read';
   if (isChange) checkMode(caller, { needs: 'write' });
@@ -114,7 +116,7 @@ async function tryOnce({ store, body, caller, signal }: Call): Promise<Answer> {
   const operation = { ...fields, ...(value === undefined ? absent : { value: encodeValue(fromJson(value)) }) };
   checkOperation(operation as Operation);
   const id = requestIdOf(caller, body['id'] as string, fields.name, fields.type);
-  const gateway = await gatewayOf(store);
+  const gateway = await gatewayOf(call);
   // An error response means that the try was not executed, which is not certain once it is submitted.
   const answer = await gateway
     .submit({ id, since: body['since'] as number, operation: operation as Operation }, signal(), userOf(caller.token))
@@ -123,12 +125,13 @@ async function tryOnce({ store, body, caller, signal }: Call): Promise<Answer> {
 }
 
 /** It is a stream, so that a long wait has heartbeats, ends with its token, and takes no slot from ordinary requests. */
-async function wait({ store, query, caller, signal }: Call): Promise<Answer> {
+async function wait(call: Call): Promise<Answer> {
+  const { query, caller, signal } = call;
   const name = query.text('name');
   if (name === undefined) throw invalidRequest("The query needs 'name'.");
   checkKey(caller, name, false);
   checkName(name);
-  const gateway = await gatewayOf(store);
+  const gateway = await gatewayOf(call);
   const ended = signal();
   await gateway.since(ended);
   async function* wake(key: string): AsyncGenerator<ServerEvent> {

@@ -113,11 +113,15 @@ const STATUS: Schema = object(
           'Present on a leaf. `onlyHere`: writes that no member is known to have. `savedOn`: members that have all writes. `offlineSinceMs`: since when no member has been connected.',
       },
     ),
+    'device?': object(
+      { isSaved: BOOLEAN, unsent: COUNT, withheld: COUNT, refused: COUNT, uncounted: COUNT, spaces: COUNT },
+      { description: 'Present on a leaf: its unsaved work in all spaces, and the number of its named spaces.' },
+    ),
     'spaceLeaves?': object(
       { attached: COUNT, relayed: COUNT },
       {
         description:
-          'Present while spaces are enabled: the leaves that sync with a space here, and those that this member relays.',
+          'Present while spaces are enabled: the links of leaves that sync with a space here, and those that this member relays.',
       },
     ),
     peers: object({
@@ -133,6 +137,10 @@ const STATUS: Schema = object(
     refused: COUNTS,
     'agreement?': REPORT,
     'spaces?': SPACES_SUMMARY,
+    'leafCount?': {
+      ...COUNT,
+      description: 'Present with `spaces`: the connected leaves. A device with several spaces is one.',
+    },
   },
   { title: 'Status', description: 'The status of the node: `StoreStatus` in the library.' },
 );

@@ -1,7 +1,8 @@
 /** The route that lists connected leaves. A member may have thousands, so the node does the searching and paging. */
-import { writableOf } from '../../../core/cluster/grants.ts';
-import type { ListedLeaf } from '../../../runtime/mesh/arrivals.ts';
+import { type Grant, writableOf } from '../../../core/cluster/grants.ts';
+import type { ConnectedLeaf } from '../../types/responses.ts';
 import { runningNodeOf } from '../../types/running-node.ts';
+import { connectedLeaves, type LeafLinks } from '../data/connected-leaves.ts';
 import { type Answer, type Call, json, type Route } from '../route.ts';
 import { COUNT, ID, integer, list, NUMBER, object, oneOf, orNull, TEXT } from '../schema.ts';
 
@@ -15,7 +16,14 @@ const LEAF = object(
     name: TEXT,
     state: oneOf('hello', 'comparing', 'syncing', 'equal'),
     address: TEXT,
-    'space?': { ...TEXT, description: 'Absent for the default space.' },
+    'space?': {
+      ...TEXT,
+      description: 'The space of `link` and of the rights in `token`. Absent for the default space.',
+    },
+    'spaces?': {
+      ...list(object({ name: TEXT, prefixes: list(TEXT), writable: list(TEXT) })),
+      description: 'The named spaces that the leaf syncs with or through this node, and its rights in each.',
+    },
     sinceMs: NUMBER,
     eventsToSend: COUNT,
     eventsToReceive: COUNT,
@@ -43,7 +51,7 @@ export const LEAF_ROUTES: readonly Route[] = [
       search: {
         schema: TEXT,
         description:
-          'Only leaves whose name, id, address, space, user, token or prefixes contain this text, in any case.',
+          'Only leaves whose name, id, address, spaces, user, token or prefixes contain this text, in any case.',
       },
       after: { schema: { ...TEXT, pattern: '^[0-9]{1,15}$' }, description: 'The `next` value of the previous page.' },
       limit: { schema: integer(1, LIMIT_MAX), description: `The most items to return. Default: ${LIMIT_DEFAULT}.` },
@@ -60,28 +68,15 @@ export const LEAF_ROUTES: readonly Route[] = [
 ];
 
 function listLeaves({ store, query }: Call): Answer {
-  const running = runningNodeOf(store);
   const tokens = store.tokens() as readonly { readonly id: string; readonly name: string }[];
   const tokenNames = new Map(tokens.map(({ id, name }) => [id, name]));
   const search = (query.text('search') ?? '').toLowerCase();
-  const links = (running?.links() ?? []).filter(({ role }) => role === 'leaf');
-  const leaves: ListedLeaf[] = links.map((status) => ({ status, arrival: running?.arrivalOf(status.link) }));
-  const matching = leaves
-    .concat(running?.spaceLeaves?.() ?? [])
-    .flatMap(({ status: { link, node, name, state, eventsToSend, eventsToReceive }, arrival, space }) => {
-      if (arrival === undefined) return [];
-      const { address, sinceMs, grant } = arrival;
-      const token = grant && {
-        id: grant.id,
-        name: tokenNames.get(grant.id) ?? null,
-        user: grant.user ?? null,
-        mode: grant.mode,
-        prefixes: grant.prefixes,
-        writable: writableOf(grant),
-      };
-      const texts = [name, node, address, space, token?.id, token?.name, token?.user, ...(token?.prefixes ?? [])];
-      if (!texts.some((text) => text?.toLowerCase().includes(search))) return [];
-      return [{ link, node, name, state, address, sinceMs, eventsToSend, eventsToReceive, token, space }];
+  const matching = connectedLeaves(runningNodeOf(store))
+    .flatMap((links) => leafOf(links, tokenNames) ?? [])
+    .filter(({ name, node, address, token, spaces = [] }) => {
+      const ofToken = [token?.id, token?.name, token?.user, ...(token?.prefixes ?? [])];
+      const texts = [name, node, address, ...ofToken, ...spaces.flatMap((space) => [space.name, ...space.prefixes])];
+      return texts.some((text) => text?.toLowerCase().includes(search));
     });
   const after = Number(query.text('after') ?? 0);
   const rest = matching.filter(({ link }) => link > after);
@@ -89,3 +84,39 @@ function listLeaves({ store, query }: Call): Answer {
   const next = rest.length > items.length ? String(items.at(-1)?.link) : null;
   return { json: { items, next, total: matching.length } };
 }
+
+/** Returns undefined before the leaf's hello. */
+function leafOf(links: LeafLinks, tokenNames: ReadonlyMap<string, string>): ConnectedLeaf | undefined {
+  const [{ link, space, arrival, status }] = links;
+  const { node, name } = status?.() ?? {};
+  if (typeof node !== 'string' || typeof name !== 'string') return undefined;
+  const { address, sinceMs, grant } = arrival;
+  const statuses = links.flatMap((each) => each.status?.() ?? []);
+  const spaces = new Map(links.map((each) => [each.space, each.arrival.grant]));
+  const named = [...spaces].flatMap(([each, inside]) =>
+    each === undefined ? [] : { name: each, ...rightsOf(inside) },
+  );
+  return {
+    link,
+    node,
+    name,
+    state: statuses.find(({ state }) => state !== 'equal')?.state ?? 'equal',
+    address,
+    sinceMs,
+    eventsToSend: statuses.reduce((sum, { eventsToSend }) => sum + eventsToSend, 0),
+    eventsToReceive: statuses.reduce((sum, { eventsToReceive }) => sum + eventsToReceive, 0),
+    token: grant && {
+      id: grant.id,
+      name: tokenNames.get(grant.id) ?? null,
+      user: grant.user ?? null,
+      mode: grant.mode,
+      ...rightsOf(grant),
+    },
+    ...(space !== undefined && { space }),
+    ...(named.length > 0 && { spaces: named.toSorted((a, b) => (a.name < b.name ? -1 : 1)) }),
+  };
+}
+
+/** Without a token, a leaf may write everything. */
+const rightsOf = (grant: Grant | null): { prefixes: readonly string[]; writable: readonly string[] } =>
+  grant === null ? { prefixes: [''], writable: [''] } : { prefixes: grant.prefixes, writable: writableOf(grant) };

@@ -1,4 +1,4 @@
-/** The route that tells a caller what it may do. */
+/** The routes that tell a caller what it may do. */
 import { TOKEN_MODES } from '../../../platform/auth/token.ts';
 import { writableOf } from '../../../core/cluster/grants.ts';
 import { type Caller, json, type Route } from '../route.ts';
@@ -9,7 +9,7 @@ const RIGHTS = object(
     mode: oneOf(...TOKEN_MODES),
     prefixes: orNull(list(TEXT)),
     writable: orNull(list(TEXT)),
-    'spaces?': list(object({ 'name?': TEXT, 'prefix?': TEXT, mode: oneOf('read', 'write') })),
+    'spaces?': list(object({ 'name?': TEXT, 'prefix?': TEXT, mode: oneOf('read', 'write'), 'keys?': list(TEXT) })),
     token: orNull(object({ id: TEXT, expiresMs: orNull(NUMBER) })),
   },
   { title: 'Rights', description: 'The key prefixes that the caller may read and write. Null means all keys.' },
@@ -35,4 +35,14 @@ export const RIGHTS_ROUTE: Route = {
   needs: 'read',
   answer: json(RIGHTS),
   handle: ({ caller }) => ({ json: rightsOf(caller) }),
+};
+
+/** It needs no holder, so any member answers. */
+export const SPACE_RIGHTS_ROUTE: Route = {
+  ...RIGHTS_ROUTE,
+  path: '/v1/spaces/{name}/rights',
+  summary: "Get the caller's mode and key prefixes in a space",
+  scope: 'spaces',
+  codes: ['AuthorizeFailed', 'InvalidSpace'],
+  handle: ({ caller }) => ({ json: { ...rightsOf(caller), spaces: undefined } }),
 };

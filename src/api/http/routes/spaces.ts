@@ -7,10 +7,25 @@ import type { NamesPage } from '../../../core/spaces/operations.ts';
 import { type SpacesSummary, summarize } from '../../../core/spaces/summary.ts';
 import type { SpaceChange } from '../../../runtime/spaces/operator.ts';
 import type { ApiSpaces } from '../../types/api-spaces.ts';
+import { runningNodeOf } from '../../types/running-node.ts';
+import { connectedLeaves } from '../data/connected-leaves.ts';
 import { coversSpace } from '../server/callers.ts';
 import { TIMEOUT_PARAMETER } from '../demands.ts';
 import { type Answer, type Call, isWrite, json, type Route, type ServerEvent } from '../route.ts';
-import { BOOLEAN, COUNT, ID, integer, list, object, oneOf, orNull, type Schema, table, TEXT } from '../schema.ts';
+import {
+  BOOLEAN,
+  COUNT,
+  ID,
+  integer,
+  list,
+  NUMBER,
+  object,
+  oneOf,
+  orNull,
+  type Schema,
+  table,
+  TEXT,
+} from '../schema.ts';
 
 /** Returns the route as it is served under `/v1/spaces/{name}/`. The pipeline gives its handler that space as the store. */
 export function inSpace(route: Route): Route {
@@ -30,7 +45,13 @@ export function inSpace(route: Route): Route {
   };
 }
 
-const NAME_CODES = ['InvalidSpace', 'SpacesOff'];
+/** Returns a route of agreed keys, leases or queues for a named space. Every member has the table, so none forwards it. */
+export function agreedInSpace(route: Route): Route {
+  const codes = [...(route.codes ?? []), ...NAME_CODES, 'SpaceDeleted', 'AgreementRefused', 'TooManySpaces'];
+  return { ...inSpace(route), scope: 'named', codes };
+}
+
+const NAME_CODES = ['AuthorizeFailed', 'InvalidSpace', 'SpacesOff'];
 const LIMIT = { ...integer(1, 10_000), default: 1_000 };
 const PREFIX = { schema: TEXT, description: 'Only spaces whose names begin with this prefix.' };
 
@@ -53,18 +74,21 @@ const WHERE = object(
   { title: 'SpaceLocation' },
 );
 
-const DIRECTION = oneOf('in', 'out', 'removed');
+const DIRECTION = oneOf('in', 'out', 'removed', 'copies');
 
 const SHARES = {
   copies: COPIES,
   slots: COUNT,
   unknownSlots: COUNT,
   unavailableSlots: COUNT,
+  oneZoneSlots: { ...COUNT, description: 'The slots in which the holders of one zone are a write quorum.' },
   members: list(
     object({
       node: ID,
       standing: oneOf('active', 'joining', 'leaving', 'removed', 'unaware'),
       isReachable: BOOLEAN,
+      zone: orNull(TEXT),
+      weight: NUMBER,
       owned: COUNT,
       ready: COUNT,
       pending: COUNT,
@@ -91,11 +115,14 @@ export const SPACES_SUMMARY = object(
   { title: 'SpacesSummary', description: 'The placement, with moves grouped by member.' },
 );
 
-/** Returns the field `spaces` of the status. A data directory has no connections, so it has no placement. */
-export function spacesStatusOf({ context }: Call, state: string): { readonly spaces?: SpacesSummary } {
+/** Returns the fields `spaces` and `leafCount` of the status. A data directory has no connections, so it has no placement. */
+export function spacesStatusOf(
+  { context, store }: Call,
+  state: string,
+): { readonly spaces?: SpacesSummary; readonly leafCount?: number } {
   const spaces = context.spaces();
   if (spaces === undefined || spaces.copies === null || state !== 'open') return {};
-  return { spaces: summarize(spaces.placement()) };
+  return { spaces: summarize(spaces.placement()), leafCount: connectedLeaves(runningNodeOf(store)).length };
 }
 
 const PLACEMENT = object(
@@ -159,6 +186,17 @@ export const SPACES_ROUTES: readonly Route[] = [
     }),
   },
   {
+    method: 'POST',
+    path: '/v1/reauthorize',
+    summary: "Make every member ask the app's `authorize` again about a user, a space, both or everything",
+    needs: 'admin',
+    query: TIMEOUT_PARAMETER,
+    body: object({ 'user?': TEXT, 'space?': TEXT }),
+    answer: json(object({ acknowledged: list(ID), missing: list(ID) })),
+    codes: ['InvalidOption', 'InvalidSpace', 'SpacesOff', 'StorageReadOnly'],
+    handle: async (call) => ({ json: await spacesOf(call).reauthorize({ ...call.body, ...waitOf(call) }) }),
+  },
+  {
     method: 'GET',
     path: '/v1/space-changes',
     summary: 'Stream the names of the spaces that change on this member',
@@ -180,6 +218,21 @@ export const SPACES_ROUTES: readonly Route[] = [
     answer: json(PLACEMENT),
     codes: ['SpacesOff', 'StorageReadOnly'],
     handle: (call) => ({ json: spacesOf(call).placement() }),
+  },
+  {
+    method: 'PUT',
+    path: '/v1/placement',
+    summary: 'Change how many members hold each space',
+    needs: 'admin',
+    query: TIMEOUT_PARAMETER,
+    body: object({ copies: COPIES }),
+    answer: json(object({ copies: COPIES })),
+    codes: ['Leaving', 'SpacesOff', 'SpacesRefused', 'StorageReadOnly', 'Timeout'],
+    handle: async (call) => {
+      const copies = call.body['copies'] as CopyCount;
+      await spacesOf(call).setCopies(copies, waitOf(call));
+      return { json: { copies } };
+    },
   },
 ];
 

@@ -1,6 +1,12 @@
-/** The route that reports how much a node stores. It is separate from the status, which is synchronous and reads no files. */
+/**
+ * The routes that report how much a node or a named space stores. They are separate from the status, which is synchronous
+ * and reads no files.
+ */
+import { writableOf } from '../../../core/cluster/grants.ts';
+import { holdsAll } from '../../../core/cluster/prefixes.ts';
 import { diskUse } from '../../../platform/telemetry/disk-use.ts';
 import type { ApiStore } from '../../types/api-store.ts';
+import type { SpaceUsage } from '../../types/responses.ts';
 import { KeyCounter } from '../data/key-count.ts';
 import { type Answer, type Call, json, type Route } from '../route.ts';
 import { COUNT, object, orNull } from '../schema.ts';
@@ -25,6 +31,31 @@ export const USAGE_ROUTES: readonly Route[] = [
     handle: usage,
   },
 ];
+
+/** Served only inside a named space. */
+export const SPACE_USAGE_ROUTE: Route = {
+  method: 'GET',
+  path: '/v1/usage',
+  summary: "Get the size of the keys that the caller may read, and the caller's quota",
+  needs: 'read',
+  answer: json(
+    object(
+      { keys: COUNT, bytes: COUNT, quota: orNull(object({ usedBytes: COUNT, limitBytes: COUNT })) },
+      { title: 'SpaceUsage', description: '`usedBytes` is the size of the keys that the caller may write.' },
+    ),
+  ),
+  codes: ['PathTooLong', 'RecordDamaged'],
+  handle: async (call) => ({ json: await spaceUsage(call) }),
+};
+
+async function spaceUsage({ store, caller: { prefixes, token }, signal }: Call): Promise<SpaceUsage> {
+  const options = { prefixes: prefixes ?? [''], signal: signal() };
+  const size = await store.inspect().size(options);
+  if (token?.quotaBytes === undefined) return { ...size, quota: null };
+  const writable = writableOf(token);
+  const used = holdsAll(writable, prefixes) ? size : await store.inspect().size({ ...options, prefixes: writable });
+  return { ...size, quota: { usedBytes: used.bytes, limitBytes: token.quotaBytes } };
+}
 
 const counters = new WeakMap<ApiStore, KeyCounter>();
 

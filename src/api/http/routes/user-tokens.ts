@@ -20,8 +20,9 @@ export const USER_TOKEN_ROUTES: readonly Route[] = [
       'ttlMs?': { ...integer(1, USER_TOKEN_MS_MAX), description: 'The life of the token. Default: one hour.' },
       'quotaBytes?': { ...COUNT, description: 'The size quota. Default: none.' },
       'spaces?': {
-        ...list(object({ 'name?': TEXT, 'prefix?': TEXT, mode: oneOf('read', 'write') })),
-        description: 'Named spaces that the user may use, each by its name or by a prefix of names.',
+        ...list(object({ 'name?': TEXT, 'prefix?': TEXT, mode: oneOf('read', 'write'), 'keys?': list(TEXT) })),
+        description:
+          'Named spaces that the user may use, each by its name or by a prefix of names. `keys` limits a right to key prefixes.',
       },
       'spacesMax?': {
         ...integer(0, SPACES_MAX.max),

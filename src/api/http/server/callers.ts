@@ -17,7 +17,7 @@ import { refusalOf, type TokenCheck, verifyToken } from '../../../platform/auth/
 import type { ClusterKey } from '../../../platform/auth/key.ts';
 import type { TokenClaims } from '../../../platform/auth/token.ts';
 import { writableOf } from '../../../core/cluster/grants.ts';
-import { grantIn, spaceNotCovered } from '../../../core/cluster/space-grants.ts';
+import { grantIn } from '../../../core/cluster/space-grants.ts';
 import { isForeignPage, isOnThisMachine, isOwnHost, isProxied, originOf } from './browsers.ts';
 import type { Query } from '../request.ts';
 import { type Caller, type Needs, NEEDS, type Route } from '../route.ts';
@@ -103,14 +103,16 @@ export const callerAs = (token: TokenClaims): Caller => ({
 export const coversSpace = ({ token }: Caller, space: string): boolean =>
   token === null || grantIn(token, space) !== null;
 
-/** Returns the caller's rights for a route and the space that it names. Throws `NotPermitted` if there are none. */
-export function callerFor(caller: Caller, { scope, path }: Route, space: string | undefined): Caller {
+/**
+ * Returns the caller's rights for a route and the space that it names, or undefined if the token does not cover that
+ * space. Throws `NotPermitted` for a route of the default space if the token has no keys there.
+ */
+export function callerFor(caller: Caller, { scope, path }: Route, space: string | undefined): Caller | undefined {
   const { token } = caller;
   if (token === null) return caller;
   if (space !== undefined) {
     const grant = grantIn(token, space);
-    if (grant === null) throw spaceNotCovered(space);
-    return callerAs(grant);
+    return grant === null ? undefined : callerAs(grant);
   }
   if (token.prefixes.length > 0 || scope !== undefined || path === '/v1/rights') return caller;
   throw new HearsayError('NotPermitted', 'The token covers only named spaces. Use the routes under /v1/spaces/.');

@@ -60,7 +60,7 @@ export class Slots {
   readonly unread = new FairShare(UNREAD_BYTES_MAX);
   readonly #limits = { request: new FairShare(REQUESTS_MAX), stream: new FairShare(STREAMS_MAX) };
   readonly #bodies = new FairShare(BODIES_BYTES_MAX);
-  readonly #open = new Map<Slot, Claim[]>();
+  readonly #open = new Map<Slot, Pick<Claim, 'release'>[]>();
 
   /**
    * The caller must release the slot with `end`. A revocable slot is aborted if a user below the fair share needs its
@@ -83,6 +83,15 @@ export class Slots {
     const claim = this.#bodies.claim(slot.user);
     if (!claim.take(bytes)) throw overloaded('large requests in progress');
     claims.push(claim);
+  }
+
+  /** Returns a signal that is aborted when the slot ends. */
+  lifeOf(slot: Slot): AbortSignal {
+    const controller = new AbortController();
+    const claims = this.#open.get(slot);
+    if (claims === undefined) controller.abort();
+    else claims.push({ release: () => controller.abort(null) });
+    return controller.signal;
   }
 
   /** Idempotent. */

@@ -25,7 +25,7 @@ export interface ForwardedRequest {
   readonly url: string;
   /** Only those that the route declares. The token's secret is not sent. */
   readonly headers: Headers;
-  /** The claims that the forwarder has verified, or null for a caller with full permissions. */
+  /** The caller's rights inside the space, which the forwarder has verified, or null for a caller with full permissions. */
   readonly token: TokenClaims | null;
   readonly requestId: string;
   readonly traceparent?: string | undefined;

@@ -6,18 +6,25 @@ import type { Gateway } from '../../../runtime/coordination/gateway.ts';
 import { systemEnvironment } from '../../../runtime/coordination/system.ts';
 import { isComposing } from '../space/drafting.ts';
 import type { SpaceBackend } from '../space/backend.ts';
-import type { AgreementFeature } from './feature.ts';
+import type { AgreementCalls } from './feature.ts';
 
-export type AgreementCalls = Pick<AgreementFeature, 'calls' | 'gateway' | 'release'>;
-
-/** The coordination itself is made on first use. */
-export function callsThrough(space: Pick<SpaceBackend, 'status'>, gateway: () => Promise<Gateway>): AgreementCalls {
+/** The coordination itself is made on first use. `open` has those that were not released yet, and is shared with all forks. */
+export function callsThrough(
+  space: Pick<SpaceBackend, 'status'>,
+  gateway: () => Promise<Gateway>,
+  open?: Set<Coordination>,
+): AgreementCalls {
+  const all = open ?? new Set<Coordination>();
   let coordination: Coordination | undefined;
-  const started = (): Coordination =>
-    (coordination ??= coordinate(gateway, systemEnvironment, {
-      owner: fitText(space.status().name),
-      guard: () => refuseInBatch(isComposing),
-    }));
+  let isReleased = false;
+  const started = (): Coordination => {
+    if (coordination !== undefined) return coordination;
+    const options = { owner: fitText(space.status().name), guard: () => refuseInBatch(isComposing) };
+    coordination = coordinate(gateway, systemEnvironment, options);
+    if (isReleased) void coordination.close();
+    else all.add(coordination);
+    return coordination;
+  };
   return {
     calls: {
       agreed: (key) => started().agreed(key),
@@ -26,17 +33,17 @@ export function callsThrough(space: Pick<SpaceBackend, 'status'>, gateway: () =>
       queue: (name) => started().queue(name),
     },
     gateway,
-    release: () => coordination?.close(),
+    fork: (other = gateway) => callsThrough(space, other, all),
+    release: () => {
+      isReleased = true;
+      const closing = [...all].filter((each) => open === undefined || each === coordination);
+      if (closing.length === 0) return undefined;
+      return Promise.all(closing.map((each) => each.close().then(() => all.delete(each)))).then(() => {});
+    },
   };
 }
 
 export function refuseInBatch(isInBatch: boolean): void {
   const text = 'Agreed keys, locks and queues cannot be part of a batch. Call them before or after batch().';
   if (isInBatch) throw new HearsayError('BatchNotSynchronous', text);
-}
-
-/** The gateway of a leaf in a named space, which does not follow the members and rights of the default space. */
-export async function refuseInSpace(): Promise<never> {
-  const text = 'Agreed keys, locks and queues belong to the default space. Use a store that is opened without space.';
-  throw new HearsayError('InvalidOption', text, { option: 'space' });
 }

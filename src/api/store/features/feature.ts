@@ -7,6 +7,7 @@
  * Two features need no hook. Write rules are part of the replica's role, and live values observe a space through its context
  * (space/context.ts).
  */
+import type { Path } from '../../../../crdts/path.ts';
 import type { FileAnswer, FileRequest } from '../../../core/protocol/files.ts';
 import type { Connection, DialOnce } from '../../../platform/transport/contract.ts';
 import type { SealSelf } from '../../../platform/transport/seal-dialer.ts';
@@ -21,8 +22,14 @@ export interface Feature {
   isReady?(): boolean;
   /** Returns more fields of the space's status. */
   status?(): SpacesStatus;
+  /** A batch has closed. `paths` is null if it changed too many to list. It must not call the replica's inputs. */
+  pathsChanged?(paths: readonly Path[] | null): void;
+  /** Called after each turn in which something happened. If `isWatched`, returns whether its status has changed. */
+  moved?(isWatched: boolean): boolean;
   /** Makes the feature's own writes durable. Called before a snapshot. */
   flush?(): Promise<void> | undefined;
+  /** Called when the membership table has changed. */
+  membersChanged?(): void;
   /** Returns the server for an incoming connection, if the URL of its request asks for this feature. */
   serverFor?(url: string | undefined): { accept(connection: Connection): void } | undefined;
   /** Throws if `node` must not be removed from the cluster. */
@@ -53,14 +60,19 @@ export interface FilesFeature extends Feature {
   readonly hash?: (bytes: Uint8Array) => Uint8Array;
 }
 
-export interface AgreementFeature extends Feature {
+export interface AgreementCalls {
   /** `agreed`, `lock`, `lease` and `queue`. */
   readonly calls: Coordinating;
-  readonly operator: AgreementOperator;
   /** Reaches the agreement table. It is called for every request, so it must be cheap after the first call. */
   readonly gateway: () => Promise<Gateway>;
-  /** Stops workers and releases leases, while the connections are still open. Undefined if none was ever used. */
+  /** Returns calls with their own workers and leases, for one handle of a space. */
+  readonly fork: (gateway?: () => Promise<Gateway>) => AgreementCalls;
+  /** Stops workers and releases leases, also those of forks, while the connections are still open. Undefined if there are none. */
   readonly release: () => Promise<void> | undefined;
+}
+
+export interface AgreementFeature extends Feature, AgreementCalls {
+  readonly operator: AgreementOperator;
 }
 
 /** The features that code outside the store uses. A space lacks those that do not work in it. */

@@ -8,7 +8,6 @@ import { decodeUtf8, encodeUtf8 } from '../../../../crdts/bytes.ts';
 import { HearsayError } from '../../../../crdts/error.ts';
 import { IDENTITY_KEY, LEAF_SPACE_KEY } from '../../../core/cluster/identity.ts';
 import { checkSpaceName } from '../../../core/cluster/space-name.ts';
-import { grantIn } from '../../../core/cluster/space-grants.ts';
 import type { Grant } from '../../../core/cluster/grants.ts';
 import { SpaceLeaf } from '../../../runtime/spaces/leaves/space-leaf.ts';
 import type { Storage } from '../../../platform/storage/contract.ts';
@@ -19,8 +18,10 @@ import type { LocalSpace } from '../space/local-space.ts';
 /** How such a store differs from that of a leaf in the default space. */
 export interface LeafSpace {
   readonly options: ReplicaOptions['space'];
-  /** Returns what a token allows in the space. */
+  /** Returns the rights in the space, for the leaf's current token (known-rights.ts). */
   readonly rightsOf: (claims: Grant) => Grant;
+  /** Whether a member has said that the user has no right to the space. Its keys are then evicted. */
+  isRightLost(): boolean;
   attachTo(space: LocalSpace): void;
   /** Returns the network that `create` makes, with connections that lead to the space. */
   network(options: NetworkOptions, create: (options: NetworkOptions) => Network): Network;
@@ -42,8 +43,8 @@ export async function leafSpaceOf(name: string | undefined, storage: Storage): P
   const leaf = new SpaceLeaf(name, storage);
   return {
     options: leaf.options,
-    // A token that does not cover the space allows nothing, so the leaf evicts its data.
-    rightsOf: (claims) => grantIn(claims, name) ?? { ...claims, prefixes: [], writable: [] },
+    rightsOf: leaf.rights.rightsOf,
+    isRightLost: () => leaf.rights.isLost,
     attachTo: (space) => {
       space.attach({ status: () => ({ space: leaf.status }) });
       space.node.keep(LEAF_SPACE_KEY, encodeUtf8(name));

@@ -3,8 +3,8 @@ import { decodeUtf8, encodeUtf8, fromByteString, toByteString } from '../../../.
 import { LeafGateway, type LeafParts } from '../../../runtime/coordination/leaf/gateway.ts';
 import type { ViewStorage } from '../../../runtime/coordination/leaf/views.ts';
 import type { LocalSpace } from '../space/local-space.ts';
-import { type AgreementCalls, callsThrough, refuseInSpace } from './coordinating.ts';
-import type { AgreementFeature, LeafDial } from './feature.ts';
+import { callsThrough } from './coordinating.ts';
+import type { AgreementCalls, AgreementFeature, LeafDial } from './feature.ts';
 import { LEAF_AGREEMENT_OPERATOR } from './refusing.ts';
 
 /** Followed by the key of a range, in UTF-8. */
@@ -13,7 +13,6 @@ const LEAF_VIEW_END = 'h\0\0w';
 
 export function leafAgreement(space: LocalSpace, dial: LeafDial): AgreementFeature {
   const operator = LEAF_AGREEMENT_OPERATOR;
-  if (space.config.space !== undefined) return { ...callsThrough(space, refuseInSpace), operator };
   const storage = viewStorageIn(space);
   let gateway: LeafGateway | undefined;
   const calls: AgreementCalls = callsThrough(

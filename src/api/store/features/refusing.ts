@@ -16,18 +16,24 @@ function refuseAgreement(): never {
 export const LEAF_AGREEMENT_OPERATOR: AgreementOperator = refusingOperator(refuseAgreement, refuseAgreement);
 
 function refuseSpaces(): never {
-  throw new HearsayError('InvalidOption', 'A leaf has one space. Name it with the option space of open().');
+  throw new HearsayError(
+    'InvalidOption',
+    'store.spaces is for members. A leaf without the option space has store.space() and store.device.',
+  );
 }
 
 const rejectSpaces = async (): Promise<never> => refuseSpaces();
 
 export const LEAF_SPACES: SpacesFeature = {
   open: rejectSpaces,
+  device: { list: rejectSpaces, drop: rejectSpaces, saved: rejectSpaces },
   operator: {
     copies: null,
     enable: rejectSpaces,
+    setCopies: rejectSpaces,
     list: rejectSpaces,
     delete: rejectSpaces,
+    reauthorize: rejectSpaces,
     settled: rejectSpaces,
     backup: refuseSpaces,
     watch: refuseSpaces,

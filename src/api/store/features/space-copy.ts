@@ -20,6 +20,7 @@ import type { Channel, CopyParts } from '../../../core/spaces/contract.ts';
 import { type SpaceHost, spaceOptions, SpaceReplica } from '../../../core/spaces/space-replica.ts';
 import type { Connection } from '../../../platform/transport/contract.ts';
 import { Inspector } from '../space/inspector.ts';
+import type { AgreementCalls } from './feature.ts';
 import { KeptWriterIds } from './kept-writer-ids.ts';
 import { LocalSpace } from '../space/local-space.ts';
 import { SpaceApi } from '../space/space-api.ts';
@@ -35,6 +36,8 @@ export interface CopySetting {
   readonly config: Config;
   readonly host: SpaceHost;
   readonly peers: Network['status'];
+  /** Returns the agreed keys, locks and queues for one handle of a space. */
+  readonly callsIn: (space: string) => AgreementCalls;
   readonly isConnected: (node: string) => boolean;
   /** Throws if a write through this host must be refused. */
   readonly guard: (host: StoreHost) => void;
@@ -51,6 +54,7 @@ export const runtimeOf = (setting: CopySetting): SpacesRuntime<ApiSpace> => {
 export class SpaceCopy implements NodeCopy, SharedCopy {
   readonly name: string;
   readonly space: LocalSpace;
+  readonly coordinate: () => AgreementCalls;
   failure: HearsayError | undefined;
   readonly #storage: CopyStorage;
   readonly #keptIds: KeptWriterIds;
@@ -64,6 +68,7 @@ export class SpaceCopy implements NodeCopy, SharedCopy {
   constructor(setting: CopySetting, keptIds: KeptWriterIds, parts: CopyParts, driver: Driver, ended: () => void) {
     const { name } = parts;
     this.name = name;
+    this.coordinate = () => setting.callsIn(name);
     this.#keptIds = keptIds;
     this.#ended = ended;
     this.#storage = new CopyStorage(driver, parts, () => this.#replica.summary());

@@ -26,6 +26,7 @@ import type { Demand, WritingHost } from '../space/store-host.ts';
 import { checkWait } from '../../../platform/system/checks.ts';
 import type { Watch } from '../space/watch.ts';
 import type { WatchOptions } from '../../types/data.ts';
+import type { AgreementCalls } from './feature.ts';
 import type { StoreStatus } from '../../types/status.ts';
 
 /** What the handles of one copy share. */
@@ -34,6 +35,8 @@ export interface SharedCopy {
   readonly space: LocalSpace;
   /** Why the copy has ended, once it has. */
   readonly failure: HearsayError | undefined;
+  /** Returns a new handle's agreed keys, locks and queues. Default: a fork of the space's feature. */
+  readonly coordinate?: () => AgreementCalls;
 }
 
 export class SpaceHandle extends SpaceApi implements Space {
@@ -67,6 +70,7 @@ class HandleBackend implements SpaceBackend {
   readonly #forwarders = new Map<keyof BackendEvents, (...values: never[]) => void>();
   /** Each ends a wait. */
   readonly #enders = new Set<() => void>();
+  #agreement: AgreementCalls | undefined;
   readonly #watches = new Set<Watch>();
   readonly #closing = new Closing(
     () => this.emitter.emitSafely('closing'),
@@ -83,6 +87,13 @@ class HandleBackend implements SpaceBackend {
   get #open(): LocalSpace {
     this.host.checkOpen();
     return this.#copy.space;
+  }
+
+  get agreement(): AgreementCalls {
+    const copy = this.#copy;
+    this.#agreement ??= copy.coordinate?.() ?? copy.space.context.features.agreement!.fork();
+    if (this.host.isClosed) void this.#agreement.release();
+    return this.#agreement;
   }
 
   get w(): Level | undefined {
@@ -196,6 +207,9 @@ class HandleBackend implements SpaceBackend {
   }
 
   async #close(): Promise<void> {
+    // A job or the holder of a lock may still write while it stops.
+    const releasing = this.#agreement?.release();
+    if (releasing) await releasing;
     this.host.isClosed = true;
     this.emitter.emitSafely('stopped');
     for (const watch of this.#watches) watch.end();

@@ -1,22 +1,28 @@
 /** The spaces feature of a member: `store.space` and `store.spaces`. src/runtime/spaces/ and space-copy.ts have the parts. */
 import { HearsayError } from '../../../../crdts/error.ts';
 import { isRevoked } from '../../../core/cluster/revocations.ts';
+import { LOST_QUERY } from '../../../core/protocol/lost-spaces.ts';
+import { WEIGHT_MAX, WEIGHT_STEPS, ZONE_BYTES_MAX } from '../../../core/protocol/spaces.ts';
 import type { SpacesLimits } from '../../../core/spaces/contract.ts';
 import { hasSpaces } from '../../../core/spaces/keys.ts';
 import { summarize } from '../../../core/spaces/summary.ts';
 import type { Storage } from '../../../platform/storage/contract.ts';
 import type { ObservedSpaces } from '../../../platform/telemetry/metrics/observed.ts';
 import { clusterBackupOf } from '../../../runtime/backup/cluster-backup.ts';
-import { check, checkNames, isCount } from '../../../platform/system/checks.ts';
+import { check, checkNames, isCount, isText } from '../../../platform/system/checks.ts';
 import type { OpenOptions } from '../../../runtime/options/options.ts';
+import { lostSpacesServer } from '../../../runtime/spaces/leaves/lost-spaces-server.ts';
+import type { DriverLimits } from '../../../runtime/spaces/driver.ts';
 import { asksForSpace, SpaceLeafServer } from '../../../runtime/spaces/leaves/server.ts';
 import { leavingError, MemberSpaces } from '../../../runtime/spaces/member-spaces.ts';
+import type { RightsSettings } from '../../../runtime/spaces/rights/space-rights.ts';
 import type { ApiSpace } from '../../types/api-spaces.ts';
 import { isComposing } from '../space/drafting.ts';
 import type { LocalSpace } from '../space/local-space.ts';
 import type { Space } from '../space/space-api.ts';
 import type { StoreHost } from '../space/store-host.ts';
 import type { SpacesFeature } from '../store.ts';
+import { LEAF_SPACES } from './refusing.ts';
 import type { CopySetting, runtimeOf, SpaceCopy } from './space-copy.ts';
 
 export interface MemberSpacesFeature extends SpacesFeature {
@@ -26,8 +32,9 @@ export interface MemberSpacesFeature extends SpacesFeature {
   observe(): ObservedSpaces | undefined;
 }
 
-export interface SpacesParts extends Pick<CopySetting, 'platform' | 'peers'> {
-  readonly limits: Partial<SpacesLimits>;
+export interface SpacesParts extends Pick<CopySetting, 'callsIn' | 'platform' | 'peers'> {
+  readonly rights: RightsSettings;
+  readonly limits: DriverLimits;
   /** The result of `preloadSpaces`. */
   readonly preloaded: typeof runtimeOf | undefined;
 }
@@ -35,15 +42,28 @@ export interface SpacesParts extends Pick<CopySetting, 'platform' | 'peers'> {
 /** For tests: under this key, the option `spaces` takes all of `SpacesLimits`. */
 export const LIMITS = Symbol.for('hearsay.spaces.limits');
 
-/** Returns the limits of the option `spaces`, and the other options. Throws `InvalidOption`. */
-export function splitSpaces(options: OpenOptions): [limits: Partial<SpacesLimits>, others: OpenOptions] {
+/** Returns the values of the option `spaces`, and the other options. Throws `InvalidOption`. */
+export function splitSpaces(options: OpenOptions): [limits: DriverLimits, others: OpenOptions] {
   if (typeof options !== 'object' || options === null || !('spaces' in options)) return [{}, options];
   const { spaces, ...others } = options;
   if (spaces === undefined) return [{}, others];
   check('spaces', spaces, typeof spaces === 'object' && spaces !== null, 'an object such as { loadedMax: 2000 }');
-  check('spaces', spaces, options.role !== 'leaf', 'omitted for a leaf, which has one space');
-  checkNames(spaces, ['loadedMax']);
-  const { loadedMax, [LIMITS]: limits = {} } = spaces as typeof spaces & { [LIMITS]?: Partial<SpacesLimits> };
+  check('spaces', spaces, options.role !== 'leaf', 'omitted for a leaf');
+  checkNames(spaces, ['loadedMax', 'zone', 'weight']);
+  const {
+    loadedMax,
+    zone,
+    weight,
+    [LIMITS]: forTests = {},
+  } = spaces as typeof spaces & { [LIMITS]?: Partial<SpacesLimits> };
+  const isZone =
+    zone === undefined || (isText(zone) && Buffer.byteLength(zone) <= ZONE_BYTES_MAX && !/\p{Cc}/u.test(zone));
+  check('spaces.zone', zone, isZone, `a string of at most ${ZONE_BYTES_MAX} bytes, without control characters`);
+  const isWeight =
+    weight === undefined || (typeof weight === 'number' && weight >= 1 / WEIGHT_STEPS && weight <= WEIGHT_MAX);
+  check('spaces.weight', weight, isWeight, 'a number from 0.001 to 1,000');
+  // Every member must compute with the value that is sent.
+  const limits = { ...forTests, site: { zone, weight: weight && Math.round(weight * WEIGHT_STEPS) / WEIGHT_STEPS } };
   if (loadedMax === undefined) return [limits, others];
   check('spaces.loadedMax', loadedMax, isCount(loadedMax, 1, 1_000_000), 'an integer from 1 to 1,000,000');
   return [{ ...limits, loadedMax }, others];
@@ -89,15 +109,18 @@ export function memberSpaces(space: LocalSpace, parts: SpacesParts): MemberSpace
     storage,
     logger: config.logger,
     limits,
+    rights: parts.rights,
     backup: clusterBackupOf,
     runtime: parts.preloaded?.(setting),
     importRuntime: async () => (await importRuntime())(setting),
     enabled: () => (node.guard = () => guard(host)),
   });
   const leaves = new SpaceLeafServer(node, member, config);
+  const lost = lostSpacesServer(node, member, config);
   return {
     open: async (name, options) => (await member.open(name, options)).store as unknown as Space,
     operator: member,
+    device: LEAF_SPACES.device,
     leaves,
     observe: () => {
       if (member.copies === null || node.state !== 'open') return undefined;
@@ -108,11 +131,15 @@ export function memberSpaces(space: LocalSpace, parts: SpacesParts): MemberSpace
     isReady: () => member.running.isInformed,
     status: () => leaves.status(),
     flush: () => member.flush(),
-    serverFor: (url) => (asksForSpace(url) ? leaves : undefined),
+    pathsChanged: (paths) => member.rights.pathsChanged(paths),
+    membersChanged: () => leaves.news.membersChanged(),
+    serverFor: (url) => (asksForSpace(url) ? leaves : url === `?${LOST_QUERY}` ? lost : undefined),
     checkLeave: () => member.running.driver?.machine.checkDrain(),
     leave: (options, next) => member.leave(options, next),
     close: () => {
       leaves.close();
+      member.rights.close();
+      lost.close();
       return member.running.stop();
     },
   };

@@ -14,6 +14,7 @@ import type { ExportedItem } from '../../../runtime/backup/export.ts';
 import type { Replication } from '../../../runtime/node/write.ts';
 import type { Emitter } from '../emitter.ts';
 import type { StoreEvents } from '../events.ts';
+import type { AgreementCalls } from '../features/feature.ts';
 import type { StoreStatus } from '../../types/status.ts';
 import type { Copies } from '../../types/data.ts';
 import type { ExportOptions, RefreshOptions, SessionOptions, SyncedOptions } from './calls.ts';
@@ -34,6 +35,8 @@ export interface SpaceBackend {
   readonly emitter: Emitter<BackendEvents>;
   /** The default of `WriteOptions.w`. */
   readonly w: Level | undefined;
+  /** A handle's own calls. Default: those of the space's feature. */
+  readonly agreement?: AgreementCalls | undefined;
   readonly isReady: boolean;
   /** True once the status will not change any more. */
   readonly isOver: boolean;

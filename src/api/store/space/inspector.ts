@@ -45,6 +45,7 @@ import { FINDABLE, find } from '../../../core/inspect/find.ts';
 import { pending } from '../../../core/inspect/pending.ts';
 import { listElements, listThings, thingsOf, wholeOf } from '../../../core/inspect/listing.ts';
 import { LIMIT_DEFAULT, LIMIT_MAX, prefixOf, ValueBudget, VALUES_BYTES } from '../../../core/inspect/place.ts';
+import { type Size, sizeOf } from '../../../core/inspect/size.ts';
 import type { Subject } from '../../../core/inspect/subject.ts';
 import { hasSpaces } from '../../../core/spaces/keys.ts';
 import type { Snapshot } from '../../../platform/storage/contract.ts';
@@ -215,6 +216,14 @@ export class Inspector {
     checkPage(options);
     if (!FINDABLE.includes(options.what)) throw invalidOption('what', `one of ${FINDABLE.join(', ')}`);
     return this.#slowly(find(this.#host.subject(), options), signal);
+  }
+
+  /** Counts the keys and bytes under the prefixes, as a quota does. Default: all keys. It reads all of them. */
+  size({
+    prefixes = [''],
+    signal,
+  }: { readonly prefixes?: readonly string[] | undefined } & SlowOptions = {}): Promise<Size> {
+    return this.#slowly(sizeOf(this.#host.subject(), prefixes), signal);
   }
 
   /**

@@ -125,9 +125,12 @@ export class LocalSpace implements SpaceBackend {
         batchClosed: (changed) => {
           this.#watches.batchClosed(changed);
           this.context.observer?.pathsChanged(changed);
+          for (const feature of this.#features) feature.pathsChanged?.(changed);
         },
         moved: () => this.#moved(),
-        members: () => this.#owner.membersChanged?.(),
+        members: () => {
+          for (const each of [this.#owner, ...this.#features]) each.membersChanged?.();
+        },
         presence: (word) => this.emitter.emitSafely('presence', word),
         livenessState: (peer, state) => this.#owner.suspected?.(peer, state !== 'alive'),
         failed: (error, lostCount) => this.#failed(error, lostCount),
@@ -310,7 +313,10 @@ export class LocalSpace implements SpaceBackend {
 
   /** Called after each turn of the event loop in which something happened. */
   #moved(): void {
-    if (this.readiness.moved(this.emitter.count('status') > 0)) this.emitStatus();
+    const isWatched = this.emitter.count('status') > 0;
+    let isChanged = this.readiness.moved(isWatched);
+    for (const feature of this.#features) if (feature.moved?.(isWatched)) isChanged = true;
+    if (isChanged) this.emitStatus();
   }
 
   emitStatus(): void {

@@ -6,6 +6,7 @@ import { Handles } from '../../../../crdts/handles.ts';
 import type { PresenceUpdate } from '../../../core/protocol/terms.ts';
 import type { BackupOptions } from '../../../runtime/backup/backup.ts';
 import type { ExportedItem } from '../../../runtime/backup/export.ts';
+import type { Coordinating } from '../../../runtime/coordination/coordination.ts';
 import { importItems, type ImportResult } from '../../../runtime/backup/import.ts';
 import { checkScope } from '../../../runtime/node/scope.ts';
 import type { Replication, Write } from '../../../runtime/node/write.ts';
@@ -30,7 +31,11 @@ type WriteMethods = 'with' | 'session' | 'flush' | 'import' | 'share';
  * An open space, from `Store.space`. It has the data methods of a store, which act on the space's own keys. Quorums count
  * the space's holders, and its status lists them as `members`.
  */
-export interface Space extends Handles<Write>, Pick<SpaceApi, ReadMethods | WriteMethods>, AsyncDisposable {
+export interface Space
+  extends Handles<Write>,
+    Coordinating,
+    Pick<SpaceApi, ReadMethods | WriteMethods>,
+    AsyncDisposable {
   readonly name: string;
   /** See `Store.batch`. A write to another space inside it throws `CrossSpaceBatch`. */
   batch(compose: (space: this) => unknown): Write;
@@ -46,7 +51,7 @@ export interface Space extends Handles<Write>, Pick<SpaceApi, ReadMethods | Writ
   once<Name extends keyof SpaceEvents>(name: Name, listener: (...values: SpaceEvents[Name]) => void): this;
   off<Name extends keyof SpaceEvents>(name: Name, listener: (...values: SpaceEvents[Name]) => void): this;
   /**
-   * Ends this handle's watches, waits until its writes are durable, and lets the space be unloaded. The handle then
+   * Ends this handle's watches and workers, releases its leases, waits until its writes are durable, and lets the space be unloaded. The handle then
    * throws `StorageClosed`. Other handles of the space stay open. Idempotent.
    */
   close(): Promise<void>;
@@ -57,10 +62,24 @@ type Listener<Name extends keyof StoreEvents> = (...values: BackendEvents[Name])
 export class SpaceApi extends Handles<Write> {
   readonly #backend: SpaceBackend;
 
+  /** Returns a handle for a linearizable key, with compare-and-set. See docs/guides/AGREEMENT.md. */
+  readonly agreed: Coordinating['agreed'];
+  /** Runs a function while holding a lease that no other caller in the cluster holds. */
+  readonly lock: Coordinating['lock'];
+  /** Returns a handle for the lease that `lock` uses, to hold it without a function or to see who holds it. */
+  readonly lease: Coordinating['lease'];
+  /** Returns a handle for a work queue with at-least-once delivery. */
+  readonly queue: Coordinating['queue'];
+
   /** Internal: use `open`. */
   constructor(backend: SpaceBackend) {
     super(backend.host);
     this.#backend = backend;
+    const calls = (): Coordinating => (backend.agreement ?? backend.host.context!.features.agreement!).calls;
+    this.agreed = (key) => calls().agreed(key);
+    this.lock = (name, run, options) => calls().lock(name, run, options);
+    this.lease = (name) => calls().lease(name);
+    this.queue = (name) => calls().queue(name);
   }
 
   // ---------------------------------------------------------------- writing

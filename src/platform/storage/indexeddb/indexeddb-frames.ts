@@ -30,6 +30,8 @@ export interface DatabaseOptions {
    * it unchanged.
    */
   readonly storeId?: StoreId | undefined;
+  /** If true, a missing store throws `StorageCleared`, and is not created. */
+  readonly mustExist?: boolean | undefined;
   /** Called if the store is found to be deleted or taken over outside of a read or write. */
   readonly lost?: ((error: HearsayError) => void) | undefined;
 }
@@ -237,7 +239,7 @@ export class Database {
     request.onupgradeneeded = ({ oldVersion }) => {
       if (oldVersion > 0) return;
       // The store was deleted. Do not leave an empty one in its place.
-      if ((isGone = this.#storeId !== undefined)) return request.transaction?.abort();
+      if ((isGone = this.#options.mustExist ?? this.#storeId !== undefined)) return request.transaction?.abort();
       request.result.createObjectStore(FRAMES);
       request.result.createObjectStore(OWNER).put(randomName(), STORE_ID_KEY);
     };

@@ -18,7 +18,7 @@ import type { Storage } from '../contract.ts';
 import { CorruptStorage } from '../integrity/corrupt-storage.ts';
 import { copyLmdb, emptyLog, finishLmdb } from './data-file.ts';
 import { DATA_FILE } from './directory.ts';
-import { RECORDS, SPACES_FORMAT } from './format.ts';
+import { RECORDS, SPACES_FORMATS } from './format.ts';
 import { openLmdb } from './lmdb.ts';
 import { FORMAT_KEY } from '../integrity/lmdb-file.ts';
 import { type DirectoryLock, lockDirectory } from './lock.ts';
@@ -127,7 +127,9 @@ async function salvage(dir: string, workDir: string, settle: Settle): Promise<vo
     }
     if (from.isLogCorrupt) gaps.push({ start: '', end: KEYS_END });
     await to.commit();
-    await settle(to, gaps, Buffer.from(from.rootEntries.get(FORMAT_KEY) ?? []).toString('latin1') === SPACES_FORMAT);
+    const format = Buffer.from(from.rootEntries.get(FORMAT_KEY) ?? []).toString('latin1');
+    const hasSpaces = SPACES_FORMATS.some((each) => each === format);
+    await settle(to, gaps, hasSpaces);
   } finally {
     await to.close();
     await from.close();

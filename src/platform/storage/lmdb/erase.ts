@@ -1,26 +1,64 @@
-/** Removes a store's files. The directory stays, and so does everything else in it. */
-import { rm } from 'node:fs/promises';
-import { join } from 'node:path';
+/** Removes a store's files, and those of its spaces. The directory stays, and so does everything else in it. */
+import { rm, rmdir, writeFile } from 'node:fs/promises';
+import { dirname, join } from 'node:path';
 import { HearsayError } from '../../../../crdts/error.ts';
 import { syncDirectory } from '../fsync.ts';
 import { forgetLeft } from '../integrity/clean-shutdown.ts';
 import { storageFailed } from '../storage-errors.ts';
 import { LogFilesOfDirectory } from '../wal/log-files.ts';
 import { WORK_DIR } from './compact.ts';
-import { DATA_FILE } from './directory.ts';
+import { DATA_FILE, statOf } from './directory.ts';
 import { lockDirectory } from './lock.ts';
 import { LOCK_FILE } from './reader-table.ts';
+import { DESTROYED_FILE, SPACES_DIR, spaceDirectories } from './space-directories.ts';
 
 /** The store must be closed. Throws `StorageLocked` if it has been opened again, or `StorageFailed`. */
-export async function eraseLmdb(dir: string): Promise<void> {
+export function eraseLmdb(dir: string): Promise<void> {
+  return whileLocked(dir, () => eraseAll(dir));
+}
+
+/** Completes an `eraseLmdb` that was interrupted, if there was one. Call it before opening the store. */
+export async function finishErasure(dir: string): Promise<void> {
+  const isBegun = (): boolean => statOf(join(dir, DESTROYED_FILE)) !== undefined;
+  if (isBegun()) await whileLocked(dir, async () => (isBegun() ? eraseAll(dir) : undefined));
+}
+
+/** Removes the directory of a closed space, if it exists. Throws like `eraseLmdb`. */
+export async function eraseSpaceDirectory(dir: string): Promise<void> {
+  if (statOf(dir) === undefined) return;
+  await whileLocked(dir, async () => {
+    await rm(dir, { recursive: true, force: true });
+    await syncDirectory(dirname(dir));
+  });
+}
+
+async function eraseAll(dir: string): Promise<void> {
+  const [parent, marker, spaces] = [join(dir, SPACES_DIR), join(dir, DESTROYED_FILE), spaceDirectories(dir)];
+  const isMarked = spaces.length > 0 || statOf(marker) !== undefined;
+  if (isMarked) {
+    await writeFile(marker, '');
+    await syncDirectory(parent);
+  }
+  // The data file goes first: without it, the directory opens as a new store.
+  for (const name of [DATA_FILE, LOCK_FILE, join(WORK_DIR, DATA_FILE)]) await rm(join(dir, name), { force: true });
+  await new LogFilesOfDirectory(dir).remove();
+  await forgetLeft(dir);
+  await syncDirectory(dir);
+  if (isMarked) {
+    for (const space of spaces) await rm(space, { recursive: true, force: true });
+    await syncDirectory(parent);
+    await rm(marker);
+    // A marker that came back after a power cut would erase the next user's store.
+    await syncDirectory(parent);
+  }
+  await rmdir(parent).catch(() => {});
+}
+
+async function whileLocked(dir: string, erase: () => Promise<void>): Promise<void> {
   try {
     const lock = await lockDirectory(dir);
     try {
-      // The data file goes first: without it, the directory opens as a new store.
-      for (const name of [DATA_FILE, LOCK_FILE, join(WORK_DIR, DATA_FILE)]) await rm(join(dir, name), { force: true });
-      await new LogFilesOfDirectory(dir).remove();
-      await forgetLeft(dir);
-      await syncDirectory(dir);
+      await erase();
     } finally {
       await lock.release();
     }

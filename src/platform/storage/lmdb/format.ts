@@ -12,6 +12,7 @@
  *     hearsay 3    an optional WAL, and grouped dot-index entries (crdts/dot-index.ts)
  *     hearsay 4    the same, once a large counter is split (crdts/large-counters.ts)
  *     hearsay 5    the same, once spaces are enabled (src/core/spaces/keys.ts)
+ *     hearsay 6    the same, once the number of copies has changed: holder lists then name it
  */
 import { closeSync, openSync, readSync } from 'node:fs';
 import { HearsayError } from '../../../../crdts/error.ts';
@@ -23,14 +24,15 @@ import type { Records, Root } from './lmdb-tree.ts';
 /** The named database that holds all data. */
 export const RECORDS = 'records';
 /** Raise it when older code could misread what newer code writes. */
-const FORMAT_VERSION = 5;
+const FORMAT_VERSION = 6;
 /** A store has this format until it needs a later one, so that older releases can open it. */
 const FORMAT = 'hearsay 3';
-export const SPACES_FORMAT = 'hearsay 5';
-/** The later formats, each with the first letters of the keys that need it. */
+export const SPACES_FORMATS = ['hearsay 5', 'hearsay 6'] as const;
+/** The later formats, each with the prefixes of the keys that need it. */
 const LATER_FORMATS = [
-  { letters: 'n', format: 'hearsay 4' },
-  { letters: 'SDP', format: SPACES_FORMAT },
+  { prefixes: ['n'], format: 'hearsay 4' },
+  { prefixes: ['S', 'D', 'P'], format: SPACES_FORMATS[0] },
+  { prefixes: ['Pv'], format: SPACES_FORMATS[1] },
 ];
 /** Stored as the format while a store is being built. */
 const UNFINISHED = 'hearsay unfinished';
@@ -111,9 +113,9 @@ export function upgradesFrom(
 
 /** Gives an unfinished store the oldest format that can hold its records. */
 export function markFinished(root: Root, records: Records | undefined): void {
-  const isUsed = (letter: string): boolean =>
-    [...(records?.getKeys({ start: letter, limit: 1 }) ?? [])].some((key) => key.startsWith(letter));
-  writeFormat(root, LATER_FORMATS.findLast(({ letters }) => letters.split('').some(isUsed))?.format ?? FORMAT);
+  const isUsed = (prefix: string): boolean =>
+    [...(records?.getKeys({ start: prefix, limit: 1 }) ?? [])].some((key) => key.startsWith(prefix));
+  writeFormat(root, LATER_FORMATS.findLast(({ prefixes }) => prefixes.some(isUsed))?.format ?? FORMAT);
 }
 
 function writeFormat(root: Root, format: string): void {

@@ -52,7 +52,7 @@ export interface LmdbSettings {
   /** The format to store with the first write, or null if the stored format is current. */
   readonly newFormat: string | null;
   /** The formats above the stored one, in ascending order. Each is stored before the first key with one of its letters. */
-  readonly laterFormats: readonly { readonly letters: string; readonly format: string }[];
+  readonly laterFormats: readonly { readonly prefixes: readonly string[]; readonly format: string }[];
   /** Set if the file has not been checked for corruption yet. It checks pages on demand until the full check ends. */
   readonly ahead?: PageLookahead | undefined;
   /** Runs once, after LMDB is closed. */
@@ -199,13 +199,14 @@ export class LmdbTree implements Tree {
   // ---------------------------------------------------------------- writing
 
   raisesFormat(key: Key): boolean {
+    let isRaised = false;
     for (const later of this.#laterFormats) {
-      if (!later.letters.includes(key[0] as string)) continue;
+      if (!later.prefixes.some((prefix) => key.startsWith(prefix))) continue;
       this.#newFormat = later.format;
       this.#laterFormats = this.#laterFormats.slice(this.#laterFormats.indexOf(later) + 1);
-      return true;
+      isRaised = true;
     }
-    return false;
+    return isRaised;
   }
 
   /**

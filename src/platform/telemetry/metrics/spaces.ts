@@ -84,9 +84,9 @@ export const SPACES: readonly Metric[] = [
   ),
   gauge(
     'placement_moves',
-    'Unfinished moves of slots in the cluster, as this member sees them: in, out or removed.',
+    'Unfinished moves of slots in the cluster, as this member sees them: in, out, removed or copies.',
     ofSpaces(({ moves }) =>
-      labelled('direction', ['in', 'out', 'removed'], (direction) =>
+      labelled('direction', ['in', 'out', 'removed', 'copies'], (direction) =>
         moves.reduce((sum, group) => sum + (group.direction === direction ? group.slots : 0), 0),
       ),
     ),

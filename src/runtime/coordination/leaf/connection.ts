@@ -25,6 +25,9 @@ const QUIET_MS = 10_000;
 const SENT_BYTES_MAX = 256 * 1024;
 
 export interface AgreementConnectionParts extends MemberDialParts {
+  /** Undefined for the default space. */
+  readonly space?: string | undefined;
+  readonly isLinked?: boolean;
   /** Identifies the token that `dial` uses. */
   readonly tokenId: unknown;
   /** How many ticks the member has to answer a dial or a ping. */
@@ -59,6 +62,7 @@ export class AgreementConnection {
   readonly #dial: MemberDial;
   #failure: HearsayError | undefined;
   #isRetired = false;
+  #isEntering = false;
   #lastId = 0;
   /** Of the requests in `#sent`. */
   #requestCount = 0;
@@ -127,7 +131,11 @@ export class AgreementConnection {
   }
 
   #opened(connection: Connection): void {
-    connection.onClose = (code, reason) => this.#fail(code, `The member closed the connection (${code}: ${reason})`);
+    connection.onClose = (code, reason) => {
+      // An older member cannot decode `enter`.
+      const isOld = this.#isEntering && code === 'Malformed';
+      this.#fail(isOld ? 'VersionMismatch' : code, `The member closed the connection (${code}: ${reason})`);
+    };
     connection.onProgress = () => this.#markReceived();
     connection.onMessage = (bytes) => {
       this.#markReceived();
@@ -158,7 +166,16 @@ export class AgreementConnection {
   #receive(message: MemberMessage): void {
     if (message.type === 'pong') return;
     if (message.type === 'hello') {
-      if (message.node !== this.#parts.node) return this.#fail('DialFailed', "Another node has the member's address.");
+      const { node, space, isLinked } = this.#parts;
+      // A space's link may lead through the member at this address to a holder.
+      const mayDiffer = space !== undefined && isLinked === true;
+      if (message.node !== node && !mayDiffer)
+        return this.#fail('DialFailed', "Another node has the member's address.");
+      this.#isEntering = space !== undefined && !this.#isEntering;
+      if (this.#isEntering) {
+        this.#askedTicks = 0;
+        return this.#sendMessage({ type: 'enter', space: space! });
+      }
       this.scope = message.scope;
       return this.#parts.greeted();
     }

@@ -165,7 +165,8 @@ export class LeafGateway implements Gateway {
     if (status.state.startsWith('clos')) this.#close();
     this.#members.update(status);
     // The list is empty if the store has never had a token.
-    const prefixes = status.signIn?.read.length ? status.signIn.read : [''];
+    const readable = status.signIn?.read.length ? status.signIn.read : [''];
+    const prefixes = /^(NotPermitted|SpaceDeleted)$/.test(status.space?.refusal?.code ?? '') ? [] : readable;
     if (JSON.stringify(prefixes) === this.#rights) return;
     this.#rights = JSON.stringify(prefixes);
     this.#loaded = this.#views.restrict(prefixes);

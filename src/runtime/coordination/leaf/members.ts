@@ -7,6 +7,7 @@ import { Changes } from '../../../platform/system/changes.ts';
 import type { Timers } from '../../../platform/system/timers.ts';
 import type { DialOnce } from '../../../platform/transport/contract.ts';
 import { backoffMs } from '../../../core/cluster/backoff.ts';
+import { spaceDeleted } from '../../../core/cluster/space-name.ts';
 import { type MemberRoute, type MemberTarget, routesTo } from '../../../platform/transport/member-dial.ts';
 import { AgreementConnection, TICK_MS } from './connection.ts';
 
@@ -15,6 +16,12 @@ export interface LeafConnectivity {
   readonly state: string;
   readonly node: string;
   readonly cluster: string | null;
+  /** Absent in the default space. */
+  readonly space?: {
+    readonly name: string;
+    readonly state: string;
+    readonly refusal: { readonly code: string; readonly message: string } | null;
+  };
   readonly peers: { readonly targets: readonly MemberTarget[] };
   readonly signIn?: {
     readonly isNeeded: boolean;
@@ -158,7 +165,9 @@ export class Members {
 
   /** Dials a member if it can. Returns the time after which to try again, if nothing changes before. */
   #connect(): number {
-    const { signIn } = this.#connectivity;
+    const { signIn, space } = this.#connectivity;
+    if (space?.state === 'deleted') throw spaceDeleted(space.name);
+    if (space?.refusal?.code === 'NotPermitted') throw new HearsayError('NotPermitted', space.refusal.message);
     if (signIn?.isNeeded === true) {
       const code =
         signIn.reason === 'TokenExpired' || signIn.reason === 'TokenRevoked' ? signIn.reason : 'TokenRequired';
@@ -171,7 +180,12 @@ export class Members {
     const pauseMs = isOld ? PAUSE_MS_MAX : backoffMs(this.#failureCount, PAUSE_MS_MIN, PAUSE_MS_MAX);
     const leftMs = failure === undefined ? 0 : failure.ms + pauseMs - this.timers.now();
     if (leftMs <= 0) this.#open(route);
-    else if (isOld) {
+    else if (isOld && space !== undefined) {
+      throw new HearsayError(
+        'AgreementRefused',
+        'The member does not support agreement in spaces. Upgrade every member.',
+      );
+    } else if (isOld) {
       const text = 'The member does not support agreement. Upgrade every member, then run `hearsay agreement init`.';
       throw new HearsayError('AgreementOff', text);
     }
@@ -182,6 +196,7 @@ export class Members {
     const openedMs = this.timers.now();
     const connection: AgreementConnection = new AgreementConnection({
       ...route,
+      space: this.#connectivity.space?.name,
       dial: this.#dial(this.#connectivity),
       tokenId: this.#connectivity.signIn?.tokenId,
       timeoutTicks: this.#timeoutTicks,

@@ -3,9 +3,13 @@
  * dial succeeds only once a holder has answered, so the leaf's replica never sees any other connection.
  */
 import { HearsayError } from '../../../../crdts/error.ts';
+import { NO_ACCESS, type SpaceAccess } from '../../../core/cluster/space-grants.ts';
 import {
+  decodeAccess,
   decodeAnswer,
+  decodeMembers,
   encodeRequest,
+  type Holder,
   NO_KEY,
   SPACE_QUERY,
   type SpaceAnswer,
@@ -18,11 +22,13 @@ import { withQuery } from '../../../platform/transport/member-dial.ts';
 export type Ending = readonly [code: string, reason: string];
 
 const TOO_OLD: Ending = ['VersionMismatch', 'This member does not support spaces. Upgrade it, or join another one.'];
-const MALFORMED: Ending = ['Malformed', 'The member sent an invalid holder list.'];
+const MALFORMED: Ending = ['Malformed', 'The member sent an invalid list of members or invalid rights.'];
 
 /** The callbacks for one connection. */
 export interface Preamble {
   readonly request: SpaceRequest;
+  /** The member has said what the leaf may do. Returns why the connection may not be used, or null. */
+  readonly allowed: (access: SpaceAccess) => Ending | null;
   /** Returns why the connection may not be used, or null. It may cancel the dial. */
   readonly answered: (answer: SpaceAnswer, bytes: Uint8Array) => Ending | null;
   /** The connection is about to be passed on. */
@@ -32,11 +38,13 @@ export interface Preamble {
 export interface SpaceDialParts {
   /** Called for each connection, after its handshake. */
   readonly begin: () => Preamble;
+  /** A member has listed the members' addresses in `bytes`. */
+  readonly listed: (members: readonly Holder[], bytes: Uint8Array) => void;
   /** A dial has failed, or a connection has closed. `preamble` is set if the connection had been passed on. */
   readonly ended: (ending: Ending, preamble?: Preamble) => void;
 }
 
-export function spaceDial(dial: DialOnce, { begin, ended }: SpaceDialParts): DialOnce {
+export function spaceDial(dial: DialOnce, { begin, listed, ended }: SpaceDialParts): DialOnce {
   return (url, opened, failed) => {
     let isOver = false;
     let waiting: Connection | undefined;
@@ -53,21 +61,38 @@ export function spaceDial(dial: DialOnce, { begin, ended }: SpaceDialParts): Dia
     const connected = (inner: Connection): void => {
       const preamble = begin();
       let outer: Connection | undefined;
+      let access: SpaceAccess | null = null;
       waiting = inner;
       inner.onProgress = () => outer?.onProgress?.();
       inner.onClose = (...ending) => {
+        // A member of an earlier release only refuses.
+        if (!isOver && access === null && ending[0] === 'NotPermitted') preamble.allowed(NO_ACCESS);
         if (outer === undefined) return fail(ending);
         outer.onClose(...ending);
         ended(ending, preamble);
       };
       inner.onMessage = (bytes) => {
+        let members: Holder[] | null;
+        try {
+          members = decodeMembers(bytes);
+        } catch {
+          return inner.close(...MALFORMED);
+        }
+        if (members !== null) return listed(members, bytes);
         if (outer !== undefined) return outer.onMessage(bytes);
         if (bytes.length === 1 && bytes[0] === NO_KEY) return;
+        if (isOver) return;
+        const isFirst = access === null;
         let answer: SpaceAnswer | null;
         try {
+          access ??= decodeAccess(bytes);
           answer = decodeAnswer(bytes);
         } catch {
           return fail(MALFORMED);
+        }
+        if (isFirst && access !== null) {
+          const ending = preamble.allowed(access);
+          return ending === null ? undefined : fail(ending);
         }
         if (answer === null) return fail(TOO_OLD);
         const refusal = preamble.answered(answer, bytes);

@@ -8,16 +8,19 @@
  *
  * ⚑ leaf-serving: a leaf syncs only with a serving holder. A pending one may lack data, and may never become ready.
  *
+ * The member that the leaf has dialled decides its rights, and closes the connection when they change.
+ *
  * Limits: the port limits the connections that it accepts. A holder also takes up to `connectionsMax` relayed leaves.
  */
 import { HearsayError } from '../../../../crdts/error.ts';
 import { FairShare, userOf } from '../../../core/cluster/fair-share.ts';
-import { grantIn, spaceNotCovered } from '../../../core/cluster/space-grants.ts';
+import { spaceNotCovered } from '../../../core/cluster/space-grants.ts';
 import { checkSpaceName } from '../../../core/cluster/space-name.ts';
-import type { ListedLeaf } from '../../mesh/arrivals.ts';
+import type { ListedLink } from '../../mesh/arrivals.ts';
 import { FRAME_BYTES_MAX } from '../../../core/protocol/messages.ts';
 import {
   decodeRequest,
+  encodeAccess,
   encodeAnswer,
   type Holder,
   NO_KEY,
@@ -34,13 +37,15 @@ import type { Config } from '../../options/options.ts';
 import { provenOf } from '../../leaves/proven.ts';
 import type { AttachedLeaf } from '../contract.ts';
 import type { MemberSpaces } from '../member-spaces.ts';
+import { grantFrom } from '../rights/space-rights.ts';
+import { MemberNews } from './member-news.ts';
 import { decodeVisitor, encodeVisitor, relay, type Visitor } from './relay.ts';
 
 /** The time allowed between the handshake and the request. */
 const REQUEST_MS = 15_000;
 /** Leaves return at once when a holder list changes, often before it is durable. They wait this long for it. */
 const SETTLING = { pauseMs: 20, triesMax: 50 } as const;
-const CONNECTIONS_DEFAULT = 10_000;
+export const CONNECTIONS_DEFAULT = 10_000;
 /** The characters of addresses in one answer. A leaf needs only a few holders. */
 const ADDRESS_CHARS_MAX = 8_192;
 
@@ -50,7 +55,7 @@ const FIRST_NUMBER = 10 ** 12;
 interface Visit extends Visitor {
   readonly number: number;
   readonly sinceMs: number;
-  /** Undefined while the space is loading. */
+  /** Undefined while the space is loading, and if the leaf is relayed. */
   attached?: AttachedLeaf;
 }
 
@@ -58,10 +63,11 @@ interface Visit extends Visitor {
 export const asksForSpace = (url = ''): boolean => url.split('?', 2)[1]?.split('&').includes(SPACE_QUERY) ?? false;
 
 export class SpaceLeafServer {
+  readonly news: MemberNews;
   /** The leaves that sync with this member, oldest first. */
   readonly #visits = new Set<Visit>();
   #visitCount = 0;
-  #relayedCount = 0;
+  readonly #relayed = new Set<Visit>();
   readonly #node: Node;
   readonly #spaces: MemberSpaces;
   readonly #config: Config;
@@ -70,8 +76,11 @@ export class SpaceLeafServer {
   readonly #tunnels: FairShare;
   /** The connections that are waiting or relayed. The others belong to the replicas of their spaces. */
   readonly #own = new Set<Connection>();
+  /** Aborted when a connection from the port ends. */
+  readonly #lives = new WeakMap<Connection, AbortController>();
 
   constructor(node: Node, spaces: MemberSpaces, config: Config) {
+    this.news = new MemberNews(node);
     this.#node = node;
     this.#spaces = spaces;
     this.#config = config;
@@ -89,13 +98,20 @@ export class SpaceLeafServer {
 
   #admitted(connection: Connection): void {
     const timer = setTimeout(() => connection.close('Silence', 'The leaf named no space.'), REQUEST_MS).unref();
-    this.#hold(connection, () => clearTimeout(timer));
+    const life = new AbortController();
+    this.#lives.set(connection, life);
+    this.#hold(connection, () => {
+      clearTimeout(timer);
+      life.abort(null);
+    });
     connection.onMessage = (bytes) => {
       clearTimeout(timer);
       expectSilence(connection);
-      void this.#serve(connection, () => {
+      void this.#serve(connection, async () => {
         const request = decodeRequest(bytes);
-        return [this.#visitorOf(connection, request), request.linked];
+        const visitor = await this.#visitorOf(connection, request, life.signal);
+        if (request.readsMembers) this.news.add(connection, life.signal);
+        return [visitor, request.linked];
       });
     };
   }
@@ -109,7 +125,7 @@ export class SpaceLeafServer {
     if (!claim.take()) return refuse();
     this.#hold(tunnel, () => claim.release());
     expectSilence(tunnel);
-    void this.#serve(tunnel, () => [visitor, null]);
+    void this.#serve(tunnel, async () => [visitor, null]);
   }
 
   #hold(connection: Connection, closed?: () => void): void {
@@ -121,7 +137,8 @@ export class SpaceLeafServer {
   }
 
   /** The rights come first, so that a leaf learns nothing about a space that its token does not cover. */
-  #visitorOf(connection: Connection, { name: space, cluster }: SpaceRequest): Visitor {
+  async #visitorOf(connection: Connection, request: SpaceRequest, signal: AbortSignal): Promise<Visitor> {
+    const { name: space, cluster, readsAccess } = request;
     checkSpaceName(space);
     const own = this.#node.cluster;
     // A leaf that met a member before it had a cluster has that member's id instead.
@@ -130,18 +147,24 @@ export class SpaceLeafServer {
     const address = connection.remote;
     const proven = provenOf(connection);
     if (proven === undefined) return { space, address };
-    const rights = proven.grant && grantIn(proven.grant, space);
-    if (!rights) throw spaceNotCovered(space);
-    const { spaces: _, ...grant } = rights;
+    const token = proven.grant;
+    if (token === undefined) throw spaceNotCovered(space);
+    const refusal = this.#admission.refusalOf(token);
+    if (refusal !== undefined) throw refusal;
+    const changed = (): void => connection.close('PrefixesChanged', "The leaf's rights have changed. Reconnect.");
+    const access = await this.#spaces.rights.access(token, space, { signal, changed });
+    if (readsAccess && !signal.aborted) connection.send(encodeAccess(access));
+    // A leaf of an earlier release goes by its token, and would sync nothing.
+    if (!readsAccess && access.isFromApp) throw spaceNotCovered(space);
+    const { spaces: _, ...grant } = grantFrom(token, space, access);
     return { space, address, proof: { node: proven.node, grant } };
   }
 
   /** `read` returns the leaf and the members that it is linked to, or null if it may not be relayed. Never rejects. */
-  async #serve(connection: Connection, read: () => [Visitor, readonly string[] | null]): Promise<void> {
+  async #serve(connection: Connection, read: () => Promise<[Visitor, readonly string[] | null]>): Promise<void> {
     try {
-      const [visitor, linked] = read();
-      // A tunnel opens within a call to `Spaces`, which must return before it is called again.
-      await Promise.resolve();
+      // A tunnel opens within a call to `Spaces`, which must return before it is called again. The wait ensures that.
+      const [visitor, linked] = await read();
       for (let tries = 0; this.#own.has(connection); tries++) {
         const refusal = visitor.proof && this.#admission.refusalOf(visitor.proof.grant);
         if (refusal !== undefined) throw refusal;
@@ -172,17 +195,23 @@ export class SpaceLeafServer {
   #relay(connection: Connection, visitor: Visitor, holder: string): boolean {
     const tunnel = this.#spaces.tunnel(holder, 'leaf', encodeVisitor(visitor));
     if (tunnel === undefined) return false;
-    this.#relayedCount++;
+    const visit = this.#visitOf(visitor);
+    this.#relayed.add(visit);
     relay(connection, tunnel, () => {
-      this.#relayedCount--;
+      this.#relayed.delete(visit);
+      this.#lives.get(connection)?.abort(null);
       this.#own.delete(connection);
     });
     return true;
   }
 
+  #visitOf(visitor: Visitor): Visit {
+    return { ...visitor, number: FIRST_NUMBER + this.#visitCount++, sinceMs: Date.now() };
+  }
+
   async #attach(inner: Connection, visitor: Visitor): Promise<void> {
     const { space, address, proof } = visitor;
-    const visit: Visit = { ...visitor, number: FIRST_NUMBER + this.#visitCount++, sinceMs: Date.now() };
+    const visit = this.#visitOf(visitor);
     let isAnswered = false;
     let missed: [code: string, reason: string] | undefined;
     const outer: Connection = {
@@ -217,10 +246,8 @@ export class SpaceLeafServer {
   /** Returns false, and closes the connection, if there is no list to send. */
   #answer(connection: Connection, space: string): boolean {
     const quorums = this.#spaces.quorumsOf(space);
-    const { copies } = this.#spaces;
     const node = this.#node.id;
-    const bytes =
-      quorums && copies && encodeAnswer({ node, copies, list: quorums.list, holders: this.#holders(quorums.listed) });
+    const bytes = quorums && encodeAnswer({ node, ...quorums.forLeaf(), holders: this.#holders(quorums.listed) });
     if (bytes && bytes.length <= FRAME_BYTES_MAX) {
       connection.send(bytes);
       return true;
@@ -241,22 +268,24 @@ export class SpaceLeafServer {
 
   status(): { readonly spaceLeaves?: { readonly attached: number; readonly relayed: number } } {
     if (this.#spaces.copies === null) return {};
-    return { spaceLeaves: { attached: this.#visits.size, relayed: this.#relayedCount } };
+    return { spaceLeaves: { attached: this.#visits.size, relayed: this.#relayed.size } };
   }
 
-  /** The leaves that sync with this member, oldest first. */
-  attached(): ListedLeaf[] {
+  /** The links that sync with this member, and then those that it relays, each oldest first. */
+  links(): ListedLink[] {
     const linksOf = new Map<Node, ReadonlyMap<LinkId | void, LinkStatus>>();
-    return [...this.#visits].flatMap(({ space, address, proof, number, sinceMs, attached }) => {
-      if (attached === undefined) return [];
-      const { node, link } = attached;
+    const statusOf = ({ node, link }: AttachedLeaf): LinkStatus | undefined => {
       if (!linksOf.has(node)) linksOf.set(node, new Map(node.status().links.map((each) => [each.link, each])));
       const status = linksOf.get(node)?.get(link);
-      if (status?.role !== 'leaf') return [];
-      return [
-        { status: { ...status, link: number }, arrival: { address, sinceMs, grant: proof?.grant ?? null }, space },
-      ];
-    });
+      return status?.role === 'leaf' ? status : undefined;
+    };
+    const loaded = [...this.#visits].filter(({ attached }) => attached !== undefined);
+    return [...loaded, ...this.#relayed].map(({ space, address, proof, number, sinceMs, attached }) => ({
+      link: number,
+      arrival: { address, sinceMs, grant: proof?.grant ?? null, node: proof?.node },
+      space,
+      status: attached && (() => statusOf(attached)),
+    }));
   }
 
   /** Closes the connections that no space owns. */

@@ -11,6 +11,7 @@
 
 import type { OrderedStore } from '../../../../crdts/store.ts';
 import type { MemberEntry } from '../../../core/cluster/membership.ts';
+import type { SpaceAccess } from '../../../core/cluster/space-grants.ts';
 import { spaceDeleted } from '../../../core/cluster/space-name.ts';
 import { decodeAnswer, LINKED_MAX, type SpaceAnswer } from '../../../core/protocol/space-preamble.ts';
 import type { Replica } from '../../../core/replica/replica.ts';
@@ -21,6 +22,8 @@ import { isRefusal } from '../../../platform/transport/redial.ts';
 import type { Network, NetworkOptions } from '../../mesh/network.ts';
 import { now } from '../../node/node.ts';
 import { type Ending, type Preamble, spaceDial } from './dial.ts';
+import { KnownRights } from './known-rights.ts';
+import { SpareMembers } from './spare-members.ts';
 
 /** The latest answer, so that the leaf knows the holders when it starts. */
 const ANSWER_KEY = 'h\0\0l';
@@ -44,18 +47,24 @@ export interface SpaceStatus {
 export class SpaceLeaf {
   /** For `ReplicaOptions.space`. */
   readonly options: ReturnType<typeof spaceOptions>;
+  readonly rights: KnownRights;
   readonly #name: string;
+  readonly #storage: OrderedStore;
   /** The holder of each open link. */
   readonly #links = new Map<Preamble, string>();
   #answer: SpaceAnswer | null = null;
   #quorums: Quorums | null = null;
   #refusal: SpaceStatus['refusal'] = null;
+  /** Undefined if the space uses the connections of a store, which knows all members. */
+  #spares: SpareMembers | undefined;
   #parts!: NetworkOptions;
   #network!: Network;
   #replica!: SpaceReplica;
 
   constructor(name: string, storage: OrderedStore) {
     this.#name = name;
+    this.#storage = storage;
+    this.rights = new KnownRights(name, storage);
     this.#load(storage.get(ANSWER_KEY));
     this.options = spaceOptions({
       name,
@@ -95,8 +104,14 @@ export class SpaceLeaf {
     this.#parts = parts;
     parts.node.change((replica) => (this.#replica = new SpaceReplica(replica as Replica)));
     const wrapDial = (dial: DialOnce): DialOnce =>
-      spaceDial(dial, { begin: () => this.#begin(), ended: (...values) => this.#ended(...values) });
-    return (this.#network = create({ ...parts, wrapDial }));
+      spaceDial(dial, {
+        begin: () => this.#begin(),
+        listed: (...values) => this.#spares?.learn(...values),
+        ended: (...values) => this.#ended(...values),
+      });
+    const { mesh } = (this.#network = create({ ...parts, wrapDial }));
+    this.#spares = mesh && new SpareMembers(this.#storage, parts.node, mesh);
+    return this.#network;
   }
 
   get status(): SpaceStatus {
@@ -110,8 +125,16 @@ export class SpaceLeaf {
   #begin(): Preamble {
     const { node, signIn } = this.#parts;
     const token = signIn?.token;
+    const tokenId = this.rights.claims?.id;
     const preamble: Preamble = {
-      request: { name: this.#name, cluster: node.cluster, linked: [...this.#links.values()].slice(0, LINKED_MAX) },
+      request: {
+        name: this.#name,
+        cluster: node.cluster,
+        linked: [...this.#links.values()].slice(0, LINKED_MAX),
+        readsAccess: true,
+        readsMembers: this.#spares !== undefined,
+      },
+      allowed: (access) => (tokenId === this.rights.claims?.id ? this.#allowed(access) : NEW_TOKEN),
       answered: (answer, bytes) => (token === signIn?.token ? this.#answered(answer, bytes) : NEW_TOKEN),
       opened: (holder) => {
         this.#links.set(preamble, holder);
@@ -120,6 +143,15 @@ export class SpaceLeaf {
       },
     };
     return preamble;
+  }
+
+  #allowed(access: SpaceAccess): Ending | null {
+    try {
+      if (this.rights.learn(access, this.#parts.node)) this.#parts.changed();
+      return null;
+    } catch (error) {
+      return ['Lost', (error as Error).message];
+    }
   }
 
   #answered(answer: SpaceAnswer, bytes: Uint8Array): Ending | null {
@@ -144,6 +176,7 @@ export class SpaceLeaf {
     const before = JSON.stringify(this.status);
     const { config, changed } = this.#parts;
     if (preamble !== undefined) this.#links.delete(preamble);
+    this.#spares?.linkEnded();
     if (this.#refusal?.code === 'SpaceDeleted') return;
     if (code === 'SpaceDeleted') {
       const error = spaceDeleted(this.#name);

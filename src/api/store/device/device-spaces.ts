@@ -1,0 +1,276 @@
+/**
+ * The named spaces of a leaf: which are on the device, which are loaded, and whether everything is saved. It is a feature
+ * of the default space, and the same on every platform (shelf.ts).
+ *
+ * Invariant: `status().isSaved` is true only if the tally of every space is known and empty.
+ */
+import { HearsayError } from '../../../../crdts/error.ts';
+import { grantIn } from '../../../core/cluster/space-grants.ts';
+import { checkSpaceName } from '../../../core/cluster/space-name.ts';
+import { storeClosed } from '../../../platform/storage/refusals.ts';
+import { checkWait } from '../../../platform/system/checks.ts';
+import { type WaitOptions, Waiters } from '../../../platform/system/waiters.ts';
+import type { SignIn } from '../../../runtime/leaves/sign-in.ts';
+import { listedIn } from '../../../runtime/leaves/space-list.ts';
+import type { SharedNetwork } from '../../../runtime/spaces/leaves/shared-network.ts';
+import type { Device, DeviceSpace, DeviceStatus, DropOptions } from '../../types/device.ts';
+import { checkSent, type DestroyedSpaces } from '../destroying.ts';
+import type { LocalSpace } from '../space/local-space.ts';
+import { Background } from './background.ts';
+import { entryOf } from './entries.ts';
+import { watchLosses } from './loss-watch.ts';
+import type { Loaded, Shelf } from './shelf.ts';
+import { Slot, type SlotParts } from './slot.ts';
+import { deviceStatusOf, NOTHING, Tallier, totalOf } from './tally.ts';
+
+/** Each costs about 300 bytes of memory while it is closed. */
+export const DEVICE_SPACES_MAX = 10_000;
+/** A member connects 256 spaces of a leaf at once. That leaves room for the closed ones that upload. */
+export const OPEN_SPACES_MAX = 200;
+
+export interface Retained<Space> {
+  readonly loaded: Space;
+  /** Idempotent. */
+  readonly release: () => void;
+}
+
+export class DeviceSpaces<Space extends Loaded> implements Device, DestroyedSpaces {
+  readonly #home: LocalSpace;
+  readonly #signIn: SignIn | undefined;
+  readonly #parts: SlotParts<Space>;
+  readonly #slots = new Map<string, Slot<Space>>();
+  readonly #tallier: Tallier;
+  readonly #background = new Background(() => this.#changed());
+  readonly #waiters = new Waiters<symbol>();
+  #isReviewDue = false;
+  #isDiscovering = true;
+  /** The status of the last event. Empty if a listener may know another one. */
+  #reported = '';
+
+  /** Call `start` next. Until then, nothing counts as saved. */
+  constructor(home: LocalSpace, signIn: SignIn | undefined, shelf: Shelf<Space>) {
+    this.#home = home;
+    this.#signIn = signIn;
+    this.#tallier = new Tallier(home);
+    this.#parts = { home, shelf, rightsIn: (name) => this.#rightsIn(name), changed: () => this.#changed() };
+    for (const [name, bytes] of listedIn(home.storage))
+      this.#slots.set(name, new Slot(this.#parts, name, entryOf(bytes)));
+    home.attach({
+      status: () => ({ device: this.status() }),
+      moved: (isWatched) => this.#moved(isWatched),
+      close: () => this.#close(),
+    });
+    home.emitter.on('stopped', () => {
+      this.#background.stop();
+      this.#waiters.rejectAll(home.node.failure ?? storeClosed());
+    });
+    signIn?.follow({
+      renewed: () => {
+        for (const slot of this.#slots.values()) slot.rightsChanged();
+        this.#changed();
+      },
+    });
+  }
+
+  /** Finds spaces that the list lacks, and starts the work in the background. */
+  async start(network: SharedNetwork): Promise<void> {
+    const found = (await this.#parts.shelf.discover?.(this.names())) ?? [];
+    this.#isDiscovering = false;
+    this.recheck(found);
+    if (!this.#home.isOver) this.#home.emitter.on('stopped', watchLosses(network, this));
+  }
+
+  #rightsIn(name: string): string | undefined {
+    const claims = this.#signIn?.allClaims;
+    return claims && JSON.stringify(grantIn(claims, name)?.prefixes ?? null);
+  }
+
+  #slotOf(name: string): Slot<Space> {
+    if (!this.#slots.has(name)) this.#slots.set(name, new Slot(this.#parts, name));
+    return this.#slots.get(name) as Slot<Space>;
+  }
+
+  get #present(): Slot<Space>[] {
+    return [...this.#slots.values()].filter((slot) => slot.isPresent && !slot.isErasing);
+  }
+
+  names(): string[] {
+    return [...this.#slots.keys()];
+  }
+
+  /** The spaces that are not known to be lost or deleted. */
+  heldNames(): string[] {
+    return this.#present.filter(({ tally }) => (tally?.state ?? 'held') === 'held').map(({ name }) => name);
+  }
+
+  *loaded(): Generator<Space> {
+    for (const { loaded } of this.#slots.values()) if (loaded !== undefined) yield loaded;
+  }
+
+  // ---------------------------------------------------------------- loading
+
+  /** Loads a space, and keeps it loaded until `release`. Throws like `Store.space`. */
+  async retain(name: string): Promise<Retained<Space>> {
+    checkSpaceName(name);
+    this.#home.checkOpen();
+    this.#checkRoom(name);
+    const slot = this.#slotOf(name);
+    const pin = {};
+    const release = (): void => void (slot.pins.delete(pin) && this.#changed());
+    slot.pins.add(pin);
+    try {
+      const loaded = await slot.run(async () => {
+        const space = await slot.load();
+        // An erasure may have come first.
+        slot.pins.add(pin);
+        return space;
+      });
+      this.#home.checkOpen();
+      return { loaded, release };
+    } catch (error) {
+      release();
+      throw error;
+    }
+  }
+
+  #checkRoom(name: string): void {
+    const slot = this.#slots.get(name);
+    if (slot === undefined && this.#slots.size >= DEVICE_SPACES_MAX) {
+      const text = `This device has ${DEVICE_SPACES_MAX} spaces. Remove some with store.device.drop().`;
+      throw new HearsayError('TooManySpaces', text, { limit: DEVICE_SPACES_MAX });
+    }
+    if (slot?.pins.size || [...this.#slots.values()].filter(({ pins }) => pins.size > 0).length < OPEN_SPACES_MAX)
+      return;
+    throw new HearsayError('Overloaded', `${OPEN_SPACES_MAX} spaces are open. Close some.`, { limit: OPEN_SPACES_MAX });
+  }
+
+  /** Loads and counts these spaces again, because something else has written to their storage. */
+  recheck(names: Iterable<string>): void {
+    for (const name of names) this.#slotOf(name).doubt();
+    this.#changed();
+  }
+
+  /** Connects those of the spaces that are on the device, because a member says that they are lost or deleted. */
+  suspect(names: Iterable<string>): void {
+    for (const name of names) {
+      const slot = this.#slots.get(name);
+      if (slot?.isPresent === true) slot.mustSync = true;
+    }
+    this.#changed();
+  }
+
+  /** Leads to `#moved`, once per turn. */
+  #changed(): void {
+    if (this.#isReviewDue) return;
+    this.#isReviewDue = true;
+    queueMicrotask(() => this.#home.node.run(() => {}));
+  }
+
+  #moved(isWatched: boolean): boolean {
+    this.#tallier.moved();
+    if (this.#isReviewDue && this.#home.node.state === 'open') {
+      this.#isReviewDue = false;
+      for (const [name, slot] of this.#slots) if (!slot.isPresent && !slot.isBusy) this.#slots.delete(name);
+      this.#background.review(this.#slots.values(), this.#home.node.hasMember);
+    }
+    if (this.#waiters.size > 0) this.#settleWaits();
+    const before = this.#reported;
+    this.#reported = isWatched ? JSON.stringify(this.status()) : '';
+    return isWatched && this.#reported !== before;
+  }
+
+  // ---------------------------------------------------------------- is everything saved?
+
+  status(): DeviceStatus {
+    const { context } = this.#home;
+    const present = context.isDestroyed ? [] : this.#present;
+    const tallies = context.isDestroyed ? [] : [this.#tallier.read(), ...present.map(({ tally }) => tally)];
+    tallies.push(this.#isDiscovering ? undefined : { ...NOTHING, unsent: this.#parts.shelf.homeFiles?.() ?? 0 });
+    const status = deviceStatusOf(tallies, present.length);
+    // A caller that sees an unreported status must also be told when the reported one returns.
+    if (this.#reported !== '' && this.#reported !== JSON.stringify(status)) this.#reported = '';
+    return status;
+  }
+
+  async saved(options: WaitOptions = {}): Promise<void> {
+    checkWait(options);
+    this.#home.checkOpen();
+    this.#home.emitter.emitSafely('flushing');
+    for (const loaded of this.loaded()) loaded.flush();
+    const saved = this.#waiters.wait(Symbol('saved'), options, () => {
+      const { timeoutMs } = options;
+      const { unsent } = this.status();
+      const text = `${unsent} writes or files are on no member after ${timeoutMs} ms. See store.device.list().`;
+      return new HearsayError('Timeout', text, { timeoutMs, unsent });
+    });
+    this.#settleWaits();
+    await saved;
+  }
+
+  #settleWaits(): void {
+    const { isSaved, unsent, withheld, refused, uncounted } = this.status();
+    if (isSaved) return this.#waiters.resolveAll();
+    const failures = this.#present.flatMap((slot) => (slot.tally === undefined && slot.failure) || []);
+    if (unsent > 0 || uncounted > failures.length) return;
+    const count = withheld + refused;
+    const text = `${count} writes were withheld or refused. Show them to the user, and dismiss them.`;
+    this.#waiters.rejectAll(failures[0] ?? new HearsayError('WritesUnsent', text, { count }));
+  }
+
+  // ---------------------------------------------------------------- listing and removing
+
+  async list(): Promise<DeviceSpace[]> {
+    this.#home.checkOpen();
+    await this.count();
+    const spaces: DeviceSpace[] = [];
+    for (const slot of this.#present.sort((a, b) => (a.name < b.name ? -1 : 1))) {
+      const { name, failure } = slot;
+      const bytes = await this.#parts.shelf.sizeOf(name);
+      const why = failure === undefined ? null : { code: failure.code, message: failure.message };
+      spaces.push({ name, ...(slot.tally ?? NOTHING), isOpen: slot.pins.size > 0, bytes, failure: why });
+    }
+    return spaces;
+  }
+
+  async drop(name: string, { isForced }: DropOptions = {}): Promise<void> {
+    checkSpaceName(name);
+    this.#home.checkOpen();
+    const slot = this.#slots.get(name);
+    await slot?.run(async () => {
+      this.#home.checkOpen();
+      if (!slot.isPresent) return;
+      if (isForced !== true) {
+        if (slot.tally === undefined) await slot.load();
+        slot.loaded?.flush();
+        checkSent(slot.tally === undefined ? 1 : totalOf(slot.tally));
+      }
+      await slot.erase();
+    });
+  }
+
+  /** Resolves when every space that can be read has a tally, and those that are closing have closed. */
+  async count(): Promise<void> {
+    for (const slot of this.#present) {
+      if (slot.tally !== undefined && !slot.isBusy) continue;
+      const counted = slot.run(async () => {
+        if (slot.isPresent && slot.tally === undefined && slot.failure === undefined) await slot.load();
+      });
+      await counted.catch(() => {});
+    }
+  }
+
+  unsavedCount(): number {
+    for (const loaded of this.loaded()) loaded.flush();
+    return this.#present.reduce((sum, { tally }) => sum + (tally === undefined ? 1 : tally.unsent + tally.withheld), 0);
+  }
+
+  abandon(): void {
+    for (const loaded of this.loaded()) void loaded.discard();
+  }
+
+  async #close(): Promise<void> {
+    await Promise.all(Array.from(this.#slots.values(), (slot) => slot.run(() => slot.unload()).catch(() => {})));
+    this.#tallier.moved();
+    this.#tallier.read();
+  }
+}

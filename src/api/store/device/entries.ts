@@ -1,0 +1,38 @@
+/**
+ * The entries of the durable list of a device's spaces (src/runtime/leaves/space-list.ts). They are stored as JSON.
+ *
+ * Invariant: a tally in the list is never too low. An entry loses its tally, durably, before its space is loaded, and gets
+ * a new one when the space has closed. After a crash, the spaces without a tally are loaded and counted.
+ */
+import { decodeUtf8, encodeUtf8 } from '../../../../crdts/bytes.ts';
+import { isCount } from '../../../platform/system/checks.ts';
+import { listKeyOf } from '../../../runtime/leaves/space-list.ts';
+import type { Tally } from '../../types/device.ts';
+import type { LocalSpace } from '../space/local-space.ts';
+
+export interface Entry {
+  readonly tally?: Tally | undefined;
+  /** What the token said about the space when it was last loaded. Another token may have to evict data. */
+  readonly rights?: string | undefined;
+  /** The space is being removed, and its storage may be incomplete. */
+  readonly isErasing?: true;
+}
+
+/** A corrupt entry is one without a tally. */
+export function entryOf(bytes: Uint8Array): Entry {
+  try {
+    const entry = JSON.parse(decodeUtf8(bytes)) as Entry;
+    const { unsent, withheld, refused } = entry.tally ?? {};
+    const isWhole = [unsent, withheld, refused].every((count) => isCount(count, 0, Number.MAX_SAFE_INTEGER));
+    return isWhole || entry.isErasing === true ? entry : {};
+  } catch {
+    return {};
+  }
+}
+
+/** Stores or deletes an entry. Resolves when that is durable. It also works while the store is closing. */
+export function saveEntry({ node, storage }: LocalSpace, name: string, entry: Entry | undefined): Promise<void> {
+  const key = listKeyOf(name);
+  node.keepAll(() => (entry === undefined ? storage.delete(key) : storage.put(key, encodeUtf8(JSON.stringify(entry)))));
+  return node.flush();
+}

@@ -1,0 +1,38 @@
+/** What `DeviceSpaces` needs from its platform: a place for each named space, and a way to load it. */
+import type { HearsayError } from '../../../../crdts/error.ts';
+import type { Tally } from '../../types/device.ts';
+
+/** A space in memory, which syncs for as long as it is loaded. */
+export interface Loaded {
+  /** True while it is linked to a member. */
+  readonly isConnected: boolean;
+  /** True once it has compared clocks with a member. */
+  readonly isReady: boolean;
+  /** Why it has failed, if it has. */
+  readonly error?: HearsayError | undefined;
+  /** Undefined if it has failed. It must not be too low at any time. */
+  tally(): Tally | undefined;
+  /** Makes open documents write their buffered changes. */
+  flush(): void;
+  /** Resolves with the last tally. Never rejects. */
+  close(): Promise<Tally | undefined>;
+  /** Refuses writes and reads as empty from now on, and closes. Never rejects. */
+  discard(): Promise<void>;
+}
+
+/** Calls for one name never overlap. */
+export interface Shelf<Space extends Loaded> {
+  /** Creates the space if needed. `changed` is to be called whenever a property of `Loaded` may have changed. */
+  load(name: string, changed: () => void): Promise<Space>;
+  /** The space is not loaded, and may not exist. */
+  erase(name: string): Promise<void>;
+  /** In bytes. May be called at any time. */
+  sizeOf(name: string): Promise<number>;
+  /**
+   * Returns stored spaces that are not among the `listed` ones, or whose listed tally may be wrong. They are loaded and
+   * counted. One that is not listed and throws `UserMismatch` is left alone.
+   */
+  discover?(listed: readonly string[]): Promise<readonly string[]>;
+  /** The number of unsent files of the default space. */
+  homeFiles?(): number;
+}

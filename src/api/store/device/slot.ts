@@ -1,0 +1,185 @@
+/** One named space of a device, loaded or not. Its loads, unloads and erasures run one after the other. */
+import { HearsayError } from '../../../../crdts/error.ts';
+import { failureOf } from '../../../runtime/node/failure.ts';
+import type { LostSpace, Tally } from '../../types/device.ts';
+import type { LocalSpace } from '../space/local-space.ts';
+import type { Loaded, Shelf } from './shelf.ts';
+import { type Entry, saveEntry } from './entries.ts';
+import { NOTHING, totalOf } from './tally.ts';
+
+/** How long the background leaves a space alone after it has failed. */
+const RETRY_MS = 30_000;
+
+export interface SlotParts<Space extends Loaded> {
+  /** The default space, which stores the list. */
+  readonly home: LocalSpace;
+  readonly shelf: Shelf<Space>;
+  /** Returns `Entry.rights` for the current token. Undefined while no token is known. */
+  readonly rightsIn: (name: string) => string | undefined;
+  readonly changed: () => void;
+}
+
+export class Slot<Space extends Loaded> {
+  readonly name: string;
+  /** The app's handles. */
+  readonly pins = new Set<object>();
+  loaded: Space | undefined;
+  /** False if the space has no storage. */
+  isPresent: boolean;
+  /** Set if the space must be loaded once, even if it has nothing to upload. */
+  isDue = false;
+  /** Set if a member may know that the space is lost. It then stays loaded until it has met one. */
+  mustSync = false;
+  /** Why the last load or erasure failed. */
+  error: HearsayError | undefined;
+  /** Monotonic. When it was last loaded, and the earliest time for the background to try again. */
+  loadedMs = Number.NEGATIVE_INFINITY;
+  retryMs = Number.NEGATIVE_INFINITY;
+  readonly #parts: SlotParts<Space>;
+  /** What the list has. */
+  #entry: Entry | undefined;
+  /** The tally while the space is not loaded. */
+  #tally: Tally | undefined;
+  /** Undefined for a new space, so that one which starts without a right is not reported as lost. */
+  #state: Tally['state'] | undefined;
+  #last: Promise<unknown> = Promise.resolve();
+  #stepCount = 0;
+
+  constructor(parts: SlotParts<Space>, name: string, entry?: Entry) {
+    this.name = name;
+    this.#parts = parts;
+    this.#entry = entry;
+    this.isPresent = entry !== undefined;
+    this.#tally = entry === undefined || entry.isErasing ? NOTHING : entry.tally;
+    this.#state = entry && (entry.tally?.state ?? 'held');
+    this.rightsChanged();
+  }
+
+  /** Undefined if it is unknown. */
+  get tally(): Tally | undefined {
+    return this.loaded === undefined ? this.#tally : this.loaded.tally();
+  }
+
+  get failure(): HearsayError | undefined {
+    return this.loaded?.error ?? this.error;
+  }
+
+  get isBusy(): boolean {
+    return this.#stepCount > 0;
+  }
+
+  get isErasing(): boolean {
+    return this.#entry?.isErasing === true;
+  }
+
+  /** Call when the token may have changed. A loaded space follows it by itself. */
+  rightsChanged(): void {
+    if (this.loaded !== undefined || this.#entry === undefined) return;
+    const rights = this.#parts.rightsIn(this.name);
+    this.isDue ||=
+      this.#tally === undefined || this.isErasing || (rights !== undefined && rights !== this.#entry.rights);
+  }
+
+  /** The space has a storage that was written without the list. */
+  doubt(): void {
+    this.isPresent = true;
+    if (this.loaded !== undefined) return;
+    this.isDue = true;
+    this.#tally = undefined;
+  }
+
+  /** Runs `step` after all earlier ones. `load`, `unload` and `erase` may only be called within a step. */
+  run<Result>(step: () => Promise<Result>): Promise<Result> {
+    this.#stepCount++;
+    const result = this.#last.then(step).finally(() => {
+      this.#stepCount--;
+      this.#parts.changed();
+    });
+    this.#last = result.catch(() => {});
+    return result;
+  }
+
+  async load(): Promise<Space> {
+    if (this.loaded !== undefined && this.loaded.tally() === undefined) await this.unload();
+    if (this.loaded !== undefined) return this.loaded;
+    if (this.isErasing) await this.erase();
+    const { home, shelf } = this.#parts;
+    const wasListed = this.#entry !== undefined;
+    this.loadedMs = performance.now();
+    try {
+      home.checkOpen();
+      await this.#save({});
+      this.isPresent = true;
+      this.loaded = await shelf.load(this.name, () => this.#observe());
+    } catch (cause) {
+      const error = this.#failed(cause);
+      if (error.code === 'UserMismatch' && !wasListed) await this.#forget();
+      else this.isDue = this.isPresent;
+      throw error;
+    }
+    this.error = undefined;
+    this.isDue = false;
+    this.#observe();
+    return this.loaded;
+  }
+
+  #observe(): void {
+    const { home, changed } = this.#parts;
+    const before = this.#state;
+    const state = (this.#state = this.loaded?.tally()?.state ?? before);
+    if (this.loaded?.isReady === true || (state !== undefined && state !== 'held')) this.mustSync = false;
+    if (before !== undefined && state !== before && state !== 'held') {
+      const lost: LostSpace = { name: this.name, reason: state === 'lost' ? 'NotPermitted' : 'SpaceDeleted' };
+      queueMicrotask(() => home.emitter.emitSafely('spaceLost', lost));
+    }
+    changed();
+  }
+
+  /** Closes the space, and erases it if it is lost and has nothing to hand back. */
+  async unload(): Promise<void> {
+    const { loaded } = this;
+    if (loaded === undefined) return;
+    // A token that arrives while the space is closing has not been applied.
+    const rights = this.#parts.rightsIn(this.name);
+    const tally = await loaded.close();
+    this.#observe();
+    this.loaded = undefined;
+    this.#tally = tally;
+    if (tally === undefined) this.#failed(loaded.error);
+    else if (tally.state !== 'held' && totalOf(tally) === 0) return this.erase();
+    else await this.#save({ tally, rights });
+    this.rightsChanged();
+  }
+
+  async erase(): Promise<void> {
+    const discarded = this.loaded?.discard();
+    this.loaded = undefined;
+    this.pins.clear();
+    try {
+      await Promise.all([discarded, this.#save({ isErasing: true })]);
+      this.#tally = NOTHING;
+      await this.#parts.shelf.erase(this.name);
+      await this.#forget();
+    } catch (cause) {
+      this.isDue = true;
+      throw this.#failed(cause);
+    }
+  }
+
+  async #forget(): Promise<void> {
+    this.isPresent = this.isDue = this.mustSync = false;
+    this.error = this.#state = undefined;
+    this.#tally = NOTHING;
+    await this.#save(undefined);
+  }
+
+  #save(entry: Entry | undefined): Promise<void> {
+    this.#entry = entry;
+    return saveEntry(this.#parts.home, this.name, entry);
+  }
+
+  #failed(cause: unknown): HearsayError {
+    this.retryMs = performance.now() + RETRY_MS;
+    return (this.error = cause instanceof HearsayError ? cause : failureOf(cause));
+  }
+}

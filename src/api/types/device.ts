@@ -1,0 +1,69 @@
+/** The public types of `store.device`: the spaces that a leaf keeps. src/api/store/device/ implements them. */
+import type { WaitOptions } from '../../platform/system/waiters.ts';
+
+/** The user's work that is on no member. */
+export interface UnsavedCounts {
+  /** Writes and files that are yet to be uploaded. A batch counts as one. */
+  readonly unsent: number;
+  /** The items of `withheldWrites`: writes that the user has lost the right to make. */
+  readonly withheld: number;
+  /** The items of `refusedWrites`. */
+  readonly refused: number;
+}
+
+/** One space as the device has it. */
+export interface Tally extends UnsavedCounts {
+  /**
+   * `lost`: the user may not read the space. `deleted`: it was deleted. In both cases its data is gone from the device,
+   * except for the withheld and refused writes.
+   */
+  readonly state: 'held' | 'lost' | 'deleted';
+}
+
+export interface DeviceSpace extends Tally {
+  readonly name: string;
+  /** True while the app has a handle of it. */
+  readonly isOpen: boolean;
+  /** The room that it takes on the device. */
+  readonly bytes: number;
+  /** Why it cannot be read, or null. The counts may then be too low. */
+  readonly failure: { readonly code: string; readonly message: string } | null;
+}
+
+/** The sums over the default space and all named spaces, open or closed. */
+export interface DeviceStatus extends UnsavedCounts {
+  /** True if members have everything that the user wrote: the three counts and `uncounted` are 0. */
+  readonly isSaved: boolean;
+  /** The spaces whose work is unknown: those that have failed, and for a moment after a crash those that were open. */
+  readonly uncounted: number;
+  /** The number of named spaces on the device. */
+  readonly spaces: number;
+}
+
+export interface LostSpace {
+  readonly name: string;
+  readonly reason: 'NotPermitted' | 'SpaceDeleted';
+}
+
+export interface DropOptions {
+  /** Also discards unsent, withheld and refused writes. Default: false. */
+  readonly isForced?: boolean | undefined;
+}
+
+/** `store.device`. */
+export interface Device {
+  /** Lists the named spaces on this device, by name. It needs no network. Throws `StorageClosed`. */
+  list(): Promise<DeviceSpace[]>;
+  /**
+   * Removes a space from this device, if it is there. Members keep their copies. Open handles then read as empty, and
+   * their writes throw `StorageClosed`. Throws `WritesUnsent`, and changes nothing, while the space has unsent, withheld
+   * or refused writes, unless `isForced` is set. Also throws `InvalidSpace`, `StorageClosed`, `StorageFailed`.
+   */
+  drop(name: string, options?: DropOptions): Promise<void>;
+  /**
+   * Resolves when `status().device.isSaved` is true. Once nothing is left to upload, it throws `WritesUnsent` if there
+   * are withheld or refused writes, and the error of a space that has failed. Also throws `Timeout`, `StorageClosed`, or
+   * the signal's reason.
+   */
+  saved(options?: WaitOptions): Promise<void>;
+}

@@ -1,0 +1,50 @@
+/**
+ * Accepts the channels (transport/channels.ts) that leaves open inside their links to a member, and gives each to the
+ * feature that it asks for.
+ *
+ * A channel costs the member as much as a connection. So users share a limit on channels, equal to that on connections.
+ */
+import { FairShare, userOf } from '../../core/cluster/fair-share.ts';
+import { Channels } from '../../platform/transport/channels.ts';
+import type { Connection } from '../../platform/transport/contract.ts';
+import { provenOf } from './proven.ts';
+
+/** Returns the server for a request with this URL. */
+export type ServerFor = (url: string) => { accept(connection: Connection): void } | undefined;
+
+export class ChannelServer {
+  readonly #room: FairShare;
+  readonly #serverFor: ServerFor;
+
+  constructor(channelsMax: number, serverFor: ServerFor) {
+    this.#room = new FairShare(channelsMax);
+    this.#serverFor = serverFor;
+  }
+
+  /** Call right after `Node.connect`, because it wraps the connection's callbacks. */
+  add(connection: Connection): void {
+    void new Channels(connection, (channel, query) => this.#accept(channel, query));
+  }
+
+  #accept(channel: Connection, query: string): void {
+    const server = this.#serverFor(`?${query}`);
+    if (server === undefined) return channel.close('Refused', 'This member does not serve that kind of channel.');
+    const refuse = (): void => channel.close('Overloaded', `The member has ${this.#room.limit} channels open.`);
+    const claim = this.#room.claim(userOf(provenOf(channel)?.grant), refuse);
+    if (!claim.take()) return refuse();
+    // The server replaces its callbacks as it goes, so it gets an end of its own.
+    const end: Connection = {
+      ...channel,
+      get bufferedBytes() {
+        return channel.bufferedBytes;
+      },
+    };
+    channel.onMessage = (bytes) => end.onMessage(bytes);
+    channel.onProgress = () => end.onProgress?.();
+    channel.onClose = (code, reason) => {
+      claim.release();
+      end.onClose(code, reason);
+    };
+    server.accept(end);
+  }
+}

@@ -1,0 +1,68 @@
+/**
+ * What a leaf may do in its space, as far as it knows. It needs this offline, to check its writes.
+ *
+ *     the token covers the space ─▶ the token's rights
+ *     a member has told it       ─▶ those rights, which are stored with the space
+ *     otherwise                  ─▶ everything; writes that turn out to be forbidden are withheld (holding.ts)
+ *
+ * A token that does not list the space takes nothing away, because `authorize` may grant it.
+ */
+import type { OrderedStore } from '../../../../crdts/store.ts';
+import type { Grant } from '../../../core/cluster/grants.ts';
+import { grantIn, grantWith, type SpaceAccess } from '../../../core/cluster/space-grants.ts';
+import { decodeAccess, encodeAccess } from '../../../core/protocol/space-preamble.ts';
+import type { Node } from '../../node/node.ts';
+
+/** The member's latest message about the leaf's rights. */
+const ACCESS_KEY = 'h\0\0m';
+
+const UNKNOWN = { read: [''], write: [''] };
+
+export class KnownRights {
+  /** The claims that `rightsOf` was last given. Undefined without a token. */
+  claims: Grant | undefined;
+  readonly #name: string;
+  #access: SpaceAccess | null = null;
+
+  constructor(name: string, storage: OrderedStore) {
+    this.#name = name;
+    const bytes = storage.get(ACCESS_KEY);
+    try {
+      if (bytes) this.#access = decodeAccess(bytes);
+    } catch {
+      // The next connection replaces a corrupt message.
+    }
+  }
+
+  /** Returns the replica's grant for the leaf's current token. */
+  readonly rightsOf = (claims: Grant): Grant => {
+    this.claims = claims;
+    return grantIn(claims, this.#name) ?? grantWith(claims, this.#name, this.#access ?? UNKNOWN);
+  };
+
+  /** Whether a member has said that the user has no right to the space. */
+  get isLost(): boolean {
+    return this.claims !== undefined && this.rightsOf(this.claims).prefixes.length === 0;
+  }
+
+  /** Stores and applies what a member has said. Returns whether the grant has changed. Throws like `Node.change`. */
+  learn(access: SpaceAccess, node: Node): boolean {
+    const { claims } = this;
+    const known = this.#access;
+    if (claims === undefined || JSON.stringify(known) === JSON.stringify(access)) return false;
+    // Only `authorize` takes away what it has granted. This member was started without it.
+    if (known?.isFromApp && !access.isFromApp && access.read.length === 0) return false;
+    const before = JSON.stringify(this.rightsOf(claims));
+    this.#access = access;
+    const grant = this.rightsOf(claims);
+    const isChanged = JSON.stringify(grant) !== before;
+    try {
+      if (isChanged) node.change((replica, at) => replica.regrant(grant, at));
+    } catch (error) {
+      this.#access = known;
+      throw error;
+    }
+    node.keep(ACCESS_KEY, encodeAccess(access));
+    return isChanged;
+  }
+}

@@ -1,0 +1,70 @@
+/**
+ * Lets the named spaces of a leaf use the connections of its store. The store's mesh chooses, dials and authenticates
+ * the members. Each open space gets a `Network` that only opens channels inside those links (channel-network.ts).
+ *
+ * A page loads this file on demand.
+ */
+import { HearsayError } from '../../../../crdts/error.ts';
+import { type Loss, LOST_QUERY, NAMES_MAX } from '../../../core/protocol/lost-spaces.ts';
+import { openChannel } from '../../mesh/channel-dial.ts';
+import type { Mesh } from '../../mesh/mesh.ts';
+import type { Network, NetworkOptions } from '../../mesh/network.ts';
+import { askLost } from './ask-lost.ts';
+import { ChannelNetwork } from './channel-network.ts';
+
+const ANSWER_MS = 60_000;
+/** The question about lost spaces depends only on the token. */
+const NOBODY = '0'.repeat(32);
+
+export class SharedNetwork {
+  readonly #store: Network;
+  readonly #mesh: Mesh;
+  readonly #spaces = new Set<ChannelNetwork>();
+  readonly #listeners = new Set<() => void>();
+
+  /** Make one per store. `store` is the network of its default space. */
+  constructor(store: Network) {
+    if (store.mesh === undefined) throw new TypeError('Only the network of a store can be shared.');
+    this.#store = store;
+    this.#mesh = store.mesh;
+    let [oldest] = this.#mesh.dialled;
+    this.#mesh.onDialled = () => {
+      // After a new token, the first new link may open before the last old one has ended.
+      const { dialled } = this.#mesh;
+      const isFirst = oldest === undefined || !dialled.has(oldest);
+      if (isFirst) [oldest] = dialled;
+      // The mesh reports a link while the default space's replica is still handling its hello.
+      queueMicrotask(() => {
+        for (const space of this.#spaces) space.redial();
+        if (isFirst) for (const listener of this.#listeners) listener();
+      });
+    };
+  }
+
+  /** Returns the network of one space. Pass it to `SpaceLeaf.network`. */
+  create(options: NetworkOptions): Network {
+    return new ChannelNetwork(options, { store: this.#store, mesh: this.#mesh, running: this.#spaces });
+  }
+
+  /** Calls `listener` at once if the store has a link, and for a new link if its oldest one has ended since the last call. */
+  onLinked(listener: () => void): () => void {
+    this.#listeners.add(listener);
+    if (this.#mesh.dialled.size > 0) listener();
+    return () => void this.#listeners.delete(listener);
+  }
+
+  /**
+   * Asks one member which of these spaces the user may no longer read, and which were deleted. The result has only the
+   * certain losses. Rejects with `Unreachable` if no member that knows the question is connected, or it does not answer.
+   */
+  async lostSpaces(names: readonly string[]): Promise<Map<string, Loss>> {
+    const losses = new Map<string, Loss>();
+    for (let at = 0; at < names.length; at += NAMES_MAX) {
+      const link = [...this.#mesh.dialled].findLast(({ relays }) => relays);
+      if (link === undefined) throw new HearsayError('Unreachable', 'No member can say which spaces are lost.');
+      const answer = await askLost(openChannel(link, NOBODY, LOST_QUERY), names.slice(at, at + NAMES_MAX), ANSWER_MS);
+      for (const [name, loss] of answer) losses.set(name, loss);
+    }
+    return losses;
+  }
+}
