@@ -108,7 +108,7 @@ export class Channels {
       queue: [],
       queuedBytes: 0,
       end: {
-        ...(proven && { proven: { ...proven, node: node ?? proven.node } }),
+        ...(proven && { proven: { ...proven, node: node ?? proven.node }, storeNode: proven.node }),
         remote: connection.remote,
         get bufferedBytes() {
           return channel.queuedBytes;

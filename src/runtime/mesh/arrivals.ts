@@ -14,7 +14,7 @@ export interface Arrival {
   readonly address: string;
   /** Null for a member, and in a cluster without a key. */
   readonly grant: Grant | null;
-  /** The id that the peer has proven. Absent in a cluster without a key. */
+  /** The id in the peer's handshake. Absent in a cluster without a key. */
   readonly node?: string | undefined;
 }
 

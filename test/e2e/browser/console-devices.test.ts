@@ -72,6 +72,28 @@ describe.skipIf(!hasChromium)('the Devices page', { timeout: 60_000 }, () => {
     await leaves.getByText('No connected leaves').waitFor();
   });
 
+  test('a device is one leaf on both pages, with its rights in each space', async () => {
+    const node = await openMember({
+      key: generateKey(),
+      authorize: ({ space }) => (space === 'team:1' ? { read: ['tasks/'], write: ['ann/'] } : 'read'),
+    });
+    await node.spaces.enable();
+    const phone = await openLeaf(node, 'phone', await node.issueToken({ user: 'ann' }));
+    for (const name of [MARKUP, 'team:1', 'team:2', 'team:3', 'team:4']) await (await phone.space(name)).synced();
+    const page = await browser.open(node, { hash: '#/devices' });
+    const rows = page.getByRole('region', { name: 'Connected leaves' }).locator('tbody tr');
+    await rows.getByText('2 more spaces').click();
+    expect(await rows.count()).toBe(1);
+    const lines = await rows.locator('.space-rights').allInnerTexts();
+    expect(lines.map((line) => line.replaceAll(/\s+/g, ' ').trim())).toEqual([
+      `${MARKUP} read all keys`,
+      'team:1 write ann/ read tasks/',
+      ...[2, 3, 4].map((team) => `team:${team} read all keys`),
+    ]);
+    await page.evaluate(() => location.replace('#/cluster'));
+    await page.getByText('1 member and 1 connected leaf,').waitFor();
+  });
+
   test('a name cannot override the direction of text, in a table or in a dialog', async () => {
     const node = await openMember({ key: generateKey() });
     const { token } = await new Client(urlOf(node)).issueToken({ user: 'eve\u202enimda', write: ['a\u2067/'] });

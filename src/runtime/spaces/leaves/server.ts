@@ -34,7 +34,7 @@ import { unsealed } from '../../../platform/transport/seal.ts';
 import { LeafAdmission } from '../../leaves/leaf-admission.ts';
 import type { Node } from '../../node/node.ts';
 import type { Config } from '../../options/options.ts';
-import { provenOf } from '../../leaves/proven.ts';
+import { provenOf, storeNodeOf } from '../../leaves/proven.ts';
 import type { AttachedLeaf } from '../contract.ts';
 import type { MemberSpaces } from '../member-spaces.ts';
 import { grantFrom } from '../rights/space-rights.ts';
@@ -157,7 +157,7 @@ export class SpaceLeafServer {
     // A leaf of an earlier release goes by its token, and would sync nothing.
     if (!readsAccess && access.isFromApp) throw spaceNotCovered(space);
     const { spaces: _, ...grant } = grantFrom(token, space, access);
-    return { space, address, proof: { node: proven.node, grant } };
+    return { space, address, store: storeNodeOf(connection), proof: { node: proven.node, grant } };
   }
 
   /** `read` returns the leaf and the members that it is linked to, or null if it may not be relayed. Never rejects. */
@@ -280,9 +280,9 @@ export class SpaceLeafServer {
       return status?.role === 'leaf' ? status : undefined;
     };
     const loaded = [...this.#visits].filter(({ attached }) => attached !== undefined);
-    return [...loaded, ...this.#relayed].map(({ space, address, proof, number, sinceMs, attached }) => ({
+    return [...loaded, ...this.#relayed].map(({ space, address, store, proof, number, sinceMs, attached }) => ({
       link: number,
-      arrival: { address, sinceMs, grant: proof?.grant ?? null, node: proof?.node },
+      arrival: { address, sinceMs, grant: proof?.grant ?? null, node: store ?? proof?.node },
       space,
       status: attached && (() => statusOf(attached)),
     }));
