@@ -62,8 +62,7 @@ export async function open(options: OpenOptions): Promise<Store> {
     };
     const keptName = storage === null && name;
     return {
-      // Files belong to the default space.
-      files: spaces ? undefined : { name: keptName, hash: sha256, dial },
+      files: { name: keptName, hash: sha256, dial, space },
       agreement: pageAgreement({ context, name: keptName && (spaces?.nameInSpace(name, space) ?? name), dial }),
       spaces: LEAF_SPACES,
     };

@@ -90,7 +90,7 @@ test('a token opens only the spaces that it names, with their modes', async () =
   await reader.synced();
   expect(reader.register('plan').get()).toBe('secret');
   expect(codeThrown(() => reader.register('plan').set('mine'))).toBe('NotPermitted');
-  expect(codeThrown(() => filesOf(reader))).toBe('InvalidOption');
+  expect(await outcomeOf(filesOf(reader).put('logo', new Uint8Array(3)))).toBe('NotPermitted');
   expect(await outcomeOf(reader.agreed('a').get())).toBe('AgreementOff');
   const outside = await openStore({ storage: 'memory', role: 'leaf', join: [member.address as string], token });
   await outside.synced();

@@ -4,7 +4,6 @@ import * as Y from 'yjs';
 import { collection, defineCollection, field } from '../../src/app/collections/index.ts';
 import { HearsayError } from '../../crdts/error.ts';
 import { HearsayProvider } from '../../src/app/documents/yjs.ts';
-import { filesOf } from '../../src/app/files/index.ts';
 import type { ApiSpaces } from '../../src/api/types/api-spaces.ts';
 import type { Space, Store } from '../../src/index.ts';
 import { live } from '../../src/app/live/index.ts';
@@ -185,7 +184,6 @@ describe('on one member', () => {
     expect([...b.keys()]).toEqual([...a.keys()]);
     expect([...b.keys()]).toHaveLength(3);
     expect([...store.keys()]).toEqual([]);
-    expect(codeThrown(() => filesOf(a as unknown as Store))).toBe('InvalidOption');
   });
 
   test('the options w, validate and journal of the store apply in a space', async () => {

@@ -1,7 +1,7 @@
 /** What the tests of `hearsay/files` share: seeded contents, clusters, and a view of what a member stores. */
 import { createCipheriv, createHash } from 'node:crypto';
 import { SYSTEM } from '../../crdts/path.ts';
-import type { OpenOptions, Store } from '../../src/index.ts';
+import type { OpenOptions, Space, Store } from '../../src/index.ts';
 import { hostOf } from '../../src/app/live/source.ts';
 import { type Proxy, startProxy } from './proxy.ts';
 import { later, openStore, QUICK } from './stores.ts';
@@ -17,7 +17,7 @@ export const digestOfBlob = async (blob: Blob | undefined): Promise<string | und
   blob && digestOf(new Uint8Array(await blob.arrayBuffer()));
 
 /** The live records of file contents in a store: headers, hash lists and chunks. */
-export function fileRecordsIn(store: Store): string[] {
+export function fileRecordsIn(store: Store | Space): string[] {
   const rows = ['f', 'F'].flatMap((kind) => [...hostOf(store).scan(SYSTEM + kind, `${SYSTEM}${kind}\xff`)]);
   return rows.filter(([, entries]) => entries.some(({ kind }) => kind === 'live')).map(([path]) => path);
 }

@@ -134,13 +134,15 @@ export async function openIn(environment: Environment, options: OpenOptions): Pr
 
   const equip: StoreParts['equip'] = (space, signIn) => {
     if (role === 'member') {
+      const files = memberFiles(space);
       member = {
-        files: memberFiles(space),
+        files,
         agreement: (voting = memberAgreement(space, vote, () => member!.spaces.operator)),
         spaces: memberSpaces(space, {
           platform,
           limits,
           rights,
+          files,
           preloaded,
           peers: () => peers.status(),
           callsIn: (name) => member!.agreement.callsIn(name),
@@ -218,8 +220,7 @@ function leafFeatures(
       : sealedDial(environment.dial, { credentials: { kind: 'leaf', token }, self });
   };
   return {
-    // Files belong to the default space.
-    files: space.config.space === undefined ? { dial } : undefined,
+    files: { dial, space: space.config.space },
     agreement: leafAgreement(space, dial),
   };
 }

@@ -13,6 +13,7 @@ import {
   type FileHeader,
   type FileRequest,
   REQUESTS_MAX,
+  SPACE_REQUEST_ID,
 } from '../../core/protocol/files.ts';
 import type { Connection } from '../../platform/transport/contract.ts';
 import { MemberDial, type MemberDialParts } from '../../platform/transport/member-dial.ts';
@@ -29,6 +30,8 @@ const UNLINKED_MS = 2_000;
 const ANSWER_MS = 1_000;
 
 export interface FileConnectionParts extends MemberDialParts {
+  /** Undefined for the default space. */
+  readonly space?: string | undefined;
   readonly isLinked: () => boolean;
   readonly closed: () => void;
 }
@@ -47,7 +50,9 @@ export class FileConnection {
   readonly #sent = new Map<unknown, Call>();
   readonly #timer = setInterval(() => this.#check(), CHECK_MS);
   readonly #dial: MemberDial;
+  /** Whether requests may be sent: the member has greeted, and has accepted the space. */
   #isGreeted = false;
+  #isSpaceNamed = false;
   #failure: HearsayError | undefined;
   #window = 1;
   #lastId = 0;
@@ -80,14 +85,31 @@ export class FileConnection {
       try {
         const { header, bytes } = decodeFileMessage(message);
         if (this.#isGreeted) this.#answered(header, bytes);
-        else if (header['node'] === this.#parts.node) this.#isGreeted = true;
-        else this.close('Another node answered at the address of the member.');
+        else if (this.#isSpaceNamed) this.#entered(header);
+        else this.#greeted(header);
       } catch {
         // An older member takes this for a sync link and sends its hello.
         this.close('The member does not support files. Upgrade it.');
       }
       this.#send();
     };
+  }
+
+  #greeted(greeting: FileHeader): void {
+    const { node, space } = this.#parts;
+    // In a named space, `node` may be the holder behind a member that relays.
+    if (space !== undefined) {
+      this.#isSpaceNamed = true;
+      this.#dial.send(encodeFileMessage({ id: SPACE_REQUEST_ID, type: 'space', space, holder: node }));
+    } else if (greeting['node'] === node) this.#isGreeted = true;
+    else this.close('Another node answered at the address of the member.');
+  }
+
+  /** An older member refuses the request. It must get no other, because it would use its default space. */
+  #entered({ code, message }: FileHeader): void {
+    if (typeof code !== 'string') this.#isGreeted = true;
+    else if (code === 'InvalidRequest') this.close('The member does not support files in spaces. Upgrade it.');
+    else this.close(String(message), code);
   }
 
   #answered({ id, code, message, facts, ...answer }: FileHeader, bytes: Uint8Array): void {
@@ -122,10 +144,10 @@ export class FileConnection {
       this.close('The member does not answer.');
   }
 
-  /** Rejects all open calls with `FileUnavailable`. Idempotent. */
-  close(reason: string): void {
+  /** Rejects all open calls with this error. Idempotent. */
+  close(reason: string, code = 'FileUnavailable'): void {
     if (this.#failure !== undefined) return;
-    this.#failure = new HearsayError('FileUnavailable', reason);
+    this.#failure = new HearsayError(code, reason);
     clearInterval(this.#timer);
     this.#dial.close('The file connection is not needed.');
     for (const { reject } of [...this.#sent.values(), ...this.#queue.splice(0)]) reject(this.#failure);

@@ -23,7 +23,7 @@ import {
 } from '../../core/protocol/files.ts';
 import { hex } from '../../core/protocol/terms.ts';
 import type { FilesFeature } from '../../api/store/features/feature.ts';
-import type { SpaceApi } from '../../api/store/space/space-api.ts';
+import type { Space, SpaceApi } from '../../api/store/space/space-api.ts';
 import type { Store } from '../../api/store/store.ts';
 import { blockOf, Hasher } from './blocks.ts';
 import { blocksOf } from './download.ts';
@@ -63,17 +63,13 @@ export interface PutOptions extends TransferOptions {
 const instances = new WeakMap<SpaceApi, Files>();
 
 /**
- * Returns the files of a store, always as the same object. In a page, the first call resumes unfinished uploads, so make
+ * Returns the files of a store or a space, always as the same object. In a page, the first call resumes unfinished uploads, so make
  * it when the app starts. Throws `InvalidOption`.
  */
-export function filesOf(store: Store, options: FilesOptions = {}): Files {
+export function filesOf(store: Store | Space, options: FilesOptions = {}): Files {
   const source = sourceOf(store);
   const access = hostOf(store).context?.features.files;
-  if (access === undefined)
-    throw new HearsayError(
-      'InvalidOption',
-      'filesOf() takes a store from open(). Files are kept in the default space, not in a named one.',
-    );
+  if (access === undefined) throw new HearsayError('InvalidOption', 'filesOf() takes a store from open(), or a space.');
   const files = instances.get(source.store) ?? new Files(source.store, access);
   instances.set(source.store, files);
   files.configure(options);

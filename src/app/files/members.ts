@@ -16,6 +16,17 @@ import { FileConnection } from './connection.ts';
 const RETRY_MS_MIN = 20;
 const RETRY_MS_MAX = 1_000;
 
+/** The refusals that every member would give. */
+const FINAL_CODES = [
+  'NotPermitted',
+  'WriteRefused',
+  'InvalidRequest',
+  'TokenExpired',
+  'TokenRevoked',
+  'SpaceDeleted',
+  'TooManySpaces',
+] as const;
+
 export interface Wait {
   /** How long to keep trying after a failure. Each chunk that is transferred with this object renews the time. */
   readonly timeoutMs: number;
@@ -101,9 +112,7 @@ export class Members {
   #mayPass(error: unknown): error is HearsayError {
     if (hasCode(error, ['FileUnavailable', 'Overloaded', 'RecordDamaged'])) return true;
     const isRemote = this.#access.ask === undefined && error instanceof HearsayError;
-    return (
-      isRemote && !hasCode(error, ['NotPermitted', 'WriteRefused', 'InvalidRequest', 'TokenExpired', 'TokenRevoked'])
-    );
+    return isRemote && !hasCode(error, FINAL_CODES);
   }
 
   #routes(): MemberRoute[] {
@@ -124,6 +133,7 @@ export class Members {
     const connection = new FileConnection({
       node,
       url,
+      space: this.#access.space,
       dial: dial(() => ({ node: unhex(self.node), cluster: unhex(self.cluster ?? '') })),
       isLinked: () => this.#routes().some((route) => route.node === node),
       closed: () => this.#connections.delete(node),

@@ -9,6 +9,8 @@
  *     download:  hashes ─▶ read …
  *     undo:      keep, after a delete or replacement ─▶ restore(description)
  *
+ * A connection is for the default space, unless the leaf first names another one and waits for the answer.
+ *
  * Requests travel on a connection of their own, so they never queue ahead of sync messages. Each message is the byte
  * `F`, the length of a JSON header in two bytes, the header, and a payload. Every request is idempotent.
  */
@@ -38,6 +40,9 @@ export const CANCELLED_IDS_MAX = 16;
 
 /** Added to the query of the sync URL to ask for a file connection. */
 export const FILES_QUERY = 'hearsay-files';
+
+/** The id of the request `{ type: 'space', space, holder }`, which may be the first on a connection. */
+export const SPACE_REQUEST_ID = 0;
 
 /** The value stored under a file's key. */
 export type FileDescription = {

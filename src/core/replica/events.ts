@@ -41,7 +41,7 @@ export class Events implements ComponentEvents {
     if (before.entries === after.entries) return;
     const parts = this.#parts;
     parts.contents.changed(path, before, after);
-    parts.space?.changed(after);
+    parts.space?.changed(path, before, after);
     parts.roleHooks.changed(path, before, after);
     const isSystem = path[0] === SYSTEM;
     // Eviction is not a change. Neither is a peer's removal of a record that is waiting for eviction.

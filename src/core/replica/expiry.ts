@@ -16,8 +16,9 @@ import { REVOKED } from '../cluster/revocations.ts';
 import type { Core, Now } from '../sync/core.ts';
 import type { ExpiryTurns } from './expiry-turns.ts';
 
-/** The prefix of the contents of files (src/runtime/files/records.ts). Only the record that keeps a copy expires. */
+/** The prefixes of the contents of files and of their headers (src/runtime/files/records.ts). Only the record that keeps a copy expires. */
 export const FILE_CONTENTS: Path = `${SYSTEM}F`;
+export const FILE_HEADERS: Path = `${SYSTEM}f`;
 
 const RECORDS_A_SWEEP = 500;
 

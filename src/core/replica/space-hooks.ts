@@ -3,6 +3,7 @@
  * and the replica's creator passes it in, so a program that opens no space does not load that code.
  */
 import type { Engine } from '../../../crdts/engine.ts';
+import type { Path } from '../../../crdts/path.ts';
 import type { Row } from '../../../crdts/record.ts';
 import type { Identity, IdentityOptions } from '../cluster/identity.ts';
 import type { Requests } from '../quorum/requests.ts';
@@ -42,8 +43,8 @@ export interface SpaceParts {
 }
 
 export interface SpaceHooks {
-  /** A record has changed to `after`. */
-  changed(after: Row): void;
+  /** A record has changed. */
+  changed(path: Path, before: Row, after: Row): void;
   /** A link was accepted, after the peer's hello. */
   linkAccepted(link: Link): void;
   /** The peer's clock and GC watermarks are known. */

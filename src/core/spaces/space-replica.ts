@@ -12,6 +12,7 @@ import type { LinkId, Now } from '../protocol/terms.ts';
 import type { Replica } from '../replica/replica.ts';
 import type { SpaceOptions, SpaceParts } from '../replica/space-hooks.ts';
 import type { CopySummary } from './contract.ts';
+import type { FileWork } from './file-work.ts';
 import { SpaceHolders, type SpacePlace } from './space-holders.ts';
 import { CopyIdentity, LeafIdentity } from './space-identity.ts';
 import { SpaceUpkeep } from './space-upkeep.ts';
@@ -46,6 +47,11 @@ export class SpaceReplica {
   summary(): CopySummary {
     const { engine } = this.#parts.core;
     return { state: stateOf(engine, this.#parts.contents.fingerprint), actor: engine.actor, dueMs: this.#upkeep.dueMs };
+  }
+
+  /** Members only. */
+  get fileWork(): FileWork {
+    return this.#upkeep.files as FileWork;
   }
 
   /** Call right after `connect`. The peer gets acknowledgements and this copy's clock, but no records. */

@@ -7,12 +7,14 @@
  *
  * A leaf has ordinary links, and keeps its ordinary timers.
  */
+import type { Path } from '../../../crdts/path.ts';
 import { expiryOf, type Row } from '../../../crdts/record.ts';
 import type { Peer } from '../replica/peer.ts';
 import { causalContextToCome } from '../replica/seen.ts';
 import type { SpaceHooks, SpaceParts } from '../replica/space-hooks.ts';
 import type { Now } from '../sync/core.ts';
 import type { Link } from '../sync/link.ts';
+import { FileWork } from './file-work.ts';
 import type { SpaceHolders } from './space-holders.ts';
 
 const NEVER = Number.POSITIVE_INFINITY;
@@ -30,6 +32,8 @@ interface Checking {
 export class SpaceUpkeep implements SpaceHooks {
   readonly parts: SpaceParts;
   readonly holders: SpaceHolders;
+  /** Undefined on a leaf. */
+  readonly files: FileWork | undefined;
   readonly #isLeaf: boolean;
   readonly #checks = new WeakMap<Link, Checking>();
   /** Both are exact after a sweep. In between they may overstate the work, which spares each batch two range reads. */
@@ -44,6 +48,7 @@ export class SpaceUpkeep implements SpaceHooks {
     this.holders = holders;
     this.#isLeaf = parts.core.role === 'leaf';
     if (this.#isLeaf) return;
+    this.files = new FileWork(parts.core.engine.store, parts.touched);
     this.#findWork();
     // ⚑ reload-durable: messages wait for this batch, and so for those of the copy's previous replica.
     parts.touched();
@@ -52,7 +57,8 @@ export class SpaceUpkeep implements SpaceHooks {
   /** See `CopySummary.dueMs`. */
   get dueMs(): number | null {
     if (this.#hasTombstones || !this.parts.removals.isIdle) return 0;
-    return this.#expiresMs === NEVER ? null : this.#expiresMs;
+    const dueMs = Math.min(this.#expiresMs, this.files?.dueMs ?? NEVER);
+    return dueMs === NEVER ? null : dueMs;
   }
 
   get isWaiting(): boolean {
@@ -67,7 +73,8 @@ export class SpaceUpkeep implements SpaceHooks {
     return false;
   }
 
-  changed({ entries }: Row): void {
+  changed(path: Path, before: Row, { entries }: Row): void {
+    this.files?.changed(path, before);
     this.#isChanged = true;
     this.#hasTombstones ||= entries.some(({ kind }) => kind === 'ghost');
     this.#expiresMs = Math.min(this.#expiresMs, expiryOf(entries) || NEVER);

@@ -3,7 +3,8 @@
  *
  * The quota counts descriptions (replica/rules/quota.ts), so a delete makes room at once. But unfinished uploads and
  * deleted files stay on disk until the sweeper frees them. This table has the copies that each user has begun on this
- * member and that are not freed yet. It is in memory, and is empty after a restart.
+ * member and that are not freed yet. It is in memory, and is empty after a restart. Like the quota, the limit applies
+ * to each space separately.
  */
 import { HearsayError } from '../../../crdts/error.ts';
 import type { Path } from '../../../crdts/path.ts';
@@ -18,24 +19,40 @@ const COPY_BYTES = 200;
 export const COPIES_MAX = 20_000;
 
 interface Copy {
-  readonly user: string;
+  readonly space: string;
+  /** The space and the user. */
+  readonly account: string;
   readonly bytes: number;
   /** Held while the upload is unfinished. */
   readonly claim: Claim;
 }
 
+const accountOf = (space: string, user: string): string => `${space}\0${user}`;
+
 export class FileAllowance {
+  /** Whether this member still stores a space. */
+  isStored: (space: string) => boolean = () => true;
   readonly #copies = new Map<Path, Copy>();
   /** Oldest first. */
   readonly #committed = new Set<Path>();
-  readonly #bytesByUser = new Map<string, number>();
+  readonly #bytesByAccount = new Map<string, number>();
+  /** The copies that `#forgetMoved` has yet to check. */
+  #unchecked = this.#copies.entries();
   readonly #unfinished = new FairShare(COPIES_MAX);
 
-  /** Call before an upload begins or resumes. Throws `WriteRefused` or `Overloaded`. */
-  admit(copy: Path, key: string, size: number, { user = '', quotaBytes }: Pick<Grant, 'user' | 'quotaBytes'>): void {
+  /** Call before an upload begins or resumes. `space` is empty for the default space. Throws `WriteRefused` or `Overloaded`. */
+  admit(
+    copy: Path,
+    key: string,
+    size: number,
+    { user = '', quotaBytes }: Pick<Grant, 'user' | 'quotaBytes'>,
+    space = '',
+  ): void {
     if (quotaBytes === undefined || this.#copies.has(copy)) return;
+    this.#forgetMoved();
+    const account = accountOf(space, user);
     const bytes = size + key.length + COPY_BYTES;
-    const total = (this.#bytesByUser.get(user) ?? 0) + bytes;
+    const total = (this.#bytesByAccount.get(account) ?? 0) + bytes;
     if (total > QUOTAS_MAX * quotaBytes) {
       const reason = `Deleted files and unfinished uploads are not freed yet, and the quota is ${quotaBytes} bytes. Retry later.`;
       throw new HearsayError('WriteRefused', `The write to ${JSON.stringify(key)} was refused: ${reason}`, {
@@ -45,15 +62,25 @@ export class FileAllowance {
     }
     const claim = this.#unfinished.claim(user);
     if (!claim.take()) throw new HearsayError('Overloaded', 'Too many uploads are unfinished. Retry later.');
-    this.#copies.set(copy, { user, bytes, claim });
-    this.#bytesByUser.set(user, total);
+    this.#copies.set(copy, { space, account, bytes, claim });
+    this.#bytesByAccount.set(account, total);
     const [oldest] = this.#committed;
     if (this.#copies.size > COPIES_MAX && oldest !== undefined) this.freed(oldest);
   }
 
-  /** The committed copies of a user, oldest first. */
-  committedOf({ user = '' }: Pick<Grant, 'user'>): Path[] {
-    return [...this.#committed].filter((copy) => this.#copies.get(copy)?.user === user);
+  /** Nothing reports the copies of a space that has moved or was deleted, so each new copy checks two older ones. */
+  #forgetMoved(): void {
+    for (let count = 0; count < 2; count++) {
+      const { value } = this.#unchecked.next();
+      if (value === undefined) this.#unchecked = this.#copies.entries();
+      else if (!this.isStored(value[1].space)) this.freed(value[0]);
+    }
+  }
+
+  /** The committed copies of a user in a space, oldest first. */
+  committedOf({ user = '' }: Pick<Grant, 'user'>, space: string): Path[] {
+    const account = accountOf(space, user);
+    return [...this.#committed].filter((copy) => this.#copies.get(copy)?.account === account);
   }
 
   committed(copy: Path): void {
@@ -69,8 +96,8 @@ export class FileAllowance {
     known.claim.release();
     this.#copies.delete(copy);
     this.#committed.delete(copy);
-    const total = (this.#bytesByUser.get(known.user) ?? 0) - known.bytes;
-    if (total > 0) this.#bytesByUser.set(known.user, total);
-    else this.#bytesByUser.delete(known.user);
+    const total = (this.#bytesByAccount.get(known.account) ?? 0) - known.bytes;
+    if (total > 0) this.#bytesByAccount.set(known.account, total);
+    else this.#bytesByAccount.delete(known.account);
   }
 }

@@ -1,5 +1,5 @@
 /**
- * Carries out file requests on a member, for leaves (files/server.ts) and for the member's own `hearsay/files`.
+ * Carries out file requests on a member, in one space, for leaves (files/session.ts) and for the member's own `hearsay/files`.
  * files/records.ts describes the records.
  *
  * The member writes the description, after the last chunk. So no replica sees a file that is not completely stored,
@@ -27,7 +27,8 @@ import {
 } from '../../core/protocol/files.ts';
 import { unreachable } from '../../core/protocol/unreachable.ts';
 import { storeClosed } from '../../platform/storage/refusals.ts';
-import { FileAllowance } from './allowance.ts';
+import type { FileAllowance } from './allowance.ts';
+import type { FileHome } from './home.ts';
 import {
   chunkPath,
   copiesOf,
@@ -38,38 +39,32 @@ import {
   hashOf,
   headerIn,
   keptPath,
+  keptUntilMs,
   ownerOf,
+  removeEntries,
 } from './records.ts';
 import type { Node } from '../node/node.ts';
 
-/**
- * Chunks that are written but not yet on the connected members, for all uploads together. An ordinary write queues
- * behind at most this many on a link between members.
- */
-const CHUNKS_AHEAD_MAX = 8;
 /** How long a chunk waits for a slow member. Uploads therefore never go slower than about 250 kB/s because of it. */
 const REPLICATION_WAIT_MS = 2_000;
 const POLL_MS = 2;
-/** How long the list of connected members is reused. Computing it visits every link. */
-const MEMBERS_CACHE_MS = 500;
 /** Records removed per batch. Each has to be read, so a larger batch would delay other work. */
 const REMOVAL_RECORDS = 16;
 
 /** The token of the leaf that asks, or null if it has none. Undefined stands for the member's own program. */
-type Asker = Grant | null | undefined;
+export type Asker = Grant | null | undefined;
 
 export class FileContents {
   readonly #node: Node;
   readonly #engine: Engine;
-  readonly #allowance = new FileAllowance();
-  #aheadCount = 0;
-  /** Chunk writes that wait for their turn. Each caller has at most `REQUESTS_MAX` of them. */
-  readonly #queue: (() => void)[] = [];
-  #connected: { readonly nodes: readonly string[]; readonly untilMs: number } | undefined;
+  readonly #home: FileHome;
+  readonly #allowance: FileAllowance;
 
-  constructor(node: Node) {
-    this.#node = node;
-    this.#engine = node.subject().engine;
+  constructor(home: FileHome) {
+    this.#node = home.node;
+    this.#engine = home.node.subject().engine;
+    this.#home = home;
+    this.#allowance = home.limits.allowance;
   }
 
   /**
@@ -82,7 +77,7 @@ export class FileContents {
       case 'begin':
         return { count: await this.#begin(request, bytes, descriptionIn(request.description), asker) };
       case 'write':
-        await this.#inTurn(() => this.#write(request, request.index, bytes));
+        await this.#home.limits.turns.run(() => this.#write(request, request.index, bytes));
         return {};
       case 'commit':
         await this.#commit(request, descriptionIn(request.description) as FileDescription, asker);
@@ -93,8 +88,11 @@ export class FileContents {
           const keeps = [request, ...request.others].map((id) => this.#keep(id, asker).catch(() => false));
           return { kept: await Promise.all(keeps) };
         }
+        if (await this.#keep(request, asker)) return { isGone: false };
         // The leaf may delete a description whose contents are gone, so a member that lags behind must not say so.
-        return { isGone: !(await this.#keep(request, asker)) && isCaughtUp(this.#node) };
+        return {
+          isGone: (await this.#home.isNowhereElse(copiesOf(request))) && !(await this.#keep(request, asker)),
+        };
       case 'restore': {
         const description = descriptionIn(request.description) as FileDescription;
         try {
@@ -149,7 +147,7 @@ export class FileContents {
       state: 'uploading',
     };
     try {
-      if (asker) this.#allowance.admit(copy, key, header.size ?? count * CHUNK_BYTES, asker);
+      if (asker) this.#allowance.admit(copy, key, header.size ?? count * CHUNK_BYTES, asker, this.#home.space);
     } catch (error) {
       await this.#makeRoom(error, asker, id);
       return this.#begin(id, hashes, description, asker);
@@ -167,17 +165,18 @@ export class FileContents {
   /** Gives up the user's oldest contents that only an undo needs. Throws the allowance's `error` if there are none. */
   async #makeRoom(error: unknown, asker: Asker, except: ContentsId): Promise<void> {
     const spared = copiesOf(except);
-    const copies = asker && hasCode(error, ['WriteRefused']) ? this.#allowance.committedOf(asker) : [];
+    const copies =
+      asker && hasCode(error, ['WriteRefused']) ? this.#allowance.committedOf(asker, this.#home.space) : [];
     const oldest = copies.find((copy) => {
       const header = this.#headerOf(copy);
       // Its owner, another member, has freed it.
       if (header === undefined) return true;
-      if (!this.isKept(copy) || copy.startsWith(spared)) return false;
+      if (keptUntilMs(this.#engine, copy) <= Date.now() || copy.startsWith(spared)) return false;
       return !this.#engine.read(descriptionPath(header.key)).entries.some((entry) => fileIn(entry) === header.file);
     });
     if (oldest === undefined) throw error;
     this.#allowance.freed(oldest);
-    await (ownerOf(oldest) === this.#node.id
+    await (ownerOf(oldest) === this.#home.owner()
       ? this.remove(oldest)
       : this.#node.write([removeRecord(keptPath(oldest))]));
   }
@@ -203,19 +202,6 @@ export class FileContents {
     return low;
   }
 
-  /** Runs `work` when fewer than `CHUNKS_AHEAD_MAX` others are running, in the order of the calls. */
-  async #inTurn(work: () => Promise<void>): Promise<void> {
-    if (this.#aheadCount < CHUNKS_AHEAD_MAX) this.#aheadCount++;
-    else await new Promise<void>((resolve) => this.#queue.push(resolve));
-    try {
-      await work();
-    } finally {
-      const next = this.#queue.shift();
-      if (next === undefined) this.#aheadCount--;
-      else next();
-    }
-  }
-
   async #write(id: ContentsId, index: number, chunk: Uint8Array): Promise<void> {
     const copy = this.#ownCopy(id);
     const { size = Number.POSITIVE_INFINITY } = this.#uploadAt(copy);
@@ -235,19 +221,9 @@ export class FileContents {
     const untilMs = performance.now() + REPLICATION_WAIT_MS;
     while (this.#node.state === 'open' && performance.now() < untilMs) {
       const holders = this.#node.holdersOf(write.dots);
-      if (this.#connectedMembers().every((node) => holders.includes(node))) return;
+      if (this.#home.connected().every((node) => holders.includes(node))) return;
       await delay(POLL_MS);
     }
-  }
-
-  #connectedMembers(): readonly string[] {
-    const nowMs = performance.now();
-    if (this.#connected === undefined || nowMs >= this.#connected.untilMs) {
-      const { members } = this.#node.status();
-      const connected = members.filter(({ peer }) => peer?.state === 'alive' && peer.link !== null);
-      this.#connected = { nodes: connected.map(({ node }) => node), untilMs: nowMs + MEMBERS_CACHE_MS };
-    }
-    return this.#connected.nodes;
   }
 
   async #commit(id: ContentsId, description: FileDescription, asker: Asker): Promise<void> {
@@ -287,11 +263,11 @@ export class FileContents {
    */
   async #keep(id: ContentsId, asker: Asker): Promise<boolean> {
     const copies = this.#committedCopies(id);
-    const counted = copies.find((copy) => ownerOf(copy) === this.#node.id) ?? copies[0];
+    const counted = copies.find((copy) => ownerOf(copy) === this.#home.owner()) ?? copies[0];
     if (counted === undefined) return false;
     const { size, count } = this.#uploadAt(counted);
     try {
-      if (asker) this.#allowance.admit(counted, id.key, size ?? count * CHUNK_BYTES, asker);
+      if (asker) this.#allowance.admit(counted, id.key, size ?? count * CHUNK_BYTES, asker, this.#home.space);
     } catch (error) {
       await this.#makeRoom(error, asker, id);
       return this.#keep(id, asker);
@@ -301,11 +277,6 @@ export class FileContents {
     const untilMs = Date.now() + KEEP_MS;
     await this.#node.write(copies.map((copy) => setRegister(keptPath(copy), untilMs, untilMs)));
     return true;
-  }
-
-  /** Whether an undo history may still need the copy. */
-  isKept(copy: Path): boolean {
-    return Number(registerValue(this.#engine.read(keptPath(copy)).entries, 0) ?? 0) > Date.now();
   }
 
   /**
@@ -319,7 +290,7 @@ export class FileContents {
     if (!copies.includes(own)) {
       const stored = await this.#begin(id, this.#find(id, hashListPath), description, asker);
       for (let index = stored; index < chunkCountOf(description.size); index++)
-        await this.#inTurn(() =>
+        await this.#home.limits.turns.run(() =>
           this.#write(
             id,
             index,
@@ -381,7 +352,7 @@ export class FileContents {
   }
 
   #ownCopy(id: ContentsId): Path {
-    return copiesOf(id) + this.#node.id;
+    return copiesOf(id) + this.#home.owner();
   }
 
   #uploadAt(copy: Path): Header {
@@ -406,22 +377,6 @@ export class FileContents {
     return registerValue(this.#engine.read(path).entries, 0) as Uint8Array | undefined;
   }
 }
-
-/** Whether this member has all that the others are known to have written. */
-export function isCaughtUp(node: Node): boolean {
-  const { members, isReturning } = node.status();
-  const others = members.filter(({ isCurrent, isSelf }) => isCurrent && !isSelf);
-  return !isReturning && others.every(({ peer }) => peer?.state !== 'down' && peer?.eventsToReceive === 0);
-}
-
-/** Deletes some of a register's concurrent values and leaves the others untouched. */
-export const removeEntries = (path: Path, isRemoved: (entry: Entry) => boolean): Edit => ({
-  path,
-  decide: (seen) => {
-    const keep = seen.filter((entry) => !isRemoved(entry));
-    return keep.length === seen.length ? null : { keep, kind: 'ghost', body: NO_BYTES, expires: 0 };
-  },
-});
 
 const unavailable = (text: string): HearsayError => new HearsayError('FileUnavailable', text);
 const invalid = (text: string): HearsayError => new HearsayError('InvalidRequest', text);

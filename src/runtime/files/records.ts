@@ -8,7 +8,8 @@
  *     SYSTEM F <place> <owner> k         until when an undo history needs the copy. Any member may write it. It expires
  *
  * `place` is a hash of the key, the file id and the contents' hash. `owner` is the id of the member that received the
- * upload. An upload that moves to another member makes a second *copy*, so two members never write the same contents.
+ * upload, followed in a named space by a tag (copy-files.ts). An upload that moves to another member makes a second
+ * *copy*, so two members never write the same contents.
  *
  *     uploading ──▶ committed ──▶ removing ──▶ (no records)
  *         └──────────────────────────▲
@@ -18,13 +19,14 @@
  * A restore writes both again in the same way.
  */
 import { createHash } from 'node:crypto';
-import { keyPrefix, type Path, SYSTEM, typed } from '../../../crdts/path.ts';
-import type { Entry } from '../../../crdts/record.ts';
+import type { Edit, Engine } from '../../../crdts/engine.ts';
+import { keyPrefix, type Path, typed } from '../../../crdts/path.ts';
+import { type Entry, NO_BYTES } from '../../../crdts/record.ts';
 import { decodeValue, registerValue } from '../../../crdts/types/register.ts';
 import { type ContentsId, descriptionIn } from '../../core/protocol/files.ts';
-import { FILE_CONTENTS } from '../../core/replica/expiry.ts';
+import { FILE_CONTENTS, FILE_HEADERS } from '../../core/replica/expiry.ts';
 
-export const HEADERS: Path = `${SYSTEM}f`;
+export const HEADERS: Path = FILE_HEADERS;
 const CHUNKS: Path = FILE_CONTENTS;
 const PLACE_CHARS = 32;
 
@@ -59,6 +61,19 @@ export const descriptionPath = (key: string): Path => typed(keyPrefix(key), 'reg
 
 export const headerIn = (entries: readonly Entry[]): Header | undefined =>
   registerValue(entries, 0) as Header | undefined;
+
+/** The wall-clock time until which an undo history may need the copy, or 0. */
+export const keptUntilMs = (engine: Engine, copy: Path): number =>
+  Number(registerValue(engine.read(keptPath(copy)).entries, 0) ?? 0);
+
+/** Deletes some of a register's concurrent values and leaves the others untouched. */
+export const removeEntries = (path: Path, isRemoved: (entry: Entry) => boolean): Edit => ({
+  path,
+  decide: (seen) => {
+    const keep = seen.filter((entry) => !isRemoved(entry));
+    return keep.length === seen.length ? null : { keep, kind: 'ghost', body: NO_BYTES, expires: 0 };
+  },
+});
 
 /** The id of the file that a register's entry describes, if any. */
 export const fileIn = ({ kind, body }: Entry): string | undefined =>

@@ -1,158 +1,124 @@
 /**
- * Frees the contents that no key describes: deleted and replaced files, and abandoned uploads.
+ * Frees the contents that no key describes: deleted and replaced files, and abandoned uploads. use.ts judges each copy.
  *
- * Only the member that received an upload (its *owner*) frees it. The owner wrote the description, so if that is gone
- * here, it was deleted or replaced. Any other member might just not have received it yet. If the owner is no longer a
- * member, the others take over, but only while they have heard from all members.
+ * The replica that received an upload (its *owner*) frees it. The owner wrote the description, so if that is gone here, it
+ * was deleted or replaced. Any other replica might just not have received it yet. If the owner is gone, another one takes
+ * over, but only after it has heard from all members (home.ts).
  *
- * Of two concurrent versions of a file, the register keeps both, and the loser would reappear if only the winner were
- * deleted. The sweeper therefore deletes the loser's description before it frees the contents.
- *
- * Wall clocks decide only when an unfinished upload is discarded, and how long contents are kept for an undo. At worst,
- * that upload starts again, or that undo fails.
+ * Of two concurrent versions of a file, the register keeps both. The sweeper deletes the loser's description before it
+ * frees the contents.
  */
 import type { Engine } from '../../../crdts/engine.ts';
 import { endOfPrefix, type Path } from '../../../crdts/path.ts';
-import { type Entry, ofKind } from '../../../crdts/record.ts';
-import { wallMsOf } from '../../../crdts/timestamp.ts';
-import { byPrecedence, decodeValue } from '../../../crdts/types/register.ts';
-import { descriptionIn } from '../../core/protocol/files.ts';
 import type { Pace } from '../../core/protocol/terms.ts';
 import { idle, type Timer } from '../../platform/system/timers.ts';
-import { type FileContents, isCaughtUp, removeEntries } from './contents.ts';
-import { chunkPath, copiesOf, descriptionPath, HEADERS, type Header, headerIn, ownerOf } from './records.ts';
 import type { Logger } from '../node/logger.ts';
-import type { Node } from '../node/node.ts';
+import type { FileContents } from './contents.ts';
+import type { FileHome } from './home.ts';
+import { HEADERS, ownerOf } from './records.ts';
+import { FileUse, type Use } from './use.ts';
 
 /** Copies checked per sweep. With one sweep every 5 s, a pass over 100,000 files takes 17 minutes. */
-const COPIES_A_SWEEP = 500;
+export const COPIES_A_SWEEP = 500;
 /** The interval between sweeps, in units of `Pace.sweepMs`. */
 const SWEEP_INTERVALS = 5;
-/** An upload without a new chunk for this many grace periods is abandoned: one hour by default. */
-const ABANDONED_GRACES = 60;
-/** Copies whose grace period is running. Others start theirs in a later pass. */
-const UNUSED_MAX = 10_000;
+export const TIMER_MS_MAX = 2 ** 31 - 1;
+
+const NEVER = Number.POSITIVE_INFINITY;
 
 export class FileSweeper {
-  readonly #node: Node;
+  readonly use: FileUse;
+  readonly intervalMs: number;
+  /** How long unused contents stay, for downloads in progress and for replicas that have not seen the delete yet. */
+  readonly graceMs: number;
+  readonly #home: FileHome;
   readonly #engine: Engine;
   readonly #contents: FileContents;
   readonly #logger: Logger;
-  readonly #intervalMs: number;
-  /** How long unused contents stay, for downloads in progress and for replicas that have not seen the delete yet. */
-  readonly #graceMs: number;
-  /** The copies that no key describes, with the monotonic time at which that was first seen. */
-  readonly #unused = new Map<Path, number>();
   #next: Path = HEADERS;
-  /** The first sweep grants no grace period. Otherwise a short-lived process would never free anything. */
-  #isFirst = true;
-  #timer: Timer;
+  /** The result of the running pass so far. */
+  #dueMs = NEVER;
 
-  constructor(node: Node, contents: FileContents, pace: Partial<Pace>, logger: Logger) {
+  constructor(home: FileHome, contents: FileContents, pace: Partial<Pace>, logger: Logger) {
     const { sweepMs = 1_000, expiryGraceMs = 60_000 } = pace;
-    this.#node = node;
-    this.#engine = node.subject().engine;
+    this.#home = home;
+    this.#engine = home.node.subject().engine;
     this.#contents = contents;
     this.#logger = logger;
-    this.#intervalMs = Math.min(SWEEP_INTERVALS * sweepMs, 2 ** 31 - 1);
-    this.#graceMs = expiryGraceMs;
-    this.#timer = idle(setTimeout(() => void this.#run(), 0));
+    this.intervalMs = Math.min(SWEEP_INTERVALS * sweepMs, TIMER_MS_MAX);
+    this.graceMs = expiryGraceMs;
+    this.use = new FileUse(home.node, expiryGraceMs);
   }
 
-  stop(): void {
-    clearTimeout(this.#timer);
+  /** Sweeps at intervals, until the node closes or the returned function is called. */
+  repeat(): () => void {
+    let timer: Timer;
+    const run = async (graceMs: number): Promise<void> => {
+      await this.sweep(graceMs);
+      if (this.#home.node.state === 'open') timer = idle(setTimeout(() => void run(this.graceMs), this.intervalMs));
+    };
+    // The first sweep grants no grace period. Otherwise a short-lived process would never free anything.
+    timer = idle(setTimeout(() => void run(0), 0));
+    return () => clearTimeout(timer);
   }
 
-  async #run(): Promise<void> {
+  /**
+   * Checks the next copies. Returns undefined until a pass over all of them has ended. Then returns the wall-clock time at
+   * which another pass is needed if no record changes: 0 if something waits for other members, or Infinity. Never rejects.
+   */
+  async sweep(graceMs = this.graceMs): Promise<number | undefined> {
     try {
-      await this.#sweep();
+      await this.#sweep(graceMs);
     } catch (error) {
       // The node reports its own failures, and repairs corrupt records. The next pass tries again.
       this.#logger.debug({ reason: String(error) }, 'cannot free file contents');
+      this.#dueMs = 0;
     }
-    this.#isFirst = false;
-    if (this.#node.state === 'open') this.#timer = idle(setTimeout(() => void this.#run(), this.#intervalMs));
+    if (this.#next !== HEADERS) return undefined;
+    const dueMs = this.#dueMs;
+    this.#dueMs = NEVER;
+    return dueMs;
   }
 
-  async #sweep(): Promise<void> {
+  async #sweep(graceMs: number): Promise<void> {
+    const mayDecide = this.#home.mayDecide();
+    const toConfirm: Path[] = [];
     let checkedCount = 0;
-    let isUpToDate: boolean | undefined;
     const from = this.#next;
     this.#next = HEADERS;
     for (const [copy, { entries }] of this.#engine.rows(from, endOfPrefix(HEADERS))) {
       this.#next = `${copy}\0`;
-      const header = headerIn(entries);
-      if (header !== undefined && this.#isMine(copy, header, entries, () => (isUpToDate ??= isCaughtUp(this.#node)))) {
-        const isDue =
-          header.state === 'uploading' ? this.#isAbandoned(copy, header, entries) : this.#isDue(copy, header, entries);
-        if (isDue) {
-          this.#unused.delete(copy);
-          await this.#contents.remove(copy);
-          isUpToDate = undefined;
-        }
-      } else this.#unused.delete(copy);
-      if (++checkedCount === COPIES_A_SWEEP) return;
+      const use = this.use.of(copy, entries);
+      const isSure = ownerOf(copy) === this.#home.owner() && (use.type !== 'unused' || use.isSettled);
+      const dueMs = this.#dueMsOf(copy, use, () => isSure || mayDecide(copy), graceMs);
+      if (dueMs !== 'now') this.#dueMs = Math.min(this.#dueMs, dueMs);
+      else if (isSure) await this.#free(copy);
+      else toConfirm.push(copy);
+      if (++checkedCount === COPIES_A_SWEEP) break;
     }
-    this.#next = HEADERS;
+    if (checkedCount < COPIES_A_SWEEP) this.#next = HEADERS;
+    if (toConfirm.length === 0) return;
+    const confirmed = await this.#home.confirmUnused(toConfirm);
+    if (confirmed.length < toConfirm.length) this.#dueMs = 0;
+    for (const copy of confirmed) if (this.use.of(copy).type === 'unused') await this.#free(copy);
   }
 
-  /** Whether this member knows enough to decide about the copy. */
-  #isMine(copy: Path, { state }: Header, entries: readonly Entry[], isUpToDate: () => boolean): boolean {
-    const owner = ownerOf(copy);
-    if (owner !== this.#node.id) return !this.#node.memberIds().has(owner) && isUpToDate();
-    // A store that was restored from a backup may have missed the commit of an upload from an earlier run.
-    return state !== 'uploading' || entries.every(({ actor }) => actor === this.#engine.actor) || isUpToDate();
-  }
-
-  #isAbandoned(copy: Path, { count }: Header, entries: readonly Entry[]): boolean {
-    const isOld = (all: readonly Entry[]): boolean =>
-      all.every(({ time }) => Date.now() - wallMsOf(time) >= ABANDONED_GRACES * this.#graceMs);
-    if (!isOld(entries)) return false;
-    for (const [, last] of this.#engine.rows(chunkPath(copy, 0), chunkPath(copy, count), true, 1))
-      return isOld(last.entries);
-    return true;
-  }
-
-  #isDue(copy: Path, header: Header, entries: readonly Entry[]): boolean {
-    if (header.state === 'removing') return true;
-    if (this.#isDescribed(copy, header) || !this.#isRemoved(entries) || this.#contents.isKept(copy)) {
-      this.#unused.delete(copy);
-      return false;
+  /** When to free the copy, or to look at it again. Deletes a description that has lost. */
+  #dueMsOf(copy: Path, use: Use, mayDecide: () => boolean, graceMs: number): number | 'now' {
+    const { limits, node } = this.#home;
+    if (use.type === 'unused' && mayDecide()) {
+      const leftMs = use.state === 'committed' && graceMs > 0 ? limits.graces.leftMs(copy, graceMs) : 0;
+      return leftMs <= 0 ? 'now' : Math.ceil(Date.now() + leftMs);
     }
-    const sinceMs = this.#unused.get(copy) ?? performance.now();
-    if (this.#unused.size < UNUSED_MAX) this.#unused.set(copy, sinceMs);
-    return this.#isFirst || performance.now() - sinceMs >= this.#graceMs;
+    limits.graces.end(copy);
+    if (use.type === 'absent' || use.type === 'described') return NEVER;
+    if (use.type === 'reserved') return Math.ceil(use.untilMs);
+    if (use.type === 'loser' && mayDecide()) void node.write([use.removal]);
+    return 0;
   }
 
-  /**
-   * Whether the event that wrote the description was applied here and then replaced. A description that is missing for
-   * another reason, such as corruption, must not cost the contents. `entries` are those of the committed header.
-   */
-  #isRemoved(entries: readonly Entry[]): boolean {
-    const engine = this.#engine;
-    const isReplaced = ({ actor, n }: Entry): boolean =>
-      engine.clock.has(actor, n - 1) && engine.pathOf(actor, n - 1) === null;
-    return !this.#node.isDoubtful && ofKind(entries, 'live').every(isReplaced);
-  }
-
-  /**
-   * Whether the key describes this copy. A description with another hash or a smaller size does not, because quotas
-   * count its size. Deletes a description that has lost to a concurrent value.
-   */
-  #isDescribed(copy: Path, { key, file, size = 0 }: Header): boolean {
-    const path = descriptionPath(key);
-    const values = ofKind(this.#engine.read(path).entries, 'live').toSorted(byPrecedence);
-    const isOwn = ({ kind, body }: Entry): boolean => {
-      const description = kind === 'live' ? descriptionIn(decodeValue(body)) : undefined;
-      return (
-        description?.file === file && description.size >= size && copy.startsWith(copiesOf({ ...description, key }))
-      );
-    };
-    const rank = values.findIndex(isOwn);
-    if (rank <= 0) return rank === 0;
-    // The loser takes the place of a winner that expires.
-    if (values.slice(0, rank).every(({ expires }) => expires !== 0)) return true;
-    void this.#node.write([removeEntries(path, isOwn)]);
-    return false;
+  #free(copy: Path): Promise<void> {
+    this.#home.limits.graces.end(copy);
+    return this.#contents.remove(copy);
   }
 }

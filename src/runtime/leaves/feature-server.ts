@@ -45,7 +45,7 @@ export class FeatureServer {
   constructor(node: Node, key: ClusterKey | null, logger: Logger, kind: SessionKind) {
     this.#kind = kind;
     this.#room = new FairShare(kind.connectionsMax);
-    this.#admission = new LeafAdmission(node, key, logger, (connection, grant) => this.#serve(connection, grant));
+    this.#admission = new LeafAdmission(node, key, logger, (connection, grant) => this.serve(connection, grant));
   }
 
   /** Takes ownership of the connection. */
@@ -63,7 +63,8 @@ export class FeatureServer {
     for (const session of this.#sessions) session.close('Closing', 'This node is shutting down.');
   }
 
-  #serve(connection: Connection, grant: Grant | undefined): void {
+  /** Takes ownership of a connection that has been admitted. */
+  protected serve(connection: Connection, grant: Grant | undefined): void {
     const { tooMany, checkMs } = this.#kind;
     const claim = this.#room.claim(userOf(grant), () => session.close('Refused', tooMany));
     if (!claim.take()) return connection.close('Refused', tooMany);

@@ -279,6 +279,11 @@ export class MemberSpaces<Handle = unknown> implements SpacesOperator {
     });
   }
 
+  /** Keeps a space loaded until the returned function is called. Rejects like `open`. */
+  hold(name: string, options: SpacesWait = {}, user?: SpaceUser): Promise<() => void> {
+    return this.#pin(name, { ...options, user }, (_, release) => release);
+  }
+
   /** Loads a space, and calls `use` before anything else can happen to it. If `use` throws, the pin is released. */
   async #pin<Result>(
     name: string,

@@ -7,12 +7,15 @@
 import type { Channel } from '../../core/spaces/contract.ts';
 import type { Logger } from '../node/logger.ts';
 
-/** What a tunnel carries: forwarded HTTP requests, a relayed leaf, or the question which spaces were deleted. */
-export type TunnelKind = 'http' | 'leaf' | 'deleted';
+/**
+ * What a tunnel carries: forwarded HTTP requests, a relayed leaf, the question which spaces were deleted, a leaf's file
+ * connection, or a poll about the contents of files.
+ */
+export type TunnelKind = 'http' | 'leaf' | 'deleted' | 'files' | 'file-poll';
 
 export type AcceptTunnel = (channel: Channel, header: Uint8Array) => void;
 
-const KINDS: readonly TunnelKind[] = ['http', 'leaf', 'deleted'];
+const KINDS: readonly TunnelKind[] = ['http', 'leaf', 'deleted', 'files', 'file-poll'];
 
 export const headerOf = (kind: TunnelKind, header: Uint8Array): Uint8Array =>
   Buffer.concat([Uint8Array.of(KINDS.indexOf(kind)), header]);

@@ -8,6 +8,7 @@
  * (space/context.ts).
  */
 import type { Path } from '../../../../crdts/path.ts';
+import type { Grant } from '../../../core/cluster/grants.ts';
 import type { FileAnswer, FileRequest } from '../../../core/protocol/files.ts';
 import type { Connection, DialOnce } from '../../../platform/transport/contract.ts';
 import type { SealSelf } from '../../../platform/transport/seal-dialer.ts';
@@ -38,7 +39,7 @@ export interface Feature {
   checkLeave?(): void;
   /** Hands over this node's duties, and then calls `next` with the time that remains. Undefined if it has none. */
   leave?(options: WaitOptions, next: (options: WaitOptions) => Promise<void>): Promise<void> | undefined;
-  /** Called before the space's node closes. Must not reject. */
+  /** Called before the space's node closes, or after a loaded copy has ended. Must not reject. */
   close?(): Promise<void> | undefined;
 }
 
@@ -50,8 +51,13 @@ export type LeafDial = (self: () => SealSelf) => Promise<DialOnce>;
 
 /** What `hearsay/files`, a separate entry point, needs from a space. */
 export interface FilesFeature extends Feature {
-  /** Members only: carries out a request on this node. */
-  readonly ask?: AskMember;
+  /**
+   * Members only: carries out a request on this node. `asker` has the caller's rights in the space, or is null for a caller
+   * without a token. Rules and quotas then apply as for a leaf. The key prefixes are not checked.
+   */
+  readonly ask?: (request: FileRequest, bytes?: Uint8Array, asker?: Grant | null) => Promise<FileAnswer>;
+  /** Leaves only: the name of the space, unless it is the default one. */
+  readonly space?: string | undefined;
   /** Leaves only. */
   readonly dial?: LeafDial;
   /** The name of a page's store, if the browser keeps it. */

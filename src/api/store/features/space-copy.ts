@@ -19,6 +19,8 @@ import type { AttachedLeaf, NodeCopy, SpacesRuntime } from '../../../runtime/spa
 import type { Channel, CopyParts } from '../../../core/spaces/contract.ts';
 import { type SpaceHost, spaceOptions, SpaceReplica } from '../../../core/spaces/space-replica.ts';
 import type { Connection } from '../../../platform/transport/contract.ts';
+import type { FileSite } from '../../../runtime/files/copy-files.ts';
+import type { FilesFeature } from './feature.ts';
 import { Inspector } from '../space/inspector.ts';
 import type { AgreementCalls } from './feature.ts';
 import { KeptWriterIds } from './kept-writer-ids.ts';
@@ -39,6 +41,8 @@ export interface CopySetting {
   /** Returns the agreed keys, locks and queues for one handle of a space. */
   readonly callsIn: (space: string) => AgreementCalls;
   readonly isConnected: (node: string) => boolean;
+  /** Creates the files feature of a copy. */
+  readonly files: (site: FileSite) => FilesFeature;
   /** Throws if a write through this host must be refused. */
   readonly guard: (host: StoreHost) => void;
 }
@@ -74,9 +78,17 @@ export class SpaceCopy implements NodeCopy, SharedCopy {
     this.#storage = new CopyStorage(driver, parts, () => this.#replica.summary());
     const config = { ...setting.config, ...AS_SPACE, logger: this.#loggerOf(setting.config.logger) };
     const logFailure = (cause: unknown): void => config.logger.error({ cause }, 'cannot start the replica of a space');
+    const demand = (isSloppy?: boolean): void => {
+      driver.machine.setNow(now());
+      parts.demand(isSloppy);
+    };
     try {
-      this.space = this.#createSpace(setting, config, parts, driver);
+      this.space = this.#createSpace(setting, config, parts, driver, demand);
       this.#replica = new SpaceReplica(this.space.replica);
+      const { node, storage, context } = this.space;
+      const files = setting.files({ name, node, storage, work: this.#replica.fileWork, demand });
+      this.space.attach(files);
+      context.features = { files };
     } catch (cause) {
       logFailure(cause);
       this.#storage.isLoading = false;
@@ -92,13 +104,15 @@ export class SpaceCopy implements NodeCopy, SharedCopy {
     this.space.replica.writerIds?.adopt(keptIds.take(name, this.#state));
   }
 
-  #createSpace(setting: CopySetting, config: Config, parts: CopyParts, driver: Driver): LocalSpace {
+  #createSpace(
+    setting: CopySetting,
+    config: Config,
+    parts: CopyParts,
+    driver: Driver,
+    demand: CopyParts['demand'],
+  ): LocalSpace {
     const { name, slot, actor } = parts;
     const { host, isConnected } = setting;
-    const demand = (isSloppy?: boolean): void => {
-      driver.machine.setNow(now());
-      parts.demand(isSloppy);
-    };
     const space = new LocalSpace(
       {
         config,
@@ -211,6 +225,7 @@ export class SpaceCopy implements NodeCopy, SharedCopy {
     node.end(this.failure);
     // Listeners run outside the state machine.
     if (this.#hasHandles) queueMicrotask(() => void this.space.close().catch(() => {}));
+    else if (!this.space.isOver) for (const feature of this.space.features) void feature.close?.();
   }
 
   // ---------------------------------------------------------------- for the member

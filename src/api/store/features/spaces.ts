@@ -23,6 +23,7 @@ import type { Space } from '../space/space-api.ts';
 import type { StoreHost } from '../space/store-host.ts';
 import type { SpacesFeature } from '../store.ts';
 import { LEAF_SPACES } from './refusing.ts';
+import type { MemberFiles } from './files.ts';
 import type { CopySetting, runtimeOf, SpaceCopy } from './space-copy.ts';
 
 export interface MemberSpacesFeature extends SpacesFeature {
@@ -35,6 +36,7 @@ export interface MemberSpacesFeature extends SpacesFeature {
 export interface SpacesParts extends Pick<CopySetting, 'callsIn' | 'platform' | 'peers'> {
   readonly rights: RightsSettings;
   readonly limits: DriverLimits;
+  readonly files: MemberFiles;
   /** The result of `preloadSpaces`. */
   readonly preloaded: typeof runtimeOf | undefined;
 }
@@ -95,6 +97,7 @@ export function memberSpaces(space: LocalSpace, parts: SpacesParts): MemberSpace
     ...parts,
     config,
     guard,
+    files: (site) => filesIn(site),
     isConnected: (peer) => member.running.isConnected(peer),
     host: {
       node: () => node.id,
@@ -115,6 +118,7 @@ export function memberSpaces(space: LocalSpace, parts: SpacesParts): MemberSpace
     importRuntime: async () => (await importRuntime())(setting),
     enabled: () => (node.guard = () => guard(host)),
   });
+  const filesIn = parts.files.inSpaces(member);
   const leaves = new SpaceLeafServer(node, member, config);
   const lost = lostSpacesServer(node, member, config);
   return {

@@ -21,14 +21,17 @@ const DESCRIPTION_BYTES_MIN = 96;
 export function bytesOf(path: Path, entries: readonly Entry[]): number {
   let bytes = 0;
   for (const { kind, body } of entries)
-    if (kind === 'live') bytes += path.length + body.length + fileBytesOf(path, body);
+    if (kind === 'live') bytes += path.length + body.length + (describedBytesOf(path, body) ?? 0);
   return bytes;
 }
 
-/** The sweeper frees contents whose description is gone or understates their size (files/sweeper.ts). */
-function fileBytesOf(path: Path, body: Uint8Array): number {
-  if (body.length < DESCRIPTION_BYTES_MIN || endOfName(path, 0) !== path.length - 1) return 0;
-  return typeOf(path) === 'register' ? (descriptionIn(decodeValue(body))?.size ?? 0) : 0;
+/**
+ * The size of the file that a value describes, if any. The sweeper frees contents whose description is gone or understates
+ * their size (files/use.ts).
+ */
+export function describedBytesOf(path: Path, body: Uint8Array): number | undefined {
+  if (body.length < DESCRIPTION_BYTES_MIN || endOfName(path, 0) !== path.length - 1) return undefined;
+  return typeOf(path) === 'register' ? descriptionIn(decodeValue(body))?.size : undefined;
 }
 
 export class Usage {

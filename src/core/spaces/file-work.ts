@@ -1,0 +1,67 @@
+/**
+ * When a copy of a space next has to be searched for file contents that can be freed (src/runtime/files/sweeper.ts). The
+ * time becomes part of the directory row, so an unloaded space is loaded for it.
+ *
+ * A search is due after a file's header or description has changed. The sweeper then sets the next time. The time is a
+ * local key, written with the batch that causes it. A copy that has files and lacks the key is due at once: it was
+ * restored from a backup, or written by an earlier release.
+ */
+import { encodeUtf8, toByteString } from '../../../crdts/bytes.ts';
+import { endOfPrefix, type Path } from '../../../crdts/path.ts';
+import type { Row } from '../../../crdts/record.ts';
+import type { OrderedStore } from '../../../crdts/store.ts';
+import { FILE_CONTENTS, FILE_HEADERS } from '../replica/expiry.ts';
+import { describedBytesOf } from '../replica/rules/quota.ts';
+
+/** A wall-clock time in decimal, or `Infinity`. */
+const DUE_KEY = 'h\0\0f';
+const HEADER_RECORDS = `r\0\0${FILE_HEADERS}`;
+
+/** Infinity if no search is needed. Undefined if the copy has never had a file. */
+export function storedFileDueMs(store: Pick<OrderedStore, 'get' | 'range'>): number | undefined {
+  const stored = store.get(DUE_KEY);
+  if (stored !== undefined) return Math.max(0, Number(toByteString(stored)) || 0);
+  for (const _ of store.range(HEADER_RECORDS, endOfPrefix(HEADER_RECORDS), { limit: 1 })) return 0;
+  return undefined;
+}
+
+export class FileWork {
+  /** Counts the changes that need a search. */
+  changeCount = 0;
+  /** Called after each of those, from within the replica. It must not call the replica. */
+  onChange: (() => void) | undefined;
+  readonly #store: OrderedStore;
+  readonly #touched: () => void;
+  #dueMs: number | undefined;
+
+  constructor(store: OrderedStore, touched: () => void) {
+    this.#store = store;
+    this.#touched = touched;
+    this.#dueMs = storedFileDueMs(store);
+  }
+
+  get dueMs(): number {
+    return this.#dueMs ?? Number.POSITIVE_INFINITY;
+  }
+
+  changed(path: Path, before: Row): void {
+    if (!path.startsWith(FILE_HEADERS) && (this.#dueMs === undefined || !wasInUse(path, before))) return;
+    this.changeCount++;
+    this.setDue(0);
+    this.onChange?.();
+  }
+
+  setDue(dueMs: number): void {
+    if (dueMs === this.#dueMs) return;
+    this.#dueMs = dueMs;
+    this.#store.put(DUE_KEY, encodeUtf8(String(dueMs)));
+    this.#touched();
+  }
+}
+
+/** Whether the record kept contents from being freed: as their description, or for an undo. */
+const wasInUse = (path: Path, { entries }: Row): boolean =>
+  entries.some(
+    ({ kind, body, expires }) =>
+      kind === 'live' && (path.startsWith(FILE_CONTENTS) ? expires !== 0 : describedBytesOf(path, body) !== undefined),
+  );

@@ -1,0 +1,90 @@
+/**
+ * Whether a copy of a file's contents is in use, judged by the records of one replica. It changes nothing.
+ *
+ * Wall clocks decide only when an unfinished upload is discarded, and how long contents are kept for an undo. At worst,
+ * that upload starts again, or that undo fails.
+ */
+import type { Edit, Engine } from '../../../crdts/engine.ts';
+import type { Path } from '../../../crdts/path.ts';
+import { type Entry, ofKind } from '../../../crdts/record.ts';
+import { wallMsOf } from '../../../crdts/timestamp.ts';
+import { byPrecedence, decodeValue } from '../../../crdts/types/register.ts';
+import { descriptionIn } from '../../core/protocol/files.ts';
+import type { Node } from '../node/node.ts';
+import { chunkPath, copiesOf, descriptionPath, type Header, headerIn, keptUntilMs, removeEntries } from './records.ts';
+
+/** An upload without a new chunk for this many grace periods is abandoned: one hour by default. */
+const ABANDONED_GRACES = 60;
+
+export type Use =
+  /** There is no such copy, its key describes it, or it is not known what became of its description. */
+  | { readonly type: 'absent' | 'described' | 'unknown' }
+  /** An upload or an undo needs it until this wall-clock time. */
+  | { readonly type: 'reserved'; readonly untilMs: number }
+  /** Its description has lost to a concurrent value. It would reappear if only the winner were deleted. */
+  | { readonly type: 'loser'; readonly removal: Edit }
+  /** `isSettled` is false if another member may have committed it since: its upload is from an earlier run. */
+  | { readonly type: 'unused'; readonly state: Header['state']; readonly isSettled: boolean };
+
+export class FileUse {
+  readonly #node: Node;
+  readonly #engine: Engine;
+  readonly #graceMs: number;
+
+  constructor(node: Node, graceMs: number) {
+    this.#node = node;
+    this.#engine = node.subject().engine;
+    this.#graceMs = graceMs;
+  }
+
+  of(copy: Path, entries = this.#engine.read(copy).entries): Use {
+    const header = headerIn(entries);
+    if (header === undefined) return { type: 'absent' };
+    const { state } = header;
+    if (state === 'removing') return { type: 'unused', state, isSettled: true };
+    if (state === 'uploading') {
+      const untilMs = this.#lastWriteMs(copy, header, entries) + ABANDONED_GRACES * this.#graceMs;
+      // A store that was restored from a backup may have missed the commit.
+      const isSettled = entries.every(({ actor }) => actor === this.#engine.actor);
+      return untilMs > Date.now() ? { type: 'reserved', untilMs } : { type: 'unused', state, isSettled };
+    }
+    const described = this.#descriptionOf(copy, header);
+    if (described !== undefined) return described;
+    if (!this.#isRemoved(entries)) return { type: 'unknown' };
+    const untilMs = keptUntilMs(this.#engine, copy);
+    return untilMs > Date.now() ? { type: 'reserved', untilMs } : { type: 'unused', state, isSettled: true };
+  }
+
+  #lastWriteMs(copy: Path, { count }: Header, entries: readonly Entry[]): number {
+    const [last] = this.#engine.rows(chunkPath(copy, 0), chunkPath(copy, count), true, 1);
+    return Math.max(...[...entries, ...(last?.[1].entries ?? [])].map(({ time }) => wallMsOf(time)));
+  }
+
+  /**
+   * Whether the event that wrote the description was applied here and then replaced. A description that is missing for
+   * another reason, such as corruption, must not cost the contents. `entries` are those of the committed header.
+   */
+  #isRemoved(entries: readonly Entry[]): boolean {
+    const engine = this.#engine;
+    const isReplaced = ({ actor, n }: Entry): boolean =>
+      engine.clock.has(actor, n - 1) && engine.pathOf(actor, n - 1) === null;
+    return !this.#node.isDoubtful && ofKind(entries, 'live').every(isReplaced);
+  }
+
+  /** Undefined if no value describes the copy. One with another hash or a smaller size does not, because quotas count its size. */
+  #descriptionOf(copy: Path, { key, file, size = 0 }: Header): Use | undefined {
+    const path = descriptionPath(key);
+    const values = ofKind(this.#engine.read(path).entries, 'live').toSorted(byPrecedence);
+    const isOwn = ({ kind, body }: Entry): boolean => {
+      const description = kind === 'live' ? descriptionIn(decodeValue(body)) : undefined;
+      return (
+        description?.file === file && description.size >= size && copy.startsWith(copiesOf({ ...description, key }))
+      );
+    };
+    const rank = values.findIndex(isOwn);
+    if (rank < 0) return undefined;
+    // The loser takes the place of a winner that expires.
+    if (values.slice(0, rank).every(({ expires }) => expires !== 0)) return { type: 'described' };
+    return { type: 'loser', removal: removeEntries(path, isOwn) };
+  }
+}
