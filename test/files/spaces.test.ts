@@ -188,8 +188,10 @@ describe('[FILES] in a space', () => {
     await pipeline(store.spaces.backup(), createWriteStream(file));
     expect(await hasChunkOf(store, old)).toBe(true);
     await restore({ files: [file], dir });
+    const { node } = store.status();
     await store.close();
     const restored = await openMember({ dir, alone: true, ...FREEING, limits: { scrubMs: 100 } });
+    await restored.remove(node);
     await restored.spaces.enable({ copies: 1 });
     await eventually(async () => expect(await hasChunkOf(restored, old)).toBe(false));
     expect(await inSpace(restored, 'a', (space) => read(space, 'a'))).toBe(digestOf(BYTES));
@@ -233,6 +235,7 @@ describe('[FILES] the contents in a space', () => {
       await uploadWithoutCommit(space, 'b', abandoned);
       for (const bytes of [replaced, BYTES]) await filesOf(space).put('a', bytes);
     });
+    console.log(await hasChunkOf(store, abandoned),await hasChunkOf(store, BYTES), await inSpace(store,'a',fileRecordsIn),(await buffer(store.backup())).length);
     for (const bytes of [replaced, abandoned])
       await eventually(async () => expect(await hasChunkOf(store, bytes)).toBe(false));
     expect(await inSpace(store, 'a', fileRecordsIn)).toHaveLength(RECORDS);
