@@ -4,6 +4,7 @@
  */
 import { type IncomingMessage, request as httpRequest } from 'node:http';
 import { request as httpsRequest } from 'node:https';
+import { Readable } from 'node:stream';
 import { Client, ClientError, type Fetch, nodeUrl } from '../src/api/client/index.ts';
 import { usageFailure } from './failure.ts';
 import { oneLine, paint } from './output.ts';
@@ -39,12 +40,13 @@ function tokenOf(file: string | undefined, env = process.env): string | undefine
 }
 
 /** A stream or a long wait has its own connection, so that it does not hold up the other requests of a command in the shell. */
-const STREAM = /\/v1\/(spaces\/[^/]+\/)?(watch|verify|backup|export|leave|agreement\/(watch|wait))$/;
+const STREAM = /\/v1\/(spaces\/[^/]+\/)?(watch|verify|backup|export|files\/.+|move|leave|agreement\/(watch|wait))$/;
 
 const overNodeHttp: Fetch = (target, { method, headers, body, signal }) => {
   const url = new URL(target);
   const isTls = url.protocol === 'https:';
-  const bytes = body === undefined ? undefined : Buffer.from(body);
+  const bytes = typeof body === 'string' ? Buffer.from(body) : undefined;
+  const upload = bytes === undefined ? (body as AsyncIterable<Uint8Array> | undefined) : undefined;
   const session = shellSession();
   const signals = [signal, session?.signal].filter((each) => each !== undefined);
   return new Promise((resolve, reject) => {
@@ -68,8 +70,15 @@ const overNodeHttp: Fetch = (target, { method, headers, body, signal }) => {
         body: response as AsyncIterable<Uint8Array>,
       });
     });
-    request.once('error', reject);
-    request.end(bytes);
+    request.on('error', reject);
+    if (upload === undefined) return void request.end(bytes);
+    const chunks = Readable.from(upload, { objectMode: false });
+    chunks.once('error', (error) => request.destroy(error)).pipe(request);
+    // A node that refuses the upload does not read the rest.
+    request.once('response', (response) => {
+      chunks.unpipe(request);
+      response.once('end', () => request.writableEnded || request.destroy());
+    });
   });
 };
 

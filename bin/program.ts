@@ -10,6 +10,7 @@ import { defineMaintenance } from './definitions/maintenance.ts';
 import { defineCluster } from './definitions/cluster.ts';
 import { examples } from './definitions/common.ts';
 import { defineData } from './definitions/data.ts';
+import { defineFiles } from './definitions/files.ts';
 import { defineMonitor } from './definitions/monitor.ts';
 import { defineNode } from './definitions/node.ts';
 import { defineShell } from './definitions/shell.ts';
@@ -57,6 +58,7 @@ export function createProgram(version: string, isJson = false): Command {
   defineApp(program);
   program.commandsGroup('Reading and writing:');
   defineData(program);
+  defineFiles(program);
   defineShell(program, (isLineJson) => createProgram(version, isLineJson));
   program.commandsGroup('Compare-and-set, locks and queues:');
   defineAgreement(program);

@@ -12,6 +12,7 @@ import { isRecoded } from '../platform.ts';
 import { Progress } from '../progress.ts';
 import { replaceFile, targetOf } from '../output-file.ts';
 import { noteLeafSpaces, sourceOf, type NodeOptions } from '../source.ts';
+import { counted } from '../spaces-text.ts';
 import { textLines } from '../text.ts';
 import { warnOfWildcards } from '../wildcards.ts';
 
@@ -19,13 +20,17 @@ export interface ExportOptions extends NodeOptions {
   readonly dir?: string;
   readonly out?: string;
   readonly format?: 'jsonl' | 'csv';
+  readonly files?: boolean;
 }
 
-export async function exportValues(prefix: string, { out, json, format, ...options }: ExportOptions): Promise<void> {
+export async function exportValues(
+  prefix: string,
+  { out, json, format, files, ...options }: ExportOptions,
+): Promise<void> {
   const target = out === undefined ? out : await targetOf(out);
   await using source = await sourceOf(options);
   await noteLeafSpaces(source, options);
-  const chunks = await source.data.export(prefix);
+  const chunks = await source.data.export(prefix, { files: files !== false && format !== 'csv' });
   if (format === 'csv') return await exportCsv(chunks, prefix, target, { out, json });
   // The name cannot choose the format: CSV leaves data out, and existing scripts expect JSON Lines under any name.
   if (format === undefined && json !== true && /\.csv$/i.test(out ?? ''))
@@ -50,11 +55,21 @@ export async function exportValues(prefix: string, { out, json, format, ...optio
   if (target === undefined) await pipeline(seen, process.stdout, { end: false });
   else await replaceFile(target, (part) => pipeline(seen, createWriteStream(part)));
   progress.end();
-  reportMissing(tail);
+  const end = endOf(tail);
+  reportMissing(end);
+  const { whole = 0, lines: contentLines = 0, withoutContents = 0 } = end.files ?? {};
+  if (withoutContents > 0 && files !== false) {
+    note(
+      `The contents of ${counted(withoutContents, 'file')} are left out, because this node lacks them. A leaf has none: export from a member.`,
+    );
+    process.exitCode = EXIT.failed;
+  }
   if (lines === 1 && !json) warnOfWildcards(prefix, 'hearsay export');
   if (target === undefined) return;
-  if (json) await printJson({ file: out, items: lines - 1 });
-  else note(`${out}: ${exactCountText(lines - 1)} items`);
+  const items = lines - 1 - contentLines;
+  if (json)
+    await printJson({ file: out, items, ...(end.files && { files: whole, filesWithoutContents: withoutContents }) });
+  else note(`${out}: ${exactCountText(items)} items${whole > 0 ? `, including ${counted(whole, 'file')}` : ''}`);
 }
 
 async function exportCsv(
@@ -82,7 +97,10 @@ async function exportCsv(
   if (target === undefined) await pipeline(Readable.from([text]), process.stdout, { end: false });
   else await replaceFile(target, (part) => writeFile(part, text));
   for (const warning of sheet.warnings()) note(warning);
-  reportMissing(`${last}\n`);
+  const end = endOf(`${last}\n`);
+  reportMissing(end);
+  if (end.files !== undefined)
+    note(`The contents of ${counted(end.files.withoutContents, 'file')} are left out. Use JSON Lines for them.`);
   if (itemCount === 0 && !json) warnOfWildcards(prefix, 'hearsay export');
   if (target === undefined) return;
   if (json) await printJson({ file: out, rows: rowCount, leftOut: sheet.leftOutCount });
@@ -92,10 +110,14 @@ async function exportCsv(
 /** The end line can be long, because it lists some of the keys that have corrupt records. */
 const LAST_LINE_CHARS = 64 * 1024;
 
-function reportMissing(tail: string): void {
-  const last = JSON.parse(tail.slice(tail.lastIndexOf('\n', tail.length - 2) + 1)) as {
-    readonly missing?: { readonly damaged: number; readonly keys: readonly string[] };
-  };
+interface EndLine {
+  readonly missing?: { readonly damaged: number; readonly keys: readonly string[] };
+  readonly files?: { readonly whole: number; readonly lines: number; readonly withoutContents: number };
+}
+
+const endOf = (tail: string): EndLine => JSON.parse(tail.slice(tail.lastIndexOf('\n', tail.length - 2) + 1)) as EndLine;
+
+function reportMissing(last: EndLine): void {
   if (last.missing === undefined) return;
   const { damaged, keys } = last.missing;
   const more = keys.length < damaged ? ', …' : '';

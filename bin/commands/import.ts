@@ -10,7 +10,7 @@
  * line.
  */
 import { stat } from 'node:fs/promises';
-import { parseJson } from '../../src/api/client/index.ts';
+import { type ImportResult, parseJson } from '../../src/api/client/index.ts';
 import { jsonText } from '../controls.ts';
 import { EXIT, Failure, failureOf, usageFailure } from '../failure.ts';
 import { bytesText } from '../format.ts';
@@ -23,6 +23,7 @@ import {
   ROWS_SHOWN,
   SHOWN_COLUMNS,
 } from '../import/load.ts';
+import { SkippedFiles } from '../import/skipped-files.ts';
 import { count } from '../import/table.ts';
 import { cutLine, note, print, printJson } from '../output.ts';
 import { Progress } from '../progress.ts';
@@ -101,7 +102,8 @@ async function previewExport(
       if (++at <= skip || isBlank(line)) continue;
       const item = itemOf(line, at);
       if (item instanceof Failure) throw item;
-      if (kindOf(item) === 'item' && ++itemCount <= ROWS_SHOWN) first.push(prefixed(item.json, prefix));
+      if (kindOf(item) === 'item' && !isContents(item) && ++itemCount <= ROWS_SHOWN)
+        first.push(prefixed(item.json, prefix));
     }
   }
   if (openCount > 0) throw new Failure(EXIT.failed, 'InvalidItem', truncated(at).message);
@@ -110,6 +112,8 @@ async function previewExport(
   for (const item of first) await print(cutLine(jsonText(item).slice(0, 4 * SHOWN_COLUMNS), SHOWN_COLUMNS));
   note('Dry run: nothing was written.');
 }
+
+const isContents = ({ json }: Item): boolean => 'type' in json && /^file-(hashes|chunk)$/.test(String(json.type));
 
 function prefixed(json: object, prefix: string): object {
   const { key } = json as { key: unknown };
@@ -127,6 +131,7 @@ async function importExport(
   const total = file === '-' ? null : await sizeOf(file);
   if (total !== null) await checkLines(file, skip);
   const all: Imported = { written: 0, unchanged: 0, expired: 0 };
+  const skipped = new SkippedFiles();
   let lineCount = 0;
   let doneCount = skip;
   let bytes = 0;
@@ -142,13 +147,14 @@ async function importExport(
   const send = async (some: readonly Item[]): Promise<void> => {
     const body = { items: some.map((item) => prefixed(item.json, prefix)) };
     try {
-      const result = await source.ask<Imported>('POST', '/v1/import', {}, body);
+      const result = await source.ask<ImportResult>('POST', '/v1/import', {}, body);
       for (const name of ['written', 'unchanged', 'expired'] as const) all[name] += result[name];
+      skipped.add(result.skippedFiles);
       doneCount = some.at(-1)?.at ?? doneCount;
     } catch (error) {
       if (!REFUSALS.has((error as { status?: unknown }).status)) throw error;
       if (some.length === 1) throw refusalOf(some[0] as Item, error);
-      // The node wrote nothing. Bisect to import the preceding lines and find the rejected one.
+      // The node wrote no value. Bisect to import the preceding lines and find the rejected one.
       const half = some.length >> 1;
       await send(some.slice(0, half));
       await send(some.slice(half));
@@ -206,8 +212,9 @@ async function importExport(
     process.off('SIGINT', interrupt);
   }
   progress.end();
-  if (json) await printJson({ file, lines: lineCount, ...all, isWhole, warnings });
+  if (json) await printJson({ file, lines: lineCount, ...all, ...skipped.json(), isWhole, warnings });
   else note(`${count(all.written)} written, ${count(all.unchanged)} unchanged, ${count(all.expired)} expired`);
+  skipped.report(json);
   if (!isWhole && !json)
     note('The file may be incomplete: it has no end line, or its end line counts a different number of items.');
 }
@@ -307,7 +314,7 @@ function kindOf({ at, json }: Item): 'item' | 'head' | 'end' {
   if ('key' in json) return 'item';
   if ('end' in json) return 'end';
   if ('export' in json) {
-    if (json.export === 1) return 'head';
+    if (json.export === 1 || json.export === 2) return 'head';
     if (typeof json.export !== 'number') throw noLine(at, 'is an export header without a valid version');
     throw new Failure(
       EXIT.failed,
@@ -323,7 +330,14 @@ const noLine = (at: number, why: string): Failure =>
     hint: 'Expected JSON Lines as written by "hearsay export", such as {"key":"greeting","type":"register","value":"hello"}',
   });
 
-const refusalOf = ({ at, json }: Item, error: unknown): Failure => atLine(at, (json as { key?: unknown }).key, error);
+function refusalOf(item: Item, error: unknown): Failure {
+  const failure = atLine(item.at, (item.json as { key?: unknown }).key, error);
+  if (!isContents(item) || failure.code !== 'InvalidRequest') return failure;
+  return new Failure(EXIT.failed, failure.code, failure.message, {
+    cause: error,
+    hint: 'An older node cannot import the contents of files. Upgrade it, and repeat the import.',
+  });
+}
 
 function atLine(at: number, key: unknown, error: unknown): Failure {
   const { code, message, exitCode, hint } = failureOf(error);

@@ -79,6 +79,7 @@ export function defineMaintenance(program: Command): void {
     .argument('[prefix]', 'export only keys with this prefix; default: all keys', '')
     .option('-o, --out <file>', 'write to this file')
     .addOption(new Option('--format <format>', 'default: jsonl').choices(['jsonl', 'csv']))
+    .option('--no-files', 'leave out the contents of files')
     .addHelpText(
       'after',
       examples('hearsay export > all.jsonl', 'hearsay export people/ --format csv --out people.csv'),

@@ -1,6 +1,7 @@
 /** Definitions of the commands for named spaces and their placement. */
 import { type Command, InvalidArgumentError, Option } from 'commander';
 import { parseCount, parseDuration, parseSpace, parseTimeout } from '../arguments.ts';
+import type { MoveOptions } from '../commands/move.ts';
 import type { PlacementOptions } from '../commands/placement.ts';
 import type {
   CopiesOptions,
@@ -24,7 +25,7 @@ function parseCopies(text: string): number | 'all' {
 export function defineSpaces(program: Command): void {
   const commands = program
     .command('spaces')
-    .description('Enable, list, locate and delete named spaces. Data commands use one with --space.')
+    .description('Enable, list, locate, fill and delete named spaces. Data commands use one with --space.')
     .addHelpText('after', examples('hearsay spaces enable --copies 3', 'hearsay set title Plans --space team:7'));
 
   nodeCommand(commands, 'enable', 'Enable spaces for the cluster. Every member must be connected.')
@@ -65,6 +66,21 @@ export function defineSpaces(program: Command): void {
       examples('hearsay spaces reauthorize --user ann --space team:7', 'hearsay spaces reauthorize'),
     )
     .action(async (options: ReauthorizeOptions) => (await spaces()).reauthorize(options));
+
+  nodeCommand(commands, 'move', 'Move the keys under a prefix from the default space into a space. Safe to repeat.')
+    .requiredOption('--prefix <prefix>', 'move the keys that start with this text, such as team:7/')
+    .requiredOption('--to <space>', 'the name of the space', parseSpace)
+    .option('--keep-prefix', 'keep the keys as they are; default: remove the prefix from them')
+    .addOption(
+      new Option(
+        '--prefer <side>',
+        'which value stays if the space has another; default: both, and exit with 1',
+      ).choices(['source', 'target']),
+    )
+    .option('--add-counters', 'add a counter to one that the space has of its own')
+    .option('--timeout <duration>', 'how long each step waits for other members; default: 5s', parseTimeout(10))
+    .addHelpText('after', examples('hearsay spaces move --prefix team:7/ --to team:7'))
+    .action(async (options: MoveOptions) => (await import('../commands/move.ts')).move(options));
 
   nodeCommand(commands, 'delete', 'Delete a space on all members and leaves. Its name cannot be used again.')
     .argument('<space>', 'the name of the space', parseSpace)

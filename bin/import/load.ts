@@ -9,6 +9,7 @@ import { type NodeOptions, type Source, sourceOf } from '../source.ts';
 import { csvTable } from './csv.ts';
 import { decodeFile } from './decode.ts';
 import { jsonTable } from './json.ts';
+import { SkippedFiles } from './skipped-files.ts';
 import { checkRows, count, type Row, type Table, type TableOptions } from './table.ts';
 
 export interface LoadOptions extends NodeOptions, TableOptions {
@@ -63,8 +64,10 @@ export async function importTable(file: string, bytes: Buffer, options: LoadOpti
     return json ? await printJson({ ...summary, first }) : await printPreview(table, first);
   }
   await using source = await sourceOf(options);
-  const { written, unchanged } = await write(source, table, prefix);
-  if (json) return await printJson({ ...summary, written, unchanged });
+  const skipped = new SkippedFiles();
+  const { written, unchanged } = await write(source, table, prefix, skipped);
+  skipped.report(json);
+  if (json) return await printJson({ ...summary, written, unchanged, ...skipped.json() });
   const rows = `${count(rowCount)} ${rowCount === 1 ? 'row' : 'rows'}`;
   note(`${rows}: ${count(written)} values written, ${count(unchanged)} unchanged`);
 }
@@ -73,7 +76,12 @@ export async function importTable(file: string, bytes: Buffer, options: LoadOpti
 export const itemsOf = ({ key, cells }: Row, prefix: string): Json[] =>
   cells.map((cell) => toJson({ key: prefix + key, ...cell } as unknown as Value));
 
-async function write(source: Source, table: CheckedTable, prefix: string): Promise<Omit<ImportResult, 'expired'>> {
+async function write(
+  source: Source,
+  table: CheckedTable,
+  prefix: string,
+  skipped: SkippedFiles,
+): Promise<Omit<ImportResult, 'expired'>> {
   const all = { written: 0, unchanged: 0 };
   let items: Json[] = [];
   let chars = 0;
@@ -81,7 +89,8 @@ async function write(source: Source, table: CheckedTable, prefix: string): Promi
   let doneCount = 0;
   using progress = new Progress('import', 'rows');
   const send = async (): Promise<void> => {
-    const { written, unchanged } = await source.ask<ImportResult>('POST', '/v1/import', {}, { items });
+    const { written, unchanged, skippedFiles } = await source.ask<ImportResult>('POST', '/v1/import', {}, { items });
+    skipped.add(skippedFiles);
     all.written += written;
     all.unchanged += unchanged;
     [items, chars, doneCount] = [[], 0, rowCount];

@@ -137,7 +137,7 @@ export class TabSpace implements SpaceBackend {
     if (this.#tabs.elsewhere === null) return yield* this.#tabs.open().export(options);
     const snapshot = this.#tabs.elsewhere.mirror.snapshot();
     const { exportedItems } = await import('../runtime/backup/export.ts');
-    yield* exportedItems(snapshot, options.prefix ?? '', options.signal);
+    yield* exportedItems(snapshot, options);
   }
 
   async synced(options: SyncedOptions): Promise<void> {

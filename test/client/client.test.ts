@@ -620,6 +620,11 @@ describe('the routes', () => {
     'GET /v1/spaces/{name}/rights': (c) => c.spaces.rights('a/b'),
     'GET /v1/spaces/{name}/usage': (c) => c.spaces.usage('a/b $& 100% é'),
     'GET /v1/placement': (c) => c.spaces.placement(),
+    'GET /v1/files': (c) => all(c.files.list('a')),
+    'GET /v1/files/{key}': (c) => c.bytes('GET', '/v1/files/a'),
+    'PUT /v1/files/{key}': (c) => c.files.put('a', new Blob(['a']), { name: 'a', w: 'all' }),
+    'DELETE /v1/files/{key}': (c) => c.files.delete('a'),
+    'POST /v1/spaces/{name}/move': (c) => c.spaces.move({ prefix: 'a/', to: 'a/b $& 100% é', prefer: 'source' }),
     'GET /v1/export': (c) => c.export('a'),
     'POST /v1/import': (c) => c.import([{ key: 'a', type: 'register', value: new Date(0) }]),
   };
@@ -643,7 +648,7 @@ describe('the routes', () => {
     const asked: Parameters<Fetch>[] = [];
     const fetch: Fetch = async (...each) => {
       asked.push(each);
-      return new Response('{"items": [], "values": [], "next": null}');
+      return new Response('{"items": [], "values": [], "left": [], "next": null}');
     };
     await call(new Client('http://nas.lan', { fetch }));
     const [url = '', init] = asked[0] ?? [];
@@ -654,7 +659,7 @@ describe('the routes', () => {
     expect(route.path).toBe(path);
     // As the node checks them: names and schemas.
     expect(() => new Query(target.query, route.query)).not.toThrow();
-    if (route.body === undefined) expect(init?.body).toBeUndefined();
+    if (route.body === undefined) expect(init?.body !== undefined).toBe(route.hasUpload === true);
     else checkBody(JSON.parse(init?.body ?? '') as Record<string, unknown>, route.body);
   });
 });

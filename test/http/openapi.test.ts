@@ -41,7 +41,7 @@ test('the document has exactly the routes and their parameters', () => {
     parameters: parameters.map((each) => `${each.in} ${each.name}`),
     hasBody: requestBody !== undefined,
   }));
-  const routes = ROUTES.map(({ method, path, query = {}, headers = {}, body }) => ({
+  const routes = ROUTES.map(({ method, path, query = {}, headers = {}, body, hasUpload }) => ({
     method,
     path,
     parameters: [
@@ -49,7 +49,7 @@ test('the document has exactly the routes and their parameters', () => {
       ...Object.keys(query).map((name) => `query ${name}`),
       ...Object.keys(headers).map((name) => `header ${name}`),
     ],
-    hasBody: body !== undefined,
+    hasBody: body !== undefined || hasUpload === true,
   }));
   expect(told.toSorted(byRoute)).toEqual(routes.toSorted(byRoute));
 });
@@ -258,6 +258,8 @@ const CHECKED_ELSEWHERE = new Set<string>([
   ...ROUTES.filter(({ path }) => /^\/v1\/(agree|leases|queues)/.test(path)).map(
     (each) => `${each.method} ${each.path}`,
   ),
+  // test/files/http.test.ts
+  ...ROUTES.filter(({ path }) => path.startsWith('/v1/files')).map((each) => `${each.method} ${each.path}`),
   // test/http/spaces.test.ts
   ...ROUTES.filter(({ path }) => /^\/v1\/(space|placement|reauthorize)/.test(path)).map(
     (each) => `${each.method} ${each.path}`,

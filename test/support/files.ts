@@ -1,7 +1,7 @@
 /** What the tests of `hearsay/files` share: seeded contents, clusters, and a view of what a member stores. */
 import { createCipheriv, createHash } from 'node:crypto';
 import { SYSTEM } from '../../crdts/path.ts';
-import type { OpenOptions, Space, Store } from '../../src/index.ts';
+import type { ExportedItem, OpenOptions, Space, Store } from '../../src/index.ts';
 import { hostOf } from '../../src/app/live/source.ts';
 import { type Proxy, startProxy } from './proxy.ts';
 import { later, openStore, QUICK } from './stores.ts';
@@ -51,3 +51,11 @@ export async function openLeaf(url: string | null, options: OpenOptions = {}): P
   await leaf.synced();
   return leaf;
 }
+
+/** Replaces the bytes of each chunk with their digest, because comparing them one by one is slow. */
+export const digested = (items: readonly ExportedItem[]): ExportedItem[] =>
+  items.map((item) => {
+    if (item.type !== 'file-chunk') return item;
+    const value = item.value as { readonly bytes: Uint8Array };
+    return { ...item, value: { ...value, bytes: digestOf(value.bytes) } };
+  });

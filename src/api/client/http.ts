@@ -11,27 +11,10 @@ import { abortWith, onAbort } from '../../platform/system/abort.ts';
 import type { Json } from '../http/json.ts';
 import { namesIntoQuery, PLACEHOLDER } from '../http/path-names.ts';
 import { reasonOf } from '../../platform/system/network-reason.ts';
+import type { Chunks, Fetch, FetchInit, FetchResponse } from './fetch.ts';
+import { sendUpload, type Upload } from './upload.ts';
 
-/** The part of `fetch` that the client uses. */
-export type Fetch = (url: string, init: FetchInit) => Promise<FetchResponse>;
-
-export interface FetchInit {
-  readonly method: string;
-  readonly headers: Record<string, string>;
-  readonly body?: string;
-  readonly signal: AbortSignal;
-  readonly redirect: 'error';
-  readonly cache: 'no-store';
-  readonly credentials: 'omit';
-}
-
-export interface FetchResponse {
-  readonly status: number;
-  readonly headers: { get(name: string): string | null };
-  readonly body: Chunks | null;
-}
-
-export type Chunks = ReadableStream<Uint8Array> | AsyncIterable<Uint8Array>;
+export type { Chunks, Fetch, FetchInit, FetchResponse };
 
 /**
  * The error that the client throws. It carries either the node's code and facts (docs/reference/ERRORS.md) or one of
@@ -69,6 +52,8 @@ export interface SendOptions {
   readonly query?: Query | undefined;
   /** Sent as JSON. */
   readonly body?: unknown;
+  /** Sent as it is, in place of `body`. */
+  readonly upload?: Upload | undefined;
   readonly headers?: Readonly<Record<string, string>> | undefined;
   readonly signal?: AbortSignal | undefined;
   /** How long the node was asked to wait, in ms. It is added to the idle timeout. */
@@ -206,7 +191,7 @@ export class Endpoint {
   }
 
   async #open(method: string, target: string, options: AttemptOptions): Promise<Opened> {
-    const { body, headers = {}, signal, cancelled, waitMs = 0 } = options;
+    const { body, upload, headers = {}, signal, cancelled, waitMs = 0 } = options;
     const { token, silenceMs = SILENCE_MS } = this.options;
     const url = this.#absolute(target);
     const request = {
@@ -225,13 +210,16 @@ export class Endpoint {
     let response: FetchResponse;
     try {
       idleTimeout.signal.throwIfAborted();
-      response = await this.#fetch(url, {
+      const init: FetchInit = {
         ...request,
         signal: idleTimeout.signal,
         redirect: 'error',
         cache: 'no-store',
         credentials: 'omit',
-      });
+      };
+      response = await (upload
+        ? sendUpload(this.options.fetch, url, init, upload, idleTimeout)
+        : this.#fetch(url, init));
     } catch (error) {
       idleTimeout.end();
       // `fetch` reports an invalid request, such as a non-Latin header, like a network failure. Tell the two apart.
@@ -320,7 +308,10 @@ const LONG_HEAD = ['HeadersTooLarge', 'Raise its limit on the size of URLs and h
 /** The code and advice for the statuses that proxies send themselves. Those from 520 on are Cloudflare's. */
 const PROXY_ERRORS: Readonly<Record<number, readonly [code: string, advice: string]>> = {
   408: ['RequestTimeout', 'The request did not arrive in time. Send it again.'],
-  413: ['BodyTooLarge', 'Raise its limit on request bodies to 8 MiB (nginx: client_max_body_size).'],
+  413: [
+    'BodyTooLarge',
+    'Raise its limit on request bodies to 8 MiB, or to 100 MiB for files (nginx: client_max_body_size).',
+  ],
   414: LONG_HEAD,
   429: ['Overloaded', 'It limits the rate of requests. Try again later.'],
   431: LONG_HEAD,
@@ -374,6 +365,8 @@ class IdleTimeout {
   readonly #controller = new AbortController();
   readonly #stopListening: () => void;
   #timer: ReturnType<typeof setTimeout> | undefined;
+  /** An upload may still report progress after its response. */
+  #hasEnded = false;
   /** True if the timeout has fired. */
   isLost = false;
 
@@ -389,7 +382,7 @@ class IdleTimeout {
 
   reset(): void {
     this.pause();
-    if (!this.signal.aborted) this.#timer = setTimeout(() => this.#lose(), this.ms);
+    if (!this.signal.aborted && !this.#hasEnded) this.#timer = setTimeout(() => this.#lose(), this.ms);
   }
 
   /** Stops the timer while the reader processes a chunk, which may take any time. */
@@ -398,6 +391,7 @@ class IdleTimeout {
   }
 
   end(): void {
+    this.#hasEnded = true;
     this.pause();
     this.#stopListening();
   }

@@ -71,6 +71,8 @@ export type { SpacesSummary } from '../../core/spaces/summary.ts';
 export type { ShardedKeys } from './sharded.ts';
 export type { BackupOptions, ListOptions, RemoteSession, RemoteSpace, ReportPage } from './space.ts';
 export type { Placement, RemoteSpaces, SpaceChange, SpaceLocation, SpaceNames } from './spaces.ts';
+export type { FileDownload, FileGetOptions, FileProgress, FilePutOptions, RemoteFile, RemoteFiles } from './files.ts';
+export type { LeftRecord, MoveOptions, MoveResult } from './move.ts';
 export type { ServerEvent } from './events.ts';
 export {
   type BiasOption,

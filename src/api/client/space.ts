@@ -1,5 +1,6 @@
 /** The data API of one space. `Client` has it for the default space, and `client.space(name)` for a named one. */
 import { fromAnswer, type Json, toJson } from '../http/json.ts';
+import { hasCode } from '../../../crdts/error.ts';
 import type { Storable, Value } from '../../../crdts/value.ts';
 import type {
   BucketDigests,
@@ -19,6 +20,7 @@ import type { AgreedKey, HeldLock, LeaseHandle, LockOptions, Queue } from '../..
 import { lazyHandle, loaded } from './coordinating.ts';
 import { checkedChunks } from './end-markers.ts';
 import { eventsOf, type ServerEvent } from './events.ts';
+import { RemoteFiles } from './files.ts';
 import {
   type BiasOption,
   keySegment,
@@ -125,6 +127,8 @@ const CLUSTER_BACKUP_MS = 30 * 60_000;
 const REPAIR_MS = 120_000;
 
 export class RemoteSpace extends Keys {
+  /** Uploads, downloads, lists and deletes the files of this space. */
+  readonly files: RemoteFiles;
   readonly #sender: Sender;
   readonly #socketClass: SocketClass | undefined;
 
@@ -133,6 +137,7 @@ export class RemoteSpace extends Keys {
     super(() => requests);
     this.#sender = sender;
     this.#socketClass = socketClass;
+    this.files = new RemoteFiles(sender);
   }
 
   /** Starts a session, or continues the one that `token` came from. A session belongs to one space. */
@@ -305,14 +310,29 @@ export class RemoteSpace extends Keys {
     });
   }
 
-  /** Streams the data under `prefix` as JSON Lines. The stream throws `Unreachable` if it is truncated. */
-  export(prefix = '', { signal }: CallOptions = {}): Promise<AsyncGenerator<Uint8Array, void>> {
-    return this.bytes('GET', '/v1/export', { query: { prefix: prefix || undefined }, signal });
+  /**
+   * Streams the data under `prefix` as JSON Lines, with the contents of files unless `files` is false. The stream throws
+   * `Unreachable` if it is truncated.
+   */
+  async export(
+    prefix = '',
+    { files = true, signal }: CallOptions & { readonly files?: boolean | undefined } = {},
+  ): Promise<AsyncGenerator<Uint8Array, void>> {
+    try {
+      return await this.bytes('GET', '/v1/export', {
+        query: { prefix: prefix || undefined, files: files ? undefined : 'false' },
+        signal,
+      });
+    } catch (error) {
+      // An older node lacks the parameter, and never exports contents.
+      if (files || !hasCode(error, ['InvalidRequest'])) throw error;
+      return this.export(prefix, { signal });
+    }
   }
 
-  /** Imports up to 1,000 exported items in one batch. Items that already match are skipped. */
+  /** Imports up to 1,000 exported items in one batch. Items that already match are skipped, as are files without contents. */
   import(items: readonly ExportedItem[], { signal }: CallOptions = {}): Promise<ImportResult> {
-    const sent = items.map(({ element, value, ...item }) => ({
+    const sent = items.map(({ element, value, lacksContents: _, ...item }) => ({
       ...item,
       ...(element !== undefined && { element: toJson(element) }),
       ...(value !== undefined && { value: toJson(value) }),

@@ -4,6 +4,7 @@ import type { SlotReport } from '../../core/spaces/report.ts';
 import type * as operator from '../../runtime/spaces/operator.ts';
 import type { Rights, SpaceUsage } from '../types/responses.ts';
 import { ClientError, type SendOptions, spacePath } from './http.ts';
+import { type MoveOptions, type MoveResult, runMove } from './move.ts';
 import type { CallOptions } from './requests.ts';
 import type { RemoteSpace } from './space.ts';
 
@@ -36,6 +37,9 @@ export type Placement = operator.Placement;
 
 /** The node's default. It waits that long for the slots to reach their owners, and then succeeds anyway. */
 const ENABLE_MS = 30_000;
+
+/** One step of a move may copy the largest file to a slow member. */
+const MOVE_STEP_MS = 600_000;
 
 /** Three of the node's heartbeats. */
 const SILENCE_MS = 45_000;
@@ -103,6 +107,15 @@ export class RemoteSpaces {
     wait: WaitOptions = {},
   ): Promise<{ readonly name: string; readonly acknowledged: readonly string[] }> {
     return this.#ask('DELETE', spacePath(name), waiting(wait));
+  }
+
+  /**
+   * Moves the keys under a prefix from the default space into a named one. After an error, or for writes that arrive
+   * later, call it again. See docs/guides/SPACES.md.
+   */
+  async move({ to, onProgress, timeoutMs, signal, ...body }: MoveOptions): Promise<MoveResult> {
+    const [path, options] = [`${spacePath(to)}/move`, { query: { timeoutMs }, waitMs: MOVE_STEP_MS, signal }];
+    return runMove((after) => this.#ask('POST', path, { ...options, body: { ...body, after } }), onProgress);
   }
 
   /**

@@ -34,8 +34,9 @@ import type { Body, Context, Headers } from './route.ts';
 import { isOfApi } from './routes.ts';
 import { refuse, send } from './server/sending.ts';
 import { type Slot, ANONYMOUS } from './server/slots.ts';
+import { uploadOf } from './server/uploads.ts';
 import { NotRun } from './spaces/dispatch.ts';
-import { type Received, readRequest, writeFailure, writeReply } from './spaces/forwarded.ts';
+import { type Received, readRequest, readUpload, writeFailure, writeReply } from './spaces/forwarded.ts';
 import { MessagePipe } from './spaces/message-pipe.ts';
 import { DONE, NOT_RUN } from './spaces/wire.ts';
 
@@ -178,6 +179,7 @@ export function createApi(store: ApiStore, options: ApiOptions = {}): Api {
       traceparent: traceparentOf(headers),
       beginMs,
       body: (bytesMax) => bodies.read(request, (visit.slot as Slot).user, () => response.writeContinue(), bytesMax),
+      upload: () => uploadOf(request, visit.signal(), () => response.writeContinue()),
       signal: () => signalOf(visit.slot as Slot, response),
       turn: turn.ready,
       responseHeaders: { 'x-request-id': requestId, ...corsHeaders(request, cors) },
@@ -323,6 +325,7 @@ export function createApi(store: ApiStore, options: ApiOptions = {}): Api {
       traceparent,
       beginMs: performance.now(),
       body: () => body ?? { json: {} },
+      upload: () => readUpload(pipe, visit.signal()),
       signal: () => (visit.slot as Slot).controller.signal,
       responseHeaders: {},
     };

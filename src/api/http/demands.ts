@@ -161,14 +161,14 @@ async function sessionOf(asking: Asking): Promise<ApiSession | undefined> {
 }
 
 /** Returns the timeout, the abort signal and the scope for logs and traces. */
-const waitingOf = ({ query, signal, requestId, traceparent }: Asking): Waiting => ({
+export const waitingOf = ({ query, signal, requestId, traceparent }: Asking): Waiting => ({
   timeoutMs: query.number('timeoutMs'),
   signal: signal(),
   scope: { requestId, traceparent },
 });
 
 /** The schema has already validated the value. */
-function levelOf(query: Query, name: 'w' | 'r'): Level | undefined {
+export function levelOf(query: Query, name: 'w' | 'r'): Level | undefined {
   const text = query.text<Exclude<Level, number>>(name);
   return text !== undefined && /^\d/.test(text) ? Number(text) : text;
 }

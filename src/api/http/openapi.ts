@@ -9,7 +9,7 @@ import type { AnswerShape, Route } from './route.ts';
 import { object, type Schema, table, TEXT } from './schema.ts';
 
 /** Increase it when the API gains a feature. The major version is the prefix of the routes. */
-const VERSION = '1.3';
+const VERSION = '1.4';
 
 /** Descriptions of the path parameters. */
 const PATH_PARAMETERS: Parameters = {
@@ -56,6 +56,11 @@ const PROBLEM = object(
   },
   { title: 'Problem', description: 'RFC 9457.' },
 );
+
+const RANGE_RESPONSES = {
+  206: { description: 'The requested range.', content: { '*/*': { schema: {} } } },
+  304: { description: 'The ETag in if-none-match is current.' },
+};
 
 type Node = Readonly<Record<string, unknown>>;
 
@@ -131,7 +136,12 @@ function operationOf(route: Route, components: Components): Node {
     ...(body && {
       requestBody: { required: true, content: { 'application/json': { schema: components.request(body) }, ...raw } },
     }),
-    responses: { 200: successOf(answer, body ? {} : raw, components), ...problemsOf(codesOf(route), components) },
+    ...(route.hasUpload && { requestBody: { required: true, content: { '*/*': { schema: {} } } } }),
+    responses: {
+      200: successOf(answer, body ? {} : raw, components),
+      ...('hasRanges' in answer && RANGE_RESPONSES),
+      ...problemsOf(codesOf(route), components),
+    },
   };
 }
 

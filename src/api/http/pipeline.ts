@@ -69,6 +69,8 @@ export interface Visit {
   readonly beginMs: number;
   /** Reads the body. Called once, if the route takes one. `bytesMax` lowers the size limit. */
   readonly body: (bytesMax?: number) => SentBody | Promise<SentBody>;
+  /** Streams the body, for a route with `hasUpload`. */
+  readonly upload?: (() => AsyncIterable<Uint8Array>) | undefined;
   /** Returns the signal that cancels waits. Only called after the request has a slot. */
   readonly signal: () => AbortSignal;
   /** Resolves when the earlier requests on this connection have finished. Undefined if there are none. */
@@ -104,14 +106,34 @@ export class Pipeline {
   constructor(parts: PipelineParts) {
     this.#parts = parts;
     const { leave, metrics, invitations, userTokens, spaces } = parts;
-    this.#context = { leave, metrics, invitations, userTokens, spaces, isClosing: () => this.#isClosing };
+    this.#context = {
+      store: parts.store,
+      leave,
+      metrics,
+      invitations,
+      userTokens,
+      spaces,
+      isClosing: () => this.#isClosing,
+    };
   }
 
   get isClosing(): boolean {
     return this.#isClosing;
   }
 
-  async answer(visit: Visit): Promise<Reply> {
+  answer(visit: Visit): Promise<Reply> {
+    const reply = this.#answer(visit);
+    return visit.route?.hasUpload ? reply.catch((error: unknown) => this.#uploadFailed(visit, error)) : reply;
+  }
+
+  /** A stream is aborted without a reason, but the client of an upload still waits for one. */
+  #uploadFailed({ slot }: Visit, error: unknown): never {
+    if (slot === undefined || (error as Error | undefined)?.name !== 'AbortError') throw error;
+    if (!hasEnded(slot.caller, this.#parts.admission.authority)) throw closing();
+    throw new HearsayError('TokenRefused', 'The token has expired or was revoked during the upload.');
+  }
+
+  async #answer(visit: Visit): Promise<Reply> {
     // A forwarded request carries this form too, because the holder may be older than this member.
     const url = namesIntoPath(visit.url);
     const target = parseTarget(url);
@@ -140,6 +162,8 @@ export class Pipeline {
     const from = visit.request?.socket.remoteAddress ?? '';
     const call = {
       store,
+      method: visit.method,
+      upload: route.hasUpload ? visit.upload : undefined,
       space,
       part,
       query,
@@ -185,7 +209,8 @@ export class Pipeline {
   #letIn(visit: Visit, route: Route, caller: Caller): void {
     visit.span = this.#beginSpan(visit, route);
     visit.traceparent = visit.span?.traceparent ?? visit.traceparent;
-    const kind: Kind = route.answer.type === 'events' || route.answer.type === 'bytes' ? 'stream' : 'request';
+    const isStream = route.answer.type === 'events' || route.answer.type === 'bytes' || route.hasUpload === true;
+    const kind: Kind = isStream ? 'stream' : 'request';
     // A stream that only reads can be resumed or repeated.
     const isRevocable = kind === 'stream' && route.method === 'GET';
     visit.slot =

@@ -23,7 +23,11 @@ const HEADERS = {
 
 export function replyOf(answer: Answer, media = 'application/json'): Reply {
   const headers = 'headers' in answer ? answer.headers : {};
-  return { status: 200, headers: { ...HEADERS, 'content-type': media, ...headers }, answer };
+  return {
+    status: ('bytes' in answer && answer.status) || 200,
+    headers: { ...HEADERS, 'content-type': media, ...headers },
+    answer,
+  };
 }
 
 export function refusalOf(error: unknown): Reply {
@@ -49,7 +53,7 @@ export const jsonText = (json: unknown): string => `${JSON.stringify(json)}\n`;
 
 /** Converts a reply to a `fetch` response, for in-process clients. */
 export function responseOf({ status, headers, answer }: Reply): Response {
-  return new Response(bodyOf(answer), { status, headers });
+  return new Response(status === 304 ? null : bodyOf(answer), { status, headers });
 }
 
 function bodyOf(answer: Answer): ReadableStream<Uint8Array> | Uint8Array<ArrayBuffer> | string {

@@ -42,6 +42,8 @@ export interface Route {
   readonly headers?: Parameters;
   /** The schema of the JSON body. If absent, no body is read. */
   readonly body?: Schema;
+  /** The body is any bytes, which the handler streams with `Call.upload`. */
+  readonly hasUpload?: boolean;
   readonly answer: AnswerShape;
   /** The media types that the body, or else the response, can have besides JSON if the query has `raw`. */
   readonly rawMedia?: readonly string[];
@@ -54,13 +56,19 @@ export interface Route {
 }
 
 /** Whether a data route changes data. The other POST routes only inspect it. */
-export const isWrite = ({ needs, path }: Route): boolean => needs === 'write' || path.endsWith('/import');
+export const isWrite = ({ needs, path }: Route): boolean => needs === 'write' || /\/(import|move)$/.test(path);
 
 export type AnswerShape =
   | { readonly type: 'json'; readonly schema: Schema; readonly headers?: Parameters }
   /** Server-sent events, with the data schema for each event name. */
   | { readonly type: 'events'; readonly events: Readonly<Record<string, Schema>> }
-  | { readonly type: 'bytes' | 'text'; readonly media: string; readonly description: string };
+  /** With `hasRanges`, the route also answers HEAD, and with the statuses 206 and 304. */
+  | {
+      readonly type: 'bytes' | 'text';
+      readonly media: string;
+      readonly description: string;
+      readonly hasRanges?: boolean;
+    };
 
 export const json = (schema: Schema, headers?: Parameters): AnswerShape => ({
   type: 'json',
@@ -71,6 +79,8 @@ export const json = (schema: Schema, headers?: Parameters): AnswerShape => ({
 /** A validated request. */
 export interface Call {
   readonly store: ApiStore;
+  /** The route's method, or HEAD. */
+  readonly method: string;
   /** The path parameter: a key or an id. */
   readonly part: string;
   /** The path parameter `{name}`. */
@@ -91,6 +101,8 @@ export interface Call {
   readonly traceparent: string | undefined;
   /** `{}` if the route takes no body. */
   readonly body: Body;
+  /** For a route with `hasUpload`. Call it once. It throws unless the whole body arrives. Undefined in process. */
+  readonly upload?: (() => AsyncIterable<Uint8Array>) | undefined;
   /** Aborted when the client disconnects, or shortly after the node starts closing. */
   readonly signal: () => AbortSignal;
   /** Lower-case headers for any response, including errors. Routes may add to it. */
@@ -105,6 +117,8 @@ export type Body = Readonly<Record<string, unknown>>;
 
 /** What the node provides to the API besides the store. */
 export interface Context {
+  /** The default space, also for a route in a named one. */
+  readonly store: ApiStore;
   /**
    * Leaves the cluster. Resolves to a function that stops the node after the response. Undefined disables `/v1/leave`.
    */
@@ -141,7 +155,12 @@ export type Answer =
     }
   /** Pulled one event at a time. The iterator is closed when the client disconnects. */
   | { readonly events: AsyncIterable<ServerEvent> }
-  | { readonly bytes: AsyncIterable<Uint8Array>; readonly headers?: Readonly<Record<string, string>> | undefined }
+  | {
+      readonly bytes: AsyncIterable<Uint8Array>;
+      readonly headers?: Readonly<Record<string, string>> | undefined;
+      /** Default: 200. */
+      readonly status?: number | undefined;
+    }
   | { readonly text: string }
   /** `headers` must include the content type. */
   | { readonly raw: Uint8Array; readonly headers: Readonly<Record<string, string>> }

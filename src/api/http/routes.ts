@@ -8,10 +8,12 @@ import { AGREEMENT_ROUTES } from './routes/agreement.ts';
 import { GATEWAY_ROUTES } from './routes/agreement-gateway.ts';
 import { BACKUP_ROUTES, MAINTENANCE_ROUTES, NODE_BACKUP_ROUTES } from './routes/maintenance.ts';
 import { CLUSTER_ROUTES } from './routes/cluster.ts';
+import { FILE_ROUTES } from './routes/files.ts';
 import { INSPECT_ROUTES } from './routes/inspect.ts';
 import { INVITATION_ROUTES } from './routes/invitations.ts';
 import { KEY_ROUTES } from './routes/keys.ts';
 import { LEAF_ROUTES } from './routes/leaves.ts';
+import { MOVE_ROUTE } from './routes/move.ts';
 import { NODE_ROUTES } from './routes/node.ts';
 import { RIGHTS_ROUTE, SPACE_RIGHTS_ROUTE } from './routes/rights.ts';
 import { agreedInSpace, inSpace, SPACES_ROUTES } from './routes/spaces.ts';
@@ -32,11 +34,19 @@ const DOCUMENT_ROUTE: Route = {
 };
 
 /** The routes that every named space has too. */
-const DATA_ROUTES = [...KEY_ROUTES, RESOLVE_ROUTE, ...INSPECT_ROUTES, ...MAINTENANCE_ROUTES, ...BACKUP_ROUTES];
+const DATA_ROUTES = [
+  ...KEY_ROUTES,
+  RESOLVE_ROUTE,
+  ...FILE_ROUTES,
+  ...INSPECT_ROUTES,
+  ...MAINTENANCE_ROUTES,
+  ...BACKUP_ROUTES,
+];
 
 export const ROUTES: readonly Route[] = [
   ...KEY_ROUTES,
   RESOLVE_ROUTE,
+  ...FILE_ROUTES,
   ...AGREED_ROUTES,
   ...AGREEMENT_ROUTES,
   ...GATEWAY_ROUTES,
@@ -55,6 +65,7 @@ export const ROUTES: readonly Route[] = [
   inSpace(SPACE_USAGE_ROUTE),
   SPACE_RIGHTS_ROUTE,
   ...[...AGREED_ROUTES, ...GATEWAY_ROUTES].map(agreedInSpace),
+  inSpace(MOVE_ROUTE),
   DOCUMENT_ROUTE,
 ];
 
@@ -96,14 +107,16 @@ export function findRoute(method: string, { segments }: Target): Found {
   if (here.length === 0) throw unknown('See /v1/openapi.json for all routes, or try /v1/status.');
   // HEAD runs the GET route, and node:http omits the body. That would be useless for a stream.
   const isMet = (each: Route): boolean =>
-    each.method === method ||
-    (method === 'HEAD' && each.method === 'GET' && (each.answer.type === 'json' || each.answer.type === 'text'));
+    each.method === method || (method === 'HEAD' && each.method === 'GET' && hasHead(each));
   const route = here.find(isMet);
   if (route === undefined) throw new MethodNotAllowed(here.map((each) => each.method));
   const space = route.scope === undefined ? undefined : segments[2];
   const rest = segments.slice(space === undefined ? 2 : 4);
   return { route, space, part: route.path.endsWith('/{key}') ? keyOf(rest) : (rest[0] ?? '') };
 }
+
+const hasHead = ({ answer }: Route): boolean =>
+  answer.type === 'bytes' ? answer.hasRanges === true : answer.type !== 'events';
 
 const unknown = (hint: string): HearsayError => new HearsayError('RouteUnknown', `No route matches this path. ${hint}`);
 

@@ -20,6 +20,7 @@ import { savedReportOf } from '../../runtime/agreement/report.ts';
 import { checkHandleOptions } from '../../platform/system/checks.ts';
 import type { ListedToken } from '../../core/cluster/tokens.ts';
 import { type ExportedItem, exportedItems } from '../../runtime/backup/export.ts';
+import { contentItems } from '../../runtime/backup/file-items.ts';
 import { legible, named } from '../../runtime/backup/legible.ts';
 import { createApi, responseOf } from '../http/api.ts';
 import { decodeSince } from '../../runtime/backup/format.ts';
@@ -188,8 +189,8 @@ export class ReadOnlyStore extends Handles<never> {
   }
 
   /** Exports the snapshot. See `Store.export`. */
-  async *export({ prefix = '', signal }: ExportOptions = {}): AsyncGenerator<ExportedItem, void> {
-    yield* exportedItems(this.#snapshot, prefix, signal);
+  async *export(options: ExportOptions = {}): AsyncGenerator<ExportedItem, void> {
+    yield* exportedItems(this.#snapshot, options, contentItems);
   }
 
   /**
@@ -198,7 +199,7 @@ export class ReadOnlyStore extends Handles<never> {
    */
   readonly fetch: Fetch = async (url, { method, headers, body, signal }) => {
     const { pathname, search } = new URL(url);
-    const json: unknown = body === undefined ? undefined : JSON.parse(body);
+    const json: unknown = typeof body === 'string' ? JSON.parse(body) : undefined;
     return responseOf(await this.#api.ask({ method, url: pathname + search, headers, body: json, signal }));
   };
 

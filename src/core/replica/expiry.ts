@@ -20,6 +20,9 @@ import type { ExpiryTurns } from './expiry-turns.ts';
 export const FILE_CONTENTS: Path = `${SYSTEM}F`;
 export const FILE_HEADERS: Path = `${SYSTEM}f`;
 
+/** The prefix of what a move into this space has noted (src/runtime/backup/move-plan.ts). */
+export const MOVE_NOTES: Path = `${SYSTEM}v`;
+
 const RECORDS_A_SWEEP = 500;
 
 export interface ExpiryParts {
@@ -64,7 +67,12 @@ export class Expiry {
   #isMine(path: Path): boolean {
     if (path.startsWith(OPERATIONS)) return true;
     if (this.#parts.turns === null) return false;
-    return !path.startsWith(SYSTEM) || path.startsWith(REVOKED) || path.startsWith(FILE_CONTENTS);
+    return (
+      !path.startsWith(SYSTEM) ||
+      path.startsWith(REVOKED) ||
+      path.startsWith(FILE_CONTENTS) ||
+      path.startsWith(MOVE_NOTES)
+    );
   }
 
   /**

@@ -6,13 +6,15 @@
  *     {"key":"tags","type":"set","element":"red","expiresMs":1767225600000}
  *     {"key":"visits","type":"counter","value":12}
  *
+ * On a member, the contents of a file precede its description (file-items.ts).
+ *
  * A store loads this file on first use.
  */
 import { documentsAt } from '../../../crdts/chunk-path.ts';
 import { Engine, PATHS_END } from '../../../crdts/engine.ts';
 import { HearsayError } from '../../../crdts/error.ts';
 import { isPresent } from '../../../crdts/handles.ts';
-import { endOfPrefix, keysPrefix, type Path, parsePath, type ParsedPath } from '../../../crdts/path.ts';
+import { endOfPrefix, keysPrefix, type Path, parsePath } from '../../../crdts/path.ts';
 import { type Entry, expiryOf } from '../../../crdts/record.ts';
 import { counterValue } from '../../../crdts/types/counter.ts';
 import { registerValue } from '../../../crdts/types/register.ts';
@@ -21,20 +23,22 @@ import type { Snapshot } from '../../platform/storage/contract.ts';
 import { nameOfCorrupt } from '../../core/inspect/names.ts';
 import { readableRows } from '../../core/inspect/readable.ts';
 import { RemovalNotes } from '../../core/replica/removal-notes.ts';
+import { type ExportedItem, isFileItem } from './item.ts';
 import { nextTurn } from '../node/turns.ts';
 
-/** One line of an export: a register, a counter, a flag, or one element of a set. */
-export interface ExportedItem {
-  readonly key: string;
-  /** The field names that lead to the value through nested maps. */
-  readonly fields?: readonly string[] | undefined;
-  readonly type: ParsedPath['type'];
-  /** The element, if the type is a set. */
-  readonly element?: Value | undefined;
-  /** The value of a register or a counter. Flags and set elements need none. */
-  readonly value?: Value | undefined;
-  /** When the item expires, in milliseconds since the Unix epoch. */
-  readonly expiresMs?: number | undefined;
+export type { ExportedItem };
+
+/** Yields the contents of the file that `item` describes. Returns false if they are missing or corrupt. */
+export type FileExporter = (
+  engine: Engine,
+  item: ExportedItem,
+  signal: AbortSignal | undefined,
+) => AsyncGenerator<ExportedItem, boolean>;
+
+export interface Selection {
+  readonly prefix?: string | undefined;
+  readonly files?: boolean | undefined;
+  readonly signal?: AbortSignal | undefined;
 }
 
 /** Records, and bytes of values, read before yielding to the event loop. A step takes about 2 ms. */
@@ -51,8 +55,8 @@ const FIRST_KEY: Path = '\x02';
  */
 export async function* exportedItems(
   snapshot: Snapshot,
-  prefix: string,
-  signal: AbortSignal | undefined,
+  { prefix = '', files = true, signal }: Selection,
+  contentsOf?: FileExporter,
 ): AsyncGenerator<ExportedItem, void> {
   const engine = new Engine(snapshot);
   const removed = new RemovalNotes(engine);
@@ -67,7 +71,13 @@ export async function* exportedItems(
     const entries = removed.seen(path, stored);
     // Every chunk of a document is exported, even if several share one record.
     const values = documentsAt(path) === null ? [entries] : entries.map((entry) => [entry]);
-    for (const each of values) if (isPresent(path, each, nowMs)) yield itemAt(path, each, nowMs);
+    for (const each of values) {
+      if (!isPresent(path, each, nowMs)) continue;
+      const item = itemAt(path, each, nowMs);
+      const isWhole =
+        !isFileItem(item) || (files && contentsOf !== undefined && (yield* contentsOf(engine, item, signal)));
+      yield isWhole ? item : { ...item, lacksContents: true };
+    }
     for (const { body } of stored) bytes += body.length;
     if (++count < STEP && bytes < STEP_BYTES) continue;
     count = bytes = 0;

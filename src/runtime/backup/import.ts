@@ -3,21 +3,21 @@
  *
  * An import uses ordinary writes and skips items that already match, so an interrupted import can be run again. A
  * counter is set to the imported value, not incremented by it. A document keeps its existing content and gains the
- * imported content.
+ * imported content. Only a member imports files (file-items.ts).
  */
 import { toByteString } from '../../../crdts/bytes.ts';
 import { documentsAt } from '../../../crdts/chunk-path.ts';
 import { readStored } from '../../../crdts/corruption.ts';
 import { HearsayError } from '../../../crdts/error.ts';
 import { type Host, isPresent } from '../../../crdts/handles.ts';
-import { elementPath, type Path, TYPE_BYTES, typed } from '../../../crdts/path.ts';
+import { elementPath, type ParsedPath, type Path, TYPE_BYTES, typed } from '../../../crdts/path.ts';
 import { type Entry, expiryOf, liveEntries } from '../../../crdts/record.ts';
 import { replaceChunks } from '../../../crdts/types/chunks.ts';
 import { addToCounter, counterValue } from '../../../crdts/types/counter.ts';
 import { byPrecedence, encodeValue, overwrite } from '../../../crdts/types/register.ts';
 import { isOn, turnOn } from '../../../crdts/types/toggle.ts';
 import { prefixOf } from '../../core/inspect/names.ts';
-import type { ExportedItem } from './export.ts';
+import { type ExportedItem, isFileItem } from './item.ts';
 
 export interface ImportResult {
   readonly written: number;
@@ -25,25 +25,45 @@ export interface ImportResult {
   readonly unchanged: number;
   /** The number of items skipped because they had expired. */
   readonly expired: number;
+  /** The keys of the files that were skipped, because their contents are neither in the items nor in the store. */
+  readonly skippedFiles?: readonly string[];
 }
+
+/** Imports items that may include files. `write` calls `importItems` in a batch. */
+export type FileImporter = (
+  items: readonly ExportedItem[],
+  write: (items: readonly ExportedItem[]) => Promise<ImportResult>,
+) => Promise<ImportResult>;
 
 /**
  * Writes the items that differ from the store, through `host`. Call it inside a batch of its own, so that each item
- * sees the earlier ones. Throws `InvalidItem` for a malformed item, and any error of a write.
+ * sees the earlier ones. Throws `InvalidItem` for a malformed item, and any error of a write. Unless `hasContents`,
+ * it writes no description of a file.
  */
-export function importItems(host: Host<unknown>, items: readonly ExportedItem[]): ImportResult {
+export function importItems(host: Host<unknown>, items: readonly ExportedItem[], hasContents: boolean): ImportResult {
   const result = { written: 0, unchanged: 0, expired: 0 };
-  for (const item of items) result[importItem(host, item)]++;
-  return result;
+  const skippedFiles: string[] = [];
+  for (const item of items) {
+    const outcome = importItem(host, item, hasContents);
+    if (outcome === undefined) skippedFiles.push(item.key);
+    else result[outcome]++;
+  }
+  return skippedFiles.length > 0 ? { ...result, skippedFiles } : result;
 }
 
-function importItem(host: Host<unknown>, item: ExportedItem): keyof ImportResult {
+/** Returns undefined for a file that is skipped. */
+function importItem(
+  host: Host<unknown>,
+  item: ExportedItem,
+  hasContents: boolean,
+): 'written' | 'unchanged' | 'expired' | undefined {
   const { type, value, expiresMs = 0 } = item;
   if (!Number.isSafeInteger(expiresMs) || expiresMs < 0)
     throw invalid(item, 'expiresMs must be a Unix time in milliseconds');
   const nowMs = host.nowMs();
   if (expiresMs !== 0 && expiresMs <= nowMs) return 'expired';
-  const path = pathOf(item);
+  if (type === 'file-hashes' || type === 'file-chunk') throw invalid(item, 'only a member can import files');
+  const path = pathOf(item, type);
   const entries = host.entries(path);
   const isSame = isPresent(path, entries, nowMs) && expiryOf(entries) === expiresMs;
   switch (type) {
@@ -56,6 +76,7 @@ function importItem(host: Host<unknown>, item: ExportedItem): keyof ImportResult
       // A document gains the imported chunk and keeps its existing ones.
       const isDocument = documentsAt(path) !== null;
       if (isDocument ? live.some(isValue) : isSame && isValue(live[0] as Entry)) return 'unchanged';
+      if (!hasContents && isFileItem(item)) return undefined;
       host.write([isDocument ? replaceChunks(path, new Set(), body) : overwrite(path, body, expiresMs)]);
       return 'written';
     }
@@ -89,7 +110,7 @@ const ADDITIONS_MAX = 33;
 const AMOUNT_MAX = BigInt(Number.MAX_SAFE_INTEGER);
 
 /** Splits `sum` into amounts that a counter can add. Throws `InvalidAmount` if that takes too many. */
-function additionsOf(sum: bigint): number[] {
+export function additionsOf(sum: bigint): number[] {
   const count = (sum < 0n ? -sum : sum) / AMOUNT_MAX;
   if (count >= ADDITIONS_MAX)
     throw new HearsayError(
@@ -102,8 +123,8 @@ function additionsOf(sum: bigint): number[] {
   return [...Array.from({ length: Number(count) }, () => whole), ...(rest === 0 && count > 0n ? [] : [rest])];
 }
 
-function pathOf(item: ExportedItem): Path {
-  const { key, fields = [], type, element } = item;
+function pathOf(item: ExportedItem, type: ParsedPath['type']): Path {
+  const { key, fields = [], element } = item;
   if (!Object.hasOwn(TYPE_BYTES, type) || (type as string) === 'map') throw invalid(item, 'unknown type');
   const path = typed(prefixOf(key, fields), type);
   if (type !== 'set' && type !== 'set-remove-wins') return path;

@@ -62,11 +62,15 @@ const script = (url: string, token: string): string => `
       }
     }
     told.push(await client.register('other').set(1).then(() => 'written', (error) => error.code));
+    const sent = [];
+    await client.files.put('app:f', new Blob([new Uint8Array(200000), 'end']), { onProgress: ({ bytes }) => sent.push(bytes) });
+    told.push(sent.length > 1, sent.at(-1), await (await client.files.get('app:f', { start: -3 })).text());
+    told.push(await client.files.put('other', new Blob(['x'])).catch((error) => error.code));
     return told;
   })().then(JSON.stringify, (error) => String(error.stack)).then((body) => fetch('/told', { method: 'POST', body }));`;
 
 test.skipIf(browser === undefined)(
-  'a page of another origin reads, writes and watches with its token',
+  'a page of another origin reads, writes, watches and uploads with its token',
   async () => {
     const { outputFiles } = await build({
       ...AS_SHIPPED,
@@ -98,6 +102,7 @@ test.skipIf(browser === undefined)(
       ...[5, '12', 1, 2],
       ...['events', 'app:x', 'websocket', 'app:x'],
       'NotPermitted',
+      ...[true, 200_003, 'end', 'NotPermitted'],
     ]);
     expect(store.has('app:x')).toBe(true);
   },

@@ -3,6 +3,9 @@ import { setImmediate } from 'node:timers/promises';
 import { HearsayError } from '../../../../crdts/error.ts';
 import type { Value } from '../../../../crdts/value.ts';
 import type { ExportedItem } from '../../../runtime/backup/export.ts';
+import { isContents } from '../../../runtime/backup/file-items.ts';
+import { mayHaveFiles } from '../../../runtime/files/stored-contents.ts';
+import { recordsOf } from '../data/transfer.ts';
 import { downloadsOf } from '../downloads.ts';
 import { fromJson, type Json, toJson } from '../json.ts';
 import { invalidRequest } from '../request.ts';
@@ -65,7 +68,7 @@ const CHUNK_CHARS = 32 * 1024;
 const ITEM = object({
   key: TEXT,
   'fields?': list(TEXT),
-  type: oneOf(...ITEM_TYPES),
+  type: oneOf(...ITEM_TYPES, 'file-hashes', 'file-chunk'),
   'element?': VALUE,
   'value?': VALUE,
   'expiresMs?': NUMBER,
@@ -88,16 +91,17 @@ export const MAINTENANCE_ROUTES: readonly Route[] = [
     path: '/v1/export',
     summary: 'Export the data under a key prefix as JSON Lines, one item per line',
     needs: 'admin',
-    query: { prefix: { schema: TEXT, description: 'Only keys that begin with this prefix. Default: all keys.' } },
+    query: {
+      prefix: { schema: TEXT, description: 'Only keys that begin with this prefix. Default: all keys.' },
+      files: { schema: { ...BOOLEAN, default: true }, description: 'Include the contents of files.' },
+    },
     answer: {
       type: 'bytes',
       media: 'application/jsonl',
       description: 'JSON Lines; see docs/guides/IMPORT.md. The export is complete only if its last line says so.',
     },
     codes: ['InvalidValue', 'PathTooLong', 'RecordDamaged'],
-    handle: ({ store, query, signal }) => ({
-      bytes: lines(store.export({ prefix: query.text('prefix') ?? '', signal: signal() })),
-    }),
+    handle: exportItems,
   },
   {
     method: 'POST',
@@ -105,9 +109,10 @@ export const MAINTENANCE_ROUTES: readonly Route[] = [
     summary: 'Import exported items in one batch, skipping those that already match',
     needs: 'admin',
     body: object({ items: list(ITEM, { maxItems: ITEMS_MAX }) }),
-    answer: json(object({ written: COUNT, unchanged: COUNT, expired: COUNT })),
+    answer: json(object({ written: COUNT, unchanged: COUNT, expired: COUNT, 'skippedFiles?': list(TEXT) })),
     codes: [
       'BatchTooLarge',
+      'FileUnavailable',
       'InvalidAmount',
       'InvalidItem',
       'InvalidValue',
@@ -228,13 +233,27 @@ async function* held(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Arr
   yield* waiting;
 }
 
+async function exportItems({ store, query, signal }: Call): Promise<Answer> {
+  const prefix = query.text('prefix') ?? '';
+  const files = !query.has('files') || query.flag('files');
+  // An older release refuses version 2 before it imports anything. It still reads an export without contents.
+  const version = files && (await mayHaveFiles(recordsOf(store), prefix)) ? 2 : 1;
+  return { bytes: lines(version, store.export({ prefix, files, signal: signal() })) };
+}
+
 /** Yields a header line, the items, and an end line that marks the export as complete. */
-async function* lines(items: AsyncIterable<ExportedItem>): AsyncGenerator<Uint8Array> {
-  let text = `${JSON.stringify({ export: 1, createdMs: Date.now() })}\n`;
+async function* lines(version: number, items: AsyncIterable<ExportedItem>): AsyncGenerator<Uint8Array> {
+  let text = `${JSON.stringify({ export: version, createdMs: Date.now() })}\n`;
   let count = 0;
+  const files = { whole: 0, lines: 0, withoutContents: 0 };
+  let followsContents = false;
   let missing: unknown;
   try {
-    for await (const item of items) {
+    for await (const { lacksContents, ...item } of items) {
+      if (lacksContents) files.withoutContents++;
+      else if (isContents(item)) files.lines++;
+      else if (followsContents) files.whole++;
+      followsContents = isContents(item);
       text += `${JSON.stringify(toJson(item as unknown as Value))}\n`;
       count++;
       if (text.length < CHUNK_CHARS) continue;
@@ -246,7 +265,8 @@ async function* lines(items: AsyncIterable<ExportedItem>): AsyncGenerator<Uint8A
     if (!(error instanceof HearsayError) || error.code !== 'RecordDamaged') throw error;
     missing = error.facts;
   }
-  yield Buffer.from(`${text}${JSON.stringify({ end: count, missing })}\n`);
+  const hasFiles = files.lines + files.withoutContents > 0;
+  yield Buffer.from(`${text}${JSON.stringify({ end: count, missing, ...(hasFiles && { files }) })}\n`);
 }
 
 async function importItems({ store, body }: Call): Promise<Answer> {

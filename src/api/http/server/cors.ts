@@ -6,9 +6,11 @@ import type { IncomingMessage } from 'node:http';
 import { originOf } from './browsers.ts';
 
 /** Request headers that a page may send, beyond the CORS safelist. */
-const HEADERS_IN = 'authorization, content-type, hearsay-session, idempotency-key, last-event-id, x-request-id';
+const HEADERS_IN =
+  'authorization, content-type, hearsay-session, idempotency-key, if-match, if-none-match, if-range, last-event-id, range, x-request-id';
 /** Response headers that a page may read, beyond the CORS safelist. */
-const HEADERS_OUT = 'allow, hearsay-session, hearsay-warning, retry-after, www-authenticate, x-request-id';
+const HEADERS_OUT =
+  'accept-ranges, allow, content-disposition, content-range, etag, hearsay-session, hearsay-warning, retry-after, www-authenticate, x-request-id';
 
 /** How long a browser may cache a preflight response, in seconds. */
 const MAX_AGE_S = 600;

@@ -23,7 +23,7 @@ export async function send(
   unread: FairShare,
 ): Promise<void> {
   if ('events' in answer) return streamEvents(answer.events, response, headers, slot.controller, slot.user);
-  if ('bytes' in answer) return streamBytes(answer.bytes, response, headers, slot.controller);
+  if ('bytes' in answer) return streamBytes(answer.bytes, response, headers, slot.controller, status);
   // Not counted: the shared buffer stays in memory whether or not the client reads it.
   if ('shared' in answer) return sendWhole(response, status, headers, answer.shared);
   const bytes = 'raw' in answer ? answer.raw : Buffer.from('text' in answer ? answer.text : jsonText(answer.json));

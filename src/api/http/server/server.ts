@@ -12,6 +12,7 @@ import type { Certificate } from './certificate.ts';
 import { limitIdle } from './idle-connections.ts';
 import { problemOf } from '../problem.ts';
 import { LINGER_MS } from '../request.ts';
+import { isUploading } from './uploads.ts';
 
 const LIMITS = {
   /** Timeouts in ms for the headers and for the whole request. */
@@ -63,6 +64,7 @@ function tlsServer(api: Api, { cert, key }: Certificate): Server {
 
 /** Sends an error response with a code when the HTTP parser rejects a request. */
 function refuseMalformed(error: NodeJS.ErrnoException, socket: Duplex): void {
+  if (error.code === 'ERR_HTTP_REQUEST_TIMEOUT' && isUploading(socket)) return;
   if (error.code === 'ECONNRESET' || !socket.writable) {
     socket.destroy();
     return;

@@ -21,6 +21,7 @@ import {
   type Head,
   jsonOf,
   NOT_RUN,
+  PROCEED,
   REQUEST,
   writeJson,
 } from './wire.ts';
@@ -81,6 +82,8 @@ async function tryEach(forwarding: Forwarding, nodes: readonly string[], body?: 
     if (answer !== undefined) return answer;
     signal.throwIfAborted();
     if (isWrite(route) && exchange.mayHaveRun) throw outcomeUnknown(space);
+    // The body cannot be read again for another holder.
+    if (exchange.upload === 'begun') throw spaceUnavailable(space, 'Nothing was stored. Send the file again.');
   }
   signal.throwIfAborted();
   return undefined;
@@ -108,6 +111,7 @@ function isOvertaken({ spaces, space }: Forwarding, node: string, untried: reado
 class Exchange {
   /** Set when `start` returns no answer. */
   mayHaveRun = false;
+  upload: 'unread' | 'begun' | 'sent' = 'unread';
   readonly #pipe: MessagePipe;
   readonly #forwarding: Forwarding;
   readonly #signal: AbortSignal;
@@ -130,7 +134,8 @@ class Exchange {
     try {
       const isSent = await this.#send(body);
       answer = await this.#receive();
-      this.mayHaveRun = isSent && !REFUSALS.has(this.#pipe.closedAs);
+      const hasAll = this.#forwarding.route.hasUpload ? this.upload === 'sent' : isSent;
+      this.mayHaveRun = hasAll && !REFUSALS.has(this.#pipe.closedAs);
       return answer;
     } finally {
       if (answer === undefined || 'raw' in answer) this.end();
@@ -140,7 +145,8 @@ class Exchange {
   async #send(body: RawBody | undefined): Promise<boolean> {
     const { route, call, url } = this.#forwarding;
     const request: ForwardedRequest = {
-      method: route.method,
+      // A holder answers HEAD with a body, unless that is a stream.
+      method: route.answer.type === 'bytes' ? call.method : route.method,
       url,
       headers: Object.fromEntries(Object.keys(route.headers ?? {}).map((name) => [name, call.headers[name]])),
       token: call.caller.token,
@@ -152,11 +158,24 @@ class Exchange {
     return body === undefined || this.#pipe.write(BYTES, body.bytes);
   }
 
+  /** Stops early if the channel closes. The holder's error is then the next message. */
+  async #sendUpload(): Promise<void> {
+    const { upload } = this.#forwarding.call;
+    if (upload === undefined) throw new HearsayError('InvalidRequest', 'An upload needs an HTTP connection.');
+    this.upload = 'begun';
+    for await (const chunk of upload()) if (chunk.length > 0 && !(await this.#pipe.write(BYTES, chunk))) return;
+    if (await this.#pipe.write(BYTES, new Uint8Array())) this.upload = 'sent';
+  }
+
   async #receive(): Promise<Answer | undefined> {
-    const first = await this.#next();
+    let first = await this.#next();
+    if (first?.type === PROCEED) {
+      await this.#sendUpload();
+      first = await this.#next();
+    }
     if (first === undefined) return undefined;
-    const { kind, headers } = jsonOf<Head>(first);
-    if (kind === 'bytes') return { bytes: this.#stream(({ bytes }) => bytes, false), headers };
+    const { kind, status, headers } = jsonOf<Head>(first);
+    if (kind === 'bytes') return { bytes: this.#stream(({ bytes }) => bytes, false), status, headers };
     if (kind === 'events') return { events: this.#stream(eventOf, true) };
     // `Overloaded` would suggest that a write has not run.
     const whole = await this.#pipe.read().catch((error: unknown) => {
@@ -171,7 +190,11 @@ class Exchange {
     if (message?.type !== FAILURE) return message;
     const { problem, headers } = jsonOf<Failure>(message);
     Object.assign(this.#forwarding.call.responseHeaders, headers);
-    throw new HearsayError(problem.code, problem.detail, problem.facts);
+    const isOlder = problem.code === 'RouteUnknown';
+    const detail = isOlder
+      ? 'A holder of the space runs an older release without this route. Upgrade it.'
+      : problem.detail;
+    throw new HearsayError(problem.code, detail, problem.facts);
   }
 
   /** As with a local response, an abort ends events quietly, but must not make bytes look complete. */

@@ -2,6 +2,8 @@
  * The messages of a forwarded request. All but `BYTES` are JSON.
  *
  *     forwarder ─▶ REQUEST, then BYTES if it has a body
+ *     holder    ─▶ PROCEED, if it begins to read an upload
+ *     forwarder ─▶ then any number of BYTES, and an empty one after the whole upload
  *     holder    ─▶ HEAD, then one BYTES (`whole`), or any number of BYTES (`bytes`) or EVENT (`events`)
  *                  FAILURE, in place of any of these
  *                  closes the channel with `DONE`
@@ -14,7 +16,7 @@ import type { RawBody } from '../request.ts';
 import type { Headers } from '../route.ts';
 import type { Message, MessagePipe } from './message-pipe.ts';
 
-export const [REQUEST, HEAD, BYTES, EVENT, FAILURE] = [2, 3, 4, 5, 6];
+export const [REQUEST, HEAD, BYTES, EVENT, FAILURE, PROCEED] = [2, 3, 4, 5, 6, 7];
 
 export const DONE = 'Done';
 export const NOT_RUN = 'NotRun';
@@ -34,6 +36,8 @@ export interface ForwardedRequest {
 
 export interface Head {
   readonly kind: 'whole' | 'bytes' | 'events';
+  /** Absent from earlier versions, which send only 200. */
+  readonly status?: number;
   readonly headers: Readonly<Record<string, string>>;
 }
 

@@ -118,6 +118,7 @@ export async function streamBytes(
   response: ServerResponse,
   headers: Readonly<Record<string, string>>,
   gone: AbortController,
+  status = 200,
 ): Promise<void> {
   response.once('close', () => gone.abort());
   if (response.destroyed) gone.abort();
@@ -125,7 +126,7 @@ export async function streamBytes(
   try {
     // Read before sending the headers, so that an early failure can still become an error response.
     let { done, value } = await source.next();
-    response.writeHead(200, headers);
+    response.writeHead(status, headers);
     while (done !== true) {
       if (!response.write(value) && !(await isDrained(response, gone.signal))) return;
       if (gone.signal.aborted) return abort(response);

@@ -12,6 +12,7 @@ import type { Grant } from '../../../core/cluster/grants.ts';
 import type { FileAnswer, FileRequest } from '../../../core/protocol/files.ts';
 import type { Connection, DialOnce } from '../../../platform/transport/contract.ts';
 import type { SealSelf } from '../../../platform/transport/seal-dialer.ts';
+import type { FileTransfer } from '../../../runtime/backup/file-transfer.ts';
 import type { Coordinating } from '../../../runtime/coordination/coordination.ts';
 import type { Gateway } from '../../../runtime/coordination/gateway.ts';
 import type { AgreementOperator } from '../../../runtime/coordination/operator.ts';
@@ -51,11 +52,10 @@ export type LeafDial = (self: () => SealSelf) => Promise<DialOnce>;
 
 /** What `hearsay/files`, a separate entry point, needs from a space. */
 export interface FilesFeature extends Feature {
-  /**
-   * Members only: carries out a request on this node. `asker` has the caller's rights in the space, or is null for a caller
-   * without a token. Rules and quotas then apply as for a leaf. The key prefixes are not checked.
-   */
-  readonly ask?: (request: FileRequest, bytes?: Uint8Array, asker?: Grant | null) => Promise<FileAnswer>;
+  /** Members only: carries out a request on this node. */
+  readonly ask?: AskMember;
+  /** Members only: for the HTTP API, exports, imports and moves. */
+  readonly transfer?: FileTransfer;
   /** Leaves only: the name of the space, unless it is the default one. */
   readonly space?: string | undefined;
   /** Leaves only. */

@@ -1,5 +1,6 @@
 /** The files feature of a member, which stores, serves and frees contents. A leaf only dials members for them. */
 import { FILES_QUERY } from '../../../core/protocol/files.ts';
+import { FileTransfer } from '../../../runtime/backup/file-transfer.ts';
 import { FileContents } from '../../../runtime/files/contents.ts';
 import type { FileSite } from '../../../runtime/files/copy-files.ts';
 import { defaultHome, FileLimits } from '../../../runtime/files/home.ts';
@@ -30,6 +31,7 @@ export function memberFiles({ node, config, emitter }: LocalSpace): MemberFiles 
   });
   return {
     ask: (...values) => contents.ask(...values),
+    transfer: new FileTransfer(node, (...values) => contents.ask(...values), config.dir),
     serverFor: (url) => (asksForFiles(url) ? server : undefined),
     inSpaces: (spaces) => {
       named = new FilesInSpaces(node, { spaces, limits, pace, logger });

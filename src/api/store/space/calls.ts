@@ -29,6 +29,8 @@ export interface RefreshOptions {
 export interface ExportOptions {
   /** Exports only keys that start with this prefix. Default: all keys. */
   readonly prefix?: string | undefined;
+  /** Whether a member includes the contents of files. Default: true. */
+  readonly files?: boolean | undefined;
   readonly signal?: AbortSignal | undefined;
 }
 

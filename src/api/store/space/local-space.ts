@@ -265,11 +265,11 @@ export class LocalSpace implements SpaceBackend {
     }
   }
 
-  async *export({ prefix = '', signal }: ExportOptions): AsyncGenerator<ExportedItem, void> {
+  async *export(options: ExportOptions): AsyncGenerator<ExportedItem, void> {
     const snapshot = await this.#snapshot();
     try {
       const { exportedItems } = await import('../../../runtime/backup/export.ts');
-      yield* exportedItems(snapshot, prefix, signal);
+      yield* exportedItems(snapshot, options, this.context.features.files?.transfer?.exporter);
     } finally {
       snapshot.close();
     }

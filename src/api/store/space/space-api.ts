@@ -215,8 +215,8 @@ export class SpaceApi extends Handles<Write> {
   }
 
   /**
-   * Yields the live values under the keys that start with `prefix`, from one consistent snapshot. Throws
-   * `RecordDamaged`, `StorageClosed`, or the signal's reason.
+   * Yields the live values under the keys that start with `prefix`, from one consistent snapshot. A member includes
+   * the contents of files. Elsewhere, their descriptions have `lacksContents`. Throws `RecordDamaged`, `StorageClosed`, or the signal's reason.
    */
   export(options: ExportOptions = {}): AsyncGenerator<ExportedItem, void> {
     return this.#backend.export(options);
@@ -226,14 +226,21 @@ export class SpaceApi extends Handles<Write> {
    * Imports up to 10,000 exported items as ordinary writes in one batch. Values that already match are skipped, so it
    * is safe to repeat an import. Throws `InvalidItem`, `BatchTooLarge`, and any error of a write; in that case nothing
    * is written.
+   *
+   * Only a member imports files, each on its own after that batch. Pass their items in order, in any number of calls. A
+   * file without contents is skipped, and listed in `skippedFiles`.
    */
   async import(items: readonly ExportedItem[]): Promise<ImportResult> {
     const { host } = this.#backend;
-    let result: ImportResult | undefined;
-    await host.batch(() => {
-      result = importItems(host, items);
-    });
-    return result as ImportResult;
+    const files = host.context?.features.files?.transfer;
+    const write = async (some: readonly ExportedItem[]): Promise<ImportResult> => {
+      let result: ImportResult | undefined;
+      await host.batch(() => {
+        result = importItems(host, some, files !== undefined);
+      });
+      return result as ImportResult;
+    };
+    return files?.import(items, write) ?? write(items);
   }
 
   // ---------------------------------------------------------------- syncing

@@ -1,0 +1,73 @@
+/** `hearsay spaces move`: moves the keys under a prefix from the default space into a named one. */
+import type { LeftRecord, MoveResult } from '../../src/api/client/index.ts';
+import { connect } from '../client.ts';
+import { jsonText } from '../controls.ts';
+import { EXIT, Failure, failureOf, usageFailure } from '../failure.ts';
+import { exactCountText } from '../format.ts';
+import { note, print, printJson } from '../output.ts';
+import { Progress } from '../progress.ts';
+import type { NodeOptions } from '../source.ts';
+import { counted } from '../spaces-text.ts';
+import { warnOfWildcards } from '../wildcards.ts';
+
+export interface MoveOptions extends NodeOptions {
+  readonly prefix: string;
+  readonly to: string;
+  readonly keepPrefix?: boolean;
+  readonly prefer?: 'source' | 'target';
+  readonly addCounters?: boolean;
+  /** ms */
+  readonly timeout?: number;
+}
+
+export async function move(options: MoveOptions): Promise<void> {
+  const { json, prefix, to, keepPrefix, prefer, addCounters, timeout } = options;
+  // It usually comes from an unset shell variable.
+  if (prefix === '') throw usageFailure('--prefix is empty.', 'Pass the prefix of the keys to move, such as team:7/.');
+  const client = connect(options);
+  using progress = new Progress('move', 'records');
+  const settings = { prefix, to, keepsPrefix: keepPrefix, prefer, addsCounters: addCounters, timeoutMs: timeout };
+  const result = await client.spaces
+    .move({ ...settings, onProgress: ({ moved }) => progress.show(moved) })
+    .catch((error: unknown) => Promise.reject(interrupted(error)));
+  progress.end();
+  if (result.leftCount > 0 || result.isStillWritten) process.exitCode = EXIT.failed;
+  if (json) return await printJson({ prefix, to, ...result });
+  await report(result, options);
+}
+
+/** The errors after which the same command may succeed. */
+const PASSING = ['QuorumNotReached', 'OutcomeUnknown', 'SpaceUnavailable', 'Overloaded', 'Closing', 'Unreachable'];
+
+function interrupted(error: unknown): unknown {
+  const { code, message, exitCode } = failureOf(error);
+  if (!PASSING.includes(code)) return error;
+  const hint =
+    'Nothing is lost. Run the command again when the members are up (see: hearsay status). Counters need all holders of the space.';
+  return new Failure(exitCode, code, message, { hint, cause: error });
+}
+
+const REASONS: Readonly<Record<LeftRecord['reason'], string>> = {
+  conflict: 'the space has another value, or has deleted it',
+  'no-contents': 'the contents of the file are missing',
+  changed: 'it was written during the move',
+};
+
+async function report(result: MoveResult, { prefix, to, keepPrefix }: MoveOptions): Promise<void> {
+  const { moved, files, left, leftCount, isStillWritten } = result;
+  const among = files === 0 ? '' : `, including ${counted(files, 'file')},`;
+  const how = keepPrefix ? 'The keys are unchanged.' : `The keys no longer begin with ${jsonText(prefix)}.`;
+  if (moved > 0) await print(`Moved ${counted(moved, 'record')}${among} to the space ${jsonText(to)}. ${how}`);
+  else await print(`Nothing was moved from ${jsonText(prefix)}.`);
+  if (moved + leftCount === 0) warnOfWildcards(prefix, 'hearsay spaces move --prefix');
+  if (leftCount > 0) note(`Still in the default space: ${counted(leftCount, 'record')}.`);
+  for (const { key, fields = [], type, reason } of left)
+    note(`  ${[key, ...fields].map(jsonText).join(' ')} (${type}): ${REASONS[reason]}`);
+  if (leftCount > left.length) note(`  and ${exactCountText(leftCount - left.length)} more`);
+  if (left.some(({ reason }) => reason === 'conflict'))
+    note('To settle conflicts, repeat with --prefer source or --prefer target. --add-counters sums two counters.');
+  if (isStillWritten) note(`Writes are still arriving under ${jsonText(prefix)}. Switch their writers to the space.`);
+  note(
+    'Later writes under the prefix, such as those of offline devices, stay in the default space. Repeat this command to move them.',
+  );
+}

@@ -1,0 +1,50 @@
+/** The route that moves keys from the default space into a named one, one step per request. */
+import { moveStep } from '../../../runtime/backup/move.ts';
+import { transferOf } from '../data/transfer.ts';
+import { TIMEOUT_PARAMETER } from '../demands.ts';
+import { type Answer, type Call, json, type Route } from '../route.ts';
+import { BOOLEAN, COUNT, list, object, oneOf, orNull, TEXT } from '../schema.ts';
+
+const LEFT = object({
+  key: TEXT,
+  'fields?': list(TEXT),
+  type: TEXT,
+  reason: oneOf('conflict', 'no-contents', 'changed'),
+});
+
+/** It exists only in a named space. */
+export const MOVE_ROUTE: Route = {
+  method: 'POST',
+  path: '/v1/move',
+  summary: 'Move the next few keys under a prefix here from the default space',
+  needs: 'admin',
+  query: TIMEOUT_PARAMETER,
+  body: object({
+    prefix: { ...TEXT, minLength: 1 },
+    'keepsPrefix?': { ...BOOLEAN, description: 'By default, the prefix is removed from the keys.' },
+    'prefer?': { ...oneOf('source', 'target'), description: 'Which of two different values stays. Default: both.' },
+    'addsCounters?': { ...BOOLEAN, description: 'Add a counter to one that the space has of its own.' },
+    'after?': { ...TEXT, description: 'The `next` value of the previous step.' },
+  }),
+  answer: json(object({ moved: COUNT, files: COUNT, left: list(LEFT), next: orNull(TEXT) })),
+  codes: [
+    'BatchTooLarge',
+    'FileCorrupt',
+    'FileUnavailable',
+    'InvalidAmount',
+    'InvalidCursor',
+    'Leaving',
+    'PathTooLong',
+    'QuorumImpossible',
+    'QuorumNotReached',
+    'RecordDamaged',
+    'StorageFull',
+    'StorageReadOnly',
+  ],
+  handle: move,
+};
+
+async function move({ store, context, body, query, signal }: Call): Promise<Answer> {
+  const options = { ...(body as { prefix: string }), timeoutMs: query.number('timeoutMs'), signal: signal() };
+  return { json: await moveStep(transferOf(context.store), transferOf(store), options) };
+}

@@ -1,0 +1,138 @@
+/**
+ * Brings files into and out of one space of a member, for the HTTP API, exports, imports and moves. It stores contents
+ * with the same requests as a leaf (src/core/protocol/files.ts), so a file appears whole or not at all.
+ */
+import { randomBytes } from 'node:crypto';
+import { tmpdir } from 'node:os';
+import type { Dot } from '../../../crdts/dot.ts';
+import { hasCode } from '../../../crdts/error.ts';
+import { userOf } from '../../core/cluster/fair-share.ts';
+import type { Grant } from '../../core/cluster/grants.ts';
+import { type ContentsId, chunkCountOf, type FileDescription, REQUESTS_MAX } from '../../core/protocol/files.ts';
+import type { FileContents } from '../files/contents.ts';
+import { descriptionPath, hashOf } from '../files/records.ts';
+import { spool } from '../files/spool.ts';
+import { type Contents, descriptionAt, type RecordReader, readerOf, storedContents } from '../files/stored-contents.ts';
+import type { Node } from '../node/node.ts';
+import type { ReplicatedOptions, Replication } from '../node/write.ts';
+import type { FileExporter } from './export.ts';
+import { contentItems, importWithFiles } from './file-items.ts';
+import type { FileImporter } from './import.ts';
+
+interface SendOptions {
+  /** The token whose rules and quota apply, or null for a client without one. Undefined for the member's own program. */
+  readonly asker?: Grant | null | undefined;
+  readonly signal?: AbortSignal | undefined;
+}
+
+export class FileTransfer {
+  readonly node: Node;
+  readonly ask: FileContents['ask'];
+  readonly records: RecordReader;
+  readonly exporter: FileExporter = contentItems;
+  readonly import: FileImporter = (items, write) => importWithFiles(this, items, write);
+  readonly #dir: string | null;
+
+  /** `dir` is the member's data directory, if it has one. */
+  constructor(node: Node, ask: FileContents['ask'], dir: string | null) {
+    this.node = node;
+    this.ask = ask;
+    this.records = readerOf(node.subject().engine);
+    this.#dir = dir;
+  }
+
+  /** Stores a new file. Throws like `spool` and `FileContents.ask`, or the signal's reason. No file is stored then. */
+  async put(
+    key: string,
+    labels: Pick<FileDescription, 'name' | 'type'>,
+    source: AsyncIterable<Uint8Array>,
+    options: SendOptions,
+  ): Promise<FileDescription> {
+    const { asker, signal } = options;
+    // Refuse an invalid key before the contents are sent.
+    descriptionPath(key);
+    return spool(source, { dir: this.#dir ?? tmpdir(), user: userOf(asker) }, async (contents) => {
+      const [file, hash] = [randomBytes(16).toString('hex'), hashOf(contents.hashes).toString('hex')];
+      const draft = { file, ...labels, size: contents.size, hash, storedMs: Date.now() };
+      const id = idOf(key, draft);
+      try {
+        await this.send(key, this.#later(key, draft), contents, options);
+        signal?.throwIfAborted();
+        const description = this.#later(key, draft);
+        await this.ask({ ...id, type: 'commit', description }, undefined, asker);
+        return description;
+      } catch (error) {
+        // If this fails too, the sweeper frees the chunks.
+        await this.ask({ ...id, type: 'cancel', deletes: [] }).catch(() => {});
+        throw error;
+      }
+    });
+  }
+
+  /** Stores the contents without describing them. Skips the chunks that an earlier attempt has stored. */
+  async send(key: string, description: FileDescription, contents: Contents, options: SendOptions): Promise<void> {
+    const id = idOf(key, description);
+    const { count = 0 } = await this.ask({ ...id, type: 'begin', description }, contents.hashes, options.asker);
+    const writes: Promise<unknown>[] = [];
+    try {
+      for (let index = count; index < chunkCountOf(description.size); index++) {
+        options.signal?.throwIfAborted();
+        const write = this.ask({ ...id, type: 'write', index }, await contents.chunk(index));
+        write.catch(() => {});
+        if (writes.push(write) === REQUESTS_MAX) await writes.shift();
+      }
+      await Promise.all(writes);
+    } finally {
+      await Promise.allSettled(writes);
+    }
+  }
+
+  /** Whether the key describes this file, and its contents are here. */
+  has(key: string, description: FileDescription): boolean {
+    const current = descriptionAt(this.records, key);
+    if (current?.file !== description.file || current.hash !== description.hash) return false;
+    return storedContents(this.records, key, description) !== undefined;
+  }
+
+  /**
+   * Makes the key describe a file from elsewhere, whatever it holds now. The contents must have been sent, or be left from
+   * before a delete. Returns false if they are not here. The `storedMs` that it writes may be later than the given one.
+   */
+  async describe(key: string, description: FileDescription): Promise<boolean> {
+    const id = idOf(key, description);
+    if (this.has(key, description)) return true;
+    try {
+      await this.ask({ ...id, type: 'commit', description: this.#later(key, description) });
+      return this.has(key, description) || (await this.#restore(id, description));
+    } catch (error) {
+      if (hasCode(error, ['FileUnavailable', 'InvalidRequest'])) return this.#restore(id, description);
+      throw error;
+    }
+  }
+
+  /** A member commits each copy only once. */
+  async #restore(id: ContentsId, description: FileDescription): Promise<boolean> {
+    if (storedContents(this.records, id.key, description) === undefined) return false;
+    const storedMs = Math.max(Date.now(), description.storedMs + 1);
+    await this.ask({ ...id, type: 'restore', description: this.#later(id.key, { ...description, storedMs }) });
+    return this.has(id.key, description);
+  }
+
+  /** A member drops an upload that is older than the key's file. */
+  #later(key: string, description: FileDescription): FileDescription {
+    const currentMs = descriptionAt(this.records, key)?.storedMs ?? -1;
+    return { ...description, storedMs: Math.max(description.storedMs, Math.min(currentMs + 1, MS_MAX)) };
+  }
+
+  /** Resolves when `copies` members durably have this one's clock, and `dots`, which it may lack. Throws `QuorumNotReached`. */
+  async replicated(options: ReplicatedOptions, dots: readonly Dot[] = []): Promise<Replication> {
+    const clock = this.node.subject().engine.clock.clone();
+    for (const { actor, n } of dots) clock.add(actor, n);
+    await this.node.flush();
+    return this.node.quorum.replicate(clock, options);
+  }
+}
+
+const MS_MAX = Number.MAX_SAFE_INTEGER;
+
+const idOf = (key: string, { file, hash }: FileDescription): ContentsId => ({ key, file, hash });

@@ -1,0 +1,170 @@
+/**
+ * Decides what a move (move.ts) writes to the target for one record of the source.
+ *
+ * A *receipt* is a system record in the target, written in the same batch as the copy. It makes the move repeatable:
+ *
+ *     a counter's    the chains and totals that were added, in the form of a reset tombstone. Only the rest is added later
+ *     any other      the source's dots, and what was written. The same dots are not copied again, so a later write or
+ *                    delete in the target stays. Newer dots replace the target's value only if that is still the copy
+ *
+ * A counter's receipt stays. The others expire, after which any difference is a conflict.
+ */
+import { toByteString, Writer } from '../../../crdts/bytes.ts';
+import { documentsAt } from '../../../crdts/chunk-path.ts';
+import type { Edit } from '../../../crdts/engine.ts';
+import { type Path, typeOf } from '../../../crdts/path.ts';
+import { type Entry, expiryOf, liveEntries, ofKind } from '../../../crdts/record.ts';
+import {
+  addToCounter,
+  type Chain,
+  chainOf,
+  counterValue,
+  isCounterPresent,
+  readMark,
+} from '../../../crdts/types/counter.ts';
+import { byPrecedence, registerConflicts, registerValue, setRegister } from '../../../crdts/types/register.ts';
+import type { FileDescription } from '../../core/protocol/files.ts';
+import { MOVE_NOTES } from '../../core/replica/expiry.ts';
+import { fileIn, hashOf } from '../files/records.ts';
+import { additionsOf } from './import.ts';
+
+/** As long as the longest user token, so it covers most devices that were offline during the move. */
+const RECEIPT_MS = 30 * 24 * 3_600_000;
+
+export interface SourceRecord {
+  readonly path: Path;
+  readonly targetPath: Path;
+  readonly entries: readonly Entry[];
+  /** Set if the record describes a file. */
+  readonly file: FileDescription | undefined;
+}
+
+export interface ConflictOptions {
+  /** Which value stays if the target has another. By default both stay, each in its space. */
+  readonly prefer?: 'source' | 'target' | undefined;
+  /** Adds a counter to one that the target has of its own. */
+  readonly addsCounters?: boolean | undefined;
+}
+
+export interface Plan {
+  /** After these, the source's record may be deleted. */
+  readonly edits: readonly Edit[];
+  /** Whether the target then has the source's value. */
+  readonly isCopied: boolean;
+  /** The plan is safe only if it has seen the writes of all holders, and no other holder carries out a move. */
+  readonly needsAllHolders: boolean;
+}
+
+type Read = (path: Path) => readonly Entry[];
+
+/** `read` reads the target. Returns null for a conflict. */
+export function planOf(record: SourceRecord, read: Read, options: ConflictOptions, nowMs: number): Plan | null {
+  const { path, targetPath } = record;
+  const receiptPath = `${MOVE_NOTES}r${digestOf([path, targetPath])}`;
+  return typeOf(path) === 'counter'
+    ? counterPlan(record, read, receiptPath, options)
+    : valuePlan(record, read, receiptPath, options, nowMs);
+}
+
+function counterPlan(record: SourceRecord, read: Read, receiptPath: Path, options: ConflictOptions): Plan | null {
+  const { entries, targetPath } = record;
+  const receipts = registerConflicts(read(receiptPath), 0) as Uint8Array[];
+  const asResets = receipts.map((body): Entry => ({ ...(entries[0] as Entry), kind: 'ghost', body }));
+  const target = read(targetPath);
+  let amount = counterValue([...entries, ...asResets]);
+  if (receipts.length === 0 && isCounterPresent(target) && options.addsCounters !== true) {
+    if (options.prefer === undefined) return null;
+    amount = options.prefer === 'source' ? amount - counterValue(target) : 0n;
+  }
+  const additions = amount === 0n && receipts.length > 0 ? [] : additionsOf(amount);
+  const receipt = encodeChains([...receipts.flatMap(readMark), ...ofKind(entries, 'live').map(chainOf)]);
+  return {
+    edits: [...additions.map((each) => addToCounter(targetPath, each)), setRegister(receiptPath, receipt, 0)],
+    isCopied: true,
+    needsAllHolders: true,
+  };
+}
+
+/** Returns what `readMark` reads: each chain once, with its greatest totals. */
+function encodeChains(chains: readonly Chain[]): Uint8Array {
+  const greatest = new Map<string, Chain>();
+  for (const chain of chains) {
+    const { plus, minus } = greatest.get(chain.actor + chain.begin) ?? chain;
+    const totals = { plus: Math.max(plus, chain.plus), minus: Math.max(minus, chain.minus) };
+    greatest.set(chain.actor + chain.begin, { ...chain, ...totals });
+  }
+  const writer = new Writer();
+  for (const { actor, begin, plus, minus } of greatest.values()) {
+    writer.byteString(actor);
+    for (const number of [begin, plus, minus]) writer.varint(number);
+  }
+  return writer.finish();
+}
+
+type Receipt = readonly [dots: string, state: string, time: number];
+
+function valuePlan(
+  record: SourceRecord,
+  read: Read,
+  receiptPath: Path,
+  options: ConflictOptions,
+  nowMs: number,
+): Plan | null {
+  const { entries, targetPath, file } = record;
+  // A file that has lost to a concurrent value has no contents.
+  const versions = ofKind(entries, 'live')
+    .toSorted(byPrecedence)
+    .filter((entry, rank) => rank === 0 || typeOf(targetPath) !== 'register' || fileIn(entry) === undefined);
+  const { time } = versions[0] as Entry;
+  const [dots, state] = [dotsOf(entries), stateOf(versions)];
+  const target = read(targetPath);
+  const current = liveEntries(target, nowMs).toSorted(byPrecedence);
+  const receipt = registerValue(read(receiptPath), nowMs) as Receipt | undefined;
+  const isUntouched = receipt?.[1] === stateOf(current);
+  // A receipt may have arrived before the copy, from a holder that is now down.
+  if (receipt?.[0] === dots) return { edits: [], isCopied: isUntouched, needsAllHolders: !isUntouched };
+
+  const expires = Math.min(nowMs + RECEIPT_MS, expiryOf(versions) || Number.POSITIVE_INFINITY);
+  const copy = (added: readonly Entry[], keepsCurrent: boolean): Plan => {
+    // The winner is written last, and so wins again.
+    const edits = added.toReversed().map((entry, i) => versionEdit(targetPath, entry, keepsCurrent || i > 0));
+    edits.push(setRegister(receiptPath, [dots, state, time], expires));
+    return { edits, isCopied: true, needsAllHolders: false };
+  };
+  if (documentsAt(targetPath) !== null) {
+    const known = new Set(current.map(({ body }) => toByteString(body)));
+    return copy(
+      versions.filter(({ body }) => !known.has(toByteString(body))),
+      true,
+    );
+  }
+  if (stateOf(current) === state) return copy([], true);
+  const isSameFile = file !== undefined && current.length === 1 && fileIn(current[0] as Entry) === file.file;
+  const isReplaceable =
+    receipt === undefined
+      ? current.length === 0 && ofKind(target, 'ghost').every((ghost) => ghost.time < time)
+      : isUntouched && time >= receipt[2];
+  if (isSameFile || isReplaceable || options.prefer === 'source') return copy(versions, false);
+  return options.prefer === 'target' ? { edits: [], isCopied: false, needsAllHolders: false } : null;
+}
+
+const versionEdit = (path: Path, { body, expires }: Entry, keepsOthers: boolean): Edit => ({
+  path,
+  decide: (seen) => ({ keep: keepsOthers ? ofKind(seen, 'live') : [], kind: 'live', body: body.slice(), expires }),
+});
+
+const digestOf = (parts: readonly string[]): string => hashOf(JSON.stringify(parts)).toString('base64url', 0, 15);
+
+/** Identifies the writes that a record holds. */
+export const dotsOf = (entries: readonly Entry[]): string =>
+  digestOf(
+    ofKind(entries, 'live')
+      .map(({ actor, n }) => actor + n)
+      .toSorted(),
+  );
+
+/** Identifies values and their expiry times, whoever wrote them. */
+const stateOf = (versions: readonly Entry[]): string =>
+  digestOf(
+    [...new Set(versions.map(({ body, expires }) => `${hashOf(body).toString('base64')}${expires}`))].toSorted(),
+  );

@@ -1,0 +1,240 @@
+/**
+ * Moves the keys under a prefix from the default space into a named one. It runs on a holder of that space, which has both,
+ * in steps of a few hundred records. No state is kept between steps, so any holder can run the next, or repeat one.
+ *
+ *     read the source at a quorum ─▶ copy the files ─▶ write the copies and their receipts (move-plan.ts) in one batch
+ *                                 ─▶ wait for a quorum of the target ─▶ delete the records that are still as they were read
+ *
+ * Invariants: a delete removes only dots that were copied, or that the caller chose to drop. A write that this member has
+ * not seen is concurrent with the delete, and survives for a later move.
+ */
+import { randomUUID } from 'node:crypto';
+import type { Engine } from '../../../crdts/engine.ts';
+import { HearsayError } from '../../../crdts/error.ts';
+import { isPresent } from '../../../crdts/handles.ts';
+import { endOfName, endOfPrefix, keysPrefix, type Path, parsePath, SYSTEM, typeOf } from '../../../crdts/path.ts';
+import type { Entry } from '../../../crdts/record.ts';
+import { resetCounter } from '../../../crdts/types/counter.ts';
+import { registerValue, removeRecord, setRegister } from '../../../crdts/types/register.ts';
+import { descriptionIn } from '../../core/protocol/files.ts';
+import { MOVE_NOTES } from '../../core/replica/expiry.ts';
+import { RemovalNotes } from '../../core/replica/removal-notes.ts';
+import type { WaitOptions } from '../../platform/system/waiters.ts';
+import { storedContents } from '../files/stored-contents.ts';
+import type { FileTransfer } from './file-transfer.ts';
+import { isFileItem } from './item.ts';
+import { type ConflictOptions, dotsOf, type Plan, planOf, type SourceRecord } from './move-plan.ts';
+
+export interface MoveOptions extends ConflictOptions, WaitOptions {
+  readonly prefix: string;
+  /** By default, the keys in the target lack the prefix. */
+  readonly keepsPrefix?: boolean | undefined;
+  /** The `next` of the previous step. */
+  readonly after?: string | undefined;
+}
+
+/** A record that stays in the source. */
+export interface LeftRecord {
+  readonly key: string;
+  readonly fields?: readonly string[];
+  readonly type: string;
+  /** The target has another value; the file's contents are missing; or it was written during the move. */
+  readonly reason: 'conflict' | 'no-contents' | 'changed';
+}
+
+export interface MoveStep {
+  /** The records that were deleted from the source. */
+  readonly moved: number;
+  /** How many of them describe files. */
+  readonly files: number;
+  readonly left: readonly LeftRecord[];
+  /** Null after the last step. */
+  readonly next: string | null;
+}
+
+/** A step ends with the key that reaches one of these, or within a key at `SPLIT_FACTOR` times as much. */
+const STEP_DOTS = 500;
+const STEP_BYTES = 2 ** 20;
+const SPLIT_FACTOR = 4;
+/** A step also ends with the file that reaches this size. */
+const STEP_FILE_BYTES = 8 * 2 ** 20;
+
+const EVERYTHING = { start: SYSTEM, end: '\xff' };
+
+/** Throws `QuorumNotReached`, `InvalidCursor`, `Overloaded`, and the errors of a read or write. It is safe to repeat. */
+export async function moveStep(source: FileTransfer, target: FileTransfer, options: MoveOptions): Promise<MoveStep> {
+  const { prefix, after, timeoutMs, signal } = options;
+  const quorum = { copies: 'quorum', timeoutMs, signal } as const;
+  const start = keysPrefix(prefix);
+  const range = {
+    start: after === undefined ? start : Buffer.from(after, 'base64url').toString('latin1'),
+    end: endOfPrefix(start),
+  };
+  if (!range.start.startsWith(start)) throw new HearsayError('InvalidCursor', 'The cursor is not of this prefix.');
+  await source.node.quorum.pull(range, quorum);
+  const { records, next } = readStep(engineOf(source), range.start, options);
+  if (records.length === 0) return { moved: 0, files: 0, left: [], next };
+  await target.node.quorum.pull(EVERYTHING, quorum);
+
+  const step = new Step(source, target, records, options);
+  for (const record of records) await step.copyFile(record);
+  const copied = step.needsAllHolders() ? await alone(target, options, () => step.copy()) : await step.copy();
+  await target.replicated(
+    quorum,
+    copied.flatMap(({ targetPath }) => target.records.entries(targetPath)),
+  );
+  const moved = await step.deleteUnchanged(copied);
+  await source.replicated(quorum);
+  return { moved: moved.length, files: moved.filter(({ file }) => file !== undefined).length, left: step.left(), next };
+}
+
+const engineOf = ({ node }: FileTransfer): Engine => node.subject().engine;
+
+/** Hides what a large delete has yet to remove. Use it within one turn. */
+function readerOf(engine: Engine): (path: Path) => readonly Entry[] {
+  const removed = new RemovalNotes(engine);
+  return (path) => removed.seen(path, engine.read(path).entries);
+}
+
+function readStep(
+  engine: Engine,
+  from: Path,
+  { prefix, keepsPrefix }: MoveOptions,
+): { records: SourceRecord[]; next: string | null } {
+  const [start, removed, nowMs] = [keysPrefix(prefix), new RemovalNotes(engine), Date.now()];
+  const records: SourceRecord[] = [];
+  let [dotCount, bytes, fileBytes] = [0, 0, 0];
+  let lastKey: Path = '';
+  for (const [path, row] of engine.rows(from, endOfPrefix(start))) {
+    const load = Math.max(dotCount / STEP_DOTS, bytes / STEP_BYTES, fileBytes / STEP_FILE_BYTES);
+    if (load >= (path.startsWith(lastKey) ? SPLIT_FACTOR : 1))
+      return { records, next: Buffer.from(path, 'latin1').toString('base64url') };
+    lastKey = path.slice(0, endOfName(path, 0));
+    const entries = removed.seen(path, row.entries);
+    dotCount += Math.max(1, entries.length);
+    if (!isPresent(path, entries, nowMs)) continue;
+    const item = parsePath(path);
+    const value = item.type === 'register' && item.fields.length === 0 ? registerValue(entries, nowMs) : undefined;
+    const file = isFileItem({ ...item, value }) ? descriptionIn(value) : undefined;
+    const targetPath = keepsPrefix ? path : keysPrefix('') + path.slice(start.length);
+    // A store may reuse the memory of what it has returned.
+    records.push({
+      path,
+      targetPath,
+      file,
+      entries: entries.map((entry) => ({ ...entry, body: Uint8Array.from(entry.body) })),
+    });
+    for (const { body } of entries) bytes += path.length + body.length;
+    fileBytes += file?.size ?? 0;
+  }
+  return { records, next: null };
+}
+
+class Step {
+  readonly #source: FileTransfer;
+  readonly #target: FileTransfer;
+  readonly #records: readonly SourceRecord[];
+  readonly #options: MoveOptions;
+  readonly #left = new Map<SourceRecord, LeftRecord['reason']>();
+
+  constructor(source: FileTransfer, target: FileTransfer, records: readonly SourceRecord[], options: MoveOptions) {
+    this.#source = source;
+    this.#target = target;
+    this.#records = records;
+    this.#options = options;
+  }
+
+  #plan(record: SourceRecord, read = readerOf(engineOf(this.#target))): Plan | null {
+    return planOf(record, read, this.#options, Date.now());
+  }
+
+  async copyFile(record: SourceRecord): Promise<void> {
+    const { path, targetPath, file } = record;
+    if (file === undefined) return;
+    const { key } = parsePath(targetPath);
+    const isNeeded = (): boolean => this.#plan(record)?.isCopied === true && !this.#target.has(key, file);
+    if (!isNeeded()) return;
+    const contents = storedContents(this.#source.records, parsePath(path).key, file);
+    if (contents === undefined) return void this.#left.set(record, 'no-contents');
+    await this.#target.send(key, file, contents, { signal: this.#options.signal });
+    // The key may have been written meanwhile. The sweeper then frees the contents.
+    if (isNeeded()) await this.#target.describe(key, file);
+  }
+
+  needsAllHolders(): boolean {
+    const read = readerOf(engineOf(this.#target));
+    return this.#records.some((record) => this.#plan(record, read)?.needsAllHolders);
+  }
+
+  /** Decides and writes in one turn. Returns the records that may be deleted once the target has a quorum. */
+  async copy(): Promise<SourceRecord[]> {
+    const read = readerOf(engineOf(this.#target));
+    const planned = this.#records.flatMap((record) => {
+      if (this.#left.has(record)) return [];
+      const { file, targetPath } = record;
+      const plan = this.#plan(record, read);
+      if (plan === null) this.#left.set(record, 'conflict');
+      else if (file && plan.isCopied && !this.#target.has(parsePath(targetPath).key, file))
+        this.#left.set(record, 'changed');
+      else return [{ record, edits: plan.edits }];
+      return [];
+    });
+    const edits = planned.flatMap((each) => each.edits);
+    if (edits.length > 0) await this.#target.node.write(edits);
+    return planned.map(({ record }) => record);
+  }
+
+  /** Returns the records that it has deleted. */
+  async deleteUnchanged(copied: readonly SourceRecord[]): Promise<SourceRecord[]> {
+    const engine = engineOf(this.#source);
+    const isUnchanged = ({ path, entries }: SourceRecord): boolean =>
+      dotsOf(engine.read(path).entries) === dotsOf(entries);
+    for (const record of copied) if (!isUnchanged(record)) this.#left.set(record, 'changed');
+    const unchanged = copied.filter((record) => !this.#left.has(record));
+    // A remove-wins type gets a tombstone too, because its own removal would win over a concurrent write.
+    const edits = unchanged.map(({ path }) => (typeOf(path) === 'counter' ? resetCounter(path) : removeRecord(path)));
+    if (edits.length > 0) await this.#source.node.write(edits);
+    return unchanged;
+  }
+
+  left(): LeftRecord[] {
+    return Array.from(this.#left, ([{ path }, reason]) => {
+      const { key, fields, type } = parsePath(path);
+      return { key, ...(fields.length > 0 && { fields }), type, reason };
+    });
+  }
+}
+
+const CLAIMS: Path = `${MOVE_NOTES}c`;
+/** How long the claim of a holder that has crashed blocks the others. It is used for half of that, to allow for clock skew. */
+const CLAIM_MS = 60_000;
+
+/**
+ * Runs `work` with all that any holder has written, while no other holder does the same. Otherwise two holders could each
+ * add the same counter. Each writes a claim and then reads all holders' claims, so one of any two sees the other.
+ */
+async function alone<Result>(
+  target: FileTransfer,
+  { timeoutMs, signal }: WaitOptions,
+  work: () => Promise<Result>,
+): Promise<Result> {
+  const { node, records } = target;
+  const [own, untilMs] = [CLAIMS + randomUUID(), performance.now() + CLAIM_MS / 2];
+  const all = { copies: 'all', timeoutMs, signal } as const;
+  await node.write([setRegister(own, node.id, Date.now() + CLAIM_MS)]);
+  try {
+    await node.quorum.pull({ start: CLAIMS, end: endOfPrefix(CLAIMS) }, all);
+    const claims = Array.from(records.scan(CLAIMS, endOfPrefix(CLAIMS)), ([, entries]) =>
+      registerValue(entries, Date.now()),
+    );
+    const isAlone = claims.every((claimant) => claimant === undefined || claimant === node.id);
+    if (isAlone) await node.quorum.pull(EVERYTHING, all);
+    if (isAlone && performance.now() < untilMs) return await work();
+    throw new HearsayError(
+      'Overloaded',
+      'Another move into this space is running, or has just crashed. Retry in a minute.',
+    );
+  } finally {
+    if (node.state === 'open') await node.write([removeRecord(own)]);
+  }
+}

@@ -1,0 +1,92 @@
+/** Reads a file from the records of a member (records.ts): a running one, a snapshot or a read-only directory. */
+import type { Engine } from '../../../crdts/engine.ts';
+import { HearsayError, hasCode } from '../../../crdts/error.ts';
+import type { Host } from '../../../crdts/handles.ts';
+import { endOfPrefix, type Path } from '../../../crdts/path.ts';
+import { registerValue } from '../../../crdts/types/register.ts';
+import { chunkCountOf, descriptionIn, type FileDescription, HASH_BYTES } from '../../core/protocol/files.ts';
+import { nextTurn } from '../node/turns.ts';
+import { chunkPath, copiesOf, descriptionPath, HEADERS, hashListPath, hashOf, headerIn } from './records.ts';
+
+export type RecordReader = Pick<Host<unknown>, 'entries' | 'scan'>;
+
+export const readerOf = (engine: Engine): RecordReader => ({
+  entries: (path) => engine.read(path).entries,
+  *scan(start, end) {
+    for (const [path, { entries }] of engine.rows(start, end)) yield [path, entries];
+  },
+});
+
+/** The contents of a file, chunk by chunk. */
+export interface Contents {
+  /** The hash list. */
+  readonly hashes: Uint8Array;
+  chunk(index: number): Uint8Array | Promise<Uint8Array>;
+}
+
+export const descriptionAt = (records: RecordReader, key: string): FileDescription | undefined =>
+  descriptionIn(registerValue(records.entries(descriptionPath(key)), Date.now()));
+
+/**
+ * Returns undefined if no committed copy matches the description. `chunk` returns only verified bytes. It throws
+ * `FileCorrupt`, or `FileUnavailable` if the chunk has been freed or has not arrived.
+ */
+export function storedContents(records: RecordReader, key: string, description: FileDescription): Contents | undefined {
+  const { size, hash } = description;
+  const count = chunkCountOf(size);
+  const start = copiesOf({ ...description, key });
+  const copies: Path[] = [];
+  for (const [copy, entries] of records.scan(start, endOfPrefix(start))) {
+    const header = headerIn(entries);
+    if (header?.state === 'committed' && header.count === count && (header.size ?? size) === size) copies.push(copy);
+  }
+  const find = (pathIn: (copy: Path) => Path): Uint8Array | undefined => {
+    for (const copy of copies) {
+      const bytes = registerValue(records.entries(pathIn(copy)), 0);
+      if (bytes instanceof Uint8Array) return bytes;
+    }
+    return undefined;
+  };
+  const hashes = find(hashListPath);
+  if (hashes === undefined || hashOf(hashes).toString('hex') !== hash) return undefined;
+  if (count > 0 && find((copy) => chunkPath(copy, count - 1)) === undefined) return undefined;
+  const chunk = (index: number): Uint8Array => {
+    const bytes = find((copy) => chunkPath(copy, index));
+    if (bytes === undefined) throw contentsMissing(key);
+    if (hashOf(bytes).equals(hashes.subarray(index * HASH_BYTES, (index + 1) * HASH_BYTES))) return bytes;
+    throw new HearsayError('FileCorrupt', `The contents of ${JSON.stringify(key)} do not match their hash.`, { key });
+  };
+  return { hashes, chunk };
+}
+
+/** The headers that are read in one turn of the event loop. */
+const STEP = 500;
+
+/** Whether any key under `prefix` describes a file whose contents are here. True if corruption hides the answer. */
+export async function mayHaveFiles(records: RecordReader, prefix: string): Promise<boolean> {
+  try {
+    for (let from: Path | undefined = HEADERS; from !== undefined; await nextTurn()) {
+      const rows = records.scan(from, endOfPrefix(HEADERS));
+      let count = 0;
+      from = undefined;
+      for (const [copy, entries] of rows) {
+        const header = headerIn(entries);
+        if (header?.key.startsWith(prefix) && descriptionAt(records, header.key)?.file === header.file) return true;
+        if (++count < STEP) continue;
+        from = `${copy}\0`;
+        break;
+      }
+    }
+    return false;
+  } catch (error) {
+    if (hasCode(error, ['RecordDamaged', 'PageDamaged', 'Malformed'])) return true;
+    throw error;
+  }
+}
+
+export const contentsMissing = (key: string): HearsayError =>
+  new HearsayError(
+    'FileUnavailable',
+    `This node does not have the contents of ${JSON.stringify(key)}. Retry later, or ask another member.`,
+    { key },
+  );

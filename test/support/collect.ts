@@ -1,0 +1,6 @@
+/** `Array.fromAsync`, which the language version of this project lacks. */
+export async function collect<Item>(items: AsyncIterable<Item>): Promise<Item[]> {
+  const all: Item[] = [];
+  for await (const item of items) all.push(item);
+  return all;
+}
