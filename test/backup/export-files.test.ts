@@ -12,7 +12,8 @@ import { afterEachTidy, temporaryDir } from '../support/stores.ts';
 afterEachTidy();
 
 const BYTES = contentsOf(200_000);
-const exported = (store: Pick<Store, 'export'>, options = {}): Promise<ExportedItem[]> => collect(store.export(options));
+const exported = (store: Pick<Store, 'export'>, options = {}): Promise<ExportedItem[]> =>
+  collect(store.export(options));
 const digestAt = async (store: Store, key: string) => digestOfBlob(await filesOf(store).get(key));
 /** Contents stay for the whole test. */
 const PATIENT = { pace: {} };
@@ -31,7 +32,8 @@ test.each([1, 3, 100])('an import in batches of %i restores files, and can be re
   const items = await exported(source);
   const importAll = async (): Promise<number> => {
     let written = 0;
-    for (let at = 0; at < items.length; at += size) written += (await target.import(items.slice(at, at + size))).written;
+    for (let at = 0; at < items.length; at += size)
+      written += (await target.import(items.slice(at, at + size))).written;
     return written;
   };
   await target.import(items.slice(0, 3));
@@ -70,10 +72,20 @@ test('changed, missing or invalid contents store no file', async () => {
   const items = await exported(source, { prefix: 'a' });
   const changed = (index: number, fields: object): ExportedItem[] =>
     items.with(index, { ...items[index], value: { ...(items[index]?.value as object), ...fields } } as ExportedItem);
-  const invalid = [items.slice(1), changed(0, { size: 1 }), changed(0, { hashes: 'x' }), changed(2, { bytes: BYTES.slice(0, 64_000) }), changed(2, { index: -1 })];
+  const invalid = [
+    items.slice(1),
+    changed(0, { size: 1 }),
+    changed(0, { hashes: 'x' }),
+    changed(2, { bytes: BYTES.slice(0, 64_000) }),
+    changed(2, { index: -1 }),
+  ];
   for (const each of invalid) await expect(target.import(each)).rejects.toMatchObject({ code: 'InvalidItem' });
   expect(await target.import(items.toSpliced(4, 1))).toMatchObject({ skippedFiles: ['a'] });
-  expect(await target.import(items.map((item) => ({ ...item, expiresMs: 1 })))).toEqual({ written: 0, unchanged: 0, expired: 1 });
+  expect(await target.import(items.map((item) => ({ ...item, expiresMs: 1 })))).toEqual({
+    written: 0,
+    unchanged: 0,
+    expired: 1,
+  });
   expect([...target.keys()]).toEqual([]);
 });
 

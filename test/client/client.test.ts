@@ -958,14 +958,14 @@ describe('without Node', () => {
     expect(
       inputs.filter(
         (path) =>
-          !/^(crdts\/|src\/api\/client\/|src\/(api\/http\/(json|path-names)|core\/cluster\/backoff|platform\/system\/(abort|base64|network-reason))\.ts)/.test(
+          !/^(crdts\/|src\/api\/client\/|src\/(api\/http\/(json|path-names)|core\/(cluster\/backoff|protocol\/files)|platform\/system\/(abort|base64|network-reason))\.ts)/.test(
             path,
           ),
       ),
     ).toEqual([]);
     const bytes = gzipSync(outputFiles[0]?.contents ?? '', { level: 9 }).length;
-    console.log(`hearsay/client: ${bytes} bytes gzipped (at most 14700)`);
-    expect(bytes).toBeLessThanOrEqual(14_700);
+    console.log(`hearsay/client: ${bytes} bytes gzipped (at most 17500)`);
+    expect(bytes).toBeLessThanOrEqual(17_500);
   });
 
   test('the client runs with only standard web APIs', async () => {

@@ -74,13 +74,22 @@ describe.each(['the default space', 'a holder', 'a member that forwards'])('%s',
     const progress: number[] = [];
     const onProgress = ({ bytes }: { bytes: number }): void => void progress.push(bytes);
     const key = 'a/../ü?';
-    const stored = await files.put(key, new File([BYTES], 'Menü "1".png', { type: 'image/png' }), { onProgress, w: 'all' });
+    const stored = await files.put(key, new File([BYTES], 'Menü "1".png', { type: 'image/png' }), {
+      onProgress,
+      w: 'all',
+    });
     expect(stored).toMatchObject({ key, name: 'Menü "1".png', type: 'image/png', size: BYTES.length });
     expect(stored.acknowledged).toHaveLength(1);
     expect([progress[0], progress.at(-1)]).toEqual([262_144, BYTES.length]);
     expect(await digestOfBlob(await filesOf(local).get(key))).toBe(digestOf(BYTES));
     expect(await digestOfBlob(await files.get(key))).toBe(digestOf(BYTES));
-    for (const [start, end] of [[63_999, 128_001], [-10, undefined], [64_000, 64_001], [5, 5], [299_999, 400_000]])
+    for (const [start, end] of [
+      [63_999, 128_001],
+      [-10, undefined],
+      [64_000, 64_001],
+      [5, 5],
+      [299_999, 400_000],
+    ])
       expect(await digestOfBlob(await files.get(key, { start, end }))).toBe(digestOf(BYTES.slice(start, end)));
 
     for (const size of [0, 1, 64_000, 128_000]) {
@@ -102,7 +111,11 @@ describe.each(['the default space', 'a holder', 'a member that forwards'])('%s',
       return [response.status, response.headers.get('content-range'), (await response.bytes()).length];
     };
     const head = await fetch(url, { method: 'HEAD' });
-    expect(Object.fromEntries(head.headers)).toMatchObject({ etag, 'content-length': '300000', 'content-type': 'image/png' });
+    expect(Object.fromEntries(head.headers)).toMatchObject({
+      etag,
+      'content-length': '300000',
+      'content-type': 'image/png',
+    });
     expect(await ask({ range: 'bytes=10-19', 'if-range': etag })).toEqual([206, 'bytes 10-19/300000', 10]);
     expect(await ask({ range: 'bytes=-400000' })).toEqual([206, 'bytes 0-299999/300000', 300_000]);
     expect(await ask({ range: 'bytes=10-19', 'if-range': '"old"' })).toEqual([200, null, 300_000]);
@@ -112,10 +125,21 @@ describe.each(['the default space', 'a holder', 'a member that forwards'])('%s',
     expect((await ask({ 'if-match': '"old"' }))[0]).toBe(412);
 
     const contract = new Contract((await new Client(String(store.address)).openapi()) as Document);
-    for (const [method, path] of [['PUT', '/files/x?w=1'], ['GET', '/files'], ['DELETE', '/files/x'], ['GET', '/files/x']] as const) {
+    for (const [method, path] of [
+      ['PUT', '/files/x?w=1'],
+      ['GET', '/files'],
+      ['DELETE', '/files/x'],
+      ['GET', '/files/x'],
+    ] as const) {
       const response = await fetch(root + path, { method, ...(method === 'PUT' && { body: 'x' }) });
-      const answered = { status: response.status, type: response.headers.get('content-type') ?? '', json: await response.json() };
-      expect(contract.mismatchOf(contract.operationOf(method, new URL(root).pathname + path), answered)).toBeUndefined();
+      const answered = {
+        status: response.status,
+        type: response.headers.get('content-type') ?? '',
+        json: await response.json(),
+      };
+      expect(
+        contract.mismatchOf(contract.operationOf(method, new URL(root).pathname + path), answered),
+      ).toBeUndefined();
     }
   });
 
@@ -126,7 +150,10 @@ describe.each(['the default space', 'a holder', 'a member that forwards'])('%s',
     await expect(reader.files.put('ann/a', BYTES)).rejects.toMatchObject({ code: 'NotPermitted' });
     await expect(writer.files.put('ann/a.exe', BYTES)).rejects.toMatchObject({ code: 'WriteRefused', status: 422 });
     await expect(writer.files.put('ann/a', BYTES, { w: 9 })).rejects.toMatchObject({ code: 'QuorumImpossible' });
-    const large = httpRequest(`${root}/files/ann/a`, { method: 'PUT', headers: { 'content-length': FILE_BYTES_MAX + 1, expect: '100-continue' } });
+    const large = httpRequest(`${root}/files/ann/a`, {
+      method: 'PUT',
+      headers: { 'content-length': FILE_BYTES_MAX + 1, expect: '100-continue' },
+    });
     large.on('error', () => {}).flushHeaders();
     expect(await json((await once(large, 'response'))[0] as IncomingMessage)).toMatchObject({ code: 'FileTooLarge' });
     large.destroy();
@@ -162,7 +189,17 @@ test("a token's prefixes apply to downloads and listings", async () => {
 
 test("no file can run on the node's origin, and no label can forge a header", async () => {
   const { root, local } = await placeOf('the default space');
-  const types = ['text/html', 'TEXT/HTML; charset=utf-8', 'image/svg+xml', 'text/xml', 'text/javascript', 'image/png,text/html', 'a/b\r\nx: y', 'é/é', ''];
+  const types = [
+    'text/html',
+    'TEXT/HTML; charset=utf-8',
+    'image/svg+xml',
+    'text/xml',
+    'text/javascript',
+    'image/png,text/html',
+    'a/b\r\nx: y',
+    'é/é',
+    '',
+  ];
   for (const type of types) {
     await filesOf(local).put('page', BYTES.subarray(0, 9), { type, name: "../a\r\n'b'.html" });
     expect(Object.fromEntries((await fetch(`${root}/files/page`, { method: 'HEAD' })).headers), type).toMatchObject({

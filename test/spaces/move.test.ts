@@ -19,7 +19,8 @@ const HOUR = { ttlMs: 3_600_000 };
 const move = (store: Store, options: Partial<MoveOptions> = {}) =>
   new Client(String(store.address)).spaces.move({ prefix: 't/', to: 't', ...options });
 const spaceOf = async (store: Store, name = 't'): Promise<Store> => (await store.space(name)) as unknown as Store;
-const exported = async (store: Store, prefix = ''): Promise<ExportedItem[]> => digested(await collect(store.export({ prefix })));
+const exported = async (store: Store, prefix = ''): Promise<ExportedItem[]> =>
+  digested(await collect(store.export({ prefix })));
 const stripped = (items: ExportedItem[]): ExportedItem[] => items.map((item) => ({ ...item, key: item.key.slice(2) }));
 const openOne = async (): Promise<Store> => (await openCluster(1))[0] as Store;
 
@@ -27,9 +28,9 @@ async function fill(store: Store, rowCount: number): Promise<void> {
   void store.register('t/').set('the prefix itself');
   void store.register('t/title').set('Kitchen', HOUR);
   void store.counter('t/visits').add(10);
-  void store.flag('t/on', { wins: 'disable' }).enable();
+  void store.flag('t/on', { wins: 'off' }).enable();
   void store.set('t/tags').add('red', HOUR);
-  void store.set('t/users', { wins: 'remove' }).add('ann');
+  void store.set('t/users', { wins: 'off' }).add('ann');
   for (const item of ['a', 'b', 'c']) void store.list('t/list').push(item);
   for (let i = 0; i < rowCount; i++) void store.map(`t/rows/${i}`).field('n').register().set(i);
   void store.map('t/rows/0').field('votes').counter().add(-3);
@@ -60,7 +61,7 @@ test('all types move through a member that forwards, and reach a quorum', async 
   for (const holder of holders) expect(await exported(await spaceOf(holder))).toEqual(stripped(before));
   const space = await spaceOf(holders[0] as Store);
   expect(await write(space, 'note', '!')).toBe('Hello!');
-  expect(space.list('list').values()).toEqual(['a', 'b', 'c']);
+  expect([...space.list('list').values()]).toEqual(['a', 'b', 'c']);
   await other.synced();
   expect([...other.keys()]).toEqual(['u/other']);
   expect(await move(other)).toMatchObject({ moved: 0, leftCount: 0 });
@@ -83,7 +84,10 @@ test('a move that fails before any one of its writes can be repeated', async () 
         return original(...values);
       });
     });
-    const isDone = await move(store, { to }).then(() => true, () => false);
+    const isDone = await move(store, { to }).then(
+      () => true,
+      () => false,
+    );
     for (const spy of spies) spy.mockRestore();
     expect(await move(store, { to })).toMatchObject({ leftCount: 0 });
     expect(await exported(space), `write ${failAt}`).toEqual(stripped(before));
@@ -130,7 +134,7 @@ test('the writes of a device that was offline survive, and the next move takes t
   await fill(store, 0);
   await late.counter('t/visits').add(2);
   await late.register('t/title').set('Bath');
-  await late.set('t/users', { wins: 'remove' }).add('ann');
+  await late.set('t/users', { wins: 'off' }).add('ann');
   await move(store);
   const space = await spaceOf(store);
   expect(space.register('both').conflicts()).toEqual(['newer', 'older']);
@@ -143,9 +147,16 @@ test('the writes of a device that was offline survive, and the next move takes t
 test("the target's own values are conflicts, until the caller decides", async () => {
   const store = await openOne();
   const outcomes = [];
-  for (const [to, options] of Object.entries({ a: { prefer: 'source' }, b: { prefer: 'target' }, c: { prefer: 'source', addsCounters: true } } as const)) {
+  for (const [to, options] of Object.entries({
+    a: { prefer: 'source' },
+    b: { prefer: 'target' },
+    c: { prefer: 'source', addsCounters: true },
+  } as const)) {
     const space = await spaceOf(store, to);
-    for (const [side, prefix, n] of [[store, 't/', 1], [space, '', 2]] as const) {
+    for (const [side, prefix, n] of [
+      [store, 't/', 1],
+      [space, '', 2],
+    ] as const) {
       void side.register(`${prefix}r`).set(n);
       void side.counter(`${prefix}n`).add(n);
       void side.register(`${prefix}same`).set('same');
@@ -156,7 +167,11 @@ test("the target's own values are conflicts, until the caller decides", async ()
     expect(await move(store, { to, ...options })).toMatchObject({ moved: 3, leftCount: 0 });
     outcomes.push([space.register('r').get(), space.counter('n').get(), (await filesOf(space).get('f'))?.size]);
   }
-  expect(outcomes).toEqual([[1, 1, 1], [2, 2, 2], [1, 3, 1]]);
+  expect(outcomes).toEqual([
+    [1, 1, 1],
+    [2, 2, 2],
+    [1, 3, 1],
+  ]);
 });
 
 test('a file without contents stays, and is reported', async () => {
@@ -198,6 +213,8 @@ test('nothing is deleted without a quorum, and a counter waits for all holders',
     await until(() => second.status().state === 'closed');
     return pulled;
   });
-  await expect(move(first, { prefix: 'r/', prefer: 'source', timeoutMs: 1_000 })).rejects.toMatchObject({ code: 'QuorumNotReached' });
+  await expect(move(first, { prefix: 'r/', prefer: 'source', timeoutMs: 1_000 })).rejects.toMatchObject({
+    code: 'QuorumNotReached',
+  });
   expect([first.counter('t/n').get(), first.register('r/a').get()]).toEqual([1, 1]);
 });

@@ -1,6 +1,6 @@
 /** `client.files`: the files of one space, over HTTP. docs/guides/FILES.md is the manual. */
-import { hasCode, overLimit } from '../../../crdts/error.ts';
-import { descriptionIn, FILE_BYTES_MAX, type FileDescription } from '../../core/protocol/files.ts';
+import { hasCode } from '../../../crdts/error.ts';
+import { descriptionIn, FILE_BYTES_MAX, type FileDescription, fileTooLarge } from '../../core/protocol/files.ts';
 import type { Level, Page } from '../types/responses.ts';
 import { ClientError, truncated } from './http.ts';
 import { keySegment } from './places.ts';
@@ -73,8 +73,7 @@ export class RemoteFiles {
       throw new ClientError('InvalidValue', "A file's contents must be a Blob, bytes, or a stream of bytes.");
     const blob = 'arrayBuffer' in given ? (given as Blob & { readonly name?: string }) : undefined;
     const size = blob?.size;
-    if ((size ?? 0) > FILE_BYTES_MAX)
-      throw overLimit('FileTooLarge', 'File size in bytes', FILE_BYTES_MAX, 'compress or split the file');
+    if ((size ?? 0) > FILE_BYTES_MAX) throw fileTooLarge();
     const stream = new OnceStream(given as AsyncIterable<Uint8Array>);
     const sent = (bytes: number): void => onProgress?.({ bytes, size });
     try {

@@ -21,6 +21,7 @@ import { checkHandleOptions } from '../../platform/system/checks.ts';
 import type { ListedToken } from '../../core/cluster/tokens.ts';
 import { type ExportedItem, exportedItems } from '../../runtime/backup/export.ts';
 import { contentItems } from '../../runtime/backup/file-items.ts';
+import { storedFiles } from '../../runtime/files/stored-contents.ts';
 import { legible, named } from '../../runtime/backup/legible.ts';
 import { createApi, responseOf } from '../http/api.ts';
 import { decodeSince } from '../../runtime/backup/format.ts';
@@ -321,6 +322,9 @@ class ReadingHost implements Host<never> {
   }
 
   readonly check = checkHandleOptions;
+
+  /** For the HTTP API. */
+  readonly storedFiles = storedFiles(this);
 
   write(): never {
     throw refusal(this.#dir);

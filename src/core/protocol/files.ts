@@ -15,6 +15,7 @@
  * `F`, the length of a JSON header in two bytes, the header, and a payload. Every request is idempotent.
  */
 import { concat, malformed } from '../../../crdts/bytes.ts';
+import { type HearsayError, overLimit } from '../../../crdts/error.ts';
 
 export const FILE_BYTES_MAX = 100 * 2 ** 20;
 
@@ -91,6 +92,9 @@ export interface FileAnswer {
   /** For `hashes` and `read`. */
   readonly bytes?: Uint8Array;
 }
+
+export const fileTooLarge = (): HearsayError =>
+  overLimit('FileTooLarge', 'File size in bytes', FILE_BYTES_MAX, 'compress or split the file');
 
 export const chunkCountOf = (size: number): number => Math.ceil(size / CHUNK_BYTES);
 

@@ -101,7 +101,7 @@ export async function importWithFiles(
   return { written, unchanged, expired, ...(skippedFiles.length > 0 && { skippedFiles }) };
 }
 
-export const isContents = ({ type }: ExportedItem): boolean => type === 'file-hashes' || type === 'file-chunk';
+const isContents = ({ type }: ExportedItem): boolean => type === 'file-hashes' || type === 'file-chunk';
 
 const isKeyRegister = ({ type, fields }: ExportedItem): boolean => type === 'register' && !fields?.length;
 

@@ -12,12 +12,21 @@ import { type ContentsId, chunkCountOf, type FileDescription, REQUESTS_MAX } fro
 import type { FileContents } from '../files/contents.ts';
 import { descriptionPath, hashOf } from '../files/records.ts';
 import { spool } from '../files/spool.ts';
-import { type Contents, descriptionAt, type RecordReader, readerOf, storedContents } from '../files/stored-contents.ts';
+import {
+  type Contents,
+  descriptionAt,
+  type RecordReader,
+  readerOf,
+  type StoredFiles,
+  storedContents,
+  storedFiles,
+} from '../files/stored-contents.ts';
 import type { Node } from '../node/node.ts';
 import type { ReplicatedOptions, Replication } from '../node/write.ts';
 import type { FileExporter } from './export.ts';
 import { contentItems, importWithFiles } from './file-items.ts';
 import type { FileImporter } from './import.ts';
+import { type MoveOptions, type MoveStep, moveStep } from './move.ts';
 
 interface SendOptions {
   /** The token whose rules and quota apply, or null for a client without one. Undefined for the member's own program. */
@@ -39,6 +48,15 @@ export class FileTransfer {
     this.ask = ask;
     this.records = readerOf(node.subject().engine);
     this.#dir = dir;
+  }
+
+  get stored(): StoredFiles {
+    return storedFiles(this.records);
+  }
+
+  /** Runs one step of a move from this space into another. See move.ts. */
+  moveTo(target: FileTransfer, options: MoveOptions): Promise<MoveStep> {
+    return moveStep(this, target, options);
   }
 
   /** Stores a new file. Throws like `spool` and `FileContents.ask`, or the signal's reason. No file is stored then. */

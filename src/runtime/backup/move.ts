@@ -9,6 +9,7 @@
  * not seen is concurrent with the delete, and survives for a later move.
  */
 import { randomUUID } from 'node:crypto';
+import type { Dot } from '../../../crdts/dot.ts';
 import type { Engine } from '../../../crdts/engine.ts';
 import { HearsayError } from '../../../crdts/error.ts';
 import { isPresent } from '../../../crdts/handles.ts';
@@ -16,14 +17,25 @@ import { endOfName, endOfPrefix, keysPrefix, type Path, parsePath, SYSTEM, typeO
 import type { Entry } from '../../../crdts/record.ts';
 import { resetCounter } from '../../../crdts/types/counter.ts';
 import { registerValue, removeRecord, setRegister } from '../../../crdts/types/register.ts';
-import { descriptionIn } from '../../core/protocol/files.ts';
+import { descriptionIn, type FileDescription } from '../../core/protocol/files.ts';
 import { MOVE_NOTES } from '../../core/replica/expiry.ts';
 import { RemovalNotes } from '../../core/replica/removal-notes.ts';
 import type { WaitOptions } from '../../platform/system/waiters.ts';
-import { storedContents } from '../files/stored-contents.ts';
-import type { FileTransfer } from './file-transfer.ts';
+import { type Contents, type RecordReader, storedContents } from '../files/stored-contents.ts';
+import type { Node } from '../node/node.ts';
+import type { ReplicatedOptions } from '../node/write.ts';
 import { isFileItem } from './item.ts';
 import { type ConflictOptions, dotsOf, type Plan, planOf, type SourceRecord } from './move-plan.ts';
+
+/** One of the two spaces. file-transfer.ts has the contracts of the methods. */
+interface Side {
+  readonly node: Node;
+  readonly records: RecordReader;
+  has(key: string, description: FileDescription): boolean;
+  send(key: string, description: FileDescription, contents: Contents, options: WaitOptions): Promise<void>;
+  describe(key: string, description: FileDescription): Promise<boolean>;
+  replicated(options: ReplicatedOptions, dots?: readonly Dot[]): Promise<unknown>;
+}
 
 export interface MoveOptions extends ConflictOptions, WaitOptions {
   readonly prefix: string;
@@ -62,7 +74,7 @@ const STEP_FILE_BYTES = 8 * 2 ** 20;
 const EVERYTHING = { start: SYSTEM, end: '\xff' };
 
 /** Throws `QuorumNotReached`, `InvalidCursor`, `Overloaded`, and the errors of a read or write. It is safe to repeat. */
-export async function moveStep(source: FileTransfer, target: FileTransfer, options: MoveOptions): Promise<MoveStep> {
+export async function moveStep(source: Side, target: Side, options: MoveOptions): Promise<MoveStep> {
   const { prefix, after, timeoutMs, signal } = options;
   const quorum = { copies: 'quorum', timeoutMs, signal } as const;
   const start = keysPrefix(prefix);
@@ -88,7 +100,7 @@ export async function moveStep(source: FileTransfer, target: FileTransfer, optio
   return { moved: moved.length, files: moved.filter(({ file }) => file !== undefined).length, left: step.left(), next };
 }
 
-const engineOf = ({ node }: FileTransfer): Engine => node.subject().engine;
+const engineOf = ({ node }: Side): Engine => node.subject().engine;
 
 /** Hides what a large delete has yet to remove. Use it within one turn. */
 function readerOf(engine: Engine): (path: Path) => readonly Entry[] {
@@ -131,13 +143,13 @@ function readStep(
 }
 
 class Step {
-  readonly #source: FileTransfer;
-  readonly #target: FileTransfer;
+  readonly #source: Side;
+  readonly #target: Side;
   readonly #records: readonly SourceRecord[];
   readonly #options: MoveOptions;
   readonly #left = new Map<SourceRecord, LeftRecord['reason']>();
 
-  constructor(source: FileTransfer, target: FileTransfer, records: readonly SourceRecord[], options: MoveOptions) {
+  constructor(source: Side, target: Side, records: readonly SourceRecord[], options: MoveOptions) {
     this.#source = source;
     this.#target = target;
     this.#records = records;
@@ -214,7 +226,7 @@ const CLAIM_MS = 60_000;
  * add the same counter. Each writes a claim and then reads all holders' claims, so one of any two sees the other.
  */
 async function alone<Result>(
-  target: FileTransfer,
+  target: Side,
   { timeoutMs, signal }: WaitOptions,
   work: () => Promise<Result>,
 ): Promise<Result> {

@@ -7,9 +7,9 @@
 import { randomUUID } from 'node:crypto';
 import { type FileHandle, open, rm } from 'node:fs/promises';
 import { join } from 'node:path';
-import { HearsayError, overLimit } from '../../../crdts/error.ts';
+import { HearsayError } from '../../../crdts/error.ts';
 import { FairShare } from '../../core/cluster/fair-share.ts';
-import { CHUNK_BYTES, FILE_BYTES_MAX } from '../../core/protocol/files.ts';
+import { CHUNK_BYTES, FILE_BYTES_MAX, fileTooLarge } from '../../core/protocol/files.ts';
 import { hashOf } from './records.ts';
 import type { Contents } from './stored-contents.ts';
 
@@ -21,9 +21,6 @@ const space = new FairShare(10 * FILE_BYTES_MAX);
 export interface Spooled extends Contents {
   readonly size: number;
 }
-
-export const fileTooLarge = (): HearsayError =>
-  overLimit('FileTooLarge', 'File size in bytes', FILE_BYTES_MAX, 'compress or split the file');
 
 /**
  * Reads `source` to its end, and then calls `use`. The contents are valid until that resolves. Throws `FileTooLarge`,

@@ -59,11 +59,27 @@ export function storedContents(records: RecordReader, key: string, description: 
   return { hashes, chunk };
 }
 
+/** What the HTTP API reads. */
+export interface StoredFiles {
+  /** Like `storedContents`, but throws `FileUnavailable` if there are none. */
+  contentsOf(key: string, description: FileDescription): Contents;
+  mayHaveFiles(prefix: string): Promise<boolean>;
+}
+
+export const storedFiles = (records: RecordReader): StoredFiles => ({
+  contentsOf: (key, description) => {
+    const contents = storedContents(records, key, description);
+    if (contents === undefined) throw contentsMissing(key);
+    return contents;
+  },
+  mayHaveFiles: (prefix) => mayHaveFiles(records, prefix),
+});
+
 /** The headers that are read in one turn of the event loop. */
 const STEP = 500;
 
 /** Whether any key under `prefix` describes a file whose contents are here. True if corruption hides the answer. */
-export async function mayHaveFiles(records: RecordReader, prefix: string): Promise<boolean> {
+async function mayHaveFiles(records: RecordReader, prefix: string): Promise<boolean> {
   try {
     for (let from: Path | undefined = HEADERS; from !== undefined; await nextTurn()) {
       const rows = records.scan(from, endOfPrefix(HEADERS));
@@ -84,7 +100,7 @@ export async function mayHaveFiles(records: RecordReader, prefix: string): Promi
   }
 }
 
-export const contentsMissing = (key: string): HearsayError =>
+const contentsMissing = (key: string): HearsayError =>
   new HearsayError(
     'FileUnavailable',
     `This node does not have the contents of ${JSON.stringify(key)}. Retry later, or ask another member.`,

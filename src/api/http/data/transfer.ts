@@ -1,23 +1,31 @@
-/** How routes reach the records and the files of a space. Handles expose neither, so this uses their host. */
+/** How routes reach the files of a space. Handles do not expose them, so this uses their host. */
 import { HearsayError } from '../../../../crdts/error.ts';
 import type { FileTransfer } from '../../../runtime/backup/file-transfer.ts';
-import type { RecordReader } from '../../../runtime/files/stored-contents.ts';
+import type { StoredFiles } from '../../../runtime/files/stored-contents.ts';
 import type { ApiStore } from '../../types/api-store.ts';
 
-interface SpaceHost extends RecordReader {
+interface SpaceHost {
   readonly context?: { readonly features: { readonly files?: { readonly transfer?: FileTransfer } } };
+  /** A read-only store has this in place of a context. */
+  readonly storedFiles?: StoredFiles;
 }
 
-export const recordsOf = (store: ApiStore): RecordReader => store.key('')['host'];
+const hostOf = (store: ApiStore): SpaceHost => store.key('')['host'] as SpaceHost;
+
+/** Undefined on a leaf. */
+export function storedFilesOf(store: ApiStore): StoredFiles | undefined {
+  const { context, storedFiles } = hostOf(store);
+  return storedFiles ?? context?.features.files?.transfer?.stored;
+}
 
 /** Throws `FileUnavailable` on a leaf, and `StorageReadOnly`. */
 export function transferOf(store: ApiStore): FileTransfer {
-  const transfer = (recordsOf(store) as SpaceHost).context?.features.files?.transfer;
-  if (transfer !== undefined) return transfer;
-  throw store.status().state === 'read-only'
-    ? new HearsayError('StorageReadOnly', 'The store is open read-only.')
-    : notMember();
+  const { context, storedFiles } = hostOf(store);
+  if (storedFiles !== undefined) throw new HearsayError('StorageReadOnly', 'The store is open read-only.');
+  return context?.features.files?.transfer ?? refuseOnLeaf();
 }
 
-export const notMember = (): HearsayError =>
-  new HearsayError('FileUnavailable', 'This node is a leaf, and does not store the contents of files. Ask a member.');
+export function refuseOnLeaf(): never {
+  const text = 'This node is a leaf, and does not store the contents of files. Ask a member.';
+  throw new HearsayError('FileUnavailable', text);
+}

@@ -1,11 +1,9 @@
 /** The routes of files: upload, download, list and delete. */
 import { HearsayError } from '../../../../crdts/error.ts';
-import { descriptionIn, FILE_BYTES_MAX, LABEL_CHARS_MAX } from '../../../core/protocol/files.ts';
-import { fileTooLarge } from '../../../runtime/files/spool.ts';
-import { contentsMissing, descriptionAt, storedContents } from '../../../runtime/files/stored-contents.ts';
+import { descriptionIn, FILE_BYTES_MAX, fileTooLarge, LABEL_CHARS_MAX } from '../../../core/protocol/files.ts';
 import { ANY_BYTES, fileAnswer } from '../data/file-answer.ts';
 import { limitOf, PAGE_PARAMETERS } from '../data/listing.ts';
-import { notMember, recordsOf, transferOf } from '../data/transfer.ts';
+import { refuseOnLeaf, storedFilesOf, transferOf } from '../data/transfer.ts';
 import { levelOf, TIMEOUT_PARAMETER, WRITE_PARAMETERS, waitingOf, writing } from '../demands.ts';
 import { invalidRequest } from '../request.ts';
 import { type Answer, type Call, json, type Route } from '../route.ts';
@@ -98,14 +96,14 @@ export const FILE_ROUTES: readonly Route[] = [
 const PAGE_MS = 20;
 
 function listFiles({ store, query }: Call): Answer {
-  const [records, limit, untilMs] = [recordsOf(store), limitOf(query), performance.now() + PAGE_MS];
+  const [limit, untilMs] = [limitOf(query), performance.now() + PAGE_MS];
   const items: object[] = [];
   let last: string | undefined;
   for (const key of store.keys(query.text('prefix') ?? '', { after: query.text('after') })) {
     if (last !== undefined && (items.length === limit || performance.now() > untilMs))
       return { json: { items, next: last } };
     last = key;
-    const description = descriptionAt(records, key);
+    const description = descriptionIn(store.key(key).register().get());
     if (description !== undefined) items.push({ key, ...description });
   }
   return { json: { items, next: null } };
@@ -113,15 +111,10 @@ function listFiles({ store, query }: Call): Answer {
 
 function getFile(call: Call): Answer {
   const { store, part: key } = call;
-  const records = recordsOf(store);
-  const description = descriptionAt(records, key);
+  const description = descriptionIn(store.key(key).register().get());
   if (description === undefined)
     throw new HearsayError('NotFound', `The key ${JSON.stringify(key)} holds no file.`, { key });
-  return fileAnswer(call, description, () => {
-    const contents = storedContents(records, key, description);
-    if (contents !== undefined) return contents;
-    throw store.status().role === 'leaf' ? notMember() : contentsMissing(key);
-  });
+  return fileAnswer(call, description, () => storedFilesOf(store)?.contentsOf(key, description) ?? refuseOnLeaf());
 }
 
 /** What curl sends unless it is told a type. */

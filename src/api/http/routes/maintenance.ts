@@ -3,9 +3,7 @@ import { setImmediate } from 'node:timers/promises';
 import { HearsayError } from '../../../../crdts/error.ts';
 import type { Value } from '../../../../crdts/value.ts';
 import type { ExportedItem } from '../../../runtime/backup/export.ts';
-import { isContents } from '../../../runtime/backup/file-items.ts';
-import { mayHaveFiles } from '../../../runtime/files/stored-contents.ts';
-import { recordsOf } from '../data/transfer.ts';
+import { storedFilesOf } from '../data/transfer.ts';
 import { downloadsOf } from '../downloads.ts';
 import { fromJson, type Json, toJson } from '../json.ts';
 import { invalidRequest } from '../request.ts';
@@ -237,7 +235,7 @@ async function exportItems({ store, query, signal }: Call): Promise<Answer> {
   const prefix = query.text('prefix') ?? '';
   const files = !query.has('files') || query.flag('files');
   // An older release refuses version 2 before it imports anything. It still reads an export without contents.
-  const version = files && (await mayHaveFiles(recordsOf(store), prefix)) ? 2 : 1;
+  const version = files && (await storedFilesOf(store)?.mayHaveFiles(prefix)) ? 2 : 1;
   return { bytes: lines(version, store.export({ prefix, files, signal: signal() })) };
 }
 
@@ -250,10 +248,11 @@ async function* lines(version: number, items: AsyncIterable<ExportedItem>): Asyn
   let missing: unknown;
   try {
     for await (const { lacksContents, ...item } of items) {
+      const isContents = item.type.startsWith('file-');
       if (lacksContents) files.withoutContents++;
-      else if (isContents(item)) files.lines++;
+      else if (isContents) files.lines++;
       else if (followsContents) files.whole++;
-      followsContents = isContents(item);
+      followsContents = isContents;
       text += `${JSON.stringify(toJson(item as unknown as Value))}\n`;
       count++;
       if (text.length < CHUNK_CHARS) continue;

@@ -1,5 +1,4 @@
 /** The route that moves keys from the default space into a named one, one step per request. */
-import { moveStep } from '../../../runtime/backup/move.ts';
 import { transferOf } from '../data/transfer.ts';
 import { TIMEOUT_PARAMETER } from '../demands.ts';
 import { type Answer, type Call, json, type Route } from '../route.ts';
@@ -46,5 +45,5 @@ export const MOVE_ROUTE: Route = {
 
 async function move({ store, context, body, query, signal }: Call): Promise<Answer> {
   const options = { ...(body as { prefix: string }), timeoutMs: query.number('timeoutMs'), signal: signal() };
-  return { json: await moveStep(transferOf(context.store), transferOf(store), options) };
+  return { json: await transferOf(context.store).moveTo(transferOf(store), options) };
 }

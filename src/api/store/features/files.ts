@@ -38,7 +38,12 @@ export function memberFiles({ node, config, emitter }: LocalSpace): MemberFiles 
       spaces.onTunnel('files', (tunnel, header) => server.acceptRelayed(tunnel, header));
       return (site) => {
         const files = named.loaded(site);
-        return { ask: (...values) => files.contents.ask(...values), close: async () => named.unloaded(files) };
+        const ask: FileContents['ask'] = (...values) => files.contents.ask(...values);
+        return {
+          ask,
+          transfer: new FileTransfer(site.node, ask, config.dir),
+          close: async () => named.unloaded(files),
+        };
       };
     },
   };
