@@ -37,6 +37,9 @@ export interface ElectionParts {
   readonly denied: (error: unknown) => void;
 }
 
+/** What a tab's coordinator needs of an election. A named space has another kind (spaces/space-election.ts). */
+export type Electing = Pick<Election, keyof Election>;
+
 export class Election {
   readonly #parts: ElectionParts;
   readonly #locks: LockManager | undefined = globalThis.navigator?.locks;

@@ -11,6 +11,7 @@ import type { StoreStatus } from '../api/types/status.ts';
 import { placeOf } from './kept-token.ts';
 import type { MovingHost } from './moving-host.ts';
 import { nameInSpace } from './space-names.ts';
+import type { SpacesOfTab } from './spaces-of-tab.ts';
 import { filesOf, NO_TAB, readStored, type Stored, storedSpaces, uploadCountOf, viewsOf } from './stored.ts';
 import { leaderChannel } from './tabs.ts';
 
@@ -19,6 +20,7 @@ interface Tabs {
   readonly host: MovingHost;
   readonly emitter: Pick<Emitter<StoreEvents>, 'emitSafely'>;
   readonly isErased: boolean;
+  readonly spaces: Pick<SpacesOfTab, 'flush'> | undefined;
   status(): StoreStatus;
   flush(): Promise<void>;
   abandonIfSent(): Promise<void>;
@@ -54,7 +56,7 @@ async function abandonIfSent(tabs: Tabs, name: string, spaces: OwnSpaces): Promi
   const hasFailed = tabs.status().failure !== null;
   if (!hasFailed) {
     tabs.emitter.emitSafely('flushing');
-    await tabs.flush();
+    await Promise.all([tabs.flush(), tabs.spaces?.flush()]);
   }
   const found = [...(await spaces.find()).values()];
   const counts = await Promise.all([uploadCountOf(name), ...found.map((space) => space.unsentCount())]);

@@ -14,18 +14,26 @@ import type { StoreId } from '../platform/storage/indexeddb/indexeddb-frames.ts'
 import { soon } from '../platform/system/timers.ts';
 import type { Node } from '../runtime/node/node.ts';
 import type { Config, TokenFunction } from '../runtime/options/options.ts';
-import type { OpenedStore, StoreParts } from '../api/store/local-store.ts';
+import type { StoreParts } from '../api/store/local-store.ts';
 import type { Platform } from '../api/store/platform.ts';
+import type { LocalSpace } from '../api/store/space/local-space.ts';
 import type { StoreHost } from '../api/store/space/store-host.ts';
-import type { Store } from '../api/store/store.ts';
 import type { ConnectionOptions } from './connection-options.ts';
 import type { Following } from './following.ts';
-import { Leading, memoryIn } from './leading.ts';
+import { Leading, type LedStore, memoryIn } from './leading.ts';
 import { OwnWrites } from './own-writes.ts';
 import { rescued } from './rescue.ts';
 import type * as Seal from './seal.ts';
+import { type SpacesHome, type SpacesOfTab, USES_SPACES_KEY } from './spaces-of-tab.ts';
 import type { TabSignIn } from './tab-sign-in.ts';
 import { isTaken, leaderChannel } from './tabs.ts';
+
+export interface Opened {
+  readonly store: LedStore;
+  readonly space: LocalSpace;
+  /** Missing for a named space. */
+  readonly home?: SpacesHome;
+}
 
 /** Opens the underlying store, which takes ownership of `storage`. */
 export type OpenStore = (
@@ -39,7 +47,7 @@ export type OpenStore = (
       /** Returns the function that fetches a token for all tabs. */
       readonly relay?: (seal: typeof Seal) => TokenFunction;
     },
-) => Promise<OpenedStore>;
+) => Promise<Opened>;
 
 export interface TermParts {
   readonly config: Config;
@@ -57,17 +65,21 @@ export interface TermParts {
   /** Returns the failure of the store, which an earlier leader may have reported. */
   readonly failure: () => HearsayError | undefined;
   /** Adds the page's listeners to the new store. */
-  readonly listen: (store: Store) => void;
+  readonly listen: (store: LedStore) => void;
   /** Another tab has passed new connection options, so the store must be reopened. */
   readonly optionsChanged: () => void;
   /** The store has failed, or another tab has taken it. */
   readonly failed: (error: HearsayError) => void;
   /** Makes all tabs close and forget the store. */
   readonly abandon: () => void;
+  /** The tab's named spaces, if their code has been loaded. */
+  readonly spaces: () => SpacesOfTab | undefined;
+  readonly loadSpaces: () => Promise<SpacesOfTab>;
 }
 
 export interface Term {
-  readonly store: Store;
+  readonly home: SpacesHome;
+  readonly store: LedStore;
   readonly host: StoreHost;
   readonly node: Node;
   readonly own: OwnWrites;
@@ -95,7 +107,7 @@ export async function openTerm(parts: TermParts): Promise<Term> {
   });
   opening.send({ type: 'comes', leader });
   let storage: IndexedDbStorage;
-  let opened: OpenedStore;
+  let opened: Opened;
   let openedWith = '';
   // Writes left by an earlier page are for the prefixes that it held. Apply them before this page sets its own.
   let isHoldingLater: boolean;
@@ -132,10 +144,12 @@ export async function openTerm(parts: TermParts): Promise<Term> {
         parts.failed(error as HearsayError);
       },
     });
+    if (storage.get(USES_SPACES_KEY)) await leadSpaces(opened.home as SpacesHome, parts);
   } finally {
     opening.close();
   }
   const { store } = opened;
+  const home = opened.home as SpacesHome;
   const { host, node } = opened.space;
   parts.listen(store);
   const own = (made.own = new OwnWrites(host, config.consistency, following.nextNumber));
@@ -154,6 +168,8 @@ export async function openTerm(parts: TermParts): Promise<Term> {
     },
     renew: (preferredTab) => void signIn.renew(store, preferredTab).catch(() => {}),
     abandon: parts.abandon,
+    answerSpaces: async (...values) => (await parts.loadSpaces()).answer(home, ...values),
+    countSpaces: () => parts.spaces()?.countUnsent(home),
   }));
   // This tab applies its own pending orders like those of any other tab. They must be queued in the turn in which it
   // begins to listen, or a later order could overtake them.
@@ -179,5 +195,15 @@ export async function openTerm(parts: TermParts): Promise<Term> {
     }
     switchOver();
   };
-  return { store, host, node, own, leading, hasLatestOptions: () => openedWith === options.json, takeOver };
+  return { home, store, host, node, own, leading, hasLatestOptions: () => openedWith === options.json, takeOver };
+}
+
+/** The default space works even if the code of the named ones cannot be loaded. They then count as not saved. */
+async function leadSpaces(home: SpacesHome, { loadSpaces }: TermParts): Promise<void> {
+  try {
+    (await loadSpaces()).lead(home);
+  } catch {
+    const device = { isSaved: false, unsent: 0, withheld: 0, refused: 0, uncounted: 1, spaces: 0 };
+    home.space.attach({ status: () => ({ device }) });
+  }
 }

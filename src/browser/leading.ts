@@ -16,6 +16,7 @@ import type { Node } from '../runtime/node/node.ts';
 import type { ReplicatedOptions, Write } from '../runtime/node/write.ts';
 import type { StoredRefusal } from '../core/replica/stored-refusals.ts';
 import type { Store } from '../api/store/store.ts';
+import type { SpaceApi } from '../api/store/space/space-api.ts';
 import type { SyncedOptions } from '../api/store/space/calls.ts';
 import type { LeafMemory } from '../api/store/space/readiness.ts';
 import type { WritingHost } from '../api/store/space/store-host.ts';
@@ -58,6 +59,9 @@ export function memoryIn({ marks }: IndexedDbStorage): LeafMemory {
 /** Methods after which the caller expects its reads to show the result. */
 const SEEN_AFTER: ReadonlySet<string> = new Set(['synced', 'ready', 'refresh', 'catchUp']);
 
+/** What a leader has open: a store, or a named space of the store that it leads. */
+export type LedStore = SpaceApi & Pick<Store, 'hold' | 'join' | 'remove' | 'revokeToken' | 'tokens' | 'renewToken'>;
+
 export interface LeadingParts {
   readonly name: string;
   readonly tab: string;
@@ -65,7 +69,7 @@ export interface LeadingParts {
   readonly leader: string;
   /** This tab's own writes. */
   readonly own: OwnWrites;
-  readonly store: Store;
+  readonly store: LedStore;
   readonly host: WritingHost;
   readonly node: Node;
   readonly storage: IndexedDbStorage;
@@ -77,6 +81,10 @@ export interface LeadingParts {
   readonly renew: (tab: string) => void;
   /** Makes all tabs close and forget the store. */
   readonly abandon: () => void;
+  /** See `SpacesOfTab.answer`. */
+  readonly answerSpaces: (method: string, values: readonly unknown[], options: SyncedOptions) => Promise<unknown>;
+  /** See `SpacesOfTab.countUnsent`. Undefined if the store has no named spaces. */
+  readonly countSpaces: () => Promise<() => number> | undefined;
 }
 
 export class Leading {
@@ -119,7 +127,14 @@ export class Leading {
       parts.renew(tab);
       this.#announceLeader();
     };
-    this.#answers = { ...answersOf(parts), give: mergeOptions, renewToken, destroy: this.destroy };
+    const spaces: LeadingParts['answerSpaces'] = async (...values) => {
+      const answer = await parts.answerSpaces(...values);
+      // The caller's status must show the result.
+      this.#announceLeader();
+      return answer;
+    };
+    this.#answers = { ...answersOf(parts), give: mergeOptions, renewToken, destroy: this.destroy, spaces };
+    parts.store.on('spaceLost', (space) => this.#send({ type: 'spaceLost', space }));
     this.#announceLeader();
   }
 
@@ -248,7 +263,8 @@ export class Leading {
   readonly destroy = async (): Promise<void> => {
     const { checkAllSent } = await import('./seal.ts');
     await this.recover();
-    checkAllSent(this.#parts.node);
+    const countInSpaces = await this.#parts.countSpaces();
+    checkAllSent(this.#parts.node, countInSpaces?.());
     this.#parts.abandon();
   };
 

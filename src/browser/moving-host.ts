@@ -20,6 +20,10 @@ export class MovingHost implements WritingHost {
   isClosed = false;
   /** Called before each write. */
   onWrite = (): void => {};
+  /** Refuses a write by throwing. */
+  guard = (): void => {};
+  /** Above 0 while a batch is being composed. */
+  batchDepth = 0;
 
   constructor(context: SpaceContext) {
     this.context = context;
@@ -27,6 +31,7 @@ export class MovingHost implements WritingHost {
 
   get #writing(): WritingHost {
     if (this.isClosed) throw storeClosed();
+    this.guard();
     this.onWrite();
     return this.#host;
   }
@@ -72,6 +77,14 @@ export class MovingHost implements WritingHost {
   }
 
   batch(compose: () => unknown, demand?: Demand): Write {
-    return this.context.aroundWrite(null, () => this.#writing.batch(compose, demand));
+    const counted = (): unknown => {
+      this.batchDepth++;
+      try {
+        return compose();
+      } finally {
+        this.batchDepth--;
+      }
+    };
+    return this.context.aroundWrite(null, () => this.#writing.batch(counted, demand));
   }
 }

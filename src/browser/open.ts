@@ -2,15 +2,17 @@
  * Opens a store in a browser. It is the same store as in Node, with browser storage and WebSocket connections
  * underneath.
  */
+import type { LeafSpaces } from '../api/store/device/leaf-spaces.ts';
 import type { LeafDial } from '../api/store/features/feature.ts';
 import { LEAF_SPACES } from '../api/store/features/refusing.ts';
-import { openLocalStore } from '../api/store/local-store.ts';
+import { type OpenedStore, openLocalStore } from '../api/store/local-store.ts';
 import type { Platform, StoreServices } from '../api/store/platform.ts';
 import type { SpaceContext } from '../api/store/space/context.ts';
-import { Store, type StoreFeatures } from '../api/store/store.ts';
+import { type SpacesFeature, Store, type StoreFeatures } from '../api/store/store.ts';
 import { LEAF_SPACE_KEY } from '../core/cluster/identity.ts';
 import { unhex } from '../core/protocol/terms.ts';
 import { roleInPage } from '../core/replica/leaf-role.ts';
+import type { Storage } from '../platform/storage/contract.ts';
 import { memoryStorage } from '../platform/storage/memory.ts';
 import type { SealSelf } from '../platform/transport/seal-dialer.ts';
 import type { SignIn } from '../runtime/leaves/sign-in.ts';
@@ -23,6 +25,7 @@ import { PageNetwork } from './network.ts';
 import type * as Seal from './seal.ts';
 import { sha256 } from './sha256.ts';
 import { dialInTheOpen, dialSocket } from './socket.ts';
+import { type LoadedSpaces, type SpacesHome, spacesOnDemand } from './spaces-of-tab.ts';
 import { pageAgreement } from './stand-ins.ts';
 import { TabCoordinator } from './tab-coordinator.ts';
 import { TabStore } from './tab-store.ts';
@@ -54,50 +57,88 @@ export async function open(options: OpenOptions): Promise<Store> {
     const { renews, ...shared } = JSON.parse(connectionOptions);
     return configured({ ...options, ...shared, interests: isOpen ? undefined : interests }, renews);
   };
-  const featuresOf = (context: SpaceContext, latest: () => Promise<Configured>, signIn?: SignIn): StoreFeatures => {
-    const dial: LeafDial = async (self) => {
+  const dialOf =
+    (latest: () => Promise<Configured>, signIn?: SignIn): LeafDial =>
+    async (self) => {
       const { config, seal } = await latest();
       const token = signIn?.token ?? config.token;
       return seal === null || token === null ? dialInTheOpen : seal.sealedDial(dialSocket, token, self);
     };
-    const keptName = storage === null && name;
-    return {
-      files: { name: keptName, hash: sha256, dial, space },
-      agreement: pageAgreement({ context, name: keptName && (spaces?.nameInSpace(name, space) ?? name), dial }),
-      spaces: LEAF_SPACES,
-    };
-  };
-  const openHere: OpenStore = async (kept, { isOpen, connectionOptions, relay, warn = PAGE.warn, ...parts }) => {
+  const storedName = spaces?.nameInSpace(name, space) ?? name;
+  const onDemand = (load: () => Promise<LoadedSpaces>): SpacesFeature => (spaces ? LEAF_SPACES : spacesOnDemand(load));
+  const openHere = async (
+    kept: Storage,
+    { isOpen, connectionOptions, relay, warn = PAGE.warn, ...parts }: Parameters<OpenStore>[1],
+  ): Promise<OpenedStore & { home: SpacesHome }> => {
     const { config, seal, renews } = await current(connectionOptions, isOpen);
     const isBound = spaces !== null || kept.get(LEAF_SPACE_KEY) !== undefined;
-    return openLocalStore({
+    let home!: SpacesHome;
+    const opened = await openLocalStore({
       ...parts,
       config: { ...config, fetchToken: seal && renews && relay ? relay(seal) : fetchToken },
       storage: kept,
       platform: { ...PAGE, warn },
       leafSpace: isBound ? await (await import('./space.ts')).leafSpaceOf(config.space, kept) : null,
       SignIn: seal?.SignIn,
-      equip: ({ context }, signIn) => ({
-        ...servicesOf(seal),
-        features: featuresOf(context, () => current(own, true), signIn),
-      }),
+      equip: (local, signIn) => {
+        const dial = dialOf(() => current(own, true), signIn);
+        // The app reaches these only if the browser does not keep the store.
+        let inMemory: LeafSpaces | undefined;
+        const load = async (): Promise<LoadedSpaces> => {
+          const { spacesInMemory } = await import('./spaces/spaces.ts');
+          return (inMemory ??= spacesInMemory(home, (named) =>
+            featuresOf(named.context, dial, false, named.config.space),
+          ));
+        };
+        const services = servicesOf(seal);
+        return {
+          ...services,
+          network: (options) =>
+            (home = { space: local, platform: PAGE, signIn, network: services.network(options) }).network,
+          destroy: (parts, how) => services.destroy({ ...parts, spaces: inMemory?.device }, how),
+          features: {
+            ...featuresOf(local.context, dial, storage === null && storedName, space),
+            spaces: onDemand(load),
+          },
+        };
+      },
     });
+    return { ...opened, home };
   };
   if (storage !== null) {
     const opened = await openHere(storage === 'memory' ? memoryStorage() : storage, {});
     opened.space.context.opened();
     return opened.store;
   }
-  const shared = { ...config, name: spaces?.nameInSpace(name, space) ?? name };
+  const shared = { ...config, name: storedName };
   const tabs = new TabCoordinator(shared, openHere, own);
   const { context } = tabs.host;
-  const features = featuresOf(context, () => current(tabs.connectionOptions, true));
+  const dial = dialOf(() => current(tabs.connectionOptions, true));
+  tabs.importSpaces = async () => {
+    const { PageSpaces } = await import('./spaces/spaces.ts');
+    return () => new PageSpaces({ config, tabs, equip: (named, space, name) => featuresOf(named, dial, name, space) });
+  };
+  const features = { ...featuresOf(context, dial, storedName, space), spaces: onDemand(tabs.loadSpaces) };
   const backend = new TabStore(shared, tabs, features);
   const store = (context.space = new Store(backend));
   await backend.start(seal);
   void seal?.guardViews(shared.name, features.agreement);
   context.opened();
   return store;
+}
+
+/** `name` is that of the space's database, or false if the browser does not keep it. */
+function featuresOf(
+  context: SpaceContext,
+  dial: LeafDial,
+  name: string | false,
+  space: string | undefined,
+): Omit<StoreFeatures, 'spaces'> {
+  return {
+    // Files belong to the default space.
+    files: space === undefined ? { name, hash: sha256, dial } : undefined,
+    agreement: pageAgreement({ context, name, isInSpace: space !== undefined, dial }),
+  };
 }
 
 /** If the code that redeems an invitation cannot be loaded, the link stays for the next attempt. */

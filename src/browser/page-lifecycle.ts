@@ -3,7 +3,7 @@
  * peers of a lone tab should know that it may disappear without notice.
  */
 import type { Node } from '../runtime/node/node.ts';
-import type { Election } from './election.ts';
+import type { Electing } from './election.ts';
 import type { Leading } from './leading.ts';
 
 /** The first two do not bubble, so the listeners capture. */
@@ -11,7 +11,7 @@ const EVENTS = ['freeze', 'resume', 'pagehide', 'visibilitychange', 'beforeunloa
 
 /** `term` returns null unless this tab is the leader. Returns a function that stops listening. */
 export function watchPageLifecycle(
-  election: Election,
+  election: Electing,
   term: () => { readonly leading: Leading; readonly node: Node } | null,
 ): () => void {
   const listener = ({ type }: Event): void => {

@@ -130,7 +130,7 @@ export class Rescue {
  */
 export function rescued(name: string, storeId: StoreId | undefined, ownTab: string): Rescued[] {
   const prefix = prefixOf(name);
-  return keys().flatMap((key) => {
+  return storedKeys().flatMap((key) => {
     if (!key.startsWith(prefix) || key.startsWith(prefix + ownTab)) return [];
     try {
       const [[of, tab], ...orders] = JSON.parse(localStorage.getItem(key) ?? '', fromJson) as Copy;
@@ -145,7 +145,7 @@ export function rescued(name: string, storeId: StoreId | undefined, ownTab: stri
 }
 
 /** Returns no keys if `localStorage` is denied, or missing as in a worker. */
-function keys(): string[] {
+export function storedKeys(): string[] {
   try {
     return Object.keys(localStorage);
   } catch {
@@ -164,7 +164,7 @@ function put(key: string, text: string): boolean {
 }
 
 function remove(key: string): void {
-  if (keys().includes(key)) localStorage.removeItem(key);
+  if (storedKeys().includes(key)) localStorage.removeItem(key);
 }
 
 /** Encodes the two fields of an `Intent` whose types JSON lacks. */

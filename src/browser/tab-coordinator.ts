@@ -16,7 +16,6 @@ import { DURABLE } from '../runtime/node/group-commit.ts';
 import type { Config } from '../runtime/options/options.ts';
 import type { PresenceUpdate } from '../core/protocol/terms.ts';
 import { Emitter } from '../api/store/emitter.ts';
-import type { Store } from '../api/store/store.ts';
 import type { BackendEvents } from '../api/store/space/backend.ts';
 import type { StoreStatus } from '../api/types/status.ts';
 import type { SyncedOptions } from '../api/store/space/calls.ts';
@@ -25,9 +24,10 @@ import { type LeafNotes, type Observed, type Observer, SpaceContext } from '../a
 import { spaceTagOf } from '../core/quorum/space-tag.ts';
 import { Watches } from '../api/store/space/watches.ts';
 import { ConnectionOptions } from './connection-options.ts';
-import { Election } from './election.ts';
+import { type Electing, Election, type ElectionParts } from './election.ts';
 import { Following, NOTHING, until } from './following.ts';
 import { type OpenStore, openTerm, type Term } from './leader-term.ts';
+import type { LedStore } from './leading.ts';
 import { Mirror, watchedIn } from './mirror.ts';
 import { storeClosed } from '../platform/storage/refusals.ts';
 import { MovingHost } from './moving-host.ts';
@@ -35,6 +35,7 @@ import { orderOf, type OwnWrites } from './own-writes.ts';
 import { watchPageLifecycle } from './page-lifecycle.ts';
 import { Rescue } from './rescue.ts';
 import type * as Seal from './seal.ts';
+import type { SpacesHome, SpacesOfTab } from './spaces-of-tab.ts';
 import { TabSignIn } from './tab-sign-in.ts';
 import { TabStatus } from './tab-status.ts';
 import {
@@ -62,11 +63,15 @@ export class TabCoordinator {
   onPresence: (word: PresenceUpdate) => void = () => {};
   /** Closes the page's store, because a tab destroys it. */
   onDestroy = (): void => {};
+  /** Loads the code of the store's named spaces, and returns what creates them. Not for a named space itself. */
+  importSpaces!: () => Promise<() => SpacesOfTab>;
+  /** Undefined until `loadSpaces` has resolved. */
+  spaces: SpacesOfTab | undefined;
   readonly #config: Config;
   readonly #openStore: OpenStore;
   readonly #tab = Array.from(crypto.getRandomValues(new Uint8Array(6)), (byte) => (byte % 36).toString(36)).join('');
   readonly #channel: BroadcastPair<ToLeader, FromLeader>;
-  readonly #election: Election;
+  readonly #election: Electing;
   /** Idle while this tab leads. */
   readonly #following: Following;
   readonly #rescue: Rescue;
@@ -90,7 +95,12 @@ export class TabCoordinator {
   #isOver = false;
 
   /** `connectionOptions` are those that this tab passed to `open`, as JSON (connection-options.ts). */
-  constructor(config: Config, openStore: OpenStore, connectionOptions: string) {
+  constructor(
+    config: Config,
+    openStore: OpenStore,
+    connectionOptions: string,
+    elect = (parts: ElectionParts): Electing => new Election(parts),
+  ) {
     this.#options = new ConnectionOptions(connectionOptions);
     this.#config = config;
     this.#openStore = openStore;
@@ -103,13 +113,13 @@ export class TabCoordinator {
     this.#following = new Following(this.#tab, config.consistency, this.host.context, (message) =>
       this.#channel.send({ ...message, birth: this.#elsewhere?.mirror.storeId } as ToLeader),
     );
-    this.#election = new Election({
+    this.#election = elect({
       name,
       isWaiting: () => this.#following.isBusy,
       ask: () => this.#channel.send({ type: 'who', tab: this.#tab }),
       lead: () => void this.#move(() => this.#moveHere()),
       follow: () => this.#move(() => this.#moveElsewhere()),
-      denied: (error) => this.#failed(denied(name, 'Web Locks', error)),
+      denied: (error) => this.fail(denied(name, 'Web Locks', error)),
     });
     this.#rescue = new Rescue({
       name,
@@ -118,7 +128,7 @@ export class TabCoordinator {
       pending: () => {
         // A message reaches the leader sooner, if the browser still delivers it.
         this.#following.sendOutbox();
-        return this.#failure === undefined ? [...(this.#own?.kept.map(orderOf) ?? []), ...this.#following.orders] : [];
+        return this.failure === undefined ? [...(this.#own?.kept.map(orderOf) ?? []), ...this.#following.orders] : [];
       },
       flush: () => this.flush(),
     });
@@ -140,7 +150,10 @@ export class TabCoordinator {
         this.#statusChanged();
         this.emitter.emitSafely('error', failure);
       },
-      close: () => this.onDestroy(),
+      close: () => {
+        this.spaces?.discard();
+        this.onDestroy();
+      },
       discard: (error) => this.#discard(error),
       erased: () => {
         this.#channel.close();
@@ -166,9 +179,9 @@ export class TabCoordinator {
     await this.#election.begin();
     await this.#moving;
     // Wait for the leader's status. If none arrives, this tab becomes the leader.
-    while (!this.#hasBegun && this.#failure === undefined)
+    while (!this.#hasBegun && this.failure === undefined)
       await new Promise<void>((resolve) => (this.#wakeBegin = resolve));
-    if (this.#failure !== undefined) throw this.#failure;
+    if (this.failure !== undefined) throw this.failure;
     seal?.userOf((this.host.context.observed as Observed).engine.store, this.#options.user, user, token?.claims.user);
     // This also works if this tab has become the leader.
     await this.#following.ask('give', ownOptions);
@@ -185,7 +198,7 @@ export class TabCoordinator {
     return this.onLeader(async () => this.#signIn.renew(this.open()), 'renewToken', {}, this.#tab);
   }
 
-  get #failure(): HearsayError | undefined {
+  get failure(): HearsayError | undefined {
     return this.#termination.failure;
   }
 
@@ -194,14 +207,30 @@ export class TabCoordinator {
     return this.#here !== null || (this.host.current !== undefined && this.#status.reported !== undefined);
   }
 
+  /** True if `status` can be read. */
+  get hasStatus(): boolean {
+    return this.#here !== null || this.#status.reported !== undefined;
+  }
+
+  /** Set while this tab leads. */
+  get home(): SpacesHome | undefined {
+    return this.#here?.home;
+  }
+
+  readonly loadSpaces = async (): Promise<SpacesOfTab> => {
+    const create = await this.importSpaces();
+    if (this.#isOver || this.failure) throw this.failure ?? storeClosed();
+    return (this.spaces ??= create());
+  };
+
   /** The store if it is open in this tab, otherwise null. */
-  get store(): Store | null {
+  get store(): LedStore | null {
     return this.#here?.store ?? null;
   }
 
   /** Like `store`, but throws if the store is not open in this tab or has been closed. */
-  open(): Store {
-    if (this.#here === null || this.host.isClosed) throw this.#failure ?? storeClosed();
+  open(): LedStore {
+    if (this.#here === null || this.host.isClosed) throw this.failure ?? storeClosed();
     return this.#here.store;
   }
 
@@ -219,11 +248,11 @@ export class TabCoordinator {
 
   #move(action: () => Promise<void>): Promise<void> {
     this.#moving = this.#moving.then(async () => {
-      if (this.#isOver || this.#failure !== undefined) return;
+      if (this.#isOver || this.failure !== undefined) return;
       try {
         await action();
       } catch (error) {
-        if (!this.#isOver) this.#failed(error as HearsayError);
+        if (!this.#isOver) this.fail(error as HearsayError);
       }
     });
     return this.#moving;
@@ -233,7 +262,7 @@ export class TabCoordinator {
    * Handles a failure of the store, which affects all tabs. This tab releases the store and stops using it until the
    * app reopens it.
    */
-  #failed(error: HearsayError): void {
+  fail(error: HearsayError): void {
     // Another tab has taken the store, so this one becomes a follower.
     if (isTaken(error)) return this.#election.yield();
     this.#termination.fail(error);
@@ -254,18 +283,20 @@ export class TabCoordinator {
       signIn: this.#signIn,
       following: this.#following,
       hasBegun: () => this.#hasBegun,
-      failure: () => this.#failure,
+      failure: () => this.failure,
       listen: (store) => this.#forwardEvents(store),
       optionsChanged: () => this.#election.yield(),
-      failed: (error) => this.#failed(error),
+      failed: (error) => this.fail(error),
       abandon: () => this.abandon(),
+      spaces: () => this.spaces,
+      loadSpaces: this.loadSpaces,
     });
     this.#leader = leader;
     const before = this.#elsewhere;
     await term.takeOver(() => this.#switchTo(term, before));
   }
 
-  #forwardEvents(store: Store): void {
+  #forwardEvents(store: LedStore): void {
     store.on('stranger', (sighting) => this.emitter.emitSafely('stranger', sighting));
     store.on('left', () => this.emitter.emitSafely('left'));
     // The message may come from a peer, this tab or another tab. In the last case it is delivered twice, and `Presence`
@@ -308,7 +339,7 @@ export class TabCoordinator {
     const following = this.#following;
     before?.leading.end();
     this.#leader = '';
-    const lost = (error: HearsayError): void => this.#failed(error);
+    const lost = (error: HearsayError): void => this.fail(error);
     const mirror: Mirror = new Mirror({ name, storeId: before?.leading.storeId, lost }, (paths) => {
       if (this.#elsewhere?.mirror !== mirror) return;
       following.changed();
@@ -349,14 +380,15 @@ export class TabCoordinator {
 
   #received(message: FromLeader): void {
     this.#termination.received(message);
-    if (message.type === 'destroy' || this.#failure !== undefined) return;
+    if (message.type === 'destroy' || this.failure !== undefined) return;
+    if (message.type === 'spaceLost') return this.emitter.emitSafely('spaceLost', message.space);
     const isOwn = message.leader.startsWith(this.#tab);
     if (message.type === 'free') {
       // Ignore this tab's own resignation, and that of a tab that is not the current leader.
       if (isOwn || (this.#leader !== '' && message.leader !== this.#leader)) return;
       if (message.failure === undefined || this.#leader === '' || isOutdated(message.failure))
         return this.#election.free();
-      return this.#failed(errorOf(message.failure));
+      return this.fail(errorOf(message.failure));
     }
     if (!isOwn) this.#election.heard();
     const elsewhere = this.#elsewhere;
@@ -402,14 +434,14 @@ export class TabCoordinator {
 
   #catchUp({ mirror }: Elsewhere): void {
     // The leader's next message triggers a retry.
-    mirror.catchUp().catch((error: unknown) => isCleared(error) && this.#failed(error));
+    mirror.catchUp().catch((error: unknown) => isCleared(error) && this.fail(error));
   }
 
   // ---------------------------------------------------------------- calls
 
   /** Calls a method on the leader tab. */
   ask<Answer>(method: string, ...values: readonly unknown[]): Promise<Answer> {
-    if (this.#elsewhere === null) return Promise.reject(this.#failure ?? storeClosed());
+    if (this.#elsewhere === null) return Promise.reject(this.failure ?? storeClosed());
     return this.#following.ask(method, ...values) as Promise<Answer>;
   }
 
@@ -418,7 +450,7 @@ export class TabCoordinator {
    * the options to the leader. If the store moves during the call, retries at the new location.
    */
   async onLeader<Answer>(
-    here: (store: Store, options: SyncedOptions) => Promise<Answer>,
+    here: (store: LedStore, options: SyncedOptions) => Promise<Answer>,
     method: string,
     options: SyncedOptions = {},
     ...values: readonly unknown[]
@@ -460,7 +492,7 @@ export class TabCoordinator {
       });
       await moving;
     }
-    if (this.#failure !== undefined) throw this.#failure;
+    if (this.failure !== undefined) throw this.failure;
   }
 
   // ---------------------------------------------------------------- failure and destruction
@@ -482,6 +514,11 @@ export class TabCoordinator {
     this.#termination.destroy(isErased);
   }
 
+  /** Like `abandon`, for this tab alone. */
+  forget(isErased?: boolean): void {
+    this.#termination.received({ type: 'destroy', leader: '', isErased });
+  }
+
   /** True once `destroy` in any tab has cleared the disk. */
   get isErased(): boolean {
     return this.#termination.isErased;
@@ -498,7 +535,8 @@ export class TabCoordinator {
   // ---------------------------------------------------------------- status and closing
 
   status(): StoreStatus {
-    return this.#status.read();
+    const status = this.#status.read();
+    return this.spaces?.statusWith(status) ?? status;
   }
 
   /** Listens to the store's status only while the app does, because that checks all links in every turn. */
@@ -523,7 +561,7 @@ export class TabCoordinator {
    */
   async close(): Promise<void> {
     this.#stopWatchingPage();
-    const hadFailed = this.#failure !== undefined;
+    const hadFailed = this.failure !== undefined;
     try {
       await this.flush();
     } catch (error) {
@@ -556,6 +594,7 @@ export class TabCoordinator {
       this.host.current = undefined;
       this.#election.end();
       this.#signIn.close();
+      this.spaces?.end();
       if (this.host.context.isDestroyed) {
         // Let go of the data and the token. The channel stays open until the disk is clear.
         if (store !== undefined) this.#status.save(store.status());

@@ -37,7 +37,7 @@ export class TabSignIn {
   }
 
   /** In the leader: renews the store's token. The token function of `preferredTab` is tried first. */
-  renew(store: Store, preferredTab?: string): Promise<void> {
+  renew(store: Pick<Store, 'renewToken'>, preferredTab?: string): Promise<void> {
     if (this.#relay) this.#relay.preferred = preferredTab;
     return store.renewToken();
   }

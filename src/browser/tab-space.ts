@@ -15,7 +15,6 @@ import type { Inspector } from '../api/store/space/inspector.ts';
 import type { Watch } from '../api/store/space/watch.ts';
 import type { WatchOptions } from '../api/types/data.ts';
 import type { StoreStatus } from '../api/types/status.ts';
-import type { Store } from '../api/store/store.ts';
 import type { PresenceUpdate } from '../core/protocol/terms.ts';
 import type { Level } from '../core/quorum/levels.ts';
 import type { ExportedItem } from '../runtime/backup/export.ts';
@@ -24,6 +23,7 @@ import type { Config } from '../runtime/options/options.ts';
 import { notInBrowser } from './config.ts';
 import { until } from './following.ts';
 import { inspectorBy } from './inspector.ts';
+import type { LedStore } from './leading.ts';
 import type { MovingHost } from './moving-host.ts';
 import { PageWatch } from './page-watch.ts';
 import type { TabCoordinator } from './tab-coordinator.ts';
@@ -76,7 +76,7 @@ export class TabSpace implements SpaceBackend {
   }
 
   async catchUp(token: string | undefined, { timeoutMs, signal }: CatchUpOptions): Promise<void> {
-    const here = async (store: Store, remaining: SyncedOptions): Promise<void> => {
+    const here = async (store: LedStore, remaining: SyncedOptions): Promise<void> => {
       await store.session({ ...remaining, token });
     };
     await this.#announceCaughtUp(this.#tabs.onLeader(here, 'catchUp', { timeoutMs, signal }, token));
@@ -189,7 +189,12 @@ export class TabSpace implements SpaceBackend {
     try {
       const releasing = this.host.context.features.agreement?.release();
       if (releasing) await releasing;
-      await this.#tabs.close();
+      const { spaces } = this.#tabs;
+      try {
+        if (spaces) await spaces.close();
+      } finally {
+        await this.#tabs.close();
+      }
     } finally {
       this.#presence.close();
     }

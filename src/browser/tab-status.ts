@@ -10,7 +10,7 @@ import type { Termination } from './termination.ts';
 
 export interface TabStatusParts {
   /** Returns the store if it is open in this tab. */
-  readonly store: () => Store | null;
+  readonly store: () => Pick<Store, 'status'> | null;
   /** Returns this tab's writes that the leader has not answered. */
   readonly orders: () => readonly Order[];
   /** Returns true once this tab has no work left and is closing. */
@@ -56,11 +56,12 @@ export class TabStatus {
     if (reported === undefined) throw error ?? storeClosed();
     const failure = error === undefined ? null : { code: error.code, message: error.message };
     const state = isOver() ? 'closed' : failure === null ? 'open' : 'failed';
-    const { leaf, sync } = reported;
+    const { leaf, sync, device } = reported;
     // The leader does not count what has not reached it.
     const count = orders().filter(({ number }) => number > this.#applied).length;
     if (leaf === undefined || count === 0) return { ...reported, state, failure };
     const unsent = { ...leaf, onlyHere: leaf.onlyHere + count, savedOn: 0 };
-    return { ...reported, state, failure, leaf: unsent, sync: sync === 'in sync' ? 'catching up' : sync };
+    const all = device && { device: { ...device, isSaved: false, unsent: device.unsent + count } };
+    return { ...reported, ...all, state, failure, leaf: unsent, sync: sync === 'in sync' ? 'catching up' : sync };
   }
 }

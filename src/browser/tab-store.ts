@@ -32,6 +32,8 @@ export class TabStore implements StoreBackend {
       // All tabs share one set of interests, and the last tab to open sets it.
       if (this.#tabs.store === null && interests !== undefined) await this.hold(interests);
       this.#tabs.opened();
+      // This tab may have to lead the named spaces later, when it is offline.
+      if (this.#tabs.status().device) this.#tabs.loadSpaces().catch(() => {});
     } catch (error) {
       await this.space.close().catch(() => {});
       throw error;

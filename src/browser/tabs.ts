@@ -13,6 +13,7 @@ import type { Path } from '../../crdts/path.ts';
 import type { StoreId } from '../platform/storage/indexeddb/indexeddb-frames.ts';
 import type { Frame } from '../platform/storage/indexeddb/rolling-log.ts';
 import type { Level } from '../core/quorum/levels.ts';
+import type { LostSpace } from '../api/types/device.ts';
 import type { StoreStatus } from '../api/types/status.ts';
 import type { Runs, UndoNote } from '../api/store/space/undo-note.ts';
 import type { Intent } from './intent.ts';
@@ -88,6 +89,7 @@ export type FromLeader = {
     }
   /** From any tab: all must close and forget the store. It is sent again, with `isErased`, once the disk is clear. */
   | { readonly type: 'destroy'; readonly isErased?: boolean | undefined }
+  | { readonly type: 'spaceLost'; readonly space: LostSpace }
   /** The leader resigns. A `failure` of the store applies to all tabs. */
   | { readonly type: 'free'; readonly failure: SerializedError | undefined }
 );

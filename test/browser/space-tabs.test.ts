@@ -1,17 +1,27 @@
 /** The named spaces of a store in the tabs of a page. In Chromium: test/e2e/browser/spaces.test.ts. */
 import 'fake-indexeddb/auto';
-import { describe, expect, test, vi } from 'vitest';
+import { afterEach, describe, expect, test, vi } from 'vitest';
 import { WebSocket } from 'ws';
+import { parseToken } from '../../src/platform/auth/token.ts';
 import { open } from '../../src/browser/open.ts';
 import { nameInSpace, spacesAmong } from '../../src/browser/space-names.ts';
+import { filesOf } from '../../src/app/files/index.ts';
+import { live } from '../../src/app/live/index.ts';
+import { withheldWrites } from '../../src/app/accounts/index.ts';
 import { generateKey, issueToken, type OpenOptions, type Store } from '../../src/index.ts';
+import { eventually } from '../support/eventually.ts';
 import { openProxied } from '../support/files.ts';
 import { fakeLocalStorage } from '../support/local-storage.ts';
 import { FakeLocks } from '../support/locks.ts';
-import { afterEachTidy, later, until } from '../support/stores.ts';
+import { afterEachTidy, codeThrown, later, until } from '../support/stores.ts';
 
 Object.assign(globalThis, { localStorage: fakeLocalStorage(), WebSocket });
-vi.stubGlobal('navigator', { locks: new FakeLocks() });
+const useLocks = (): void => void vi.stubGlobal('navigator', { locks: new FakeLocks() });
+useLocks();
+afterEach(() => {
+  vi.useRealTimers();
+  useLocks();
+});
 afterEachTidy();
 
 const key = generateKey();
@@ -35,7 +45,15 @@ async function setUp() {
       each.includes(name),
     );
   const stored = async (): Promise<string[]> => spacesAmong(name, await traces()).toSorted();
-  return { member, proxy, name, token, newTab, traces, stored };
+  /** Resolves when the member has that value in the space's counter `n`. */
+  const arrives = async (space: string, count: number): Promise<void> => {
+    await using copy = await member.space(space);
+    await eventually(() => expect(copy.counter('n').get()).toBe(count));
+  };
+  /** Resolves when the member has that many connections of spaces. */
+  const attached = (count: number): Promise<void> =>
+    eventually(() => expect(member.status().spaceLeaves?.attached).toBe(count));
+  return { member, proxy, name, token, newTab, traces, stored, arrives, attached };
 }
 
 test('a space is found by the name of its database, whatever the names contain', () => {
@@ -43,6 +61,207 @@ test('a space is found by the name of its database, whatever the names contain',
   const places = spaces.map((space) => `hearsay files: ${nameInSpace('app', space)}`);
   const others = ['hearsay: app', `hearsay: ${nameInSpace('app2', 'b')}`, 'hearsay: "app", space "c"', 'x'];
   expect(spacesAmong('app', [...others, ...places])).toEqual(spaces);
+});
+
+const namesIn = async (tab: Store): Promise<string[]> => (await tab.device.list()).map(({ name }) => name);
+
+test.each(['with', 'without'])(
+  '%s locks, spaces share the token and the connection, and outlive leaders',
+  async (locks) => {
+    if (locks === 'without') vi.stubGlobal('navigator', {});
+    const { proxy, newTab, arrives } = await setUp();
+    const token = vi.fn(() => tokenOf('a'));
+    const tabs = [await newTab({ token }), await newTab({ token }), await newTab({ token })] as const;
+    const [leader, second, third] = tabs;
+    const ones = await Promise.all(tabs.map((tab) => tab.space('team:1')));
+    const two = await third.space('team:2');
+    for (const space of [...ones, two]) await space.counter('n').add(1);
+    await Promise.all([arrives('team:1', 3), arrives('team:2', 1)]);
+    expect([token.mock.calls.length, proxy.connectionCount, leader.has('n')]).toEqual([1, 1, false]);
+
+    const shown = live(two.counter('n'));
+    for (const [index, closing] of [leader, second].entries()) {
+      const writes = [...ones.slice(index), two].map((space) => space.counter('n').add(1));
+      await Promise.all([closing.close(), ...writes, two.counter('n').add(10)]);
+    }
+    await Promise.all([arrives('team:1', 8), arrives('team:2', 23)]);
+    await until(() => shown.get() === 23 && ones[2]?.counter('n').get() === 8);
+    expect([token.mock.calls.length, codeThrown(() => ones[0]?.counter('n').add(1))]).toEqual([1, 'StorageClosed']);
+  },
+);
+
+describe.each(['leader', 'follower', 'memory'])('in a %s tab', (role) => {
+  async function setUpTab() {
+    const page = await setUp();
+    const { token, newTab } = page;
+    if (role === 'follower') await newTab();
+    return { ...page, tab: await newTab(role === 'memory' ? { token, storage: 'memory' } : { token }) };
+  }
+
+  test('a closed space uploads its writes, and then is unloaded', async () => {
+    const { proxy, tab, arrives, attached } = await setUpTab();
+    proxy.cut();
+    const [team, again] = [await tab.space('team:1'), await tab.space('team:1')];
+    await again.close();
+    const written = team.counter('n').add(1);
+    expect(tab.status().device).toMatchObject({ isSaved: false, unsent: 1 });
+    await written;
+    expect(tab.status().device).toMatchObject({ isSaved: false, unsent: 1 });
+    expect(codeThrown(() => tab.batch(() => team.counter('n').add(1)))).toBe('CrossSpaceBatch');
+    expect(codeThrown(() => team.batch(() => tab.counter('a/n').add(1)))).toBe('CrossSpaceBatch');
+    await team.close();
+    const [listed] = await tab.device.list();
+    expect(listed).toMatchObject({ name: 'team:1', unsent: 1, isOpen: false });
+    expect(listed?.bytes).toBeGreaterThan(0);
+    await expect(tab.device.saved({ timeoutMs: 10 })).rejects.toMatchObject({ code: 'Timeout' });
+    await expect(tab.destroy()).rejects.toMatchObject({ code: 'WritesUnsent', facts: { count: 1 } });
+    proxy.mend();
+    await tab.device.saved();
+    expect(tab.status().device).toMatchObject({ isSaved: true, spaces: 1 });
+    await Promise.all([arrives('team:1', 1), attached(0)]);
+  });
+
+  test('drop refuses to lose a write, and otherwise empties the space', async () => {
+    const { proxy, tab, stored } = await setUpTab();
+    proxy.cut();
+    const team = await tab.space('team:1');
+    await team.counter('n').add(1);
+    await expect(tab.device.drop('team:1')).rejects.toMatchObject({ code: 'WritesUnsent' });
+    await tab.device.drop('team:1', { isForced: true });
+    expect([team.counter('n').get(), codeThrown(() => team.counter('n').add(1))]).toEqual([0, 'StorageClosed']);
+    await team.close();
+    expect([await namesIn(tab), await stored()]).toEqual([[], []]);
+    expect((await tab.space('team:1')).counter('n').get()).toBe(0);
+    await expect(tab.space('')).rejects.toMatchObject({ code: 'InvalidSpace' });
+  });
+
+  test('destroy empties open and closed spaces, and the next user starts afresh', async () => {
+    const { proxy, tab, newTab, traces } = await setUpTab();
+    const [open, closed] = [await tab.space('team:1'), await tab.space('team:2')];
+    const keys = live(open, '');
+    for (const space of [open, closed]) await space.counter('n').add(1);
+    await closed.close();
+    await tab.device.saved();
+    await tab.destroy();
+    expect([keys.get(), open.has('n'), await traces()]).toEqual([[], false, []]);
+    await open.close();
+    await expect(tab.space('team:1')).rejects.toMatchObject({ code: 'StorageClosed' });
+    proxy.cut();
+    const next = await newTab({ token: tokenOf('b') });
+    expect([await namesIn(next), (await next.space('team:2')).has('n')]).toEqual([[], false]);
+  });
+});
+
+test('after a reload, the writes and files of closed spaces are uploaded without the app asking', async () => {
+  const { member, proxy, newTab, arrives, attached } = await setUp();
+  proxy.cut();
+  const [leader, follower] = [await newTab(), await newTab()];
+  await (await follower.space('team:1')).counter('n').add(1);
+  await filesOf(await follower.space('team:2')).put('photo', new Uint8Array(5));
+  expect(await leader.device.list()).toMatchObject([{ unsent: 1 }, { unsent: 1 }]);
+  await Promise.all([leader.close(), follower.close()]);
+
+  const reloaded = await newTab();
+  expect(reloaded.status().device?.isSaved).toBe(false);
+  proxy.mend();
+  await until(() => reloaded.status().device?.isSaved === true);
+  await using two = await member.space('team:2');
+  expect((await filesOf(two).get('photo'))?.size).toBe(5);
+  await Promise.all([arrives('team:1', 1), attached(0)]);
+});
+
+test('the leader releases the spaces of a tab that has gone, and loads them again if it was only stalled', async () => {
+  const { name, newTab, arrives, attached } = await setUp();
+  vi.useFakeTimers({ toFake: ['setInterval', 'clearInterval'] });
+  const [leader, follower] = [await newTab(), await newTab()];
+  const team = await follower.space('team:1');
+  await attached(1);
+  // oxlint-disable-next-line typescript/unbound-method -- it is called with `call`
+  const post = BroadcastChannel.prototype.postMessage;
+  const silence = vi.spyOn(BroadcastChannel.prototype, 'postMessage').mockImplementation(function (
+    this: BroadcastChannel,
+    message,
+  ) {
+    if (this.name !== `hearsay: ${name} (leader)`) post.call(this, message);
+  });
+  vi.advanceTimersByTime(30_000);
+  await attached(0);
+  expect(await leader.device.list()).toMatchObject([{ name: 'team:1', isOpen: false }]);
+  silence.mockRestore();
+  const written = team.counter('n').add(1);
+  vi.advanceTimersByTime(2_000);
+  await Promise.all([written, arrives('team:1', 1)]);
+});
+
+test('a lost right removes closed spaces, empties open ones in every tab, and hands back unsent writes', async () => {
+  const { proxy, newTab, stored } = await setUp();
+  let token = tokenOf('a');
+  const tabs = [await newTab({ token: () => token }), await newTab({ token: () => token })] as const;
+  const [leader, follower] = tabs;
+  const lost = tabs.map((tab) => {
+    const names: string[] = [];
+    tab.on('spaceLost', ({ name }) => names.push(name));
+    return names;
+  });
+  const [open, closed, kept] = await Promise.all([
+    follower.space('team:open'),
+    follower.space('team:closed'),
+    follower.space('team:kept'),
+  ]);
+  for (const space of [open, closed, kept]) await space.counter('n').add(1);
+  await filesOf(closed).put('photo', new Uint8Array(5));
+  await Promise.all([closed.close(), kept.close(), follower.device.saved()]);
+  proxy.cut();
+  await open.register('draft').set('unsent');
+  token = tokenOf('a', 'team:kept');
+  await leader.renewToken();
+  await until(() => leader.status().signIn?.tokenId === parseToken(token).claims.id);
+  proxy.mend();
+  await eventually(async () => {
+    expect(lost.map((names) => names.toSorted())).toEqual(tabs.map(() => ['team:closed', 'team:open']));
+    expect([await stored(), [...open.keys()]]).toEqual([['team:kept', 'team:open'], []]);
+    expect(withheldWrites(open).get()).toContainEqual(expect.objectContaining({ key: 'draft' }));
+  });
+});
+
+describe('beside open({ space })', () => {
+  test.each(['first', 'second'])('a tab that has opened it %s shares the data, and either may close', async (order) => {
+    const { token, newTab, arrives } = await setUp();
+    const openOld = (): Promise<Store> => newTab({ token, space: 'team:1' });
+    const first = order === 'first' ? await openOld() : undefined;
+    const [leader, follower] = [await newTab(), await newTab()];
+    const team = await follower.space('team:1');
+    const old = first ?? (await openOld());
+    await Promise.all([old.counter('n').add(1), team.counter('n').add(1)]);
+    await arrives('team:1', 2);
+    await Promise.all([old.counter('n').add(1), old.close(), team.counter('n').add(1)]);
+    await arrives('team:1', 4);
+    const again = await openOld();
+    await Promise.all([team.counter('n').add(1), follower.close(), leader.close(), again.counter('n').add(1)]);
+    await arrives('team:1', 6);
+  });
+
+  test("its unsent writes are adopted, and an earlier user's space gives way unless it has some", async () => {
+    const { proxy, token, newTab, arrives } = await setUp();
+    const leave = async (space: string, owner: string, isSent: boolean): Promise<void> => {
+      const old = await newTab({ token: owner, space });
+      await old.counter('n').add(1);
+      if (isSent) await old.synced();
+      await old.close();
+    };
+    await leave('team:sent', tokenOf('c'), true);
+    proxy.cut();
+    await leave('team:own', token, false);
+    await leave('team:unsent', tokenOf('c'), false);
+    const tab = await newTab();
+    expect(await tab.device.list()).toMatchObject([{ name: 'team:own', unsent: 1 }]);
+    expect((await tab.space('team:sent')).has('n')).toBe(false);
+    await expect(tab.space('team:unsent')).rejects.toMatchObject({ code: 'UserMismatch' });
+    await tab.device.drop('team:unsent', { isForced: true });
+    expect((await tab.space('team:unsent')).has('n')).toBe(false);
+    proxy.mend();
+    await arrives('team:own', 1);
+  });
 });
 
 describe('destroy and the databases of open({ space })', () => {

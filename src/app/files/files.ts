@@ -12,6 +12,7 @@ import { type Live, reportErrors } from '../live/live.ts';
 import { hostOf, sourceOf } from '../live/source.ts';
 import { keepFiles } from '../live/undo-files.ts';
 import { unrecorded } from '../live/unrecorded.ts';
+import { live } from '../live/values.ts';
 import { WeakCache } from '../live/weak-cache.ts';
 import { check, checkFunction, checkNames, checkSignal } from '../../platform/system/checks.ts';
 import {
@@ -183,7 +184,7 @@ export class Files {
       throw error;
     }
     // The file is stored. If the connection breaks now, its description arrives later.
-    await described(this.#store, this.#members, id, wait).catch(() => {});
+    await described(this.#store, live(this.#store.register(key)), this.#members, id, wait).catch(() => {});
     return description;
   }
 

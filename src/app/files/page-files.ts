@@ -1,5 +1,6 @@
 /** The parts of `hearsay/files` that only a page with a persistent store has: its outbox and its cache. */
 import { onRights, rightsOf } from '../live/rights.ts';
+import { live } from '../live/values.ts';
 import type { FileDescription } from '../../core/protocol/files.ts';
 import type { SpaceApi } from '../../api/store/space/space-api.ts';
 import { BLOCK_BYTES, type Hasher } from './blocks.ts';
@@ -7,7 +8,7 @@ import { Cache } from './cache.ts';
 import type { Members } from './members.ts';
 import { Outbox } from './outbox.ts';
 import { databaseNameOf, PageDatabase } from './page-database.ts';
-import { hashListOf } from './upload.ts';
+import { hashListOf, type Shown } from './upload.ts';
 import { Uploader } from './uploader.ts';
 
 /** How often outdated contents are freed while nothing is transferred. */
@@ -43,7 +44,16 @@ export class PageFiles {
     this.#parts = parts;
     this.#outbox = outbox;
     this.cache = new Cache(store, database);
-    this.uploader = new Uploader({ store, outbox, members, channel, closed, uploaded: () => this.cleanUpSoon() });
+    const shownAt = (key: string): Shown => live(store.register(key));
+    this.uploader = new Uploader({
+      store,
+      outbox,
+      members,
+      channel,
+      closed,
+      shownAt,
+      uploaded: () => this.cleanUpSoon(),
+    });
     const stop = onRights(store, () => void this.#dropUnreadable().catch(() => {}));
     closed.addEventListener('abort', () => {
       stop();

@@ -10,6 +10,7 @@
  * the leaf remembers the file (src/app/live/written-back.ts) until a member has said whether it has the contents.
  */
 import { hasCode } from '../../../crdts/error.ts';
+import { live } from '../live/values.ts';
 import { sourceOf } from '../live/source.ts';
 import type { FileKeeper } from '../live/undo-files.ts';
 import { unrecorded } from '../live/unrecorded.ts';
@@ -260,7 +261,7 @@ export class Restorer implements FileKeeper {
     const { store, members, page } = this.#parts;
     if (page === undefined) {
       await restoreOnMember(store, members, key, description, wait);
-      return described(store, members, idOf(key, description), wait);
+      return described(store, live(store.register(key)), members, idOf(key, description), wait);
     }
     const hasContents = await page.cache.has(key, description);
     try {

@@ -2,7 +2,6 @@
 import { concat } from '../../../crdts/bytes.ts';
 import { hasCode } from '../../../crdts/error.ts';
 import { pause } from '../../platform/system/abort.ts';
-import { live } from '../live/values.ts';
 import {
   CHUNK_BYTES,
   type ContentsId,
@@ -110,9 +109,19 @@ export function restoreOnMember(
   });
 }
 
-/** After an upload, resolves when this store shows the description, or the member reports that it is outdated. */
-export async function described(store: SpaceApi, members: Members, id: ContentsId, wait: Wait): Promise<void> {
-  const value = live(store.register(id.key));
+/** What a store shows under a key. An app's live values may show a description later than its handles do. */
+export interface Shown {
+  get(): unknown;
+}
+
+/** After an upload, resolves when `value` is the description, or the member reports that it is outdated. */
+export async function described(
+  store: SpaceApi,
+  value: Shown,
+  members: Members,
+  id: ContentsId,
+  wait: Wait,
+): Promise<void> {
   const untilMs = performance.now() + DESCRIPTION_WAIT_MS;
   for (let polls = 1; descriptionIn(value.get())?.file !== id.file && performance.now() < untilMs; polls++) {
     await pause(POLL_MS, wait.signal);

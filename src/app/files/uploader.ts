@@ -11,7 +11,7 @@ import type { SpaceApi } from '../../api/store/space/space-api.ts';
 import { isGone, type Members, type Wait } from './members.ts';
 import { idsOf, isShown, type Outbox, type Upload } from './outbox.ts';
 import { HASH_LIST } from './page-database.ts';
-import { abandon, described, idOf, restoreOnMember, upload } from './upload.ts';
+import { abandon, described, idOf, restoreOnMember, type Shown, upload } from './upload.ts';
 
 /** While the outbox is not empty: how often a tab looks for work, renews its claims and reports progress to other tabs. */
 const TICK_MS = 500;
@@ -28,6 +28,7 @@ export interface UploaderParts {
   readonly channel: string;
   /** Aborts when the store closes. */
   readonly closed: AbortSignal;
+  readonly shownAt: (key: string) => Shown;
   /** Called when a file has moved to the cache. */
   readonly uploaded: () => void;
 }
@@ -171,7 +172,7 @@ export class Uploader {
   }
 
   async #carryOut(entry: Upload, running: Running): Promise<void> {
-    const { store, outbox, members, uploaded } = this.#parts;
+    const { store, outbox, members, shownAt, uploaded } = this.#parts;
     const { name, key, description, state } = entry;
     const id = idOf(key, description);
     const wait = { timeoutMs: ATTEMPT_MS, signal: running.controller.signal };
@@ -188,7 +189,7 @@ export class Uploader {
       if (!(await this.#send(entry, running, wait))) return outbox.discard(name, entry);
       await outbox.committed(entry);
     }
-    await described(store, members, id, wait);
+    await described(store, shownAt(key), members, id, wait);
     await outbox.done(name);
     uploaded();
   }

@@ -20,7 +20,8 @@ import { asInput, type Collection, type Fields, type Issue } from '../collection
 import { suffixOf } from '../collections/rows.ts';
 import { type Live, LiveValue } from '../live/live.ts';
 import { sourceOf } from '../live/source.ts';
-import type { Store } from '../../api/store/store.ts';
+import type { AppStore } from '../../api/store/app-store.ts';
+import type { Write } from '../../runtime/node/write.ts';
 import { idle, type Timer } from '../../platform/system/timers.ts';
 
 export interface Shown {
@@ -50,7 +51,7 @@ export const PAUSE_MS = 1_500;
 
 export class Draft {
   readonly shown: Live<Shown>;
-  readonly #store: Store;
+  readonly #store: AppStore<Write>;
   readonly #rows: Collection<Fields>;
   readonly #id: string;
   readonly #column: Column;
@@ -67,7 +68,7 @@ export class Draft {
   #stopWatching: (() => void) | undefined;
 
   /** Has no effect until it is subscribed to or set. Throws `InvalidOption`. */
-  constructor(store: Store, rows: Collection<Fields>, id: string, name: string) {
+  constructor(store: AppStore<Write>, rows: Collection<Fields>, id: string, name: string) {
     this.#store = store;
     this.#rows = rows;
     this.#id = id;

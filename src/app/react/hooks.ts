@@ -1,4 +1,5 @@
 /** The hooks for stored data and the status. Each is a live value passed to `useLive`. */
+import { useEffect } from 'react';
 import type { CounterHandle, FlagHandle, List, MapHandle, RegisterHandle, SetHandle } from '../../../crdts/handles.ts';
 import type { Storable, Value } from '../../../crdts/value.ts';
 import {
@@ -12,7 +13,7 @@ import {
 import { live, type LiveItem, type LiveKey, type LiveStatus, liveStatus } from '../live/index.ts';
 import type { Write } from '../../runtime/node/write.ts';
 import type { AppStore } from '../../api/store/app-store.ts';
-import { useStore } from './provider.ts';
+import { useData, useStore } from './provider.ts';
 import { useLive } from './use-live.ts';
 
 /** Returns the value of a handle, or the keys that start with `prefix`, as `live` does. The handle may be created inline. */
@@ -29,7 +30,7 @@ export function useValue(owner: object, prefix?: string): unknown {
 
 /** Returns the collection, for writing. It is the same object in every render, and never causes one. */
 export function useCollection<F extends Fields>(definition: Definition<F>): Collection<F> {
-  return collection(useStore(), definition);
+  return collection(useData(), definition);
 }
 
 /** Returns the row, or undefined if there is none. */
@@ -50,9 +51,25 @@ export function useQueryIds<F extends Fields>(definition: Definition<F>, options
   return useLive(useCollection(definition).query(options).ids);
 }
 
-/** Returns the status of the store. It changes often while syncing, so select the part that the component shows. */
+/** Returns the status of the space, or else of the store. It changes often while syncing, so select the part that the component shows. */
 export function useStatus(): LiveStatus;
 export function useStatus<Part>(select: (status: LiveStatus) => Part): Part;
 export function useStatus(select?: (status: LiveStatus) => unknown): unknown {
-  return useLive(liveStatus(useStore()), select as (status: LiveStatus) => unknown);
+  return useLive(liveStatus(useData()), select as (status: LiveStatus) => unknown);
+}
+
+/** Without `device`, the store has no named spaces. */
+const isSaved = ({ device, leaf }: LiveStatus): boolean => device?.isSaved ?? !leaf?.onlyHere;
+
+/**
+ * Returns true while members have everything that the user wrote: in the store and in all its spaces, open or closed, from
+ * any tab. It is the same below a `SpaceProvider`.
+ */
+export function useIsSaved(): boolean {
+  const store = useStore();
+  useEffect(() => {
+    // A page starts to count with the first use of `device`. A store that has none refuses the call.
+    if (store.status().device === undefined) store.device.list().catch(() => {});
+  }, [store]);
+  return useLive(liveStatus(store), isSaved);
 }

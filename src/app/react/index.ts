@@ -1,6 +1,6 @@
 'use client';
 /**
- * `hearsay/react`: a provider and hooks. Each hook renders its component only when its own result changes.
+ * `hearsay/react`: providers and hooks. Each hook renders its component only when its own result changes.
  *
  *     <StoreProvider store={() => open({ name: 'todo', join: [location.origin] })}>…</StoreProvider>
  *
@@ -8,8 +8,15 @@
  *     const todo = useRow(todos, id);
  *     useCollection(todos).update(id, { done: true });
  */
-export { useCollection, useQuery, useQueryIds, useRow, useStatus, useValue } from './hooks.ts';
+export { useCollection, useIsSaved, useQuery, useQueryIds, useRow, useStatus, useValue } from './hooks.ts';
 export { usePresence } from './presence.ts';
-export { StoreProvider, type StoreProviderProps, useStore } from './provider.ts';
+export {
+  SpaceProvider,
+  type SpaceProviderProps,
+  StoreProvider,
+  type StoreProviderProps,
+  useSpace,
+  useStore,
+} from './provider.ts';
 export { type FieldState, useField } from './use-field.ts';
 export { useLive } from './use-live.ts';

@@ -1,6 +1,6 @@
 /**
- * Owns the store that a provider's function opens: it calls the function at most once, and closes the store when the
- * provider has unmounted.
+ * Owns the store or the space that a provider opens: it opens it at most once, and closes it when the provider has
+ * unmounted.
  *
  * The cleanup of an effect does not mean an unmount. Strict Mode reruns effects at each mount and whenever a Suspense
  * boundary shows its content again, and a hidden <Activity> has no effects at all. The provider therefore holds the
@@ -8,7 +8,10 @@
  *
  * Creating an `Opener` has no side effect, so React may discard the render that made it.
  */
-import type { Store } from '../../api/store/store.ts';
+
+export interface Closable {
+  close(): Promise<void>;
+}
 
 /**
  * How long a store that is closing can delay other providers. Closing takes milliseconds, but a store that is still
@@ -22,9 +25,15 @@ const CLOSE_WAIT_MS = 3_000;
  */
 let allClosed: Promise<void> = Promise.resolve();
 
-export class Opener {
+export class Opener<Opened extends Closable> {
+  readonly #kind: 'store' | 'space';
   #holdCount = 0;
-  #opening: Promise<Store | undefined> | undefined;
+  #opening: Promise<Opened | undefined> | undefined;
+
+  /** A space neither waits for others to close nor delays them, because its store shares it between handles. */
+  constructor(kind: 'store' | 'space') {
+    this.#kind = kind;
+  }
 
   /** Keeps the store open until the returned function is called. */
   hold(): () => void {
@@ -37,10 +46,10 @@ export class Opener {
   }
 
   /** Later calls return the result of the first. Resolves with undefined if all holds ended before `open` was called. */
-  open(open: () => PromiseLike<Store>): Promise<Store | undefined> {
+  open(open: () => PromiseLike<Opened>): Promise<Opened | undefined> {
     // The first microtask lets a provider that unmounted in the same commit begin to close.
-    const opening: Promise<Store | undefined> = (this.#opening ??= Promise.resolve()
-      .then(() => allClosed)
+    const opening: Promise<Opened | undefined> = (this.#opening ??= Promise.resolve()
+      .then(() => (this.#kind === 'store' ? allClosed : undefined))
       .then(() => (this.#opening === opening ? open() : undefined)));
     return opening;
   }
@@ -49,9 +58,10 @@ export class Opener {
     const opening = this.#opening;
     if (this.#holdCount > 0 || opening === undefined) return;
     this.#opening = undefined;
+    if (this.#kind === 'space') return void close(opening, 'space');
     const closed = new Promise<void>((resolve) => {
       const timer = setTimeout(resolve, CLOSE_WAIT_MS);
-      void close(opening).then(() => {
+      void close(opening, 'store').then(() => {
         clearTimeout(timer);
         resolve();
       });
@@ -60,12 +70,12 @@ export class Opener {
   }
 }
 
-async function close(opening: Promise<Store | undefined>): Promise<void> {
+async function close(opening: Promise<Closable | undefined>, kind: string): Promise<void> {
   // The provider has reported a failure to open, if it was still mounted.
-  const store = await opening.catch(() => undefined);
+  const opened = await opening.catch(() => undefined);
   try {
-    await store?.close();
+    await opened?.close();
   } catch (error) {
-    console.warn('hearsay: the store failed to close:', error);
+    console.warn(`hearsay: the ${kind} failed to close:`, error);
   }
 }

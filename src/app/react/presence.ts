@@ -1,5 +1,5 @@
 /**
- * Presence for components. All components that use one key of one store act as one participant, so a page never sees
+ * Presence for components. All components that use one key of one space act as one participant, so a page never sees
  * itself among the others. It joins when the first of them mounts and leaves with the last.
  */
 import { useEffect, useRef, useSyncExternalStore, useCallback } from 'react';
@@ -7,8 +7,9 @@ import { toByteString } from '../../../crdts/bytes.ts';
 import { encodeValue } from '../../../crdts/types/register.ts';
 import type { Storable, Value } from '../../../crdts/value.ts';
 import { type Others, type Presence, presence } from '../documents/presence.ts';
+import type { Space } from '../../api/store/space/space-api.ts';
 import type { Store } from '../../api/store/store.ts';
-import { useStore } from './provider.ts';
+import { useData } from './provider.ts';
 
 interface Participant {
   readonly presence: Presence;
@@ -20,14 +21,14 @@ interface Participant {
 
 const NOBODY: Others<never> = new Map<string, never>();
 
-const participants = new WeakMap<Store, Map<string, Participant>>();
+const participants = new WeakMap<Space | Store, Map<string, Participant>>();
 
 /**
  * Returns the states of the other participants of `key`, by id. It is empty in the first render and on a server. With
  * `state`, they also see this page while the component is mounted. An inline object is sent only when its content changes.
  */
 export function usePresence<T extends Storable<T> = Value>(key: string, state?: T): Others<T> {
-  const store = useStore();
+  const store = useData();
   const subscribe = useCallback(
     (changed: () => void) => {
       const participant = join(store, key);
@@ -54,7 +55,7 @@ export function usePresence<T extends Storable<T> = Value>(key: string, state?: 
   return others as Others<T>;
 }
 
-function join(store: Store, key: string): Participant {
+function join(store: Space | Store, key: string): Participant {
   const byKey = participants.get(store) ?? new Map<string, Participant>();
   participants.set(store, byKey);
   const participant = byKey.get(key) ?? newParticipant(store, key);
@@ -63,20 +64,20 @@ function join(store: Store, key: string): Participant {
   return participant;
 }
 
-function newParticipant(store: Store, key: string): Participant {
+function newParticipant(store: Space | Store, key: string): Participant {
   const participant: Participant = { presence: presence(store, key), states: new Map(), others: NOBODY, userCount: 0 };
   participant.presence.subscribe((others) => (participant.others = others));
   return participant;
 }
 
-function leave(store: Store, key: string, participant: Participant): void {
+function leave(store: Space | Store, key: string, participant: Participant): void {
   if (--participant.userCount > 0) return;
   participants.get(store)?.delete(key);
   participant.presence.close();
 }
 
 /** Sets or withdraws the state of one component. */
-function share(store: Store, key: string, component: object, state: Value | undefined): void {
+function share(store: Space | Store, key: string, component: object, state: Value | undefined): void {
   const participant = participants.get(store)?.get(key);
   if (participant === undefined) return;
   const hadState = participant.states.delete(component);

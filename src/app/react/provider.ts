@@ -1,5 +1,5 @@
 /**
- * Gives a store to the components below it, and opens it if asked to.
+ * The providers, which give a store or one of its spaces to the components below them, and open it if asked to.
  *
  * Invariant: the children render only with an open store, so every hook has its data in the first render. A store that
  * must be waited for is awaited in an effect. The server and hydration therefore both render the fallback, and agree.
@@ -16,8 +16,9 @@ import {
   useState,
 } from 'react';
 import { HearsayError } from '../../../crdts/error.ts';
+import type { Space } from '../../api/store/space/space-api.ts';
 import type { Store } from '../../api/store/store.ts';
-import { Opener } from './opener.ts';
+import { type Closable, Opener } from './opener.ts';
 
 export interface StoreProviderProps {
   /**
@@ -32,7 +33,15 @@ export interface StoreProviderProps {
   readonly children?: ReactNode;
 }
 
-type Outcome = { readonly store: Store } | { readonly error: unknown };
+export interface SpaceProviderProps {
+  /** Another name unmounts the children until that space is open, so they never show or keep the last space's data. */
+  readonly name: string;
+  /** Rendered until the space is open, which does not wait for the network. Default: nothing. */
+  readonly fallback?: ReactNode;
+  readonly children?: ReactNode;
+}
+
+type Outcome<Opened> = { readonly opened: Opened } | { readonly error: unknown };
 
 /**
  * Insertion effects are the only ones that last while <Activity> hides a component. React added it in 19.2. Earlier
@@ -41,20 +50,53 @@ type Outcome = { readonly store: Store } | { readonly error: unknown };
 const CAN_HIDE = 'Activity' in React;
 
 const StoreContext = createContext<Store | null>(null);
+/** Null directly below a `StoreProvider`, even one that is inside a `SpaceProvider` of another store. */
+const SpaceContext = createContext<Space | null>(null);
 
 /** A failure to open is thrown during render, so it reaches the nearest error boundary above the provider. */
 export function StoreProvider({ store, fallback = null, children }: StoreProviderProps): ReactNode {
-  const outcome = useOutcome(store);
+  // An inline function is new in every render, so all functions in a row share one opener.
+  const external = typeof store === 'function' ? undefined : store;
+  const opener = useMemo(() => new Opener<Store>('store'), [external]);
+  const awaited = useOutcome(opener, isOpen(store) ? undefined : store);
+  const outcome = isOpen(store) ? { opened: store } : awaited;
   if (outcome === undefined) return fallback;
   if ('error' in outcome) throw outcome.error;
-  return createElement(StoreContext.Provider, { value: outcome.store }, children);
+  const inDefaultSpace = createElement(SpaceContext.Provider, { value: null }, children);
+  return createElement(StoreContext.Provider, { value: outcome.opened }, inDefaultSpace);
 }
 
-/** Returns the store of the nearest `StoreProvider`. Throws `InvalidOption` if there is none. */
+/**
+ * Opens a space of the nearest `StoreProvider`'s store, and makes the hooks below it use that space. It closes the space
+ * when it unmounts. A failure to open reaches the nearest error boundary above it.
+ */
+export function SpaceProvider({ name, fallback = null, children }: SpaceProviderProps): ReactNode {
+  const store = useStore();
+  const opener = useMemo(() => new Opener<Space>('space'), [store, name]);
+  const outcome = useOutcome(opener, () => store.space(name));
+  if (outcome === undefined) return fallback;
+  if ('error' in outcome) throw outcome.error;
+  return createElement(SpaceContext.Provider, { value: outcome.opened }, children);
+}
+
+/** Returns the store of the nearest `StoreProvider`, also below a `SpaceProvider`. Throws `InvalidOption` if there is none. */
 export function useStore(): Store {
   const store = useContext(StoreContext);
   if (store !== null) return store;
   throw new HearsayError('InvalidOption', 'The hooks of hearsay/react need a <StoreProvider> above their component.');
+}
+
+/** Returns the space of the nearest `SpaceProvider`. Throws `InvalidOption` if there is none. */
+export function useSpace(): Space {
+  const space = useContext(SpaceContext);
+  if (space !== null) return space;
+  throw new HearsayError('InvalidOption', 'useSpace() needs a <SpaceProvider> above its component.');
+}
+
+/** Returns what the hooks read and write: the nearest space, or else the store. */
+export function useData(): Space | Store {
+  const store = useStore();
+  return useContext(SpaceContext) ?? store;
 }
 
 const isOpen = (source: StoreProviderProps['store']): source is Store => {
@@ -66,22 +108,22 @@ const isOpen = (source: StoreProviderProps['store']): source is Store => {
   );
 };
 
-/** Returns undefined while the store is opening. */
-function useOutcome(source: StoreProviderProps['store']): Outcome | undefined {
-  // An inline function is new in every render, so all functions in a row share one opener.
-  const external = typeof source === 'function' ? undefined : source;
-  const opener = useMemo(() => new Opener(), [external]);
-  const [settled, setSettled] = useState<Outcome & { readonly opener: Opener }>();
+/** Returns undefined while `source` is opening. Another `opener` starts again, and never gives the result of the last. */
+function useOutcome<Opened extends Closable>(
+  opener: Opener<Opened>,
+  source: PromiseLike<Opened> | (() => PromiseLike<Opened>) | undefined,
+): Outcome<Opened> | undefined {
+  const [settled, setSettled] = useState<Outcome<Opened> & { readonly opener: Opener<Opened> }>();
   useInsertionEffect(() => (CAN_HIDE ? opener.hold() : undefined), [opener]);
   useEffect(() => {
-    if (isOpen(source)) return undefined;
+    if (source === undefined) return undefined;
     const release = opener.hold();
     let isOver = false;
-    const settle = (outcome: Outcome): void => {
+    const settle = (outcome: Outcome<Opened>): void => {
       if (!isOver) setSettled((before) => (before?.opener === opener ? before : { ...outcome, opener }));
     };
     (typeof source === 'function' ? opener.open(source) : Promise.resolve(source)).then(
-      (store) => settle({ store: store as Store }),
+      (opened) => settle({ opened: opened as Opened }),
       (error: unknown) => settle({ error }),
     );
     return () => {
@@ -89,6 +131,5 @@ function useOutcome(source: StoreProviderProps['store']): Outcome | undefined {
       release();
     };
   }, [opener]);
-  if (isOpen(source)) return { store: source };
   return settled?.opener === opener ? settled : undefined;
 }

@@ -4,7 +4,7 @@ import type { Column } from '../collections/definition.ts';
 import { type Collection, collection, type Definition, type Editable, type Fields } from '../collections/index.ts';
 import { isValid, readingOf } from '../collections/validation.ts';
 import { Draft } from './draft.ts';
-import { useStore } from './provider.ts';
+import { useData } from './provider.ts';
 import { useLive } from './use-live.ts';
 
 export interface FieldState<T> {
@@ -59,7 +59,7 @@ export function useField<F extends Fields, Name extends keyof F & string>(
   id: string,
   name: Name,
 ): FieldState<Editable<F, Name>> {
-  const store = useStore();
+  const store = useData();
   const rows = collection(store, definition) as unknown as Collection<Fields>;
   const draft = useMemo(() => new Draft(store, rows, id, name), [store, rows, id, name]);
   const shown = useLive(draft.shown);

@@ -19,7 +19,6 @@ import type { ExportOptions, RefreshOptions, SyncedOptions } from '../space/call
 import { Closing } from '../space/closing.ts';
 import type { SpaceContext } from '../space/context.ts';
 import type { Inspector } from '../space/inspector.ts';
-import type { LocalSpace } from '../space/local-space.ts';
 import { positions } from '../space/positions.ts';
 import { type Space, SpaceApi } from '../space/space-api.ts';
 import type { Demand, WritingHost } from '../space/store-host.ts';
@@ -32,7 +31,7 @@ import type { StoreStatus } from '../../types/status.ts';
 /** What the handles of one copy share. */
 export interface SharedCopy {
   readonly name: string;
-  readonly space: LocalSpace;
+  readonly space: SpaceBackend;
   /** Why the copy has ended, once it has. */
   readonly failure: HearsayError | undefined;
   /** Returns a new handle's agreed keys, locks and queues. Default: a fork of the space's feature. */
@@ -84,7 +83,7 @@ class HandleBackend implements SpaceBackend {
   }
 
   /** The shared space. Throws if this handle is closed or the copy has ended. */
-  get #open(): LocalSpace {
+  get #open(): SpaceBackend {
     this.host.checkOpen();
     return this.#copy.space;
   }
@@ -215,7 +214,7 @@ class HandleBackend implements SpaceBackend {
     for (const watch of this.#watches) watch.end();
     for (const end of this.#enders) end();
     try {
-      if (this.#copy.failure === undefined) await this.#copy.space.flush();
+      if (this.#copy.failure === undefined && !this.host.context?.isDestroyed) await this.#copy.space.flush();
     } finally {
       for (const name of this.#forwarders.keys()) this.#stopForwarding(name);
       this.#release();

@@ -1,0 +1,15 @@
+/** The named spaces of a page with `storage: 'memory'` or a `Storage` of its own. No other tab shares them. */
+import type { DeviceHome } from '../../api/store/device/connected-space.ts';
+import { type LeafSpaces, leafSpaces } from '../../api/store/device/leaf-spaces.ts';
+import { memorySpaces } from '../../api/store/device/memory-spaces.ts';
+import type { SpacesHome } from '../spaces-of-tab.ts';
+
+/** Throws `StorageClosed`. */
+export function spacesInMemory({ network, ...home }: SpacesHome, equip: DeviceHome['equip']): LeafSpaces {
+  home.space.checkOpen();
+  const storages = home.space.config.storage === 'memory' ? memorySpaces() : undefined;
+  const spaces = leafSpaces({ ...home, equip, storeNetwork: () => network }, storages);
+  // There is nothing to discover, so it cannot fail.
+  void spaces.start();
+  return spaces;
+}

@@ -1,0 +1,163 @@
+/**
+ * The named spaces during one term of the store's leader. It runs the device's list (api/store/device/), keeps the spaces
+ * loaded that any tab has open, and answers the tabs' calls.
+ *
+ * A tab may disappear without notice. So the leader calls the roll while any space is open, and releases the spaces of a
+ * tab that stays silent. Browsers delay the timers of a hidden tab, but not its messages. A tab that was only stalled
+ * answers later, and opens its spaces again.
+ */
+import { hasCode } from '../../../crdts/error.ts';
+import type { DeviceHome } from '../../api/store/device/connected-space.ts';
+import { DeviceSpaces } from '../../api/store/device/device-spaces.ts';
+import type { SpaceApi } from '../../api/store/space/space-api.ts';
+import type { DeviceSpace, DropOptions } from '../../api/types/device.ts';
+import { idle } from '../../platform/system/timers.ts';
+import type { WaitOptions } from '../../platform/system/waiters.ts';
+import { SharedNetwork } from '../../runtime/spaces/leaves/shared-network.ts';
+import { eraseSpace } from '../erase.ts';
+import { storedKeys } from '../rescue.ts';
+import { nameInSpace, spacesAmong } from '../space-names.ts';
+import type { SpacesHome } from '../spaces-of-tab.ts';
+import { bytesOf, readStored, storedSpaces } from '../stored.ts';
+import { LedCopy } from './led-copy.ts';
+import type { TabCopies } from './tab-copies.ts';
+import { Uploads } from './uploads.ts';
+
+const ROLL_CALL_MS = 10_000;
+/** A tab that has missed this many roll calls in a row is gone. */
+const MISSED_MAX = 2;
+
+export interface SpacesLeaderParts {
+  /** The store's name. */
+  readonly name: string;
+  readonly home: SpacesHome;
+  readonly copies: TabCopies;
+  /** Asks all tabs, including this one, to call `keep`. */
+  readonly callRoll: () => void;
+}
+
+interface Holder {
+  /** Releases each space that the tab has open. */
+  readonly spaces: Map<string, () => void>;
+  missedCount: number;
+}
+
+export class SpacesLeader {
+  readonly device: DeviceSpaces<LedCopy>;
+  readonly #parts: SpacesLeaderParts;
+  readonly #holders = new Map<string, Holder>();
+  readonly #homeUploads: Uploads;
+  readonly #network: SharedNetwork;
+  readonly #home: DeviceHome;
+
+  constructor(parts: SpacesLeaderParts) {
+    const { name, home } = parts;
+    const { context, emitter } = home.space;
+    this.#parts = parts;
+    this.#network = new SharedNetwork(home.network);
+    // Each tab has its own files and agreement, so the replicas need none.
+    this.#home = { ...home, network: (options) => this.#network.create(options), equip: () => ({}) };
+    this.device = new DeviceSpaces(home.space, home.signIn, {
+      load: (space, changed) => this.#load(space, changed),
+      erase: (space) => eraseSpace(nameInSpace(name, space)),
+      sizeOf: (space) => bytesOf(nameInSpace(name, space)),
+      discover: (listed) => this.#discover(listed),
+      homeFiles: () => this.#homeUploads.count,
+    });
+    const changed = (): void => this.device.recheck([]);
+    this.#homeUploads = new Uploads(name, context.space as SpaceApi, context.features.files, changed);
+    const timer = idle(setInterval(() => this.#callRoll(), ROLL_CALL_MS));
+    emitter.on('stopped', () => {
+      clearInterval(timer);
+      this.#homeUploads.close();
+    });
+  }
+
+  /** Resolves when the spaces that the list lacks have been found. */
+  async start(): Promise<void> {
+    this.#parts.callRoll();
+    await Promise.all([this.#homeUploads.recount(), this.device.start(this.#network)]);
+  }
+
+  /** Returns the user's spaces that `open({ space })` has made, and those for which a closed tab has left writes. */
+  async #discover(listed: readonly string[]): Promise<string[]> {
+    const { name, home } = this.#parts;
+    const known = new Set(listed);
+    const found = spacesAmong(name, storedKeys()).filter((space) => known.has(space));
+    for (const space of await storedSpaces(name)) {
+      if (known.has(space)) continue;
+      const { user } = await readStored(nameInSpace(name, space));
+      if (user === undefined || user === home.signIn?.status.user) found.push(space);
+    }
+    return found;
+  }
+
+  async #load(space: string, changed: () => void): Promise<LedCopy> {
+    const { name, home, copies } = this.#parts;
+    try {
+      return await LedCopy.load(copies, this.#home, space, changed);
+    } catch (error) {
+      // The `destroy` of earlier releases left the spaces behind. They must not lock out the next user.
+      const storedName = nameInSpace(name, space);
+      const isLeftOver = hasCode(error, ['UserMismatch']) && typeof home.signIn?.status.user === 'string';
+      if (!isLeftOver || (await (await readStored(storedName)).unsentCount()) > 0) throw error;
+      await eraseSpace(storedName);
+      return LedCopy.load(copies, this.#home, space, changed);
+    }
+  }
+
+  #callRoll(): void {
+    for (const [tab, holder] of this.#holders) if (holder.missedCount++ >= MISSED_MAX) this.keep(tab, []);
+    if (this.#holders.size > 0) this.#parts.callRoll();
+  }
+
+  /** Resolves when `DeviceSpaces.status` includes every file that has been stored. */
+  async recountFiles(): Promise<void> {
+    await Promise.all(
+      [this.#homeUploads, ...Array.from(this.device.loaded(), ({ uploads }) => uploads)].map((each) => each.recount()),
+    );
+  }
+
+  // ---------------------------------------------------------------- the tabs' calls
+
+  /** Resolves when the space is loaded. It stays loaded until the tab calls `keep` without it, or is gone. */
+  async open(tab: string, space: string): Promise<void> {
+    const { release } = await this.device.retain(space);
+    const holder = this.#holders.get(tab) ?? { spaces: new Map(), missedCount: 0 };
+    this.#holders.set(tab, holder);
+    holder.spaces.get(space)?.();
+    holder.spaces.set(space, release);
+  }
+
+  /** Releases the tab's other spaces. Returns those of `spaces` that it must `open`. */
+  keep(tab: string, spaces: readonly string[]): string[] {
+    const holder = this.#holders.get(tab);
+    if (holder === undefined) return [...spaces];
+    holder.missedCount = 0;
+    for (const [space, release] of holder.spaces) {
+      if (spaces.includes(space)) continue;
+      holder.spaces.delete(space);
+      release();
+    }
+    if (holder.spaces.size === 0) this.#holders.delete(tab);
+    return spaces.filter((space) => !holder.spaces.has(space));
+  }
+
+  async list(): Promise<DeviceSpace[]> {
+    await this.recountFiles();
+    return this.device.list();
+  }
+
+  async drop(space: string, options: DropOptions): Promise<void> {
+    await this.recountFiles();
+    await this.device.drop(space, options);
+    // Another user's space is in no list.
+    if (options.isForced === true && !this.device.names().includes(space))
+      await eraseSpace(nameInSpace(this.#parts.name, space));
+  }
+
+  async saved(options: WaitOptions): Promise<void> {
+    await this.recountFiles();
+    await this.device.saved(options);
+  }
+}
