@@ -16,9 +16,12 @@ const undo: (() => unknown)[] = [];
 export const later = (step: () => unknown): void => void undo.push(step);
 
 export function afterEachTidy(): void {
-  afterEach(async () => {
-    for (const step of undo.splice(0).toReversed()) await step();
-  });
+  afterEach(tidy);
+}
+
+/** Runs the cleanup steps. A file whose tests share their stores passes it to `afterAll`. */
+export async function tidy(): Promise<void> {
+  for (const step of undo.splice(0).toReversed()) await step();
 }
 
 /** A file that was being opened when its writer gave up may appear while its directory is removed. */

@@ -1,0 +1,202 @@
+/** The contract of the data API. A client's reads are asynchronous and a store's are not, so each is awaited. */
+import { expect } from 'vitest';
+import type { ExportedItem } from '../../src/api/client/index.ts';
+import { eventually } from '../support/eventually.ts';
+import { all, type Feature, failureOf, type Scene } from './feature.ts';
+
+/** Waits until this place and the witness both read `expected`. */
+async function bothRead(scene: Scene, read: (space: Scene['here']) => unknown, expected: unknown): Promise<void> {
+  for (const space of [scene.here, scene.witness])
+    await eventually(async () => expect(await read(space)).toEqual(expected));
+}
+
+const keysOf = async ({ local, remote, p }: Scene, options = {}): Promise<string[]> =>
+  local ? [...local.keys(p, options)] : (await all(remote.keys(p, options))).map(({ key }) => key);
+
+async function exported(scene: Scene): Promise<ExportedItem[]> {
+  if (scene.local) return (await all(scene.local.export({ prefix: scene.p }))) as ExportedItem[];
+  const lines = Buffer.concat(await all(await scene.admin.export(scene.p))).toString().trim().split('\n');
+  return lines.map((line) => JSON.parse(line) as ExportedItem).filter((item) => 'key' in item);
+}
+
+export const DATA: readonly Feature[] = [
+  {
+    name: 'Registers',
+    async check(scene) {
+      const { here, witness, p } = scene;
+      const value = { text: 'té/🍵', big: 2n ** 70n, when: new Date(5), bytes: Uint8Array.of(0, 255), none: null };
+      await here.register(`${p}a/../b`).set(value);
+      expect(await Promise.resolve(here.register(`${p}a/../b`).get())).toEqual(value);
+      await bothRead(scene, (space) => space.register(`${p}a/../b`).get(), value);
+      await witness.register(`${p}a/../b`).set(2);
+      await bothRead(scene, (space) => space.register(`${p}a/../b`).conflicts(), [2]);
+      await here.register(`${p}a/../b`).delete();
+      await bothRead(scene, (space) => space.register(`${p}a/../b`).get(), undefined);
+      expect(await failureOf(() => here.register(p).set((() => {}) as never))).toBe('InvalidValue');
+      expect(await failureOf(() => here.register('k'.repeat(5_000)).set(1))).toBe('KeyTooLong');
+    },
+  },
+  {
+    name: 'Counters and flags',
+    async check(scene) {
+      const { here, witness, p } = scene;
+      await Promise.all([here.counter(p).add(5), witness.counter(p).subtract(2), here.flag(p).enable()]);
+      await bothRead(scene, (space) => Promise.all([space.counter(p).get(), space.flag(p).get()]), [3, true]);
+      await Promise.all([here.counter(p).reset(), here.flag(p).disable()]);
+      await bothRead(scene, (space) => Promise.all([space.counter(p).exact(), space.flag(p).get()]), [0n, false]);
+    },
+  },
+  {
+    name: 'Sets',
+    async check(scene) {
+      const { here, witness, p } = scene;
+      await Promise.all([here.set(p).add('a'), here.set(p).add('b'), witness.set(p).add('c')]);
+      await here.set(p).remove('a');
+      await bothRead(scene, (space) => all(space.set(p).values()), ['b', 'c']);
+      await here.set(p).clear();
+      await bothRead(scene, (space) => space.set(p).has('c'), false);
+    },
+  },
+  {
+    name: 'Maps',
+    async check(scene) {
+      const { here, witness, p } = scene;
+      await Promise.all([here.map(p).set('title', 'Tea'), witness.map(p).set('done', true)]);
+      await here.map(p).field('stats').map().field('votes').counter().add(2);
+      await bothRead(scene, (space) => space.map(p).toObject(), { title: 'Tea', done: true, stats: { votes: 2 } });
+      await here.map(p).delete('stats');
+      await bothRead(scene, (space) => space.map(p).toObject(), { title: 'Tea', done: true });
+    },
+  },
+  {
+    name: 'Lists',
+    async check({ here, remote, witness, p }) {
+      for (const value of 'abc') await here.list(p).push(value);
+      await here.list(p).insert(1, 'x');
+      await here.list(p).move(0, 3);
+      await here.list(p).delete(1);
+      expect(remote ? await remote.list(p).get() : [...here.list(p)]).toEqual(['x', 'c', 'a']);
+      await eventually(() => expect([...witness.list(p)]).toEqual(['x', 'c', 'a']));
+    },
+  },
+  {
+    name: 'Listing and deleting keys',
+    async check(scene) {
+      const { here, remote, witness, p } = scene;
+      for (const name of 'cab') await here.register(p + name).set(name);
+      await here.counter(`${p}b`).add(1);
+      await (remote ? remote.key(`${p}b`).delete() : here.delete(`${p}b`));
+      expect(await keysOf(scene)).toEqual([`${p}a`, `${p}c`]);
+      expect(await keysOf(scene, { reverse: true, limit: 1 })).toEqual([`${p}c`]);
+      const items = remote ? await all(remote.keys(p, { hasValues: true })) : [...here.scan(p)];
+      expect(items.map(({ value }) => value)).toEqual(['a', 'c']);
+      await eventually(() => expect([...witness.keys(p)]).toEqual([`${p}a`, `${p}c`]));
+    },
+  },
+  {
+    name: 'Batches',
+    gaps: [
+      {
+        where: ({ kind }) => kind === 'client',
+        reason: 'Each request writes one key. With an admin token, `import` writes several keys in one batch.',
+        instead: 'InvalidOption',
+      },
+    ],
+    async check(scene) {
+      const { here, p } = scene;
+      await here.batch(() => [here.register(p).set(1), here.counter(p).add(Number(here.register(p).get()))]);
+      const failing = (): unknown => here.batch(() => [here.counter(p).add(5), here.register('').set(1)]);
+      expect(await failureOf(failing)).toBe('KeyEmpty');
+      await bothRead(scene, (space) => [space.register(p).get(), space.counter(p).get()], [1, 1]);
+    },
+  },
+  {
+    name: 'Watches',
+    async check({ here, witness, p }) {
+      const next = async (since: string, isLast: (item: Record<string, unknown>) => boolean) => {
+        const items: Record<string, unknown>[] = [];
+        for await (const item of here.watch(p, { since })) {
+          if (items.push({ ...item }) && isLast({ ...item })) break;
+        }
+        return items;
+      };
+      await here.register(`${p}a`).set(1);
+      const listed = await next('start', ({ type, event }) => (event ?? type) === 'listing-ends');
+      expect(listed.filter(({ key }) => key)).toMatchObject([{ key: `${p}a`, value: 1 }]);
+      const changes = next(listed.at(-1)?.['clock'] as string, ({ key }) => key === `${p}b`);
+      await witness.register(`${p}b`).set(2);
+      expect((await changes).at(-1)).toMatchObject({ type: 'register', isPresent: true, value: 2 });
+    },
+  },
+  {
+    name: 'Expiry',
+    async check(scene) {
+      const { here, p } = scene;
+      await here.register(`${p}brief`).set(1, { ttlMs: 30 });
+      await here.register(`${p}lasting`).set(2, { ttlMs: 3_600_000 });
+      const read = (space: Scene['here']) => Promise.all(['brief', 'lasting'].map((name) => space.register(p + name).get()));
+      await bothRead(scene, read, [undefined, 2]);
+    },
+  },
+  {
+    name: 'Quorums',
+    async check({ here, remote, witness, p }) {
+      const write = (w: 'all' | 9) => (remote ? remote.register(p).set(w, { w }) : here.with({ w }).register(p).set(w));
+      expect((await write('all')).acknowledged).toContain(witness.status().node);
+      expect(witness.register(p).get()).toBe('all');
+      await witness.register(p).set('newer');
+      if (!remote) await here.refresh(p, { r: 'all' });
+      expect(remote ? await remote.register(p).get({ r: 'all' }) : here.register(p).get()).toBe('newer');
+      expect(await failureOf(() => write(9))).toBe('QuorumImpossible');
+    },
+  },
+  {
+    name: 'Sessions',
+    async check({ here, remote, witness, p }) {
+      const there = await witness.session();
+      await there.counter(p).add(1);
+      const token = await there.token();
+      const session = remote ? remote.session(token) : await here.session({ token });
+      expect(await session.counter(p).get()).toBe(1);
+      await session.counter(p).add(1);
+      const back = typeof session.token === 'function' ? await session.token() : session.token;
+      expect((await witness.session({ token: back })).counter(p).get()).toBe(2);
+    },
+  },
+  {
+    name: 'Export and import',
+    async check(scene) {
+      const { here, p } = scene;
+      await here.map(`${p}m`).set('a', 1n);
+      await here.counter(`${p}n`).add(3);
+      const items = await exported(scene);
+      await here.map(`${p}m`).clear();
+      for (const _ of ['once', 'again']) await (scene.local ?? scene.admin).import(items as never);
+      const read = (space: Scene['here']) => Promise.all([space.map(`${p}m`).toObject(), space.counter(`${p}n`).get()]);
+      await bothRead(scene, read, [{ a: 1n }, 3]);
+    },
+  },
+  {
+    name: 'Backups',
+    gaps: [
+      {
+        where: ({ kind }) => kind === 'page',
+        reason: 'A page cannot restore one. Use `export()`, or back up a member.',
+        instead: 'NotInBrowser',
+      },
+    ],
+    async check(scene) {
+      await scene.here.register(scene.p).set(`kept ${scene.p}`);
+      const chunks = await all(scene.local ? scene.local.backup() : await scene.admin.backup());
+      expect(Buffer.concat(chunks).includes(`kept ${scene.p}`)).toBe(true);
+    },
+  },
+  {
+    name: 'Explaining a value',
+    async check(scene) {
+      const { dots } = await scene.here.register(scene.p).set(1);
+      const explanation = await (scene.local?.inspect() ?? scene.remote!).explain(scene.p);
+      expect(JSON.stringify(explanation)).toContain(dots[0]?.split(':')[0]);
+    },
+  },
+];
