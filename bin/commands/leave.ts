@@ -1,29 +1,21 @@
 /**
  * `hearsay leave`: makes a node hand over its data and leave its cluster.
  *
- * Moving spaces can take hours, so with spaces the node gets nearly unlimited time. This command watches the progress,
- * and cancels the request if there is none. The node then takes its slots back.
+ * That can take hours, so this command shows the progress. The node itself gives up when nothing moves.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { Client, SpacesSummary } from '../../src/api/client/index.ts';
+import { type Client, ClientError, type Status } from '../../src/api/client/index.ts';
 import { connect } from '../client.ts';
 import { EXIT, Failure } from '../failure.ts';
-import { secondsText } from '../format.ts';
 import { note, printJson } from '../output.ts';
 import type { NodeOptions } from '../source.ts';
-import { moveCountOf, spacesProblemLines } from '../spaces-text.ts';
-import { MoveProgress, POLL_MS, statusWithSpaces } from './placement.ts';
+import { spacesProblemLines } from '../spaces-text.ts';
+import { MoveProgress, POLL_MS } from './placement.ts';
 
 export interface LeaveOptions extends NodeOptions {
-  /** ms */
+  /** ms. Default: no limit while data moves. */
   readonly timeout?: number;
 }
-
-const TIMEOUT_MS_DEFAULT = 30_000;
-/** The longest that the HTTP API allows. */
-const HAND_OVER_MS = 7 * 86_400_000;
-/** A large space shows no progress until it has arrived whole, so moves that are not stuck get at least this long. */
-const MOVE_MS = 30 * 60_000;
 
 export async function leave({ json, timeout, ...options }: LeaveOptions): Promise<void> {
   const client = connect(options);
@@ -33,56 +25,39 @@ export async function leave({ json, timeout, ...options }: LeaveOptions): Promis
     const hint = 'Stop the node instead. Its directory holds the only copy of the data.';
     throw new Failure(EXIT.failed, 'LeaveFailed', text, { hint });
   }
-  const answer = await (spaces === undefined ? client.leave({ timeoutMs: timeout }) : handOver(client, json, timeout));
+  const answer = await handOver(client, json, timeout);
   if (json) return printJson(answer);
   const rest = spaces === undefined ? 'Its data stays in its directory.' : 'Other members hold its spaces.';
   note(`The node has left the cluster and is exiting. ${rest} It rejoins if you start it again.`);
 }
 
-async function handOver(client: Client, isJson = false, timeoutMs = TIMEOUT_MS_DEFAULT): Promise<object> {
+async function handOver(client: Client, isJson = false, timeoutMs?: number): Promise<object> {
   const ending = new AbortController();
   const { signal } = ending;
   using progress = new MoveProgress('leave', isJson);
+  let last: Status | undefined;
+  const watch = async (): Promise<never> => {
+    for (;;) {
+      await sleep(POLL_MS, undefined, { signal });
+      // A node that has left stops answering, which the other request reports.
+      const status = await client.status({ signal }).catch(() => undefined);
+      signal.throwIfAborted();
+      if (status !== undefined) progress.show((last = status), unsentCountOf(status));
+    }
+  };
   try {
-    return await Promise.race([
-      client.leave({ timeoutMs: HAND_OVER_MS, signal }),
-      stall(client, progress, timeoutMs, signal),
-    ]);
+    return await Promise.race([client.leave({ timeoutMs, signal }), watch()]);
   } catch (error) {
-    // The usual hint, to wait longer, does not help if too few members would remain.
-    const { code, message } = error as Failure;
-    throw code === 'LeaveFailed' && !(error instanceof Failure)
-      ? new Failure(EXIT.failed, code, message, { cause: error })
-      : error;
+    if (!(error instanceof ClientError) || error.code !== 'LeaveFailed') throw error;
+    const [problem] = last === undefined ? [] : spacesProblemLines(last);
+    // The usual hint, to wait longer, helps only after a timeout that the user gave.
+    if (problem === undefined && timeoutMs !== undefined && 'timeoutMs' in error.facts) throw error;
+    throw new Failure(EXIT.failed, error.code, error.message, { hint: problem ?? 'See: hearsay status', cause: error });
   } finally {
     ending.abort();
   }
 }
 
-/** Shows the progress, and rejects once there has been none for too long. */
-async function stall(client: Client, progress: MoveProgress, timeoutMs: number, signal: AbortSignal): Promise<never> {
-  let [state, sinceMs] = ['', performance.now()];
-  for (;;) {
-    await sleep(POLL_MS, undefined, { signal });
-    // A node that has left stops answering, which the other request reports.
-    const status = await statusWithSpaces(client, signal).catch(() => undefined);
-    signal.throwIfAborted();
-    if (status !== undefined) {
-      progress.show(status);
-      const next = [moveCountOf(status.spaces), status.spaces.local.guests].join();
-      if (next !== state) [state, sinceMs] = [next, performance.now()];
-    }
-    const limitMs = status !== undefined && isMoving(status.spaces) ? Math.max(timeoutMs, MOVE_MS) : timeoutMs;
-    if (performance.now() - sinceMs < limitMs) continue;
-    const [hint = 'See: hearsay placement, and hearsay status'] =
-      status === undefined ? [] : spacesProblemLines(status);
-    const text = `The hand-over made no progress for ${secondsText(limitMs / 1_000)}. The node stays a member.`;
-    throw new Failure(EXIT.failed, 'LeaveFailed', text, { hint });
-  }
-}
-
-/** Whether work is left, and none of it waits for an unreachable member. */
-function isMoving({ moves, members, local }: SpacesSummary): boolean {
-  if (moves.length > 0) return moves.every(({ stuckSlots }) => stuckSlots === 0);
-  return local.guests > 0 && members.every(({ isReachable }) => isReachable);
-}
+/** The events of the default space that the furthest member lacks. */
+const unsentCountOf = ({ links }: Status): number =>
+  Math.max(0, ...links.map(({ role, eventsToSend }) => (role === 'member' ? eventsToSend : 0)));

@@ -8,7 +8,7 @@ import { namerOf } from '../format.ts';
 import { note, oneLine, paint, print, printJson, table } from '../output.ts';
 import { Progress } from '../progress.ts';
 import type { NodeOptions } from '../source.ts';
-import { moveCountOf, spacesFacts, spacesProblemLines, unfinishedText } from '../spaces-text.ts';
+import { counted, moveCountOf, spacesFacts, spacesProblemLines, unfinishedText } from '../spaces-text.ts';
 
 export interface PlacementOptions extends NodeOptions {
   readonly wait?: boolean;
@@ -72,13 +72,16 @@ export class MoveProgress implements Disposable {
     this.#isQuiet = isQuiet;
   }
 
-  show(status: StatusWithSpaces): void {
-    const left = moveCountOf(status.spaces) + status.spaces.local.guests;
+  /** `unsentCount` is the number of other writes that are left to hand over. */
+  show(status: Status, unsentCount = 0): void {
+    const { spaces } = status;
+    const left = unsentCount + (spaces === undefined ? 0 : moveCountOf(spaces) + spaces.local.guests);
+    const rest = unsentCount > 0 ? `${counted(unsentCount, 'write')} left to hand over` : 'finishing';
     this.#total = Math.max(this.#total, left);
     this.#bar.show(this.#total - left, this.#total);
     if (this.#isQuiet || performance.now() - this.#lineMs < LINE_MS) return;
     this.#lineMs = performance.now();
-    if (process.stderr.isTTY !== true) note(`${this.#label}: ${unfinishedText(status.spaces) ?? 'finishing'}`);
+    if (process.stderr.isTTY !== true) note(`${this.#label}: ${(spaces && unfinishedText(spaces)) ?? rest}`);
     const [problem = ''] = spacesProblemLines(status);
     if (problem === this.#reportedProblem) return;
     this.#reportedProblem = problem;

@@ -1,4 +1,4 @@
-/** Changing the number of copies, and zones and weights, on members in this process. */
+/** Changing the number of copies, zones and weights, and the progress of leaving, on members in this process. */
 import { expect, test } from 'vitest';
 import { Client } from '../../src/api/client/index.ts';
 import { spacesProblemsOf } from '../../src/api/diagnosis/spaces.ts';
@@ -6,6 +6,7 @@ import { decodeAnswer, encodeAnswer } from '../../src/core/protocol/space-preamb
 import type { CopyCount, HolderEntry } from '../../src/core/protocol/spaces.ts';
 import { Quorums } from '../../src/core/spaces/holder-list.ts';
 import type { Store } from '../../src/index.ts';
+import { type Departure, LeaveProgress } from '../../src/runtime/spaces/leave-watch.ts';
 import { eventually } from '../support/eventually.ts';
 import { allSettled, holdersOf, openCluster, openMember, spacesOption } from '../support/spaces.ts';
 import { afterEachTidy, openStore, temporaryDir } from '../support/stores.ts';
@@ -84,6 +85,35 @@ test('a leaf computes the same quorums as its holder, and gets the old form unle
     return theirs.list.every(({ copies }) => copies === undefined);
   });
   expect(isPlain).toEqual([false, true, false]);
+});
+
+test('a departure goes on while slots, guest copies, events or bytes move, and ends 30 s after they stop', () => {
+  const moveOf = (waitsFor: string) => ({ node: 'self', waitsFor: [waitsFor] });
+  const members = [
+    { node: 'up', isReachable: true },
+    { node: 'down', isReachable: false },
+  ];
+  const state = (moves: object[], guests: number, eventsToSend = 0, bytesSent = 0) =>
+    ({
+      node: 'self',
+      links: [{ link: 1, role: 'member', eventsToSend, bytesSent }],
+      placement: { members, moves, local: { guests } },
+    }) as unknown as Departure;
+  /** The second at which the departure fails. The state stops changing after 100 s. */
+  const endOf = (at: (second: number) => Departure): number => {
+    const progress = new LeaveProgress(30_000, 0);
+    let second = 0;
+    while (progress.sample(at(Math.min(second, 100)), 1_000 * second) === undefined) second++;
+    return second;
+  };
+  expect(endOf((s) => state(Array<object>(101 - s).fill(moveOf('down')), s))).toBe(130);
+  expect(endOf((s) => state([], 101 - s))).toBe(130);
+  expect(endOf((s) => state([], 0, 101 - s))).toBe(130);
+  expect(endOf((s) => state([], 0, 1, s * 100_000))).toBe(130);
+  // Neither a growing backlog nor heartbeats are progress.
+  expect(endOf((s) => state([], 0, 1 + s, s * 100))).toBe(30);
+  // One large space may take long.
+  expect(endOf(() => state([moveOf('up')], 0))).toBe(30 * 60);
 });
 
 test('members agree on zones and weights, keep them over a restart, and follow new values', async () => {

@@ -87,7 +87,7 @@ const AGREEMENT_MS = 30_000;
 const METRICS_BYTES_MAX = 8 * 2 ** 20;
 
 /** The same as the library's default. */
-const LEAVE_TIMEOUT_MS = 30_000;
+const LEAVE_WAIT_MS = 7 * 86_400_000;
 
 export class Client extends RemoteSpace {
   /** Enables, lists and deletes named spaces. */
@@ -208,17 +208,14 @@ export class Client extends RemoteSpace {
   }
 
   /**
-   * Makes the node leave its cluster. Resolves once the other members have all its data. The node then stops. Throws
-   * `InvalidOption` if the client has several URLs.
+   * Makes the node leave its cluster. Resolves once the other members have all its data. The node then stops. Without
+   * `timeoutMs`, it waits for as long as data moves. Throws `InvalidOption` if the client has several URLs.
    */
-  leave({
-    timeoutMs = LEAVE_TIMEOUT_MS,
-    signal,
-  }: CallOptions & { readonly timeoutMs?: number | undefined } = {}): Promise<{
+  leave({ timeoutMs, signal }: CallOptions & { readonly timeoutMs?: number | undefined } = {}): Promise<{
     readonly node: string;
     readonly status: string;
   }> {
-    return this.#ask('POST', '/v1/leave', { body: { timeoutMs }, waitMs: timeoutMs, signal });
+    return this.#ask('POST', '/v1/leave', { body: { timeoutMs }, waitMs: timeoutMs ?? LEAVE_WAIT_MS, signal });
   }
 
   /** Returns a URL from which a browser can download a full backup without a token. It works once, within a minute. */

@@ -130,7 +130,8 @@ export class Operator implements AgreementOperator {
     return answer && 'revision' in answer ? answer.revision : 0;
   }
 
-  async #handOver({ timeoutMs = LEAVE_MS, signal }: WaitOptions): Promise<WaitOptions> {
+  async #handOver(options: WaitOptions): Promise<WaitOptions> {
+    const { timeoutMs = LEAVE_MS, signal } = options;
     const endMs = performance.now() + timeoutMs;
     const timeout = AbortSignal.timeout(Math.min(Math.ceil(timeoutMs), 2 ** 31 - 1));
     const either = signal === undefined ? timeout : AbortSignal.any([signal, timeout]);
@@ -152,6 +153,7 @@ export class Operator implements AgreementOperator {
     const voters = state.status().voters.length;
     if (voters < voterCount)
       this.#logger.warn({ voters }, 'fewer voters remain; add a member and name it with "hearsay agreement voters"');
+    if (options.timeoutMs === undefined) return options;
     return { signal, timeoutMs: Math.max(1, Math.round(endMs - performance.now())) };
   }
 

@@ -27,7 +27,7 @@ const LANE = { byte: SPACES_BYTE, flag: 'readsSpaces' } as const;
 /** Lane messages that may arrive while the runtime is imported. A peer sends 192 KiB before it needs an answer. */
 const EARLY_BYTES_MAX = 16 * 1024 * 1024;
 const MESSAGE_BYTES = 100;
-/** The default time for `enable`, `leave` and each read of a backup. */
+/** The default time for `enable` and for each read of a backup. */
 export const SLOW_TIMEOUT_MS = 30_000;
 /** A condition that is waited for is checked at intervals that double up to this. */
 const POLL_MS_MAX = 50;
