@@ -135,9 +135,8 @@ function featuresOf(
   space: string | undefined,
 ): Omit<StoreFeatures, 'spaces'> {
   return {
-    // Files belong to the default space.
-    files: space === undefined ? { name, hash: sha256, dial } : undefined,
-    agreement: pageAgreement({ context, name, isInSpace: space !== undefined, dial }),
+    files: { name, hash: sha256, dial, space },
+    agreement: pageAgreement({ context, name, dial }),
   };
 }
 

@@ -142,7 +142,8 @@ export const APP: readonly Feature[] = [
       const outcome = await failureOf(() => here.register(p).set('bad'));
       expect(outcome).toBe(remote ? 'WriteRefused' : 'no error');
       if (!remote) expect(await refusalOf(here, p)).toMatchObject({ value: 'bad', reason: REASON });
-      for (const space of [here, witness]) await eventually(async () => expect(await Promise.resolve(space.register(p).get())).toBe('good'));
+      for (const space of [here, witness])
+        await eventually(async () => expect(await Promise.resolve(space.register(p).get())).toBe('good'));
     },
   },
   {

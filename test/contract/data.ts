@@ -15,7 +15,10 @@ const keysOf = async ({ local, remote, p }: Scene, options = {}): Promise<string
 
 async function exported(scene: Scene): Promise<ExportedItem[]> {
   if (scene.local) return (await all(scene.local.export({ prefix: scene.p }))) as ExportedItem[];
-  const lines = Buffer.concat(await all(await scene.admin.export(scene.p))).toString().trim().split('\n');
+  const lines = Buffer.concat(await all(await scene.admin.export(scene.p)))
+    .toString()
+    .trim()
+    .split('\n');
   return lines.map((line) => JSON.parse(line) as ExportedItem).filter((item) => 'key' in item);
 }
 
@@ -134,7 +137,8 @@ export const DATA: readonly Feature[] = [
       const { here, p } = scene;
       await here.register(`${p}brief`).set(1, { ttlMs: 30 });
       await here.register(`${p}lasting`).set(2, { ttlMs: 3_600_000 });
-      const read = (space: Scene['here']) => Promise.all(['brief', 'lasting'].map((name) => space.register(p + name).get()));
+      const read = (space: Scene['here']) =>
+        Promise.all(['brief', 'lasting'].map((name) => space.register(p + name).get()));
       await bothRead(scene, read, [undefined, 2]);
     },
   },

@@ -100,15 +100,27 @@ const remote = (name: string, what: string, isInSpace: boolean): Place => ({
 
 export const PLACES: readonly Place[] = [
   local('member', 'member', 'The store of a member.', false, async ({ holder }) => holder),
-  local('member', "member's space", '`store.space(name)` on a member that holds the space.', true, ({ holder }) => holder.space(SPACE)),
+  local('member', "member's space", '`store.space(name)` on a member that holds the space.', true, ({ holder }) =>
+    holder.space(SPACE),
+  ),
   local('member', 'guest copy', '`store.space(name)` on any other member.', true, ({ guest }) => guest.space(SPACE)),
   local('leaf', 'leaf', 'The store of a leaf in Node.', false, leaf),
-  local('leaf', "leaf's space", '`store.space(name)` on such a leaf.', true, async (cluster) => (await leaf(cluster)).space(SPACE)),
-  local('leaf', 'leaf of a space', 'A leaf that was opened with the option `space`.', true, (cluster) => leaf(cluster, { space: SPACE })),
-  local('page', 'leader tab', 'The store of a page, in the tab that has the connections.', false, (cluster) => tabs(cluster, 1)),
+  local('leaf', "leaf's space", '`store.space(name)` on such a leaf.', true, async (cluster) =>
+    (await leaf(cluster)).space(SPACE),
+  ),
+  local('leaf', 'leaf of a space', 'A leaf that was opened with the option `space`.', true, (cluster) =>
+    leaf(cluster, { space: SPACE }),
+  ),
+  local('page', 'leader tab', 'The store of a page, in the tab that has the connections.', false, (cluster) =>
+    tabs(cluster, 1),
+  ),
   local('page', 'follower tab', 'The store of a page, in any other tab.', false, (cluster) => tabs(cluster, 2)),
-  local('page', "leader's space", '`store.space(name)` in the leader tab.', true, async (cluster) => (await tabs(cluster, 1)).space(SPACE)),
-  local('page', "follower's space", '`store.space(name)` in a follower tab.', true, async (cluster) => (await tabs(cluster, 2)).space(SPACE)),
+  local('page', "leader's space", '`store.space(name)` in the leader tab.', true, async (cluster) =>
+    (await tabs(cluster, 1)).space(SPACE),
+  ),
+  local('page', "follower's space", '`store.space(name)` in a follower tab.', true, async (cluster) =>
+    (await tabs(cluster, 2)).space(SPACE),
+  ),
   remote('client', 'A `Client` of `hearsay/client`.', false),
   remote("client's space", '`client.space(name)`.', true),
 ];

@@ -4,7 +4,8 @@ import type { Place } from './places.ts';
 
 function tableOf([head, ...rows]: readonly (readonly string[])[]): string {
   const widths = head!.map((title, at) => Math.max(title.length, ...rows.map((row) => row[at]!.length)));
-  const lineOf = (cells: readonly string[]): string => `| ${cells.map((cell, at) => cell.padEnd(widths[at]!)).join(' | ')} |`;
+  const lineOf = (cells: readonly string[]): string =>
+    `| ${cells.map((cell, at) => cell.padEnd(widths[at]!)).join(' | ')} |`;
   return [head!, widths.map((width) => '-'.repeat(width)), ...rows].map(lineOf).join('\n');
 }
 
@@ -15,7 +16,10 @@ export function supportPage(features: readonly Feature[], places: readonly Place
     return gap === undefined ? '✓' : `no (${gaps.indexOf(gap) + 1})`;
   };
   const rows = features.map((feature) => [feature.name, ...places.map((place) => cellOf(feature, place))]);
-  const notes = gaps.map(({ reason, instead }, at) => `${at + 1}. ${reason}${typeof instead === 'string' ? ` The call throws \`${instead}\`.` : ''}`);
+  const notes = gaps.map(
+    ({ reason, instead }, at) =>
+      `${at + 1}. ${reason}${typeof instead === 'string' ? ` The call throws \`${instead}\`.` : ''}`,
+  );
   return `# What works where
 
 One suite, [test/contract](../../test/contract/contract.test.ts), tests every cell of this table and generates this page.

@@ -235,7 +235,12 @@ describe('[FILES] the contents in a space', () => {
       await uploadWithoutCommit(space, 'b', abandoned);
       for (const bytes of [replaced, BYTES]) await filesOf(space).put('a', bytes);
     });
-    console.log(await hasChunkOf(store, abandoned),await hasChunkOf(store, BYTES), await inSpace(store,'a',fileRecordsIn),(await buffer(store.backup())).length);
+    console.log(
+      await hasChunkOf(store, abandoned),
+      await hasChunkOf(store, BYTES),
+      await inSpace(store, 'a', fileRecordsIn),
+      (await buffer(store.backup())).length,
+    );
     for (const bytes of [replaced, abandoned])
       await eventually(async () => expect(await hasChunkOf(store, bytes)).toBe(false));
     expect(await inSpace(store, 'a', fileRecordsIn)).toHaveLength(RECORDS);

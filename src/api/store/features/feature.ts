@@ -8,7 +8,6 @@
  * (space/context.ts).
  */
 import type { Path } from '../../../../crdts/path.ts';
-import type { Grant } from '../../../core/cluster/grants.ts';
 import type { FileAnswer, FileRequest } from '../../../core/protocol/files.ts';
 import type { Connection, DialOnce } from '../../../platform/transport/contract.ts';
 import type { SealSelf } from '../../../platform/transport/seal-dialer.ts';

@@ -90,7 +90,7 @@ class HandleBackend implements SpaceBackend {
 
   get agreement(): AgreementCalls {
     const copy = this.#copy;
-    this.#agreement ??= copy.coordinate?.() ?? copy.space.context.features.agreement!.fork();
+    this.#agreement ??= copy.coordinate?.() ?? this.host.context!.features.agreement!.fork();
     if (this.host.isClosed) void this.#agreement.release();
     return this.#agreement;
   }
