@@ -1,9 +1,9 @@
-/** Measures the data under some key prefixes, as a quota counts it (rules/quota.ts). It is not a snapshot. */
+/** Measures the data under some key prefixes, as a quota counts it (record-bytes.ts). It is not a snapshot. */
 import { PATHS_END } from '../../../crdts/engine.ts';
 import { endOfName, endOfPrefix, keysPrefix, type Path } from '../../../crdts/path.ts';
 import { isPresent } from '../../../crdts/handles.ts';
 import { eitherOf } from '../cluster/prefixes.ts';
-import { bytesOf } from '../replica/rules/quota.ts';
+import { bytesOf } from './record-bytes.ts';
 import type { Subject } from './subject.ts';
 
 export interface Size {

@@ -11,7 +11,7 @@ import { endOfPrefix, type Path } from '../../../crdts/path.ts';
 import type { Row } from '../../../crdts/record.ts';
 import type { OrderedStore } from '../../../crdts/store.ts';
 import { FILE_CONTENTS, FILE_HEADERS } from '../replica/expiry.ts';
-import { describedBytesOf } from '../replica/rules/quota.ts';
+import { describedBytesOf } from '../inspect/record-bytes.ts';
 
 /** A wall-clock time in decimal, or `Infinity`. */
 const DUE_KEY = 'h\0\0f';

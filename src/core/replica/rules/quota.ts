@@ -1,38 +1,17 @@
 /**
- * Measures the data under the prefixes that a token may write, for the token's `quotaBytes`. Each live value counts
- * with its path and its payload, whoever wrote it. The description of a file also counts with the file's size.
- * Tombstones do not count.
+ * Measures the data under the prefixes that a token may write, for the token's `quotaBytes`. Each value counts,
+ * whoever wrote it (inspect/record-bytes.ts).
  *
  * A prefix is scanned when a token first writes under it. From then on its size follows the changes.
  */
 import type { Engine } from '../../../../crdts/engine.ts';
-import { endOfName, endOfPrefix, keysPrefix, type Path, typeOf } from '../../../../crdts/path.ts';
+import { endOfPrefix, keysPrefix, type Path } from '../../../../crdts/path.ts';
 import type { Entry } from '../../../../crdts/record.ts';
-import { decodeValue } from '../../../../crdts/types/register.ts';
 import type { Grant } from '../../cluster/grants.ts';
-import { descriptionIn } from '../../protocol/files.ts';
+import { bytesOf } from '../../inspect/record-bytes.ts';
 
 /** Prefixes whose size is remembered. Beyond this, all are forgotten and scanned again when needed. */
 const PREFIXES_MAX = 20_000;
-
-/** The ids of a description alone have this many bytes, so a shorter value need not be decoded. */
-const DESCRIPTION_BYTES_MIN = 96;
-
-export function bytesOf(path: Path, entries: readonly Entry[]): number {
-  let bytes = 0;
-  for (const { kind, body } of entries)
-    if (kind === 'live') bytes += path.length + body.length + (describedBytesOf(path, body) ?? 0);
-  return bytes;
-}
-
-/**
- * The size of the file that a value describes, if any. The sweeper frees contents whose description is gone or understates
- * their size (files/use.ts).
- */
-export function describedBytesOf(path: Path, body: Uint8Array): number | undefined {
-  if (body.length < DESCRIPTION_BYTES_MIN || endOfName(path, 0) !== path.length - 1) return undefined;
-  return typeOf(path) === 'register' ? descriptionIn(decodeValue(body))?.size : undefined;
-}
 
 export class Usage {
   readonly #engine: Engine;

@@ -25,7 +25,8 @@ import { DocumentBarriers } from './document-barriers.ts';
 import { LinkGate } from './gate.ts';
 import { isNote, Notes, type Write } from './notes.ts';
 import { Notices } from './notices.ts';
-import { bytesOf, Usage } from './quota.ts';
+import { bytesOf } from '../../inspect/record-bytes.ts';
+import { Usage } from './quota.ts';
 import { readerOf, READS_MAX, type RecordSource, type StoredRecord } from './reader.ts';
 import {
   type AnyRule,
