@@ -21,7 +21,6 @@ const app = {
 };
 
 export type App = typeof app;
-Object.assign(globalThis, { app });
 
 /** Each team's list suspends once, like a lazy component. */
 const pauses = new Map<string, Promise<unknown>>();
@@ -64,6 +63,8 @@ const { user, token } = JSON.parse(localStorage.getItem('session') ?? '{}') as {
 const openStore = async (): Promise<Store> =>
   (await open({ join: [location.origin], user, token: () => token ?? null })) as unknown as Store;
 
+export function start(): void {
+Object.assign(globalThis, { app });
 createRoot(document.body.appendChild(document.createElement('main'))).render(
   <StrictMode>
     <Boundary>
@@ -75,3 +76,4 @@ createRoot(document.body.appendChild(document.createElement('main'))).render(
     </Boundary>
   </StrictMode>,
 );
+}
