@@ -49,6 +49,7 @@ export async function open(options: OpenOptions): Promise<Store> {
   const token = options.token ?? (await invited(name, join));
   const { config, seal } = await configured({ ...options, token });
   const { storage } = config;
+  const platform = config.journal ? { ...PAGE, makeRole: (await import('./journal.ts')).roleWithJournal } : PAGE;
   const user = config.user ?? config.token?.claims.user;
   // JSON omits a function.
   const own = JSON.stringify({ token, renews: fetchToken && true, user, join: join?.length === 0 ? undefined : join });
@@ -77,7 +78,7 @@ export async function open(options: OpenOptions): Promise<Store> {
       ...parts,
       config: { ...config, fetchToken: seal && renews && relay ? relay(seal) : fetchToken },
       storage: kept,
-      platform: { ...PAGE, warn },
+      platform: { ...platform, warn },
       leafSpace: isBound ? await (await import('./space.ts')).leafSpaceOf(config.space, kept) : null,
       SignIn: seal?.SignIn,
       equip: (local, signIn) => {
@@ -93,8 +94,7 @@ export async function open(options: OpenOptions): Promise<Store> {
         const services = servicesOf(seal);
         return {
           ...services,
-          network: (options) =>
-            (home = { space: local, platform: PAGE, signIn, network: services.network(options) }).network,
+          network: (options) => (home = { space: local, platform, signIn, network: services.network(options) }).network,
           destroy: (parts, how) => services.destroy({ ...parts, spaces: inMemory?.device }, how),
           features: {
             ...featuresOf(local.context, dial, storage === null && storedName, space),

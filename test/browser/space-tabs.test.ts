@@ -298,3 +298,19 @@ describe('destroy and the databases of open({ space })', () => {
     await until(() => store.status().state === 'closed');
   });
 });
+
+test('the option journal applies in a page and its spaces, and a page without it erases the journal', async () => {
+  const { token, newTab } = await setUp();
+  const replacedIn = async (data: Pick<Store, 'inspect'>): Promise<number | undefined> =>
+    (await data.inspect().explain('a/k')).items[0]?.replaced.length;
+  const tab = await newTab({ token, journal: { entries: 5 } });
+  for (const data of [tab, await tab.space('team:1')]) {
+    for (const value of [1, 2]) await data.register('a/k').set(value);
+    expect(await replacedIn(data)).toBe(1);
+  }
+  await tab.close();
+  const plain = await newTab();
+  expect(await replacedIn(plain)).toBe(0);
+  await plain.close();
+  expect(await replacedIn(await newTab({ token, journal: { entries: 5 } }))).toBe(0);
+});

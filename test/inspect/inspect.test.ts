@@ -554,7 +554,7 @@ describe('the journal', () => {
     a.data.set('s').add('e');
     a.replica.admin.announce(['http://a:1'], world.now());
     world.settle();
-    expect(subjectOf(world, a).journal.entryCount).toBe(0);
+    expect(subjectOf(world, a).journal?.entryCount).toBe(0);
     a.data.counter('n').reset();
     expect(explain(subjectOf(world, a), 'n').items[0]?.replaced).toMatchObject([{ value: 5 }]);
   });

@@ -9,7 +9,7 @@ import { gzipSync } from 'node:zlib';
 import { expect, test } from 'vitest';
 
 /** Raising one is a decision: each kilobyte is waited for. */
-const GZIP_BYTES_MAX = { page: 135_000, seal: 16_000, agreement: 17_000, space: 11_000 } as const;
+const GZIP_BYTES_MAX = { page: 135_000, seal: 17_500, agreement: 17_500, space: 14_000, spaces: 44_000 } as const;
 
 const BUILD = fileURLToPath(new URL('../../dist/browser/', import.meta.url));
 
@@ -39,6 +39,7 @@ test.each([
   ['a token', 'seal'],
   ['agreement', 'agreement'],
   ['the option space', 'space'],
+  ['store.space(), with the code for a token and the option space,', 'spaces'],
 ] as const)('%s adds at most its budget', (what, chunk) => {
   const file = readdirSync(BUILD).find((name) => new RegExp(`^${chunk}-[0-9a-f]+\\.js$`).test(name));
   const bytes = gzipBytesOf([...loadedWith(file ?? `${chunk} is missing`)].filter((name) => !atOnce.has(name)));

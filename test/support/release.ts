@@ -301,7 +301,7 @@ export function holdingsOf(replica: Replica, nowMs: number) {
     fingerprint: replica.status(now).fingerprint,
     values: valuesOf(replica, nowMs),
     journal: rows.flatMap(([path]) =>
-      journal.of(path, Number.POSITIVE_INFINITY).map(({ entry, replacedBy, atMs }) => ({
+      journal!.of(path, Number.POSITIVE_INFINITY).map(({ entry, replacedBy, atMs }) => ({
         ...(placeJson(path) as object),
         replaced: entryJson(entry, path),
         replacedBy: replacedBy === null ? null : formatDot(replacedBy.actor, replacedBy.n),

@@ -64,16 +64,16 @@ const openStore = async (): Promise<Store> =>
   (await open({ join: [location.origin], user, token: () => token ?? null })) as unknown as Store;
 
 export function start(): void {
-Object.assign(globalThis, { app });
-createRoot(document.body.appendChild(document.createElement('main'))).render(
-  <StrictMode>
-    <Boundary>
-      {user !== undefined && (
-        <StoreProvider store={openStore}>
-          <Teams />
-        </StoreProvider>
-      )}
-    </Boundary>
-  </StrictMode>,
-);
+  Object.assign(globalThis, { app });
+  createRoot(document.body.appendChild(document.createElement('main'))).render(
+    <StrictMode>
+      <Boundary>
+        {user !== undefined && (
+          <StoreProvider store={openStore}>
+            <Teams />
+          </StoreProvider>
+        )}
+      </Boundary>
+    </StrictMode>,
+  );
 }

@@ -63,7 +63,7 @@ export function explain(
     items.push(explainRecord(subject, path, row, budget));
     last = path;
   }
-  const { sinceMs, entryCount } = subject.journal;
+  const { sinceMs = null, entryCount = 0 } = subject.journal ?? {};
   return {
     key,
     items,
@@ -74,13 +74,13 @@ export function explain(
 
 /** Yields the stored rows, and an empty row for each path that exists only in the journal. */
 function* rowsToExplain({ engine, journal }: Subject, start: Path, end: Path): Generator<readonly [Path, Row]> {
-  let gone = journal.firstPath(start, end);
+  const firstPath = (from: Path): Path | null => journal?.firstPath(from, end) ?? null;
+  let gone = firstPath(start);
   for (const [path, row] of validatedRows(engine, start, end)) {
-    for (; gone !== null && gone <= path; gone = journal.firstPath(endOfPrefix(gone), end))
-      if (gone < path) yield [gone, EMPTY_ROW];
+    for (; gone !== null && gone <= path; gone = firstPath(endOfPrefix(gone))) if (gone < path) yield [gone, EMPTY_ROW];
     yield [path, row];
   }
-  for (; gone !== null; gone = journal.firstPath(endOfPrefix(gone), end)) yield [gone, EMPTY_ROW];
+  for (; gone !== null; gone = firstPath(endOfPrefix(gone))) yield [gone, EMPTY_ROW];
 }
 
 export function explainRecord(subject: Subject, path: Path, row: Row, budget: ValueBudget): ExplainedRecord {
@@ -104,7 +104,7 @@ export function explainRecord(subject: Subject, path: Path, row: Row, budget: Va
     dots: listed.map((explained) => explainDot(subject, type, explained, budget, chainsMax)),
     ...(listed.length < all.length && { dotCount: all.length }),
     residue: causalContext === null ? 0 : dotCountOf(causalContext.minus(engine.clock)),
-    replaced: journal.of(path, REPLACED_MAX).map(({ entry, replacedBy, atMs }) => {
+    replaced: (journal?.of(path, REPLACED_MAX) ?? []).map(({ entry, replacedBy, atMs }) => {
       const { dot, node, name, timeMs } = namedDot(subject, entry);
       const by = replacedBy === null ? null : formatDot(replacedBy.actor, replacedBy.n);
       return {

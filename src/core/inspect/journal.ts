@@ -14,12 +14,13 @@
  */
 import { Reader, toByteString, Writer } from '../../../crdts/bytes.ts';
 import type { Actor, Dot } from '../../../crdts/dot.ts';
-import { keyOfNumber, numberOfKey } from '../../../crdts/engine.ts';
+import { type Engine, keyOfNumber, numberOfKey } from '../../../crdts/engine.ts';
 import { parsePath, type Path, SYSTEM } from '../../../crdts/path.ts';
 import { type Entry, ofKind, type Row, readRow, writeRow } from '../../../crdts/record.ts';
 import type { OrderedStore } from '../../../crdts/store.ts';
-import { StoredMap } from '../../../crdts/stored-map.ts';
+import type { StoredMap } from '../../../crdts/stored-map.ts';
 import { chainBegin } from '../../../crdts/types/counter.ts';
+import { eraseJournal, journalMapsIn, KEYS_END } from './journal-keys.ts';
 
 export interface JournalBounds {
   /** The maximum number of replaced values, 1–100,000. */
@@ -42,12 +43,18 @@ interface Item extends Replaced {
   readonly before: number;
 }
 
-/** Entries removed per step when the journal is cleared. */
-const PAGE = 1_000;
-
 const NUMBERS_START = '\x01';
-const KEYS_END = '\u0100';
 const SINCE = '';
+
+export interface JournalParts {
+  readonly core: { readonly engine: Engine };
+  /** Null if the replica adds nothing to its journal. */
+  readonly journalBounds: JournalBounds | null;
+  readonly now: () => { readonly wallMs: number };
+}
+
+export const journalOf = ({ core: { engine }, journalBounds, now }: JournalParts): Journal =>
+  new Journal(engine.store, engine.shard, journalBounds, now().wallMs);
 
 export class Journal {
   readonly #items: StoredMap<Uint8Array>;
@@ -62,9 +69,7 @@ export class Journal {
 
   /** If `bounds` is null, the journal is read-only. `nowMs` is the start time if the journal is new. */
   constructor(store: OrderedStore, shard: number, bounds: JournalBounds | null, nowMs: number) {
-    const space = (letter: string): string => letter + String.fromCharCode(shard >> 8, shard & 0xff);
-    this.#items = new StoredMap(store, space('j'), BYTES);
-    this.#byPath = new StoredMap(store, space('J'), BYTES);
+    [this.#items, this.#byPath] = journalMapsIn(store, shard);
     this.#bounds = bounds;
     const [first, last] = [this.#edge(false), this.#edge(true)];
     this.#first = first?.number ?? 1;
@@ -163,13 +168,7 @@ export class Journal {
 
   /** Erases the journal and its start time. Used when a store is opened without a journal. */
   clear(): void {
-    for (const map of [this.#items, this.#byPath]) {
-      for (;;) {
-        const page = Array.from(map.range('', KEYS_END, { limit: PAGE }), ([key]) => key);
-        for (const key of page) map.delete(key);
-        if (page.length < PAGE) break;
-      }
-    }
+    eraseJournal([this.#items, this.#byPath]);
     this.#first = this.#next;
     this.#gone = this.#total;
   }
@@ -177,8 +176,6 @@ export class Journal {
 
 /** Sorts after every number key, whose first byte is its length (at most seven). */
 const NUMBERS_END = '\x09';
-
-const BYTES = { encode: (bytes: Uint8Array): Uint8Array => bytes, decode: (bytes: Uint8Array): Uint8Array => bytes };
 
 /** The approximate stored size of an entry in both maps. */
 const sizeOf = (path: Path, { body }: Entry): number => 2 * path.length + body.length + 64;

@@ -24,7 +24,7 @@ export interface Subject {
   readonly identity: Identity;
   /** Ids of the current members, sorted. */
   readonly members: readonly string[];
-  readonly journal: Journal;
+  readonly journal: Journal | null;
   /** What peers have advertised. Null for a read-only store. */
   readonly advertised: Advertised | null;
   /** See `ReplicaOptions.hash`. */

@@ -11,7 +11,6 @@ import type { Path } from '../../../crdts/path.ts';
 import { DETECTOR_PRESETS } from '../cluster/detector.ts';
 import { prefixesOf } from '../cluster/grants.ts';
 import { Identity } from '../cluster/identity.ts';
-import { Journal } from '../inspect/journal.ts';
 import type { Hello } from '../protocol/messages.ts';
 import type { Effect, Now, Pace } from '../protocol/terms.ts';
 import { Requests } from '../quorum/requests.ts';
@@ -38,7 +37,6 @@ import { Expiry } from './expiry.ts';
 import { Heartbeats } from './heartbeats.ts';
 import { Holding } from './holding.ts';
 import { ClusterState } from './joining.ts';
-import { Leaves } from './leaves.ts';
 import { LinkTimers } from './link-timers.ts';
 import { Links } from './links.ts';
 import { Liveness } from './liveness.ts';
@@ -127,7 +125,6 @@ export class Components extends Inputs {
       isBehind: () => this.cluster.isBehind,
       isOneOfAll: () => this.cluster.isOneOfAll,
     });
-  readonly journal = new Journal(this.#store, this.engine.shard, this.options.journal ?? null, this.now.wallMs);
   readonly core: Core = {
     bases: this.bases,
     engine: this.engine,
@@ -182,7 +179,7 @@ export class Components extends Inputs {
   readonly reach: Reach = new Reach(this.core, this.holding);
   readonly ownEvents = new OwnEvents({ core: this.core, refuse: (link, error) => this.events.refuse(link, error) });
   readonly tombstones: Tombstones = new Tombstones(this.core);
-  readonly contents = new Contents(
+  readonly contents: Contents = new Contents(
     {
       core: this.core,
       tombstones: this.tombstones,
@@ -191,6 +188,7 @@ export class Components extends Inputs {
       hangUp: this.hangUp,
       touched: this.touched,
       file: this.options.store,
+      newCandidates: (repair) => this.roleHooks.newCandidates(repair),
     },
     // One scrub serves all spaces of a member.
     this.#spaceRules && this.options.role === 'member' ? Number.POSITIVE_INFINITY : this.now.monoMs,
@@ -205,6 +203,7 @@ export class Components extends Inputs {
     replica: this,
     shown: (path, row) => this.removals.notes.shown(path, row),
     isEphemeral: this.options.isEphemeral ?? false,
+    journalBounds: this.options.journal ?? null,
     baseIntervals: this.options.baseIntervals,
     now: () => this.now,
     effect: this.effect,
@@ -241,7 +240,7 @@ export class Components extends Inputs {
     hangUp: this.hangUp,
     effect: this.effect,
   });
-  readonly leaves: Leaves = new Leaves(this);
+  readonly leaves = this.roleHooks.leaves;
   readonly liveness = new Liveness({
     core: this.core,
     roleHooks: this.roleHooks,
@@ -310,7 +309,7 @@ export class Components extends Inputs {
     counts: this.counts,
     replicationBacklog: this.replicationBacklog,
     tombstones: this.tombstones,
-    journal: this.journal,
+    journal: this.roleHooks.journal,
     ownEvents: this.ownEvents,
     removalNotes: this.removals.notes,
     requests: this.requests,

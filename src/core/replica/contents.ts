@@ -20,6 +20,7 @@ import { hashBytes, isHashOf } from '../../../crdts/hashed-clock.ts';
 import type { Path } from '../../../crdts/path.ts';
 import type { Row, SentRecord } from '../../../crdts/record.ts';
 import type { Key } from '../../../crdts/store.ts';
+import type { Candidates } from '../repair/candidates.ts';
 import { Fingerprint } from '../repair/fingerprint.ts';
 import { type DataFile, Guard } from '../repair/guard.ts';
 import { RecordRepair } from '../repair/record-repair.ts';
@@ -47,6 +48,8 @@ export interface ContentsParts {
   /** Signals that `save` has work although no record was written. */
   readonly touched: () => void;
   readonly file: DataFile;
+  /** See `RoleHooks`. */
+  readonly newCandidates: (repair: RecordRepair) => Candidates | null;
 }
 
 export class Contents {
@@ -59,6 +62,8 @@ export class Contents {
   #isChanged = false;
   /** Null if no repair is pending. */
   #recordRepair: RecordRepair | null;
+  /** Those of `#recordRepair`, once a peer has offered any. */
+  #candidates: Candidates | null = null;
   #isDeficitStored: boolean;
 
   constructor(parts: ContentsParts, nowMs: number) {
@@ -170,7 +175,7 @@ export class Contents {
 
   closed(link: Link): void {
     this.guard.closed(link);
-    this.#recordRepair?.closed(link);
+    this.#candidates?.closed(link);
   }
 
   // ---------------------------------------------------------------- lost events
@@ -199,6 +204,7 @@ export class Contents {
       known.addAll(this.#recordRepair.known);
     }
     this.#recordRepair = deficit.isZero ? null : new RecordRepair(engine, hash, deficit, known);
+    this.#candidates = null;
     this.#fingerprint = sum;
     this.#isChanged = true;
     touched();
@@ -208,8 +214,10 @@ export class Contents {
   /** Handles records from a peer whose clock is equal but whose contents differ. */
   copied(link: Link, records: readonly SentRecord[]): void {
     const recordRepair = this.#recordRepair;
-    if (this.#core.role === 'leaf' || recordRepair === null) return;
-    const repairedCount = recordRepair.offered(link, records);
+    if (recordRepair === null) return;
+    this.#candidates ??= this.#parts.newCandidates(recordRepair);
+    if (this.#candidates === null) return;
+    const repairedCount = this.#candidates.offered(link, records);
     for (let i = 0; i < repairedCount; i++) this.#core.count('guard: values mended');
     if (recordRepair.isDone) this.#endRecordRepair();
   }
@@ -222,7 +230,7 @@ export class Contents {
 
   #endRecordRepair(): void {
     if (this.#recordRepair === null) return;
-    this.#recordRepair = null;
+    this.#recordRepair = this.#candidates = null;
     this.#isChanged = true;
     this.#parts.touched();
   }

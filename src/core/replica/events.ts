@@ -46,7 +46,7 @@ export class Events implements ComponentEvents {
     const isSystem = path[0] === SYSTEM;
     // Eviction is not a change. Neither is a peer's removal of a record that is waiting for eviction.
     if (parts.holding.isEvicting || !(isSystem || parts.reach.holds(path))) return;
-    parts.journal.note(path, before, after, parts.now.wallMs);
+    parts.roleHooks.journal?.note(path, before, after, parts.now.wallMs);
     parts.rescue.changed(path, before, after);
     if (isSystem) this.#systemChanged(path, before, after);
     parts.links.changed(path, before, after);
@@ -57,7 +57,7 @@ export class Events implements ComponentEvents {
     const { identity, leaves, links, ownEvents } = this.#parts;
     if (links.source !== null) ownEvents.received(path, before, after);
     identity.changed(path, before, after);
-    leaves.changed(path);
+    leaves?.changed(path);
     if (links.parking?.isOfLeaf(path, before, after) !== true) this.tableChanged();
   }
 
@@ -105,7 +105,7 @@ export class Events implements ComponentEvents {
     const parts = this.#parts;
     const { core, links, space } = parts;
     if (hello.role === 'member') links.members.add(link);
-    else parts.leaves.linkAccepted(link, links.to(link.info?.node ?? ''), parts.now.monoMs);
+    else parts.leaves?.linkAccepted(link, links.to(link.info?.node ?? ''), parts.now.monoMs);
     parts.roleHooks.linkAccepted(link);
     space?.linkAccepted(link);
     parts.comparing.begin(link, hello);

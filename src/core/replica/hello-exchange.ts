@@ -70,7 +70,7 @@ export interface HelloExchangeParts {
   readonly core: Core;
   readonly comparing: Comparing;
   readonly cluster: ClusterState;
-  readonly leaves: Leaves;
+  readonly leaves: Leaves | null;
   readonly links: Links;
   readonly reach: Reach;
   readonly liveness: Liveness;
@@ -185,7 +185,7 @@ export class HelloExchange {
       appliesRules: hello.judges === true,
       keepsRefusals: hello.keepsRefusals === true,
     };
-    const refused = this.#parts.leaves.admit(link);
+    const refused = this.#parts.leaves?.admit(link) ?? null;
     if (refused !== null) return this.hangUp(link, ...refused);
     link.actor = hello.actor.length === 0 ? null : (toByteString(hello.actor) as Actor);
     link.recordPeerTime(hello.wallMs, now);

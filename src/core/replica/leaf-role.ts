@@ -2,6 +2,7 @@
 import type { SentRecord } from '../../../crdts/record.ts';
 import type { FailureDetector } from '../cluster/detector.ts';
 import type { WriterId } from '../cluster/identity.ts';
+import type { Journal } from '../inspect/journal.ts';
 import type { Answers } from '../sync/answers.ts';
 import type { Core } from '../sync/core.ts';
 import type { Link } from '../sync/link.ts';
@@ -15,22 +16,25 @@ import type { RoleHooks, RoleMaker, RoleMessage, RoleParts } from './role.ts';
 import type { WallClock } from './wall-clock.ts';
 
 /** The role of a replica in a web page. */
-export const roleInPage: RoleMaker = (parts) => new LeafRole(parts);
+export const roleInPage: RoleMaker = (parts) => new LeafRole(parts, null);
 
 export class LeafRole implements RoleHooks {
   readonly rules = undefined;
   readonly refusals: RefusalInbox;
   readonly expiryTurns = null;
   readonly wallClock: WallClock | null = null;
+  readonly journal: Journal | null;
   readonly writerIds = null;
   readonly tokens = null;
+  readonly leaves = null;
   /** Null in a web page, which answers no reads. */
   protected readonly answers: typeof Answers | null = null;
   readonly #core: Core;
   readonly #uploads: Uploads | null;
   readonly #writerId: OwnWriterId;
 
-  constructor(parts: RoleParts) {
+  constructor(parts: RoleParts, journal: Journal | null) {
+    this.journal = journal;
     this.#core = parts.core;
     this.#uploads = parts.history && { history: parts.history, validatingLink: null };
     this.#writerId = new OwnWriterId(parts);
@@ -100,7 +104,7 @@ export class LeafRole implements RoleHooks {
     return null;
   }
 
-  rightsOf(): null {
+  newCandidates(): null {
     return null;
   }
 

@@ -9,7 +9,7 @@
  * In a cluster without a key, leaves have no tokens and get the widest rights that a leaf can have.
  */
 import type { Path } from '../../../crdts/path.ts';
-import { type Grant, type LeafRights, notPermitted } from '../cluster/grants.ts';
+import { LeafRights, notPermitted } from '../cluster/grants.ts';
 import { REVOKED } from '../cluster/revocations.ts';
 import type { Core } from '../sync/core.ts';
 import type { Link } from '../sync/link.ts';
@@ -31,7 +31,6 @@ export function checkIsMember(link: Link): void {
 
 export interface LeavesParts {
   readonly core: Core;
-  readonly roleHooks: { rightsOf(node: string, grant: Grant | null): LeafRights | null };
   readonly hangUp: (link: Link, code: string, reason: string) => void;
 }
 
@@ -46,9 +45,9 @@ export class Leaves {
 
   /** Grants a leaf its rights after its hello. Returns the reason to refuse the link, or null to accept it. */
   admit(link: Link): readonly [code: string, reason: string] | null {
-    if (this.#parts.core.role === 'leaf' || link.info?.role !== 'leaf') return null;
-    link.rights = this.#parts.roleHooks.rightsOf(link.info.node, link.proven?.grant ?? null);
-    if (!link.rights?.covers(link.info.interests)) return OUTSIDE_GRANT;
+    if (link.info?.role !== 'leaf') return null;
+    link.rights = new LeafRights(link.info.node, link.proven?.grant ?? null, this.#parts.core.identity);
+    if (!link.rights.covers(link.info.interests)) return OUTSIDE_GRANT;
     return this.#isRevoked(link) ? REVOCATION : null;
   }
 
@@ -74,7 +73,7 @@ export class Leaves {
   /** Closes the links of leaves whose token was revoked. It is cheap if none was. */
   advance(): void {
     const { core } = this.#parts;
-    if (core.role === 'leaf' || !this.#isAnyRevoked) return;
+    if (!this.#isAnyRevoked) return;
     this.#isAnyRevoked = false;
     for (const link of [...core.links.values()]) if (this.#isRevoked(link)) this.#parts.hangUp(link, ...REVOCATION);
   }

@@ -24,7 +24,7 @@ export interface LinkTimersParts {
   readonly contents: Contents;
   readonly heartbeats: Heartbeats;
   readonly holding: Holding;
-  readonly leaves: Leaves;
+  readonly leaves: Leaves | null;
   readonly hangUp: (link: Link, code: string, reason: string) => void;
 }
 
@@ -48,7 +48,7 @@ export class LinkTimers {
   #tickLink(peer: Peer, now: Now): void {
     const { core, links, comparing, contents, heartbeats, leaves, hangUp } = this.#parts;
     const { link } = peer;
-    if (leaves.endExpired(link, now.wallMs)) return;
+    if (leaves?.endExpired(link, now.wallMs)) return;
     const dueMs = now.monoMs - links.graceMs(link);
     if (dueMs >= heartbeats.silentMs(link)) return hangUp(link, 'Silence', 'The peer was silent for too long.');
     if (!link.isReady && dueMs >= link.readyByMs(core.pace.silenceMs))

@@ -8,9 +8,12 @@ import type { Dot } from '../../../crdts/dot.ts';
 import type { Path } from '../../../crdts/path.ts';
 import type { Row, SentRecord } from '../../../crdts/record.ts';
 import { FailureDetector } from '../cluster/detector.ts';
-import { type Grant, LeafRights } from '../cluster/grants.ts';
+import type { LeafRights } from '../cluster/grants.ts';
 import { Tokens } from '../cluster/tokens.ts';
+import { type Journal, journalOf } from '../inspect/journal.ts';
 import { unreachable } from '../protocol/unreachable.ts';
+import { Candidates } from '../repair/candidates.ts';
+import type { RecordRepair } from '../repair/record-repair.ts';
 import { ActorHearing } from '../sync/actor-hearing.ts';
 import { Answers } from '../sync/answers.ts';
 import type { Assignment, Core, Now } from '../sync/core.ts';
@@ -29,7 +32,7 @@ import { decodeClock, encodeClock } from '../sync/wire-clock.ts';
 import { BaseMaker, basesOfRound } from './base-maker.ts';
 import { ExpiryTurns } from './expiry-turns.ts';
 import { LeafQuorums } from './leaf-quorums.ts';
-import { checkIsMember } from './leaves.ts';
+import { checkIsMember, Leaves } from './leaves.ts';
 import { Leaving, type LeavingParts } from './leaving.ts';
 import { Parking } from './parking.ts';
 import type { Peer } from './peer.ts';
@@ -45,8 +48,10 @@ export class MemberRole implements RoleHooks {
   readonly refusals = null;
   readonly expiryTurns: ExpiryTurns;
   readonly wallClock: WallClock;
+  readonly journal: Journal;
   readonly writerIds: WriterIds;
   readonly tokens: Tokens;
+  readonly leaves: Leaves;
   readonly #parts: RoleParts;
   readonly #core: Core;
   readonly #baseMaker: BaseMaker;
@@ -59,6 +64,7 @@ export class MemberRole implements RoleHooks {
     const { core, links, now, writing } = parts;
     this.#parts = parts;
     this.#core = core;
+    this.journal = journalOf(parts);
     const corrupt = (path: Path): void => parts.contents.guard.corrupt(path);
     this.rules = new Rules({ core, now, links, writing, corrupt, shown: parts.shown }, rules);
     this.expiryTurns = new ExpiryTurns(core);
@@ -67,6 +73,7 @@ export class MemberRole implements RoleHooks {
     this.#vouching = new Vouching(core, parts.hangUp);
     this.#leafQuorums = new LeafQuorums(parts);
     this.writerIds = new WriterIds(core);
+    this.leaves = new Leaves(parts);
     this.tokens = new Tokens(core.engine);
     parts.tombstones.marks.hearing = new ActorHearing(core, parts.tombstones.marks);
     // These two run inside loops over links and records, so the owners of those loops call them directly.
@@ -92,8 +99,8 @@ export class MemberRole implements RoleHooks {
     return { link, sender, receiver, traces: new Traces() };
   }
 
-  rightsOf(node: string, grant: Grant | null): LeafRights {
-    return new LeafRights(node, grant, this.#core.identity);
+  newCandidates(repair: RecordRepair): Candidates {
+    return new Candidates(this.#core.engine, repair);
   }
 
   // ---------------------------------------------------------------- rounds

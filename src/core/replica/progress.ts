@@ -36,7 +36,7 @@ export class Progress {
     const parts = this.#parts;
     const { cluster, core, links } = parts;
     cluster.advance();
-    parts.leaves.advance();
+    parts.leaves?.advance();
     parts.liveness.advance(now);
     parts.space?.advance(now);
     parts.requests.askForCopies(parts.batches.durable, now);

@@ -21,6 +21,7 @@ import { type Grant, permits, prefixesOf, type Proven } from '../cluster/grants.
 import type { Identity } from '../cluster/identity.ts';
 import type { MemberEntry } from '../cluster/membership.ts';
 import { holdsAll, type Prefixes } from '../cluster/prefixes.ts';
+import { eraseJournal, journalMapsIn } from '../inspect/journal-keys.ts';
 import type { Subject } from '../inspect/subject.ts';
 import type { Effect, LinkId, Now, PathRange, PresenceUpdate, RemovalId, RequestId } from '../protocol/terms.ts';
 import type { Level } from '../quorum/levels.ts';
@@ -288,11 +289,11 @@ export class Replica implements ReplicaCore {
   }
 
   #regrant(grant: Grant | undefined, interests?: readonly string[]): void {
-    const { holding, journal, removals } = this.#parts;
+    const { holding, removals } = this.#parts;
     // The deletes must exist before they can be withheld.
     while (grant !== undefined && removals.notes.all.some(({ prefix }) => !permits(grant, prefix))) removals.advance();
     // The journal has copies of values.
-    if (!holdsAll(prefixesOf(grant), this.identity.interests)) journal.clear();
+    if (!holdsAll(prefixesOf(grant), this.identity.interests)) this.clearJournal();
     holding.regrant(grant, interests);
   }
 
@@ -352,7 +353,9 @@ export class Replica implements ReplicaCore {
   }
 
   clearJournal(): void {
-    this.#parts.journal.clear();
+    const { engine, roleHooks } = this.#parts;
+    if (roleHooks.journal === null) eraseJournal(journalMapsIn(engine.store, engine.shard));
+    else roleHooks.journal.clear();
   }
 
   deleteLocal(key: string): void {

@@ -8,12 +8,14 @@ import type { Dot } from '../../../crdts/dot.ts';
 import type { Path } from '../../../crdts/path.ts';
 import type { Row, SentRecord } from '../../../crdts/record.ts';
 import type { FailureDetector } from '../cluster/detector.ts';
-import type { Grant, LeafRights } from '../cluster/grants.ts';
 import type { WriterId } from '../cluster/identity.ts';
 import type { Tokens } from '../cluster/tokens.ts';
+import type { Journal, JournalBounds } from '../inspect/journal.ts';
 import type { Message } from '../protocol/messages.ts';
 import type { Effect } from '../protocol/terms.ts';
 import type { Requests } from '../quorum/requests.ts';
+import type { Candidates } from '../repair/candidates.ts';
+import type { RecordRepair } from '../repair/record-repair.ts';
 import type { Core, Now } from '../sync/core.ts';
 import type { Link } from '../sync/link.ts';
 import type { ReceiveHooks } from '../sync/receiver.ts';
@@ -21,6 +23,7 @@ import type { Tombstones } from '../sync/tombstones.ts';
 import type { History } from '../sync/upload/history.ts';
 import type { Contents } from './contents.ts';
 import type { ExpiryTurns } from './expiry-turns.ts';
+import type { Leaves } from './leaves.ts';
 import type { Leaving, LeavingParts } from './leaving.ts';
 import type { Links } from './links.ts';
 import type { Peer } from './peer.ts';
@@ -48,6 +51,7 @@ export interface RoleParts {
   readonly shown: RulesParts['shown'];
   /** See `ReplicaOptions`. */
   readonly isEphemeral: boolean;
+  readonly journalBounds: JournalBounds | null;
   readonly baseIntervals: number | undefined;
   readonly now: () => Now;
   readonly effect: (effect: Effect) => void;
@@ -69,8 +73,12 @@ export interface RoleHooks extends Pick<Core, 'assign' | 'inPathOrder' | 'packBa
   readonly refusals: RefusalInbox | null;
   /** Null on a leaf. */
   readonly expiryTurns: ExpiryTurns | null;
+  /** Null on a leaf, which serves none. */
+  readonly leaves: Leaves | null;
   /** Null in a web page. */
   readonly wallClock: WallClock | null;
+  /** Null in a web page without the option `journal`. */
+  readonly journal: Journal | null;
   /** The writer ids that leaves have returned. Null on a leaf. */
   readonly writerIds: WriterIds | null;
   /** Null on a leaf, which gets none of their records. */
@@ -80,10 +88,10 @@ export interface RoleHooks extends Pick<Core, 'assign' | 'inPathOrder' | 'packBa
   newDetector(self: string): FailureDetector | null;
   /** Returns null on a leaf, which leaves without handing anything over. */
   newLeaving(parts: LeavingParts): Leaving | null;
+  /** Returns null on a leaf, which does not compare contents. */
+  newCandidates(repair: RecordRepair): Candidates | null;
   /** Creates the state for a new link. */
   newPeer(link: Link, receiveHooks: ReceiveHooks, nowMs: number): Peer;
-  /** Returns the rights of a leaf that connects here, or null if this node serves no leaves. */
-  rightsOf(node: string, grant: Grant | null): LeafRights | null;
   /** Returns an earlier writer id that this node may write under, if it has one. */
   takeWriterId(): WriterId | null;
 

@@ -1,5 +1,6 @@
 /** The roles (role.ts) of a replica outside a web page. */
 import { FailureDetector } from '../cluster/detector.ts';
+import { journalOf } from '../inspect/journal.ts';
 import { Answers } from '../sync/answers.ts';
 import type { Core } from '../sync/core.ts';
 import { LeafRole } from './leaf-role.ts';
@@ -23,7 +24,7 @@ class MonitoringLeafRole extends LeafRole {
   readonly #core: Core;
 
   constructor(parts: RoleParts) {
-    super(parts);
+    super(parts, journalOf(parts));
     this.#core = parts.core;
     this.wallClock = new WallClock(parts.core);
   }

@@ -28,7 +28,7 @@ export interface SpaceOptions {
 export interface SpaceParts {
   readonly core: Core;
   readonly contents: Contents;
-  readonly leaves: Leaves;
+  readonly leaves: Leaves | null;
   readonly links: Links;
   readonly removals: Removals;
   readonly requests: Requests;

@@ -32,7 +32,7 @@ export interface StatusParts {
   readonly counts: Counts;
   readonly replicationBacklog: ReplicationBacklog;
   readonly tombstones: Tombstones;
-  readonly journal: Journal;
+  readonly journal: Journal | null;
   readonly ownEvents: OwnEvents;
   readonly removalNotes: RemovalNotes;
   readonly requests: Requests;

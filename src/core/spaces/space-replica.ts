@@ -81,7 +81,7 @@ export class SpaceReplica {
 
   /** Closes the links of leaves whose tokens the default space has revoked. */
   revocationsChanged(now: Now): void {
-    this.#parts.run(now, () => this.#parts.leaves.changed(REVOKED));
+    this.#parts.run(now, () => this.#parts.leaves?.changed(REVOKED));
   }
 
   /** Whether this copy has the events and GC watermarks that the member had when their open link began. */

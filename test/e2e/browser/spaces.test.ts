@@ -27,7 +27,10 @@ async function buildApp(): Promise<string> {
     join(root, 'index.html'),
     '<!doctype html><link rel=icon href=data:,><script type=module src=/main.js></script>',
   );
-  writeFileSync(join(root, 'main.js'), `import { start } from ${JSON.stringify(join(repository, 'test/support/teams-page.tsx'))};\nstart();`);
+  writeFileSync(
+    join(root, 'main.js'),
+    `import { start } from ${JSON.stringify(join(repository, 'test/support/teams-page.tsx'))};\nstart();`,
+  );
   await build({
     root,
     configFile: false,
