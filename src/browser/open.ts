@@ -87,9 +87,7 @@ export async function open(options: OpenOptions): Promise<Store> {
         let inMemory: LeafSpaces | undefined;
         const load = async (): Promise<LoadedSpaces> => {
           const { spacesInMemory } = await import('./spaces/spaces.ts');
-          return (inMemory ??= spacesInMemory(home, (named) =>
-            featuresOf(named.context, dial, false, named.config.space),
-          ));
+          return (inMemory ??= spacesInMemory(home, dial, featuresOf));
         };
         const services = servicesOf(seal);
         return {
@@ -116,7 +114,7 @@ export async function open(options: OpenOptions): Promise<Store> {
   const dial = dialOf(() => current(tabs.connectionOptions, true));
   tabs.importSpaces = async () => {
     const { PageSpaces } = await import('./spaces/spaces.ts');
-    return () => new PageSpaces({ config, tabs, equip: (named, space, name) => featuresOf(named, dial, name, space) });
+    return () => new PageSpaces({ config, tabs, dial, featuresOf });
   };
   const features = { ...featuresOf(context, dial, storedName, space), spaces: onDemand(tabs.loadSpaces) };
   const backend = new TabStore(shared, tabs, features);

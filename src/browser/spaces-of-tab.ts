@@ -1,6 +1,8 @@
 /** How a store in a page reaches its named spaces. Their code is in spaces/, and is loaded on demand. */
 import type { DeviceHome } from '../api/store/device/connected-space.ts';
+import type { LeafDial, SpaceFeatures } from '../api/store/features/feature.ts';
 import { LEAF_SPACES } from '../api/store/features/refusing.ts';
+import type { SpaceContext } from '../api/store/space/context.ts';
 import type { SpacesFeature } from '../api/store/store.ts';
 import type { Device } from '../api/types/device.ts';
 import type { StoreStatus } from '../api/types/status.ts';
@@ -14,6 +16,9 @@ export const USES_SPACES_KEY = 'h\0\0j';
 export interface SpacesHome extends Pick<DeviceHome, 'space' | 'platform' | 'signIn'> {
   readonly network: Network;
 }
+
+/** `name` is that of the space's database, or false if the browser does not keep it. */
+export type FeaturesOf = (context: SpaceContext, dial: LeafDial, name: string | false, space: string | undefined) => SpaceFeatures;
 
 export interface LoadedSpaces extends Pick<SpacesFeature, 'open'> {
   readonly device: Device;

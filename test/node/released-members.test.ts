@@ -2,6 +2,7 @@
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { expect, test } from 'vitest';
+import { filesOf } from '../../src/app/files/index.ts';
 import { generateKey, issueToken, type open, type Store } from '../../src/index.ts';
 import { buildRelease, hasCommit } from '../support/released.ts';
 import { allSettled, holdersOf, openMember, spacesOption } from '../support/spaces.ts';
@@ -56,6 +57,11 @@ test.skipIf(!hasCommit(commit))(
     };
     const leaf = await openStore({ ...asLeaf, join: [members[0]?.address as string] });
     await writeAll(leaf, 'team:old');
+    const old = await leaf.space('team:old');
+    const put = filesOf(old).put('menu', new Blob(['tea']), { timeoutMs: 0 });
+    await expect(put).rejects.toThrow(/does not support files.*Upgrade/);
+    await expect(old.agreed('n').get(PATIENT)).rejects.toMatchObject({ code: 'AgreementRefused' });
+    await filesOf(leaf).put('ann/menu', new Blob(['tea']), PATIENT);
 
     members.push(await openMember({ key }, members));
     await allSettled(members);

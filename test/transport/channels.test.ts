@@ -10,7 +10,7 @@ const NODE = new Uint8Array(16);
 
 transportContract('a channel', async (accept) => {
   const network = memoryNetwork();
-  const { url } = network.listen((connection) => void new Channels(connection, accept));
+  const { url } = network.listen((connection) => void new Channels(connection, { accept }));
   const dial: DialOnce = (to, opened, failed) =>
     network.dial(to, (connection) => opened(new Channels(connection).open(NODE, '')), failed);
   const messageBytesMax = FRAME_BYTES_MAX + 512;
@@ -37,7 +37,7 @@ async function connect() {
       onMessage(bytes);
     };
   };
-  void new Channels(there.connection, accept);
+  void new Channels(there.connection, { accept });
   const channels = new Channels(here.connection);
   const open = async (...queries: string[]): Promise<Probe[]> => {
     const probes = queries.map((query) => new Probe(channels.open(NODE, query)));

@@ -20,6 +20,7 @@ import { dialWebSocket } from '../../platform/transport/ws.ts';
 import { loadVote } from '../../runtime/agreement/driver.ts';
 import { backupOf } from '../../runtime/backup/backup.ts';
 import { decodeSince } from '../../runtime/backup/format.ts';
+import { asksForCarrier, CarrierServer } from '../../runtime/leaves/carrier-server.ts';
 import { ChannelServer, type ServerFor } from '../../runtime/leaves/channel-server.ts';
 import { SignIn } from '../../runtime/leaves/sign-in.ts';
 import { UserTokens } from '../../runtime/leaves/user-tokens.ts';
@@ -31,6 +32,7 @@ import { setRunningNode } from '../types/running-node.ts';
 import { destroyStore } from './destroying.ts';
 import { type LeafSpaces, leafSpaces, type SpaceStorages } from './device/leaf-spaces.ts';
 import { memorySpaces } from './device/memory-spaces.ts';
+import { shareDial } from './device/shared-dial.ts';
 import { type MemberAgreement, memberAgreement } from './features/agreement.ts';
 import { splitAuthorize } from './features/authorize-options.ts';
 import { diskSpaces } from './features/disk-spaces.ts';
@@ -38,6 +40,7 @@ import type { LeafDial } from './features/feature.ts';
 import { memberFiles } from './features/files.ts';
 import type { leafSpaceOf } from './features/in-space.ts';
 import { leafAgreement } from './features/leaf-agreement.ts';
+import { leafFiles } from './features/leaf-files.ts';
 import { LEAF_SPACES } from './features/refusing.ts';
 import { splitRules } from './features/rule-options.ts';
 import {
@@ -133,6 +136,7 @@ export async function openIn(environment: Environment, options: OpenOptions): Pr
   };
 
   const equip: StoreParts['equip'] = (space, signIn) => {
+    const dial = leafDial(environment, signIn);
     if (role === 'member') {
       const files = memberFiles(space);
       member = {
@@ -151,13 +155,14 @@ export async function openIn(environment: Environment, options: OpenOptions): Pr
       answerForwarded(member.spaces.operator, () => space.context.space as Store, { logger, spans });
     } else if (config.space === undefined) {
       const inMemory = config.storage === 'memory' ? memorySpaces() : undefined;
+      const dialOf = shareDial(dial);
       leaf = leafSpaces(
         {
           space,
           platform,
           signIn,
           storeNetwork: () => peers,
-          equip: (named) => leafFeatures(environment, named, signIn),
+          equip: (named) => leafFeatures(named, dialOf(named.context)),
         },
         home === null ? inMemory : environment.directories.spaces(home, space),
       );
@@ -167,9 +172,9 @@ export async function openIn(environment: Environment, options: OpenOptions): Pr
     const channelsMax = config.listen?.connectionsMax ?? CONNECTIONS_DEFAULT;
     const channels = member && new ChannelServer(channelsMax, (url) => serverFor(space, url));
     return {
-      features: member ?? { ...leafFeatures(environment, space, signIn), spaces: leaf ?? LEAF_SPACES },
+      features: member ?? { ...leafFeatures(space, dial), spaces: leaf ?? LEAF_SPACES },
       network: (parts) => (peers = new Peers(parts, environment.dial, { lanes, channels, spaces: running })),
-      serve: (parts) => listen(environment, parts, { space, member, peers, hasRules: rules.length > 0 }),
+      serve: (parts) => listen(environment, parts, { space, member, peers, channels, hasRules: rules.length > 0 }),
       issuer: issuerOf(space),
       exporter: (sample) =>
         prometheusExporter(async () => ({
@@ -208,19 +213,18 @@ export async function openIn(environment: Environment, options: OpenOptions): Pr
   }
 }
 
-function leafFeatures(
-  environment: Environment,
-  space: LocalSpace,
-  signIn: SignIn | undefined,
-): Omit<StoreFeatures, 'spaces'> {
-  const dial: LeafDial = async (self) => {
+function leafDial(environment: Environment, signIn: SignIn | undefined): LeafDial {
+  return async (self) => {
     const token = signIn?.token ?? null;
     return token === null
       ? environment.dial
       : sealedDial(environment.dial, { credentials: { kind: 'leaf', token }, self });
   };
+}
+
+function leafFeatures(space: LocalSpace, dial: LeafDial): Omit<StoreFeatures, 'spaces'> {
   return {
-    files: { dial, space: space.config.space },
+    files: leafFiles(space, dial),
     agreement: leafAgreement(space, dial),
   };
 }
@@ -229,6 +233,7 @@ interface Listener {
   readonly space: LocalSpace;
   readonly member: MemberFeatures | undefined;
   readonly peers: Peers;
+  readonly channels: ChannelServer | undefined;
   readonly hasRules: boolean;
 }
 
@@ -236,7 +241,7 @@ interface Listener {
 function listen(
   environment: Environment,
   parts: ServingParts,
-  { space, member, peers, hasRules }: Listener,
+  { space, member, peers, channels, hasRules }: Listener,
 ): Promise<Served> {
   const { config, node, replica } = space;
   if (config.listen === null) throw new Error('The store was opened without the option listen.');
@@ -249,11 +254,13 @@ function listen(
     arrivalOf: (link) => peers.arrivals.of(link),
     isRevoked: (_, token) => isRevoked(replica.engine, token),
   });
+  const carriers = channels && new CarrierServer(node, channels, config.key, config.logger);
+  space.emitter.on('closing', () => carriers?.close());
   return environment.serve(parts, {
     where: config.listen,
     config,
     hasRules,
-    accept: (connection, url) => (serverFor(space, url) ?? peers).accept(connection),
+    accept: (connection, url) => ((asksForCarrier(url) ? carriers : serverFor(space, url)) ?? peers).accept(connection),
   });
 }
 

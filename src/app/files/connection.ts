@@ -29,6 +29,8 @@ const UNLINKED_MS = 2_000;
 /** The window grows after a faster answer, and shrinks after a slower one. */
 const ANSWER_MS = 1_000;
 
+const SILENT = 'The member does not answer.';
+
 export interface FileConnectionParts extends MemberDialParts {
   /** Undefined for the default space. */
   readonly space?: string | undefined;
@@ -141,7 +143,7 @@ export class FileConnection {
       silentMs >= (this.#isGreeted ? SILENCE_MS : DIAL_MS) ||
       (silentMs >= UNLINKED_MS && !this.#parts.isLinked())
     )
-      this.close('The member does not answer.');
+      this.close(SILENT);
   }
 
   /** Rejects all open calls with this error. Idempotent. */
@@ -149,7 +151,7 @@ export class FileConnection {
     if (this.#failure !== undefined) return;
     this.#failure = new HearsayError(code, reason);
     clearInterval(this.#timer);
-    this.#dial.close('The file connection is not needed.');
+    this.#dial.close('The file connection is not needed.', reason === SILENT);
     for (const { reject } of [...this.#sent.values(), ...this.#queue.splice(0)]) reject(this.#failure);
     this.#sent.clear();
     this.#parts.closed();

@@ -79,6 +79,7 @@ export function filesOf(store: Store | Space, options: FilesOptions = {}): Files
 
 export class Files {
   readonly #store: SpaceApi;
+  readonly #access: FilesFeature;
   readonly #members: Members;
   readonly #hasher: Hasher;
   readonly #page: PageFiles | undefined;
@@ -98,6 +99,7 @@ export class Files {
     const hasher = new Hasher(access.hash);
     const closed = this.#closed.signal;
     this.#store = store;
+    this.#access = access;
     this.#members = members;
     this.#hasher = hasher;
     const close = (): void => {
@@ -142,6 +144,7 @@ export class Files {
     for (const [option, label] of Object.entries({ name, type }))
       check(option, label, isLabel(label) && !/\p{Cs}/u.test(label), `text of at most ${LABEL_CHARS_MAX} characters`);
     const draft = { file: randomId(), name, type, size: blob.size, hash: '', storedMs };
+    const ended = this.#access.putBegan?.();
     return this.#call(transfer, async (wait, report) => {
       await this.#checkWritable(key, draft.file);
       const progressed = (bytes: number): void => report({ bytes, size: blob.size });
@@ -152,7 +155,7 @@ export class Files {
         : page.put(key, blob, draft, wait.signal, progressed));
       this.#changed(key, before, description);
       return { key, ...description, upload: page === undefined ? null : { bytes: 0, error: null } };
-    });
+    }).finally(ended);
   }
 
   #nextMs(key: string): number {

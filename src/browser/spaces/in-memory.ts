@@ -2,11 +2,15 @@
 import type { DeviceHome } from '../../api/store/device/connected-space.ts';
 import { type LeafSpaces, leafSpaces } from '../../api/store/device/leaf-spaces.ts';
 import { memorySpaces } from '../../api/store/device/memory-spaces.ts';
-import type { SpacesHome } from '../spaces-of-tab.ts';
+import { shareDial } from '../../api/store/device/shared-dial.ts';
+import type { LeafDial } from '../../api/store/features/feature.ts';
+import type { FeaturesOf, SpacesHome } from '../spaces-of-tab.ts';
 
 /** Throws `StorageClosed`. */
-export function spacesInMemory({ network, ...home }: SpacesHome, equip: DeviceHome['equip']): LeafSpaces {
+export function spacesInMemory({ network, ...home }: SpacesHome, dial: LeafDial, featuresOf: FeaturesOf): LeafSpaces {
   home.space.checkOpen();
+  const dialOf = shareDial(dial);
+  const equip: DeviceHome['equip'] = ({ context, config }) => featuresOf(context, dialOf(context), false, config.space);
   const storages = home.space.config.storage === 'memory' ? memorySpaces() : undefined;
   const spaces = leafSpaces({ ...home, equip, storeNetwork: () => network }, storages);
   // There is nothing to discover, so it cannot fail.

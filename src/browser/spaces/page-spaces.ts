@@ -8,6 +8,8 @@
  * the next one. Its reads and writes go on meanwhile.
  */
 import { HearsayError } from '../../../crdts/error.ts';
+import { shareDial } from '../../api/store/device/shared-dial.ts';
+import type { LeafDial } from '../../api/store/features/feature.ts';
 import { SpaceHandle } from '../../api/store/features/space-handle.ts';
 import type { Space } from '../../api/store/space/space-api.ts';
 import type { Device } from '../../api/types/device.ts';
@@ -18,20 +20,22 @@ import { checkWait } from '../../platform/system/checks.ts';
 import type { WaitOptions } from '../../platform/system/waiters.ts';
 import type { Config } from '../../runtime/options/options.ts';
 import { guardViews } from '../erase.ts';
-import { type SpacesHome, type SpacesOfTab, USES_SPACES_KEY } from '../spaces-of-tab.ts';
+import { type FeaturesOf, type SpacesHome, type SpacesOfTab, USES_SPACES_KEY } from '../spaces-of-tab.ts';
 import type { TabCoordinator } from '../tab-coordinator.ts';
 import { errorOf, isOfRole, serializeError, type SerializedError } from '../tabs.ts';
 import { tallyIn } from './led-copy.ts';
 import { SpacesLeader } from './spaces-leader.ts';
 import { TabCopies } from './tab-copies.ts';
-import type { TabCopy, TabCopyParts } from './tab-copy.ts';
+import type { TabCopy } from './tab-copy.ts';
 
 type Method = 'open' | 'keep' | 'list' | 'drop' | 'saved';
 
 /** A space's `StorageClosed` must reach the caller. Thrown, it would mean that the store has moved to another tab. */
 type Answer = { readonly value: unknown } | { readonly error: SerializedError };
 
-export interface PageSpacesParts extends Pick<TabCopyParts, 'equip'> {
+export interface PageSpacesParts {
+  readonly dial: LeafDial;
+  readonly featuresOf: FeaturesOf;
   readonly config: Config;
   readonly tabs: TabCoordinator;
 }
@@ -54,11 +58,12 @@ export class PageSpaces implements SpacesOfTab {
   readonly #seen = new WeakSet<TabCopy>();
 
   constructor(parts: PageSpacesParts) {
-    const { config, tabs, equip } = parts;
+    const { config, tabs, dial, featuresOf } = parts;
+    const dialOf = shareDial(dial);
     this.#parts = parts;
     this.#copies = new TabCopies(tabs.host, () => ({
       config: { ...config, user: (tabs.hasStatus && tabs.status().signIn?.user) || config.user },
-      equip,
+      equip: (context, space, name) => featuresOf(context, dialOf(context), name, space),
       leaderless: this.#keep,
     }));
     this.#channel = new BroadcastChannel(`hearsay: ${config.name} (spaces)`);

@@ -23,6 +23,11 @@ export const CHANNELS_BYTE = 0x43;
 /** A member closes any further channel with `Overloaded`. */
 export const CHANNELS_MAX = 256;
 
+/** In the query of a connection that holds only channels (carriers.ts). */
+export const CARRIER_QUERY = 'hearsay-channels';
+/** Room for all open requests of one file transfer. */
+export const CARRIER_WINDOW_BYTES = 2 * WINDOW_BYTES_MAX;
+
 const [OPEN, DATA, CLOSE, CREDIT] = [0, 1, 2, 3] as const;
 
 /** A protocol frame and a relay's header. The rest of the connection's room is for the channel's header and the seal. */
@@ -43,10 +48,20 @@ const SHARED_CODES: ReadonlySet<string> = new Set([
   'PrefixesChanged',
   'TokenExpired',
   'TokenRevoked',
+  'VersionMismatch',
 ]);
 
 /** Takes ownership of a channel that the peer has opened. It must set the callbacks immediately. */
 export type AcceptChannel = (channel: Connection, query: string) => void;
+
+export interface ChannelsOptions {
+  /** A leaf has none. */
+  readonly accept?: AcceptChannel;
+  /** The send window. Default: `WINDOW_BYTES_MAX`. */
+  readonly windowBytes?: number | undefined;
+  /** Called after either side has closed a channel. */
+  readonly closed?: (code: string) => void;
+}
 
 interface Channel {
   readonly id: number;
@@ -58,7 +73,7 @@ interface Channel {
 
 export class Channels {
   readonly #connection: Connection;
-  readonly #accept: AcceptChannel | undefined;
+  readonly #options: ChannelsOptions;
   readonly #open = new Map<number, Channel>();
   /** The channels with queued frames, in the order of their turns. */
   readonly #turns = new Set<Channel>();
@@ -68,10 +83,10 @@ export class Channels {
   #progressMs = Number.NEGATIVE_INFINITY;
   #ending: readonly [code: string, reason: string] | undefined;
 
-  /** Call after the owner has set the connection's callbacks, because this wraps them. A leaf passes no `accept`. */
-  constructor(connection: Connection, accept?: AcceptChannel) {
+  /** Call after the owner has set the connection's callbacks, because this wraps them. */
+  constructor(connection: Connection, options: ChannelsOptions = {}) {
     this.#connection = connection;
-    this.#accept = accept;
+    this.#options = options;
     const { onMessage, onProgress, onClose } = connection;
     connection.onMessage = (bytes) => {
       if (bytes.length >= BULK_BYTES) this.#progressed(onProgress);
@@ -89,6 +104,10 @@ export class Channels {
       onClose(code, reason);
       for (const channel of [...this.#open.values()]) if (this.#remove(channel)) channel.end.onClose(...ending);
     };
+  }
+
+  get count(): number {
+    return this.#open.size;
   }
 
   /** The channel can be used at once. The member refuses by closing it. */
@@ -145,7 +164,7 @@ export class Channels {
 
   #pump(): void {
     for (const channel of this.#turns) {
-      if (this.#inFlightBytes >= WINDOW_BYTES_MAX) return;
+      if (this.#inFlightBytes >= (this.#options.windowBytes ?? WINDOW_BYTES_MAX)) return;
       this.#turns.delete(channel);
       this.#sendNext(channel);
       if (channel.queue.length > 0) this.#turns.add(channel);
@@ -165,6 +184,7 @@ export class Channels {
     if (!this.#remove(channel)) return;
     this.#connection.send(frameOf(CLOSE, channel.id, encodeUtf8(`${code} ${reason.slice(0, TEXT_CHARS_MAX)}`)));
     queueMicrotask(() => channel.end.onClose(code, reason));
+    this.#options.closed?.(code);
   }
 
   // ---------------------------------------------------------------- receiving
@@ -193,7 +213,7 @@ export class Channels {
     }
     const text = decodeUtf8(body).slice(0, TEXT_CHARS_MAX);
     if (kind === CLOSE) return () => this.#closed(number, text);
-    const accept = this.#accept;
+    const { accept } = this.#options;
     refuseUnless(kind === OPEN && accept !== undefined && number > this.#lastId, 'a channel');
     return () => {
       const { end } = this.#add((this.#lastId = number), node);
@@ -217,6 +237,7 @@ export class Channels {
     if (channel === undefined) return;
     const [, code = 'Lost', reason = ''] = /^([A-Za-z0-9]{1,40}) (.*)$/s.exec(text) ?? [];
     this.#remove(channel);
+    this.#options.closed?.(code);
     channel.end.onClose(code, reason);
   }
 

@@ -59,9 +59,10 @@ export class MemberDial {
     this.#connection?.send(bytes);
   }
 
-  close(reason: string): void {
+  /** `isSilent`: the member has not answered in time. */
+  close(reason: string, isSilent: boolean): void {
     this.#isClosed = true;
     this.#attempt?.cancel();
-    this.#connection?.close('Closing', reason);
+    this.#connection?.close(isSilent ? 'Silence' : 'Closing', reason);
   }
 }

@@ -1,5 +1,5 @@
 /**
- * Accepts the channels (transport/channels.ts) that leaves open inside their links to a member, and gives each to the
+ * Accepts the channels (transport/channels.ts) that leaves open inside their links and carriers, and gives each to the
  * feature that it asks for.
  *
  * A channel costs the member as much as a connection. So users share a limit on channels, equal to that on connections.
@@ -21,9 +21,13 @@ export class ChannelServer {
     this.#serverFor = serverFor;
   }
 
-  /** Call right after `Node.connect`, because it wraps the connection's callbacks. */
-  add(connection: Connection): void {
-    void new Channels(connection, (channel, query) => this.#accept(channel, query));
+  get channelsMax(): number {
+    return this.#room.limit;
+  }
+
+  /** Call right after setting the connection's callbacks, because it wraps them. */
+  add(connection: Connection, windowBytes?: number): Channels {
+    return new Channels(connection, { accept: (channel, query) => this.#accept(channel, query), windowBytes });
   }
 
   #accept(channel: Connection, query: string): void {

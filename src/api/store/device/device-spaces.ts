@@ -21,7 +21,7 @@ import { entryOf } from './entries.ts';
 import { watchLosses } from './loss-watch.ts';
 import type { Loaded, Shelf } from './shelf.ts';
 import { Slot, type SlotParts } from './slot.ts';
-import { deviceStatusOf, NOTHING, Tallier, totalOf } from './tally.ts';
+import { deviceStatusOf, NOTHING, putCountOf, Tallier, totalOf } from './tally.ts';
 
 /** Each costs about 300 bytes of memory while it is closed. */
 export const DEVICE_SPACES_MAX = 10_000;
@@ -261,7 +261,8 @@ export class DeviceSpaces<Space extends Loaded> implements Device, DestroyedSpac
 
   unsavedCount(): number {
     for (const loaded of this.loaded()) loaded.flush();
-    return this.#present.reduce((sum, { tally }) => sum + (tally === undefined ? 1 : tally.unsent + tally.withheld), 0);
+    const counts = this.#present.map(({ tally }) => (tally === undefined ? 1 : tally.unsent + tally.withheld));
+    return counts.reduce((sum, count) => sum + count, putCountOf(this.#home));
   }
 
   abandon(): void {

@@ -117,7 +117,7 @@ export class AgreementConnection {
     const error = cause ?? new HearsayError('Closing', 'The connection to the member was replaced.');
     this.#failure = error;
     this.#parts.timers.clearTimeout(this.#timer);
-    this.#dial.close('The agreement connection is not needed.');
+    this.#dial.close('The agreement connection is not needed.', cause?.code === 'Timeout');
     this.#parts.closed(cause);
     for (const calls of [this.#sent, this.#unsent]) {
       const open = [...calls.values()];
