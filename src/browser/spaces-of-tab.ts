@@ -18,7 +18,12 @@ export interface SpacesHome extends Pick<DeviceHome, 'space' | 'platform' | 'sig
 }
 
 /** `name` is that of the space's database, or false if the browser does not keep it. */
-export type FeaturesOf = (context: SpaceContext, dial: LeafDial, name: string | false, space: string | undefined) => SpaceFeatures;
+export type FeaturesOf = (
+  context: SpaceContext,
+  dial: LeafDial,
+  name: string | false,
+  space: string | undefined,
+) => SpaceFeatures;
 
 export interface LoadedSpaces extends Pick<SpacesFeature, 'open'> {
   readonly device: Device;

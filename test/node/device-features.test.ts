@@ -116,7 +116,8 @@ test('a file counts as unsent until a member has it, also after its space was cl
   await expect(leaf.destroy()).rejects.toMatchObject({ code: 'WritesUnsent', facts: { count: 2 } });
   proxy.mend();
   await leaf.device.saved(PATIENT);
-  for (const each of [member, await member.space('team:1')]) expect(`${await bytesOf(each, 'ann/plan')}`).toBe('tea');
+  for (const each of [member, await member.space('team:1')])
+    expect((await bytesOf(each, 'ann/plan'))?.toString()).toBe('tea');
   await Promise.all(puts);
   await until(() => seen.at(-1) === 0);
 });
@@ -160,8 +161,8 @@ test('a document, an undo and an undone deletion of a file reach the member from
   const copy = new Y.Doc();
   const provider = new HearsayProvider(team, 'note', copy);
   later(() => provider.destroy());
-  await eventually(() => expect(copy.getText('text').toString()).toBe('typed last'));
-  expect([team.register('title').get(), `${await bytesOf(team, 'menu')}`]).toEqual(['kept', 'tea']);
+  await eventually(() => expect(copy.getText('text').toJSON()).toBe('typed last'));
+  expect([team.register('title').get(), (await bytesOf(team, 'menu'))?.toString()]).toEqual(['kept', 'tea']);
 });
 
 test.each(['lost', 'deleted'])('a %s space that stays for its unsent work keeps no agreed key', async (state) => {
@@ -185,5 +186,7 @@ test.each(['lost', 'deleted'])('a %s space that stays for its unsent work keeps 
   proxy.cut();
   const after = await (await openLeaf(proxy, { dir, token })).space('team:1');
   expect(withheldWrites(after).get()).toMatchObject([{ key: 'note' }]);
-  expect(await outcomeOf(after.agreed('code').get({ isLocal: true, timeoutMs: 200 }))).toBe(state);
+  expect(await outcomeOf(after.agreed('code').get({ isLocal: true, timeoutMs: 200 }))).toBe(
+    state === 'lost' ? 'Timeout' : 'NotPermitted',
+  );
 });

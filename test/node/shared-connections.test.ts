@@ -1,5 +1,6 @@
 /** All spaces of a leaf's store share its one connection per member. */
 import { expect, test } from 'vitest';
+import { filesOf } from '../../src/app/files/index.ts';
 import {
   generateKey,
   type IssueOptions,
@@ -8,8 +9,9 @@ import {
   type Space,
   type Store,
 } from '../../src/index.ts';
+import { memoryStorage } from '../../src/platform/storage/memory.ts';
 import { type Proxy, startProxy } from '../support/proxy.ts';
-import { holdersOf, openCluster, openHiddenCluster } from '../support/spaces.ts';
+import { allSettled, holdersOf, openCluster, openHiddenCluster, openMember } from '../support/spaces.ts';
 import { afterEachTidy, later, openStore, temporaryDir, until } from '../support/stores.ts';
 
 afterEachTidy();
@@ -154,4 +156,78 @@ test('devices that use only named spaces leave nothing in the default space, als
     }
   }
   expect(await state()).toEqual(before);
+});
+
+test('the stored default space and a first sync do not grow with the devices that use only named spaces', async () => {
+  const storage = memoryStorage();
+  const [member] = (await openCluster(1, { key, storage })) as [Store];
+  // The keys of named spaces start with these letters (src/core/spaces/keys.ts).
+  const stored = (): string[] =>
+    Array.from(storage.range('', '\u0100'))
+      .filter(([at]) => !/^[SDP]/.test(at))
+      .map(([at, value]) => JSON.stringify([at, value.length]));
+  const firstSyncBytes = async (): Promise<number> => {
+    await using leaf = await openLeaf([member.address]);
+    await leaf.synced();
+    return Number(/^hearsay_\w*received_bytes\w* (\d+)/m.exec(await leaf.metrics())?.[1]);
+  };
+  const least = async (): Promise<number> =>
+    Math.min(await firstSyncBytes(), await firstSyncBytes(), await firstSyncBytes());
+  const useSpace = async (user: string): Promise<void> => {
+    await using leaf = await openLeaf([member.address], { user, token: async () => tokenOf({ user }) });
+    await (await leaf.space(`team:${user}`)).counter('runs').add(1);
+    await leaf.device.saved(PATIENT);
+    await leaf.synced();
+  };
+  await useSpace('first');
+  const before = { bytes: await least(), rows: stored() };
+  expect(before.rows).not.toEqual([]);
+  for (let i = 0; i < 20; i++) await useSpace(`user${i}`);
+  // An acknowledgement more or less may have arrived. Twenty writers would add over 200 bytes.
+  expect(await least()).toBeLessThan(before.bytes + 50);
+  expect(stored()).toEqual(before.rows);
+});
+
+test.each(['running', 'restarted'])(
+  'a %s device finds the cluster after all members that it joined have left',
+  async (how) => {
+    const members = await openCluster(1, { key, copies: 1 });
+    const [first] = members as [Store];
+    const [join, dir] = [[first.address], temporaryDir()];
+    let leaf = await openLeaf(join, { dir });
+    const space = await leaf.space('team:7');
+    await space.register('before').set(1);
+    await leaf.device.saved(PATIENT);
+    const second = await openMember({ key }, members);
+    await allSettled([first, second]);
+    await until(() => isInSync(leaf, 2));
+    if (how === 'restarted') {
+      await leaf.close();
+      await using offline = await openLeaf(join, { dir, user: 'ann', token: () => new Promise(() => {}) });
+      await first.leave(PATIENT);
+      await first.close();
+      await (await offline.space('team:7')).register('after').set(2);
+    } else {
+      await first.leave(PATIENT);
+      await first.close();
+      await space.register('after').set(2);
+      await space.close();
+    }
+    if (how === 'restarted') leaf = await openLeaf(join, { dir });
+    await leaf.device.saved(PATIENT);
+    expect([...(await second.space('team:7')).keys()]).toEqual(['after', 'before']);
+    await filesOf(await leaf.space('team:7')).put('menu', new Blob(['tea']), PATIENT);
+  },
+);
+
+test("a user's channels for files share the member's limit on channels with those for sync", async () => {
+  const [member] = (await openCluster(1, { key, listen: { port: 0, console: false, connectionsMax: 4 } })) as [Store];
+  const greedy = await openLeaf([member.address]);
+  const spaces = await Promise.all(Array.from({ length: 4 }, (_, i) => greedy.space(`team:${i}`)));
+  await until(() => spaces.every((space) => isInSync(space, 1)));
+  const put = (space: Space, timeoutMs: number): Promise<unknown> =>
+    filesOf(space).put('menu', new Blob(['tea']), { timeoutMs });
+  await expect(put(spaces[0] as Space, 0)).rejects.toThrow(/Overloaded/);
+  const bob = await openLeaf([member.address], { token: tokenOf({ user: 'bob' }) });
+  await put(await bob.space('team:bob'), PATIENT.timeoutMs);
 });

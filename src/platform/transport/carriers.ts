@@ -25,7 +25,7 @@ export class Carriers {
   readonly #current = new Map<string, Carrier>();
 
   /** Returns a dial for the space whose id is `node`. `dial` opens a carrier, with the token that `tokenId` identifies. */
-  share(dial: DialOnce, tokenId: unknown, node: Uint8Array): DialOnce {
+  share(dial: DialOnce, tokenId: string, node: Uint8Array): DialOnce {
     return (url, opened, failed) => {
       const key = `${tokenId} ${url}`;
       const retire = (): void => void (this.#current.get(key) === carrier && this.#current.delete(key));

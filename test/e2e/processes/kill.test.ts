@@ -3,12 +3,9 @@
  * reuses no dot. The test kills real processes repeatedly, on one directory on a real disk.
  */
 import { type ChildProcess, spawn } from 'node:child_process';
-import { symlinkSync } from 'node:fs';
-import { join } from 'node:path';
 import { createInterface } from 'node:readline';
-import { fileURLToPath } from 'node:url';
-import { build } from 'esbuild';
 import { describe, expect, test } from 'vitest';
+import { compileChild } from '../../support/compile-child.ts';
 import { afterEachTidy, later, openStore, temporaryDir } from '../../support/stores.ts';
 import { runs } from '../../support/effort.ts';
 
@@ -23,24 +20,6 @@ interface Acknowledged {
   readonly value: number;
   readonly isBatch: boolean;
   readonly dots: readonly string[];
-}
-
-/** The writer, compiled into one file: a process that compiles TypeScript first takes half a second to start. */
-async function compileChild(): Promise<string> {
-  const dir = temporaryDir();
-  const outfile = join(dir, 'kill-child.mjs');
-  const entryPoint = fileURLToPath(new URL('../../support/kill-child.ts', import.meta.url));
-  await build({
-    entryPoints: [entryPoint],
-    outfile,
-    bundle: true,
-    platform: 'node',
-    format: 'esm',
-    target: 'node20',
-    packages: 'external',
-  });
-  symlinkSync(fileURLToPath(new URL('../../../node_modules', import.meta.url)), join(dir, 'node_modules'), 'junction');
-  return outfile;
 }
 
 /** Runs a writer until it has told `count` lines, then kills it in the middle of what it is doing. */
@@ -67,7 +46,7 @@ async function runAndKill(script: string, dir: string, run: number, count: numbe
 
 describe('a store whose process is killed while it writes', () => {
   test(`after each of ${KILLS} kills has everything it acknowledged, and no dot twice`, async () => {
-    const script = await compileChild();
+    const script = await compileChild('kill-child');
     const dir = temporaryDir();
     const all: Acknowledged[] = [];
     const nodes = new Set<string>();

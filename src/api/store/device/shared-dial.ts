@@ -9,7 +9,7 @@ export function shareDial(dial: LeafDial): (context: SpaceContext) => LeafDial {
   const carriers = new Carriers();
   return (context) => async (self) => {
     // Read first, so that a carrier's token is never older than its label.
-    const tokenId = (context.space as SpaceApi).status().signIn?.tokenId;
+    const tokenId = (context.space as SpaceApi).status().signIn?.tokenId ?? '';
     return carriers.share(await dial(self), tokenId, self().node);
   };
 }
