@@ -58,12 +58,10 @@ export async function exportValues(
   const end = endOf(tail);
   reportMissing(end);
   const { whole = 0, lines: contentLines = 0, withoutContents = 0 } = end.files ?? {};
-  if (withoutContents > 0 && files !== false) {
+  if (withoutContents > 0 && files !== false)
     note(
       `The contents of ${counted(withoutContents, 'file')} are left out, because this node lacks them. A leaf has none: export from a member.`,
     );
-    process.exitCode = EXIT.failed;
-  }
   if (lines === 1 && !json) warnOfWildcards(prefix, 'hearsay export');
   if (target === undefined) return;
   const items = lines - 1 - contentLines;

@@ -214,7 +214,7 @@ async function importExport(
   progress.end();
   if (json) await printJson({ file, lines: lineCount, ...all, ...skipped.json(), isWhole, warnings });
   else note(`${count(all.written)} written, ${count(all.unchanged)} unchanged, ${count(all.expired)} expired`);
-  skipped.report(json);
+  skipped.report();
   if (!isWhole && !json)
     note('The file may be incomplete: it has no end line, or its end line counts a different number of items.');
 }

@@ -66,7 +66,7 @@ export async function importTable(file: string, bytes: Buffer, options: LoadOpti
   await using source = await sourceOf(options);
   const skipped = new SkippedFiles();
   const { written, unchanged } = await write(source, table, prefix, skipped);
-  skipped.report(json);
+  skipped.report();
   if (json) return await printJson({ ...summary, written, unchanged, ...skipped.json() });
   const rows = `${count(rowCount)} ${rowCount === 1 ? 'row' : 'rows'}`;
   note(`${rows}: ${count(written)} values written, ${count(unchanged)} unchanged`);

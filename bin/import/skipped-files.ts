@@ -1,6 +1,5 @@
 /** Reports the files that an import has skipped, because it has only their descriptions. */
 import { jsonText } from '../controls.ts';
-import { EXIT } from '../failure.ts';
 import { note } from '../output.ts';
 import { counted } from '../spaces-text.ts';
 
@@ -19,15 +18,13 @@ export class SkippedFiles {
     return this.#count === 0 ? {} : { skippedFiles: this.#keys, skippedFileCount: this.#count };
   }
 
-  /** Makes the command fail, if there are any. */
-  report(isJson: boolean | undefined): void {
+  /** Only a warning, because the exports of earlier releases never have contents. */
+  report(): void {
     if (this.#count === 0) return;
-    process.exitCode = EXIT.failed;
-    if (isJson) return;
     const more = this.#keys.length < this.#count ? ', …' : '';
     note(
       `Skipped ${counted(this.#count, 'file')} without contents: ${this.#keys.map(jsonText).join(', ')}${more}`,
-      'Only a JSON Lines export from a member of release 0.2.0 or later has the contents. Everything else was imported.',
+      'Only a JSON Lines export from a member of release 0.2.0 or later has the contents, and only a member imports them. Everything else was imported.',
     );
   }
 }

@@ -94,7 +94,8 @@ test('a leaf says that it cannot carry contents', async () => {
   const leaf = await openLeaf(source.address);
   const [a] = await exported(leaf);
   expect(a).toMatchObject({ key: 'a', type: 'register', lacksContents: true });
-  await expect(leaf.import(await exported(source))).rejects.toThrow('only a member can import files');
+  const empty = await openLeaf((await openMember()).address);
+  expect(await empty.import(await exported(source))).toMatchObject({ written: 1, skippedFiles: ['a', 'empty'] });
   expect(await leaf.import([{ ...(a as ExportedItem), key: 'b' }])).toMatchObject({ written: 0, skippedFiles: ['b'] });
 });
 

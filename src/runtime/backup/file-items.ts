@@ -20,7 +20,7 @@ import type { FileContents } from '../files/contents.ts';
 import { descriptionAt, type RecordReader, readerOf, storedContents } from '../files/stored-contents.ts';
 import { nextTurn } from '../node/turns.ts';
 import type { ImportResult } from './import.ts';
-import { type ExportedItem, isFileItem } from './item.ts';
+import { type ExportedItem, isContents, isFileItem } from './item.ts';
 
 /** Yields the items that precede the description `item`. Returns false if the contents are missing or corrupt. */
 export async function* contentItems(
@@ -100,8 +100,6 @@ export async function importWithFiles(
   }
   return { written, unchanged, expired, ...(skippedFiles.length > 0 && { skippedFiles }) };
 }
-
-const isContents = ({ type }: ExportedItem): boolean => type === 'file-hashes' || type === 'file-chunk';
 
 const isKeyRegister = ({ type, fields }: ExportedItem): boolean => type === 'register' && !fields?.length;
 

@@ -17,7 +17,7 @@ import { addToCounter, counterValue } from '../../../crdts/types/counter.ts';
 import { byPrecedence, encodeValue, overwrite } from '../../../crdts/types/register.ts';
 import { isOn, turnOn } from '../../../crdts/types/toggle.ts';
 import { prefixOf } from '../../core/inspect/names.ts';
-import { type ExportedItem, isFileItem } from './item.ts';
+import { type ExportedItem, isContents, isFileItem } from './item.ts';
 
 export interface ImportResult {
   readonly written: number;
@@ -37,13 +37,14 @@ export type FileImporter = (
 
 /**
  * Writes the items that differ from the store, through `host`. Call it inside a batch of its own, so that each item
- * sees the earlier ones. Throws `InvalidItem` for a malformed item, and any error of a write. Unless `hasContents`,
- * it writes no description of a file.
+ * sees the earlier ones. Throws `InvalidItem` for a malformed item, and any error of a write. It ignores the contents
+ * of files. Unless `hasContents`, it writes no description of one.
  */
 export function importItems(host: Host<unknown>, items: readonly ExportedItem[], hasContents: boolean): ImportResult {
   const result = { written: 0, unchanged: 0, expired: 0 };
   const skippedFiles: string[] = [];
   for (const item of items) {
+    if (isContents(item)) continue;
     const outcome = importItem(host, item, hasContents);
     if (outcome === undefined) skippedFiles.push(item.key);
     else result[outcome]++;
@@ -57,12 +58,12 @@ function importItem(
   item: ExportedItem,
   hasContents: boolean,
 ): 'written' | 'unchanged' | 'expired' | undefined {
-  const { type, value, expiresMs = 0 } = item;
+  const { value, expiresMs = 0 } = item;
+  const type = item.type as ParsedPath['type'];
   if (!Number.isSafeInteger(expiresMs) || expiresMs < 0)
     throw invalid(item, 'expiresMs must be a Unix time in milliseconds');
   const nowMs = host.nowMs();
   if (expiresMs !== 0 && expiresMs <= nowMs) return 'expired';
-  if (type === 'file-hashes' || type === 'file-chunk') throw invalid(item, 'only a member can import files');
   const path = pathOf(item, type);
   const entries = host.entries(path);
   const isSame = isPresent(path, entries, nowMs) && expiryOf(entries) === expiresMs;

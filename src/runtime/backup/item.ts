@@ -19,6 +19,8 @@ export interface ExportedItem {
   readonly lacksContents?: boolean | undefined;
 }
 
+export const isContents = ({ type }: ExportedItem): boolean => type === 'file-hashes' || type === 'file-chunk';
+
 /** Whether the item is the description of a file. A `FileInfo` that an app has stored under another key is not. */
 export const isFileItem = ({ key, type, fields, value }: ExportedItem): boolean =>
   type === 'register' &&

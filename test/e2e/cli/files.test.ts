@@ -51,7 +51,7 @@ test('export and import carry files into a space, and say when they cannot', asy
   expect(JSON.parse(imported.out)).toMatchObject({ written: 1, isWhole: true });
   expect(await digestOfBlob(await filesOf(await store.space('ann')).get('old/ann/a'))).toBe(digestOf(BYTES));
   const bare = await hearsay('import - --space bob', { input: (await hearsay('export --no-files')).out });
-  expect([bare.code, bare.err]).toEqual([1, expect.stringContaining('Skipped 1 file without contents: "ann/a"')]);
+  expect([bare.code, bare.err]).toEqual([0, expect.stringContaining('Skipped 1 file without contents: "ann/a"')]);
   expect([...(await store.space('bob')).keys()]).toEqual([]);
 });
 
