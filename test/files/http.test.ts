@@ -178,13 +178,39 @@ describe.each(['the default space', 'a holder', 'a member that forwards'])('%s',
   });
 });
 
-test("a token's prefixes apply to downloads and listings", async () => {
-  const { client, issue } = await placeOf('the default space');
+test.each(['the default space', 'a member that forwards'])("%s applies a token's key prefixes", async (where) => {
+  const { store, client } = await placeOf(where);
   await client().files.put('bob/a', BYTES);
+  const spaces = [{ name: SPACE, mode: 'write', keys: ['ann/'] }] as const;
+  const ann = client(await store.issueToken({ user: 'ann', write: ['ann/'], spaces }));
+  await ann.files.put('ann/a', BYTES);
+  expect(await collect(ann.files.list('ann/'))).toMatchObject([{ key: 'ann/a' }]);
+  for (const call of [
+    () => ann.bytes('GET', '/v1/files/bob/a'),
+    () => ann.files.list().next(),
+    () => ann.files.put('bob/a', BYTES),
+    () => ann.files.delete('bob/a'),
+  ])
+    await expect(call()).rejects.toMatchObject({ code: 'NotPermitted' });
+});
+
+test("a copied description gives no access to another space's contents", async () => {
+  const { store, client, issue } = await placeOf('a holder');
+  const admin = new Client(String(store.address));
   const ann = client(await issue('write'));
-  await expect(ann.bytes('GET', '/v1/files/bob/a')).rejects.toMatchObject({ code: 'NotPermitted' });
-  await expect(ann.files.list().next()).rejects.toMatchObject({ code: 'NotPermitted' });
-  await expect(ann.files.put('bob/a', BYTES)).rejects.toMatchObject({ code: 'NotPermitted' });
+  for (const other of [admin, admin.space('other')]) {
+    const { key, ...description } = await other.files.put('a', BYTES);
+    await ann.register(key).set(description);
+    await expect(ann.files.get(key)).rejects.toMatchObject({ code: 'FileUnavailable' });
+  }
+});
+
+test("the store's w applies to an upload, as to any other write", async () => {
+  const [first, second] = (await openCluster(2, { w: 'all' })) as [Store, Store];
+  const { files } = new Client(String(first.address)).space(SPACE);
+  expect((await files.put('a', BYTES)).acknowledged).toHaveLength(2);
+  await second.close();
+  await expect(files.put('b', BYTES, { timeoutMs: 50 })).rejects.toMatchObject({ code: 'QuorumNotReached' });
 });
 
 test("no file can run on the node's origin, and no label can forge a header", async () => {

@@ -6,6 +6,7 @@ import { buffer } from 'node:stream/consumers';
 import { pipeline } from 'node:stream/promises';
 import { describe, expect, test } from 'vitest';
 import { WebSocket } from 'ws';
+import { encodeValue } from '../../crdts/types/register.ts';
 import { filesOf } from '../../src/app/files/index.ts';
 import { undoHistory } from '../../src/app/live/index.ts';
 import { hostOf } from '../../src/app/live/source.ts';
@@ -73,7 +74,8 @@ async function inSpace<Result>(store: Store, name: string, use: (space: Space) =
 
 /** Whether a member stores the start of these contents. It looks into a backup, which loads no space. */
 async function hasChunkOf(store: Store, bytes: Uint8Array): Promise<boolean> {
-  return (await buffer(store.backup())).includes(Buffer.from(bytes.subarray(0, 64)));
+  // The encoding of a value escapes some bytes, so the start is encoded too. The type byte and the end are left out.
+  return (await buffer(store.backup())).includes(Buffer.from(encodeValue(bytes.slice(0, 64)).subarray(4, 60)));
 }
 
 /** Uploads a file of one chunk, and returns the function that commits it. */
@@ -112,6 +114,7 @@ describe('[FILES] in a space', () => {
     for (const each of holders)
       await eventually(async () => expect(await inSpace(each, 'team:1', fileRecordsIn)).toHaveLength(16));
 
+    expect(await hasChunkOf(holder, contentsOf(64, 0))).toBe(true);
     await holder.spaces.delete('team:1');
     await eventually(async () =>
       expect(await outcomeOf(filesOf(leaf).put('late', BYTES, { timeoutMs: 0 }))).not.toBe('ok'),
@@ -198,6 +201,43 @@ describe('[FILES] in a space', () => {
   });
 });
 
+describe('[FILES] a put with w', () => {
+  test('resolves when that many holders have all contents, from a holder, a guest, a leaf and a page', async () => {
+    const stores = await openCluster(4, { key, copies: 3 });
+    const { holders, others } = holdersOf(stores, 'team:1');
+    const [first, second, third] = holders as [Store, Store, Store];
+    const guest = others[0] as Store;
+    const page = await openPage({ name: 'w', space: 'team:1', join: [guest.address as string], token: tokenFor() });
+    later(() => page.close());
+    const leaf = await openLeaf(guest.address, 'team:1');
+    const places = Object.entries({ holder: await first.space('team:1'), guest: await guest.space('team:1'), leaf, page });
+    const copies = await Promise.all(holders.map((each) => each.space('team:1')));
+    for (const [index, [name, place]] of places.entries()) {
+      expect(await filesOf(place).put(name, BYTES, { w: 'all', ...WAIT })).toMatchObject({ upload: null });
+      expect(copies.map((copy) => fileRecordsIn(copy).length)).toEqual(holders.map(() => (index + 1) * RECORDS));
+    }
+    expect(await outcomeOf(filesOf(leaf).put('a', BYTES, { w: 4, ...WAIT }))).toBe('QuorumImpossible');
+    expect(await outcomeOf(filesOf(leaf).put('a', BYTES, { w: 0 }))).toBe('InvalidOption');
+
+    await third.close();
+    for (const [name, place] of places) {
+      await filesOf(place).put(`quorum/${name}`, BYTES, { w: 'quorum', ...WAIT });
+      const all = filesOf(place).put(`all/${name}`, BYTES, { w: 'all', timeoutMs: 300 });
+      expect(await outcomeOf(all), name).toBe('QuorumNotReached');
+    }
+    await first.close();
+    for (const [name] of places)
+      expect(await inSpace(second, 'team:1', (space) => read(space, `quorum/${name}`))).toBe(digestOf(BYTES));
+  });
+
+  test('fails in a page that is offline, which keeps the file', async () => {
+    const page = await openPage({ name: 'offline', space: 'team:1', token: tokenFor() });
+    later(() => page.close());
+    expect(await outcomeOf(filesOf(page).put('a', BYTES, { w: 'one', timeoutMs: 10 }))).toBe('QuorumNotReached');
+    expect(await read(page, 'a')).toBe(digestOf(BYTES));
+  });
+});
+
 describe('[FILES] an upload to a space', () => {
   test.each(['moves', 'loses its holder'])('finishes when the space %s', async (event) => {
     const stores = await openCluster(3, { key, copies: 2 });
@@ -235,12 +275,7 @@ describe('[FILES] the contents in a space', () => {
       await uploadWithoutCommit(space, 'b', abandoned);
       for (const bytes of [replaced, BYTES]) await filesOf(space).put('a', bytes);
     });
-    console.log(
-      await hasChunkOf(store, abandoned),
-      await hasChunkOf(store, BYTES),
-      await inSpace(store, 'a', fileRecordsIn),
-      (await buffer(store.backup())).length,
-    );
+    expect(await hasChunkOf(store, BYTES)).toBe(true);
     for (const bytes of [replaced, abandoned])
       await eventually(async () => expect(await hasChunkOf(store, bytes)).toBe(false));
     expect(await inSpace(store, 'a', fileRecordsIn)).toHaveLength(RECORDS);

@@ -23,6 +23,7 @@ import {
   LABEL_CHARS_MAX,
 } from '../../core/protocol/files.ts';
 import { hex } from '../../core/protocol/terms.ts';
+import { type Level, requiredCount } from '../../core/quorum/levels.ts';
 import type { FilesFeature } from '../../api/store/features/feature.ts';
 import type { Space, SpaceApi } from '../../api/store/space/space-api.ts';
 import type { Store } from '../../api/store/store.ts';
@@ -32,7 +33,7 @@ import { type FileInfo, infoOf, listOf, liveList } from './listing.ts';
 import { Members, type Wait } from './members.ts';
 import { PageFiles } from './page-files.ts';
 import { Restorer } from './restorer.ts';
-import { abandon, described, hashListOf, idOf, upload } from './upload.ts';
+import { abandon, described, hashListOf, idOf, noQuorum, replicate, upload } from './upload.ts';
 
 /** As long as a quorum waits. It covers a page that has just started to connect. */
 const TIMEOUT_MS = 5_000;
@@ -59,6 +60,8 @@ export interface PutOptions extends TransferOptions {
   readonly name?: string | undefined;
   /** The media type. Default: that of the `Blob`, else ''. */
   readonly type?: string | undefined;
+  /** How many members must have the whole file before `put` resolves. The store's `w` does not apply. */
+  readonly w?: Level | undefined;
 }
 
 const instances = new WeakMap<SpaceApi, Files>();
@@ -130,13 +133,15 @@ export class Files {
 
   /**
    * Stores a file under `key`, replacing any earlier one. In a page, resolves when the file is durable in the browser;
-   * see `uploaded`. Elsewhere, resolves when a member has it.
+   * see `uploaded`. Elsewhere, resolves when a member has it. With `w`, it then waits for that many members, or throws
+   * `QuorumNotReached` or `QuorumImpossible`. Neither undoes it.
    *
    * Throws `FileTooLarge`, `FileUnavailable`, `NotPermitted`, `OutsideInterests`, `WriteRefused`, `InvalidValue`,
    * `InvalidOption`, `StorageFull`, `StorageClosed`, or the signal's reason.
    */
   async put(key: string, contents: Blob | ArrayBuffer | ArrayBufferView, options: PutOptions = {}): Promise<FileInfo> {
-    const { name: givenName, type: givenType, ...transfer } = options;
+    const { name: givenName, type: givenType, w, ...transfer } = options;
+    if (w !== undefined) requiredCount(w, null, 'w');
     const blob = blobOf(contents);
     const storedMs = this.#nextMs(key);
     const name = givenName ?? (blob as Partial<File>).name ?? key.slice(key.lastIndexOf('/') + 1);
@@ -154,8 +159,32 @@ export class Files {
         ? this.#putOnMember(key, blob, draft, wait, progressed)
         : page.put(key, blob, draft, wait.signal, progressed));
       this.#changed(key, before, description);
-      return { key, ...description, upload: page === undefined ? null : { bytes: 0, error: null } };
+      if (w !== undefined) {
+        await this.#sent(key, wait);
+        await replicate(this.#members, key, description, w, wait);
+      }
+      return { key, ...description, upload: page === undefined || w !== undefined ? null : { bytes: 0, error: null } };
     }).finally(ended);
+  }
+
+  /** In a page, waits for the upload while it makes progress. Throws `QuorumNotReached`, or like `uploaded`. */
+  async #sent(key: string, { timeoutMs, signal }: Wait): Promise<void> {
+    const uploader = this.#page?.uploader;
+    if (uploader === undefined) return;
+    const stalled = new AbortController();
+    const giveUp = (): void =>
+      stalled.abort(noQuorum(key, new HearsayError('FileUnavailable', 'No member takes the upload.')));
+    let timer: ReturnType<typeof setTimeout> | undefined;
+    const stopListening = abortWith(stalled, signal);
+    try {
+      await uploader.emptied(key, stalled.signal, () => {
+        clearTimeout(timer);
+        timer = setTimeout(giveUp, Math.min(timeoutMs, 2 ** 31 - 1));
+      });
+    } finally {
+      clearTimeout(timer);
+      stopListening();
+    }
   }
 
   #nextMs(key: string): number {

@@ -25,6 +25,7 @@ const FINAL_CODES = [
   'TokenRevoked',
   'SpaceDeleted',
   'TooManySpaces',
+  'QuorumImpossible',
 ] as const;
 
 export interface Wait {
@@ -110,7 +111,7 @@ export class Members {
 
   /** Whether another member, or the same one later, may succeed. */
   #mayPass(error: unknown): error is HearsayError {
-    if (hasCode(error, ['FileUnavailable', 'Overloaded', 'RecordDamaged'])) return true;
+    if (hasCode(error, ['FileUnavailable', 'Overloaded', 'RecordDamaged', 'QuorumNotReached'])) return true;
     const isRemote = this.#access.ask === undefined && error instanceof HearsayError;
     return isRemote && !hasCode(error, FINAL_CODES);
   }
@@ -156,7 +157,7 @@ export const gone = (key: string): HearsayError =>
 export const isGone = (error: unknown): boolean => error instanceof HearsayError && error.facts['isGone'] === true;
 
 function finalError(key: string, failure: HearsayError): HearsayError {
-  if (failure.code === 'FileCorrupt') return failure;
+  if (failure.code === 'FileCorrupt' || failure.code === 'QuorumNotReached') return failure;
   const text = `Cannot transfer the contents of ${JSON.stringify(key)}. ${failure.message}`;
   return new HearsayError('FileUnavailable', text, { key }, failure);
 }

@@ -1,6 +1,6 @@
 /** Sends a file to a member, which then writes its description. */
 import { concat } from '../../../crdts/bytes.ts';
-import { hasCode } from '../../../crdts/error.ts';
+import { HearsayError, hasCode } from '../../../crdts/error.ts';
 import { pause } from '../../platform/system/abort.ts';
 import {
   CHUNK_BYTES,
@@ -8,8 +8,10 @@ import {
   chunkCountOf,
   descriptionIn,
   type FileDescription,
+  REPLICATE_MS_MAX,
   REQUESTS_MAX,
 } from '../../core/protocol/files.ts';
+import type { Level } from '../../core/protocol/terms.ts';
 import type { SpaceApi } from '../../api/store/space/space-api.ts';
 import { BLOCK_CHUNKS, blockCountOf, blockOf, chunksOf, type Hasher } from './blocks.ts';
 import type { Members, Wait } from './members.ts';
@@ -87,6 +89,34 @@ function send(members: Members, outgoing: Outgoing, wait: Wait, sent: (bytes: nu
     await ask({ ...id, type: 'commit', description });
   });
 }
+
+/** After an upload, resolves when `w` members have the file. Throws `QuorumNotReached`, `QuorumImpossible`. */
+export async function replicate(
+  members: Members,
+  key: string,
+  description: FileDescription,
+  w: Level,
+  wait: Wait,
+): Promise<void> {
+  const untilMs = performance.now() + wait.timeoutMs;
+  const isOutdated = (): boolean => performance.now() >= untilMs;
+  try {
+    await members.attempt(key, { ...wait, isOutdated }, async (ask) => {
+      const timeoutMs = Math.ceil(Math.min(Math.max(1, untilMs - performance.now()), REPLICATE_MS_MAX));
+      try {
+        await ask({ ...idOf(key, description), type: 'replicate', description, w, timeoutMs });
+      } catch (error) {
+        if (!hasCode(error, ['InvalidRequest'])) throw error;
+        throw new HearsayError('FileUnavailable', 'The member does not support quorums for files. Upgrade it.');
+      }
+    });
+  } catch (error) {
+    throw hasCode(error, ['FileUnavailable']) ? noQuorum(key, error as HearsayError) : error;
+  }
+}
+
+export const noQuorum = (key: string, cause: HearsayError): HearsayError =>
+  new HearsayError('QuorumNotReached', `${cause.message} The file is kept and will replicate.`, { key }, cause);
 
 /** Makes a member describe contents that it still has. Throws like `Members.find`. */
 export function restoreOnMember(

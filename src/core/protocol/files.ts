@@ -5,7 +5,7 @@
  * contents are cut into chunks. The *hash list* is the SHA-256 of each chunk in order, and the description holds the
  * SHA-256 of that list. So each chunk can be verified on its own.
  *
- *     upload:    begin(hash list) ─▶ write(chunk) … ─▶ commit(description)
+ *     upload:    begin(hash list) ─▶ write(chunk) … ─▶ commit(description) ─▶ replicate(w), for a quorum
  *     download:  hashes ─▶ read …
  *     undo:      keep, after a delete or replacement ─▶ restore(description)
  *
@@ -16,6 +16,7 @@
  */
 import { concat, malformed } from '../../../crdts/bytes.ts';
 import { type HearsayError, overLimit } from '../../../crdts/error.ts';
+import type { Level } from './terms.ts';
 
 export const FILE_BYTES_MAX = 100 * 2 ** 20;
 
@@ -38,6 +39,9 @@ export const KEEP_OTHERS_BYTES_MAX = 48_000;
 
 /** The most file ids in a `cancel` request. */
 export const CANCELLED_IDS_MAX = 16;
+
+/** The longest wait of a `replicate` request. A leaf repeats it, so that its connection is not silent for long. */
+export const REPLICATE_MS_MAX = 5_000;
 
 /** Added to the query of the sync URL to ask for a file connection. */
 export const FILES_QUERY = 'hearsay-files';
@@ -76,6 +80,8 @@ export type FileRequest = ContentsId &
     | { readonly type: 'keep'; readonly others?: readonly ContentsId[] }
     | { readonly type: 'write' | 'read'; readonly index: number }
     | { readonly type: 'commit' | 'restore'; readonly description: FileDescription }
+    /** Waits until `w` members have the description and all contents. */
+    | { readonly type: 'replicate'; readonly description: FileDescription; readonly w: Level; readonly timeoutMs: number }
     /** Frees an unfinished upload. Also deletes the key if it describes one of the files in `deletes`. */
     | { readonly type: 'cancel'; readonly deletes: readonly string[] }
   );
@@ -89,6 +95,8 @@ export interface FileAnswer {
   readonly isGone?: boolean;
   /** For `keep` with `others`, instead of `isGone`: whether the request's own file and each of the others is kept. */
   readonly kept?: readonly boolean[];
+  /** For `replicate`: the members that have the file. */
+  readonly acknowledged?: readonly string[];
   /** For `hashes` and `read`. */
   readonly bytes?: Uint8Array;
 }
@@ -149,6 +157,8 @@ function hasValidFields(request: FileRequest): boolean {
     case 'commit':
     case 'restore':
       return isDescribed(request, request.description);
+    case 'replicate':
+      return isDescribed(request, request.description) && isUpTo(REPLICATE_MS_MAX, request.timeoutMs) && ['string', 'number'].includes(typeof request.w);
     case 'cancel':
       return Array.isArray(request.deletes) && request.deletes.length <= CANCELLED_IDS_MAX;
     default:

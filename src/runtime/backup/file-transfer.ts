@@ -9,6 +9,7 @@ import { hasCode } from '../../../crdts/error.ts';
 import { userOf } from '../../core/cluster/fair-share.ts';
 import type { Grant } from '../../core/cluster/grants.ts';
 import { type ContentsId, chunkCountOf, type FileDescription, REQUESTS_MAX } from '../../core/protocol/files.ts';
+import type { Level } from '../../core/quorum/levels.ts';
 import type { FileContents } from '../files/contents.ts';
 import { descriptionPath, hashOf } from '../files/records.ts';
 import { spool } from '../files/spool.ts';
@@ -23,6 +24,7 @@ import {
 } from '../files/stored-contents.ts';
 import type { Node } from '../node/node.ts';
 import type { ReplicatedOptions, Replication } from '../node/write.ts';
+import type { Config } from '../options/config.ts';
 import type { FileExporter } from './export.ts';
 import { contentItems, importWithFiles } from './file-items.ts';
 import type { FileImporter } from './import.ts';
@@ -38,14 +40,16 @@ export class FileTransfer {
   readonly node: Node;
   readonly ask: FileContents['ask'];
   readonly records: RecordReader;
+  /** The store's default for writes. */
+  readonly w: Level | undefined;
   readonly exporter: FileExporter = contentItems;
   readonly import: FileImporter = (items, write) => importWithFiles(this, items, write);
   readonly #dir: string | null;
 
-  /** `dir` is the member's data directory, if it has one. */
-  constructor(node: Node, ask: FileContents['ask'], dir: string | null) {
+  constructor(node: Node, ask: FileContents['ask'], { dir, consistency }: Pick<Config, 'dir' | 'consistency'>) {
     this.node = node;
     this.ask = ask;
+    this.w = consistency.w;
     this.records = readerOf(node.subject().engine);
     this.#dir = dir;
   }

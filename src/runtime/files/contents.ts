@@ -7,6 +7,7 @@
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import { isDeepStrictEqual } from 'node:util';
+import type { Clock } from '../../../crdts/clock.ts';
 import type { Edit, Engine } from '../../../crdts/engine.ts';
 import { HearsayError, hasCode } from '../../../crdts/error.ts';
 import { endOfPrefix, type Path } from '../../../crdts/path.ts';
@@ -43,7 +44,9 @@ import {
   ownerOf,
   removeEntries,
 } from './records.ts';
+import { dotsOfCopy } from './stored-contents.ts';
 import type { Node } from '../node/node.ts';
+import type { ReplicatedOptions, Replication } from '../node/write.ts';
 
 /** How long a chunk waits for a slow member. Uploads therefore never go slower than about 250 kB/s because of it. */
 const REPLICATION_WAIT_MS = 2_000;
@@ -103,6 +106,11 @@ export class FileContents {
           if (hasCode(error, ['WriteRefused']) && isDeepStrictEqual(current, description)) return { isGone: false };
           throw error;
         }
+      }
+      case 'replicate': {
+        const { key, description, w, timeoutMs } = request;
+        const { acknowledged } = await this.replicated(key, description, { copies: w, timeoutMs });
+        return { acknowledged };
       }
       case 'cancel':
         await this.#cancel(request, request.deletes, asker);
@@ -309,6 +317,21 @@ export class FileContents {
       await this.#describe(own, header, description);
     }
     return true;
+  }
+
+  /**
+   * Resolves when `copies` members durably have the file whole, or the later one that has replaced it. Throws like
+   * `Receipt.replicated`, and `FileUnavailable` if this member has neither.
+   */
+  async replicated(key: string, description: FileDescription, options: ReplicatedOptions): Promise<Replication> {
+    let dots: Clock | undefined;
+    await this.#home.limits.turns.run(async () => {
+      const current = this.#isOutdated(key, description) ? this.#descriptionAt(key) : description;
+      for (const copy of current ? this.#committedCopies({ ...current, key }) : [])
+        dots ??= await dotsOfCopy(this.#engine, copy);
+    });
+    if (dots === undefined) throw unavailable('The member does not have the contents.');
+    return this.#node.quorum.replicate(dots, options);
   }
 
   #committedCopies(id: ContentsId): Path[] {

@@ -120,7 +120,7 @@ export class FileSession implements FeatureSession {
   #refusalFor(error: unknown): FileHeader {
     if (error instanceof HearsayError) {
       const { code, message, facts } = error;
-      return { code, message, ...(code === 'WriteRefused' && { facts }) };
+      return { code, message, ...(/^(WriteRefused|Quorum)/.test(code) && { facts }) };
     }
     this.#parts.logger.error({ reason: (error as Error).stack }, 'cannot answer a file request');
     return { code: 'InternalError', message: 'The request could not be handled.' };

@@ -1,8 +1,10 @@
 /** Reads a file from the records of a member (records.ts): a running one, a snapshot or a read-only directory. */
+import { Clock } from '../../../crdts/clock.ts';
 import type { Engine } from '../../../crdts/engine.ts';
 import { HearsayError, hasCode } from '../../../crdts/error.ts';
 import type { Host } from '../../../crdts/handles.ts';
 import { endOfPrefix, type Path } from '../../../crdts/path.ts';
+import { ofKind } from '../../../crdts/record.ts';
 import { registerValue } from '../../../crdts/types/register.ts';
 import { chunkCountOf, descriptionIn, type FileDescription, HASH_BYTES } from '../../core/protocol/files.ts';
 import { nextTurn } from '../node/turns.ts';
@@ -57,6 +59,25 @@ export function storedContents(records: RecordReader, key: string, description: 
     throw new HearsayError('FileCorrupt', `The contents of ${JSON.stringify(key)} do not match their hash.`, { key });
   };
   return { hashes, chunk };
+}
+
+/** The chunks that are read in one turn of the event loop: about 1 MiB. */
+const STEP_CHUNKS = 16;
+
+/** The events that wrote a committed copy and its description. Undefined unless all of them have arrived. */
+export async function dotsOfCopy(engine: Engine, copy: Path): Promise<Clock | undefined> {
+  const dots = new Clock();
+  const { entries } = engine.read(copy);
+  // The description is the event before the header.
+  for (const { actor, n } of ofKind(entries, 'live')) dots.add(actor, n - 1, n);
+  const chunks = Array.from({ length: headerIn(entries)?.count ?? 0 }, (_, index) => chunkPath(copy, index));
+  for (const [index, path] of [hashListPath(copy), ...chunks].entries()) {
+    const [entry] = ofKind(engine.read(path).entries, 'live');
+    if (entry === undefined) return undefined;
+    dots.add(entry.actor, entry.n);
+    if (index % STEP_CHUNKS === STEP_CHUNKS - 1) await nextTurn();
+  }
+  return engine.clock.contains(dots) ? dots : undefined;
 }
 
 /** What the HTTP API reads. */

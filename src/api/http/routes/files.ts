@@ -132,7 +132,7 @@ async function putFile(call: Call): Promise<Answer> {
   if (Math.max(name.length, type.length) > LABEL_CHARS_MAX)
     throw invalidRequest(`The name and the type of a file may have at most ${LABEL_CHARS_MAX} characters each.`);
   if (Number(headers['content-length'] ?? 0) > FILE_BYTES_MAX) throw fileTooLarge();
-  const w = levelOf(query, 'w');
+  const w = levelOf(query, 'w') ?? transfer.w;
   if (w !== undefined) transfer.node.quorum.requiredCopies(w, 'w');
   const waiting = waitingOf(call);
   const description = await transfer.put(key, { name, type }, upload(), {

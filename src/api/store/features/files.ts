@@ -31,7 +31,7 @@ export function memberFiles({ node, config, emitter }: LocalSpace): MemberFiles 
   });
   return {
     ask: (...values) => contents.ask(...values),
-    transfer: new FileTransfer(node, (...values) => contents.ask(...values), config.dir),
+    transfer: new FileTransfer(node, (...values) => contents.ask(...values), config),
     serverFor: (url) => (asksForFiles(url) ? server : undefined),
     inSpaces: (spaces) => {
       named = new FilesInSpaces(node, { spaces, limits, pace, logger });
@@ -41,7 +41,7 @@ export function memberFiles({ node, config, emitter }: LocalSpace): MemberFiles 
         const ask: FileContents['ask'] = (...values) => files.contents.ask(...values);
         return {
           ask,
-          transfer: new FileTransfer(site.node, ask, config.dir),
+          transfer: new FileTransfer(site.node, ask, config),
           close: async () => named.unloaded(files),
         };
       };
