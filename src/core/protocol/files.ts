@@ -81,7 +81,12 @@ export type FileRequest = ContentsId &
     | { readonly type: 'write' | 'read'; readonly index: number }
     | { readonly type: 'commit' | 'restore'; readonly description: FileDescription }
     /** Waits until `w` members have the description and all contents. */
-    | { readonly type: 'replicate'; readonly description: FileDescription; readonly w: Level; readonly timeoutMs: number }
+    | {
+        readonly type: 'replicate';
+        readonly description: FileDescription;
+        readonly w: Level;
+        readonly timeoutMs: number;
+      }
     /** Frees an unfinished upload. Also deletes the key if it describes one of the files in `deletes`. */
     | { readonly type: 'cancel'; readonly deletes: readonly string[] }
   );
@@ -158,7 +163,11 @@ function hasValidFields(request: FileRequest): boolean {
     case 'restore':
       return isDescribed(request, request.description);
     case 'replicate':
-      return isDescribed(request, request.description) && isUpTo(REPLICATE_MS_MAX, request.timeoutMs) && ['string', 'number'].includes(typeof request.w);
+      return (
+        isDescribed(request, request.description) &&
+        isUpTo(REPLICATE_MS_MAX, request.timeoutMs) &&
+        ['string', 'number'].includes(typeof request.w)
+      );
     case 'cancel':
       return Array.isArray(request.deletes) && request.deletes.length <= CANCELLED_IDS_MAX;
     default:

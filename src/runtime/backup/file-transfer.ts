@@ -24,7 +24,7 @@ import {
 } from '../files/stored-contents.ts';
 import type { Node } from '../node/node.ts';
 import type { ReplicatedOptions, Replication } from '../node/write.ts';
-import type { Config } from '../options/config.ts';
+import type { Config } from '../options/options.ts';
 import type { FileExporter } from './export.ts';
 import { contentItems, importWithFiles } from './file-items.ts';
 import type { FileImporter } from './import.ts';
