@@ -210,7 +210,12 @@ describe('[FILES] a put with w', () => {
     const page = await openPage({ name: 'w', space: 'team:1', join: [guest.address as string], token: tokenFor() });
     later(() => page.close());
     const leaf = await openLeaf(guest.address, 'team:1');
-    const places = Object.entries({ holder: await first.space('team:1'), guest: await guest.space('team:1'), leaf, page });
+    const places = Object.entries({
+      holder: await first.space('team:1'),
+      guest: await guest.space('team:1'),
+      leaf,
+      page,
+    });
     const copies = await Promise.all(holders.map((each) => each.space('team:1')));
     for (const [index, [name, place]] of places.entries()) {
       expect(await filesOf(place).put(name, BYTES, { w: 'all', ...WAIT })).toMatchObject({ upload: null });
