@@ -35,15 +35,29 @@ export async function createSpaces(count: number, recordCount: number): Promise<
   });
 }
 
+/** Resident memory, and its two parts. Only Linux reports the parts. Each has its own peak. */
+const peak = { residentBytes: 0, anonymousBytes: 0, mappedBytes: 0 };
+
+/** Samples ten times a second from now on. It forces no garbage collection. */
+export function watchResident(): void {
+  setInterval(residentPeak, 100).unref();
+}
+
+export function residentPeak(): typeof peak {
+  const [resident, anonymous] = [process.memoryUsage.rss(), anonymousBytes()];
+  peak.residentBytes = Math.max(peak.residentBytes, resident);
+  peak.anonymousBytes = Math.max(peak.anonymousBytes, anonymous);
+  peak.mappedBytes = Math.max(peak.mappedBytes, resident - anonymous);
+  return peak;
+}
+
 /** The share of one core that this process uses while idle, and its memory afterwards. */
-export async function idleFor(
-  ms: number,
-): Promise<{ cpuShare: number; anonymousBytes: number; residentBytes: number }> {
+export async function idleFor(ms: number): Promise<{ cpuShare: number; residentBytes: number }> {
   const before = usage();
   await sleep(ms);
   const after = usage();
   const cpuShare = (after.cpuMs - before.cpuMs) / (after.atMs - before.atMs);
-  return { cpuShare, anonymousBytes: anonymousBytes(), residentBytes: process.memoryUsage.rss() };
+  return { cpuShare, residentBytes: process.memoryUsage.rss() };
 }
 
 export const holdersOf = (name: string): string[] =>

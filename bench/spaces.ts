@@ -25,9 +25,11 @@ import {
   idleFor,
   local,
   nodeId,
+  residentPeak,
   settled,
   SPACES_PEER,
   visitSpaces,
+  watchResident,
   writeTo,
 } from './spaces-peer.ts';
 
@@ -145,9 +147,13 @@ function devices(count: number): Promise<Row> {
 
 function many(count: number, isQuick: boolean): Promise<Row[]> {
   return withCluster('all', async (cluster) => {
+    await cluster.all((member) => member.call(watchResident));
     const createS = await secondsOf(() => cluster.all((member) => member.call(createSpaces, count, 3)));
-    const fetchS = await secondsOf(() => cluster.growTo(2));
-    const used = await cluster.all((member) => member.call(idleFor, 0));
+    const fetchS = await secondsOf(async () => {
+      await (await cluster.start()).call(watchResident);
+      await cluster.growTo(2);
+    });
+    const peaks = await cluster.all((member) => member.call(residentPeak));
     await cluster.all((member) => member.call(stop));
     await cluster.all((member) => member.end());
     for (const index of [0, 1]) await cluster.start(index);
@@ -159,16 +165,18 @@ function many(count: number, isQuick: boolean): Promise<Row[]> {
     const loadCount = sum(counts.filter(([name]) => name.startsWith('load: ')).map(([, loads]) => loads));
     await sleep(isQuick ? 0 : SCRUB_START_MS);
     const idle = await (cluster.members[0] as Child).call(idleFor, isQuick ? 3_000 : 20_000);
-    const busyBytes = Math.max(...used.map(({ anonymousBytes }) => anonymousBytes));
+    const peakOf = (part: keyof (typeof peaks)[number]): number => Math.max(...peaks.map((each) => each[part])) / MB;
     return [
       { name: 'creating spaces of 3 records', unit: 'spaces/s', ours: count / createS },
       { name: 'moving them to a second member', unit: 'spaces/s', ours: count / fetchS },
       {
-        name: `${count} spaces: memory after that, without mapped files`,
+        name: `${count} spaces: peak memory meanwhile, without mapped files`,
         unit: 'MB',
-        ours: busyBytes / MB,
+        ours: peakOf('anonymousBytes'),
         limit: { atMost: 300 },
       },
+      { name: `${count} spaces: peak of mapped files`, unit: 'MB', ours: peakOf('mappedBytes') },
+      { name: `${count} spaces: peak resident memory in all`, unit: 'MB', ours: peakOf('residentBytes') },
       {
         name: `${count} spaces: resident memory of an idle member`,
         unit: 'MB',

@@ -43,6 +43,8 @@ export interface SpacesOptions {
 export interface SpacesLimits {
   /** Copies in memory. Each takes about 50 kB. */
   readonly loadedMax: number;
+  /** Copies that stay in memory after a single use. At least 1. */
+  readonly probationMax: number;
   /** A copy closes its channels after this long without work, and is unloaded unless it is pinned. */
   readonly idleMs: number;
   /** The interval between comparisons of directories and holder lists. */
@@ -59,6 +61,7 @@ export interface SpacesLimits {
 
 export const SPACES_LIMITS: SpacesLimits = {
   loadedMax: 2_000,
+  probationMax: 64,
   idleMs: 10_000,
   compareMs: 5_000,
   retryMs: 100,

@@ -1,6 +1,7 @@
 /**
  * The loaded copies. A space is loaded when something needs it, and unloaded when it is idle or the limit is reached,
- * least recently used first. An unloaded space costs no memory and no time.
+ * least recently used first. One that is used only once goes sooner (probation.ts). An unloaded space costs no memory
+ * and no time.
  */
 import { toByteString } from '../../../crdts/bytes.ts';
 import { HearsayError } from '../../../crdts/error.ts';
@@ -11,6 +12,7 @@ import { Copy, type CopyContext } from './copy.ts';
 import type { Row } from './directory.ts';
 import type { Slot } from './lists.ts';
 import type { Peer } from './peer.ts';
+import { Probation } from './probation.ts';
 
 /** Why a space is loaded. Each reason has a counter. */
 export type LoadReason = 'opened' | 'peer' | 'differs' | 'guest' | 'due' | 'scrub';
@@ -28,6 +30,7 @@ export class Copies {
   readonly #loaded = new Map<string, Copy>();
   /** The copies that no handle or leaf pins, least recently used first. */
   readonly #recent = new Set<Copy>();
+  readonly #probation: Probation;
   readonly #bySlot = new Map<Slot, Set<Copy>>();
   /** The copies to advance at once, and those to advance at intervals. A pinned, idle copy is in neither. */
   readonly #scheduled = new Set<Copy>();
@@ -38,6 +41,7 @@ export class Copies {
 
   constructor(parts: CopiesParts) {
     const { wake, randomBytes } = parts.context.options;
+    this.#probation = new Probation(parts.context);
     this.#parts = {
       ...parts,
       run: toByteString(randomBytes(8)),
@@ -49,6 +53,7 @@ export class Copies {
         if (this.#loaded.get(copy.name) !== copy) return;
         this.#recent.delete(copy);
         if (copy.pinCount === 0) this.#recent.add(copy);
+        this.#probation.used(copy);
         this.#active.add(copy);
       },
       deleted: (name) => this.delete(name),
@@ -81,10 +86,13 @@ export class Copies {
     const { context, directory } = this.#parts;
     const row = directory.get(name);
     if (row?.isDeleted === true) throw spaceDeleted(name);
+    for (const surplus of this.#probation.takeSurplus()) this.#unload(surplus, null);
     if (!this.#hasRoom(reason, 0)) this.#makeRoom(reason);
     const copy = new Copy(this.#parts, name, row);
     this.#loaded.set(name, copy);
     this.#recent.add(copy);
+    // Work that is due needs time: the replica's sweeps, and the clocks of the other holders.
+    if (reason !== 'due') this.#probation.loaded(copy);
     this.#active.add(copy);
     this.#bySlot.set(copy.slot, (this.#bySlot.get(copy.slot) ?? new Set<Copy>()).add(copy));
     context.count(`load: ${reason}`);
@@ -175,6 +183,7 @@ export class Copies {
     if (copy.isEnded) return;
     this.#loaded.delete(copy.name);
     for (const set of [this.#recent, this.#active, this.#scheduled, this.#bySlot.get(copy.slot)]) set?.delete(copy);
+    this.#probation.unloaded(copy);
     copy.end(error);
   }
 

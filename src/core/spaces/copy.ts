@@ -110,6 +110,19 @@ export class Copy {
     return !this.isPinned && !this.running.isDirty && !this.running.isWaiting;
   }
 
+  /** Whether unloading it now would interrupt no transfer, and keep no write from a reachable holder. */
+  get isFinished(): boolean {
+    const { context, peers } = this.#parts;
+    if (!this.isEvictable || this.holdCount > 0) return false;
+    const lacks = (node: string): boolean => !this.running.isContainedBy(node);
+    const isBusy = ({ kind, isDialer }: Attached, { remote, bufferedBytes }: PeerChannel): boolean =>
+      bufferedBytes > 0 || (!(kind === 'pull' && isDialer) && (lacks(remote) || !this.hasCaughtUpWith(remote)));
+    if (this.#has(isBusy)) return false;
+    if (context.now.monoMs >= this.#connectedUntilMs) return true;
+    const listed = [...(this.slot.quorums?.listed ?? [])];
+    return !listed.some((node) => peers.isReachable(node) && !this.#unloadedPeers.has(node) && lacks(node));
+  }
+
   // ---------------------------------------------------------------- commits
 
   #commit({ state, actor, dueMs: workMs }: CopySummary): void {

@@ -42,7 +42,7 @@ const PROFILES: Readonly<Record<string, (world: World) => Promise<void>>> = {
   'one-slot': (world) => mixed(world, 1),
   mixed: (world) => mixed(Object.assign(world, { slotCount: 4 }), 4),
   crowded: (world) => {
-    world.limits = { ...world.limits, loadedMax: world.random.pick([3, 4]) };
+    world.limits = { ...world.limits, loadedMax: world.random.pick([3, 4]), probationMax: 1 };
     return mixed(Object.assign(world, { slotCount: 2 }), 7);
   },
   changing: (world) => mixed(Object.assign(world, { slotCount: 2 }), 2, true),

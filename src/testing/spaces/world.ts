@@ -46,6 +46,7 @@ export class World extends SeededWorld implements Platform {
   /** A tenth of the real durations, or less. Read at each start of a member. */
   limits: SpacesLimits = {
     loadedMax: 2_000,
+    probationMax: 64,
     idleMs: 800,
     compareMs: 500,
     retryMs: 25,
