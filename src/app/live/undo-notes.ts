@@ -48,8 +48,9 @@ export class UndoNotes {
     const draft = { runs: write, reverted: earlier, additions, resets: resets.map(({ path }) => path), restored };
     this.#drafts.add(draft);
     hostOf(this.#source.store).context?.notes.sendUndoNote?.(draft, () => this.#drafts.delete(draft));
-    if (this.#isWaiting) return;
+    // A tab becomes the leader only when its earlier writes are done, so their dots are known too.
     if (write.dots.length > 0) return this.#store();
+    if (this.#isWaiting) return;
     this.#isWaiting = true;
     // A flush calls listeners that may write, so it waits until this write has ended.
     queueMicrotask(() => void this.#source.store.flush().then(this.#store, this.#store));
