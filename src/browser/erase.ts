@@ -1,6 +1,6 @@
 /**
  * Removes what a browser keeps of a store and of each of its spaces: its database, the databases of its files (files/page-database.ts) and of
- * its agreed rows (agreement.ts), and its entries in `localStorage` (rescue.ts, kept-token.ts).
+ * its agreed rows (agreement.ts), and its entries in `localStorage` (rescue.ts, kept-token.ts, written-mark.ts).
  */
 import { answered, denied } from '../platform/storage/indexeddb/indexeddb-frames.ts';
 import { checkSent, type DestroyOptions, eraseOnce, refuseClosed } from '../api/store/destroying.ts';
@@ -14,6 +14,7 @@ import { nameInSpace } from './space-names.ts';
 import type { SpacesOfTab } from './spaces-of-tab.ts';
 import { filesOf, NO_TAB, readStored, type Stored, storedSpaces, uploadCountOf, viewsOf } from './stored.ts';
 import { leaderChannel } from './tabs.ts';
+import { writtenKeyOf } from './written-mark.ts';
 
 /** See `TabCoordinator`. */
 interface Tabs {
@@ -122,7 +123,7 @@ export async function guardViews(name: string, agreement: AgreementFeature): Pro
 /** Throws `StorageFailed`. */
 async function erase(name: string): Promise<void> {
   try {
-    const own = (key: string): boolean => key === placeOf(name) || key.startsWith(`hearsay: ${name} (unsaved) `);
+    const own = (key: string): boolean => key === placeOf(name) || key === writtenKeyOf(name) || key.startsWith(`hearsay: ${name} (unsaved) `);
     for (const key of Object.keys(localStorage).filter(own)) localStorage.removeItem(key);
   } catch {
     // `localStorage` is denied or missing, so it holds nothing.

@@ -102,7 +102,7 @@ export class Leading {
   #isStatusStale = false;
   readonly #remembering = setInterval(() => {
     this.#remember();
-    void this.#tryRecover();
+    void this.tryRecover();
   }, REMEMBER_MS);
 
   constructor(parts: LeadingParts) {
@@ -118,7 +118,7 @@ export class Leading {
     this.#channel = leaderChannel(parts.name, (message) => this.#received(message));
     const mergeOptions = async (json: string): Promise<void> => {
       // The requesting tab may be the reload of a page that left writes behind.
-      await this.#tryRecover();
+      await this.tryRecover();
       parts.mergeOptions(json);
       // Any tab may be the next leader, so all need the options.
       this.#announceLeader();
@@ -269,7 +269,7 @@ export class Leading {
   };
 
   /** The store reports its own failures, and the copies stay for the next attempt. */
-  #tryRecover(): Promise<void> {
+  tryRecover(): Promise<void> {
     return this.recover().catch(() => {});
   }
 

@@ -101,6 +101,7 @@ export async function open(options: OpenOptions): Promise<Store> {
         };
       },
     });
+    if (storage === null) spaces?.markWrites(storedName, opened.space);
     return { ...opened, home };
   };
   if (storage !== null) {

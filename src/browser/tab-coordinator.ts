@@ -483,6 +483,11 @@ export class TabCoordinator {
     };
   }
 
+  /** In the leader: applies the writes that closed tabs have left. Never rejects. */
+  async recover(): Promise<void> {
+    await this.#here?.leading.tryRecover();
+  }
+
   /** Resolves when this tab's writes are durable, even if the store moves. Rejects if the disk rejects a write. */
   async flush(): Promise<void> {
     for (let moving; moving !== this.#moving || this.#following.isBusy; ) {

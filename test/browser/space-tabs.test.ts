@@ -1,5 +1,6 @@
 /** The named spaces of a store in the tabs of a page. In Chromium: test/e2e/browser/spaces.test.ts. */
 import 'fake-indexeddb/auto';
+import { setMaxListeners } from 'node:events';
 import { afterEach, describe, expect, test, vi } from 'vitest';
 import { WebSocket } from 'ws';
 import { parseToken } from '../../src/platform/auth/token.ts';
@@ -193,6 +194,31 @@ test('the leader releases the spaces of a tab that has gone, and loads them agai
   await Promise.all([written, arrives('team:1', 1)]);
 });
 
+test.each(['open', 'closed'])('a write that a closed tab has left counts while the space is %s', async (state) => {
+  const { proxy, name, newTab, arrives, attached } = await setUp();
+  vi.useFakeTimers({ toFake: ['setInterval', 'clearInterval'] });
+  const listeners = new EventTarget();
+  setMaxListeners(0, listeners);
+  vi.stubGlobal('addEventListener', listeners.addEventListener.bind(listeners));
+  later(() => void vi.stubGlobal('addEventListener', undefined));
+  const [leader, follower] = [await newTab(), await newTab()];
+  if (state === 'open') await leader.space('team:1');
+  const team = await follower.space('team:1');
+  const written = team.counter('n').add(1);
+  listeners.dispatchEvent(new Event('beforeunload'));
+  const [[place, copy]] = Object.entries(localStorage).filter(([each]) => each.includes(name)) as [[string, string]];
+  await Promise.all([written, follower.device.saved()]);
+  await follower.close();
+  if (state === 'closed') await attached(0);
+  proxy.cut();
+  // The same write, from a tab whose message never arrived.
+  const [[storeId], ...orders] = JSON.parse(copy) as [[unknown], ...unknown[]];
+  localStorage.setItem(`${place}0`, JSON.stringify([[storeId, 'gone'], ...orders]));
+  await expect(leader.device.drop('team:1')).rejects.toMatchObject({ code: 'WritesUnsent' });
+  proxy.mend();
+  await arrives('team:1', 2);
+});
+
 test('a lost right removes closed spaces, empties open ones in every tab, and hands back unsent writes', async () => {
   const { proxy, newTab, stored } = await setUp();
   let token = tokenOf('a');
@@ -239,6 +265,44 @@ describe('beside open({ space })', () => {
     const again = await openOld();
     await Promise.all([team.counter('n').add(1), follower.close(), leader.close(), again.counter('n').add(1)]);
     await arrives('team:1', 6);
+  });
+
+  test.each(['now', 'after a reload'])('its writes to a listed space count and are uploaded %s', async (when) => {
+    const { proxy, token, newTab, arrives, attached } = await setUp();
+    vi.useFakeTimers({ toFake: ['setInterval', 'clearInterval'] });
+    let tab = await newTab();
+    await (await tab.space('team:1')).close();
+    await Promise.all([tab.device.saved(), attached(0)]);
+    if (when !== 'now') await tab.close();
+    proxy.cut();
+    const old = await newTab({ token, space: 'team:1' });
+    await old.counter('n').add(1);
+    await old.close();
+    if (when === 'now') vi.advanceTimersByTime(10_000);
+    else tab = await newTab();
+    await until(() => tab.status().device?.unsent === 1);
+    proxy.mend();
+    await arrives('team:1', 1);
+  });
+
+  test('its data is found in a new store whose user only the token function names', async () => {
+    const { proxy, token, newTab } = await setUp();
+    proxy.cut();
+    for (const space of ['team:1', 'team:2']) {
+      const old = await newTab({ token: () => token, space });
+      await until(() => old.status().signIn?.user === 'a');
+      await old.counter('n').add(1);
+      await old.close();
+    }
+    let answer = (_: string): void => {};
+    const answered = new Promise<string>((resolve) => (answer = resolve));
+    const tab = await newTab({ token: () => answered });
+    const opening = tab.space('team:1');
+    await (await tab.space('team:3')).close();
+    expect(tab.status().device?.isSaved).toBe(false);
+    answer(token);
+    expect((await opening).counter('n').get()).toBe(1);
+    expect(await tab.device.list()).toMatchObject([{ unsent: 1 }, { unsent: 1 }, { name: 'team:3' }]);
   });
 
   test("its unsent writes are adopted, and an earlier user's space gives way unless it has some", async () => {

@@ -8,7 +8,9 @@ import type { Loaded } from '../../api/store/device/shelf.ts';
 import { NOTHING, totalOf } from '../../api/store/device/tally.ts';
 import type { Tally } from '../../api/types/device.ts';
 import type { StoreStatus } from '../../api/types/status.ts';
+import { answered } from '../../platform/storage/indexeddb/indexeddb-frames.ts';
 import { storeClosed } from '../../platform/storage/refusals.ts';
+import { viewsOf } from '../stored.ts';
 import type { TabCopies } from './tab-copies.ts';
 import type { TabCopy } from './tab-copy.ts';
 import { Uploads } from './uploads.ts';
@@ -23,7 +25,7 @@ export class LedCopy implements Loaded {
   readonly #copy: TabCopy;
   readonly #home: DeviceHome;
   readonly #changed: () => void;
-  readonly uploads: Uploads;
+  readonly #uploads: Uploads;
   #closed: Promise<Tally | undefined> | undefined;
   /** The result of `close`, once it is known. */
   #last: { readonly tally: Tally | undefined } | undefined;
@@ -46,7 +48,7 @@ export class LedCopy implements Loaded {
     this.#copy = copy;
     this.#home = home;
     this.#changed = changed;
-    this.uploads = new Uploads(copy.storedName, copy.api, copy.tabs.host.context.features.files, changed);
+    this.#uploads = new Uploads(copy.storedName, copy.api, copy.tabs.host.context.features.files, changed);
   }
 
   async #start(): Promise<void> {
@@ -65,7 +67,7 @@ export class LedCopy implements Loaded {
       home.emitter.off('stopped', stop);
     }
     for (const event of ['status', 'stopped'] as const) copy.tabs.emitter.on(event, this.#changed);
-    await this.uploads.recount();
+    await this.#uploads.recount();
   }
 
   get isConnected(): boolean {
@@ -85,11 +87,16 @@ export class LedCopy implements Loaded {
     const { tabs, connected } = this.#copy;
     if (tabs.failure !== undefined) return undefined;
     const tally = tabs.store === null ? tallyIn(tabs.status()) : connected?.tally();
-    const { count } = this.uploads;
+    const { count } = this.#uploads;
     if (tally === undefined || count === 0) return tally;
     // No member takes the files of a lost space, so the app must hand them back.
     const kind = tally.state === 'held' ? 'unsent' : 'withheld';
     return { ...tally, [kind]: tally[kind] + count };
+  }
+
+  /** Resolves when the tally includes every stored file, and the writes that closed tabs have left. */
+  async recount(): Promise<void> {
+    await Promise.all([this.#uploads.recount(), this.#copy.tabs.recover()]);
   }
 
   flush(): void {
@@ -107,22 +114,23 @@ export class LedCopy implements Loaded {
     if (copy.userCount > 1) await copy.resign(this.#home);
     await this.#copies.release(copy);
     for (const event of ['status', 'stopped'] as const) tabs.emitter.off(event, this.#changed);
-    await this.uploads.recount();
-    this.uploads.close();
+    await this.#uploads.recount();
+    this.#uploads.close();
     const tally = tabs.hasStatus ? this.tally() : undefined;
     if (tally !== undefined && tally.state !== 'held' && totalOf(tally) > 0) await this.#clearCache();
     this.#last = { tally };
     return tally;
   }
 
-  /** The space stays on the device for the sake of the user's unsent work. The next load tries again. */
+  /** Removes its cached files and agreed rows. The space stays on the device for the sake of the user's unsent work. The next load tries again. */
   async #clearCache(): Promise<void> {
     const { storedName, api } = this.#copy;
+    await answered(indexedDB.deleteDatabase(viewsOf(storedName))).catch(() => {});
     await import('./outbox-upload.ts').then(({ clearCache }) => clearCache(storedName, api)).catch(() => {});
   }
 
   async discard(): Promise<void> {
-    this.uploads.close();
+    this.#uploads.close();
     this.#copy.tabs.abandon();
     await this.close();
   }

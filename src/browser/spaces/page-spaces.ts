@@ -213,7 +213,7 @@ export class PageSpaces implements SpacesOfTab {
   async answer(home: SpacesHome, method: string, values: readonly unknown[], options: WaitOptions): Promise<Answer> {
     const { leader, started } = this.#leaderOf(home);
     try {
-      if (method !== 'open' && method !== 'keep') await started;
+      if (method !== 'open' && method !== 'keep') await Promise.all([started, this.#parts.tabs.recover()]);
       return { value: await (leader[method as Method] as (...all: unknown[]) => unknown)(...values, options) };
     } catch (error) {
       // The next leader answers.

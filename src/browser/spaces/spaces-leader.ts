@@ -15,11 +15,11 @@ import { idle } from '../../platform/system/timers.ts';
 import type { WaitOptions } from '../../platform/system/waiters.ts';
 import { SharedNetwork } from '../../runtime/spaces/leaves/shared-network.ts';
 import { eraseSpace } from '../erase.ts';
-import { storedKeys } from '../rescue.ts';
-import { nameInSpace, spacesAmong } from '../space-names.ts';
+import { nameInSpace } from '../space-names.ts';
 import type { SpacesHome } from '../spaces-of-tab.ts';
-import { bytesOf, readStored, storedSpaces } from '../stored.ts';
+import { bytesOf, readStored } from '../stored.ts';
 import { LedCopy } from './led-copy.ts';
+import { OutsideWrites } from './outside-writes.ts';
 import type { TabCopies } from './tab-copies.ts';
 import { Uploads } from './uploads.ts';
 
@@ -49,11 +49,13 @@ export class SpacesLeader {
   readonly #homeUploads: Uploads;
   readonly #network: SharedNetwork;
   readonly #home: DeviceHome;
+  readonly #outside: OutsideWrites;
 
   constructor(parts: SpacesLeaderParts) {
     const { name, home } = parts;
     const { context, emitter } = home.space;
     this.#parts = parts;
+    this.#outside = new OutsideWrites(name, home);
     this.#network = new SharedNetwork(home.network);
     // Each tab has its own files and agreement, so the replicas need none.
     this.#home = { ...home, network: (options) => this.#network.create(options), equip: () => ({}) };
@@ -61,12 +63,18 @@ export class SpacesLeader {
       load: (space, changed) => this.#load(space, changed),
       erase: (space) => eraseSpace(nameInSpace(name, space)),
       sizeOf: (space) => bytesOf(nameInSpace(name, space)),
-      discover: (listed) => this.#discover(listed),
+      discover: () => this.#outside.find(() => this.device.names()),
       homeFiles: () => this.#homeUploads.count,
     });
     const changed = (): void => this.device.recheck([]);
     this.#homeUploads = new Uploads(name, context.space as SpaceApi, context.features.files, changed);
-    const timer = idle(setInterval(() => this.#callRoll(), ROLL_CALL_MS));
+    const tick = (): void => {
+      this.#callRoll();
+      if (this.#outside.marked().length > 0) this.#lookAround();
+    };
+    const timer = idle(setInterval(tick, ROLL_CALL_MS));
+    // The token may be the first to name the user.
+    if (home.signIn?.status.user === null) home.signIn.follow({ renewed: this.#lookAround });
     emitter.on('stopped', () => {
       clearInterval(timer);
       this.#homeUploads.close();
@@ -79,29 +87,29 @@ export class SpacesLeader {
     await Promise.all([this.#homeUploads.recount(), this.device.start(this.#network)]);
   }
 
-  /** Returns the user's spaces that `open({ space })` has made, and those for which a closed tab has left writes. */
-  async #discover(listed: readonly string[]): Promise<string[]> {
-    const { name, home } = this.#parts;
-    const known = new Set(listed);
-    const found = spacesAmong(name, storedKeys()).filter((space) => known.has(space));
-    for (const space of await storedSpaces(name)) {
-      if (known.has(space)) continue;
-      const { user } = await readStored(nameInSpace(name, space));
-      if (user === undefined || user === home.signIn?.status.user) found.push(space);
-    }
-    return found;
+  /** Counts the spaces again that were written without the list. */
+  async #findOutsideWrites(): Promise<void> {
+    this.device.recheck(await this.#outside.find(() => this.device.names()));
   }
 
+  /** The next call tries again if it fails. */
+  readonly #lookAround = (): void => void this.#findOutsideWrites().catch(() => {});
+
   async #load(space: string, changed: () => void): Promise<LedCopy> {
-    const { name, home, copies } = this.#parts;
+    const { name, copies } = this.#parts;
+    this.#outside.unmark(space);
     try {
       return await LedCopy.load(copies, this.#home, space, changed);
     } catch (error) {
-      // The `destroy` of earlier releases left the spaces behind. They must not lock out the next user.
+      const user = hasCode(error, ['UserMismatch']) ? await this.#outside.user() : undefined;
+      if (user === undefined) throw error;
       const storedName = nameInSpace(name, space);
-      const isLeftOver = hasCode(error, ['UserMismatch']) && typeof home.signIn?.status.user === 'string';
-      if (!isLeftOver || (await (await readStored(storedName)).unsentCount()) > 0) throw error;
-      await eraseSpace(storedName);
+      const stored = await readStored(storedName);
+      // The `destroy` of earlier releases left the spaces behind. They must not lock out the next user.
+      if (stored.user !== user) {
+        if ((await stored.unsentCount()) > 0) throw error;
+        await eraseSpace(storedName);
+      }
       return LedCopy.load(copies, this.#home, space, changed);
     }
   }
@@ -111,11 +119,10 @@ export class SpacesLeader {
     if (this.#holders.size > 0) this.#parts.callRoll();
   }
 
-  /** Resolves when `DeviceSpaces.status` includes every file that has been stored. */
-  async recountFiles(): Promise<void> {
-    await Promise.all(
-      [this.#homeUploads, ...Array.from(this.device.loaded(), ({ uploads }) => uploads)].map((each) => each.recount()),
-    );
+  /** Resolves when `DeviceSpaces.status` includes every stored file, and the writes that closed tabs have left. */
+  async #recount(): Promise<void> {
+    await this.#findOutsideWrites();
+    await Promise.all([this.#homeUploads.recount(), ...Array.from(this.device.loaded(), (led) => led.recount())]);
   }
 
   // ---------------------------------------------------------------- the tabs' calls
@@ -144,12 +151,12 @@ export class SpacesLeader {
   }
 
   async list(): Promise<DeviceSpace[]> {
-    await this.recountFiles();
+    await this.#recount();
     return this.device.list();
   }
 
   async drop(space: string, options: DropOptions): Promise<void> {
-    await this.recountFiles();
+    await this.#recount();
     await this.device.drop(space, options);
     // Another user's space is in no list.
     if (options.isForced === true && !this.device.names().includes(space))
@@ -157,7 +164,7 @@ export class SpacesLeader {
   }
 
   async saved(options: WaitOptions): Promise<void> {
-    await this.recountFiles();
+    await this.#recount();
     await this.device.saved(options);
   }
 }
