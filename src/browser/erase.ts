@@ -123,7 +123,8 @@ export async function guardViews(name: string, agreement: AgreementFeature): Pro
 /** Throws `StorageFailed`. */
 async function erase(name: string): Promise<void> {
   try {
-    const own = (key: string): boolean => key === placeOf(name) || key === writtenKeyOf(name) || key.startsWith(`hearsay: ${name} (unsaved) `);
+    const own = (key: string): boolean =>
+      key === placeOf(name) || key === writtenKeyOf(name) || key.startsWith(`hearsay: ${name} (unsaved) `);
     for (const key of Object.keys(localStorage).filter(own)) localStorage.removeItem(key);
   } catch {
     // `localStorage` is denied or missing, so it holds nothing.

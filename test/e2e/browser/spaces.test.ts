@@ -1,4 +1,4 @@
-/** A team app with `SpaceProvider` in two tabs of Chromium: a Vite build of the page bundle, with its service worker. */
+/** Named spaces in two tabs of Chromium: a Vite build of a team app with `SpaceProvider`, and a page with many spaces. */
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Page } from 'playwright-core';
@@ -6,19 +6,22 @@ import { build } from 'vite';
 import { expect, test } from 'vitest';
 import { collection } from '../../../src/app/collections/index.ts';
 import { offline } from '../../../src/app/vite/index.ts';
-import { generateKey, issueToken } from '../../../src/index.ts';
+import { generateKey, issueToken, type open, type Space, type Store } from '../../../src/index.ts';
 import { findBrowser, Profile } from '../../support/browser.ts';
 import { eventually } from '../../support/eventually.ts';
-import { openProxied } from '../../support/files.ts';
+import { openMember, openProxied } from '../../support/files.ts';
 import { repository } from '../../support/package.ts';
+import { startProxy } from '../../support/proxy.ts';
 import { tasks } from '../../support/react-app.tsx';
-import { afterEachTidy, later, temporaryDir } from '../../support/stores.ts';
+import { openHiddenCluster } from '../../support/spaces.ts';
+import { afterEachTidy, later, temporaryDir, until } from '../../support/stores.ts';
 import type { App } from '../../support/teams-page.tsx';
 
 afterEachTidy();
 
-/** The global of the page. */
+/** The globals of the pages. */
 declare const app: App;
+declare const many: { readonly open: typeof open; store: Store; spaces: Space[] };
 
 /** Returns the directory of the build. React is in its development mode, in which Strict Mode reruns effects. */
 async function buildApp(): Promise<string> {
@@ -131,4 +134,89 @@ test.skipIf(command === undefined)(
     expect(errors).toEqual([]);
   },
   120_000,
+);
+
+test.skipIf(command === undefined)(
+  'with 200 spaces and 5 open, two tabs have one WebSocket per member, and reconnect in under 20 kB',
+  async () => {
+    const root = temporaryDir();
+    writeFileSync(join(root, 'index.html'), '<!doctype html><script type=module src=/main.js></script>');
+    writeFileSync(join(root, 'main.js'), "import { open } from '/hearsay/index.js'; globalThis.many = { open };");
+    const site = await openMember({ listen: { host: '127.0.0.1', port: 0, serve: root } });
+    const origin = `http://127.0.0.1:${site.port}`;
+    const key = generateKey();
+    const asked = new Set<string>();
+    const members = await openHiddenCluster(3, {
+      key,
+      copies: 1,
+      listen: { host: '127.0.0.1', port: 0, cors: [origin] },
+      // The real intervals, because heartbeats count.
+      pace: { roundDelayMs: 20 },
+      detector: undefined,
+      authorizeCacheMs: 60_000,
+      authorize: ({ space }) => (asked.add(space), 'write'),
+    });
+    const proxies = await Promise.all(members.map(({ port }) => startProxy(port as number)));
+    for (const proxy of proxies) later(() => proxy.close());
+    const sum = (field: 'byteCount' | 'connectionCount'): number => proxies.reduce((all, each) => all + each[field], 0);
+    const attachedCount = (): number =>
+      members.reduce((all, each) => all + (each.status().spaceLeaves?.attached ?? 0), 0);
+    const profile = new Profile(command as string);
+    later(() => profile.end());
+    const browser = await profile.start();
+    const options = { join: proxies.map(({ url }) => url), token: issueToken(key, { user: 'ann' }) };
+    const [leader, follower] = [await browser.newPage(), await browser.newPage()];
+    for (const page of [leader, follower]) {
+      await page.goto(origin);
+      await page.evaluate(async (given) => void (many.store = await many.open(given)), options);
+    }
+
+    const names = Array.from({ length: 200 }, (_, i) => `team:${`${i}`.padStart(36, '0')}`);
+    await leader.evaluate(async (all) => {
+      const fill = async (name: string): Promise<void> => {
+        const space = await many.store.space(name);
+        await space.register('title').set(name);
+        await space.close();
+      };
+      while (all.length > 0) await Promise.all(all.splice(0, 10).map(fill));
+      await many.store.device.saved();
+    }, names);
+    const openIn = (page: Page, some: string[]): Promise<void> =>
+      page.evaluate(async (all) => {
+        many.spaces = await Promise.all(all.map((name) => many.store.space(name)));
+      }, some);
+    await Promise.all([openIn(leader, names.slice(0, 3)), openIn(follower, names.slice(2, 5))]);
+    const settled = async (): Promise<void> => {
+      for (const page of [leader, follower])
+        await page.waitForFunction(
+          () => {
+            const counts = [many.store, ...many.spaces].map(
+              (each) => each.status().links.filter(({ state }) => state === 'equal').length,
+            );
+            return counts.join() === '3,1,1,1';
+          },
+          null,
+          { polling: 50 },
+        );
+      await until(() => attachedCount() === 5);
+    };
+    await settled();
+    expect(await follower.evaluate(() => many.store.status().device)).toMatchObject({ isSaved: true, spaces: 200 });
+    expect(proxies.map(({ openCount }) => openCount)).toEqual([1, 1, 1]);
+
+    for (const proxy of proxies) proxy.cut();
+    await until(() => attachedCount() === 0);
+    await leader.waitForFunction(() => many.store.status().links.length === 0, null, { polling: 50 });
+    // Each space is then looked up again, which shows when the page's question about lost spaces has been answered.
+    for (const member of members) await member.spaces.reauthorize();
+    asked.clear();
+    const before = { bytes: sum('byteCount'), connections: sum('connectionCount') };
+    for (const proxy of proxies) proxy.mend();
+    await Promise.all([settled(), until(() => asked.size === 200)]);
+    const bytes = sum('byteCount') - before.bytes;
+    console.log(`a page with 200 spaces reconnects in ${bytes} bytes`);
+    expect(sum('connectionCount') - before.connections).toBe(3);
+    expect(bytes).toBeLessThan(20_000);
+  },
+  180_000,
 );
