@@ -54,7 +54,8 @@ export interface LeafNotes {
  * Where `hearsay/live` asks to observe every space from the moment it opens. An import cannot do this, because a page has
  * the store and `hearsay/live` in separate bundles.
  */
-const ON_OPEN = Symbol.for('hearsay.live');
+// Not 'hearsay.live': a program may also load 0.1.0c, whose stores call that one and have no context.
+const ON_OPEN = Symbol.for('hearsay.live.2');
 const registry = globalThis as { [ON_OPEN]?: (space: object) => void };
 
 export function observeFromOpen(observe: (space: object) => void): void {
