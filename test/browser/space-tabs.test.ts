@@ -99,6 +99,17 @@ describe.each(['leader', 'follower', 'memory'])('in a %s tab', (role) => {
     return { ...page, tab: await newTab(role === 'memory' ? { token, storage: 'memory' } : { token }) };
   }
 
+  test('the files of several spaces share one connection', async () => {
+    const { proxy, tab } = await setUpTab();
+    const spaces = await Promise.all(['team:1', 'team:2', 'team:3'].map((name) => tab.space(name)));
+    await Promise.all(spaces.map((space) => space.synced()));
+    const before = proxy.connectionCount;
+    await Promise.all(spaces.map((space) => filesOf(space).put('photo', new Uint8Array(5))));
+    await Promise.all(spaces.map((space) => filesOf(space).uploaded()));
+    // The leader may upload what a follower has stored.
+    expect(proxy.connectionCount - before).toBeLessThanOrEqual(role === 'follower' ? 2 : 1);
+  });
+
   test('a closed space uploads its writes, and then is unloaded', async () => {
     const { proxy, tab, arrives, attached } = await setUpTab();
     proxy.cut();

@@ -19,6 +19,7 @@ import {
   type Store,
 } from '../../src/index.ts';
 import { DATA_FILE } from '../../src/platform/storage/lmdb/directory.ts';
+import { thisMachine } from '../../src/platform/storage/lmdb/platform.ts';
 import { DESTROYED_FILE, spaceDirectories, spaceDirectory } from '../../src/platform/storage/lmdb/space-directories.ts';
 import { memoryStorage } from '../../src/platform/storage/memory.ts';
 import { eventually } from '../support/eventually.ts';
@@ -103,6 +104,14 @@ test.each(['disk', 'memory'])('a leaf on %s opens spaces offline, and its handle
     'StorageClosed',
   ]);
   expect(leaf.status().device).toMatchObject({ isSaved: false, unsent: 2 });
+});
+
+test('lmdb keeps nothing of a closed space in memory', async () => {
+  const { allDbs } = await thisMachine.load();
+  const leaf = await openLeaf(null, { ...OFFLINE, dir: temporaryDir() });
+  await write(leaf, 'team:listed');
+  await leaf.close();
+  expect(allDbs && [...allDbs.keys()].filter((name) => name.startsWith('team_listed'))).toEqual([]);
 });
 
 test('a member, a leaf with the option space and a leaf on a Storage object refuse what they lack', async () => {

@@ -85,6 +85,8 @@ export async function openTree(
       if (format === null) initFormat(root, isUnfinished);
     }
     const records = openRecords(root);
+    // Otherwise each space that a device has ever opened keeps about 20 kB of memory.
+    for (const [name, db] of lmdb.allDbs ?? []) if (db === root || db === records) lmdb.allDbs?.delete(name);
     if (records === undefined) throw foreign(dir, 'it has no records');
     return new LmdbTree(root, records, {
       dir,

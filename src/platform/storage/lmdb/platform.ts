@@ -29,6 +29,8 @@ export interface LmdbPlatform {
 
 export interface Lmdb {
   open(options: RootDatabaseOptionsWithPath): Root;
+  /** lmdb lists every database here, by its directory's name, and never removes one. It does not read the list. */
+  readonly allDbs?: Map<string, unknown>;
 }
 
 export const thisMachine: LmdbPlatform = {
