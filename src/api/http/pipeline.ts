@@ -148,11 +148,14 @@ export class Pipeline {
     const query = new Query(target.query, route.query);
     checkPrefix(caller, route, part, query);
     if (listed !== undefined && (visit.request !== null || isForwarded)) this.#letIn(visit, route, caller);
+    if (route.isUserExport && caller.token?.user !== undefined) this.slots.holdExport(visit.slot as Slot);
     if (visit.turn !== undefined) await this.#waitFor(visit.turn, visit);
     const { headers, signal, requestId, traceparent, responseHeaders, slot } = visit;
     checkHeaders(headers, route.headers);
     const sent = route.body && (await visit.body(route.needs === 'nobody' ? ANONYMOUS_BODY_BYTES_MAX : undefined));
     if (sent !== undefined && 'bytes' in sent && slot !== undefined) this.slots.holdBody(slot, sent.bytes.length);
+    // `authorize` may have taken the right away while the body arrived.
+    if (listed === undefined) signal().throwIfAborted();
     const body = sent === undefined ? {} : 'json' in sent ? sent.json : decodeBody(sent);
     if (route.body !== undefined) checkBody(body, route.body);
     const { store, isRemoved, hasRules } = this.#parts;

@@ -34,6 +34,8 @@ export interface Route {
    * prefixes do not apply. By default, a route belongs to the node or its default space.
    */
   readonly scope?: 'space' | 'named' | 'spaces';
+  /** An export that users may request. Its handler applies their key prefixes, and few run at once. */
+  readonly isUserExport?: boolean;
   /** One line for the OpenAPI document. */
   readonly summary: string;
   readonly needs: Needs;

@@ -6,7 +6,7 @@ import { json, type Route } from './route.ts';
 import { AGREED_ROUTES } from './routes/agreed.ts';
 import { AGREEMENT_ROUTES } from './routes/agreement.ts';
 import { GATEWAY_ROUTES } from './routes/agreement-gateway.ts';
-import { BACKUP_ROUTES, MAINTENANCE_ROUTES, NODE_BACKUP_ROUTES } from './routes/maintenance.ts';
+import { BACKUP_ROUTES, forUsers, MAINTENANCE_ROUTES, NODE_BACKUP_ROUTES } from './routes/maintenance.ts';
 import { CLUSTER_ROUTES } from './routes/cluster.ts';
 import { FILE_ROUTES } from './routes/files.ts';
 import { INSPECT_ROUTES } from './routes/inspect.ts';
@@ -39,7 +39,7 @@ const DATA_ROUTES = [
   RESOLVE_ROUTE,
   ...FILE_ROUTES,
   ...INSPECT_ROUTES,
-  ...MAINTENANCE_ROUTES,
+  ...MAINTENANCE_ROUTES.map(forUsers),
   ...BACKUP_ROUTES,
 ];
 

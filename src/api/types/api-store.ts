@@ -93,7 +93,13 @@ export interface ApiStore extends ApiPlaces {
    * Streams a backup file of what was durable at one instant. `since` names an earlier backup, for an incremental one.
    */
   backup(options: Slow & { readonly since: string | undefined }): AsyncIterable<Uint8Array>;
-  export(options: Slow & { readonly prefix: string; readonly files?: boolean }): AsyncIterable<ExportedItem>;
+  export(
+    options: Slow & {
+      readonly prefix: string;
+      readonly within?: readonly string[] | undefined;
+      readonly files?: boolean;
+    },
+  ): AsyncIterable<ExportedItem>;
   /** Writes the items in one batch. */
   import(items: readonly ExportedItem[]): Promise<object>;
   /** Returns a view of the store whose writes use these options. */

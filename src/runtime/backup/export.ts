@@ -15,11 +15,12 @@ import { Engine, PATHS_END } from '../../../crdts/engine.ts';
 import { HearsayError } from '../../../crdts/error.ts';
 import { isPresent } from '../../../crdts/handles.ts';
 import { endOfPrefix, keysPrefix, type Path, parsePath } from '../../../crdts/path.ts';
-import { type Entry, expiryOf } from '../../../crdts/record.ts';
+import { type Entry, expiryOf, type Row } from '../../../crdts/record.ts';
 import { counterValue } from '../../../crdts/types/counter.ts';
 import { registerValue } from '../../../crdts/types/register.ts';
 import type { Value } from '../../../crdts/value.ts';
 import type { Snapshot } from '../../platform/storage/contract.ts';
+import { bothOf } from '../../core/cluster/prefixes.ts';
 import { nameOfCorrupt } from '../../core/inspect/names.ts';
 import { readableRows } from '../../core/inspect/readable.ts';
 import { RemovalNotes } from '../../core/replica/removal-notes.ts';
@@ -37,6 +38,8 @@ export type FileExporter = (
 
 export interface Selection {
   readonly prefix?: string | undefined;
+  /** Leaves out the keys that start with none of these. */
+  readonly within?: readonly string[] | undefined;
   readonly files?: boolean | undefined;
   readonly signal?: AbortSignal | undefined;
 }
@@ -55,18 +58,16 @@ const FIRST_KEY: Path = '\x02';
  */
 export async function* exportedItems(
   snapshot: Snapshot,
-  { prefix = '', files = true, signal }: Selection,
+  { prefix = '', within, files = true, signal }: Selection,
   contentsOf?: FileExporter,
 ): AsyncGenerator<ExportedItem, void> {
   const engine = new Engine(snapshot);
   const removed = new RemovalNotes(engine);
-  const start = keysPrefix(prefix);
-  const range: [Path, Path] = prefix === '' ? [FIRST_KEY, PATHS_END] : [start, endOfPrefix(start)];
   const nowMs = Date.now();
   let count = 0;
   let bytes = 0;
   const corrupt: Path[] = [];
-  const rows = readableRows(engine, { start: range[0], end: range[1], corrupt: (path) => corrupt.push(path) });
+  const rows = rowsUnder(engine, bothOf([prefix], within ?? null) ?? [''], (path) => corrupt.push(path));
   for (const [path, { entries: stored }] of rows) {
     const entries = removed.seen(path, stored);
     // Every chunk of a document is exported, even if several share one record.
@@ -85,6 +86,16 @@ export async function* exportedItems(
     await nextTurn();
   }
   if (corrupt.length > 0) throw incomplete(corrupt);
+}
+
+/** No prefix may contain another. */
+function* rowsUnder(
+  engine: Engine,
+  prefixes: readonly string[],
+  corrupt: (path: Path) => void,
+): Generator<readonly [Path, Row]> {
+  for (const start of prefixes.map(keysPrefix).sort())
+    yield* readableRows(engine, { start: start || FIRST_KEY, end: start ? endOfPrefix(start) : PATHS_END, corrupt });
 }
 
 /** The maximum number of keys listed in an error. */

@@ -9,6 +9,7 @@ import { fromJson, type Json, toJson } from '../json.ts';
 import { invalidRequest } from '../request.ts';
 import { type Answer, type Call, json, type Route, type ServerEvent } from '../route.ts';
 import { BOOLEAN, COUNT, list, NUMBER, object, oneOf, orNull, type Schema, table, TEXT } from '../schema.ts';
+import { checkKey } from '../server/callers.ts';
 import { TYPES, VALUE } from '../data/values.ts';
 import { spacesOf } from './spaces.ts';
 
@@ -231,12 +232,19 @@ async function* held(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Arr
   yield* waiting;
 }
 
-async function exportItems({ store, query, signal }: Call): Promise<Answer> {
+/** In a named space, whoever may read keys may export them. */
+export const forUsers = (route: Route): Route =>
+  route.handle === exportItems ? { ...route, needs: 'read', isUserExport: true } : route;
+
+async function exportItems({ store, query, caller, signal }: Call): Promise<Answer> {
   const prefix = query.text('prefix') ?? '';
+  const within = caller.prefixes ?? undefined;
+  // A wider prefix selects all that the caller may read under it.
+  if (!within?.some((each) => each.startsWith(prefix))) checkKey(caller, prefix, false, true);
   const files = !query.has('files') || query.flag('files');
   // An older release refuses version 2 before it imports anything. It still reads an export without contents.
   const version = files && (await storedFilesOf(store)?.mayHaveFiles(prefix)) ? 2 : 1;
-  return { bytes: lines(version, store.export({ prefix, files, signal: signal() })) };
+  return { bytes: lines(version, store.export({ prefix, within, files, signal: signal() })) };
 }
 
 /** Yields a header line, the items, and an end line that marks the export as complete. */

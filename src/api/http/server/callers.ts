@@ -141,7 +141,7 @@ export function checkMode({ mode }: Caller, { needs }: Pick<Route, 'needs'>): vo
  */
 export function checkPrefix(caller: Caller, route: Route, part: string, query: Query): void {
   const { path, scope, needs, query: known } = route;
-  if (caller.token === null || scope === 'spaces') return;
+  if (caller.token === null || scope === 'spaces' || route.isUserExport) return;
   const isOfPrefix = known?.['prefix'] !== undefined;
   const key = path.endsWith('/{key}') ? part : isOfPrefix ? (query.text('prefix') ?? '') : undefined;
   if (key !== undefined) checkKey(caller, key, needs === 'write', isOfPrefix);

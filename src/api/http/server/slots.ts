@@ -18,6 +18,9 @@ const BODIES_BYTES_MAX = 288 * 2 ** 20;
 /** The limit on response bytes that clients have not read. It allows several slow readers of large responses. */
 const UNREAD_BYTES_MAX = 64 * 2 ** 20;
 
+/** The limit on users' exports. Each holds a snapshot of the storage for as long as its client reads. */
+const EXPORTS_MAX = 16;
+
 /** The user of requests that are not authenticated. */
 export const ANONYMOUS = 'stranger';
 
@@ -60,6 +63,7 @@ export class Slots {
   readonly unread = new FairShare(UNREAD_BYTES_MAX);
   readonly #limits = { request: new FairShare(REQUESTS_MAX), stream: new FairShare(STREAMS_MAX) };
   readonly #bodies = new FairShare(BODIES_BYTES_MAX);
+  readonly #exports = new FairShare(EXPORTS_MAX);
   readonly #open = new Map<Slot, Pick<Claim, 'release'>[]>();
 
   /**
@@ -83,6 +87,13 @@ export class Slots {
     const claim = this.#bodies.claim(slot.user);
     if (!claim.take(bytes)) throw overloaded('large requests in progress');
     claims.push(claim);
+  }
+
+  /** Counts a slot as a user's export until it ends, or another user needs its room. Throws `Overloaded`. */
+  holdExport(slot: Slot): void {
+    const claim = this.#exports.claim(slot.user, () => slot.abort(overloaded('concurrent exports')));
+    if (!claim.take()) throw overloaded('concurrent exports');
+    this.#open.get(slot)?.push(claim);
   }
 
   /** Returns a signal that is aborted when the slot ends. */
