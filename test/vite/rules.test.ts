@@ -1,10 +1,10 @@
-/** The option `rules` of the development node, in a real Vite. */
+/** The options `rules` and `authorize` of the development node, in a real Vite. */
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { createLogger, createServer } from 'vite';
 import { expect, test } from 'vitest';
 import { Client } from '../../src/api/client/index.ts';
-import type { Store } from '../../src/index.ts';
+import { generateKey, type Store } from '../../src/index.ts';
 import { hearsay } from '../../src/app/vite/index.ts';
 import { afterEachTidy, codeOf, later, temporaryDir, until } from '../support/stores.ts';
 
@@ -48,4 +48,32 @@ test('the node starts only with its rules, and gets them again when an import ch
   };
   expect(await outcomesAfterBanning('a')).toEqual(['WriteRefused', 'ok', 'WriteRefused']);
   expect(await outcomesAfterBanning('b')).toEqual(['ok', 'WriteRefused', 'WriteRefused']);
+});
+
+test('the node asks the authorize of a module, in spaces that it has enabled', async () => {
+  const root = temporaryDir();
+  writeFileSync(
+    join(root, 'rights.ts'),
+    "export const authorize = ({ space }: { space: string }) => space === 'a' && 'write';",
+  );
+  const opened: Store[] = [];
+  const server = await createServer({
+    root,
+    configFile: false,
+    logLevel: 'silent',
+    server: { host: '127.0.0.1', port: 0 },
+    plugins: [hearsay({ key: generateKey(), authorize: 'rights.ts', onOpen: (store) => opened.push(store) })],
+  });
+  later(() => server.close());
+  await server.listen();
+  await until(() => opened.length > 0);
+  const [node] = opened as [Store];
+  const client = new Client(`http://127.0.0.1:${node.port}`, { token: await node.issueToken({ user: 'ann' }) });
+  const write = (space: string): PromiseLike<unknown> =>
+    client
+      .space(space)
+      .register('k')
+      .set(1)
+      .then(() => 'ok', codeOf);
+  expect([await write('a'), await write('b')]).toEqual(['ok', 'NotPermitted']);
 });

@@ -29,15 +29,17 @@ import type { Store } from '../../api/store/store.ts';
 import { SYNC_PATH } from '../../platform/transport/contract.ts';
 import { callListener } from '../../platform/system/listeners.ts';
 import { isAllowedHost } from './allowed-hosts.ts';
-import { loadRules } from './rules-file.ts';
+import { loadAuthorize, loadRules } from './rules-file.ts';
 import { sourceMaps } from './source-maps.ts';
 
 /** The options of `open`. `dir` is relative to Vite's root, and defaults to `.hearsay-dev`. */
-export interface DevNodeOptions extends Omit<OpenOptions, 'listen'> {
+export interface DevNodeOptions extends Omit<OpenOptions, 'listen' | 'authorize'> {
   /** The node's own port on 127.0.0.1, for the command line and the HTTP API. Default: a free port. */
   readonly port?: number | undefined;
   /** A module with write rules, as for `hearsay start --rules`, relative to Vite's root. They are added to `validate`. */
   readonly rules?: string | undefined;
+  /** The function, or a module that exports it as for `hearsay start --authorize`. It needs `key`, and enables spaces. */
+  readonly authorize?: OpenOptions['authorize'] | string;
   /** Called with the node's store each time it has started, for a backend that runs in Vite's server. */
   readonly onOpen?: ((store: Store) => void) | undefined;
 }
@@ -110,7 +112,7 @@ function attach(server: Server, options: DevNodeOptions): void {
 /** Resolves to undefined if the node cannot start. The app then still loads, and works offline. */
 async function start(server: Server, bound: AddressInfo, provided: DevNodeOptions): Promise<Store | undefined> {
   const { logger, root } = server.config;
-  const { port = 0, onOpen, rules, ...options } = provided;
+  const { port = 0, onOpen, rules, authorize, ...options } = provided;
   try {
     await stopped;
     const { open } = await import('../../api/store/open.ts');
@@ -119,10 +121,14 @@ async function start(server: Server, bound: AddressInfo, provided: DevNodeOption
       addresses: [originOf(server, bound)],
       ...options,
       ...(rules !== undefined && { validate: [options.validate ?? [], await loadRules(server, rules)].flat() }),
+      authorize: typeof authorize === 'string' ? await loadAuthorize(server, authorize) : authorize,
       dir: options.storage === undefined ? resolve(root, options.dir ?? DIR_DEFAULT) : options.dir,
       listen: { port },
     });
     store.on('error', ({ message, code }) => logger.error(`hearsay: ${message} [${code}]`));
+    // Enabling is permanent, so a node that joins a cluster leaves it to that cluster's operator.
+    if (authorize !== undefined && options.join === undefined && store.spaces.copies === null)
+      await store.spaces.enable().catch(({ message }: Error) => logger.error(`hearsay: ${message}`));
     logger.info(`  ➜  hearsay: npx hearsay ls --url ${store.port}`);
     if (options.key === undefined && !/^(127\.|::1$)/.test(bound.address))
       logger.warn('  ➜  hearsay: every device that reaches this server can read and write its data.');

@@ -1,16 +1,38 @@
-/** Loads the module that the option `rules` names, and restarts the development server when it or an import changes. */
+/** Loads the modules that the options `rules` and `authorize` name, and restarts the development server when one or an import changes. */
 import { resolve } from 'node:path';
 import * as vite from 'vite';
 import { HearsayError } from '../../../crdts/error.ts';
 import { type AnyRule, isRule } from '../../core/replica/rules/rule.ts';
+import type { Authorize } from '../../runtime/spaces/rights/authorize.ts';
+
+type Server = vite.ViteDevServer | vite.PreviewServer;
+type Exports = { readonly default?: unknown; readonly authorize?: unknown };
 
 /** Throws `InvalidOption`, and whatever the module throws. */
-export async function loadRules(server: vite.ViteDevServer | vite.PreviewServer, file: string): Promise<AnyRule[]> {
-  if (vite.runnerImport === undefined)
-    throw new HearsayError(
-      'InvalidOption',
-      'The option rules needs Vite 6.1. Import the rules and pass them as validate.',
-    );
+export async function loadRules(server: Server, file: string): Promise<AnyRule[]> {
+  const module = await load(
+    server,
+    file,
+    'The option rules needs Vite 6.1. Import the rules and pass them as validate.',
+  );
+  const rules = [module.default].flat();
+  if (rules.length > 0 && rules.every(isRule)) return rules;
+  throw new HearsayError('InvalidOption', `The default export of ${file} must be a rule or an array of rules.`);
+}
+
+/** Throws like `loadRules`. */
+export async function loadAuthorize(server: Server, file: string): Promise<Authorize> {
+  const { authorize } = await load(
+    server,
+    file,
+    'A file as authorize needs Vite 6.1. Import the function and pass it.',
+  );
+  if (typeof authorize === 'function') return authorize as Authorize;
+  throw new HearsayError('InvalidOption', `${file} must export a function named authorize.`);
+}
+
+async function load(server: Server, file: string, ifTooOld: string): Promise<Exports> {
+  if (vite.runnerImport === undefined) throw new HearsayError('InvalidOption', ifTooOld);
   const { root } = server.config;
   const path = vite.normalizePath(resolve(root, file));
   /** Empty until the module has loaded. Any file may be the one that repairs it. */
@@ -20,9 +42,7 @@ export async function loadRules(server: vite.ViteDevServer | vite.PreviewServer,
       if (files.length === 0 || files.includes(vite.normalizePath(changed))) void server.restart();
     });
   }
-  const { module, dependencies } = await vite.runnerImport<{ default?: unknown }>(path, { root, logLevel: 'silent' });
+  const { module, dependencies } = await vite.runnerImport<Exports>(path, { root, logLevel: 'silent' });
   files.push(path, ...dependencies);
-  const rules = [module.default].flat();
-  if (rules.length > 0 && rules.every(isRule)) return rules;
-  throw new HearsayError('InvalidOption', `The default export of ${file} must be a rule or an array of rules.`);
+  return module;
 }
