@@ -7,14 +7,21 @@ import { html } from '../html.ts';
 
 const MOVES = { in: 'gains', out: 'gives up', removed: 'was removed from', copies: 'changes the copies of' } as const;
 
+function holdersText({ copies, members }: NonNullable<Status['spaces']>): string {
+  if (copies === 'all') return 'every member';
+  const count = members.filter(({ standing }) => standing !== 'removed').length;
+  return count < copies ? `${plural(count, 'member')}, of ${copies} wanted` : plural(copies, 'member');
+}
+
 /** Renders nothing until spaces are enabled. */
 export function Placement({ status }: { readonly status: Status }): VNode | null {
   const { spaces, members } = status;
   if (spaces === undefined) return null;
-  const { copies, slots, moves, local } = spaces;
+  const { slots, moves, local } = spaces;
   const nameOf = (id: string): string => members.find(({ node }) => node === id)?.name ?? id.slice(0, 8);
   const isStuck = moves.some(({ stuckSlots }) => stuckSlots > 0);
   const [tone, state] = isStuck ? ['warn', 'stuck'] : moves.length > 0 ? ['info', 'moving'] : ['', 'no moves'];
+  const isChanging = moves.some(({ direction }) => direction === 'copies');
   const row = ({ node, standing, isReachable, zone, weight, owned }: (typeof spaces.members)[number]): VNode => {
     const own = moves.filter((group) => group.node === node);
     const placed = owned - (own.find(({ direction }) => direction === 'in')?.slots ?? 0);
@@ -49,9 +56,9 @@ export function Placement({ status }: { readonly status: Status }): VNode | null
   };
   return html`<section class="card stack" aria-label="Placement">
     <header>
-      <h2>Placement <span class="badge ${tone}">${state}</span></h2>
+      <h2>Placement <span class="badge ${tone}">${state}</span>${isChanging && html` <span class="badge info">changing copies</span>`}</h2>
       <span class="muted">
-        Each space is on ${copies === 'all' ? 'every member' : plural(copies, 'member')} · ${plural(local.stored, 'space')} on this node, ${formatCount(local.loaded)} loaded
+        Each space ${isChanging ? 'will be' : 'is'} on ${holdersText(spaces)} · ${plural(local.stored, 'space')} on this node, ${formatCount(local.loaded)} loaded
       </span>
     </header>
     ${spacesProblemsOf(status).map(

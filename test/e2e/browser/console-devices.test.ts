@@ -7,6 +7,7 @@ import { describe, expect, test, vi } from 'vitest';
 import { Client } from '../../../src/api/client/index.ts';
 import { generateKey, type OpenOptions, type Store } from '../../../src/index.ts';
 import { consoleBrowser, hasChromium, openNode, PHONE, urlOf } from '../../support/console.ts';
+import { openCluster } from '../../support/spaces.ts';
 import { openStore, temporaryDir, until } from '../../support/stores.ts';
 
 const browser = consoleBrowser();
@@ -92,6 +93,30 @@ describe.skipIf(!hasChromium)('the Devices page', { timeout: 60_000 }, () => {
     ]);
     await page.evaluate(() => location.replace('#/cluster'));
     await page.getByText('1 member and 1 connected leaf,').waitFor();
+  });
+
+  test('the placement shows zones, weights and a running change of copies, also on a phone', async () => {
+    const site = (i: number): OpenOptions => ({ spaces: { zone: `rack-${i}`, weight: i === 0 ? 2 : 1 } });
+    const [first, , last] = (await openCluster(3, { copies: 1, listen: { port: 0 }, each: site })) as [
+      Store,
+      Store,
+      Store,
+    ];
+    const page = await browser.open(first, { hash: '#/cluster', ...PHONE });
+    const placement = page.getByRole('region', { name: 'Placement' });
+    await placement.getByText('Each space is on 1 member').waitFor();
+    expect(await placement.locator('li .badge').allInnerTexts()).toEqual([
+      'zone rack-0',
+      'weight 2',
+      'zone rack-1',
+      'zone rack-2',
+    ]);
+    // The change cannot finish without this member.
+    await last.close();
+    await first.spaces.setCopies(3);
+    await placement.getByText('Each space will be on 3 members').waitFor();
+    await placement.getByText('changing copies').waitFor();
+    expect(await page.evaluate(() => document.documentElement.scrollWidth <= innerWidth)).toBe(true);
   });
 
   test('a name cannot override the direction of text, in a table or in a dialog', async () => {
