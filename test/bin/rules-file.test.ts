@@ -1,9 +1,9 @@
-/** `hearsay start --rules` with an app's TypeScript, and `hearsay token issue --claims`. */
+/** `hearsay start --rules` and `--authorize` with an app's TypeScript, and `hearsay token issue --claims`. */
 import { mkdirSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { Client } from '../../src/api/client/index.ts';
-import { generateKey } from '../../src/index.ts';
+import { generateKey, issueToken } from '../../src/index.ts';
 import { run, startNode } from '../support/cli-process.ts';
 import { repository } from '../support/package.ts';
 import { afterEachTidy, codeOf, later, temporaryDir } from '../support/stores.ts';
@@ -47,6 +47,27 @@ test.each([
     return row.set('id', role).then(() => 'ok', codeOf);
   };
   expect(await Promise.all(['guest', 'admin'].map(insertAs))).toEqual(['WriteRefused', 'ok']);
+});
+
+test('a member asks the authorize of a module, again after spaces reauthorize', { timeout: 60_000 }, async () => {
+  const { app } = appWith([]);
+  const [file, role] = [join(app, 'rights.mjs'), join(app, 'role')];
+  const source = `import { readFile } from 'node:fs/promises';
+    export const authorize = async () => (await readFile(${JSON.stringify(role)}, 'utf8')) || undefined;`;
+  writeFileSync(file, source);
+  writeFileSync(role, 'write');
+  const key = generateKey();
+  const env = { HEARSAY_KEY: key.text() };
+  const node = await startNode(['--dir', join(app, 'data'), '--authorize', file], { env });
+  later(() => node.stop());
+  await new Client(node.url).spaces.enable();
+  const token = issueToken(key, { user: 'ann' });
+  await new Client(node.url, { token }).space('team').register('title').set('Plans');
+  const asAnn = (...args: string[]) => run([...args, '--url', node.url], { env: { HEARSAY_TOKEN: token } });
+  expect(await asAnn('export', '--space', 'team')).toMatchObject({ code: 0, out: expect.stringContaining('Plans') });
+  writeFileSync(role, '');
+  expect(await run(['spaces', 'reauthorize', '--user', 'ann', '--url', node.url], { env })).toMatchObject({ code: 0 });
+  expect((await asAnn('spaces', 'usage', 'team')).err).toContain('gives the user no right');
 });
 
 test('the error says what to install, to export or to fix', { timeout: 60_000 }, async () => {

@@ -1,7 +1,11 @@
 /** The option `authorize` and rights by key prefix, on running members: leaves, devices and HTTP. */
+import { once } from 'node:events';
+import { type IncomingMessage, request } from 'node:http';
+import { json } from 'node:stream/consumers';
 import { expect, test } from 'vitest';
 import { Client } from '../../src/api/client/index.ts';
 import { withheldWrites } from '../../src/app/accounts/index.ts';
+import { presence } from '../../src/app/documents/presence.ts';
 import {
   type Authorization,
   type Authorize,
@@ -80,6 +84,8 @@ test('a user without a space connects, adds nothing to the default space, and ge
   });
   await member.register('shared').set(1);
   const clock = async (): Promise<unknown> => (await member.session()).token();
+  // The member notes that it has `authorize` in the next turn.
+  await new Promise((resolve) => setTimeout(resolve));
   const before = await clock();
   const token = tokenOf({ claims: { org: 'acme' } });
   const device = await openLeaf(member, { token });
@@ -167,17 +173,50 @@ test('a device keeps its data while the app fails, hangs, answers nonsense or is
       status: 503,
       message: expect.not.stringContaining('secret'),
     });
-    await until(() => team.status().space?.state !== 'connected');
+    await until(() => team.status().space?.refusal?.code === 'AuthorizeFailed');
     expect(team.register('plan').get()).toBe('plan');
   }
   await team.register('draft').set(1);
   const listen = { port: member.port as number, console: false };
   await member.close();
   const without = await openMember({ ...options, listen, authorize: undefined });
-  await until(() => team.status().space?.refusal?.code === 'NotPermitted');
-  expect([[...team.keys()], withheldOf(team)]).toEqual([['draft', 'plan'], []]);
-  expect(await without.spaces.list()).toMatchObject({ names: ['team'] });
+  // No member has ever told the device about this space.
+  const fresh = await device.space('fresh');
+  await fresh.register('draft').set(2);
+  expect(await outcomeOf(clientOf(without).spaces.rights('fresh'))).toBe('AuthorizeFailed');
+  for (const space of [team, fresh])
+    await until(() => space.status().space?.refusal?.message.includes('started without') === true);
+  expect([[...team.keys()], withheldOf(team), withheldOf(fresh)]).toEqual([['draft', 'plan'], [], []]);
+
+  await without.close();
+  Object.assign(app.rights, { 'ann team': 'write', 'ann fresh': 'write' });
+  const repaired = await openMember({ ...options, listen });
+  await device.device.saved();
+  for (const name of ['team', 'fresh']) expect((await repaired.space(name)).register('draft').get()).toBeDefined();
 });
+
+test.each([{ user: 'ann' }, { space: 'team' }, {}])(
+  'reauthorize(%o) removes a closed space from a device',
+  async (call) => {
+    const app = appWith({ 'ann team': 'write', 'ann kept': 'read' });
+    const [member] = await cluster(1, { authorize: app.authorize });
+    const device = await openLeaf(member, { dir: temporaryDir() });
+    for (const name of ['kept', 'team']) {
+      await fill(member, name, ['plan']);
+      await using space = await device.space(name);
+      await space.synced();
+    }
+    const names = async (): Promise<string[]> => (await device.device.list()).map(({ name }) => name);
+    // The first call leaves both, and the device must then wait for the next.
+    const before = app.asked.length;
+    await member.spaces.reauthorize(call);
+    await until(() => app.asked.slice(before).includes('ann team'));
+    expect(await names()).toEqual(['kept', 'team']);
+    app.rights['ann team'] = undefined;
+    await member.spaces.reauthorize(call);
+    await eventually(async () => expect(await names()).toEqual(['kept']));
+  },
+);
 
 test('a member that was partitioned during reauthorize asks again when it is back', async () => {
   const app = appWith({ 'ann team': 'read' });
@@ -205,6 +244,7 @@ test('over HTTP, key prefixes limit reads, writes, export and usage, also throug
   const app = appWith({});
   const members = await cluster(2, { authorize: app.authorize });
   const name = nameOn(members[0]);
+  await members[0].agreement.init({ voters: [members[0].status().node] });
   await fill(members[0], name, ['ann/1', 'hr/pay', 'tasks/1', 'tasks/2']);
   app.rights[`ann ${name}`] = { read: ['tasks/'], write: ['ann/'] };
   const spaces = [
@@ -224,14 +264,19 @@ test('over HTTP, key prefixes limit reads, writes, export and usage, also throug
       const calls = [
         space.register('tasks/1').get(),
         space.register('ann/1').set('ann/1'),
+        space.explain('tasks/1'),
         space.register('hr/pay').get(),
         space.register('tasks/1').set(1),
         space.keys().next(),
         space.digests(),
+        space.explain('hr/pay'),
+        space.request('GET', '/v1/find'),
+        space.request('GET', '/v1/files/hr%2Fpay'),
+        space.agreed('hr/pay').get(),
         space.backup(),
         client.spaces.reauthorize(),
       ];
-      expect(await Promise.all(calls.map(outcomeOf))).toEqual(['ok', 'ok', ...Array(6).fill('NotPermitted')]);
+      expect(await Promise.all(calls.map(outcomeOf))).toEqual(['ok', 'ok', 'ok', ...Array(10).fill('NotPermitted')]);
       expect(await client.spaces.rights(name)).toMatchObject({ prefixes: ['ann/', 'tasks/'], writable: ['ann/'] });
       expect(await exported(client)).toEqual(['ann/1', 'tasks/1', 'tasks/2']);
       expect(await exported(client, 't')).toEqual(['tasks/1', 'tasks/2']);
@@ -270,6 +315,107 @@ test('a forwarded watch ends when the right is lost', async () => {
   await watching;
   expect(keys).toEqual(['before']);
   expect(await outcomeOf(clientOf(other).space(name).watch().next())).toBe('NotPermitted');
+});
+
+test('a write whose body is still arriving when the right is lost is not applied', async () => {
+  const app = appWith({ 'ann team': 'write' });
+  const [member] = await cluster(1, { authorize: app.authorize });
+  const team = await fill(member, 'team', ['plan']);
+  const headers = { authorization: `Bearer ${tokenOf()}`, 'content-type': 'application/json' };
+  const put = request(`http://127.0.0.1:${member.port}/v1/spaces/team/keys/late`, { method: 'PUT', headers });
+  const answered = once(put, 'response');
+  put.write('{"value":');
+  await until(() => app.asked.length > 0);
+  app.rights['ann team'] = 'read';
+  await member.spaces.reauthorize();
+  put.end('1}');
+  const [response] = (await answered) as [IncomingMessage];
+  expect([await json(response), [...team.keys()]]).toMatchObject([{ code: 'OutcomeUnknown' }, ['plan']]);
+});
+
+test('key prefixes limit the agreed keys, locks and queues of a device, and a lost right ends them', async () => {
+  const app = appWith({});
+  const [holder, relay] = await cluster(2, { authorize: app.authorize, addresses: await unreachable() });
+  await holder.agreement.init({ voters: [holder.status().node] });
+  const name = nameOn(holder);
+  app.rights[`ann ${name}`] = { read: ['tasks/'], write: ['ann/'] };
+  const team = await fill(holder, name, ['hr/pay', 'tasks/1']);
+  for (const each of ['hr/k', 'tasks/k']) await team.agreed(each).set(each);
+  const mine = await (await openLeaf(relay)).space(name);
+  await mine.synced();
+  const calls = (): PromiseLike<unknown>[] => [
+    mine.agreed('tasks/k').get(),
+    mine.queue('ann/q').add(1),
+    mine.agreed('hr/k').get(),
+    mine.agreed('tasks/k').set(1),
+    mine.lock('tasks/l', () => {}),
+  ];
+  expect(await Promise.all(calls().map(outcomeOf))).toEqual(['ok', 'ok', ...Array(3).fill('NotPermitted')]);
+  const exported: string[] = [];
+  for await (const item of mine.export()) exported.push(item.key);
+  expect([exported, (await mine.inspect().size()).keys]).toEqual([['tasks/1'], 1]);
+
+  const seen: unknown[] = [];
+  const watching = (async () => {
+    for await (const { value } of mine.agreed('tasks/k').watch()) seen.push(value);
+  })();
+  const ending = outcomeOf(watching);
+  const lease = await mine.lease('ann/l').acquire({ ttlMs: 1_000 });
+  await until(() => seen.length > 0);
+  app.rights[`ann ${name}`] = undefined;
+  await relay.spaces.reauthorize({ space: name });
+  await team.agreed('tasks/k').set('secret');
+  expect([await ending, seen]).toEqual(['NotPermitted', ['tasks/k']]);
+  await until(() => mine.status().space?.state === 'refused');
+  expect(await Promise.all(calls().map(outcomeOf))).toEqual(Array(5).fill('NotPermitted'));
+  expect(await team.lock('ann/l', () => lease.signal.aborted)).toBe(true);
+});
+
+test('presence follows the key prefixes of a relayed device, and ends with its right', async () => {
+  const app = appWith({});
+  const [holder, relay] = await cluster(2, { authorize: app.authorize, addresses: await unreachable() });
+  const name = nameOn(holder);
+  Object.assign(app.rights, { [`ann ${name}`]: { write: ['tasks/'] }, [`bob ${name}`]: 'write' });
+  const anns = await (await openLeaf(relay)).space(name);
+  const bobs = await (await openLeaf(relay, { token: tokenOf({ user: 'bob' }) })).space(name);
+  await Promise.all([anns.synced(), bobs.synced()]);
+  const heard: string[] = [];
+  anns.on('presence', (event) => heard.push(Buffer.from(event.path).toString()));
+  presence(bobs, 'hr/pay').set('bob');
+  const [ann, bob] = [presence(anns, 'tasks/1'), presence(bobs, 'tasks/1')];
+  ann.set('ann');
+  bob.set('bob');
+  await until(() => ann.others.size === 1 && bob.others.size === 1);
+  expect([...new Set(heard)]).toEqual([expect.stringContaining('tasks/1')]);
+  app.rights[`ann ${name}`] = undefined;
+  await holder.spaces.reauthorize({ user: 'ann' });
+  await until(() => ann.others.size === 0 && bob.others.size === 0);
+});
+
+test('one user reads 1,000 spaces with a short token', async () => {
+  const [member] = await cluster(1, { authorize: ({ space }) => (Number(space) < 1_000 ? 'read' : undefined) });
+  const client = clientOf(member);
+  const outcomes: unknown[] = [];
+  for (let at = 0; at <= 1_000; at++) outcomes.push(await outcomeOf(client.spaces.rights(`${at}`)));
+  expect(outcomes).toEqual([...Array(1_000).fill('ok'), 'NotPermitted']);
+});
+
+test("one user's stalled exports are limited, and leave room for another user's", async () => {
+  const [member] = await cluster(1, { authorize: () => 'read' });
+  const team = await member.space('team');
+  // More than the sockets buffer.
+  for (let i = 0; i < 24; i++) await team.register(`${i}`).set('x'.repeat(1_000_000));
+  const begin = async (user: string): Promise<unknown> => {
+    const headers = { authorization: `Bearer ${tokenOf({ user })}` };
+    const get = request(`http://127.0.0.1:${member.port}/v1/spaces/team/export`, { headers, agent: false }).end();
+    later(() => void get.destroy());
+    const [response] = (await once(get, 'response')) as [IncomingMessage];
+    response.on('error', () => {});
+    return response.statusCode;
+  };
+  const statuses: unknown[] = [];
+  for (const user of [...Array(17).fill('cem'), 'bob']) statuses.push(await begin(user));
+  expect(statuses).toEqual([...Array(16).fill(200), 503, 200]);
 });
 
 test('a device with several spaces is listed and counted as one leaf, with its rights in each', async () => {

@@ -6,10 +6,15 @@
  *     member  one byte per name: an index into `LOSSES`
  *
  * A member asks the holders about deletions with the same two messages.
+ *
+ * A second channel carries no message. The member closes it when the leaf should ask again.
  */
 import { decodeUtf8, encodeUtf8, Reader, refuseUnless, Writer } from '../../../crdts/bytes.ts';
 
 export const LOST_QUERY = 'lost=1';
+export const DOUBT_QUERY = 'lost=when';
+/** The code with which a member closes that channel after a `reauthorize`. */
+export const ASK_AGAIN = 'PrefixesChanged';
 
 /** The most names in one question. The longest ones then fill 52 kB. */
 export const NAMES_MAX = 256;

@@ -5,6 +5,7 @@
  * A channel costs the member as much as a connection. So users share a limit on channels, equal to that on connections.
  */
 import { FairShare, userOf } from '../../core/cluster/fair-share.ts';
+import { DOUBT_QUERY } from '../../core/protocol/lost-spaces.ts';
 import { Channels } from '../../platform/transport/channels.ts';
 import type { Connection } from '../../platform/transport/contract.ts';
 import { provenOf } from './proven.ts';
@@ -33,6 +34,8 @@ export class ChannelServer {
   #accept(channel: Connection, query: string): void {
     const server = this.#serverFor(`?${query}`);
     if (server === undefined) return channel.close('Refused', 'This member does not serve that kind of channel.');
+    // It costs little and has its own limit. Counted here, it would halve the number of devices with a space.
+    if (query === DOUBT_QUERY) return server.accept(channel);
     const refuse = (): void => channel.close('Overloaded', `The member has ${this.#room.limit} channels open.`);
     const claim = this.#room.claim(userOf(provenOf(channel)?.grant), refuse);
     if (!claim.take()) return refuse();

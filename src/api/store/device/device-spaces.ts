@@ -18,7 +18,7 @@ import { checkSent, type DestroyedSpaces } from '../destroying.ts';
 import type { LocalSpace } from '../space/local-space.ts';
 import { Background } from './background.ts';
 import { entryOf } from './entries.ts';
-import { watchLosses } from './loss-watch.ts';
+import { type LossWatch, watchLosses } from './loss-watch.ts';
 import type { Loaded, Shelf } from './shelf.ts';
 import { Slot, type SlotParts } from './slot.ts';
 import { deviceStatusOf, NOTHING, putCountOf, Tallier, totalOf } from './tally.ts';
@@ -42,6 +42,7 @@ export class DeviceSpaces<Space extends Loaded> implements Device, DestroyedSpac
   readonly #tallier: Tallier;
   readonly #background = new Background(() => this.#changed());
   readonly #waiters = new Waiters<symbol>();
+  #losses: LossWatch | undefined;
   #isReviewDue = false;
   #isDiscovering = true;
   /** The status of the last event. Empty if a listener may know another one. */
@@ -62,6 +63,7 @@ export class DeviceSpaces<Space extends Loaded> implements Device, DestroyedSpac
     });
     home.emitter.on('stopped', () => {
       this.#background.stop();
+      this.#losses?.stop();
       this.#waiters.rejectAll(home.node.failure ?? storeClosed());
     });
     signIn?.follow({
@@ -77,7 +79,7 @@ export class DeviceSpaces<Space extends Loaded> implements Device, DestroyedSpac
     const found = (await this.#parts.shelf.discover?.(this.names())) ?? [];
     this.#isDiscovering = false;
     this.recheck(found);
-    if (!this.#home.isOver) this.#home.emitter.on('stopped', watchLosses(network, this));
+    if (!this.#home.isOver) this.#losses = watchLosses(network, this);
   }
 
   #rightsIn(name: string): string | undefined {
@@ -115,6 +117,7 @@ export class DeviceSpaces<Space extends Loaded> implements Device, DestroyedSpac
     this.#home.checkOpen();
     this.#checkRoom(name);
     const slot = this.#slotOf(name);
+    if (!slot.isPresent) this.#losses?.added(name);
     const pin = {};
     const release = (): void => void (slot.pins.delete(pin) && this.#changed());
     slot.pins.add(pin);

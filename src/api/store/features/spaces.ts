@@ -1,7 +1,7 @@
 /** The spaces feature of a member: `store.space` and `store.spaces`. src/runtime/spaces/ and space-copy.ts have the parts. */
 import { HearsayError } from '../../../../crdts/error.ts';
 import { isRevoked } from '../../../core/cluster/revocations.ts';
-import { LOST_QUERY } from '../../../core/protocol/lost-spaces.ts';
+import { DOUBT_QUERY, LOST_QUERY } from '../../../core/protocol/lost-spaces.ts';
 import { WEIGHT_MAX, WEIGHT_STEPS, ZONE_BYTES_MAX } from '../../../core/protocol/spaces.ts';
 import type { SpacesLimits } from '../../../core/spaces/contract.ts';
 import { hasSpaces } from '../../../core/spaces/keys.ts';
@@ -11,6 +11,7 @@ import type { ObservedSpaces } from '../../../platform/telemetry/metrics/observe
 import { clusterBackupOf } from '../../../runtime/backup/cluster-backup.ts';
 import { check, checkNames, isCount, isText } from '../../../platform/system/checks.ts';
 import type { OpenOptions } from '../../../runtime/options/options.ts';
+import { doubtServer } from '../../../runtime/spaces/leaves/doubt-server.ts';
 import { lostSpacesServer } from '../../../runtime/spaces/leaves/lost-spaces-server.ts';
 import type { DriverLimits } from '../../../runtime/spaces/driver.ts';
 import { asksForSpace, SpaceLeafServer } from '../../../runtime/spaces/leaves/server.ts';
@@ -116,11 +117,20 @@ export function memberSpaces(space: LocalSpace, parts: SpacesParts): MemberSpace
     backup: clusterBackupOf,
     runtime: parts.preloaded?.(setting),
     importRuntime: async () => (await importRuntime())(setting),
-    enabled: () => (node.guard = () => guard(host)),
+    enabled: () => {
+      node.guard = () => guard(host);
+      // This may run while `member` is being constructed.
+      queueMicrotask(() => member.rights.start());
+    },
   });
   const filesIn = parts.files.inSpaces(member);
   const leaves = new SpaceLeafServer(node, member, config);
   const lost = lostSpacesServer(node, member, config);
+  const doubts = doubtServer(node, member.rights, config);
+  const forChannels = new Map<string | undefined, typeof lost>([
+    [`?${LOST_QUERY}`, lost],
+    [`?${DOUBT_QUERY}`, doubts],
+  ]);
   return {
     open: async (name, options) => (await member.open(name, options)).store as unknown as Space,
     operator: member,
@@ -137,13 +147,14 @@ export function memberSpaces(space: LocalSpace, parts: SpacesParts): MemberSpace
     flush: () => member.flush(),
     pathsChanged: (paths) => member.rights.pathsChanged(paths),
     membersChanged: () => leaves.news.membersChanged(),
-    serverFor: (url) => (asksForSpace(url) ? leaves : url === `?${LOST_QUERY}` ? lost : undefined),
+    serverFor: (url) => (asksForSpace(url) ? leaves : forChannels.get(url)),
     checkLeave: () => member.running.driver?.machine.checkDrain(),
     leave: (options, next) => member.leave(options, next),
     close: () => {
       leaves.close();
       member.rights.close();
       lost.close();
+      doubts.close();
       return member.running.stop();
     },
   };

@@ -92,6 +92,8 @@ export class Members {
     this.#connectivityMs = this.timers.now();
     // A connection keeps the rights and the expiry of the token that opened it.
     if (this.#current?.connection.tokenId !== connectivity.signIn?.tokenId) this.#retire();
+    // The member may be closing it. A request sent now would have an unknown outcome.
+    if (connectivity.space?.refusal?.code === 'NotPermitted') this.#retire();
     for (const node of this.#failures.keys()) {
       if (!connectivity.peers.targets.some((target) => target.node === node)) this.#failures.delete(node);
     }

@@ -5,9 +5,9 @@
  * A page loads this file on demand.
  */
 import { HearsayError } from '../../../../crdts/error.ts';
-import { type Loss, LOST_QUERY, NAMES_MAX } from '../../../core/protocol/lost-spaces.ts';
+import { ASK_AGAIN, DOUBT_QUERY, type Loss, LOST_QUERY, NAMES_MAX } from '../../../core/protocol/lost-spaces.ts';
 import { openChannel } from '../../mesh/channel-dial.ts';
-import type { Mesh } from '../../mesh/mesh.ts';
+import type { DialledLink, Mesh } from '../../mesh/mesh.ts';
 import type { Network, NetworkOptions } from '../../mesh/network.ts';
 import { askLost } from './ask-lost.ts';
 import { ChannelNetwork } from './channel-network.ts';
@@ -54,13 +54,32 @@ export class SharedNetwork {
   }
 
   /**
+   * Calls `listener` when a member says that the user's rights may have changed, or the link to that member ends. It does
+   * so at most once. Returns a function that stops it, or undefined if no member can be asked.
+   */
+  onDoubt(listener: () => void): (() => void) | undefined {
+    const link = this.#asked;
+    if (link === undefined) return undefined;
+    const channel = openChannel(link, NOBODY, DOUBT_QUERY);
+    channel.onClose = (code) => void ((code === ASK_AGAIN || code === 'Lost' || code === 'Closing') && listener());
+    return () => {
+      channel.onClose = () => {};
+      channel.close('Closing', 'The leaf has stopped waiting.');
+    };
+  }
+
+  get #asked(): DialledLink | undefined {
+    return [...this.#mesh.dialled].findLast(({ relays }) => relays);
+  }
+
+  /**
    * Asks one member which of these spaces the user may no longer read, and which were deleted. The result has only the
    * certain losses. Rejects with `Unreachable` if no member that knows the question is connected, or it does not answer.
    */
   async lostSpaces(names: readonly string[]): Promise<Map<string, Loss>> {
     const losses = new Map<string, Loss>();
     for (let at = 0; at < names.length; at += NAMES_MAX) {
-      const link = [...this.#mesh.dialled].findLast(({ relays }) => relays);
+      const link = this.#asked;
       if (link === undefined) throw new HearsayError('Unreachable', 'No member can say which spaces are lost.');
       const answer = await askLost(openChannel(link, NOBODY, LOST_QUERY), names.slice(at, at + NAMES_MAX), ANSWER_MS);
       for (const [name, loss] of answer) losses.set(name, loss);

@@ -186,7 +186,7 @@ export class SpaceLeaf {
       this.#parts.node.keepAll(() => this.#replica.holdersChanged(now()));
       return changed(error);
     }
-    if (isRefusal(code)) this.#refusal = { code, message };
+    if (isRefusal(code) || code === 'AuthorizeFailed') this.#refusal = { code, message };
     if (JSON.stringify(this.status) !== before) changed();
   }
 }

@@ -8,10 +8,11 @@
  * An answer is dropped when its time is over, or when a `reauthorize` names it (reauthorizations.ts). If a connection
  * follows that answer, the member asks again at once.
  *
- * Invariants: a failure of the app is never reported as a missing right. An answer is not used if its question began
- * before a `reauthorize` that this member knows of.
+ * Invariants: a failure of the app, or its absence on this member (app-marker.ts), is never reported as a missing right.
+ * An answer is not used if its question began before a `reauthorize` that this member knows of.
  */
 import { createHash } from 'node:crypto';
+import { HearsayError } from '../../../../crdts/error.ts';
 import type { Path } from '../../../../crdts/path.ts';
 import type { AppClaims, Grant } from '../../../core/cluster/grants.ts';
 import { holdsAll } from '../../../core/cluster/prefixes.ts';
@@ -28,6 +29,7 @@ import { SPACES_MAX } from '../../../platform/auth/issuer.ts';
 import type { Logger } from '../../node/logger.ts';
 import type { Node } from '../../node/node.ts';
 import type { Write } from '../../node/write.ts';
+import { AppMarker } from './app-marker.ts';
 import type { Authorize, ReauthorizeOptions } from './authorize.ts';
 import { authorizeFailed, Questions } from './questions.ts';
 import { Reauthorizations } from './reauthorizations.ts';
@@ -73,6 +75,9 @@ interface Answer {
 }
 
 export class SpaceRights {
+  /** Called when a `reauthorize` drops an answer that gave the user a right. A device may have that space closed. */
+  onDoubt: (user: string) => void = () => {};
+  readonly #marker: AppMarker;
   readonly #questions: Questions | undefined;
   readonly #calls: Reauthorizations;
   readonly #cacheMs: number;
@@ -83,12 +88,18 @@ export class SpaceRights {
   constructor(node: Node, logger: Logger, { authorize, cacheMs = 300_000, timeoutMs = 10_000 }: RightsSettings = {}) {
     this.#questions = authorize && new Questions(authorize, timeoutMs, logger);
     this.#calls = new Reauthorizations(node);
+    this.#marker = new AppMarker(node);
     this.#cacheMs = cacheMs;
+  }
+
+  /** Call once spaces are enabled. */
+  start(): void {
+    if (this.#questions !== undefined) this.#marker.keep();
   }
 
   /**
    * Returns the rights inside the space. It does not check whether the token has expired or was revoked. Rejects with
-   * `NotPermitted`, `InvalidSpace`, or `AuthorizeFailed`, which is temporary.
+   * `NotPermitted`, `InvalidSpace`, or `AuthorizeFailed` or `NotReady`, which are temporary.
    */
   async grant(token: Grant, space: string, follow?: Follow): Promise<Grant> {
     return grantFrom(token, space, await this.access(token, space, follow));
@@ -98,7 +109,8 @@ export class SpaceRights {
   async access(token: Grant, space: string, follow?: Follow): Promise<SpaceAccess> {
     const listed = grantIn(token, space);
     if (listed !== null) return accessOf(listed);
-    if (this.#questions === undefined || token.user === undefined) return NO_ACCESS;
+    if (token.user === undefined) return NO_ACCESS;
+    if (this.#questions === undefined) return this.#withoutApp(space);
     checkSpaceName(space);
     const answer = this.#answerFor(token.user, token.claims ?? NO_CLAIMS, space);
     const lifeMs = answer.access?.read.length === 0 ? Math.min(this.#cacheMs, REFUSAL_MS_MAX) : this.#cacheMs;
@@ -113,6 +125,13 @@ export class SpaceRights {
     return result;
   }
 
+  #withoutApp(space: string): SpaceAccess {
+    const { isSet } = this.#marker;
+    if (isSet === false) return NO_ACCESS;
+    if (isSet) throw authorizeFailed(space, 'this member was started without it');
+    throw new HearsayError('NotReady', "This member is still joining, and cannot decide a user's rights yet. Retry.");
+  }
+
   /** Stores the call for all members. `applied` resolves when this member's connections follow the new answers. */
   reauthorize(call: ReauthorizeOptions): { readonly write: Write; readonly applied: () => Promise<unknown> } {
     const applied = () => Promise.allSettled(this.#namedBy(call).flatMap(({ asking }) => asking ?? []));
@@ -122,10 +141,16 @@ export class SpaceRights {
   /** Call when a batch of the default space has closed. */
   pathsChanged(paths: readonly Path[] | null): void {
     if (this.#questions === undefined) return;
-    for (const call of this.#calls.changed(paths)) for (const answer of this.#namedBy(call)) this.#outdate(answer);
+    const users = new Set<string>();
+    for (const answer of this.#calls.changed(paths).flatMap((call) => this.#namedBy(call))) {
+      if (answer.access?.read.length !== 0) users.add(answer.user);
+      this.#outdate(answer);
+    }
+    for (const user of users) this.onDoubt(user);
   }
 
   close(): void {
+    this.#marker.close();
     this.#questions?.close();
     for (const { timer } of this.#namedBy({})) clearTimeout(timer);
   }

@@ -1,0 +1,35 @@
+/**
+ * Tells a user's devices that a `reauthorize` may have taken a space away, so that they ask which (lost-spaces-server.ts).
+ * A closed space has no connection that would end. Each device keeps one silent channel open instead.
+ */
+import { ASK_AGAIN } from '../../../core/protocol/lost-spaces.ts';
+import type { Connection } from '../../../platform/transport/contract.ts';
+import { FeatureServer } from '../../leaves/feature-server.ts';
+import type { Node } from '../../node/node.ts';
+import type { Config } from '../../options/options.ts';
+import type { SpaceRights } from '../rights/space-rights.ts';
+import { CONNECTIONS_DEFAULT } from './server.ts';
+
+export function doubtServer(node: Node, rights: SpaceRights, config: Config): FeatureServer {
+  const byUser = new Map<string | undefined, Set<Connection>>();
+  rights.onDoubt = (user) =>
+    // The call comes from within the replica.
+    queueMicrotask(() => {
+      for (const channel of byUser.get(user) ?? []) channel.close(ASK_AGAIN, "The user's rights may have changed.");
+    });
+  return new FeatureServer(node, config.key, config.logger, {
+    connectionsMax: config.listen?.connectionsMax ?? CONNECTIONS_DEFAULT,
+    tooMany: 'Too many leaves are waiting for changes of their rights.',
+    open: (channel, grant, ended) => {
+      const channels = byUser.get(grant?.user) ?? new Set();
+      byUser.set(grant?.user, channels.add(channel));
+      channel.onMessage = () => channel.close('Malformed', 'This channel carries no messages.');
+      channel.onClose = () => {
+        channels.delete(channel);
+        if (channels.size === 0) byUser.delete(grant?.user);
+        ended();
+      };
+      return channel;
+    },
+  });
+}
