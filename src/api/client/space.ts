@@ -40,7 +40,7 @@ import {
   type Requests,
   SessionRequests,
 } from './requests.ts';
-import { type SendOptions, truncated } from './http.ts';
+import { ClientError, type SendOptions, truncated } from './http.ts';
 import type { Sender } from './sender.ts';
 import { ask } from './waits.ts';
 import { type SocketClass, watch, type WatchItem, type WatchOptions } from './watch.ts';
@@ -143,6 +143,14 @@ export class RemoteSpace extends Keys {
   /** Starts a session, or continues the one that `token` came from. A session belongs to one space. */
   session(token?: string): RemoteSession {
     return new RemoteSession(new SessionRequests(this.#sender, token));
+  }
+
+  /** Throws `InvalidOption`, for code that was written for a store. A batch runs synchronously on a local copy. */
+  batch(_compose: never): never {
+    throw new ClientError(
+      'InvalidOption',
+      'A client has no batches. Each request writes one key. Use a map, import(), or a leaf from open().',
+    );
   }
 
   // ---------------------------------------------------------------- listing and watching

@@ -35,6 +35,7 @@ import type { Watch } from '../../api/store/space/watch.ts';
 import { bytesOf, CHUNKS_MAX, chunksToMerge, isWasteful } from './compaction.ts';
 import type { DocumentRefusal, DocumentStore, Library } from './library.ts';
 import { Draft, isOfDocument, refusalsAt } from './refused-edits.ts';
+import { checkStore } from './check-store.ts';
 
 /** A keeper that only reads prunes its names of replaced chunks at this number. */
 const READ_MAX = 10_000;
@@ -123,6 +124,7 @@ export class Keeper {
     failed: (error: Error) => void,
     { isPaused = false }: { readonly isPaused?: boolean } = {},
   ) {
+    checkStore(store);
     this.#store = store;
     this.#key = key;
     this.#library = library;

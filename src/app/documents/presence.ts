@@ -24,6 +24,7 @@ import { callListener } from '../../platform/system/listeners.ts';
 import { idle, type Timer } from '../../platform/system/timers.ts';
 import { PRESENCE_BYTES_MAX } from '../../core/protocol/messages.ts';
 import { hex, type PresenceUpdate } from '../../core/protocol/terms.ts';
+import { checkStore } from './check-store.ts';
 
 /** The part of a store that presence needs. The result of `open` satisfies it, in Node and in browsers. */
 export interface PresenceStore {
@@ -81,6 +82,7 @@ export class Presence<T extends Storable<T> = Value> {
    * invalid key.
    */
   constructor(store: PresenceStore, key: string, topic = '') {
+    checkStore(store);
     this.#store = store;
     this.#path = fromByteString(keyPrefix(key) + topic);
     this.id = hex(this.#author);
