@@ -261,13 +261,14 @@ describe.skipIf(problem !== null)('a cluster on a LAN', { timeout: 240_000 }, ()
     await cluster.lan.cutOneWay(a.name, c.name);
     await cluster.write();
     await cluster.acknowledges(50);
+    // The cut lasts at least this long, so that a wrong verdict has time to appear.
     await sleep(LONG_MS);
+    await cluster.whenAll(PATIENCE_MS, (looks) => suspects(looks) > 0);
     const failures = await cluster.rest();
     // By way of b, since a and c have no connection that works.
     await cluster.expectEqual(SECONDS_MS);
     const looks = await cluster.looks();
     expect(downs(looks)).toEqual([]);
-    expect(suspects(looks)).toBeGreaterThan(0);
     await cluster.lan.mend(c.name);
     const ms = await cluster.whenAll(PATIENCE_MS, (all) => areEqual(all) && all.every((look) => isInMesh(look, 3)));
     told(
