@@ -18,19 +18,6 @@ test('a call names the command that turns agreement on, and works after it', asy
   expect(await client.agreed('a').create(1)).toBe(true);
 });
 
-test('keys keep their values, and concurrent updates lose nothing', async () => {
-  const store = await soleVoter();
-  const client = new Client(store.address ?? '');
-  for (const value of [null, { big: 12n, at: new Date(5), bytes: Uint8Array.of(1), $tag: Number.NaN }]) {
-    const version = await client.agreed('a').set(value);
-    expect(await client.agreed('a').get()).toEqual({ value, version, isPossiblyStale: false });
-    expect(await client.agreed('a').get({ isLocal: true })).toEqual({ value, version, isPossiblyStale: true });
-  }
-  expect([await client.agreed('a').delete(), await client.agreed('a').delete()]).toEqual([true, false]);
-  await Promise.all([1, 2, 3, 4, 5].map(() => client.agreed<number>('n').update((n = 0) => n + 1)));
-  expect((await store.agreed('n').get()).value).toBe(5);
-});
-
 test('the handles have all methods of those in the library', async () => {
   const store = await soleVoter();
   const client = new Client(store.address ?? '');
@@ -51,23 +38,6 @@ test('a lock waits for its holder without polling', async () => {
   // It was refused, granted and released.
   expect(tries).toBe(3);
   expect(await client.lease('report').holder()).toBeNull();
-});
-
-test('a worker retries a failed job, and keeps a dead letter', async () => {
-  const client = new Client((await soleVoter()).address ?? '');
-  const queue = client.queue<string>('mail');
-  const seen: string[] = [];
-  const handle = ({ value }: { value: string }): void => {
-    seen.push(value);
-    if (value === 'bad') throw new Error('no such user');
-  };
-  const worker = queue.work(handle, { backoff: 0, onError() {} });
-  await queue.add('good');
-  await queue.add('bad', { attempts: 2 });
-  for await (const { dead } of queue.watch()) if (dead === 1) break;
-  await worker.stop();
-  expect(seen).toEqual(['good', 'bad', 'bad']);
-  expect(await queue.deadLetters()).toMatchObject([{ value: 'bad', error: expect.stringContaining('no such user') }]);
 });
 
 test('a change whose response is lost is repeated, and executed once', async () => {

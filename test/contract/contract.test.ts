@@ -8,26 +8,36 @@ import { AGREEMENT } from './agreement.ts';
 import { APP } from './app.ts';
 import { DATA } from './data.ts';
 import { gapOf, type Scene } from './feature.ts';
-import { type Cluster, type Local, type Opened, openContractCluster, PLACES } from './places.ts';
+import { FILES } from './files.ts';
+import { OPERATIONS } from './operations.ts';
+import { type Cluster, openContractCluster, PLACES, SPACE } from './places.ts';
+import { RULES } from './rules.ts';
 import { supportPage } from './table.ts';
 
-const FEATURES = [...DATA, ...APP, ...AGREEMENT];
+const FEATURES = [...DATA, ...APP, ...FILES, ...RULES, ...AGREEMENT, ...OPERATIONS];
 
 let cluster: Promise<Cluster> | undefined;
 let sceneCount = 0;
 
 afterAll(tidy);
 
-describe.each(PLACES)('$name', (place) => {
-  let opened: Opened;
+// The checks mostly wait for messages, so several places run at once. Those of one place run in turn.
+describe.concurrent.each(PLACES.map((place) => [place.name, place] as const))('%s', (_, place) => {
+  let sceneAt: (p: string) => Scene;
   beforeAll(async () => {
-    opened = await place.open(await (cluster ??= openContractCluster()));
+    const members = await (cluster ??= openContractCluster());
+    const opened = await place.open(members);
+    const witness = place.isInSpace ? await members.other.space(SPACE) : members.other;
+    const holder = place.isInSpace ? await members.holder.space(SPACE) : members.holder;
+    sceneAt = (p) => ({ ...opened, place, p, witness, holder, openWith: (rights) => place.open(members, rights) });
   });
 
   for (const feature of FEATURES) {
     const gap = gapOf(feature, place);
-    test(feature.name.replaceAll(/\[(.*?)\]\(.*?\)/g, '$1') + (gap ? ' (not here)' : ''), async () => {
-      const scene: Scene = { ...opened, here: (opened.local ?? opened.remote) as Local, p: `t${++sceneCount}/` };
+    test(feature.name.replaceAll(/\[(.*?)\]\(.*?\)/g, '$1') + (gap ? ' (not here)' : ''), {
+      concurrent: false,
+    }, async () => {
+      const scene = sceneAt(`t${++sceneCount}/`);
       if (gap === undefined) return feature.check(scene);
       if (typeof gap.instead === 'function') return gap.instead(scene);
       await expect(feature.check(scene)).rejects.toMatchObject({ code: gap.instead });

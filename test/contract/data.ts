@@ -1,26 +1,10 @@
 /** The contract of the data API. A client's reads are asynchronous and a store's are not, so each is awaited. */
 import { expect } from 'vitest';
-import type { ExportedItem } from '../../src/api/client/index.ts';
 import { eventually } from '../support/eventually.ts';
-import { all, type Feature, failureOf, type Scene } from './feature.ts';
-
-/** Waits until this place and the witness both read `expected`. */
-async function bothRead(scene: Scene, read: (space: Scene['here']) => unknown, expected: unknown): Promise<void> {
-  for (const space of [scene.here, scene.witness])
-    await eventually(async () => expect(await read(space)).toEqual(expected));
-}
+import { all, awaited, bothRead, type Feature, failureOf, NEEDS_REPLICA, type Scene } from './feature.ts';
 
 const keysOf = async ({ local, remote, p }: Scene, options = {}): Promise<string[]> =>
   local ? [...local.keys(p, options)] : (await all(remote.keys(p, options))).map(({ key }) => key);
-
-async function exported(scene: Scene): Promise<ExportedItem[]> {
-  if (scene.local) return (await all(scene.local.export({ prefix: scene.p }))) as ExportedItem[];
-  const lines = Buffer.concat(await all(await scene.admin.export(scene.p)))
-    .toString()
-    .trim()
-    .split('\n');
-  return lines.map((line) => JSON.parse(line) as ExportedItem).filter((item) => 'key' in item);
-}
 
 export const DATA: readonly Feature[] = [
   {
@@ -36,7 +20,7 @@ export const DATA: readonly Feature[] = [
       await here.register(`${p}a/../b`).delete();
       await bothRead(scene, (space) => space.register(`${p}a/../b`).get(), undefined);
       expect(await failureOf(() => here.register(p).set((() => {}) as never))).toBe('InvalidValue');
-      expect(await failureOf(() => here.register('k'.repeat(5_000)).set(1))).toBe('KeyTooLong');
+      expect(await failureOf(() => here.register('k'.repeat(5_000)).set(1))).toBe('PathTooLong');
     },
   },
   {
@@ -44,9 +28,9 @@ export const DATA: readonly Feature[] = [
     async check(scene) {
       const { here, witness, p } = scene;
       await Promise.all([here.counter(p).add(5), witness.counter(p).subtract(2), here.flag(p).enable()]);
-      await bothRead(scene, (space) => Promise.all([space.counter(p).get(), space.flag(p).get()]), [3, true]);
+      await bothRead(scene, (space) => awaited(space.counter(p).get(), space.flag(p).get()), [3, true]);
       await Promise.all([here.counter(p).reset(), here.flag(p).disable()]);
-      await bothRead(scene, (space) => Promise.all([space.counter(p).exact(), space.flag(p).get()]), [0n, false]);
+      await bothRead(scene, (space) => awaited(space.counter(p).exact(), space.flag(p).get()), [0n, false]);
     },
   },
   {
@@ -91,25 +75,22 @@ export const DATA: readonly Feature[] = [
       await (remote ? remote.key(`${p}b`).delete() : here.delete(`${p}b`));
       expect(await keysOf(scene)).toEqual([`${p}a`, `${p}c`]);
       expect(await keysOf(scene, { reverse: true, limit: 1 })).toEqual([`${p}c`]);
-      const items = remote ? await all(remote.keys(p, { hasValues: true })) : [...here.scan(p)];
-      expect(items.map(({ value }) => value)).toEqual(['a', 'c']);
+      const values = remote
+        ? (await all(remote.keys(p, { hasValues: true }))).map(({ value }) => value)
+        : Array.from(here.scan(p), ({ value }) => value());
+      expect(values).toEqual(['a', 'c']);
       await eventually(() => expect([...witness.keys(p)]).toEqual([`${p}a`, `${p}c`]));
     },
   },
   {
     name: 'Batches',
-    gaps: [
-      {
-        where: ({ kind }) => kind === 'client',
-        reason: 'Each request writes one key. With an admin token, `import` writes several keys in one batch.',
-        instead: 'InvalidOption',
-      },
-    ],
+    gaps: [NEEDS_REPLICA],
     async check(scene) {
       const { here, p } = scene;
       await here.batch(() => [here.register(p).set(1), here.counter(p).add(Number(here.register(p).get()))]);
-      const failing = (): unknown => here.batch(() => [here.counter(p).add(5), here.register('').set(1)]);
-      expect(await failureOf(failing)).toBe('KeyEmpty');
+      const failing = (): unknown =>
+        here.batch(() => [here.counter(p).add(5), here.register('k'.repeat(5_000)).set(1)]);
+      expect(await failureOf(failing)).toBe('PathTooLong');
       await bothRead(scene, (space) => [space.register(p).get(), space.counter(p).get()], [1, 1]);
     },
   },
@@ -138,7 +119,7 @@ export const DATA: readonly Feature[] = [
       await here.register(`${p}brief`).set(1, { ttlMs: 30 });
       await here.register(`${p}lasting`).set(2, { ttlMs: 3_600_000 });
       const read = (space: Scene['here']) =>
-        Promise.all(['brief', 'lasting'].map((name) => space.register(p + name).get()));
+        awaited(...['brief', 'lasting'].map((name) => space.register(p + name).get()));
       await bothRead(scene, read, [undefined, 2]);
     },
   },
@@ -168,39 +149,16 @@ export const DATA: readonly Feature[] = [
     },
   },
   {
-    name: 'Export and import',
+    name: 'Conflicts',
     async check(scene) {
-      const { here, p } = scene;
-      await here.map(`${p}m`).set('a', 1n);
-      await here.counter(`${p}n`).add(3);
-      const items = await exported(scene);
-      await here.map(`${p}m`).clear();
-      for (const _ of ['once', 'again']) await (scene.local ?? scene.admin).import(items as never);
-      const read = (space: Scene['here']) => Promise.all([space.map(`${p}m`).toObject(), space.counter(`${p}n`).get()]);
-      await bothRead(scene, read, [{ a: 1n }, 3]);
-    },
-  },
-  {
-    name: 'Backups',
-    gaps: [
-      {
-        where: ({ kind }) => kind === 'page',
-        reason: 'A page cannot restore one. Use `export()`, or back up a member.',
-        instead: 'NotInBrowser',
-      },
-    ],
-    async check(scene) {
-      await scene.here.register(scene.p).set(`kept ${scene.p}`);
-      const chunks = await all(scene.local ? scene.local.backup() : await scene.admin.backup());
-      expect(Buffer.concat(chunks).includes(`kept ${scene.p}`)).toBe(true);
-    },
-  },
-  {
-    name: 'Explaining a value',
-    async check(scene) {
-      const { dots } = await scene.here.register(scene.p).set(1);
-      const explanation = await (scene.local?.inspect() ?? scene.remote!).explain(scene.p);
-      expect(JSON.stringify(explanation)).toContain(dots[0]?.split(':')[0]);
+      const { here, local, holder, witness, p } = scene;
+      // Neither has seen the other's write. A client's write is never concurrent with what its node has.
+      await Promise.all([(local ?? holder).register(p).set('mine'), witness.register(p).set('theirs')]);
+      const versions = async (space: Scene['here']) => new Set(await Promise.resolve(space.register(p).conflicts()));
+      await bothRead(scene, versions, new Set(['mine', 'theirs']));
+      await bothRead(scene, (space) => space.register(p).get(), witness.register(p).get());
+      await here.register(p).set('both');
+      await bothRead(scene, versions, new Set(['both']));
     },
   },
 ];

@@ -1,11 +1,19 @@
 /** How the contract declares a feature: what it must do, and the places where it does not work. */
-import type { Local, Opened, Place } from './places.ts';
+import { expect } from 'vitest';
+import { refusedWrites } from '../../src/app/accounts/index.ts';
+import { eventually } from '../support/eventually.ts';
+import type { Local, Opened, Place, Rights } from './places.ts';
 
 export type Scene = Opened & {
+  readonly place: Place;
   /** A prefix that no other test uses. */
   readonly p: string;
-  /** Where the feature's calls go. Calls that a client lacks fail there, as they would for an app. */
-  readonly here: Local;
+  /** The same space on another member, which holds it. */
+  readonly witness: Local;
+  /** The same space on the second member that holds it. */
+  readonly holder: Local;
+  /** Opens the place once more, for a user with these rights. */
+  readonly openWith: (rights: Rights) => Promise<Opened>;
 };
 
 /** An empty cell of the table. */
@@ -31,6 +39,42 @@ export const NEEDS_REPLICA: Gap = {
   reason: 'It needs a local copy of the data, and a client has none. Open a leaf.',
   instead: 'InvalidOption',
 };
+
+export const TRUSTED: Gap = {
+  where: ({ kind }) => kind === 'member',
+  reason: "A member's own program has no token, and rules do not check it. Its writes succeed.",
+  async instead({ here, witness, p }) {
+    await here.register(`${p}locked`).set('bad');
+    await eventually(() => expect(witness.register(`${p}locked`).get()).toBe('bad'));
+    expect(refusedWrites(here).get()).toEqual([]);
+  },
+};
+
+/** A client's reads are asynchronous, and a store's are not. */
+export const awaited = (...reads: readonly unknown[]): Promise<unknown[]> => Promise.all(reads);
+
+/** Waits until this place and the witness both read `expected`. */
+export async function bothRead(
+  scene: Pick<Scene, 'here' | 'witness'>,
+  read: (space: Local) => unknown,
+  expected: unknown,
+): Promise<void> {
+  for (const space of [scene.here, scene.witness])
+    await eventually(async () => expect(await read(space)).toEqual(expected));
+}
+
+/** Waits for the refusal of `key`, and dismisses it. */
+export async function refusalOf(here: Local, key: string): Promise<unknown> {
+  const refused = refusedWrites(here);
+  const stop = refused.subscribe(() => {});
+  const find = () => refused.get().filter((each) => each.key === key);
+  await eventually(() => expect(find()).not.toEqual([]));
+  const found = find();
+  for (const { id } of found) await refused.dismiss(id);
+  await eventually(() => expect(find()).toEqual([]));
+  stop();
+  return found[0];
+}
 
 export async function all<Item>(items: Iterable<Item> | AsyncIterable<Item>): Promise<Item[]> {
   const found: Item[] = [];

@@ -3,7 +3,7 @@ import 'fake-indexeddb/auto';
 import { WebSocket } from 'ws';
 import { Client, type RemoteSpace } from '../../src/api/client/index.ts';
 import { open as openPage } from '../../src/browser/open.ts';
-import { generateKey, issueToken, type OpenOptions, type Rule, type Space, type Store } from '../../src/index.ts';
+import { generateKey, issueToken, type Rule, type Space, type Store } from '../../src/index.ts';
 import { fakeLocalStorage } from '../support/local-storage.ts';
 import { FakeLocks } from '../support/locks.ts';
 import { holdersOf, openCluster, PATIENT } from '../support/spaces.ts';
@@ -12,9 +12,22 @@ import { later, openStore } from '../support/stores.ts';
 Object.assign(globalThis, { localStorage: fakeLocalStorage(), WebSocket });
 Object.defineProperty(globalThis, 'navigator', { value: { locks: new FakeLocks() }, configurable: true });
 
-const SPACE = 'team/7';
+export const SPACE = 'team/7';
 const key = generateKey();
-const token = issueToken(key, { user: 'ann', write: [''], spaces: [{ name: SPACE, mode: 'write' }] });
+
+/** What a user may do, in whichever space the place has. */
+export interface Rights {
+  readonly write: readonly string[];
+  readonly read?: readonly string[];
+  readonly quotaBytes?: number;
+}
+
+function tokenFor(isInSpace: boolean, { write, read, quotaBytes }: Rights = { write: [''] }): string {
+  if (!isInSpace) return issueToken(key, { user: 'ann', write, read, quotaBytes });
+  const readable = read === undefined ? [] : [{ name: SPACE, mode: 'read' as const, keys: read }];
+  const spaces = [{ name: SPACE, mode: 'write' as const, ...(write[0] !== '' && { keys: write }) }, ...readable];
+  return issueToken(key, { user: 'ann', spaces, quotaBytes });
+}
 
 /** The members refuse a key that ends in `locked`, and the value `bad`. */
 export const REASON = 'Not allowed.';
@@ -22,11 +35,14 @@ const validate: Rule = ({ key: name, newValue }) => (!name.endsWith('locked') &&
 
 export type Local = Store | Space;
 
-/** An open place. `witness` is the same space on another member, which holds it. */
-export type Opened = { readonly witness: Local } & (
+/** An open place. */
+export type Opened = {
+  /** Where a feature's calls go. It may be a client, so that a call which a client lacks fails as it would for an app. */
+  readonly here: Local;
+} & (
   | { readonly local: Local; readonly remote?: undefined }
-  /** `admin` has no token. */
-  | { readonly remote: RemoteSpace; readonly admin: RemoteSpace; readonly local?: undefined }
+  /** `client` has the user's token. `admin` has none, which a member accepts from its own machine. */
+  | { readonly remote: RemoteSpace; readonly client: Client; readonly admin: RemoteSpace; readonly local?: undefined }
 );
 
 /** Of the space `SPACE`, which `guest` does not hold. Devices and clients join `guest`, so that it relays and forwards. */
@@ -50,77 +66,77 @@ export interface Place {
   readonly what: string;
   readonly kind: 'member' | 'leaf' | 'page' | 'client';
   readonly isInSpace: boolean;
-  open(cluster: Cluster): Promise<Opened>;
+  /** A member ignores `rights`. Default: the user may write every key. */
+  open(cluster: Cluster, rights?: Rights): Promise<Opened>;
 }
 
-const leaf = ({ guest }: Cluster, options: OpenOptions = {}): Promise<Store> =>
-  openStore({ ...PATIENT, storage: 'memory', role: 'leaf', join: [guest.address as string], token, ...options });
+type Opener = (cluster: Cluster, token: string) => Promise<Store>;
+
+const leaf =
+  (space?: string): Opener =>
+  ({ guest }, token) =>
+    openStore({ ...PATIENT, storage: 'memory', role: 'leaf', join: [guest.address as string], token, space });
 
 let pageCount = 0;
 
-async function tabs({ guest }: Cluster, count: number): Promise<Store> {
-  const options = { ...PATIENT, name: `contract ${++pageCount}`, join: [guest.address as string], token };
-  for (;;) {
-    const tab = await openPage(options);
-    later(() => tab.close());
-    if (--count === 0) return tab;
-  }
-}
+const tab =
+  (role: 'leader' | 'follower'): Opener =>
+  async ({ guest }, token) => {
+    const options = { ...PATIENT, name: `contract ${++pageCount}`, join: [guest.address as string], token };
+    const openTab = async (): Promise<Store> => {
+      const opened = await openPage(options);
+      later(() => opened.close());
+      return opened;
+    };
+    const leader = await openTab();
+    return role === 'leader' ? leader : openTab();
+  };
 
-const local = (
-  kind: Place['kind'],
-  name: string,
-  what: string,
-  isInSpace: boolean,
-  open: (cluster: Cluster) => Promise<Local>,
-): Place => ({
-  name,
-  what,
-  kind,
-  isInSpace,
-  async open(cluster) {
-    const [opened, witness] = [await open(cluster), isInSpace ? await cluster.other.space(SPACE) : cluster.other];
-    await opened.synced();
-    return { local: opened, witness };
-  },
-});
+/** `how` says whether the place is a store's default space, one that it opens, or the only space of a store. */
+function local(kind: Place['kind'], name: string, what: string, how: 'store' | 'space' | 'only', open: Opener): Place {
+  const isInSpace = how !== 'store';
+  return {
+    name,
+    what,
+    kind,
+    isInSpace,
+    async open(cluster, rights) {
+      const store = await open(cluster, tokenFor(isInSpace, rights));
+      const here = how === 'space' ? await store.space(SPACE) : store;
+      await here.synced();
+      return { here, local: here };
+    },
+  };
+}
 
 const remote = (name: string, what: string, isInSpace: boolean): Place => ({
   name,
   what,
   kind: 'client',
   isInSpace,
-  async open({ guest, other }) {
+  async open({ guest }, rights) {
     const url = `http://127.0.0.1:${guest.port}`;
     const inSpace = (client: Client): RemoteSpace => (isInSpace ? client.space(SPACE) : client);
-    const witness = isInSpace ? await other.space(SPACE) : other;
-    return { remote: inSpace(new Client(url, { token })), admin: inSpace(new Client(url)), witness };
+    const client = new Client(url, { token: tokenFor(isInSpace, rights) });
+    const space = inSpace(client);
+    return { here: space as unknown as Local, remote: space, client, admin: inSpace(new Client(url)) };
   },
 });
 
+const onHolder: Opener = async (cluster) => cluster.holder;
+const onGuest: Opener = async (cluster) => cluster.guest;
+
 export const PLACES: readonly Place[] = [
-  local('member', 'member', 'The store of a member.', false, async ({ holder }) => holder),
-  local('member', "member's space", '`store.space(name)` on a member that holds the space.', true, ({ holder }) =>
-    holder.space(SPACE),
-  ),
-  local('member', 'guest copy', '`store.space(name)` on any other member.', true, ({ guest }) => guest.space(SPACE)),
-  local('leaf', 'leaf', 'The store of a leaf in Node.', false, leaf),
-  local('leaf', "leaf's space", '`store.space(name)` on such a leaf.', true, async (cluster) =>
-    (await leaf(cluster)).space(SPACE),
-  ),
-  local('leaf', 'leaf of a space', 'A leaf that was opened with the option `space`.', true, (cluster) =>
-    leaf(cluster, { space: SPACE }),
-  ),
-  local('page', 'leader tab', 'The store of a page, in the tab that has the connections.', false, (cluster) =>
-    tabs(cluster, 1),
-  ),
-  local('page', 'follower tab', 'The store of a page, in any other tab.', false, (cluster) => tabs(cluster, 2)),
-  local('page', "leader's space", '`store.space(name)` in the leader tab.', true, async (cluster) =>
-    (await tabs(cluster, 1)).space(SPACE),
-  ),
-  local('page', "follower's space", '`store.space(name)` in a follower tab.', true, async (cluster) =>
-    (await tabs(cluster, 2)).space(SPACE),
-  ),
+  local('member', 'member', 'The store of a member.', 'store', onHolder),
+  local('member', "member's space", '`store.space(name)` on a member that holds the space.', 'space', onHolder),
+  local('member', 'guest copy', '`store.space(name)` on any other member.', 'space', onGuest),
+  local('leaf', 'leaf', 'The store of a leaf in Node.', 'store', leaf()),
+  local('leaf', "leaf's space", '`store.space(name)` on such a leaf.', 'space', leaf()),
+  local('leaf', 'leaf of a space', 'A leaf that was opened with the option `space`.', 'only', leaf(SPACE)),
+  local('page', 'leader tab', 'The store of a page, in the tab that has the connections.', 'store', tab('leader')),
+  local('page', 'follower tab', 'The store of a page, in any other tab.', 'store', tab('follower')),
+  local('page', "leader's space", '`store.space(name)` in the leader tab.', 'space', tab('leader')),
+  local('page', "follower's space", '`store.space(name)` in a follower tab.', 'space', tab('follower')),
   remote('client', 'A `Client` of `hearsay/client`.', false),
   remote("client's space", '`client.space(name)`.', true),
 ];

@@ -1,12 +1,8 @@
 /** Spaces on real members in one process: the library's API, the driver and the lanes. The simulator covers faults. */
 import { describe, expect, test, vi } from 'vitest';
-import * as Y from 'yjs';
-import { collection, defineCollection, field } from '../../src/app/collections/index.ts';
 import { HearsayError } from '../../crdts/error.ts';
-import { HearsayProvider } from '../../src/app/documents/yjs.ts';
 import type { ApiSpaces } from '../../src/api/types/api-spaces.ts';
 import type { Space, Store } from '../../src/index.ts';
-import { live } from '../../src/app/live/index.ts';
 import { Lanes } from '../../src/runtime/mesh/lanes.ts';
 import type { Channel } from '../../src/core/spaces/contract.ts';
 import { CopyStore } from '../../src/core/spaces/copy-store.ts';
@@ -164,26 +160,6 @@ describe('on one member', () => {
     }
     await a.batch(() => [alsoA.counter('n').add(1), other.counter('n').add(1)]);
     expect([a, b, store, other].map((each) => each.counter('n').get())).toEqual([1, 0, 0, 1]);
-  });
-
-  test('live values, collections, documents, export and import work in a space', async () => {
-    const store = await openSingle();
-    const [a, b] = [await store.space('a'), await store.space('b')];
-    const todos = collection(a, defineCollection('todos', { title: field<string>() }));
-    const seen: unknown[] = [];
-    live(a.register('x')).subscribe((value) => seen.push(value));
-    await a.register('x').set(1);
-    await until(() => seen.includes(1));
-    todos.insert({ title: 'tea' });
-    const doc = new Y.Doc();
-    new HearsayProvider(a, 'doc', doc);
-    doc.getText().insert(0, 'hello');
-    const items = [];
-    for await (const item of a.export()) items.push(item);
-    await b.import(items);
-    expect([...b.keys()]).toEqual([...a.keys()]);
-    expect([...b.keys()]).toHaveLength(3);
-    expect([...store.keys()]).toEqual([]);
   });
 
   test('the options w, validate and journal of the store apply in a space', async () => {
