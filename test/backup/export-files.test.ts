@@ -3,7 +3,7 @@ import { text } from 'node:stream/consumers';
 import { expect, test } from 'vitest';
 import { Client } from '../../src/api/client/index.ts';
 import { filesOf } from '../../src/app/files/index.ts';
-import { type ExportedItem, openReadOnly, type Store } from '../../src/index.ts';
+import { type ExportedItem, generateKey, openReadOnly, type Store } from '../../src/index.ts';
 import { collect } from '../support/collect.ts';
 import { contentsOf, digested, digestOf, digestOfBlob, fileRecordsIn, openLeaf, openMember } from '../support/files.ts';
 import { holdersOf, openCluster } from '../support/spaces.ts';
@@ -124,4 +124,22 @@ test('files go into a named space and out of it, through a member that forwards'
   const space = await (holders[0] as Store).space('team');
   expect(digested(await exported(space))).toEqual(digested(items));
   expect(await text(await remote.export())).toContain('"files":{"whole":2,');
+});
+
+test('a user exports the contents of the files that they may read in a space, and no others', async () => {
+  const { holders, others } = holdersOf(await openCluster(2, { copies: 1, key: generateKey() }), 'team');
+  const [space, entry] = [await (holders[0] as Store).space('team'), others[0] as Store];
+  for (const key of ['all/a', 'ann/a', 'bob/a']) await filesOf(space).put(key, BYTES);
+  const token = await entry.issueToken({ user: 'ann', spaces: [{ name: 'team', mode: 'read', keys: ['all/', 'ann/'] }] });
+  const lines = (await text(await new Client(String(entry.address), { token }).space('team').export())).trim();
+  const parsed = lines.split('\n').map((line) => JSON.parse(line) as { key?: string });
+  expect(new Set(parsed.map(({ key }) => key))).toEqual(new Set([undefined, 'all/a', 'ann/a']));
+  expect([parsed[0], parsed.at(-1)]).toMatchObject([{ export: 2 }, { files: { whole: 2, withoutContents: 0 } }]);
+});
+
+test("an import of a file waits for the store's w", async () => {
+  const items = await exported(await sourceOf(), { prefix: 'empty' });
+  const [first, second] = (await openCluster(2, { w: 'all' })) as [Store, Store];
+  await second.close();
+  await expect(first.import(items)).rejects.toMatchObject({ code: 'QuorumNotReached' });
 });

@@ -12,8 +12,6 @@ import { allSettled, openMember, PATIENT, spacesOption } from '../support/spaces
 import { afterEachTidy, later, openStore, temporaryDir, until } from '../support/stores.ts';
 
 afterEachTidy();
-// This release's `hearsay/live` would try to observe the stores of the older one.
-Reflect.deleteProperty(globalThis, Symbol.for('hearsay.live'));
 
 const commit = '40cd10a';
 const WAIT = { timeoutMs: 60_000 } as const;

@@ -28,6 +28,7 @@ import type { Config } from '../options/options.ts';
 import type { FileExporter } from './export.ts';
 import { contentItems, importWithFiles } from './file-items.ts';
 import type { FileImporter } from './import.ts';
+import { isFileItem } from './item.ts';
 import { type MoveOptions, type MoveStep, moveStep } from './move.ts';
 
 interface SendOptions {
@@ -43,7 +44,12 @@ export class FileTransfer {
   /** The store's default for writes. */
   readonly w: Level | undefined;
   readonly exporter: FileExporter = contentItems;
-  readonly import: FileImporter = (items, write) => importWithFiles(this, items, write);
+  readonly import: FileImporter = async (items, write) => {
+    const result = await importWithFiles(this, items, write);
+    // The batch has waited only for its own writes.
+    if (this.w !== undefined && items.some(isFileItem)) await this.replicated({ copies: this.w });
+    return result;
+  };
   readonly #dir: string | null;
 
   constructor(node: Node, ask: FileContents['ask'], { dir, consistency }: Pick<Config, 'dir' | 'consistency'>) {
