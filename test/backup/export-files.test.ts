@@ -130,7 +130,10 @@ test('a user exports the contents of the files that they may read in a space, an
   const { holders, others } = holdersOf(await openCluster(2, { copies: 1, key: generateKey() }), 'team');
   const [space, entry] = [await (holders[0] as Store).space('team'), others[0] as Store];
   for (const key of ['all/a', 'ann/a', 'bob/a']) await filesOf(space).put(key, BYTES);
-  const token = await entry.issueToken({ user: 'ann', spaces: [{ name: 'team', mode: 'read', keys: ['all/', 'ann/'] }] });
+  const token = await entry.issueToken({
+    user: 'ann',
+    spaces: [{ name: 'team', mode: 'read', keys: ['all/', 'ann/'] }],
+  });
   const lines = (await text(await new Client(String(entry.address), { token }).space('team').export())).trim();
   const parsed = lines.split('\n').map((line) => JSON.parse(line) as { key?: string });
   expect(new Set(parsed.map(({ key }) => key))).toEqual(new Set([undefined, 'all/a', 'ann/a']));
