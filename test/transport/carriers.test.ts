@@ -34,13 +34,14 @@ test('there is one carrier per feature and token, and it closes with its last ch
   await accepted[0]?.until(({ closes }) => closes.length === 1);
 });
 
-test('a carrier that one space has found silent keeps its other channels, and gets no new one', async () => {
+test('a carrier that one space has found silent is replaced for all', async () => {
   const { accepted, open } = site();
   const [a, b] = await Promise.all([open(), open()]);
   a.close('Silence');
-  await open();
-  b.send('echo');
-  await b.received(1);
+  const c = await open();
+  await b.until(({ closes }) => closes[0]?.code === 'Lost');
+  c.send('echo');
+  await c.received(1);
   expect(accepted.length).toBe(2);
 });
 

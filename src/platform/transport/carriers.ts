@@ -21,7 +21,6 @@ interface User {
 }
 
 export class Carriers {
-  /** Those that take more users. */
   readonly #current = new Map<string, Carrier>();
 
   /** Returns a dial for the space whose id is `node`. `dial` opens a carrier, with the token that `tokenId` identifies. */
@@ -57,7 +56,7 @@ class Carrier {
   add(user: User): Dial {
     this.#waiting.add(user);
     queueMicrotask(() => this.#serve());
-    return { cancel: () => void (this.#waiting.delete(user) && this.#left(this.#open === undefined)) };
+    return { cancel: () => void (this.#waiting.delete(user) && this.#left(false)) };
   }
 
   #opened(connection: Connection): void {
@@ -86,12 +85,12 @@ class Carrier {
     }
   }
 
-  /** A silent carrier may be dead. It gets no more users, or their retries would keep it open for good. */
+  /** A silent carrier may be dead. It closes for all users, or their retries would keep it open for good. */
   #left(isSilent: boolean): void {
-    const isUnused = this.#waiting.size + (this.#open?.channels.count ?? 0) === 0;
-    if (isUnused || isSilent) this.#retire();
-    if (!isUnused) return;
+    if (!isSilent && this.#waiting.size + (this.#open?.channels.count ?? 0) > 0) return;
+    this.#retire();
     this.#attempt.cancel();
-    this.#open?.connection.close('Closing', 'No space uses the connection.');
+    if (isSilent) this.#open?.connection.close('Silence', 'The member does not answer.');
+    else this.#open?.connection.close('Closing', 'No space uses the connection.');
   }
 }
