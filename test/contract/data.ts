@@ -151,9 +151,10 @@ export const DATA: readonly Feature[] = [
   {
     name: 'Conflicts',
     async check(scene) {
-      const { here, local, holder, witness, p } = scene;
-      // Neither has seen the other's write. A client's write is never concurrent with what its node has.
-      await Promise.all([(local ?? holder).register(p).set('mine'), witness.register(p).set('theirs')]);
+      const { here, place, holder, witness, p } = scene;
+      // A client's node and a follower's leader apply the write later, so it may replace the witness's instead.
+      const writer = place.kind === 'client' || place.name.startsWith('follower') ? holder : here;
+      await Promise.all([writer.register(p).set('mine'), witness.register(p).set('theirs')]);
       const versions = async (space: Scene['here']) => new Set(await Promise.resolve(space.register(p).conflicts()));
       await bothRead(scene, versions, new Set(['mine', 'theirs']));
       await bothRead(scene, (space) => space.register(p).get(), witness.register(p).get());
