@@ -48,8 +48,8 @@ export function defineCluster(program: Command): void {
   nodeCommand(program, 'leave', 'Make the node hand its data to the other members, leave the cluster and exit.')
     .option(
       '--timeout <duration>',
-      'give up after this long, at most 7 days; default: when nothing has moved for 30s',
-      parseTimeout(7 * 24 * 60),
+      'how long to wait, up to 60m, not counting time in which spaces move; default: 30s without progress',
+      parseTimeout(60),
     )
     .addHelpText('after', examples('hearsay leave', 'hearsay leave --timeout 10m'))
     .action(async (options: LeaveOptions) => (await import('../commands/leave.ts')).leave(options));

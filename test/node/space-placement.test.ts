@@ -1,12 +1,16 @@
 /** Changing the number of copies, zones and weights, and the progress of leaving, on members in this process. */
-import { expect, test } from 'vitest';
+import { once } from 'node:events';
+import { writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { expect, onTestFinished, test, vi } from 'vitest';
 import { Client } from '../../src/api/client/index.ts';
+import { type Departure, LeaveProgress } from '../../src/api/diagnosis/leave-progress.ts';
 import { spacesProblemsOf } from '../../src/api/diagnosis/spaces.ts';
+import { leaveWhileMoving } from '../../src/api/store/features/watched-leave.ts';
 import { decodeAnswer, encodeAnswer } from '../../src/core/protocol/space-preamble.ts';
 import type { CopyCount, HolderEntry } from '../../src/core/protocol/spaces.ts';
 import { Quorums } from '../../src/core/spaces/holder-list.ts';
-import type { Store } from '../../src/index.ts';
-import { type Departure, LeaveProgress } from '../../src/runtime/spaces/leave-watch.ts';
+import { openReadOnly, restore, type Store } from '../../src/index.ts';
 import { eventually } from '../support/eventually.ts';
 import { allSettled, holdersOf, openCluster, openMember, spacesOption } from '../support/spaces.ts';
 import { afterEachTidy, openStore, temporaryDir } from '../support/stores.ts';
@@ -21,8 +25,8 @@ const problemsOf = async (store: Store): Promise<string[]> =>
 test('copies go up and down, and members and a leaf use the new quorums', async () => {
   const stores = await openCluster(3, { copies: 1 });
   const [a, b, c] = stores as [Store, Store, Store];
-  const join = stores.map(({ address }) => address as string);
-  const leaf = await openStore({ role: 'leaf', storage: 'memory', space: 'team:0', join });
+  const addresses = stores.map(({ address }) => address as string);
+  const leaf = await openStore({ role: 'leaf', storage: 'memory', space: 'team:0', join: addresses });
   await leaf.synced();
   for (const [round, [copies, holderCount, quorum]] of (
     [
@@ -65,6 +69,40 @@ test('copies go up and down, and members and a leaf use the new quorums', async 
   await expect(a.spaces.setCopies(2)).rejects.toMatchObject({ code: 'SpacesRefused', facts: { missing } });
 });
 
+test('one machine grows to three copies, survives its loss, and its backups restore', async () => {
+  const dir = temporaryDir();
+  const first = await openMember({ dir });
+  await first.spaces.enable({ copies: 1 });
+  for (const name of NAMES) await clientOf(first).space(name).register('name').set(name);
+  const expectWhole = async (store: Store): Promise<void> => {
+    for (const name of NAMES)
+      expect(await clientOf(store).space(name).register('name').get({ r: 'quorum' })).toBe(name);
+  };
+  const [second, third] = [await openMember({}, [first]), await openMember({}, [first])];
+  await allSettled([first, second, third]);
+  await first.spaces.setCopies(3);
+  await allSettled([first, second, third]);
+  const files = [join(temporaryDir(), 'node'), join(temporaryDir(), 'cluster')] as const;
+  await writeFile(files[0], first.backup());
+  await writeFile(files[1], second.spaces.backup());
+  const lost = [first, second, third].map((store) => store.status().node);
+  await first.close();
+  await expectWhole(third);
+  await Promise.all([second.close(), third.close()]);
+  await using stopped = await openReadOnly({ dir });
+  expect(stopped.spaces.copies).toBe(3);
+
+  for (const file of files) {
+    const restored = temporaryDir();
+    expect((await restore({ dir: restored, files: [file] })).spaces).toMatchObject({ copies: 3, missingSlots: [] });
+    const store = await openMember({ dir: restored, alone: true });
+    for (const node of lost) await store.remove(node);
+    await store.spaces.enable({ copies: 1 });
+    await allSettled([store]);
+    await expectWhole(store);
+  }
+});
+
 test('a leaf computes the same quorums as its holder, and gets the old form unless the number is changing', () => {
   const cases: (CopyCount[] | undefined)[][] = [
     [[1, 3], undefined, [1]],
@@ -88,16 +126,15 @@ test('a leaf computes the same quorums as its holder, and gets the old form unle
 });
 
 test('a departure goes on while slots, guest copies, events or bytes move, and ends 30 s after they stop', () => {
-  const moveOf = (waitsFor: string) => ({ node: 'self', waitsFor: [waitsFor] });
-  const members = [
-    { node: 'up', isReachable: true },
-    { node: 'down', isReachable: false },
-  ];
-  const state = (moves: object[], guests: number, eventsToSend = 0, bytesSent = 0) =>
+  const state = ({ slots = 0, isStuck = true, guests = 0, eventsToSend = 0, bytesSent = 0 }) =>
     ({
       node: 'self',
       links: [{ link: 1, role: 'member', eventsToSend, bytesSent }],
-      placement: { members, moves, local: { guests } },
+      spaces: {
+        members: [{ isReachable: !isStuck }],
+        moves: slots === 0 ? [] : [{ node: 'self', slots, stuckSlots: Number(isStuck) }],
+        local: { guests },
+      },
     }) as unknown as Departure;
   /** The second at which the departure fails. The state stops changing after 100 s. */
   const endOf = (at: (second: number) => Departure): number => {
@@ -106,14 +143,35 @@ test('a departure goes on while slots, guest copies, events or bytes move, and e
     while (progress.sample(at(Math.min(second, 100)), 1_000 * second) === undefined) second++;
     return second;
   };
-  expect(endOf((s) => state(Array<object>(101 - s).fill(moveOf('down')), s))).toBe(130);
-  expect(endOf((s) => state([], 101 - s))).toBe(130);
-  expect(endOf((s) => state([], 0, 101 - s))).toBe(130);
-  expect(endOf((s) => state([], 0, 1, s * 100_000))).toBe(130);
-  // Neither a growing backlog nor heartbeats are progress.
-  expect(endOf((s) => state([], 0, 1 + s, s * 100))).toBe(30);
+  expect(endOf((s) => state({ slots: 101 - s, guests: s }))).toBe(130);
+  expect(endOf((s) => state({ guests: 101 - s }))).toBe(130);
+  expect(endOf((s) => state({ eventsToSend: 101 - s }))).toBe(130);
+  expect(endOf((s) => state({ eventsToSend: 1, bytesSent: s * 100_000 }))).toBe(130);
+  // The moves begin only when the vote is handed over.
+  expect(endOf((s) => state({ slots: s < 5 ? 0 : 101 - s }))).toBe(130);
+  // Neither a growing backlog nor heartbeats are progress, and other traffic does not hide a stuck move.
+  expect(endOf((s) => state({ eventsToSend: 1 + s, bytesSent: s * 100 }))).toBe(30);
+  expect(endOf((s) => state({ slots: 1, eventsToSend: 1, bytesSent: s * 100_000 }))).toBe(30);
   // One large space may take long.
-  expect(endOf(() => state([moveOf('up')], 0))).toBe(30 * 60);
+  expect(endOf(() => state({ slots: 1, isStuck: false }))).toBe(30 * 60);
+});
+
+test('a departure without a timeout is aborted with LeaveFailed when it stalls, or by its signal', async () => {
+  vi.useFakeTimers();
+  onTestFinished(() => void vi.useRealTimers());
+  const look = (): Departure => ({ node: 'self', links: [] });
+  const outcomeOf = (signal?: AbortSignal): Promise<unknown> =>
+    leaveWhileMoving({ signal, look }, async (wait) => {
+      await once(wait.signal as AbortSignal, 'abort');
+      wait.signal?.throwIfAborted();
+    }).catch((error: unknown) => error);
+  const cancelling = new AbortController();
+  const outcomes = Promise.all([outcomeOf(), outcomeOf(cancelling.signal)]);
+  await vi.advanceTimersByTimeAsync(29_000);
+  cancelling.abort('cancelled');
+  await vi.advanceTimersByTimeAsync(2_000);
+  expect(await outcomes).toMatchObject([{ code: 'LeaveFailed', facts: { timeoutMs: 30_000 } }, 'cancelled']);
+  expect(vi.getTimerCount()).toBe(0);
 });
 
 test('members agree on zones and weights, keep them over a restart, and follow new values', async () => {

@@ -86,7 +86,7 @@ const AGREEMENT_MS = 30_000;
 /** The text has about 100 lines, plus 15 for each of up to 100 members. */
 const METRICS_BYTES_MAX = 8 * 2 ** 20;
 
-/** The same as the library's default. */
+/** The longest that a node takes to leave without a timeout. */
 const LEAVE_WAIT_MS = 7 * 86_400_000;
 
 export class Client extends RemoteSpace {

@@ -152,7 +152,8 @@ export class Store extends SpaceApi {
    *
    * A voter first hands over its vote. The node then refuses new writes, hands over its spaces, waits until every
    * connected member has all its data and at least one of them is staying, and records its departure in the membership
-   * table. Throws `LeaveFailed` after `timeoutMs`, or without one when nothing moves for 30 s. The node then remains a member and accepts writes again.
+   * table. Throws `LeaveFailed` after `timeoutMs`, or without one when nothing moves for 30 s. The node then remains a
+   * member and accepts writes again.
    */
   leave(options: SyncedOptions = {}): Promise<void> {
     return this.#backend.leave(options);

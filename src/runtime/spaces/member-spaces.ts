@@ -10,7 +10,7 @@ import type { ListSpacesOptions, Placement, SpaceChange, SpacesOperator, SpacesW
 import type { Finding } from '../../core/inspect/verify.ts';
 import { COPIES_MAX, type CopyCount } from '../../core/protocol/spaces.ts';
 import type { Now } from '../../core/protocol/terms.ts';
-import { type Channel, type Done, SPACES_LIMITS } from '../../core/spaces/contract.ts';
+import type { Channel, Done } from '../../core/spaces/contract.ts';
 import type { Quorums } from '../../core/spaces/holder-list.ts';
 import type { NamesPage } from '../../core/spaces/operations.ts';
 import type { BorrowedCopy } from '../../core/spaces/quorum-reads.ts';
@@ -31,7 +31,6 @@ import { QUORUM_TIMEOUT_MS } from '../node/limits.ts';
 import { type Node, now } from '../node/node.ts';
 import type { Replication } from '../node/write.ts';
 import type { Driver } from './driver.ts';
-import { type Departure, whileMoving } from './leave-watch.ts';
 import { LoadTurns } from './load-turns.ts';
 import { NameWatch } from './name-watch.ts';
 import { OpenSpaces, type SpaceUser } from './open-spaces.ts';
@@ -40,9 +39,6 @@ import type { AttachedLeaf, ClusterSource, MemberSpacesOptions, NodeCopy, SpaceR
 import type { ReauthorizeOptions } from './rights/authorize.ts';
 import { SpaceRights } from './rights/space-rights.ts';
 import { RunningSpaces, SLOW_TIMEOUT_MS } from './running-spaces.ts';
-
-/** The longest delay that timers support: 24 days. */
-const UNLIMITED_MS = 2 ** 31 - 1;
 
 export class MemberSpaces<Handle = unknown> implements SpacesOperator {
   readonly running: RunningSpaces;
@@ -427,34 +423,13 @@ export class MemberSpaces<Handle = unknown> implements SpacesOperator {
 
   /**
    * ⚑ leave-spaces: hands over all slots and guest copies, and only then calls `leave` with the time that remains. If
-   * either step fails, this member takes its slots back. Without a timeout, both go on for as long as data moves.
+   * either step fails, this member takes its slots back. Returns undefined if there is nothing to hand over.
    */
-  leave(options: SpacesWait, leave: (options: SpacesWait) => Promise<void>): Promise<void> {
-    if (options.timeoutMs === undefined) {
-      const stallMs = 2 * (this.#options.limits.stallMs ?? SPACES_LIMITS.stallMs);
-      return whileMoving(
-        stallMs,
-        () => this.#departure(),
-        (stalled) => {
-          const signal = options.signal === undefined ? stalled : AbortSignal.any([options.signal, stalled]);
-          return this.leave({ timeoutMs: UNLIMITED_MS, signal }, leave);
-        },
-      );
-    }
+  leave(options: SpacesWait, leave: (options: SpacesWait) => Promise<void>): Promise<void> | undefined {
     // A member that learns of spaces while it is leaving is no candidate, and so gets no slot.
     const driver = this.running.driver;
-    if (driver === undefined || (this.copies === null && driver.machine.local().stored === 0)) return leave(options);
+    if (driver === undefined || (this.copies === null && driver.machine.local().stored === 0)) return undefined;
     return this.#leave(driver, options, leave);
-  }
-
-  #departure(): Departure | undefined {
-    const node = this.#node;
-    if (node.state !== 'open') return undefined;
-    return {
-      node: node.id,
-      links: node.status().links,
-      placement: this.copies === null ? undefined : this.placement(),
-    };
   }
 
   async #leave(

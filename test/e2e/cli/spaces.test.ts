@@ -80,7 +80,7 @@ test('commands use the chosen space, on any member and in a directory', async ()
 });
 
 test('a stuck hand-over is reported and cancelled, and finishes once the lost member is removed', async () => {
-  const [ann, bob, cem] = (await openCluster(3, { copies: 1, limits: { stallMs: 1_000 } })) as [Store, Store, Store];
+  const [ann, bob, cem] = (await openCluster(3, { copies: 1 })) as [Store, Store, Store];
   const isOfAnn = (each: string): boolean => holdersOf([ann], each).holders.length > 0;
   const name = Array.from({ length: 99 }, (_, i) => `s${i}`).find(isOfAnn) as string;
   const registerOn = (store: Store) => new Client(urlOf(store)).space(name).register('k');
@@ -88,9 +88,8 @@ test('a stuck hand-over is reported and cancelled, and finishes once the lost me
   const lost = cem.spaces.placement().members.find(({ node }) => node === cem.status().node)?.ready;
   await cem.close();
 
-  const stuck = await script(ann, ['leave --timeout 100ms', 'leave', 'members remove m2 --force', 'status']);
-  expect(stuck.err).toContain("still lack some of this member's spaces after 100 ms");
-  expect(stuck.err).toMatch(/made no progress for 2 s\. The node stays a member\..*\n.*unreachable holders: m2/);
+  const stuck = await script(ann, ['leave --timeout 500ms', 'members remove m2 --force', 'status']);
+  expect(stuck.err).toMatch(/made no progress for 0\.5 s\. The node stays a member\..*\n.*unreachable holders: m2/);
   expect(stuck.err).toContain(`No other reachable member holds ${lost} slots of m2.`);
   expect(stuck.err).toContain('needs confirmation. Nothing was changed.');
   expect(stuck.out).toContain(`! Quorum requests fail in ${lost} slots, because of unreachable holders: m2.`);

@@ -26,6 +26,7 @@ import type { SpacesFeature } from '../store.ts';
 import { LEAF_SPACES } from './refusing.ts';
 import type { MemberFiles } from './files.ts';
 import type { CopySetting, runtimeOf, SpaceCopy } from './space-copy.ts';
+import { leaveWhileMoving } from './watched-leave.ts';
 
 export interface MemberSpacesFeature extends SpacesFeature {
   readonly operator: MemberSpaces<ApiSpace>;
@@ -131,16 +132,17 @@ export function memberSpaces(space: LocalSpace, parts: SpacesParts): MemberSpace
     [`?${LOST_QUERY}`, lost],
     [`?${DOUBT_QUERY}`, doubts],
   ]);
+  const observe = (): ObservedSpaces | undefined => {
+    if (member.copies === null || node.state !== 'open') return undefined;
+    const placement = member.placement();
+    return { ...summarize(placement), counts: placement.local.counts };
+  };
   return {
     open: async (name, options) => (await member.open(name, options)).store as unknown as Space,
     operator: member,
     device: LEAF_SPACES.device,
     leaves,
-    observe: () => {
-      if (member.copies === null || node.state !== 'open') return undefined;
-      const placement = member.placement();
-      return { ...summarize(placement), counts: placement.local.counts };
-    },
+    observe,
     // A member must know whether spaces are enabled.
     isReady: () => member.running.isInformed,
     status: () => leaves.status(),
@@ -149,7 +151,13 @@ export function memberSpaces(space: LocalSpace, parts: SpacesParts): MemberSpace
     membersChanged: () => leaves.news.membersChanged(),
     serverFor: (url) => (asksForSpace(url) ? leaves : forChannels.get(url)),
     checkLeave: () => member.running.driver?.machine.checkDrain(),
-    leave: (options, next) => member.leave(options, next),
+    leave: (options, next) => {
+      const leave = (wait: typeof options): Promise<void> => member.leave(wait, next) ?? next(wait);
+      if (options.timeoutMs !== undefined) return leave(options);
+      const look = () =>
+        node.state === 'open' ? { node: node.id, links: node.status().links, spaces: observe() } : undefined;
+      return leaveWhileMoving({ signal: options.signal, look }, leave);
+    },
     close: () => {
       leaves.close();
       member.rights.close();
