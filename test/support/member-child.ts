@@ -86,6 +86,7 @@ export const tasks = {
   read: (key: string) => store.register(key).get(),
   agree: (key: string) => store.agreed(key).create(true, { timeoutMs: 20_000 }),
   enableSpaces: (copies: number) => store.spaces.enable({ copies }),
+  setCopies: (copies: number) => store.spaces.setCopies(copies),
   /** Adds an element to a space's set, or removes one, on a quorum. */
   async change(name: string, element: number, isAdded: boolean): Promise<void> {
     await using space = await store.space(name);

@@ -43,13 +43,14 @@ export class Member {
     this.#setting = setting;
   }
 
-  async start(library = THIS_BUILD): Promise<void> {
+  /** `own` has more options for `open`. */
+  async start(library = THIS_BUILD, own: object = {}): Promise<void> {
     const { script, recorder, nowhere, options: more } = this.#setting;
     const peers = { join: this.outbound.map(({ url }) => url), addresses: [nowhere] };
     const options = { dir: this.dir, name: this.name, key: KEY, listen: { port: 0, host: '127.0.0.1' }, ...peers };
     const child = fork(script, [
       library,
-      JSON.stringify({ ...options, discovery: 'none', pace: { roundDelayMs: 20 }, ...more }),
+      JSON.stringify({ ...options, discovery: 'none', pace: { roundDelayMs: 20 }, ...more, ...own }),
     ]);
     this.#child = child;
     later(() => child.kill('SIGKILL'));
@@ -97,6 +98,13 @@ export class Member {
   /** Empties the directory of a member that is not running. */
   wipe(): Promise<void> {
     return rm(this.dir, { recursive: true });
+  }
+
+  /** Returns a URL for leaves, which stays the same over restarts. Call it before `start`. */
+  async entrance(): Promise<string> {
+    const proxy = await cutProxy();
+    this.inbound.push(proxy);
+    return proxy.url;
   }
 
   mend(): void {

@@ -24,7 +24,7 @@ export const LONG: readonly string[] = files(`
   e2e/browser/contracts storage/corrupt-pages project/examples e2e/browser/background e2e/cli/serve
   e2e/browser/shopping e2e/cli/monitoring e2e/cli/import bin/controls store/bad-arguments e2e/processes/http-load
   http/requests e2e/browser/codemirror e2e/browser/files project/ops project/tutorial
-  e2e/processes/spaces e2e/processes/agreement e2e/processes/runtimes e2e/browser/proxies e2e/cli/demo e2e/cli/secrets
+  e2e/processes/spaces e2e/processes/zones e2e/processes/agreement e2e/processes/runtimes e2e/browser/proxies e2e/cli/demo e2e/cli/secrets
   e2e/browser/accounts e2e/browser/apps e2e/browser/react e2e/browser/agreement e2e/browser/console-cluster
   e2e/browser/console-devices e2e/browser/console-health e2e/browser/console-data e2e/browser/console-shell
   e2e/browser/console-why replica/replica sync/slow-line inspect/inspect backup/backup sync/grants testing/convergence
