@@ -714,7 +714,7 @@ export function makeRelease(): Omit<Release, 'version' | 'storeDir'> {
     backups: [
       { name: 'a full one, and what has changed since', files: made.backups.map(hex), values: member.holds.values },
     ],
-    spaces: [makeSpacesFixture(BEGIN_MS)],
+    spaces: [makeSpacesFixture(BEGIN_MS), makeSpacesFixture(BEGIN_MS, true)],
     schedule: formatSchedule(randomSchedule(4711)),
   };
 }

@@ -6,7 +6,7 @@ import { piecesOfMember } from '../../src/runtime/backup/spaces-backup.ts';
 import { writeList, writeSettings } from '../../src/core/protocol/spaces.ts';
 import { hex } from '../../src/core/protocol/terms.ts';
 import { withChecksum } from '../../src/core/spaces/checked.ts';
-import { keyOfSlot, LISTS, SETTINGS } from '../../src/core/spaces/keys.ts';
+import { CHANGED, keyOfSlot, LISTS, SETTINGS } from '../../src/core/spaces/keys.ts';
 import { written } from '../../src/core/spaces/rows.ts';
 import { StoredSpaces } from '../../src/core/spaces/stored.ts';
 import { rowOfStored } from '../../src/core/spaces/stored-row.ts';
@@ -14,7 +14,8 @@ import { sha256 } from '../../src/platform/system/hash.ts';
 import { dump, load, type SpacesFixture, valuesOf } from './release.ts';
 import { type WireNode, World } from './wire.ts';
 
-export function makeSpacesFixture(beginMs: number): SpacesFixture {
+/** With `isChanged`, the member has a zone and a weight, and has gone from five copies to three: store format 6. */
+export function makeSpacesFixture(beginMs: number, isChanged = false): SpacesFixture {
   const world = new World();
   world.beginMs = beginMs;
   const member = world.node('lambda', { hash: sha256 });
@@ -27,10 +28,13 @@ export function makeSpacesFixture(beginMs: number): SpacesFixture {
   const directory = spaces.directory();
   const { node } = member.replica;
   const put = (key: string, bytes: Uint8Array): void => store.put(key, withChecksum(key, bytes));
-  put(
-    SETTINGS,
-    written((writer) => writeSettings(writer, { copies: 3, participants: [{ node, version: 1, isDraining: false }] })),
-  );
+  const participant = { node, version: 1, isDraining: false };
+  const site = { zone: 'rack-é', weight: 1.5 };
+  const settings = isChanged
+    ? { copies: 5, change: { version: 1, copies: 3 }, participants: [{ ...participant, site }] }
+    : { copies: 3, participants: [participant] };
+  put(SETTINGS, written((writer) => writeSettings(writer, settings)));
+  if (isChanged) put(CHANGED, new Uint8Array());
 
   const values: Record<string, readonly unknown[] | null> = {};
   const add = (name: string, write: (data: WireNode['data']) => void): void => {
@@ -43,7 +47,7 @@ export function makeSpacesFixture(beginMs: number): SpacesFixture {
     // A member has the lists of all slots. These few keep the fixture small.
     put(
       LISTS + keyOfSlot(spaces.slotOf(name)),
-      written((to) => writeList(to, [{ node, version: 1, state: 'ready', noted: [] }])),
+      written((to) => writeList(to, [{ node, version: 1, state: 'ready', noted: [], ...(isChanged && { copies: [3, 5] }) }])),
     );
     values[name] = valuesOf(writer.replica, beginMs);
   };
