@@ -169,6 +169,8 @@ tests:
         values: "2x70"
       - series: hearsay_placement_copies{job="hearsay", instance="ann"}
         values: "3x70"
+      - series: hearsay_placement_one_zone_slots{job="hearsay", instance="ann"}
+        values: "340x70"
       - series: hearsay_spaces_guests{job="hearsay", instance="cem"}
         values: "5x70"
       - series: hearsay_spaces_guests{job="hearsay", instance="dan"}
@@ -200,6 +202,11 @@ tests:
         exp_alerts:
           - exp_labels: { severity: ticket, job: hearsay, instance: ann }
             exp_annotations: { summary: "ann sees only 2 members that can own slots, fewer than the copies" }
+      - eval_time: 65m
+        alertname: HearsayQuorumInOneZone
+        exp_alerts:
+          - exp_labels: { severity: ticket, job: hearsay }
+            exp_annotations: { summary: Losing one zone can lose quorum writes in 340 slots }
       - eval_time: 65m
         alertname: HearsayGuestCopiesStay
         exp_alerts:

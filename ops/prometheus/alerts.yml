@@ -171,6 +171,12 @@ groups:
         labels: { severity: ticket }
         annotations:
           summary: "{{ $labels.instance }} sees only {{ $value }} members that can own slots, fewer than the copies"
+      - alert: HearsayQuorumInOneZone
+        expr: max by (job) (hearsay_placement_one_zone_slots) > 0
+        for: 1h
+        labels: { severity: ticket }
+        annotations:
+          summary: "Losing one zone can lose quorum writes in {{ $value }} slots"
       - alert: HearsayGuestCopiesStay
         expr: min_over_time(hearsay_spaces_guests[1h]) > 0 and on (instance) sum by (instance) (hearsay_placement_moves) == 0
         for: 1h

@@ -111,6 +111,7 @@ test('copies are changed after a confirmation, and zones are shown', async () =>
   expect(out).toContain('Quorum writes survive the loss of any one zone: x, y.');
   expect(err).toContain('Lowering the number of copies needs confirmation.');
   expect(ann?.spaces.copies).toBe(2);
+  expect(await ann?.metrics()).toContain('\nhearsay_placement_one_zone_slots 0\n');
 });
 
 test('no move waits for a removed member', async () => {
@@ -171,4 +172,7 @@ test('moves are grouped by member, and each problem names its members', () => {
     'ann gains 1000 "bob\\u001b" (400, unreachable), ann (600)',
   ]);
   expect(spacesProblemsOf({ ...status, spaces: { ...spaces, moves: [] } }).at(-1)?.text).toContain('2 guest copies');
+  // A zone is whatever its member announces.
+  const zoned = { ...spaces, members: [member('a', { zone: 'x\u001b[2J\n', weight: 1 })] };
+  expect(placementLines({ ...status, spaces: zoned })).toContainEqual(expect.stringContaining('"x\\u001b[2J\\n"'));
 });

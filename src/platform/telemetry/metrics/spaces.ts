@@ -102,4 +102,9 @@ export const SPACES: readonly Metric[] = [
     'Slots, of 1,024, with too few reachable holders for a quorum read.',
     ofSpaces(({ unavailableSlots }) => unavailableSlots),
   ),
+  gauge(
+    'placement_one_zone_slots',
+    'Slots in which the holders of one zone are a write quorum. 0 if no member has a zone.',
+    ofSpaces(({ oneZoneSlots }) => oneZoneSlots),
+  ),
 ].map((each) => ({ ...each, isPresent: ({ spaces }) => spaces !== undefined }));
