@@ -1,6 +1,6 @@
 /**
  * A cluster of real processes grows from one copy to three, loses a whole zone, and returns to one copy. All the while,
- * leaves write to their spaces on a quorum, and files upload into those spaces. Nothing that was acknowledged is lost.
+ * leaves write to their spaces on a quorum, and files upload from a leaf and over HTTP. Nothing that was acknowledged is lost.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, test } from 'vitest';
@@ -21,7 +21,7 @@ const TOKEN = issueToken(KEY, { user: 'load', spaces: [{ prefix: 'team:', mode: 
 const QUORUM = { w: 'quorum', timeoutMs: 2_000 } as const;
 const WAIT = { timeoutMs: 30_000 } as const;
 /** The errors that a move or a lost member may cause. The operation's outcome is then unknown. */
-const EXPECTED = /^(QuorumNotReached|Unreachable|Timeout|HoldersChanged|SpaceUnavailable|OutcomeUnknown|NotReady)$/;
+const EXPECTED = /^(QuorumNotReached|Unreachable|Timeout|HoldersChanged|SpaceUnavailable|OutcomeUnknown|NotReady|FileUnavailable)$/;
 
 const clientOf = ({ port }: Member): Client => new Client(`http://127.0.0.1:${port}`, { token: TOKEN });
 /** Two chunks. */
@@ -32,6 +32,8 @@ interface Device {
   /** All of `SPACES`, open. */
   readonly spaces: readonly Space[];
 }
+
+const spaceOf = ({ spaces }: Device, name: string): Space => spaces[SPACES.indexOf(name)] as Space;
 
 class Load {
   readonly errors: string[] = [];
@@ -53,12 +55,18 @@ class Load {
     const add = (device: Device): Promise<void> =>
       this.#repeat(
         'elements',
-        (name, number) => (device.spaces[SPACES.indexOf(name)] as Space).with(QUORUM).set('set').add(number),
+        (name, number) => spaceOf(device, name).with(QUORUM).set('set').add(number),
         () => this.#retired.has(device),
       );
     const upload = (name: string, number: number) =>
       clientOf(this.#random.pick(this.members)).space(name).files.put(`file ${number}`, fileOf(number), QUORUM);
-    this.#loops = [...devices.map(add), this.#repeat('files', upload)];
+    const put = (device: Device): Promise<void> =>
+      this.#repeat(
+        'files',
+        (name, number) => filesOf(spaceOf(device, name)).put(`file ${number}`, fileOf(number), QUORUM),
+        () => this.#retired.has(device),
+      );
+    this.#loops = [...devices.map(add), put(devices[0] as Device), this.#repeat('files', upload)];
   }
 
   /** Closes a device for good. */
