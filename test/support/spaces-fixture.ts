@@ -33,7 +33,10 @@ export function makeSpacesFixture(beginMs: number, isChanged = false): SpacesFix
   const settings = isChanged
     ? { copies: 5, change: { version: 1, copies: 3 }, participants: [{ ...participant, site }] }
     : { copies: 3, participants: [participant] };
-  put(SETTINGS, written((writer) => writeSettings(writer, settings)));
+  put(
+    SETTINGS,
+    written((writer) => writeSettings(writer, settings)),
+  );
   if (isChanged) put(CHANGED, new Uint8Array());
 
   const values: Record<string, readonly unknown[] | null> = {};
@@ -47,7 +50,9 @@ export function makeSpacesFixture(beginMs: number, isChanged = false): SpacesFix
     // A member has the lists of all slots. These few keep the fixture small.
     put(
       LISTS + keyOfSlot(spaces.slotOf(name)),
-      written((to) => writeList(to, [{ node, version: 1, state: 'ready', noted: [], ...(isChanged && { copies: [3, 5] }) }])),
+      written((to) =>
+        writeList(to, [{ node, version: 1, state: 'ready', noted: [], ...(isChanged && { copies: [3, 5] }) }]),
+      ),
     );
     values[name] = valuesOf(writer.replica, beginMs);
   };

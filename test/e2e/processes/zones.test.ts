@@ -21,7 +21,8 @@ const TOKEN = issueToken(KEY, { user: 'load', spaces: [{ prefix: 'team:', mode: 
 const QUORUM = { w: 'quorum', timeoutMs: 2_000 } as const;
 const WAIT = { timeoutMs: 30_000 } as const;
 /** The errors that a move or a lost member may cause. The operation's outcome is then unknown. */
-const EXPECTED = /^(QuorumNotReached|Unreachable|Timeout|HoldersChanged|SpaceUnavailable|OutcomeUnknown|NotReady|FileUnavailable)$/;
+const EXPECTED =
+  /^(QuorumNotReached|Unreachable|Timeout|HoldersChanged|SpaceUnavailable|OutcomeUnknown|NotReady|FileUnavailable)$/;
 
 const clientOf = ({ port }: Member): Client => new Client(`http://127.0.0.1:${port}`, { token: TOKEN });
 /** Two chunks. */
