@@ -99,12 +99,13 @@ export class UndoHistory {
     };
     this.canUndo = new LiveValue(() => this.#stacks.done.length > 0, follow);
     this.canRedo = new LiveValue(() => this.#stacks.undone.length > 0, follow);
+    const whileOpen = (work: () => void): void => (this.#host.isClosed ? this.close() : reportErrors(work));
     this.#stops = [
-      this.#source.onWrite((before, write) => reportErrors(() => this.#written(before, write))),
-      this.#source.onStep((paths) => reportErrors(() => this.#changed(paths))),
+      this.#source.onWrite((before, write) => whileOpen(() => this.#written(before, write))),
+      this.#source.onStep((paths) => whileOpen(() => this.#changed(paths))),
       onRights(this.#source.store, ({ write }) => this.#keepWritable(write.map(keysPrefix))),
       this.#files.follow((change) => this.#record([], [change], undefined)),
-      refusals?.subscribe(() => reportErrors(() => this.#dropRefused())) ?? (() => {}),
+      refusals?.subscribe(() => whileOpen(() => this.#dropRefused())) ?? (() => {}),
     ];
   }
 

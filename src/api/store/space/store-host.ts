@@ -49,7 +49,11 @@ const NOBODY = '\0\0\0\0\0\0\0\0' as Actor;
 export type WritingHost = Pick<
   StoreHost,
   'entries' | 'scan' | 'revision' | 'lists' | 'nowMs' | 'check' | 'positions' | 'write' | 'removeUnder' | 'batch'
-> & { readonly context?: SpaceContext | undefined };
+> & {
+  readonly context?: SpaceContext | undefined;
+  /** True for a closed handle of a space. Other handles may still write to the space. */
+  readonly isClosed?: boolean;
+};
 
 /** Routes reads and writes to the node or to the current batch. */
 export class StoreHost implements Host<Write> {
