@@ -1,5 +1,6 @@
 /** The quorums of a leaf that reaches only one member, in the default space and in a named one. */
 import { expect, test } from 'vitest';
+import { refusedWrites } from '../../src/app/accounts/index.ts';
 import { generateKey, issueToken, type Store } from '../../src/index.ts';
 import { holdersOf, openHiddenCluster } from '../support/spaces.ts';
 import { afterEachTidy, openStore, until } from '../support/stores.ts';
@@ -89,4 +90,29 @@ test('[same-list] a write that waits while the holders change is confirmed only 
   const listed = kept.spaces.where('team:7').holders.map(({ node }) => node);
   expect(acknowledged).toContain(idOf(kept));
   expect([listed.includes(lostId), acknowledged.every((node) => listed.includes(node))]).toEqual([false, true]);
+});
+
+test.each([
+  { where: 'the default space', space: undefined, memberCount: 3, entry: 'holders' },
+  { where: 'a relayed space', space: 'team:7', memberCount: 4, entry: 'others' },
+] as const)('[leaf-counts] in $where, a refused write never shows as saved when its quorum ends', async (setting) => {
+  const { space, memberCount, entry } = setting;
+  const members = await openHiddenCluster(memberCount, { key, copies: 3, validate: ({ key }) => key !== 'secret' });
+  const places = holdersOf(members, 'team:7');
+  const join = [places[entry][0]?.address as string];
+  const leaf = await openStore({ storage: 'memory', role: 'leaf', space, join, token });
+
+  await leaf
+    .with({ w: 'all', ...PATIENT })
+    .register('secret')
+    .set('no');
+  const refusedKeys = (): string[] =>
+    refusedWrites(leaf)
+      .get()
+      .map(({ key }) => key);
+  expect((leaf.status().leaf?.onlyHere ?? 0) + refusedKeys().length).toBeGreaterThan(0);
+  for (const holder of places.holders)
+    expect((space === undefined ? holder : await holder.space(space)).register('secret').get()).toBeUndefined();
+  await leaf.synced(PATIENT);
+  expect([refusedKeys(), leaf.register('secret').get()]).toEqual([['secret'], undefined]);
 });

@@ -166,6 +166,46 @@ describe('[leaf-counts] a leaf with one link', () => {
     expect([outcomeOf(leaf, request)?.isReached, leaf.data.counter('x').get()]).toEqual([true, 7]);
   });
 
+  it('counts a member once, although it answers itself and another one reports it', () => {
+    const { world, nodes } = mesh(5);
+    const [a, b, ...far] = nodes as [WireNode, WireNode, WireNode];
+    const leaf = world.node('leaf', { role: 'leaf' });
+    for (const entry of [a, b]) world.connect(leaf, entry);
+    world.run(1_000);
+    for (const each of far) separate(world, each);
+    const deadlineMs = world.monoMs + 3_000;
+    const requests = [
+      leaf.replica.awaitCopies(leaf.replica.write([add], world.now()), 'quorum', deadlineMs, world.now()),
+      leaf.replica.read(RANGE, 'quorum', deadlineMs, world.now()),
+    ];
+    world.run(4_000);
+    expect(world.sent.some(({ to, message }) => to === 'leaf' && message?.type === 'holds')).toBe(true);
+    for (const request of requests) {
+      const { isReached, required, acknowledged } = outcomeOf(leaf, request) as Outcome;
+      expect([isReached, required]).toEqual([false, 3]);
+      expect(acknowledged.toSorted()).toEqual([a.replica.node, b.replica.node].toSorted());
+    }
+  });
+
+  it('does not count a member that has the write only in memory', () => {
+    const { world, entry, leaf } = behindOne();
+    const [dot] = leaf.replica.write([add], world.now()) as [Dot];
+    const request = leaf.replica.awaitCopies([dot], 'quorum', Infinity, world.now());
+    const others = world.nodes.filter((node) => node !== entry && node !== leaf);
+    world.tap = ({ to, bytes }) => {
+      world.isDiskStalled ||=
+        others.some(({ name }) => name === to) && entry.replica.engine.clock.has(dot.actor, dot.n);
+      return bytes;
+    };
+    world.run(1_500);
+    expect(others.map(({ data }) => data.counter('x').get())).toEqual([1, 1]);
+    expect(outcomeOf(leaf, request)).toBeUndefined();
+    world.tap = ({ bytes }) => bytes;
+    world.isDiskStalled = false;
+    world.run(1_500);
+    expect(outcomeOf(leaf, request)?.isReached).toBe(true);
+  });
+
   it('asks once per commit, however many writes wait', () => {
     const { world, leaf } = behindOne();
     const requests = Array.from({ length: 500 }, () =>

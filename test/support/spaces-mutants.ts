@@ -111,6 +111,24 @@ export const SPACES_MUTANTS: readonly SpacesMutant[] = [
     'this.quorumsOf(name)?.serving.has(this.#parts.context.node)',
     'this.quorumsOf(name)?.listed.has(this.#parts.context.node)',
   ]),
+  mutant('leaf-counts', 'leaf-of-lone-holder', 'Stale', [
+    'core/replica/leaf-quorums',
+    'dots.intersect(core.engine.clock).minus(peer.behind)',
+    'dots.intersect(core.engine.clock)',
+  ]),
+  mutant(
+    'leaf-counts',
+    'leaf-of-lagging-holder',
+    'Stale',
+    ['core/replica/leaf-quorums', 'result.acknowledged', '[...this.#parts.core.holders.listed()]'],
+    ['core/replica/leaf-quorums', 'now.monoMs + READ_MS', 'now.monoMs + 100'],
+    ['core/replica/leaf-quorums', '!result.isReached', 'false'],
+  ),
+  mutant('leaf-list', 'outdated-leaf', 'Stale', [
+    'core/spaces/space-replica',
+    '[...links.all.values()]',
+    "[...links.all.values()].filter(({ info }) => info?.role !== 'leaf')",
+  ]),
   mutant('guest-heard', 'counting-guest', 'Miscounted', [
     'core/spaces/space-holders',
     'quorums.listed.has(node)',

@@ -22,7 +22,15 @@ test('every invariant holds under random faults', { timeout }, async () => {
     ...(await passing('crowded', runs(1))),
   ]);
   const reached = ['writes to quorum: done', 'quorum reads: done', 'slot: ready', 'load: peer'];
-  if (isThorough) reached.push('members that left', 'copy: erased', 'leaves attached', 'load: due', 'load: differs');
+  if (isThorough)
+    reached.push(
+      'members that left',
+      'copy: erased',
+      'leaves attached',
+      'writes of leaves to quorum: done',
+      'load: due',
+      'load: differs',
+    );
   expect(reached.filter((name) => !counts.has(name))).toEqual([]);
 });
 

@@ -69,6 +69,7 @@ export class SpaceReplica {
     run(now, () => {
       requests.reset();
       tombstones.forgetClocks();
+      // ⚑ leaf-list: this includes the links of leaves, which learn the list only when they connect.
       for (const link of [...links.all.values()])
         hangUp(link, 'HoldersChanged', 'The holders of the space have changed. Reconnect.');
       // Closing one of two links to a member selects the clock of the other.

@@ -2,6 +2,7 @@
 import { formatSeries, runSeries, type SeriesOptions, type SeriesReport } from '../kit/series.ts';
 import { CHANGE_SCRIPTS } from './changes.ts';
 import { Faults } from './faults.ts';
+import { LEAF_SCRIPTS } from './leaf-quorums.ts';
 import { comeToRest, settle } from './rest.ts';
 import { MEASUREMENTS } from './scale.ts';
 import { SCRIPTS } from './scenarios.ts';
@@ -32,7 +33,7 @@ async function mixed(world: World, spaceCount: number, isChanging = false): Prom
 }
 
 const SCENARIOS: Readonly<Record<string, (world: World) => Promise<void>>> = Object.fromEntries(
-  Object.entries({ ...SCRIPTS, ...CHANGE_SCRIPTS }).map(([name, script]) => [
+  Object.entries({ ...SCRIPTS, ...CHANGE_SCRIPTS, ...LEAF_SCRIPTS }).map(([name, script]) => [
     name,
     (world) => script(world).then(() => comeToRest(world)),
   ]),

@@ -1,6 +1,7 @@
 /** Random reads and writes on all members and leaves: registers, sets, and counters with resets. */
 import type { Random } from '../kit/random.ts';
 import type { Operation } from './copy.ts';
+import type { Leaf } from './leaf.ts';
 import type { World } from './world.ts';
 
 function operationOf(random: Random): Operation {
@@ -43,7 +44,12 @@ export function startWorkload(world: World, spaces: readonly string[], gapMs: nu
       const opened = member.open(space);
       world.timeline.after(random.int(2_000), () => opened?.release());
     } else if (action !== 'leaf') void world.write(member, space, operation, action);
-    else if (world.leaves.length > 0) random.pick(world.leaves).copy.write(operation);
+    else if (world.leaves.length > 0) actOnLeaf(random.pick(world.leaves), operation);
+  };
+  const actOnLeaf = (leaf: Leaf, operation: Operation): void => {
+    const action = random.weighted({ one: 4, quorum: 3, all: 1, read: 2 });
+    if (action === 'one') leaf.copy.write(operation);
+    else void (action === 'read' ? world.readOnLeaf(leaf) : world.writeOnLeaf(leaf, operation, action));
   };
   const next = (): void => {
     if (isOver) return;

@@ -24,7 +24,7 @@ import type { Backup } from '../core/disk.ts';
 import { failure } from '../kit/failure.ts';
 import { SeededWorld } from '../kit/seeded-world.ts';
 import { cheapHash, type Random } from '../kit/random.ts';
-import type { Operation } from './copy.ts';
+import type { Operation, SimulatedCopy } from './copy.ts';
 import { Disk } from './disk.ts';
 import { Leaf } from './leaf.ts';
 import { type Holding, Ledger, type Write } from './ledger.ts';
@@ -354,6 +354,18 @@ export class World extends SeededWorld implements Platform {
     );
   }
 
+  /** Like `write`, on a leaf. It has one link, so its member reports on the other holders. */
+  writeOnLeaf({ copy, space }: Leaf, operation: Operation, level: 'quorum' | 'all'): Promise<boolean> {
+    const writes = copy.write(operation);
+    if (writes.length === 0) return Promise.resolve(true);
+    return this.#request(`writes of leaves to ${level}`, null, (done) =>
+      copy.awaitCopies(writes, level, false, REQUEST_MS, (outcome) => {
+        if (outcome.isReached) this.#acknowledged(space, writes, outcome, true);
+        done(outcome);
+      }),
+    );
+  }
+
   #acknowledged(space: string, writes: readonly Write[], { acknowledged, isSloppy }: Outcome, isQuorum: boolean): void {
     const names = acknowledged.map((node) => this.members.find((member) => member.node === node)?.name ?? node);
     for (const write of writes) {
@@ -369,10 +381,22 @@ export class World extends SeededWorld implements Platform {
   read(member: Member, space: string): Promise<boolean> {
     const opened = member.open(space);
     if (opened === null) return Promise.resolve(false);
-    const check = this.ledgerOf(space).beginRead(member.name);
-    return this.#request('quorum reads', opened.release, (done) =>
-      opened.copy.read('quorum', REQUEST_MS, (outcome) => {
-        if (outcome.isReached && this.doQuorumsOverlap) check(opened.copy.replica.engine);
+    return this.#readOn(opened.copy, this.ledgerOf(space).beginRead(member.name), 'quorum reads', opened.release);
+  }
+
+  readOnLeaf({ copy, space, machine }: Leaf): Promise<boolean> {
+    return this.#readOn(copy, this.ledgerOf(space).beginRead(machine.name), 'quorum reads of leaves', null);
+  }
+
+  #readOn(
+    copy: SimulatedCopy,
+    check: (engine: Engine) => void,
+    kind: string,
+    release: (() => void) | null,
+  ): Promise<boolean> {
+    return this.#request(kind, release, (done) =>
+      copy.read('quorum', REQUEST_MS, (outcome) => {
+        if (outcome.isReached && this.doQuorumsOverlap) check(copy.replica.engine);
         done(outcome);
       }),
     );
@@ -395,7 +419,11 @@ export class World extends SeededWorld implements Platform {
     member.drive((spaces, now) => spaces.borrow(space, REQUEST_MS, now, (_, borrowed) => borrowed && read(borrowed)));
   }
 
-  #request(kind: string, release: () => void, begin: (done: (outcome: Outcome) => void) => void): Promise<boolean> {
+  #request(
+    kind: string,
+    release: (() => void) | null,
+    begin: (done: (outcome: Outcome) => void) => void,
+  ): Promise<boolean> {
     return new Promise((resolve) => {
       let isOver = false;
       const end = (isReached: boolean): void => {
@@ -403,7 +431,7 @@ export class World extends SeededWorld implements Platform {
         isOver = true;
         this.timeline.count(`${kind}: ${isReached ? 'done' : 'failed'}`);
         this.timeline.woke();
-        release();
+        release?.();
         resolve(isReached);
       };
       begin(({ isReached }) => end(isReached));
