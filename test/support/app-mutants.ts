@@ -12,6 +12,15 @@ export interface AppMutant {
   readonly patches: readonly Patch[];
 }
 
+/** The spaces of the board's users. */
+export const TEAMS: board.BoardOptions['spaces'] = {
+  'team:1': { ann: 'write', bob: ['write', null], cat: ['write', 'read', { write: ['cards/'] }, null] },
+  'team:2': { ann: ['write', null], bob: 'write' },
+  'team:3': { bob: ['write', 'read', null], cat: 'write' },
+};
+
+const VOTING_TEAMS: board.BoardOptions = { spaces: TEAMS, isOnlyVoting: true, hasRules: false, hasUndo: false };
+
 export const APP_MUTANTS: readonly AppMutant[] = [
   {
     law: 'Law1',
@@ -67,6 +76,62 @@ export const APP_MUTANTS: readonly AppMutant[] = [
     options: { isOnlyVoting: true, hasUndo: false },
     seed: 1,
     patches: [['core/replica/rules/notices', 'Number(newValue) - Number(oldValue ?? 0)', 'Number(newValue)']],
+  },
+  {
+    law: 'Law5',
+    fault: 'a closed space does not upload',
+    options: VOTING_TEAMS,
+    seed: 3,
+    patches: [['api/store/device/background', '(slot.tally?.unsent ?? 0) > 0', 'false']],
+  },
+  {
+    law: 'Law5',
+    fault: 'the status forgets closed spaces',
+    options: VOTING_TEAMS,
+    seed: 1,
+    patches: [
+      [
+        'api/store/device/device-spaces',
+        'present.map(({ tally }) => tally)',
+        'present.flatMap(({ pins, tally }) => (pins.size > 0 ? [tally] : []))',
+      ],
+    ],
+  },
+  {
+    law: 'Law5',
+    fault: 'a sign-out ignores the work in named spaces',
+    options: VOTING_TEAMS,
+    seed: 12,
+    patches: [['api/store/destroying', 'spaces?.unsavedCount()', '0']],
+  },
+  {
+    law: 'Law6',
+    fault: 'a sign-out leaves the storages',
+    options: VOTING_TEAMS,
+    seed: 1,
+    patches: [['api/store/open-in', 'environment.directories.erase(home)', 'Promise.resolve()']],
+  },
+  {
+    law: 'Law6',
+    fault: 'a closed space never learns that it is lost',
+    options: {
+      ...VOTING_TEAMS,
+      spaces: {
+        'team:1': { ann: ['write', null], bob: ['write', null], cat: ['write', null] },
+        'team:2': { ann: 'write', bob: 'write', cat: 'write' },
+      },
+    },
+    seed: 5,
+    patches: [['api/store/device/device-spaces', 'slot.mustSync = true', 'null']],
+  },
+  {
+    law: 'Law7',
+    fault: 'a handle leads to another loaded space',
+    options: VOTING_TEAMS,
+    seed: 1,
+    patches: [
+      ['api/store/device/leaf-spaces', 'device.retain(name)', 'device.retain([...device.loaded()][0]?.name ?? name)'],
+    ],
   },
 ];
 

@@ -8,7 +8,7 @@ import { withheldWrites } from '../../src/app/accounts/index.ts';
 import { counter, defineCollection, rowRules, schemaRule, set, storedAs } from '../../src/app/collections/index.ts';
 import { HearsayProvider, refusedDocument } from '../../src/app/documents/yjs.ts';
 import { filesOf } from '../../src/app/files/index.ts';
-import type { ReadingRule, Store } from '../../src/index.ts';
+import type { ReadingRule, Space, Store } from '../../src/index.ts';
 import type { AppAction, AppDevice, AppTestOptions, UserRights } from '../../src/testing/app/options.ts';
 import { type AppTestReport, testApp } from '../../src/testing/app/test-app.ts';
 import type { Random } from '../../src/testing/kit/random.ts';
@@ -62,7 +62,7 @@ interface Editor {
   readonly files: Set<string>;
 }
 
-function openNote(store: Store, random: Random): HearsayProvider {
+function openNote(store: Store | Space, random: Random): HearsayProvider {
   const doc = new Y.Doc();
   doc.clientID = random.int(2 ** 32);
   return new HearsayProvider(store, 'note', doc).on('error', () => {});
@@ -97,8 +97,8 @@ const rowActions: Record<string, AppAction<Current, Editor>> = {
   ),
   move: withCard(({ collections }, { id }) => collections.cards.move(id, { after: null })),
   remove: withCard(({ collections }, { id }) => collections.cards.delete(id)),
-  lock: ({ store, random }) => store.register('locked').set(random.chance(0.4)),
-  sell: ({ store, collections, random }) =>
+  lock: ({ space: store, random }) => store.register('locked').set(random.chance(0.4)),
+  sell: ({ space: store, collections, random }) =>
     store.batch(() => {
       const { id } = collections.sales.insert({ receipt: textOf(random, 3_000) });
       store.register(`line/${id}`).set(textOf(random, 3_000));
@@ -106,7 +106,7 @@ const rowActions: Record<string, AppAction<Current, Editor>> = {
     }),
 };
 
-const type: AppAction<Current, Editor> = async ({ store, state, random, expectSaved }) => {
+const type: AppAction<Current, Editor> = async ({ space: store, state, random, expectSaved }) => {
   const word = `[${random.int(1e6)}]`;
   if (state.provider.refusal !== null) state.provider = openNote(store, random);
   const { provider } = state;
@@ -125,7 +125,7 @@ const type: AppAction<Current, Editor> = async ({ store, state, random, expectSa
   });
 };
 
-const attach: AppAction<Current, Editor> = async ({ store, state, random, expectSaved }) => {
+const attach: AppAction<Current, Editor> = async ({ space: store, state, random, expectSaved }) => {
   const [key, text] = [`files/${random.int(1e6)}`, textOf(random, random.pick([100, 80_000]))];
   await filesOf(store).put(key, new Blob([text]));
   state.files.add(key);
@@ -139,13 +139,14 @@ const attach: AppAction<Current, Editor> = async ({ store, state, random, expect
   );
 };
 
-const detach: AppAction<Current, Editor> = ({ store, state: { files } }) => {
+const detach: AppAction<Current, Editor> = ({ space: store, state: { files } }) => {
   const [key] = files;
   return key !== undefined && files.delete(key) && filesOf(store).delete(key);
 };
 
 export interface BoardOptions {
   readonly space?: string;
+  readonly spaces?: AppTestOptions['spaces'];
   readonly members?: number;
   /** Without rules there is no quota either, so members judge nothing. */
   readonly hasRules?: boolean;
@@ -161,6 +162,7 @@ export const testBoard = (options: BoardOptions, runs: Runs): Promise<AppTestRep
 
 export function boardApp({
   space,
+  spaces,
   members,
   hasRules = true,
   hasUndo = true,
@@ -172,13 +174,14 @@ export function boardApp({
       : [{ spaces: [{ name: space, mode: 'read' }] }, { spaces: [{ name: 'other', mode: 'write' }] }];
   return {
     space,
+    spaces,
     members,
     collections: { cards, sales },
     rules: hasRules ? [schemaRule(cards), cardRules, noSpam, unlessLocked] : undefined,
     users: { ann: { claims: { role: 'admin' } }, bob: { quotaBytes }, cat: [{}, ...lesser] },
     hasUndo,
     setup: ({ collections }) => collections.cards.insert({ id: 'first', title: 'First', author: 'ann', votes: 1 }),
-    start: ({ store, random }) => ({ provider: openNote(store, random), files: new Set() }),
+    start: ({ space: store, random }) => ({ provider: openNote(store, random), files: new Set() }),
     // Files exist only in the default space.
     actions: { ...rowActions, type, ...(space === undefined && { attach, detach }) },
     previous: {

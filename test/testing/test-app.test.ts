@@ -7,7 +7,8 @@ import { promisify } from 'node:util';
 import { describe, expect, expectTypeOf, test, vi } from 'vitest';
 import { counter, defineCollection } from '../../src/app/collections/index.ts';
 import { latest } from '../../src/app/collections/ids.ts';
-import type { HearsayError } from '../../src/index.ts';
+import { undoHistory } from '../../src/app/live/undo.ts';
+import type { HearsayError, Space } from '../../src/index.ts';
 import { positions } from '../../src/api/store/space/positions.ts';
 import { type AppTestOptions, testApp } from '../../src/testing/index.ts';
 
@@ -88,6 +89,60 @@ describe('a run', () => {
       runs: 1,
       steps: 3,
     });
+  });
+});
+
+describe('several spaces', () => {
+  const teams: Options = {
+    ...tally,
+    spaces: { red: { ann: 'write', bob: ['write', null] }, blue: { ann: ['write', 'read', null], bob: 'write' } },
+    actions: { add: ({ space }) => space.counter('n').add(1) },
+  };
+
+  test('are closed, lost and signed out of, in the same way for the same seed', async () => {
+    const { counts } = await testApp({ ...teams, seed: 4, runs: 2, steps: 40 });
+    for (const name of [
+      'spaces closed with unsent writes',
+      'spaces lost while open',
+      'spaces lost while closed',
+      'sign-outs',
+    ])
+      expect(counts[name], name).toBeGreaterThan(0);
+    expect((await testApp({ ...teams, seed: 4, runs: 2, steps: 40 })).counts).toEqual(counts);
+  });
+
+  test('each get their own setup, state and invariant', async () => {
+    const nameOf = (space: object): string => (space as Space).name;
+    const { message } = await failureOf({
+      ...teams,
+      replay: [1, 2, 3, 4],
+      setup: ({ store }) => store.register('name').set(nameOf(store)),
+      start: ({ space }) => nameOf(space),
+      actions: { look: ({ space, state }) => expect(state).toBe(nameOf(space)) },
+      invariant: ({ store }) => store.register('name').get() === 'red' || 'it is not red',
+    });
+    expect(message).toMatch(/^The invariant does not hold in blue: it is not red/);
+  });
+
+  test('end an undo history when its handle is closed', async () => {
+    const error = vi.spyOn(console, 'error');
+    const reopen: Options['actions'][string] = async ({ store, space }) => {
+      const other = await store.space((space as Space).name);
+      const history = undoHistory(other);
+      other.counter('n').add(1);
+      await other.close();
+      space.counter('n').add(1);
+      expect(history.canUndo.get()).toBe(false);
+    };
+    const { counts } = await testApp({
+      ...teams,
+      users: { ann: {} },
+      spaces: { red: { ann: 'write' } },
+      actions: { reopen },
+    });
+    expect(counts['batches accepted']).toBeGreaterThan(1);
+    expect(error).not.toHaveBeenCalled();
+    error.mockRestore();
   });
 });
 
@@ -195,6 +250,16 @@ test.each<[object, string]>([
   [{ users: { ann: { wirte: [''] } } }, 'The rights of ann are invalid.'],
   [{ users: { ann: { write: [''] } }, space: 'team:7' }, 'need `spaces`'],
   [{ space: '' }, '`space` is invalid.'],
+  [{ spaces: ['red'] }, '`spaces` takes 1 to 8 spaces'],
+  [{ spaces: { '': {} } }, '`spaces` has an invalid name.'],
+  [{ spaces: { red: { eve: 'write' } } }, 'lists eve, who is not one of the `users`'],
+  [{ spaces: { red: { ann: 'admin' } } }, 'A right of ann in red is invalid.'],
+  [{ spaces: { red: { ann: [] } } }, 'rights of ann in red is empty'],
+  [{ spaces: { red: {} }, space: 'red' }, 'either `space` or `spaces`'],
+  [
+    { spaces: { red: {} }, users: { ann: { spaces: [{ name: 'red', mode: 'read' }] } } },
+    'The token of ann lists spaces.',
+  ],
   [{ rules: ['no'] }, '`rules` is invalid.'],
   [{ previous: { collections: {}, actions: {} } }, '`previous` needs at least one action.'],
   [{ invariant: true }, '`invariant` must be a function.'],

@@ -1,9 +1,6 @@
-/** A user's device in `testApp`: a disk, and the app that runs on it with a real leaf. */
+/** A device in `testApp`, from one user's sign-in to their sign-out: the app that runs on it, with a real leaf. */
 import { hasCode } from '../../../crdts/error.ts';
 import { Positions } from '../../../crdts/positions.ts';
-import { refusedWrites } from '../../app/accounts/refused.ts';
-import { withheldWrites } from '../../app/accounts/withheld.ts';
-import { collection } from '../../app/collections/collection.ts';
 import type { OpenOptions } from '../../runtime/options/options.ts';
 import { openIn } from '../../api/store/open-in.ts';
 import { replacePositions } from '../../api/store/space/positions.ts';
@@ -11,14 +8,16 @@ import type { Space } from '../../api/store/space/space-api.ts';
 import type { Store } from '../../api/store/store.ts';
 import { SimulationFailure } from '../kit/failure.ts';
 import { Random } from '../kit/random.ts';
-import { Disk } from './disk.ts';
-import { type Batch, describe, type Ledger } from './ledger.ts';
+import { collectionsOf, Copy, type Opened } from './copy.ts';
+import type { Drive } from './drive.ts';
+import { violation } from './laws.ts';
+import type { Batch } from './ledger.ts';
 import type { Line } from './network.ts';
-import type { App, AppDevice, AppVersion, Collections, Definitions } from './options.ts';
+import type { App, AppDevice, AppVersion } from './options.ts';
 import { checkSaving } from './rows.ts';
-import { UndoCheck } from './undo.ts';
-import type { Verdicts } from './verdicts.ts';
-import { Work } from './work.ts';
+import type { TestedSpace } from './tested-space.ts';
+import type { UndoCheck } from './undo.ts';
+import { dataOf, nameOf } from './values.ts';
 
 /** The errors with which a correct store may answer a correct app. The user sees them, so no work is lost silently. */
 const EXPECTED = [
@@ -36,9 +35,12 @@ const EXPECTED = [
 
 export interface DeviceParts {
   readonly app: App;
-  readonly ledger: Ledger;
-  readonly verdicts: Verdicts;
+  /** The space of the store is first. */
+  readonly spaces: readonly TestedSpace[];
   readonly user: string;
+  /** The user, as messages name them. A user may be signed in on several devices. */
+  readonly who: string;
+  readonly drive: Drive;
   readonly options: Pick<OpenOptions, 'join' | 'space'>;
   readonly issueToken: () => Promise<string>;
   /** Creates a process with a line. */
@@ -50,14 +52,9 @@ export interface DeviceParts {
 interface Run {
   readonly store: Store;
   readonly version: AppVersion;
-  readonly context: AppDevice;
-  readonly undo: UndoCheck | undefined;
   /** The actions that have not finished. */
   readonly pending: Set<{ readonly name: string }>;
 }
-
-export const collectionsOf = (store: Store | Space, { collections }: AppVersion): Collections<Definitions> =>
-  Object.fromEntries(Object.entries(collections).map(([name, definition]) => [name, collection(store, definition)]));
 
 /** Turns an error of the app's code into a failure of the run. */
 export const thrownBy = (who: string, error: unknown): SimulationFailure =>
@@ -65,35 +62,48 @@ export const thrownBy = (who: string, error: unknown): SimulationFailure =>
 
 export class Device {
   readonly user: string;
-  readonly work: Work;
-  readonly undoChecks: UndoCheck[] = [];
+  readonly who: string;
+  readonly drive: Drive;
+  /** The space of the store, and the spaces of the option `spaces`. */
+  readonly home: Copy;
+  readonly named: readonly Copy[];
   line!: Line;
   readonly #parts: DeviceParts;
-  readonly #disk = new Disk();
-  /** Its batches, oldest first, each with the number of its commit. */
-  readonly #commits = new Map<Batch, number>();
   #run!: Run;
 
   constructor(parts: DeviceParts) {
+    const { user, who, drive, spaces, note } = parts;
+    const [home, ...named] = spaces.map(
+      (space) => new Copy({ space, who, note, disk: () => drive.disks.get(space.name) }),
+    );
     this.#parts = parts;
-    this.user = parts.user;
-    this.work = new Work(parts.user, parts.verdicts);
+    this.user = user;
+    this.who = who;
+    this.drive = drive;
+    this.home = home as Copy;
+    this.named = named;
   }
 
   get store(): Store {
     return this.#run.store;
   }
 
+  get copies(): Copy[] {
+    return [this.home, ...this.named];
+  }
+
   get batches(): Batch[] {
-    return [...this.#commits.keys()];
+    return this.copies.flatMap(({ batches }) => batches);
   }
 
   get pendingAction(): string | undefined {
     return [...this.#run.pending][0]?.name;
   }
 
-  get isSaved(): boolean {
-    return this.store.status().leaf?.onlyHere === 0;
+  /** The status says that no space has anything left to send. */
+  get isSent(): boolean {
+    const { leaf, device } = this.store.status();
+    return leaf?.onlyHere === 0 && (this.named.length === 0 || (device?.unsent === 0 && device.uncounted === 0));
   }
 
   /** Its token does not cover the space, so it will never hear that a member has a write. */
@@ -102,45 +112,58 @@ export class Device {
     return space?.state === 'refused' && signIn?.read.length === 0;
   }
 
-  /** Starts the app. The device stays online or offline. */
+  /** It has sent everything, and its open spaces have what the members have. */
+  get isSynced(): boolean {
+    if (this.isLockedOut) return true;
+    return (
+      this.isSent &&
+      this.copies.every(({ space, opened }) => {
+        if (opened === undefined) return true;
+        const { links, local } = opened.data.status();
+        if (space.name !== undefined && space.readableBy(this.user).length === 0) return local?.state === 'lost';
+        if (links.length === 0) return false;
+        return space.hasAllEvents(opened.data) || (this.named.length > 0 && space.hasAllWrites(opened.data));
+      })
+    );
+  }
+
+  // ---------------------------------------------------------------- the app's life
+
+  /** Starts the app, with all named spaces closed. The device stays online or offline. */
   async start(version: AppVersion): Promise<void> {
     const { isUp = true, speed } = (this.line as Line | undefined) ?? {};
     const line = (this.line = this.#parts.connect());
     Object.assign(line, { isUp }, speed && { speed });
-    this.#run = await line.process.run(() => this.#open(line, version));
+    for (const copy of this.copies) copy.opened = undefined;
+    await line.process.run(() => this.#open(line, version));
   }
 
-  async #open(line: Line, version: AppVersion): Promise<Run> {
-    const { app, ledger, user, options, issueToken, note } = this.#parts;
+  async #open(line: Line, version: AppVersion): Promise<void> {
+    const { user, who, drive, options, issueToken } = this.#parts;
     const { process } = line;
     const token = async (): Promise<string> => {
       if (!line.isUp) throw new Error('The device is offline.');
       return issueToken();
     };
     replacePositions(new Positions(process.random.bytes(8)));
-    const storage = this.#disk.open(process);
-    const store = await openIn(line.environment, { ...options, storage, role: 'leaf', name: 'device', user, token });
-    store.on('error', (error) => process.scheduler.fail(thrownBy(`The store of ${user}`, error)));
-    const collections = collectionsOf(store, version);
-    const undo = app.hasUndo ? new UndoCheck(store, ledger) : undefined;
-    if (undo !== undefined) this.undoChecks.push(undo);
-    ledger.follow(store, user, (batch) => {
-      note(`${batch.name}: ${describe(batch)}`, 'batches written');
-      this.#commits.set(batch, this.#disk.nextCommit);
-      if (batch.isRecorded) this.work.add(batch);
-      undo?.written(batch);
-    });
-    for (const list of [refusedWrites(store), withheldWrites(store)]) list.subscribe(() => this.work.collect(store));
-    const expectSaved: AppDevice['expectSaved'] = (what, isKept, fileKey) => this.work.expect(what, isKept, fileKey);
-    const context = { user, store, collections, random: process.random, expectSaved };
+    const environment = { ...line.environment, directories: drive.directoriesOf(process) };
+    const place = this.named.length === 0 ? { storage: drive.open(undefined, process) } : { dir: 'simulated' };
+    const store = await openIn(environment, { ...options, ...place, role: 'leaf', name: 'device', user, token });
+    store.on('error', (error) => process.scheduler.fail(thrownBy(`The store of ${who}`, error)));
+    this.#run = { store, version, pending: new Set() };
+    if (this.named.length === 0) await this.#enter(this.home, store);
+    else this.home.open(store, false);
+  }
+
+  /** Runs the app's `start` in a space. */
+  async #enter(copy: Copy, space: Store | Space): Promise<void> {
+    const { store, version } = this.#run;
+    const collections = collectionsOf(space, version);
+    const opened = copy.open(space, this.#parts.app.hasUndo);
+    const expectSaved: AppDevice['expectSaved'] = (what, isKept, fileKey) => copy.work.expect(what, isKept, fileKey);
+    const context = { user: this.user, store, space, collections, random: this.line.process.random, expectSaved };
     try {
-      return {
-        store,
-        version,
-        undo,
-        pending: new Set(),
-        context: { ...context, state: await version.start?.(context) },
-      };
+      opened.context = { ...context, state: await version.start?.(context) };
     } catch (error) {
       throw thrownBy('`start`', error);
     }
@@ -151,49 +174,127 @@ export class Device {
     this.crash();
   }
 
-  /** Ends the process at once. The batches that were not durable are gone, and the app was never told otherwise. */
+  /** Ends the process at once. */
   crash(): void {
     const { isUp } = this.line;
     this.line.process.isDead = true;
     this.line.cut(false);
     this.line.isUp = isUp;
-    for (const [batch, commit] of this.#commits) {
-      if (this.#disk.isDurable(commit)) continue;
-      this.#parts.note(`${batch.name} was not on the disk yet`, 'batches lost in a crash');
-      this.#commits.delete(batch);
-      this.#parts.ledger.erase(batch);
-      this.work.erase(batch);
+    for (const copy of this.copies) copy.ended();
+  }
+
+  /** Destroys the store, and checks laws 5 and 6. Returns false if the store refuses, because work would be lost. */
+  async signOut(isForced: boolean): Promise<boolean> {
+    const { who, drive } = this;
+    if (!(await this.#unlessUnsent(() => this.store.destroy({ isForced })))) return false;
+    for (const copy of this.copies) {
+      const [path] = copy.opened === undefined ? [] : dataOf(copy.opened.data).keys();
+      if (path !== undefined)
+        throw violation(6, `After the sign-out of ${who}, the app still reads ${nameOf(path)}${copy.space.where}.`);
+      copy.opened = undefined;
+      if (!isForced) copy.checkAllSaved();
+    }
+    // A load that was under way must not create its storage again.
+    await this.line.process.sleep(100);
+    const left = Array.from(drive.disks.keys(), (name) => name ?? 'the default space');
+    if (left.length > 0) throw violation(6, `After the sign-out of ${who}, the device still has ${left.join(', ')}.`);
+    this.crash();
+    return true;
+  }
+
+  async #unlessUnsent(remove: () => Promise<void>): Promise<boolean> {
+    try {
+      await this.line.process.run(remove);
+      return true;
+    } catch (error) {
+      if (!hasCode(error, ['WritesUnsent'])) throw error;
+      this.#parts.note('the store refuses, because work would be lost', 'errors WritesUnsent');
+      return false;
     }
   }
 
-  /** Begins one of the actions. */
-  act(seed: number): void {
-    const { version, context, pending } = this.#run;
+  // ---------------------------------------------------------------- named spaces
+
+  /** Returns the space of a step. Users rarely try a space that does not list them. */
+  spaceFor(seed: number): Copy {
+    const random = Random.of(seed, 3);
+    const own = this.named.filter(({ space }) => space.rights.has(this.user));
+    return random.pick(own.length === 0 || random.chance(0.05) ? this.named : own) ?? this.home;
+  }
+
+  /** Does nothing if the space is open. */
+  async openSpace(copy: Copy): Promise<void> {
+    const { name } = copy.space;
+    if (copy.opened !== undefined || name === undefined) return;
+    const { process } = this.line;
+    this.#parts.note(`${this.who} opens ${name}`, 'spaces opened');
+    await process.run(async () => {
+      const space = await this.store.space(name);
+      space.on('error', (error) => process.scheduler.fail(thrownBy(`The space ${name} of ${this.who}`, error)));
+      await this.#enter(copy, space);
+    });
+  }
+
+  async closeSpace(copy: Copy): Promise<void> {
+    if (copy.opened === undefined) return;
+    const { data } = copy.opened;
+    const { note } = this.#parts;
+    note(`${this.who} closes ${copy.space.name}`, 'spaces closed');
+    if (data.status().local?.unsent !== 0) note(null, 'spaces closed with unsent writes');
+    this.line.process.run(() => copy.collect());
+    copy.opened = undefined;
+    await this.line.process.run(() => data.close());
+  }
+
+  async dropSpace(copy: Copy): Promise<void> {
+    const name = copy.space.name as string;
+    await this.closeSpace(copy);
+    this.#parts.note(`${this.who} drops ${name}`);
+    if (!(await this.#unlessUnsent(() => this.store.device.drop(name)))) return;
+    this.#parts.note(null, 'spaces dropped');
+    copy.checkAllSaved();
+    if (this.drive.disks.has(name)) throw violation(6, `${this.who} has dropped ${name}, but the device still has it.`);
+  }
+
+  /** Describes a record of a named space that the device has, and that its user may not read. */
+  get forbidden(): string | undefined {
+    return this.named.map((copy) => copy.forbidden(copy.space.readableBy(this.user))).find(Boolean);
+  }
+
+  // ---------------------------------------------------------------- what the user does
+
+  /** Begins one of the actions. The space must be open. */
+  act(copy: Copy, seed: number): void {
+    const { version, pending } = this.#run;
+    const context = copy.opened?.context as AppDevice;
     const { process } = this.line;
     const random = Random.of(seed);
     const [name, action] = random.pick(Object.entries(version.actions));
     const running = { name };
-    this.#parts.note(`${this.user}: ${name}`, `action ${name}`);
+    this.#parts.note(`${this.who}${copy.space.where}: ${name}`, `action ${name}`);
     pending.add(running);
     void process.run(async () => {
       try {
         await action({ ...context, random });
       } catch (error) {
-        this.#caught(`The action \`${name}\` of ${this.user}`, error);
+        this.#caught(`The action \`${name}\` of ${this.who}`, error);
       } finally {
         pending.delete(running);
       }
     });
   }
 
-  undo(): void {
+  /** The space must be open. */
+  undo(copy: Copy): void {
+    const { undo } = copy.opened as Opened;
+    this.#parts.note(`${this.who}${copy.space.where}: undo`);
     try {
-      const { batch, kind, fileKeys } = this.line.process.run(() => (this.#run.undo as UndoCheck).undo());
-      if (batch !== undefined) this.work.add(batch);
-      this.work.forgetFiles(fileKeys);
+      const { batch, kind, fileKeys } = this.line.process.run(() => (undo as UndoCheck).undo());
+      if (batch !== undefined) copy.work.add(batch);
+      copy.work.forgetFiles(fileKeys);
       this.#parts.note(null, `undos of ${kind} steps`);
     } catch (error) {
-      this.#caught(`The undo of ${this.user}`, error);
+      this.#caught(`The undo of ${this.who}`, error);
     }
   }
 
@@ -202,16 +303,42 @@ export class Device {
     else this.line.process.scheduler.fail(thrownBy(who, error));
   }
 
+  // ---------------------------------------------------------------- checks
+
   /** Checks law 3. */
   checkSaving(): void {
-    const count = this.line.process.run(() => checkSaving(this.user, this.store, this.#run.version));
-    if (count > 0) this.#parts.note(null, 'saves of shown rows');
+    for (const { opened } of this.copies) {
+      const count = opened && this.line.process.run(() => checkSaving(this.who, opened.data, this.#run.version));
+      if (count) this.#parts.note(null, 'saves of shown rows');
+    }
   }
 
-  /** Checks law 5, if the status says that everything is saved, or if nothing more will be sent. */
+  /** Checks law 7. */
+  checkSeparate(): void {
+    for (const { space, opened } of this.copies)
+      if (opened !== undefined) space.checkSeparate(`the device of ${this.who}`, opened.data, this.#parts.spaces);
+  }
+
+  /** Checks law 5 for each open space whose status says that it is saved, or if nothing more will be sent. */
   checkSaved(isFinal = false): void {
-    this.line.process.run(() => this.work.collect(this.store));
-    if (isFinal || this.isSaved)
-      this.work.checkSaved((batch) => this.#disk.isDurable(this.#commits.get(batch) ?? Infinity));
+    for (const copy of this.copies) {
+      if (copy.opened === undefined) continue;
+      this.line.process.run(() => copy.collect());
+      const { leaf, local } = copy.opened.data.status();
+      if (isFinal || (local?.unsent ?? leaf?.onlyHere) === 0) copy.checkSaved();
+    }
+    if (this.named.length === 0 || this.store.status().device?.isSaved !== true) return;
+    this.#parts.note(null, 'times all spaces were saved');
+    for (const copy of this.copies) copy.checkAllSaved();
+  }
+
+  /** Checks law 5 for each closed space in which the device's list shows no work. */
+  async checkListed(): Promise<void> {
+    if (this.named.length === 0 || this.store.status().device?.uncounted !== 0) return;
+    const listed = await this.line.process.run(() => this.store.device.list());
+    for (const copy of this.named) {
+      const { unsent = 0, withheld = 0, refused = 0 } = listed.find(({ name }) => name === copy.space.name) ?? {};
+      if (copy.opened === undefined && unsent + withheld + refused === 0) copy.checkAllSaved();
+    }
   }
 }

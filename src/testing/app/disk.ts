@@ -1,17 +1,21 @@
 /** A simulated disk for a real store. A commit takes time, and a crash keeps only the commits that have finished. */
+import { Engine } from '../../../crdts/engine.ts';
+import { keyRange, type Path } from '../../../crdts/path.ts';
 import type { Key } from '../../../crdts/store.ts';
 import type { Storage } from '../../platform/storage/contract.ts';
 import { memoryStorage } from '../../platform/storage/memory.ts';
 import type { Process } from './scheduler.ts';
 
 /** Long enough that a crash can fall between a write and its commit. */
-const COMMIT_MS = 4;
+export const COMMIT_MS = 4;
 
 export class Disk {
   readonly #durable = new Map<Key, Uint8Array>();
   /** Commits are numbered from 1. */
   #begunCount = 0;
   #finishedCount = 0;
+  /** The process that has opened the storage, until it has closed it. */
+  #user: Process | undefined;
 
   /** The number of the commit that will contain a write made now. */
   get nextCommit(): number {
@@ -22,11 +26,31 @@ export class Disk {
     return commit <= this.#finishedCount;
   }
 
-  /** The process that opened the disk before must have ended. */
-  open(process: Process): Storage {
+  get isOpen(): boolean {
+    return this.#user?.isDead === false;
+  }
+
+  get bytes(): number {
+    return [...this.#durable].reduce((sum, [key, value]) => sum + key.length + value.length, 0);
+  }
+
+  /** The paths of the users' records that are durable. */
+  paths(): Path[] {
+    const { start, end } = keyRange('');
+    return Array.from(new Engine(this.#read()).rows(start, end), ([path]) => path);
+  }
+
+  #read(): Storage {
     const memory = memoryStorage();
     for (const [key, value] of this.#durable) memory.put(key, value);
     void memory.commit();
+    return memory;
+  }
+
+  /** The disk must not be open. */
+  open(process: Process): Storage {
+    const memory = this.#read();
+    this.#user = process;
     this.#begunCount = this.#finishedCount;
     let changes = new Map<Key, Uint8Array | undefined>();
     const commit = async (): Promise<void> => {
@@ -59,7 +83,10 @@ export class Disk {
       commit,
       abandon: (error) => memory.abandon(error),
       snapshot: () => memory.snapshot(),
-      close: () => (closing ??= commit().then(() => memory.close())),
+      close: () =>
+        (closing ??= commit()
+          .then(() => memory.close())
+          .finally(() => (this.#user = undefined))),
     };
   }
 }

@@ -1,4 +1,4 @@
-/** The five laws that `testApp` checks. docs/internals/TESTING.md describes their oracles. */
+/** The laws that `testApp` checks. docs/internals/TESTING.md describes their oracles. */
 import { SimulationFailure } from '../kit/failure.ts';
 
 const LAWS = {
@@ -7,10 +7,12 @@ const LAWS = {
   3: 'Saving what is shown changes nothing',
   4: "Undo reverts this user's last accepted step",
   5: 'Work is saved or handed back',
+  6: 'A device keeps only what its user may read',
+  7: 'Spaces are separate',
 } as const;
 
 export type Law = keyof typeof LAWS;
 
-/** Its code is `Law1` to `Law5`. */
+/** Its code is `Law1` to `Law7`. */
 export const violation = (law: Law, text: string): SimulationFailure =>
   new SimulationFailure(`Law${law}`, `Law ${law} is violated (${LAWS[law]}): ${text}`);

@@ -100,15 +100,15 @@ export class Ledger {
   }
 
   /** Records the local writes of a store or space from now on. Returns a function that stops it. */
-  follow(store: object, author: string, written: (batch: Batch) => void): () => void {
+  follow(store: object, author: string, written: (batch: Batch, write: PromiseLike<unknown>) => void): () => void {
     const source = sourceOf(store);
-    return source.onWrite((touched) => {
+    return source.onWrite((touched, write) => {
       const batch = new Batch(this.#batchCount + 1, author, engineOf(store).clock.clone(), !isUnrecorded(source));
-      for (const [path, before] of touched) if (path[0] !== SYSTEM) this.#add(batch, store, path, before);
+      for (const [path, before] of touched) if (path[0] !== SYSTEM) this.#add(batch, source.store, path, before);
       if (batch.writes.length === 0) return;
       this.#batchCount++;
       this.#batches.push(batch);
-      written(batch);
+      written(batch, write);
     });
   }
 

@@ -6,6 +6,7 @@ import { checkSpaceName } from '../../core/cluster/space-name.ts';
 import type { Collection } from '../../app/collections/collection.ts';
 import type { Definition } from '../../app/collections/definition.ts';
 import type { OpenOptions } from '../../runtime/options/options.ts';
+import { accessFrom, type Authorization } from '../../runtime/spaces/rights/authorize.ts';
 import { splitRules } from '../../api/store/features/rule-options.ts';
 import type { Space } from '../../api/store/space/space-api.ts';
 import type { Store } from '../../api/store/store.ts';
@@ -22,19 +23,22 @@ export type UserRights = Omit<IssueOptions, 'user'>;
 /** To report a violation, return false or, better, a message. */
 export type CheckResult = boolean | string | undefined | void;
 
-/** The data on a member. `store` is a `Space` if the option `space` is set. */
+/** The data on a member. `store` is a `Space` if the option `space` or `spaces` is set. */
 export interface AppMember<D extends Definitions = Definitions> {
   readonly store: Store | Space;
   readonly collections: Collections<D>;
 }
 
-export type IsKept = (member: Store | Space, device: Store) => boolean | Promise<boolean>;
+export type IsKept = (member: Store | Space, device: Store | Space) => boolean | Promise<boolean>;
 
 /** One run of the app on a user's device. */
 export interface AppDevice<D extends Definitions = Definitions, State = unknown> {
   readonly user: string;
   /** A real leaf with the user's token. */
   readonly store: Store;
+  /** The space that the user works in: one of the option `spaces`, and without that option `store`. */
+  readonly space: Store | Space;
+  /** The collections of `space`. */
   readonly collections: Collections<D>;
   /** The result of `start`. */
   readonly state: State;
@@ -56,7 +60,7 @@ export type AppAction<D extends Definitions = Definitions, State = unknown> = (d
 
 export interface AppVersion<D extends Definitions = Definitions, State = unknown> {
   readonly collections: D;
-  /** Runs whenever the app starts on a device. Open documents here. */
+  /** Runs whenever the app starts on a device. With `spaces`, it runs whenever a space is opened. Open documents here. */
   readonly start?: ((device: Omit<AppDevice<D>, 'state'>) => State | Promise<State>) | undefined;
   /** The names appear in the story of a failure. */
   readonly actions: Readonly<Record<string, AppAction<D, State>>>;
@@ -76,12 +80,20 @@ export interface AppTestOptions<
   readonly previous?: AppVersion<OldD, OldState> | undefined;
   /** Set it if the app offers undo. Users then also undo their steps, which checks law 4. Default: false. */
   readonly hasUndo?: boolean | undefined;
-  /** Writes the initial data on a member. */
+  /** Writes the initial data on a member, once for each of `spaces`. */
   readonly setup?: ((member: AppMember<D>) => unknown) | undefined;
-  /** Checked on a member at the end of each run, when all devices have synced. */
+  /** Checked on a member at the end of each run, when all devices have synced, once for each of `spaces`. */
   readonly invariant?: ((member: AppMember<D>) => CheckResult | Promise<CheckResult>) | undefined;
   /** Runs the app in this named space. Default: the default space. */
   readonly space?: string | undefined;
+  /**
+   * Runs the app in 1 to 8 named spaces, which each device opens with `store.space`. Each lists what `authorize` answers
+   * for its users, as in `{ 'team:7': { ann: 'write', bob: ['write', 'read', null] } }`. With a list, the user starts with
+   * its first right, and is moved among them. Users then also close and drop spaces, and sign out.
+   */
+  readonly spaces?:
+    | Readonly<Record<string, Readonly<Record<string, Authorization | readonly Authorization[]>>>>
+    | undefined;
   /** From 1 to 5. Default: 1. */
   readonly members?: number | undefined;
   /** The length of each story, from 1 to 1,000. Default: 40. */
@@ -99,6 +111,8 @@ export interface App extends Pick<AppTestOptions, 'rules' | 'setup' | 'invariant
   /** The current version is first. */
   readonly versions: readonly [AppVersion, ...AppVersion[]];
   readonly users: ReadonlyMap<string, readonly IssueOptions[]>;
+  /** By space and user. Empty without the option. */
+  readonly spaces: ReadonlyMap<string, ReadonlyMap<string, readonly Authorization[]>>;
   readonly hasUndo: boolean;
   readonly members: number;
   readonly steps: number;
@@ -109,7 +123,7 @@ export interface App extends Pick<AppTestOptions, 'rules' | 'setup' | 'invariant
 const VERSION_OPTIONS = ['collections', 'start', 'actions'];
 const OPTIONS = [
   ...VERSION_OPTIONS,
-  ...'users rules previous hasUndo setup invariant space members steps runs seed replay'.split(' '),
+  ...'users rules previous hasUndo setup invariant space spaces members steps runs seed replay'.split(' '),
 ];
 
 function refuse(isWrong: boolean, text: string): void {
@@ -139,7 +153,8 @@ export function checkApp(options: AppTestOptions): App {
   }
   const versions: App['versions'] = previous === undefined ? [options] : [options, previous];
   const users = usersOf(options);
-  return { versions, users, rules, setup, invariant, space, replay, hasUndo, members, steps, runs, seed };
+  const spaces = spacesOf(options, users);
+  return { versions, users, spaces, rules, setup, invariant, space, replay, hasUndo, members, steps, runs, seed };
 }
 
 function checkVersion(version: AppVersion, owner: string, names: readonly string[]): void {
@@ -195,6 +210,32 @@ function usersOf({ users, space }: AppTestOptions): App['users'] {
         `The first rights of ${user} need \`spaces\`, because \`read\` and \`write\` apply to the default space.`,
       );
       return [user, all];
+    }),
+  );
+}
+
+function spacesOf({ spaces, space }: AppTestOptions, users: App['users']): App['spaces'] {
+  if (spaces === undefined) return new Map();
+  const count = isRecord(spaces) ? Object.keys(spaces).length : 0;
+  refuse(count < 1 || count > 8, "`spaces` takes 1 to 8 spaces, such as { 'team:7': { ann: 'write' } }.");
+  refuse(space !== undefined, 'Pass either `space` or `spaces`.');
+  for (const [user, all] of users)
+    refuse(
+      all.some((rights) => rights.spaces !== undefined),
+      `The token of ${user} lists spaces. Give these rights in the option \`spaces\` instead.`,
+    );
+  const rightsIn = (name: string, user: string, rights: unknown): Authorization[] => {
+    const all = [rights].flat() as Authorization[];
+    refuse(!users.has(user), `The space ${name} lists ${user}, who is not one of the \`users\`.`);
+    refuse(all.length === 0, `The list of the rights of ${user} in ${name} is empty.`);
+    for (const right of all) explain(`A right of ${user} in ${name} is invalid.`, () => accessFrom(right));
+    return all;
+  };
+  return new Map(
+    Object.entries(spaces).map(([name, listed]) => {
+      explain('`spaces` has an invalid name.', () => checkSpaceName(name));
+      refuse(!isRecord(listed), `The space ${name} needs the rights of its users, such as { ann: 'write' }.`);
+      return [name, new Map(Object.entries(listed).map(([user, rights]) => [user, rightsIn(name, user, rights)]))];
     }),
   );
 }

@@ -33,7 +33,7 @@ function rowsOf(store: Store | Space, definition: Definition): Found[] {
  * Saves each row as it is shown, and again with one field taken from the row before it. The batches are abandoned, so the
  * app's data stays as it is. Returns the number of rows.
  */
-export function checkSaving(user: string, store: Store, { collections }: AppVersion): number {
+export function checkSaving(user: string, store: Store | Space, { collections }: AppVersion): number {
   let count = 0;
   for (const definition of Object.values(collections)) {
     let other: Readonly<Record<string, unknown>> | undefined;
@@ -64,7 +64,12 @@ export function checkSaving(user: string, store: Store, { collections }: AppVers
 const ABANDON = new Error('The batch was only a trial.');
 
 /** Returns the error of the update, or describes a write to any field but `field`. */
-function trySaving(store: Store, { key, id, rows }: Found, values: object, field?: string): Error | string | undefined {
+function trySaving(
+  store: Store | Space,
+  { key, id, rows }: Found,
+  values: object,
+  field?: string,
+): Error | string | undefined {
   const start = keyPrefix(key);
   const read = () => new Map(hostOf(store).scan(start, endOfPrefix(start)));
   const isAllowed = (path: Path): boolean =>

@@ -16,11 +16,18 @@ export type AppEvent =
   | { readonly type: 'restart'; readonly isCrash: boolean; readonly version: number }
   /** Uploads over a slow line, which is cut `messageCount` messages after the first that a member has taken. */
   | { readonly type: 'interrupt'; readonly messageCount: number; readonly isLost: boolean }
-  | { readonly type: 'rights'; readonly index: number; readonly isRevoked: boolean };
+  | { readonly type: 'rights'; readonly index: number; readonly isRevoked: boolean }
+  /** The remaining events occur only with the option `spaces`. */
+  | { readonly type: 'closeSpace'; readonly isDropped: boolean }
+  /** `authorize` gives the user the right with this index in the space from now on. */
+  | { readonly type: 'spaceRight'; readonly space: string; readonly index: number; readonly isClosedFirst: boolean }
+  /** If the store is destroyed, `next` signs in on the same device. */
+  | { readonly type: 'signOut'; readonly isForced: boolean; readonly next: string };
 
 export type Step = AppEvent & {
   /** Its place in the whole story, from 1. */
   readonly number: number;
+  /** Names the device, on which another user may have signed in. For a change of rights, it is the user. */
   readonly user: string;
   readonly seed: number;
   /** The time until the next step. */
@@ -30,8 +37,10 @@ export type Step = AppEvent & {
 /** From less than a commit to several anti-entropy rounds. */
 const PAUSES_MS = [1, 1, 2, 10, 30, 100, 400, 1_500];
 
-export function storyOf({ users, versions, hasUndo, steps }: App, seed: number): Step[] {
+export function storyOf({ users, spaces, versions, hasUndo, steps }: App, seed: number): Step[] {
   const random = Random.of(seed);
+  // The events of spaces have their own source, so that a seed gives an app without spaces the same story as ever.
+  const other = Random.of(seed, 4);
   const offline = new Set<string>();
   // Some stories are calm, so that long sequences of accepted steps occur too.
   const faults = random.pick([0.3, 1, 1, 2]);
@@ -40,6 +49,8 @@ export function storyOf({ users, versions, hasUndo, steps }: App, seed: number):
     if (random.chance(0.5)) user = random.pick([...users.keys()]);
     const rightsCount = users.get(user)?.length ?? 1;
     const isOffline = offline.has(user);
+    const changing = [...spaces].filter(([, rights]) => (rights.get(user)?.length ?? 0) > 1);
+    const [space, spaceRights] = changing.length > 0 ? other.pick(changing) : [''];
     const type = random.weighted<AppEvent['type']>({
       act: 12,
       undo: hasUndo ? 3 : 0,
@@ -49,6 +60,9 @@ export function storyOf({ users, versions, hasUndo, steps }: App, seed: number):
       restart: faults,
       interrupt: isOffline ? 2 * faults : 0,
       rights: rightsCount > 1 ? 1.5 * faults : 0,
+      closeSpace: spaces.size > 0 ? 4 : 0,
+      spaceRight: changing.length > 0 ? 2 * faults : 0,
+      signOut: spaces.size > 0 ? (isOffline ? 2 : 0.5) * faults : 0,
     });
     const events: { [Type in AppEvent['type']]: Omit<Extract<AppEvent, { type: Type }>, 'type'> } = {
       act: { count: isOffline && random.chance(0.2) ? random.between(3, 15) : 1 },
@@ -59,6 +73,9 @@ export function storyOf({ users, versions, hasUndo, steps }: App, seed: number):
       restart: { isCrash: random.chance(0.6), version: random.int(versions.length) },
       interrupt: { messageCount: random.pick([0, 0, 1, 3]), isLost: random.chance(0.6) },
       rights: { index: random.int(rightsCount), isRevoked: random.chance(0.5) },
+      closeSpace: { isDropped: other.chance(0.15) },
+      spaceRight: { space, index: other.int(spaceRights?.get(user)?.length ?? 1), isClosedFirst: other.chance(0.5) },
+      signOut: { isForced: other.chance(0.3), next: other.pick([...users.keys()]) },
     };
     const event = { type, ...events[type] } as AppEvent;
     if (type === 'offline') offline.add(user);

@@ -10,7 +10,7 @@
  *     });
  *
  * Each run plays a random story (story.ts), in which devices go offline, restart, are lost during an upload, change
- * their version and lose rights. It checks the five laws (laws.ts) and the app's invariant. A failing story is shrunk.
+ * their version, close spaces, sign out and lose rights. It checks the laws (laws.ts) and the app's invariant. A failing story is shrunk.
  */
 import { HearsayError } from '../../../crdts/error.ts';
 import { SimulationFailure } from '../kit/failure.ts';
@@ -44,7 +44,7 @@ let queue: Promise<unknown> = Promise.resolve();
 
 /**
  * Rejects with `InvalidOption`, or with `InvariantViolated`, whose message has the story and says how to replay it. Its
- * facts are `seed`, `replay` and `violation`: `Law1` to `Law5`, `Invariant`, `Threw` or `Stuck`. If code threw an error,
+ * facts are `seed`, `replay` and `violation`: `Law1` to `Law7`, `Invariant`, `Threw` or `Stuck`. If code threw an error,
  * that is its `cause`.
  */
 export async function testApp<

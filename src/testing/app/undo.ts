@@ -16,6 +16,7 @@ import { hostOf, sourceOf } from '../../app/live/source.ts';
 import { type FileChange, UndoFiles } from '../../app/live/undo-files.ts';
 import { isUnrecorded } from '../../app/live/unrecorded.ts';
 import { type UndoHistory, undoHistory } from '../../app/live/undo.ts';
+import type { Space } from '../../api/store/space/space-api.ts';
 import type { Store } from '../../api/store/store.ts';
 import type { StoreStatus } from '../../api/types/status.ts';
 import { violation } from './laws.ts';
@@ -48,7 +49,7 @@ const rightsIn = ({ signIn }: StoreStatus): string => JSON.stringify([signIn?.re
 const sumOf = (text: string): bigint => (text === NOTHING ? 0n : BigInt(text));
 
 export class UndoCheck {
-  readonly #store: Store;
+  readonly #store: Store | Space;
   readonly #ledger: Ledger;
   readonly #history: UndoHistory;
   /** Oldest first. */
@@ -61,7 +62,7 @@ export class UndoCheck {
   /** Each undo of a certain step. */
   readonly #undos: { readonly step: Step; readonly undo: Batch }[] = [];
 
-  constructor(store: Store, ledger: Ledger) {
+  constructor(store: Store | Space, ledger: Ledger) {
     this.#store = store;
     this.#ledger = ledger;
     this.#history = undoHistory(store, { groupMs: 0, stepsMax: 100_000, bytesMax: 2 ** 30 });
@@ -71,13 +72,13 @@ export class UndoCheck {
     this.#files = new UndoFiles(source, () => !isUnrecorded(source));
     this.#files.follow(changed);
     source.onWrite((touched) => {
-      if (isUnrecorded(source)) return;
+      if (isUnrecorded(source) || hostOf(store).isClosed) return;
       const records = Array.from(touched, ([path, before]) => ({ path, before, after: hostOf(store).entries(path) }));
       for (const change of this.#files.changesIn(records, Date.now())) changed(change);
     });
     // A history drops the steps that the token stops allowing, and data may be evicted and fetched again.
     let rights = rightsIn(store.status());
-    store.on('status', (status) => {
+    (store as Space).on('status', (status) => {
       if (rightsIn(status) !== rights) for (const step of this.#steps) step.isOpen = true;
       rights = rightsIn(status);
     });

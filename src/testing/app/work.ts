@@ -67,7 +67,7 @@ export class Work {
   }
 
   /** Reads the lists of a running store. */
-  collect(store: Store): void {
+  collect(store: Store | Space): void {
     for (const item of refusedWrites(store).get()) {
       const [actor, n] = dotOfId(item.id);
       this.#items.set(item, { actor, n });
@@ -94,9 +94,11 @@ export class Work {
     if (this.#batches.every(isDurable)) for (const each of this.#expectations) each.isConfirmed = true;
   }
 
-  async checkExpected(member: Store | Space, device: Store): Promise<void> {
+  /** Without `device`, the space is gone from the device or closed for good, and so is the work that it handed back. */
+  async checkExpected(member: Store | Space, device: Store | Space | undefined): Promise<void> {
+    if (device === undefined && this.#items.size > 0) return;
     for (const { what, isKept, isConfirmed } of this.#expectations)
-      if (isConfirmed && !(await isKept(member, device)))
+      if (isConfirmed && !(await isKept(member, device ?? member)))
         throw violation(5, `The app told ${this.#user} that ${what} was saved, but it is lost.`);
   }
 

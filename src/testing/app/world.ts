@@ -1,34 +1,37 @@
 /** One run of `testApp`: starts the members and devices, plays a story, heals all faults, and checks the laws. */
-import { parsePath } from '../../../crdts/path.ts';
 import { Positions } from '../../../crdts/positions.ts';
 import type { IssueOptions } from '../../platform/auth/issuer.ts';
 import { ClusterKey } from '../../platform/auth/key.ts';
 import { unreachable } from '../../core/protocol/unreachable.ts';
 import { roleInNodeWith } from '../../core/replica/roles.ts';
+import type { Authorize } from '../../runtime/spaces/rights/authorize.ts';
 import { type Environment, openIn } from '../../api/store/open-in.ts';
 import { replacePositions } from '../../api/store/space/positions.ts';
-import type { Space } from '../../api/store/space/space-api.ts';
 import type { Store } from '../../api/store/store.ts';
 import { SimulationFailure } from '../kit/failure.ts';
 import { Random } from '../kit/random.ts';
-import { collectionsOf, Device, thrownBy } from './device.ts';
+import { collectionsOf, type Copy, type Opened } from './copy.ts';
+import { Device, thrownBy } from './device.ts';
 import { Disk } from './disk.ts';
+import { Drive } from './drive.ts';
 import { replaceGlobals } from './globals.ts';
 import { violation } from './laws.ts';
-import { describe, engineOf, Ledger } from './ledger.ts';
+import { describe } from './ledger.ts';
 import { FAST, Line, type Network, SLOW } from './network.ts';
 import type { App, AppMember, AppVersion } from './options.ts';
 import { checkRowsWhole } from './rows.ts';
 import { Process, Scheduler } from './scheduler.ts';
 import type { Step } from './story.ts';
-import { dataOf, nameOf, NOTHING, printed } from './values.ts';
-import { Verdicts } from './verdicts.ts';
+import { type Holding, TestedSpace } from './tested-space.ts';
+import { dataOf, printed } from './values.ts';
 
 /** How long a step waits for a device to sync. It covers the longest pause between two dials. */
 const SYNC_MS = 15_000;
 /** How long the end of a run waits for everything to sync, and how long nothing may then change. */
 const SETTLE_MS = 120_000;
 const QUIET_MS = 1_000;
+/** How long the app's `authorize` takes. */
+const AUTHORIZE_MS = 10;
 /** The limit for one step, and for each call of `setup`, `start`, `invariant` and the checks of `expectSaved`. */
 const STUCK_MS = 300_000;
 /** Law 3 is checked after one in this many steps, and at the end. It tries every row, which takes time. */
@@ -38,8 +41,6 @@ interface Member {
   readonly name: string;
   readonly process: Process;
   readonly store: Store;
-  /** The tested space. */
-  data: Store | Space;
 }
 
 const addressOf = (index: number): string => `http://127.0.0.1:${7001 + index}`;
@@ -53,10 +54,12 @@ export class World {
   readonly #scheduler = new Scheduler();
   readonly #process: Process;
   readonly #network: Network = new Map();
-  readonly #ledger = new Ledger();
-  readonly #verdicts: Verdicts;
+  /** The space of the devices' stores, followed by those of the option `spaces`. */
+  readonly #spaces: readonly TestedSpace[];
   readonly #members: Member[] = [];
+  /** By the user who had the device first. */
   readonly #devices = new Map<string, Device>();
+  /** The devices that were lost, or whose user has signed out. */
   readonly #lost: Device[] = [];
   /** What the app's backend grants now. */
   readonly #rights = new Map<string, IssueOptions>();
@@ -67,13 +70,13 @@ export class World {
     this.#app = app;
     this.#seed = seed;
     this.#process = new Process(this.#scheduler, Random.of(seed, 1));
-    this.#verdicts = new Verdicts({
-      ledger: this.#ledger,
+    const parts = {
       hasRules: app.rules !== undefined,
       isOneMember: app.members === 1,
       note: this.#note,
-      fail: (error) => this.#scheduler.fail(error),
-    });
+      fail: (error: Error) => this.#scheduler.fail(error),
+    };
+    this.#spaces = [undefined, ...app.spaces.keys()].map((name) => new TestedSpace(name, parts));
   }
 
   /** Rejects with the first failure. The stores own nothing real, so they are not closed. */
@@ -124,44 +127,67 @@ export class World {
     return this.#members[0] as Member;
   }
 
+  /** The spaces that the app works in. */
+  get #used(): readonly TestedSpace[] {
+    return this.#spaces.slice(this.#app.spaces.size === 0 ? 0 : 1);
+  }
+
+  /** `name` is what members call it. */
+  #spaceNamed(name: string | undefined): TestedSpace | undefined {
+    return this.#spaces.find((each) => (each.name ?? this.#app.space) === name);
+  }
+
   // ---------------------------------------------------------------- the start
 
   async #begin(): Promise<void> {
-    const { members, space, users, versions, setup } = this.#app;
+    const { members, space, spaces, users, versions } = this.#app;
     const { random } = this.#process;
     const key = new ClusterKey(random.bytes(32));
     for (let i = 0; i < members; i++) this.#members.push(await this.#startMember(i, key));
     const isJoined = ({ store }: Member): boolean =>
       store.status().links.length === members - 1 && store.status().members.length === members && store.isReady;
     await this.#until(() => this.#members.every(isJoined), STUCK_MS);
-    if (space !== undefined) {
+    if (space !== undefined || spaces.size > 0) {
       await this.#first.process.run(() => this.#first.store.spaces.enable());
       await this.#until(() => this.#members.every(({ store }) => store.spaces.copies !== null), STUCK_MS);
-      for (const member of this.#members) member.data = await member.process.run(() => member.store.space(space));
     }
-    const stop = this.#ledger.follow(this.#first.data, 'setup', (batch) => {
+    for (const tested of this.#spaces) {
+      const name = tested.name ?? space;
+      for (const { process, store } of this.#members)
+        tested.members.push(name === undefined ? store : await process.run(() => store.space(name)));
+      for (const [user, [right]] of spaces.get(name ?? '') ?? []) tested.rights.set(user, right);
+    }
+    for (const tested of this.#used) await this.#setUp(tested);
+    for (const [user, [rights]] of users) {
+      this.#rights.set(user, rights as IssueOptions);
+      await this.#addDevice(user, user, new Drive(), random.int(versions.length));
+    }
+    await this.#until(() => [...this.#devices.values()].every(({ isSynced }) => isSynced), SYNC_MS);
+  }
+
+  async #setUp(space: TestedSpace): Promise<void> {
+    const stop = space.ledger.follow(space.data, `setup${space.where}`, (batch) => {
       this.#note(`${batch.name}: ${describe(batch)}`);
       for (const write of batch.writes) write.isStored = true;
     });
-    await this.#onMember('`setup`', (member) => setup?.(member));
+    await this.#onMember('`setup`', space, (member) => this.#app.setup?.(member));
     stop();
-    for (const [user, [rights]] of users) {
-      this.#rights.set(user, rights as IssueOptions);
-      await this.#addDevice(user, random.int(versions.length));
-    }
-    await this.#until(() => [...this.#devices.values()].every((device) => this.#isSynced(device)), SYNC_MS);
   }
 
   async #startMember(index: number, key: ClusterKey): Promise<Member> {
-    const { rules, space } = this.#app;
+    const { rules, spaces } = this.#app;
     const name = `member ${index + 1}`;
     const line = this.#connect();
     const { process } = line;
     const roleWith: Environment['roleWith'] = (given) => (parts) => {
       const role = roleInNodeWith(given)(parts);
-      if (role.rules !== undefined && parts.core.space?.name === space)
-        this.#verdicts.watch(name, role.rules, parts.core.engine);
+      if (role.rules !== undefined)
+        this.#spaceNamed(parts.core.space?.name)?.verdicts.watch(name, role.rules, parts.core.engine);
       return role;
+    };
+    const authorize: Authorize = ({ user, space }) => {
+      const answer = this.#spaceNamed(space)?.rights.get(user);
+      return process.sleep(AUTHORIZE_MS).then(() => answer);
     };
     const options = {
       name,
@@ -170,21 +196,23 @@ export class World {
       listen: { port: Number(new URL(addressOf(index)).port) },
       addresses: [addressOf(index)],
       join: index === 0 ? [] : [addressOf(0)],
-      validate: rules && [this.#verdicts.rule, rules].flat(),
+      validate: rules && [this.#spaces.map(({ verdicts }) => verdicts.rule), rules].flat(),
+      authorize: spaces.size === 0 ? undefined : authorize,
     };
     replacePositions(new Positions(process.random.bytes(8)));
     const store = await process.run(() => openIn({ ...line.environment, roleWith }, options));
     store.on('error', (error) => this.#scheduler.fail(thrownBy(`The store of ${name}`, error)));
-    return { name, process, store, data: store };
+    return { name, process, store };
   }
 
-  async #addDevice(user: string, version: number): Promise<void> {
+  async #addDevice(owner: string, user: string, drive: Drive, version: number): Promise<void> {
     const { process, store } = this.#first;
     const device = new Device({
       app: this.#app,
-      ledger: this.#ledger,
-      verdicts: this.#verdicts,
+      spaces: this.#spaces,
       user,
+      who: user === owner ? user : `${user} (at ${owner}'s)`,
+      drive,
       options: { join: [addressOf(this.#step.seed % this.#app.members)], space: this.#app.space },
       issueToken: () => process.run(() => store.issueToken(this.#rights.get(user) as IssueOptions)),
       connect: () => this.#connect(),
@@ -192,11 +220,15 @@ export class World {
     });
     if (version > 0) this.#note(`${user} has the previous version`, 'starts of the previous version');
     await device.start(this.#app.versions[version] as AppVersion);
-    this.#devices.set(user, device);
+    this.#devices.set(owner, device);
   }
 
-  async #onMember<Result>(who: string, work: (member: AppMember) => Result): Promise<Awaited<Result>> {
-    const { process, data: store } = this.#first;
+  async #onMember<Result>(
+    who: string,
+    { data: store }: TestedSpace,
+    work: (member: AppMember) => Result,
+  ): Promise<Awaited<Result>> {
+    const { process } = this.#first;
     try {
       return await process.run(() => work({ store, collections: collectionsOf(store, this.#app.versions[0]) }));
     } catch (error) {
@@ -212,20 +244,23 @@ export class World {
     await this.#process.sleep(step.pauseMs);
     if (step.seed % SAVING_STEPS === 0) this.#devices.get(step.user)?.checkSaving();
     for (const device of this.#devices.values()) device.checkSaved();
+    this.#devices.get(step.user)?.checkSeparate();
+    if (this.#app.spaces.size > 0) await this.#devices.get(step.user)?.checkListed();
   }
 
   async #carryOut(step: Step, device: Device): Promise<unknown> {
-    const { user, line } = device;
+    const { who: user, line } = device;
+    const copy = device.spaceFor(step.seed);
+    if (copy.opened === undefined && (step.type === 'act' || step.type === 'undo')) await device.openSpace(copy);
     switch (step.type) {
       case 'act':
         for (let i = 0; i < step.count; i++) {
           if (i > 0) await this.#process.sleep(1);
-          device.act(step.seed + i);
+          device.act(copy, step.seed + i);
         }
         return;
       case 'undo':
-        this.#note(`${user}: undo`);
-        return device.undo();
+        return device.undo(copy);
       case 'offline':
         this.#note(`${user} goes offline`, 'times offline');
         return line.cut(step.isSilent);
@@ -235,13 +270,21 @@ export class World {
       case 'sync':
         this.#note(`${user} is online, and waits for the sync`);
         line.isUp = true;
-        return this.#until(() => this.#isSynced(device), SYNC_MS);
+        return this.#until(() => device.isSynced, SYNC_MS);
       case 'restart':
         return this.#restart(device, step.isCrash, step.version);
       case 'interrupt':
-        return this.#interrupt(device, step.messageCount, step.isLost);
+        return this.#interrupt(step.user, device, step.messageCount, step.isLost);
       case 'rights':
-        return this.#changeRights(device, step.index, step.isRevoked);
+        return this.#changeRights(step.user, step.index, step.isRevoked);
+      case 'closeSpace':
+        return step.isDropped ? device.dropSpace(copy) : device.closeSpace(copy);
+      case 'spaceRight':
+        for (const each of step.isClosedFirst ? device.named : [])
+          if (each.space.name === step.space) await device.closeSpace(each);
+        return this.#changeSpaceRight(step.user, step.space, step.index);
+      case 'signOut':
+        return this.#signOut(step.user, device, step.isForced, step.next);
       default:
         return unreachable(step);
     }
@@ -251,14 +294,14 @@ export class World {
     const { versions } = this.#app;
     const which = versions.length === 1 ? '' : ` in the ${version === 0 ? 'current' : 'previous'} version`;
     const how = isCrash ? 'crashes' : 'closes';
-    this.#note(`the app of ${device.user} ${how}, and starts again${which}`, how);
+    this.#note(`the app of ${device.who} ${how}, and starts again${which}`, how);
     if (isCrash) device.crash();
     else await device.close();
     await device.start(versions[version] as AppVersion);
   }
 
-  async #interrupt(device: Device, messageCount: number, isLost: boolean): Promise<void> {
-    const { user, line } = device;
+  async #interrupt(owner: string, device: Device, messageCount: number, isLost: boolean): Promise<void> {
+    const { who: user, line } = device;
     const waitingCount = (): number => device.batches.filter(({ verdictNumber }) => verdictNumber === undefined).length;
     const before = waitingCount();
     let left = messageCount;
@@ -267,7 +310,7 @@ export class World {
     line.onDelivered = () => {
       if (waitingCount() < before && left-- === 0) line.cut(true);
     };
-    await this.#until(() => !line.isUp || this.#isSynced(device), SYNC_MS);
+    await this.#until(() => !line.isUp || device.isSynced, SYNC_MS);
     line.onDelivered = undefined;
     line.cut(true);
     if (waitingCount() > 0 && waitingCount() < before) this.#note(null, 'uploads cut in the middle');
@@ -276,12 +319,38 @@ export class World {
     this.#note(`the device is lost for good, and ${user} gets a new one`, 'devices lost');
     device.crash();
     this.#lost.push(device);
-    await this.#addDevice(user, 0);
+    await this.#addDevice(owner, device.user, new Drive(), 0);
+  }
+
+  /** The next user is online, because they need a token. */
+  async #signOut(owner: string, device: Device, isForced: boolean, next: string): Promise<void> {
+    this.#note(`${device.who} signs out${isForced ? ', and discards unsent work' : ''}`);
+    if (!(await device.signOut(isForced))) return;
+    this.#lost.push(device);
+    this.#note(`${next} signs in on that device`, 'sign-outs');
+    await this.#addDevice(owner, next, device.drive, 0);
+  }
+
+  #devicesOf(user: string): Device[] {
+    return [...this.#devices.values()].filter((device) => device.user === user);
+  }
+
+  async #changeSpaceRight(user: string, name: string, index: number): Promise<void> {
+    const space = this.#spaceNamed(name) as TestedSpace;
+    const right = this.#app.spaces.get(name)?.get(user)?.[index];
+    const couldRead = space.readableBy(user).length > 0;
+    space.rights.set(user, right);
+    const isLost = space.readableBy(user).length === 0;
+    this.#note(`${user} gets ${isLost ? 'no right' : `the right ${printed(right)}`} in ${name}`, 'changes of rights');
+    for (const { named, drive } of couldRead && isLost ? this.#devicesOf(user) : []) {
+      const isOpen = named.some((copy) => copy.space === space && copy.opened !== undefined);
+      if (drive.disks.has(name)) this.#note(null, `spaces lost while ${isOpen ? 'open' : 'closed'}`);
+    }
+    await this.#first.process.run(() => this.#first.store.spaces.reauthorize({ user, space: name }));
   }
 
   /** Without a revocation, the device's old token works until it has fetched the new one. */
-  async #changeRights(device: Device, index: number, isRevoked: boolean): Promise<void> {
-    const { user, line, store } = device;
+  async #changeRights(user: string, index: number, isRevoked: boolean): Promise<void> {
     const rights = this.#app.users.get(user)?.[index] as IssueOptions;
     const { user: _, ...listed } = rights;
     this.#note(
@@ -290,14 +359,7 @@ export class World {
     );
     this.#rights.set(user, rights);
     if (isRevoked) await this.#first.process.run(() => this.#first.store.revokeUser(user));
-    await line.process.run(() => store.renewToken());
-  }
-
-  #isSynced({ store, isSaved, isLockedOut }: Device): boolean {
-    if (isLockedOut) return true;
-    const { links } = store.status();
-    const { clock } = engineOf(store);
-    return isSaved && links.length > 0 && this.#members.every(({ data }) => clock.contains(engineOf(data).clock));
+    for (const { line, store } of this.#devicesOf(user)) await line.process.run(() => store.renewToken());
   }
 
   // ---------------------------------------------------------------- the end
@@ -313,10 +375,12 @@ export class World {
       }
       line.speed = FAST;
     }
+    if (this.#app.spaces.size > 0) await this.#settleClosed(devices);
     let countBefore = -1;
     const isQuiet = (): boolean => {
-      const isIdle = devices.every((device) => device.pendingAction === undefined && this.#isSynced(device));
-      const count = isIdle && this.#divergence() === undefined ? this.#ledger.batches.length : -1;
+      const isIdle = devices.every((device) => device.pendingAction === undefined && device.isSynced);
+      const batchCount = this.#spaces.reduce((sum, { ledger }) => sum + ledger.batches.length, 0);
+      const count = isIdle && this.#divergence() === undefined ? batchCount : -1;
       const isSame = count >= 0 && count === countBefore;
       countBefore = count;
       return isSame;
@@ -324,56 +388,85 @@ export class World {
     await this.#until(isQuiet, SETTLE_MS, QUIET_MS);
   }
 
-  /** Describes a record in which a member or a device differs from the first member. */
-  #divergence(): string | undefined {
-    const expected = dataOf(this.#first.data);
-    const replicas = [
-      ...this.#members.slice(1).map(({ name, data }) => ({ name, store: data, prefixes: [''] })),
-      ...Array.from(this.#devices.values(), ({ user, store }) => {
-        const { read = [], write = [] } = store.status().signIn ?? {};
-        return { name: `the device of ${user}`, store, prefixes: [...read, ...write] };
-      }),
-    ];
-    for (const { name, store, prefixes } of replicas) {
-      const data = dataOf(store);
-      for (const path of new Set([...expected.keys(), ...data.keys()])) {
-        const isHeld = prefixes.some((prefix) => parsePath(path).key.startsWith(prefix));
-        const [actual, wanted] = [data.get(path) ?? NOTHING, (isHeld ? expected.get(path) : undefined) ?? NOTHING];
-        if (actual !== wanted) return `${nameOf(path)} is ${actual} on ${name}, but should be ${wanted} as on member 1`;
-      }
+  /** Closed spaces must upload and be erased by themselves. Only then are all spaces opened, to compare them. */
+  async #settleClosed(devices: readonly Device[]): Promise<void> {
+    const after = `${SETTLE_MS / 1_000} s after the last fault`;
+    const check = (device: Device): Error | undefined => {
+      if (!device.isSent) return violation(5, `The device of ${device.who} still has unsent writes ${after}.`);
+      const { forbidden } = device;
+      return forbidden === undefined
+        ? undefined
+        : violation(6, `The device of ${device.who} has ${forbidden} ${after}.`);
+    };
+    await this.#until(() => devices.every(({ isSent }) => isSent), SETTLE_MS, QUIET_MS);
+    // A device asks which closed spaces it has lost when it connects. Its next regular question is minutes away.
+    for (const { who, line, forbidden } of devices) {
+      if (forbidden === undefined) continue;
+      this.#note(`${who} reconnects`);
+      line.cut(false);
+      line.isUp = true;
     }
-    return undefined;
+    await this.#until(() => !devices.some(check), SETTLE_MS, QUIET_MS);
+    for (const device of devices) {
+      const failure = check(device);
+      if (failure !== undefined) throw failure;
+      device.checkSaved();
+    }
+    await this.#limited('Opening all spaces', async () => {
+      for (const device of devices) {
+        await device.checkListed();
+        for (const copy of device.named) await device.openSpace(copy);
+      }
+    });
+  }
+
+  /** Describes a record in which a member or a device differs from the first member. All spaces must be open. */
+  #divergence(): string | undefined {
+    const holdingOf = ({ user, who, store, copies }: Device, space: TestedSpace): Holding => {
+      const { read = [], write = [] } = store.status().signIn ?? {};
+      const prefixes = space.name === undefined ? [...read, ...write] : space.readableBy(user);
+      const { opened } = copies[this.#spaces.indexOf(space)] as Copy;
+      return { name: `the device of ${who}`, data: (opened as Opened).data, prefixes };
+    };
+    const devices = [...this.#devices.values()];
+    return this.#spaces.map((space) => space.divergence(devices.map((each) => holdingOf(each, space)))).find(Boolean);
   }
 
   async #check(): Promise<void> {
     const { versions, invariant } = this.#app;
-    const { name, process, data } = this.#first;
+    const { name, process } = this.#first;
     const devices = [...this.#devices.values()];
-    const all = [...this.#lost, ...devices];
-    this.#verdicts.checkWhole();
+    const copies = [...this.#lost, ...devices].flatMap((device) => device.copies);
+    for (const space of this.#spaces) space.checkSeparate(name, space.data, this.#spaces);
+    for (const device of devices) device.checkSeparate();
+    for (const { verdicts } of this.#spaces) verdicts.checkWhole();
     for (const device of devices) this.#checkFinished(device);
-    for (const { batches, work } of all) this.#verdicts.checkOrder(batches.filter((batch) => !work.isWithheld(batch)));
-    this.#verdicts.checkData(name, dataOf(data));
+    for (const { space, batches, work } of copies)
+      space.verdicts.checkOrder(batches.filter((batch) => !work.isWithheld(batch)));
+    for (const { verdicts, where, data } of this.#spaces) verdicts.checkData(name + where, dataOf(data));
     const divergence = this.#divergence();
     if (divergence !== undefined) throw violation(1, `In the end, ${divergence}.`);
     for (const device of devices) device.checkSaving();
-    for (const check of all.flatMap(({ undoChecks }) => undoChecks)) check.checkRefused();
-    process.run(() => checkRowsWhole(data, versions));
-    for (const { work, store } of all)
-      await this.#onMember('A check of `expectSaved`', () => work.checkExpected(data, store));
-    const verdict = await this.#onMember('`invariant`', (member) => invariant?.(member));
-    if (verdict === false || typeof verdict === 'string')
-      throw new SimulationFailure('Invariant', `The invariant does not hold${verdict ? `: ${verdict}` : '.'}`);
+    for (const check of copies.flatMap(({ undoChecks }) => undoChecks)) check.checkRefused();
+    for (const { data } of this.#spaces) process.run(() => checkRowsWhole(data, versions));
+    for (const { space, work, opened } of copies)
+      await this.#onMember('A check of `expectSaved`', space, () => work.checkExpected(space.data, opened?.data));
+    for (const space of this.#used) {
+      const verdict = await this.#onMember('`invariant`', space, (member) => invariant?.(member));
+      if (verdict !== false && typeof verdict !== 'string') continue;
+      const text = `The invariant does not hold${space.where}${verdict ? `: ${verdict}` : '.'}`;
+      throw new SimulationFailure('Invariant', text);
+    }
   }
 
   #checkFinished(device: Device): void {
-    const { user, pendingAction, isSaved, isLockedOut } = device;
+    const { who: user, pendingAction, isSent, isLockedOut } = device;
     const after = `${SETTLE_MS / 1_000} s after the last fault`;
     if (pendingAction !== undefined) {
       const text = `The action \`${pendingAction}\` of ${user} has not finished ${after}. It must not await real I/O.`;
       throw new SimulationFailure('Stuck', text);
     }
-    if (!isSaved && !isLockedOut) throw violation(5, `The device of ${user} still has unsent writes ${after}.`);
+    if (!isSent && !isLockedOut) throw violation(5, `The device of ${user} still has unsent writes ${after}.`);
     device.checkSaved(true);
   }
 }
