@@ -111,13 +111,13 @@ export const SPACES_MUTANTS: readonly SpacesMutant[] = [
     'this.quorumsOf(name)?.serving.has(this.#parts.context.node)',
     'this.quorumsOf(name)?.listed.has(this.#parts.context.node)',
   ]),
-  mutant('leaf-counts', 'leaf-of-lone-holder', 'Stale', [
+  mutant('leaf-reports', 'leaf-of-lone-holder', 'Stale', [
     'core/replica/leaf-quorums',
     'dots.intersect(core.engine.clock).minus(peer.behind)',
     'dots.intersect(core.engine.clock)',
   ]),
   mutant(
-    'leaf-counts',
+    'leaf-reports',
     'leaf-of-lagging-holder',
     'Stale',
     ['core/replica/leaf-quorums', 'result.acknowledged', '[...this.#parts.core.holders.listed()]'],

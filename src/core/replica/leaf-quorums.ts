@@ -7,6 +7,8 @@
  * ⚑ leaf-counts: the member reports only who has what. The leaf decides by its own list whether that is a quorum. In a
  * space, the link closes when the holder list changes, so every report is made under the leaf's list.
  *
+ * ⚑ leaf-reports: another member is named only for the dots that it has acknowledged, or for a read that it has answered.
+ *
  * A leaf has one question about writes at a time, and repeats it while it waits. So a link's state has a fixed size,
  * however many writes are pending.
  */

@@ -13,7 +13,7 @@ async function leafAt(world: World, entry: Member): Promise<Leaf> {
   return leaf;
 }
 
-/** leaf-counts: the holder's links to the others stall, so it still knows their clocks. */
+/** leaf-reports: the holder's links to the others stall, so it still knows their clocks. */
 async function leafOfLoneHolder(world: World): Promise<void> {
   const [a, b, c] = await begin(world, 3, 3);
   const leaf = await leafAt(world, a);
@@ -31,7 +31,7 @@ async function leafOfLoneHolder(world: World): Promise<void> {
   await must('the writes get no quorum', !outcomes.includes(true));
 }
 
-/** leaf-counts: the leaf's holder has missed a quorum write. */
+/** leaf-reports: the leaf's holder has missed a quorum write. */
 async function leafOfLaggingHolder(world: World): Promise<void> {
   const [a, b, c] = await begin(world, 3, 3);
   const leaf = await leafAt(world, a);
