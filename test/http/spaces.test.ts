@@ -71,6 +71,20 @@ const REQUESTS: readonly (readonly [request: string, status: number, body?: obje
   ['DELETE /files/f', 200],
   ['GET /files/f', 404],
   ['POST /move', 200, { prefix: 'none/' }],
+  ['PUT /agreed/k', 200, { value: 1 }],
+  ['GET /agreed/k', 200],
+  ['GET /agreed', 200],
+  ['DELETE /agreed/k', 200],
+  ['POST /leases/l', 200, { op: 'acquire', owner: 'ann', ttlMs: 60_000 }],
+  ['GET /leases/l', 200],
+  ['GET /leases', 200],
+  ['POST /queues/q', 200, { op: 'add', value: 1 }],
+  ['GET /queues/q', 200],
+  ['GET /queues', 200],
+  ['GET /agreement/revision', 200],
+  ['POST /agreement/tries', 200, { id: '0'.repeat(32), since: 0, operation: { type: 'read', kind: 'key', name: 'k' } }],
+  ['GET /agreement/wait', 400],
+  ['GET /agreement/watch?kind=nonsense', 400],
   ['GET ', 200],
   ['DELETE ', 200],
   ['GET /keys/a', 410],
@@ -78,6 +92,7 @@ const REQUESTS: readonly (readonly [request: string, status: number, body?: obje
 
 test('every route of a space answers as the document says, on a holder and through another member', async () => {
   const [holder, other] = await openPair();
+  await other.agreement.init({ voters: [idOf(other)] });
   const contract = new Contract((await clientOf(holder).openapi()) as Document);
   const asked = new Set<string>();
   const ask = async (store: Store, method: string, path: string, status: number, body?: object): Promise<void> => {
@@ -105,6 +120,7 @@ test('every route of a space answers as the document says, on a holder and throu
   await ask(other, 'POST', '/v1/spaces', 409, { copies: 'all' });
   await ask(other, 'GET', '/v1/spaces', 200);
   await ask(other, 'GET', '/v1/placement', 200);
+  await ask(other, 'PUT', '/v1/placement', 200, { copies: 1 });
   await ask(other, 'POST', '/v1/reauthorize', 200, { user: 'ann' });
   await ask(other, 'GET', '/v1/spaces/a%0Ab/keys', 400);
   await ask(other, 'GET', '/v1/space-changes?since=1', 400);
@@ -198,7 +214,8 @@ test('a token works only in its own spaces, on a holder and through another memb
       () => ann.space(read).register('a').set(1),
       () => ann.space(foreign).register('a').get(),
       () => ann.space(foreign).watch('', { transport: 'websocket' }).next(),
-      () => ann.space(own).export(),
+      () => ann.space(foreign).export(),
+      () => ann.space(own).backup(),
       () => ann.spaces.where(foreign),
       () => ann.spaces.delete(own),
       () => ann.spaces.placement(),
