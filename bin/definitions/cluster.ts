@@ -102,7 +102,7 @@ export function defineCluster(program: Command): void {
     .option('--write-keys <prefixes...>', 'limit --write-space to keys with these prefixes')
     .option(
       '--spaces-max <count>',
-      'how many spaces each member creates for the user; default: 100',
+      'how many spaces each member creates for the user; default: 1000, or 100 with listed spaces',
       parseCount(0, 10_000),
     )
     .option('--ttl <duration>', 'expire after this time, at most 30d; default: 1h', parseDuration)

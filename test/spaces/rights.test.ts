@@ -98,6 +98,13 @@ test('a user can ask about 1,000 spaces, but cannot flood the app or delay anoth
   expect(await Promise.all(modes)).toEqual([...Array(2_000).fill('write'), ...Array(1_000).fill('AuthorizeFailed')]);
 });
 
+test('a user whose token lists no space may create 1,000', async () => {
+  const { app, spaces } = await memberWith();
+  app.always = 'write';
+  for (const token of [ANN, parseToken(issueToken(key, { user: 'bob', write: ['bob/'] })).claims])
+    expect(await spaces.rights.grant(token, 'a')).toMatchObject({ spacesMax: 1_000 });
+});
+
 test('the app is not asked about a space that the token covers, or for a token without a user', async () => {
   const { calls, modeIn } = await memberWith();
   const { claims } = parseToken(issueToken(key, { user: 'ann', spaces: [{ name: 'a', mode: 'read' }] }));

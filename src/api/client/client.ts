@@ -66,7 +66,7 @@ export interface IssueOptions {
         | { readonly prefix: string }
       ))[]
     | undefined;
-  /** How many spaces each member creates for this user, 0–10,000. Default: 100. */
+  /** How many spaces each member creates for this user, 0–10,000. Default: 100 with `spaces`, otherwise 1,000. */
   readonly spacesMax?: number | undefined;
   /** Your own claims for write rules, as a JSON object such as `{ role: 'admin' }`. The user can read them. */
   readonly claims?: { readonly [name: string]: unknown } | undefined;

@@ -39,7 +39,7 @@ export interface IssueOptions {
    * right to some key prefixes. For any other space, members ask `authorize`.
    */
   readonly spaces?: readonly SpaceRight[] | undefined;
-  /** How many spaces each member creates for this user, 0–10,000. Default: 100. */
+  /** How many spaces each member creates for this user, 0–10,000. Default: 100 with `spaces`, otherwise 1,000. */
   readonly spacesMax?: number | undefined;
   /**
    * Your own claims, as a JSON object such as `{ role: 'admin' }`. Write rules get them. The user can read them but not
@@ -54,8 +54,8 @@ const USER_BYTES_MAX = 255;
 const SPACE_RIGHTS_MAX = 100;
 /** The nesting of an application's claims. It also stops a cycle. */
 const CLAIM_LEVELS_MAX = 8;
-/** A member reads a user's whole count for each space that it creates. */
-export const SPACES_MAX = { default: 100, max: 10_000 } as const;
+/** A member reads a user's whole count for each space that it creates. The app vouches for each `authorized` one. */
+export const SPACES_MAX = { listed: 100, authorized: 1_000, max: 10_000 } as const;
 
 /**
  * Issues a token to a user. It needs only the cluster key, and stores nothing. Throws `InvalidKey`, or `InvalidToken`
@@ -109,7 +109,8 @@ function spaceClaimsOf(
   if (new Set(spaces.flatMap(({ keys = [] }: SpaceRight) => keys)).size > TOKEN_PREFIXES_MAX)
     throw invalidToken(`its spaces may have at most ${TOKEN_PREFIXES_MAX} different key prefixes`);
   if (spaces.length === 0 && spacesMax === undefined && hasPrefixes) return {};
-  return { ...(spaces.length > 0 && { spaces }), spacesMax: spacesMax ?? SPACES_MAX.default };
+  if (spaces.length === 0) return { spacesMax: spacesMax ?? SPACES_MAX.authorized };
+  return { spaces, spacesMax: spacesMax ?? SPACES_MAX.listed };
 }
 
 /** A token without any keeps version 2, which earlier releases accept. Throws `InvalidToken`. */
