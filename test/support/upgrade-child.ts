@@ -3,6 +3,10 @@
  * library, and runs the test's calls over IPC. `[number, 'name', ...args]` is a call, and `[number, result]` or
  * `[number, null, code]` is its answer.
  */
+import { createHash } from 'node:crypto';
+import { createRequire } from 'node:module';
+import { pathToFileURL } from 'node:url';
+import type * as Files from '../../src/app/files/index.ts';
 import type * as Hearsay from '../../src/index.ts';
 import type { OpenOptions } from '../../src/index.ts';
 import { KINDS, type KindName } from './upgrade-writes.ts';
@@ -17,6 +21,13 @@ const store = await open(JSON.parse(options) as OpenOptions).catch((error: unkno
 });
 
 const DEMAND = { w: 'quorum', timeoutMs: 5_000 } as const;
+const WAIT = { timeoutMs: 60_000 } as const;
+
+/** `hearsay/files` of the same build, wherever that keeps it. */
+async function files(): Promise<ReturnType<typeof Files.filesOf>> {
+  const url = pathToFileURL(createRequire(library).resolve('hearsay/files')).href;
+  return ((await import(url)) as typeof Files).filesOf(store);
+}
 
 export const tasks = {
   /** Writes on a quorum, in the session of `token` (null: a new one). Returns the updated token. */
@@ -38,6 +49,25 @@ export const tasks = {
     for (const { key, type, value } of store.scan()) (keys[key] ??= {})[type] = value();
     return keys;
   },
+  async enableFeatures(): Promise<void> {
+    await store.agreement.init();
+    await store.spaces.enable({ copies: 3, ...WAIT });
+  },
+  voters: (): string[] => store.agreement.status().voters.map(({ state }) => state),
+  setCopies: (copies: number): Promise<void> => store.spaces.setCopies(copies),
+  /** The set `steps` of a space, at a quorum. */
+  async steps(name: string): Promise<string[]> {
+    await using space = await store.space(name);
+    await space.refresh('steps', { r: 'quorum', ...WAIT });
+    return [...space.set('steps').values()] as string[];
+  },
+  putFile: async (key: string, base64: string) => (await files()).put(key, Buffer.from(base64, 'base64')),
+  async digest(key: string): Promise<string | undefined> {
+    const bytes = await (await (await files()).get(key))?.arrayBuffer();
+    return bytes && createHash('sha256').update(new Uint8Array(bytes)).digest('hex');
+  },
+  agree: (key: string) => store.agreed(key).create(true, WAIT),
+  isAgreed: async (key: string): Promise<boolean> => (await store.agreed(key).get(WAIT))?.value === true,
   url: (): string => `http://127.0.0.1:${store.status().listening?.port}`,
   close: (): Promise<void> => store.close(),
 };

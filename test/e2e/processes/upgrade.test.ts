@@ -1,7 +1,7 @@
 /**
  * A rolling upgrade. Three processes of a released build are replaced one by one with this build during writes,
- * and then rolled back. No acknowledged write is lost, nothing deleted returns, and all three converge. If the released
- * build cannot be built, the test is skipped with the reason.
+ * and then rolled back. No acknowledged write is lost, nothing deleted returns, and all three converge. A release that
+ * has spaces, files and agreement uses them throughout. If the released build cannot be built, the test is skipped with the reason.
  */
 import { type ChildProcess, fork } from 'node:child_process';
 import { mkdirSync, rmSync } from 'node:fs';
@@ -12,9 +12,11 @@ import { open as openRoot } from 'lmdb';
 import { beforeAll, describe, expect, test } from 'vitest';
 import { isThorough } from '../../support/effort.ts';
 import { generateKey } from '../../../src/platform/auth/key.ts';
+import { type Proxy, startProxy } from '../../support/proxy.ts';
 import { buildRelease, hasCommit, lastRelease } from '../../support/released.ts';
 import { afterEachTidy, findingsInDir, later, temporaryDir } from '../../support/stores.ts';
 import type { tasks } from '../../support/upgrade-child.ts';
+import { Features, FILE_PREFIX, votersNamed } from '../../support/upgrade-features.ts';
 import { KIND_NAMES, type KindName, KINDS } from '../../support/upgrade-writes.ts';
 
 afterEachTidy();
@@ -44,6 +46,8 @@ class Node {
   readonly dir: string;
   isUp = false;
   url = '';
+  /** Its address for leaves, which stays the same over restarts. */
+  entrance: Proxy | undefined;
   #child: ChildProcess | undefined;
   #asked = 0;
   readonly #replies = new Map<number, { resolve: (value: unknown) => void; reject: (error: Error) => void }>();
@@ -55,7 +59,8 @@ class Node {
 
   /** Resolves when the store is open; rejects with the code with which it was refused. */
   async start(script: string, library: string, join: readonly string[]): Promise<void> {
-    const options = { dir: this.dir, name: this.name, key: KEY, listen: { port: 0 }, join, ...QUICK };
+    const listen = { port: 0, host: '127.0.0.1' };
+    const options = { dir: this.dir, name: this.name, key: KEY, listen, join, ...QUICK };
     const child = fork(script, [library, JSON.stringify(options)], { stdio: ['ignore', 'inherit', 'pipe', 'ipc'] });
     let errors = '';
     child.stderr?.on('data', (data: Buffer) => (errors += data.toString()));
@@ -77,6 +82,11 @@ class Node {
       });
     });
     this.url = await this.ask('url');
+    const port = Number(new URL(this.url).port);
+    if (this.entrance === undefined) later(() => this.entrance?.close());
+    this.entrance ??= await startProxy(port);
+    this.entrance.targetPort = port;
+    this.entrance.mend();
   }
 
   ask<Name extends keyof Tasks>(
@@ -98,6 +108,8 @@ class Node {
     if (how === 'close') await this.ask('close');
     else child.kill(how);
     await ended;
+    // Another process may get its port.
+    this.entrance?.cut();
   }
 }
 
@@ -170,8 +182,9 @@ const UNTAGGED = [
 const RELEASES = typeof release === 'string' ? [] : [release, ...UNTAGGED];
 /** The builds that have no write-ahead log. */
 const WITHOUT_LOG = ['0.1.0', '0.1.0a'];
+const WITHOUT_SPACES = [...WITHOUT_LOG, '0.1.0b'];
 
-describe.skipIf(typeof release === 'string')('a cluster of an earlier release', { timeout: 120_000 }, () => {
+describe.skipIf(typeof release === 'string')('a cluster of an earlier release', { timeout: 240_000 }, () => {
   let script = '';
   beforeAll(async () => {
     // Inside of the project, so that it finds packages; and not in a directory that git looks at.
@@ -181,6 +194,7 @@ describe.skipIf(typeof release === 'string')('a cluster of an earlier release', 
     const entryPoint = fileURLToPath(new URL('../../support/upgrade-child.ts', import.meta.url));
     await build({
       ...{ entryPoints: [entryPoint], outfile: script, bundle: true, platform: 'node', format: 'esm' },
+      target: 'node20',
       packages: 'external',
     });
     return () => rmSync(dirname(script), { recursive: true, force: true });
@@ -197,6 +211,7 @@ describe.skipIf(typeof release === 'string')('a cluster of an earlier release', 
       const [a, b, c] = nodes as [Node, Node, Node];
       const looks = (): Promise<Look[]> => Promise.all(nodes.map((node) => node.ask('look')));
       let seen: unknown;
+      let features: Features | undefined;
       const start = async (node: Node, library: string): Promise<void> => {
         await node.start(
           script,
@@ -205,12 +220,16 @@ describe.skipIf(typeof release === 'string')('a cluster of an earlier release', 
         );
         await node.ask('ready');
         node.isUp = true;
+        if (features !== undefined) await votersNamed(node);
       };
       for (const node of nodes) await start(node, thatBuild);
       await until(
         async () => (seen = await looks()) && (seen as Look[]).every(({ up }) => up === 3),
         () => seen,
       );
+
+      const setting = { key: KEY, join: nodes.map(({ entrance }) => entrance?.url as string), released: thatBuild };
+      if (!WITHOUT_SPACES.includes(version)) features = await Features.enable(a, setting);
 
       const ledger = new Ledger();
       let isOver = false;
@@ -220,6 +239,8 @@ describe.skipIf(typeof release === 'string')('a cluster of an earlier release', 
       /** Lets the writers write, and notes how many writes that were. */
       const phase = async (name: string): Promise<void> => {
         const before = ledger.acknowledged;
+        const up = nodes.filter(({ isUp }) => isUp);
+        await features?.step(up[phases.length % up.length] as Node);
         await until(
           () => ledger.acknowledged >= before + WRITES_MIN,
           () => [name, ledger.acknowledged - before, ledger.failures],
@@ -235,8 +256,10 @@ describe.skipIf(typeof release === 'string')('a cluster of an earlier release', 
       await phase('all are old');
       const formatBefore = await formatOf(a.dir);
       await replace(a, 'close', THIS_BUILD);
+      if (version === '0.1.0c') await expect(a.ask('setCopies', 2)).rejects.toThrow('SpacesRefused');
       await replace(b, 'SIGKILL', THIS_BUILD);
       await replace(c, 'close', THIS_BUILD);
+      await features?.expectWhole(nodes);
       // Killed, this build leaves a write-ahead log. A build that knows none must not open the store without it.
       await c.stop('SIGKILL');
       if (WITHOUT_LOG.includes(version)) await expect(start(c, thatBuild)).rejects.toThrow('knows formats up to');
@@ -253,6 +276,7 @@ describe.skipIf(typeof release === 'string')('a cluster of an earlier release', 
       }
       isOver = true;
       await Promise.all(writers);
+      await features?.expectWhole(nodes);
 
       await until(
         async () => {
@@ -273,7 +297,8 @@ describe.skipIf(typeof release === 'string')('a cluster of an earlier release', 
       expect(contents[2]).toEqual(contents[0]);
       const isRight = [...ledger.expected].filter(([key]) => !ledger.doubtful.has(key));
       const wanted = Object.fromEntries(isRight.filter(([, things]) => Object.keys(things).length > 0));
-      const there = Object.fromEntries(Object.entries(contents[0] ?? {}).filter(([key]) => !ledger.doubtful.has(key)));
+      const isCertain = (key: string): boolean => !ledger.doubtful.has(key) && !key.startsWith(FILE_PREFIX);
+      const there = Object.fromEntries(Object.entries(contents[0] ?? {}).filter(([key]) => isCertain(key)));
       expect(there).toEqual(wanted);
       for (const node of nodes) {
         await node.stop('close');
