@@ -4,6 +4,7 @@
  */
 import type { LeafSpaces } from '../api/store/device/leaf-spaces.ts';
 import type { LeafDial } from '../api/store/features/feature.ts';
+import { leafFiles } from '../api/store/features/leaf-files.ts';
 import { LEAF_SPACES } from '../api/store/features/refusing.ts';
 import { type OpenedStore, openLocalStore } from '../api/store/local-store.ts';
 import type { Platform, StoreServices } from '../api/store/platform.ts';
@@ -96,6 +97,7 @@ export async function open(options: OpenOptions): Promise<Store> {
           destroy: (parts, how) => services.destroy({ ...parts, spaces: inMemory?.device }, how),
           features: {
             ...featuresOf(local.context, dial, storage === null && storedName, space),
+            ...(storage !== null && { files: leafFiles(local, dial, sha256) }),
             spaces: onDemand(load),
           },
         };

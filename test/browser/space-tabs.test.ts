@@ -99,6 +99,18 @@ describe.each(['leader', 'follower', 'memory'])('in a %s tab', (role) => {
     return { ...page, tab: await newTab(role === 'memory' ? { token, storage: 'memory' } : { token }) };
   }
 
+  test('a file counts as unsent until a member has it', async () => {
+    const { proxy, tab } = await setUpTab();
+    const team = await tab.space('team:1');
+    await Promise.all([tab.synced(), team.synced()]);
+    proxy.cut();
+    const puts = [tab, team].map((each) => filesOf(each).put('a/photo', new Uint8Array(5), { timeoutMs: 60_000 }));
+    await until(() => tab.status().device?.unsent === 2);
+    proxy.mend();
+    await Promise.all(puts);
+    await until(() => tab.status().device?.isSaved === true);
+  });
+
   test('the files of several spaces share one connection', async () => {
     const { proxy, tab } = await setUpTab();
     const spaces = await Promise.all(['team:1', 'team:2', 'team:3'].map((name) => tab.space(name)));

@@ -4,13 +4,18 @@ import { type LeafSpaces, leafSpaces } from '../../api/store/device/leaf-spaces.
 import { memorySpaces } from '../../api/store/device/memory-spaces.ts';
 import { shareDial } from '../../api/store/device/shared-dial.ts';
 import type { LeafDial } from '../../api/store/features/feature.ts';
+import { leafFiles } from '../../api/store/features/leaf-files.ts';
+import { sha256 } from '../sha256.ts';
 import type { FeaturesOf, SpacesHome } from '../spaces-of-tab.ts';
 
 /** Throws `StorageClosed`. */
 export function spacesInMemory({ network, ...home }: SpacesHome, dial: LeafDial, featuresOf: FeaturesOf): LeafSpaces {
   home.space.checkOpen();
   const dialOf = shareDial(dial);
-  const equip: DeviceHome['equip'] = ({ context, config }) => featuresOf(context, dialOf(context), false, config.space);
+  const equip: DeviceHome['equip'] = (space) => {
+    const own = dialOf(space.context);
+    return { ...featuresOf(space.context, own, false, space.config.space), files: leafFiles(space, own, sha256) };
+  };
   const storages = home.space.config.storage === 'memory' ? memorySpaces() : undefined;
   const spaces = leafSpaces({ ...home, equip, storeNetwork: () => network }, storages);
   // There is nothing to discover, so it cannot fail.

@@ -59,13 +59,13 @@ export interface FilesFeature extends Feature {
   readonly space?: string | undefined;
   /** Leaves only. */
   readonly dial?: LeafDial;
-  /** Leaves in Node only: counts a `put` as unsent, until the result is called. */
+  /** Leaves that store no contents only: counts a `put` as unsent, until the result is called. */
   readonly putBegan?: () => () => void;
   readonly putCount?: () => number;
   /** The name of a page's store, if the browser keeps it. */
   readonly name?: string | false;
   /** SHA-256, for pages without `crypto.subtle`. */
-  readonly hash?: (bytes: Uint8Array) => Uint8Array;
+  readonly hash?: ((bytes: Uint8Array) => Uint8Array) | undefined;
 }
 
 export interface AgreementCalls {

@@ -1,8 +1,8 @@
-/** The files feature of a leaf in Node. It stores no contents, so its only unsent files are the running calls of `put`. */
+/** The files feature of a leaf that stores no contents: in Node, or in a page's memory. Its only unsent files are the running calls of `put`. */
 import type { LocalSpace } from '../space/local-space.ts';
 import type { FilesFeature, LeafDial } from './feature.ts';
 
-export function leafFiles({ config, node }: LocalSpace, dial: LeafDial): FilesFeature {
+export function leafFiles({ config, node }: LocalSpace, dial: LeafDial, hash?: FilesFeature['hash']): FilesFeature {
   let count = 0;
   const change = (by: number): void => {
     count += by;
@@ -10,6 +10,7 @@ export function leafFiles({ config, node }: LocalSpace, dial: LeafDial): FilesFe
   };
   return {
     dial,
+    hash,
     space: config.space,
     putCount: () => count,
     putBegan: () => {
