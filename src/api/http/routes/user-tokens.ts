@@ -26,7 +26,7 @@ export const USER_TOKEN_ROUTES: readonly Route[] = [
       },
       'spacesMax?': {
         ...integer(0, SPACES_MAX.max),
-        description: 'How many spaces each member creates for the user. Default: 100.',
+        description: 'How many spaces each member creates for the user. Default: 100 with `spaces`, otherwise 1,000.',
       },
       'claims?': { type: 'object', description: "The application's own claims, such as a role. Write rules get them." },
     }),
