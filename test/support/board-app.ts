@@ -182,8 +182,7 @@ export function boardApp({
     hasUndo,
     setup: ({ collections }) => collections.cards.insert({ id: 'first', title: 'First', author: 'ann', votes: 1 }),
     start: ({ space: store, random }) => ({ provider: openNote(store, random), files: new Set() }),
-    // Files exist only in the default space.
-    actions: { ...rowActions, type, ...(space === undefined && { attach, detach }) },
+    actions: { ...rowActions, type, attach, detach },
     previous: {
       collections: { cards: oldCards },
       actions: {
