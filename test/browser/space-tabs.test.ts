@@ -99,6 +99,14 @@ describe.each(['leader', 'follower', 'memory'])('in a %s tab', (role) => {
     return { ...page, tab: await newTab(role === 'memory' ? { token, storage: 'memory' } : { token }) };
   }
 
+  test('a space can be closed while its store closes', async () => {
+    const { tab } = await setUpTab();
+    const team = await tab.space('team:1');
+    const written = team.counter('n').add(1);
+    const closed = tab.close();
+    await expect(Promise.all([written, team.close(), closed])).resolves.toBeDefined();
+  });
+
   test('a file counts as unsent until a member has it', async () => {
     const { proxy, tab } = await setUpTab();
     const team = await tab.space('team:1');

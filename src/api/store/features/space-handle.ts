@@ -3,7 +3,7 @@
  * listeners and waits, which end when it is closed.
  */
 import type { Edit } from '../../../../crdts/engine.ts';
-import { HearsayError } from '../../../../crdts/error.ts';
+import { HearsayError, hasCode } from '../../../../crdts/error.ts';
 import type { Lists } from '../../../../crdts/list-counts.ts';
 import type { Path } from '../../../../crdts/path.ts';
 import type { Entry } from '../../../../crdts/record.ts';
@@ -215,6 +215,9 @@ class HandleBackend implements SpaceBackend {
     for (const end of this.#enders) end();
     try {
       if (this.#copy.failure === undefined && !this.host.context?.isDestroyed) await this.#copy.space.flush();
+    } catch (error) {
+      // The store is closing too. Its `close` stores the writes, and reports a failure.
+      if (!hasCode(error, ['StorageClosed'])) throw error;
     } finally {
       for (const name of this.#forwarders.keys()) this.#stopForwarding(name);
       this.#release();
