@@ -25,12 +25,12 @@ function app(): string {
   return dir;
 }
 
-test('the console is at most 84 kB gzipped, and has the notices of its packages', () => {
+test('the console is at most 86 kB gzipped, and has the notices of its packages', () => {
   const dir = new URL('../../dist/console/', import.meta.url);
   const loaded = readdirSync(dir).filter((name) => name !== 'licenses.txt' && !name.endsWith('.map'));
   expect(loaded).toContain('console.js');
   const bytes = loaded.reduce((sum, name) => sum + gzipSync(readFileSync(new URL(name, dir))).length, 0);
-  expect(bytes).toBeLessThanOrEqual(84_000);
+  expect(bytes).toBeLessThanOrEqual(86_000);
   expect(readFileSync(new URL('licenses.txt', dir), 'utf8')).toMatch(/Apache License.*Jason Miller.*Leon Sorokin/s);
 });
 

@@ -29,6 +29,8 @@ async function observed({ open }: typeof inNode): Promise<unknown> {
     const objects = [store, write, store.with({}), await store.session(), store.watch('a'), store.register('a')];
     const handles = [store.counter('a'), store.set('a'), store.map('a'), store.list('a'), store.flag('a')];
     const error = await store.refresh('b').catch(({ code, facts }: inNode.HearsayError) => ({ code, facts }));
+    // A page reports `status().device` once that code is loaded.
+    await store.device.list();
     const exported = await store.export().next();
     const data = [exported, store.status(), store.copies('a'), await store.inspect().explain('a'), await write, error];
     return { names: [...objects, ...handles].map(namesOf), fields: data.map(fieldsOf) };
