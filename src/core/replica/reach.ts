@@ -62,12 +62,12 @@ export class Reach {
   check(paths: readonly Path[]): void {
     if (this.#core.role === 'member') return;
     if (!paths.every((path) => this.holds(path) && this.#holding.isWanted(path))) {
-      const text = 'This leaf does not hold the key. Hold a prefix that contains it.';
+      const text = 'This leaf does not hold the key. Hold a prefix that contains it, if the user may read it.';
       throw new HearsayError('OutsideInterests', text, { interests: this.#holding.wanted });
     }
     // Operation records are exempt: they accompany other writes, and must expire even if the leaf may no longer write.
     if (paths.some((path) => !path.startsWith(OPERATIONS) && !this.maySend(path))) {
-      const text = "This leaf's token is read-only or does not cover the key. Request one that does.";
+      const text = "The user's rights are read-only or do not cover the key.";
       throw new HearsayError('NotPermitted', text, { mode: this.#grant?.mode });
     }
   }

@@ -188,7 +188,7 @@ export class FileSession implements FeatureSession {
     const prefixes = isRead ? grant.prefixes : writableOf(grant);
     const ids = [request, ...(request.type === 'keep' ? (request.others ?? []) : [])];
     if (ids.every(({ key }) => prefixes.some((prefix) => key.startsWith(prefix)))) return request;
-    throw new HearsayError('NotPermitted', "This leaf's token is read-only or does not cover the key.");
+    throw new HearsayError('NotPermitted', "The user's rights are read-only or do not cover the key.");
   }
 }
 
