@@ -3,7 +3,7 @@
  * its agreed rows (agreement.ts), and its entries in `localStorage` (rescue.ts, kept-token.ts, written-mark.ts).
  */
 import { answered, denied } from '../platform/storage/indexeddb/indexeddb-frames.ts';
-import { checkSent, type DestroyOptions, eraseOnce, refuseClosed } from '../api/store/destroying.ts';
+import { checkSent, type DestroyOptions, eraseOnce, refuseClosed, withheldCountIn } from '../api/store/destroying.ts';
 import type { Emitter } from '../api/store/emitter.ts';
 import type { AgreementFeature } from '../api/store/features/feature.ts';
 import type { StoreEvents } from '../api/store/events.ts';
@@ -62,8 +62,9 @@ async function abandonIfSent(tabs: Tabs, name: string, spaces: OwnSpaces): Promi
   const found = [...(await spaces.find()).values()];
   const counts = await Promise.all([uploadCountOf(name), ...found.map((space) => space.unsentCount())]);
   const count = counts.reduce((sum, each) => sum + each);
-  if (count > 0 || hasFailed) return checkSent(count + (tabs.status().leaf?.onlyHere ?? 0));
-  await tabs.abandonIfSent();
+  if (count === 0 && !hasFailed) return tabs.abandonIfSent();
+  const home = hasFailed ? undefined : tabs.host.context.observed?.engine.store;
+  checkSent(count + (tabs.status().leaf?.onlyHere ?? 0) + (home ? withheldCountIn(home) : 0));
 }
 
 /** Finds the spaces that go with a store: those of its user, and those of no user. It reads each database once. */

@@ -3,6 +3,9 @@
  * and creates no database.
  */
 import { withheldCountIn } from '../api/store/destroying.ts';
+import { withheldIn } from '../api/store/space/withheld-items.ts';
+import { countUploads, type UploadState } from '../app/files/withheld.ts';
+import { savedIdentity } from '../core/cluster/identity.ts';
 import { RemovalNotes } from '../core/replica/removal-notes.ts';
 import { answered, Database, denied, isCleared } from '../platform/storage/indexeddb/indexeddb-frames.ts';
 import { userOf } from '../runtime/leaves/sign-in.ts';
@@ -46,12 +49,15 @@ export async function readStored(name: string): Promise<Stored> {
   let user: string | undefined;
   let written = 0;
   let other = 0;
+  let isLost = false;
   try {
     await mirror.catchUp();
     const { engine, marks, storeId } = mirror;
     user = userOf(engine.store);
-    written = new UnsentWrites(engine, () => false).count + new RemovalNotes(engine).size;
-    other = withheldCountIn(engine.store);
+    // No member acknowledges the writes of a lost space. They count until they are dismissed, as in its tally.
+    isLost = savedIdentity(engine.store)?.interests?.length === 0;
+    written = (isLost ? 0 : new UnsentWrites(engine, () => false).count) + new RemovalNotes(engine).size;
+    other = isLost ? [...withheldIn(engine.store)].length : withheldCountIn(engine.store);
     for (const { tab, orders } of rescued(name, storeId, NO_TAB))
       other += orders.filter(({ number }) => number > (marks.get(tab) ?? 0)).length;
   } catch (error) {
@@ -61,7 +67,7 @@ export async function readStored(name: string): Promise<Stored> {
   }
   // A leader saves a member's acknowledgement only after it has reported it to the app.
   const unsentCount = async (): Promise<number> =>
-    (written && ((await unsentAtLeader(name)) ?? written)) + other + (await uploadCountOf(name));
+    (written && ((await unsentAtLeader(name)) ?? written)) + other + (await uploadCountOf(name, isLost));
   return { user, unsentCount };
 }
 
@@ -97,15 +103,17 @@ export async function bytesOf(name: string): Promise<number> {
 }
 
 /** See src/app/files/outbox.ts. */
-interface UploadEntry {
-  readonly state: string;
+interface UploadEntry extends UploadState {
   readonly description: { readonly size: number };
 }
 
-/** Returns the number of uploads and deletes of files that no member has, even if the page has not loaded `hearsay/files`. */
-export async function uploadCountOf(name: string): Promise<number> {
-  const uploads = await fileEntries<UploadEntry>(name, 'uploads');
-  return uploads.filter(({ state }) => state === 'waiting' || state === 'deleted').length;
+/** Reads the outbox, even if the page has not loaded `hearsay/files`. */
+export const uploadsOf = (name: string): Promise<UploadState[]> => fileEntries(name, 'uploads');
+
+/** Returns the number of uploads and deletes of files that no member has. */
+export async function uploadCountOf(name: string, isLost = false): Promise<number> {
+  const { unsent, withheld } = countUploads(await uploadsOf(name), isLost);
+  return unsent + withheld;
 }
 
 async function fileEntries<Entry>(name: string, table: 'uploads' | 'cached'): Promise<Entry[]> {

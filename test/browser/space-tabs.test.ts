@@ -6,10 +6,10 @@ import { WebSocket } from 'ws';
 import { parseToken } from '../../src/platform/auth/token.ts';
 import { open } from '../../src/browser/open.ts';
 import { nameInSpace, spacesAmong } from '../../src/browser/space-names.ts';
-import { filesOf } from '../../src/app/files/index.ts';
+import { type Files, filesOf } from '../../src/app/files/index.ts';
 import { live } from '../../src/app/live/index.ts';
 import { withheldWrites } from '../../src/app/accounts/index.ts';
-import { generateKey, issueToken, type OpenOptions, type Store } from '../../src/index.ts';
+import { generateKey, issueToken, type OpenOptions, type Rule, type Store } from '../../src/index.ts';
 import { eventually } from '../support/eventually.ts';
 import { openProxied } from '../support/files.ts';
 import { fakeLocalStorage } from '../support/local-storage.ts';
@@ -30,8 +30,8 @@ const tokenOf = (user: string, prefix = 'team:'): string =>
   issueToken(key, { user, write: [`${user}/`], spaces: [{ prefix, mode: 'write' }] });
 let pageCount = 0;
 
-async function setUp() {
-  const { member, proxy } = await openProxied({ key });
+async function setUp(memberOptions: OpenOptions = {}) {
+  const { member, proxy } = await openProxied({ key, ...memberOptions });
   await member.spaces.enable({ copies: 1 });
   const name = `spaces ${++pageCount}.`;
   const token = tokenOf('a');
@@ -278,6 +278,94 @@ test('a lost right removes closed spaces, empties open ones in every tab, and ha
     expect(lost.map((names) => names.toSorted())).toEqual(tabs.map(() => ['team:closed', 'team:open']));
     expect([await stored(), [...open.keys()]]).toEqual([['team:kept', 'team:open'], []]);
     expect(withheldWrites(open).get()).toContainEqual(expect.objectContaining({ key: 'draft' }));
+  });
+});
+
+describe('a file that cannot be saved', () => {
+  const validate: Rule = ({ newValue }) => (newValue as { name?: string } | undefined)?.name !== 'bad' || 'No.';
+  const textOf = async (files: Files): Promise<string | undefined> => (await files.get('a/photo'))?.text();
+
+  async function setUpTab(role: string) {
+    let right: 'write' | 'read' | undefined = 'write';
+    const page = await setUp({ validate, authorize: () => right });
+    const token = issueToken(key, { user: 'a', write: ['a/'] });
+    if (role === 'follower') await page.newTab({ token });
+    const tab = await page.newTab({ token });
+    const team = await tab.space('team:1');
+    await team.counter('n').add(1);
+    await tab.device.saved();
+    const allow = (next: typeof right): Promise<unknown> => (
+      (right = next), page.member.spaces.reauthorize({ user: 'a' })
+    );
+    const needsAttention = async (count: number): Promise<void> => {
+      await eventually(() => expect(tab.status().device).toMatchObject({ unsent: 0, withheld: count, refused: 0 }));
+      for (const call of [() => tab.device.saved(), () => tab.destroy()])
+        await expect(call()).rejects.toMatchObject({ code: 'WritesUnsent', facts: { count } });
+    };
+    return { ...page, tab, team, allow, needsAttention };
+  }
+
+  test.each([
+    ['default', 'follower'],
+    ['named', 'leader'],
+  ])('is withheld if a rule of the %s space refuses it, in a %s tab', async (where, role) => {
+    const { tab, team, needsAttention } = await setUpTab(role);
+    const files = filesOf(where === 'named' ? team : tab);
+    await files.put('a/photo', new Blob(['old']));
+    await files.dismiss('a/photo');
+    await files.uploaded();
+    await files.put('a/photo', new Blob(['new']), { name: 'bad' });
+    await needsAttention(1);
+    expect(await files.withheld()).toMatchObject([{ key: 'a/photo', upload: { error: { code: 'WriteRefused' } } }]);
+    expect(await textOf(files)).toBe('new');
+    await files.dismiss('a/photo');
+    await tab.device.saved();
+    expect(await textOf(files)).toBe('old');
+  });
+
+  test('lets a closed read-only space unload, and is sent when it is opened with the right', async () => {
+    const { proxy, tab, team, allow, needsAttention, attached } = await setUpTab('leader');
+    proxy.cut();
+    await filesOf(team).put('a/photo', new Blob(['new']));
+    await Promise.all([team.close(), allow('read')]);
+    proxy.mend();
+    await needsAttention(1);
+    await attached(0);
+    await allow('write');
+    await tab.space('team:1');
+    await until(() => tab.status().device?.isSaved === true);
+  });
+
+  test.each([
+    ['lost', 'leader', 'NotPermitted'],
+    ['deleted', 'follower', 'SpaceDeleted'],
+  ])('is handed back with the writes of a %s space, in a %s tab', async (state, role, code) => {
+    const { member, proxy, tab, team, allow, needsAttention, traces } = await setUpTab(role);
+    proxy.cut();
+    await team.register('draft').set('unsent');
+    for (const name of ['a/photo', 'b', 'cancelled']) await filesOf(team).put(name, new Blob(['new']));
+    await filesOf(team).delete('cancelled');
+    await team.close();
+    await (state === 'lost' ? allow(undefined) : member.spaces.delete('team:1'));
+    proxy.mend();
+    await needsAttention(3);
+
+    const space = await tab.space('team:1');
+    const [files, writes] = [filesOf(space), withheldWrites(space)];
+    expect(writes.get()).toMatchObject([{ key: 'draft', isFinal: state === 'deleted' }]);
+    expect([await files.withheld(), await textOf(files)]).toMatchObject([[{ key: 'a/photo' }, { key: 'b' }], 'new']);
+    for (const { id } of writes.get()) await writes.dismiss(id);
+    await files.delete('b');
+    await needsAttention(1);
+    await expect(files.uploaded()).rejects.toMatchObject({ code });
+    await files.dismiss('a/photo');
+    await tab.device.saved();
+    if (state === 'lost') {
+      await space.close();
+      await eventually(async () => expect(await namesIn(tab)).toEqual([]));
+    }
+    await tab.destroy();
+    expect(await traces()).toEqual([]);
   });
 });
 

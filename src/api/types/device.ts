@@ -5,7 +5,7 @@ import type { WaitOptions } from '../../platform/system/waiters.ts';
 export interface UnsavedCounts {
   /** Writes and files that are yet to be uploaded. A batch counts as one. */
   readonly unsent: number;
-  /** The items of `withheldWrites`: writes that the user has lost the right to make. */
+  /** The items of `withheldWrites`, which the user has lost the right to make, and of `Files.withheld`. */
   readonly withheld: number;
   /** The items of `refusedWrites`. */
   readonly refused: number;

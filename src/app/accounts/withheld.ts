@@ -57,7 +57,7 @@ function listOf(source: Source): WithheldWrites {
     const items: WithheldWrite[] = [];
     const known = new Map(list.map((item) => [item.id, item]));
     if (context?.observed !== undefined && isOpen)
-      for (const item of withheldIn(context.observed.engine.store, known))
+      for (const item of withheldIn(context.observed.engine.store, known, store.status().space?.state === 'deleted'))
         if (items.push(item) === WITHHELD_LISTED_MAX) break;
     return (list = share(list, items));
   };

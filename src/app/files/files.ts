@@ -260,7 +260,7 @@ export class Files {
     } catch (error) {
       // Not by its class: in a page, the store comes from another bundle.
       const { code } = error as HearsayError;
-      if (isInBatch || (code !== 'NotPermitted' && code !== 'OutsideInterests')) throw error;
+      if (isInBatch || !['NotPermitted', 'OutsideInterests', 'SpaceDeleted'].includes(code)) throw error;
       await this.#reload();
       // A follower tab learns of the error only after it has cancelled the upload.
       if (this.#page === undefined || !(wasWaiting || this.#page.uploader.shown.has(key))) throw error;
@@ -269,6 +269,22 @@ export class Files {
     }
     // Outside a page, only a member can stop a file that an undo is bringing back.
     if (this.#page !== undefined) await cancelled;
+  }
+
+  /**
+   * Returns the files in this browser that waiting will not save: a member has refused them, or their space is lost or
+   * deleted. `get` returns their contents. They count in `status().device.withheld`. Outside a page, there are none.
+   */
+  async withheld(): Promise<FileInfo[]> {
+    this.#closed.signal.throwIfAborted();
+    const uploader = this.#page?.uploader;
+    await uploader?.reload();
+    return listOf('', [], new Map(uploader?.withheld.map((upload) => [upload.key, upload])));
+  }
+
+  /** Discards the withheld file under `key`, if there is one. Unlike `delete`, it leaves the file that members have. */
+  async dismiss(key: string): Promise<void> {
+    await this.#page?.dismiss(key);
   }
 
   // ---------------------------------------------------------------- listing

@@ -103,6 +103,15 @@ export class PageFiles {
     return shown === undefined ? files : [shown.description.file, ...files];
   }
 
+  /** Discards the upload to `key` if it is withheld. */
+  async dismiss(key: string): Promise<void> {
+    await this.uploader.reload();
+    const upload = this.uploader.withheld.find((each) => each.key === key);
+    if (upload === undefined) return;
+    await this.#outbox.discard(upload.name, upload);
+    await this.uploader.changed();
+  }
+
   /** Lists an earlier file again, and queues it like an upload. */
   async restore(key: string, description: FileDescription): Promise<void> {
     await this.#outbox.restore(key, description);

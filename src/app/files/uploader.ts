@@ -6,12 +6,15 @@
  */
 import { HearsayError, hasCode } from '../../../crdts/error.ts';
 import { unlessAborted } from '../../platform/system/abort.ts';
+import { spaceDeleted } from '../../core/cluster/space-name.ts';
+import { descriptionIn } from '../../core/protocol/files.ts';
 import { share } from '../live/sharing.ts';
 import type { SpaceApi } from '../../api/store/space/space-api.ts';
 import { isGone, type Members, type Wait } from './members.ts';
 import { idsOf, isShown, type Outbox, type Upload } from './outbox.ts';
 import { HASH_LIST } from './page-database.ts';
 import { abandon, described, idOf, restoreOnMember, type Shown, upload } from './upload.ts';
+import { isWithheld } from './withheld.ts';
 
 /** While the outbox is not empty: how often a tab looks for work, renews its claims and reports progress to other tabs. */
 const TICK_MS = 500;
@@ -123,6 +126,21 @@ export class Uploader {
     await unlessAborted(emptied, signal).finally(() => this.listeners.delete(check));
   }
 
+  /** The files that waiting will not save. */
+  get withheld(): Upload[] {
+    const isLost = this.#loss !== undefined;
+    return [...this.shown.values()].filter((entry) => isWithheld(entry, isLost));
+  }
+
+  /** Set if the space is lost or deleted. No member is connected then, so none can refuse an upload. */
+  get #loss(): HearsayError | undefined {
+    const { local, space } = this.#parts.store.status();
+    if (space?.state === 'deleted') return spaceDeleted(space.name);
+    return local?.state === 'lost'
+      ? new HearsayError('NotPermitted', 'The user has no right to the space.')
+      : undefined;
+  }
+
   #show(): void {
     const before = this.shown;
     this.shown = new Map(
@@ -143,7 +161,7 @@ export class Uploader {
   }
 
   #startSome(): void {
-    if (this.#all.length === 0 || !this.#parts.members.isAnyConnected) return;
+    if (this.#all.length === 0 || (!this.#parts.members.isAnyConnected && this.#loss === undefined)) return;
     for (const entry of this.#all) {
       const { name, state } = entry;
       if (this.#running.size >= RUNNING_MAX) return;
@@ -176,6 +194,14 @@ export class Uploader {
     const { name, key, description, state } = entry;
     const id = idOf(key, description);
     const wait = { timeoutMs: ATTEMPT_MS, signal: running.controller.signal };
+    const loss = this.#loss;
+    if (loss !== undefined) {
+      if (state === 'waiting') throw loss;
+      return outbox.discard(name, entry);
+    }
+    // A later file has won, so nothing lists this one, and the app could not dismiss it.
+    if (isWithheld(entry, false) && description.storedMs < (descriptionIn(shownAt(key).get())?.storedMs ?? 0))
+      return outbox.discard(name, entry);
     if (state === 'deleted') {
       try {
         await members.attempt(key, wait, (ask) => ask({ ...id, type: 'cancel', deletes: idsOf(entry) }));

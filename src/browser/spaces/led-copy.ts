@@ -87,11 +87,7 @@ export class LedCopy implements Loaded {
     const { tabs, connected } = this.#copy;
     if (tabs.failure !== undefined) return undefined;
     const tally = tabs.store === null ? tallyIn(tabs.status()) : connected?.tally();
-    const { count } = this.#uploads;
-    if (tally === undefined || count === 0) return tally;
-    // No member takes the files of a lost space, so the app must hand them back.
-    const kind = tally.state === 'held' ? 'unsent' : 'withheld';
-    return { ...tally, [kind]: tally[kind] + count };
+    return tally && this.#uploads.addedTo(tally);
   }
 
   /** Resolves when the tally includes every stored file, and the writes that closed tabs have left. */

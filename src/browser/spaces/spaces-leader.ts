@@ -9,6 +9,7 @@
 import { hasCode } from '../../../crdts/error.ts';
 import type { DeviceHome } from '../../api/store/device/connected-space.ts';
 import { DeviceSpaces } from '../../api/store/device/device-spaces.ts';
+import { NOTHING } from '../../api/store/device/tally.ts';
 import type { SpaceApi } from '../../api/store/space/space-api.ts';
 import type { DeviceSpace, DropOptions } from '../../api/types/device.ts';
 import { idle } from '../../platform/system/timers.ts';
@@ -64,7 +65,7 @@ export class SpacesLeader {
       erase: (space) => eraseSpace(nameInSpace(name, space)),
       sizeOf: (space) => bytesOf(nameInSpace(name, space)),
       discover: () => this.#outside.find(() => this.device.names()),
-      homeFiles: () => this.#homeUploads.count,
+      homeFiles: () => this.#homeUploads.addedTo(NOTHING),
     });
     const changed = (): void => this.device.recheck([]);
     this.#homeUploads = new Uploads(name, context.space as SpaceApi, context.features.files, changed);

@@ -4,11 +4,13 @@
  */
 import type { FilesFeature } from '../../api/store/features/feature.ts';
 import type { SpaceApi } from '../../api/store/space/space-api.ts';
-import { filesOf, uploadCountOf } from '../stored.ts';
+import type { Tally } from '../../api/types/device.ts';
+import { countUploads, type UploadState } from '../../app/files/withheld.ts';
+import { filesOf, uploadsOf } from '../stored.ts';
 
 export class Uploads {
-  /** Not 0 until the outbox has been read. */
-  count = 1;
+  /** Until the outbox has been read, it counts as one unsent file. */
+  #entries: readonly UploadState[] = [{ state: 'waiting', error: null }];
   readonly #name: string;
   readonly #space: SpaceApi;
   readonly #files: FilesFeature | undefined;
@@ -29,13 +31,20 @@ export class Uploads {
     this.#channel.onmessage = () => void this.recount();
   }
 
-  /** Resolves when `count` includes all earlier changes. It stays as it is if the outbox cannot be read. */
+  /** Returns `tally` with the files added. */
+  addedTo(tally: Tally): Tally {
+    const { unsent, withheld } = countUploads(this.#entries, tally.state !== 'held');
+    return { ...tally, unsent: tally.unsent + unsent, withheld: tally.withheld + withheld };
+  }
+
+  /** Resolves when the count includes all earlier changes. It stays as it is if the outbox cannot be read. */
   recount(): Promise<void> {
     return (this.#counted = this.#counted.then(async () => {
       if (this.#closed.signal.aborted) return;
-      this.count = await uploadCountOf(this.#name).catch(() => this.count);
+      this.#entries = await uploadsOf(this.#name).catch(() => this.#entries);
       this.#changed();
-      if (this.count > 0 && !this.#isUploading) void this.#upload();
+      const { unsent, withheld } = countUploads(this.#entries, false);
+      if (unsent + withheld > 0 && !this.#isUploading) void this.#upload();
     }));
   }
 

@@ -188,7 +188,7 @@ export class DeviceSpaces<Space extends Loaded> implements Device, DestroyedSpac
     const { context } = this.#home;
     const present = context.isDestroyed ? [] : this.#present;
     const tallies = context.isDestroyed ? [] : [this.#tallier.read(), ...present.map(({ tally }) => tally)];
-    tallies.push(this.#isDiscovering ? undefined : { ...NOTHING, unsent: this.#parts.shelf.homeFiles?.() ?? 0 });
+    tallies.push(this.#isDiscovering ? undefined : (this.#parts.shelf.homeFiles?.() ?? NOTHING));
     const status = deviceStatusOf(tallies, present.length);
     // A caller that sees an unreported status must also be told when the reported one returns.
     if (this.#reported !== '' && this.#reported !== JSON.stringify(status)) this.#reported = '';
@@ -216,7 +216,7 @@ export class DeviceSpaces<Space extends Loaded> implements Device, DestroyedSpac
     const failures = this.#present.flatMap((slot) => (slot.tally === undefined && slot.failure) || []);
     if (unsent > 0 || uncounted > failures.length) return;
     const count = withheld + refused;
-    const text = `${count} writes were withheld or refused. Show them to the user, and dismiss them.`;
+    const text = `${count} writes or files were withheld or refused. Show them to the user, and dismiss them.`;
     this.#waiters.rejectAll(failures[0] ?? new HearsayError('WritesUnsent', text, { count }));
   }
 

@@ -33,6 +33,6 @@ export interface Shelf<Space extends Loaded> {
    * counted. One that is not listed and throws `UserMismatch` is left alone.
    */
   discover?(listed: readonly string[]): Promise<readonly string[]>;
-  /** The number of unsent files of the default space. */
-  homeFiles?(): number;
+  /** The files of the default space that no member has. */
+  homeFiles?(): Tally;
 }

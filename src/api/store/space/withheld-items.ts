@@ -27,7 +27,10 @@ export interface WithheldWrite {
   readonly isDelete: boolean;
   /** For a counter: `value` is the sum of several additions, and members may have the earlier ones. */
   readonly isSum: boolean;
-  /** False until every member has confirmed that it lacks the write. If one has it, the item disappears. */
+  /**
+   * True once every member has confirmed that it lacks the write, or the space is deleted. If a member has it, the item
+   * disappears. No member answers for a space that the user may not read.
+   */
   readonly isFinal: boolean;
   readonly reason: 'NotPermitted';
 }
@@ -42,7 +45,11 @@ const idOfKey = (key: Key): string =>
  * Yields the withheld writes. Those of one run of the app come in the order in which they were made. The `known` items
  * are not decoded again.
  */
-export function* withheldIn(store: OrderedStore, known?: ReadonlyMap<string, WithheldWrite>): Generator<WithheldWrite> {
+export function* withheldIn(
+  store: OrderedStore,
+  known?: ReadonlyMap<string, WithheldWrite>,
+  isDeleted = false,
+): Generator<WithheldWrite> {
   let unsent: Clock | null | undefined;
   for (const [key, bytes] of store.range(WITHHELD, WITHHELD_END)) {
     const reader = new Reader(bytes);
@@ -55,7 +62,8 @@ export function* withheldIn(store: OrderedStore, known?: ReadonlyMap<string, Wit
     }
     const id = idOfKey(key);
     const item = known?.get(id);
-    if (item?.isFinal === (state === FINAL)) {
+    const isFinal = isDeleted || state === FINAL;
+    if (item?.isFinal === isFinal) {
       yield item;
       continue;
     }
@@ -68,7 +76,7 @@ export function* withheldIn(store: OrderedStore, known?: ReadonlyMap<string, Wit
       ...(documentsAt(path) !== null && { type: 'document' }),
       ...changeOf(place.type, entry, element),
       isSum: place.type === 'counter' && entry.kind === 'live' && chainOf(entry).begin < entry.n,
-      isFinal: state === FINAL,
+      isFinal,
       reason: 'NotPermitted',
     };
   }

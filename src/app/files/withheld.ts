@@ -1,0 +1,22 @@
+/**
+ * Decides which files in a page's outbox are *withheld*: waiting will not save them, so the app must hand them back. The
+ * device's status and `Files.withheld` share this rule.
+ */
+const LASTING_CODES: readonly unknown[] = ['NotPermitted', 'WriteRefused', 'SpaceDeleted', 'FileCorrupt'];
+
+/** A part of `Upload` (outbox.ts). */
+export interface UploadState {
+  readonly state: string;
+  readonly error: { readonly code: string } | null;
+}
+
+/** `isLost`: the space is lost or deleted. */
+export const isWithheld = ({ state, error }: UploadState, isLost: boolean): boolean =>
+  state === 'waiting' && (isLost || LASTING_CODES.includes(error?.code));
+
+/** The delete of an upload has no contents to hand back, so it does not count in a lost space. */
+export function countUploads(uploads: readonly UploadState[], isLost: boolean): { unsent: number; withheld: number } {
+  const open = uploads.filter(({ state }) => state === 'waiting' || (state === 'deleted' && !isLost));
+  const withheld = open.filter((upload) => isWithheld(upload, isLost)).length;
+  return { unsent: open.length - withheld, withheld };
+}
