@@ -18,7 +18,8 @@ export function createLogger(level: LogLevel, isTerminal = process.stderr.isTTY 
   // Writes are synchronous, so the last lines before an exit or a crash are not lost.
   const write = isTerminal ? writePretty : writerOfLines();
   const timestamp = pino.stdTimeFunctions.isoTime;
-  return pino({ level, base: null, errorKey: 'error', timestamp, formatters: { level: nameLevel } }, { write });
+  const [formatters, serializers] = [{ level: nameLevel }, { cause: pino.stdSerializers.err }];
+  return pino({ level, base: null, errorKey: 'error', timestamp, formatters, serializers }, { write });
 }
 
 function writerOfLines(): (line: string) => void {

@@ -68,6 +68,9 @@ test('a member asks the authorize of a module, again after spaces reauthorize', 
   writeFileSync(role, '');
   expect(await run(['spaces', 'reauthorize', '--user', 'ann', '--url', node.url], { env })).toMatchObject({ code: 0 });
   expect((await asAnn('spaces', 'usage', 'team')).err).toContain('gives the user no right');
+  writeFileSync(role, 'writ');
+  expect((await asAnn('spaces', 'usage', 'other')).err).toContain("see the member's log");
+  expect((await node.stop()).err).toMatch(/"cause":"TypeError: authorize must return .* at /);
 });
 
 test('the error says what to install, to export or to fix', { timeout: 60_000 }, async () => {

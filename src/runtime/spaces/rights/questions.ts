@@ -71,7 +71,8 @@ export class Questions {
       const fail = (why: string, cause?: unknown): void => {
         if (!end()) return;
         const error = authorizeFailed(space, why);
-        this.#log({ user, space, cause }, why);
+        // A JSON logger writes an `Error` as `{}`.
+        this.#log({ user, space, cause: cause instanceof Error ? (cause.stack ?? cause.message) : cause }, why);
         controller.abort(error);
         reject(error);
       };
