@@ -2,7 +2,7 @@
 import { once } from 'node:events';
 import { type IncomingMessage, request } from 'node:http';
 import { json } from 'node:stream/consumers';
-import { expect, test } from 'vitest';
+import { expect, test, vi } from 'vitest';
 import { Client } from '../../src/api/client/index.ts';
 import { withheldWrites } from '../../src/app/accounts/index.ts';
 import { presence } from '../../src/app/documents/presence.ts';
@@ -17,6 +17,7 @@ import {
   type Space,
   type Store,
 } from '../../src/index.ts';
+import { SharedNetwork } from '../../src/runtime/spaces/leaves/shared-network.ts';
 import { eventually } from '../support/eventually.ts';
 import { startProxy } from '../support/proxy.ts';
 import { allSettled, type ClusterOptions, holdersOf, openCluster, openMember } from '../support/spaces.ts';
@@ -151,6 +152,27 @@ test('a leaf writes offline before it knows its rights, gets the refused work ba
   const offline = await openLeaf(null, options);
   expect([...offline.keys()]).toEqual(['ann/draft', 'plan']);
   expect(codeThrown(() => offline.register('plan').set('again'))).toBe('NotPermitted');
+});
+
+test.each(['authorize', 'token'])('a closed space with rights from %s is removed when it is deleted', async (from) => {
+  const { authorize } = appWith({ 'ann team': 'write' });
+  const { holders, others } = holdersOf(await cluster(2, from === 'token' ? {} : { authorize }), 'team');
+  const token = tokenOf(from === 'token' ? { spaces: [{ name: 'team', mode: 'write' }] } : {});
+  const device = await openLeaf(others[0] as Store, { token });
+  const lost: string[] = [];
+  device.on('spaceLost', ({ reason }) => void lost.push(reason));
+  const asking = vi.spyOn(SharedNetwork.prototype, 'lostSpaces');
+  later(() => asking.mockRestore());
+  const team = await device.space('team');
+  await team.register('plan').set(1);
+  await team.close();
+  await device.device.saved();
+  // Otherwise the device's own question would find the deletion.
+  await until(() => asking.mock.calls.some(([names]) => names.includes('team')));
+  await Promise.all(asking.mock.results.map(({ value }) => value));
+  await holders[0]?.spaces.delete('team');
+  await until(() => lost.length > 0);
+  expect(lost).toEqual(['SpaceDeleted']);
 });
 
 test('a device keeps its data while the app fails, hangs, answers nonsense or is missing', async () => {

@@ -13,7 +13,7 @@ import { decodeUtf8, encodeUtf8, Reader, refuseUnless, Writer } from '../../../c
 
 export const LOST_QUERY = 'lost=1';
 export const DOUBT_QUERY = 'lost=when';
-/** The code with which a member closes that channel after a `reauthorize`. */
+/** The code with which a member closes that channel after a `reauthorize` or a deletion. */
 export const ASK_AGAIN = 'PrefixesChanged';
 
 /** The most names in one question. The longest ones then fill 52 kB. */

@@ -166,7 +166,9 @@ export class MemberSpaces<Handle = unknown> implements SpacesOperator {
     this.#node.guard?.();
     const start = (machine: Spaces, at: Now, done: Done<readonly string[]>): void =>
       machine.delete(name, at.monoMs + timeoutMs, at, done);
-    return { acknowledged: await this.running.ask(driver, start, signal) };
+    const acknowledged = await this.running.ask(driver, start, signal);
+    void this.rights.announceDeletion(name);
+    return { acknowledged };
   }
 
   async reauthorize(options: ReauthorizeOptions & SpacesWait = {}): Promise<Replication> {

@@ -1,6 +1,7 @@
 /**
  * Tells every member to ask `authorize` again. A call writes a system record that names the user, the space or both. It
- * replicates like a revocation, so it also reaches a member that is partitioned now.
+ * replicates like a revocation, so it also reaches a member that is partitioned now. The deletion of a space
+ * writes one too, because only its holders learn of it otherwise.
  *
  * A record outlives every answer that was cached before it, and then expires. There is one per user and space.
  */

@@ -77,6 +77,8 @@ interface Answer {
 export class SpaceRights {
   /** Called when a `reauthorize` drops an answer that gave the user a right. A device may have that space closed. */
   onDoubt: (user: string) => void = () => {};
+  /** Called with the spaces that were deleted, or that a `reauthorize` names for all users. Tokens may list them. */
+  onSpacesDoubt: (spaces: readonly string[]) => void = () => {};
   readonly #marker: AppMarker;
   readonly #questions: Questions | undefined;
   readonly #calls: Reauthorizations;
@@ -84,6 +86,7 @@ export class SpaceRights {
   readonly #byUser = new Map<string, Map<string, Answer>>();
   /** The answers that may be dropped, least recently used first. */
   readonly #idle = new Set<Answer>();
+  #isStarted = false;
 
   constructor(node: Node, logger: Logger, { authorize, cacheMs = 300_000, timeoutMs = 10_000 }: RightsSettings = {}) {
     this.#questions = authorize && new Questions(authorize, timeoutMs, logger);
@@ -94,6 +97,7 @@ export class SpaceRights {
 
   /** Call once spaces are enabled. */
   start(): void {
+    this.#isStarted = true;
     if (this.#questions !== undefined) this.#marker.keep();
   }
 
@@ -138,11 +142,23 @@ export class SpaceRights {
     return { write: this.#calls.write(call), applied };
   }
 
+  /** Makes all members tell the devices that may hold the space. If that fails, they learn it from their next question. */
+  async announceDeletion(space: string): Promise<void> {
+    try {
+      await this.#calls.write({ space });
+    } catch {
+      // The space is deleted all the same.
+    }
+  }
+
   /** Call when a batch of the default space has closed. */
   pathsChanged(paths: readonly Path[] | null): void {
-    if (this.#questions === undefined) return;
+    if (!this.#isStarted && this.#questions === undefined) return;
+    const calls = this.#calls.changed(paths);
+    const spaces = calls.flatMap(({ user, space }) => (user === undefined ? (space ?? []) : []));
+    if (spaces.length > 0) this.onSpacesDoubt(spaces);
     const users = new Set<string>();
-    for (const answer of this.#calls.changed(paths).flatMap((call) => this.#namedBy(call))) {
+    for (const answer of calls.flatMap((call) => this.#namedBy(call))) {
       if (answer.access?.read.length !== 0) users.add(answer.user);
       this.#outdate(answer);
     }
