@@ -103,6 +103,7 @@ describe('storing and reading', () => {
     for (const options of [{ name: 'n'.repeat(256) }, { type: 5 }, { name: '\ud800' }, { progress: () => {} }])
       await expect(files.put('a', part, options as never)).rejects.toMatchObject({ code: 'InvalidOption' });
     expect([[...member.keys()], fileRecordsIn(member)]).toEqual([[], []]);
+    expect((await files.put('😀'.repeat(150), new Blob(['a']))).name).toBe('😀'.repeat(127));
     await member.close();
     await expect(files.get('a')).rejects.toMatchObject({ code: 'StorageClosed' });
   });

@@ -29,7 +29,7 @@ interface QuorumOptions extends CallOptions {
 }
 
 export interface FilePutOptions extends TransferOptions, QuorumOptions {
-  /** Default: the name of the `File`, else the part of the key after its last slash. */
+  /** Default: the name of the `File`, else the part of the key after its last slash, cut to 255 characters. */
   readonly name?: string | undefined;
   /** The media type. Default: that of the `Blob`, else ''. */
   readonly type?: string | undefined;

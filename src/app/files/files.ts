@@ -16,6 +16,7 @@ import { live } from '../live/values.ts';
 import { WeakCache } from '../live/weak-cache.ts';
 import { check, checkFunction, checkNames, checkSignal } from '../../platform/system/checks.ts';
 import {
+  defaultNameOf,
   descriptionIn,
   FILE_BYTES_MAX,
   type FileDescription,
@@ -56,7 +57,7 @@ export interface TransferOptions {
 }
 
 export interface PutOptions extends TransferOptions {
-  /** Default: the name of the `File`, else the part of the key after its last slash. */
+  /** Default: the name of the `File`, else the part of the key after its last slash, cut to 255 characters. */
   readonly name?: string | undefined;
   /** The media type. Default: that of the `Blob`, else ''. */
   readonly type?: string | undefined;
@@ -144,7 +145,7 @@ export class Files {
     if (w !== undefined) requiredCount(w, null, 'w');
     const blob = blobOf(contents);
     const storedMs = this.#nextMs(key);
-    const name = givenName ?? (blob as Partial<File>).name ?? key.slice(key.lastIndexOf('/') + 1);
+    const name = givenName ?? (blob as Partial<File>).name ?? defaultNameOf(key);
     const type = givenType ?? blob.type;
     for (const [option, label] of Object.entries({ name, type }))
       check(option, label, isLabel(label) && !/\p{Cs}/u.test(label), `text of at most ${LABEL_CHARS_MAX} characters`);

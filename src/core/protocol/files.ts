@@ -121,6 +121,13 @@ const isUpTo = (max: number, value: unknown): boolean =>
 export const isLabel = (value: unknown): value is string =>
   typeof value === 'string' && value.length <= LABEL_CHARS_MAX;
 
+/** The part of the key after its last slash, shortened to fit. */
+export const defaultNameOf = (key: string): string =>
+  key
+    .slice(key.lastIndexOf('/') + 1)
+    .slice(0, LABEL_CHARS_MAX)
+    .replace(/[\ud800-\udbff]$/, '');
+
 /** Returns the description in `value` without any other fields, or undefined if it is not one. */
 export function descriptionIn(value: unknown): FileDescription | undefined {
   const { file, name, type, size, hash, storedMs } = (value ?? {}) as FileDescription;

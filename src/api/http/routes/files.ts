@@ -1,6 +1,12 @@
 /** The routes of files: upload, download, list and delete. */
 import { HearsayError } from '../../../../crdts/error.ts';
-import { descriptionIn, FILE_BYTES_MAX, fileTooLarge, LABEL_CHARS_MAX } from '../../../core/protocol/files.ts';
+import {
+  defaultNameOf,
+  descriptionIn,
+  FILE_BYTES_MAX,
+  fileTooLarge,
+  LABEL_CHARS_MAX,
+} from '../../../core/protocol/files.ts';
 import { ANY_BYTES, fileAnswer } from '../data/file-answer.ts';
 import { limitOf, PAGE_PARAMETERS } from '../data/listing.ts';
 import { refuseOnLeaf, storedFilesOf, transferOf } from '../data/transfer.ts';
@@ -127,7 +133,7 @@ async function putFile(call: Call): Promise<Answer> {
   const sentType = headers['content-type']?.toString() ?? '';
   if (/^multipart\/form-data/i.test(sentType) && !query.has('type'))
     throw invalidRequest('Send the file itself as the body, not a form.');
-  const name = query.text('name') ?? key.slice(key.lastIndexOf('/') + 1);
+  const name = query.text('name') ?? defaultNameOf(key);
   const type = query.text('type') ?? ([FORM, ANY_BYTES].includes(sentType) ? '' : sentType);
   if (Math.max(name.length, type.length) > LABEL_CHARS_MAX)
     throw invalidRequest(`The name and the type of a file may have at most ${LABEL_CHARS_MAX} characters each.`);
