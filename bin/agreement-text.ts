@@ -25,8 +25,16 @@ export function agreementFacts({ agreement, members, state: nodeState }: Status)
   ];
 }
 
-export function tableText({ keyCount, leaseCount, queueCount, jobCounts }: AgreementReport): string {
+export function tableText({ keyCount, leaseCount, queues, queueCount, jobCounts }: AgreementReport): string {
   const jobs = Object.entries(jobCounts).flatMap(([each, count]) => (count === 0 ? [] : [`${count} ${each}`]));
-  const queues = counted(queueCount, 'queue') + (jobs.length === 0 ? '' : ` (${jobs.join(', ')})`);
-  return `${counted(keyCount, 'key')}, ${counted(leaseCount, 'held lease')}, ${queues}`;
+  const listedCount = queues.reduce(
+    (sum, { delayed, ready, claimed, dead }) => sum + delayed + ready + claimed + dead,
+    0,
+  );
+  // `jobCounts` covers all spaces, but `queues` only the default one.
+  const isInSpaces = queues.length === queueCount && Object.values(jobCounts).reduce((a, b) => a + b) > listedCount;
+  const inSpaces = queueCount === 0 ? 'queues in spaces' : `${counted(queueCount, 'queue')} and more in spaces`;
+  const queueText =
+    (isInSpaces ? inSpaces : counted(queueCount, 'queue')) + (jobs.length === 0 ? '' : ` (${jobs.join(', ')})`);
+  return `${counted(keyCount, 'key')}, ${counted(leaseCount, 'held lease')}, ${queueText}`;
 }

@@ -72,7 +72,8 @@ export const HINTS: Readonly<Record<string, string>> = {
     'A token is valid only for its own cluster. Run "hearsay token create" on the machine of one of its nodes.',
   TokenExpired: 'Run "hearsay token create" on the machine of a node to get a new token.',
   TokenRevoked: 'Run "hearsay token create" on the machine of a node to get a new token.',
-  NotPermitted: 'Use a token with the required mode and prefix. See: hearsay token create --help',
+  NotPermitted:
+    "Get the required mode and prefix. Rights come from the token or, in a space, from the app's authorize function.",
   NotRemoved: 'Start the node without --rejoin.',
   DependencyMissing: 'Install the package next to hearsay.',
   QuorumNotReached:

@@ -23,14 +23,17 @@ export async function replaceFile(file: string, write: (part: string) => Promise
   }
 }
 
-/** Returns the path to replace, following symbolic links. Throws if it is a directory, a device or a pipe. */
-export async function targetOf(file: string): Promise<string> {
+/**
+ * Returns the path to replace, following symbolic links. Throws if it is a directory, a device or a pipe. `toPrint` tells
+ * the user how the command writes to standard output.
+ */
+export async function targetOf(file: string, toPrint: string): Promise<string> {
   const target = await realpath(file).catch(() => file);
   const found = await stat(target).catch(() => null);
   if (found === null || found.isFile()) return target;
   const what = found.isDirectory() ? 'a directory' : 'a device or a pipe';
   throw new Failure(EXIT.failed, 'OutputFailed', `Cannot write ${file}: it is ${what}.`, {
-    hint: 'Pass a regular file. To write to standard output, use "hearsay backup -", or "hearsay export" without --out.',
+    hint: `Pass a regular file. To write to standard output, ${toPrint}.`,
   });
 }
 

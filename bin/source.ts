@@ -83,6 +83,19 @@ export async function noteLeafSpaces({ client }: Source, { dir, space }: SourceO
   );
 }
 
+export const NO_KEYS = 'The space has no keys. Check its name.';
+
+export async function hasKeys(data: RemoteSpace): Promise<boolean> {
+  const { json } = await data.request<{ items: unknown[] }>('GET', '/v1/keys', { query: { limit: 1 } });
+  return json.items.length > 0;
+}
+
+/** A mistyped name is a valid name of an empty space. */
+export async function warnOfEmptySpace({ data }: Source, { space }: SourceOptions): Promise<void> {
+  // The caller's rights may not allow the request.
+  if (space && !(await hasKeys(data).catch(() => true))) note(NO_KEYS);
+}
+
 export const dataOf = (client: Client, space: string | undefined): RemoteSpace =>
   space ? client.space(space) : client;
 

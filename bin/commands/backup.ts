@@ -12,7 +12,7 @@ import { bytesText, exactCountText } from '../format.ts';
 import { note, printJson } from '../output.ts';
 import { Progress } from '../progress.ts';
 import { replaceFile, targetOf } from '../output-file.ts';
-import { noteLeafSpaces, sourceOf, type NodeOptions } from '../source.ts';
+import { noteLeafSpaces, sourceOf, type NodeOptions, warnOfEmptySpace } from '../source.ts';
 
 export interface BackupOptions extends NodeOptions {
   readonly dir?: string;
@@ -23,7 +23,7 @@ export interface BackupOptions extends NodeOptions {
 export async function backup(file: string, { json, since, cluster, ...options }: BackupOptions): Promise<void> {
   if (cluster && options.space)
     throw usageFailure('--cluster cannot be used with a space.', 'Omit --space, and unset HEARSAY_SPACE.');
-  const target = file === '-' ? file : await targetOf(file);
+  const target = file === '-' ? file : await targetOf(file, 'use "hearsay backup -"');
   const body = since === undefined ? {} : { since: await backupSince(since) };
   if (since !== undefined && (await realpath(since)) === target)
     throw new Failure(EXIT.usage, 'Usage', `Cannot overwrite ${file}: it is the base of this incremental backup.`, {
@@ -31,6 +31,7 @@ export async function backup(file: string, { json, since, cluster, ...options }:
     });
   await using source = await sourceOf(options);
   await noteLeafSpaces(source, options);
+  await warnOfEmptySpace(source, options);
   if (!cluster && !options.space && !json) await reportMissingSlots(source.client);
   const chunks = await source.data.backup({ ...body, cluster });
   let bytes = 0;

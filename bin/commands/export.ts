@@ -11,7 +11,7 @@ import { isTerminal, note, printJson } from '../output.ts';
 import { isRecoded } from '../platform.ts';
 import { Progress } from '../progress.ts';
 import { replaceFile, targetOf } from '../output-file.ts';
-import { noteLeafSpaces, sourceOf, type NodeOptions } from '../source.ts';
+import { noteLeafSpaces, sourceOf, type NodeOptions, warnOfEmptySpace } from '../source.ts';
 import { counted } from '../spaces-text.ts';
 import { textLines } from '../text.ts';
 import { warnOfWildcards } from '../wildcards.ts';
@@ -27,9 +27,10 @@ export async function exportValues(
   prefix: string,
   { out, json, format, files, ...options }: ExportOptions,
 ): Promise<void> {
-  const target = out === undefined ? out : await targetOf(out);
+  const target = out === undefined ? out : await targetOf(out, 'use "hearsay export" without --out');
   await using source = await sourceOf(options);
   await noteLeafSpaces(source, options);
+  await warnOfEmptySpace(source, options);
   const chunks = await source.data.export(prefix, { files: files !== false && format !== 'csv' });
   if (format === 'csv') return await exportCsv(chunks, prefix, target, { out, json });
   // The name cannot choose the format: CSV leaves data out, and existing scripts expect JSON Lines under any name.

@@ -84,7 +84,7 @@ export async function get(key: string, { json, out, range, ...options }: GetFile
   // The contents may have control characters.
   if (out === undefined && isTerminal)
     throw usageFailure('A file is not printed to a terminal.', 'Pass --out FILE, or --out - to print it anyway.');
-  const target = isPrinted ? undefined : await targetOf(out);
+  const target = isPrinted ? undefined : await targetOf(out, 'use --out -');
   await using source = await sourceOf(options);
   using progress = new Progress('download', '', { textOf: bytesText });
   let received = 0;
@@ -93,7 +93,7 @@ export async function get(key: string, { json, out, range, ...options }: GetFile
     if (!isPrinted || !isTerminal) progress.show(bytes, size);
   };
   const download = await source.data.files.stream(key, { ...range, onProgress });
-  if (download === undefined) throw noFile(key);
+  if (download === undefined) throw noFile(key, options);
   const { info, chunks } = download;
   if ((range?.start ?? 0) >= Math.max(1, info.size))
     throw new Failure(EXIT.failed, 'RangeInvalid', `The range is outside the file, which has ${info.size} bytes.`);
@@ -104,8 +104,10 @@ export async function get(key: string, { json, out, range, ...options }: GetFile
   else note(`${out}: ${bytesText(received)}`);
 }
 
-const noFile = (key: string): Failure =>
-  new Failure(EXIT.failed, 'NotFound', `The key ${jsonText(key)} holds no file.`, { hint: 'See: hearsay files ls' });
+const noFile = (key: string, { space }: NodeOptions): Failure =>
+  new Failure(EXIT.failed, 'NotFound', `The key ${jsonText(key)} holds no file.`, {
+    hint: `See: hearsay files ls${space ? ` --space ${shellQuote(space)}` : ''}`,
+  });
 
 export interface ListFilesOptions extends NodeOptions {
   readonly after?: string;
@@ -153,6 +155,6 @@ const cellsOf = ({ key, size, storedMs, type, name }: RemoteFile): string[] => [
 export async function remove(key: string, { json, w, timeout, ...options }: QuorumOptions): Promise<void> {
   await using source = await sourceOf(options);
   const isDeleted = await source.data.files.delete(key, { w, timeoutMs: timeout });
-  if (!isDeleted) throw noFile(key);
+  if (!isDeleted) throw noFile(key, options);
   if (json) await printJson({ key, isDeleted });
 }

@@ -69,5 +69,6 @@ async function report(result: MoveResult, { prefix, to, keepPrefix }: MoveOption
   if (isStillWritten) note(`Writes are still arriving under ${jsonText(prefix)}. Switch their writers to the space.`);
   note(
     'Later writes under the prefix, such as those of offline devices, stay in the default space. Repeat this command to move them.',
+    'Later deletes are not moved, and write rules may refuse a later edit to a moved row.',
   );
 }

@@ -28,10 +28,10 @@ export async function restoreFiles(
   progress.end();
   if (json) return await printJson({ dir, ...restored });
   const { of, node, createdMs, dots } = restored;
+  // A backup of one space names no node.
+  const name = oneLine(of.name) || 'the backup';
   const who =
-    keepId === true
-      ? `restored ${oneLine(of.name)} with its original id`
-      : `restored ${oneLine(of.name)} as new node ${node.slice(0, 8)}`;
+    keepId === true ? `restored ${name} with its original id` : `restored ${name} as new node ${node.slice(0, 8)}`;
   await print(`${dir}: ${who}, as of ${new Date(createdMs).toISOString()}, ${exactCountText(dots)} events`);
   const { start } = ownCommand();
   note(

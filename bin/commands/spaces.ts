@@ -6,7 +6,7 @@ import { jsonText } from '../controls.ts';
 import { EXIT, Failure } from '../failure.ts';
 import { bytesText, namerOf, shellQuote } from '../format.ts';
 import { isTerminal, note, print, printJson, table, visible } from '../output.ts';
-import { type NodeOptions, sourceOf } from '../source.ts';
+import { hasKeys, NO_KEYS, type NodeOptions, sourceOf } from '../source.ts';
 import { copiesText, counted } from '../spaces-text.ts';
 import { warnOfWildcards } from '../wildcards.ts';
 import { statusWithSpaces } from './placement.ts';
@@ -107,6 +107,7 @@ export async function where(name: string, { json, ...options }: NodeOptions): Pr
 export async function usage(name: string, { json, ...options }: NodeOptions): Promise<void> {
   await using source = await sourceOf(options);
   const answer = await source.client.spaces.usage(name);
+  if (answer.keys === 0) note('The space has no keys that you may read. Check its name.');
   if (json) return await printJson(answer);
   const { keys, bytes, quota } = answer;
   await print(`${counted(keys, 'key')}, ${bytesText(bytes)}`);
@@ -138,8 +139,7 @@ export async function remove(name: string, { json, yes, timeout, ...options }: D
   const client = connect(options);
   if (!yes) {
     // This also fails before the question if spaces are off, or the space is already deleted.
-    const { items } = (await client.space(name).request<{ items: unknown[] }>('GET', '/v1/keys', FIRST_KEY)).json;
-    const empty = items.length === 0 ? ['The space has no keys. Check its name.'] : [];
+    const empty = (await hasKeys(client.space(name))) ? [] : [NO_KEYS];
     if (!json) note(`This deletes the space ${jsonText(name)} on all members and leaves. ${FINAL}`, ...empty);
     await confirm('Deleting a space', 'delete');
   }
@@ -148,5 +148,4 @@ export async function remove(name: string, { json, yes, timeout, ...options }: D
   note(`Deleted the space ${jsonText(name)}. ${FINAL}`);
 }
 
-const FIRST_KEY = { query: { limit: 1 } };
 const FINAL = 'Its name can never be used again.';

@@ -1,6 +1,7 @@
 /** The commands for agreed keys, locks and queues, as processes. Their members run in the test's process. */
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
+import { tableText } from '../../../bin/agreement-text.ts';
 import { generateKey, type Store } from '../../../src/index.ts';
 import { countWaits, intercept, soleVoter } from '../../support/agreed-http.ts';
 import { type Outcome, run, Running } from '../../support/cli-process.ts';
@@ -109,6 +110,7 @@ test('an operator founds agreement, is warned of a missing voter, and recovers',
     expect(out).toMatch(/cem is not connected.*Do not restart another voter/s);
   expect(own.out).toMatch(/^mail +1 +0 +0 +0$/m);
   expect(backup.err).toContain('1 queue (1 ready)');
+  expect(tableText({ ...ann.agreement.status(), queues: [], queueCount: 0 })).toContain(', queues in spaces (1 ready)');
   expect((await run(['restore', file, '--dir', join(dir, 'new')])).err).toContain('but no vote');
 
   await bob.close();

@@ -41,6 +41,10 @@ test('files go up from a file or a pipe, and come down whole or not at all', asy
   expect([refused.code, refused.err]).toEqual([1, expect.stringContaining('hearsay members')]);
   expect((await hearsay('files rm note --space team')).code).toBe(0);
   expect([...space.keys()]).toEqual(['broken', 'photos/a']);
+  expect((await hearsay('files get note --space team')).err).toContain('See: hearsay files ls --space team');
+  expect((await hearsay('files get note --out .')).err).toContain('use --out -');
+  const long = await hearsay(`files put ${'k'.repeat(300)} - --json`, { input: 'a' });
+  expect(JSON.parse(long.out)).toMatchObject({ name: 'k'.repeat(255) });
 });
 
 test('export and import carry files into a space, and say when they cannot', async () => {

@@ -135,6 +135,11 @@ test('a backup of the cluster is restored in parts', async () => {
   await Promise.all([1, 2].map((i) => run(['restore', 'all', '--dir', `p${i}`, '--part', `${i}/2`], { cwd })));
   const { out } = await script(store, ['spaces list --dir p1', 'spaces list --dir p2'], cwd);
   expect(out.trim().split('\n').toSorted()).toEqual(names);
+
+  const linesFor = (name: string) => [`spaces usage ${name}`, `export --space ${name}`, `backup one --space ${name}`];
+  const typo = await script(store, [...linesFor('typo'), ...linesFor('a')], cwd);
+  expect([typo.code, typo.err.match(/has no keys.* Check its name/g)?.length]).toEqual([0, 3]);
+  expect((await run(['restore', 'one', '--dir', 'r'], { cwd })).out).toContain('restored the backup as new node');
 });
 
 test('moves are grouped by member, and each problem names its members', () => {

@@ -131,7 +131,7 @@ const rank = (needs: Needs): number => NEEDS.indexOf(needs);
 /** Throws `NotPermitted` unless the caller's mode is sufficient for the route. */
 export function checkMode({ mode }: Caller, { needs }: Pick<Route, 'needs'>): void {
   if (rank(mode) >= rank(needs)) return;
-  const text = `The token has mode ${mode}, but this request needs mode ${needs}.`;
+  const text = `The caller has mode ${mode}, but this request needs mode ${needs}.`;
   throw new HearsayError('NotPermitted', text, { mode, needs });
 }
 
@@ -151,6 +151,6 @@ export function checkPrefix(caller: Caller, route: Route, part: string, query: Q
 export function checkKey(caller: Caller, key: string, isWrite: boolean, isOfPrefix = false): void {
   const prefixes = isWrite && caller.token !== null ? writableOf(caller.token) : caller.prefixes;
   if (prefixes === null || prefixes.some((prefix) => key.startsWith(prefix))) return;
-  const text = `The token ${isWrite && caller.token?.user !== undefined ? 'may write only' : 'only covers'} keys that begin with ${prefixes.map((prefix) => JSON.stringify(prefix)).join(', ')}. Use such a ${isOfPrefix ? 'prefix' : 'key'}.`;
+  const text = `The caller may ${isWrite ? 'write' : 'read'} only keys that begin with ${prefixes.map((prefix) => JSON.stringify(prefix)).join(', ')}. Use such a ${isOfPrefix ? 'prefix' : 'key'}.`;
   throw new HearsayError('NotPermitted', text, { prefixes });
 }
