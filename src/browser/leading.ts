@@ -386,7 +386,7 @@ function answersOf({ store, node, host }: LeadingParts): {
     synced: store.synced.bind(store),
     ready: store.ready.bind(store),
     hold: store.hold.bind(store),
-    forget: (key: string) => host.context?.notes.forget(key),
+    forget: (key: string, instead?: Uint8Array) => host.context?.notes.forget(key, instead),
     changeRefusals: (removed: readonly string[], added: readonly StoredRefusal[]) =>
       host.context?.notes.changeRefusals(removed, added),
     noteUndos: (notes: readonly UndoNote[]) => host.context?.notes.noteUndos(notes),

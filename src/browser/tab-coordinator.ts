@@ -474,7 +474,7 @@ export class TabCoordinator {
   #notesOfLeader(): LeafNotes {
     const here = (): LeafNotes => (this.#here as Term).host.context.notes;
     return {
-      forget: (key) => this.onLeader(() => here().forget(key), 'forget', {}, key),
+      forget: (...values) => this.onLeader(() => here().forget(...values), 'forget', {}, ...values),
       changeRefusals: (...values) =>
         this.onLeader(() => here().changeRefusals(...values), 'changeRefusals', {}, ...values),
       keepCommitOpen: () => this.#here?.node.keepCommitOpen(),

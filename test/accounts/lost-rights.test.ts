@@ -100,7 +100,9 @@ describe.each(['the leader', 'a follower'])('in %s', (role) => {
     const provider = new HearsayProvider(tab, 'team/doc', doc);
     provider.on('deleted', deleted);
     doc.getText().insert(0, 'secret');
-    await until(() => member.has('team/doc'));
+    await tab.synced();
+    // With an edit that no member has acknowledged, the document would stop instead.
+    await until(() => member.has('team/doc') && tab.status().leaf?.onlyHere === 0);
     await lose();
     proxy.mend();
     await until(() => deleted.mock.calls.length > 0);

@@ -1,100 +1,20 @@
 /** A document after a member has refused one of its edits, with Yjs and Automerge. */
 import 'fake-indexeddb/auto';
-import * as Automerge from '@automerge/automerge';
 import { describe, expect, test } from 'vitest';
 import { WebSocket } from 'ws';
 import * as Y from 'yjs';
 import { refusedActions, withheldWrites } from '../../src/app/accounts/index.ts';
 import { issueToken } from '../../src/platform/auth/issuer.ts';
 import { open as openPage } from '../../src/browser/open.ts';
-import * as automerge from '../../src/app/documents/automerge.ts';
-import * as yjs from '../../src/app/documents/yjs.ts';
 import { generateKey, type OpenOptions, type Store } from '../../src/index.ts';
 import { fakeLocalStorage } from '../support/local-storage.ts';
 import { startDeadEnd } from '../support/valve.ts';
 import { openCluster } from '../support/spaces.ts';
-import { afterEachTidy, codeOf, later, openStore, temporaryDir, until } from '../support/stores.ts';
+import { afterEachTidy, later, openStore, temporaryDir, until } from '../support/stores.ts';
+import { type Editor, LIBRARIES, type } from './editors.ts';
 
 Object.assign(globalThis, { localStorage: fakeLocalStorage(), WebSocket });
 afterEachTidy();
-
-interface Editor {
-  readonly text: string;
-  /** Its events, in order. */
-  readonly told: unknown[];
-  /** Whether it has changes that wait for missing ones. */
-  readonly isStuck: boolean;
-  /** Resolves with 'ok' or the code with which `saved` rejects. */
-  splice(at: number, deleteCount: number, text: string): Promise<unknown>;
-  /** Applies the refused edits again. */
-  retry(): Promise<void>;
-  close(): void;
-}
-
-type Note = { text: string };
-
-const outcomeOf = (work: Promise<void>): Promise<unknown> => work.then(() => 'ok', codeOf);
-
-const LIBRARIES = {
-  yjs: {
-    refusedText: (store: Store) => yjs.refusedDocument(store, 'note')?.getText().toJSON(),
-    open(store: Store, doc = new Y.Doc()): Editor {
-      const told: unknown[] = [];
-      const provider = new yjs.HearsayProvider(store, 'note', doc);
-      provider.on('refused', ({ reason }) => told.push(reason)).on('error', (error) => told.push(codeOf(error)));
-      provider.on('deleted', () => told.push('deleted'));
-      return {
-        told,
-        get text() {
-          return doc.getText().toJSON();
-        },
-        get isStuck() {
-          return doc.store.pendingStructs !== null || doc.store.pendingDs !== null;
-        },
-        splice(at, deleteCount, text) {
-          doc.getText().delete(at, deleteCount);
-          doc.getText().insert(at, text);
-          return outcomeOf(provider.saved());
-        },
-        retry() {
-          Y.applyUpdate(doc, Y.encodeStateAsUpdate(yjs.refusedDocument(store, 'note') as Y.Doc));
-          return provider.saved();
-        },
-        close: () => provider.destroy(),
-      };
-    },
-  },
-  automerge: {
-    refusedText: (store: Store) => automerge.refusedDocument<Note>(store, 'note')?.text,
-    open(store: Store): Editor {
-      const told: unknown[] = [];
-      const note = automerge.document<Note>(store, 'note');
-      note.on('refused', ({ reason }) => told.push(reason)).on('error', (error) => told.push(codeOf(error)));
-      note.on('deleted', () => told.push('deleted'));
-      return {
-        told,
-        get text() {
-          return note.value.text ?? '';
-        },
-        get isStuck() {
-          return Automerge.getMissingDeps(note.value, []).length > 0;
-        },
-        splice(at, deleteCount, text) {
-          note.seed({ text: '' });
-          note.change((draft) => Automerge.splice(draft, ['text'], at, deleteCount, text));
-          return outcomeOf(note.saved());
-        },
-        retry() {
-          note.update((doc) => Automerge.merge(doc, automerge.refusedDocument(store, 'note') as Automerge.Doc<Note>));
-          return note.saved();
-        },
-        close: () => note.close(),
-      };
-    },
-  },
-};
-
-const type = (editor: Editor, text: string): Promise<unknown> => editor.splice(editor.text.length, 0, text);
 
 /** A rule that refuses the next edit of a document after `arm`, and no other. */
 function onceRule(): { validate: OpenOptions['validate']; arm: () => void } {

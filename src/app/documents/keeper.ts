@@ -18,6 +18,9 @@
  * holds a refused chunk *stops*: it writes nothing more to the log, and hands later changes back (refused-edits.ts).
  * Members refuse what it wrote before it knew (src/core/replica/rules/document-barriers.ts).
  *
+ * A lost right has the same effect if it withholds a chunk. A change that the store rejects for lack of a right is not
+ * in the log, so the keeper carries on. It keeps a copy among the withheld writes until a later attempt succeeds.
+ *
  * Only local changes and deletes cause writes. Applying a chunk never does, so idle editors cannot keep each other
  * busy.
  */
@@ -34,7 +37,15 @@ import type { Refusals } from '../../api/store/space/refusals.ts';
 import type { Watch } from '../../api/store/space/watch.ts';
 import { bytesOf, CHUNKS_MAX, chunksToMerge, isWasteful } from './compaction.ts';
 import type { DocumentRefusal, DocumentStore, Library } from './library.ts';
-import { Draft, isOfDocument, refusalsAt } from './refused-edits.ts';
+import {
+  Draft,
+  isOfDocument,
+  mayRead,
+  onceCommitted,
+  refusalsAt,
+  WithheldDraft,
+  withheldDots,
+} from './refused-edits.ts';
 import { checkStore } from './check-store.ts';
 
 /** A keeper that only reads prunes its names of replaced chunks at this number. */
@@ -56,11 +67,17 @@ const REFUSAL_REPORT_DELAY_MS = 3_000;
 /** Longer: more editors begin with a rewrite. Shorter: a delete at a full quota is more often refused once before it works. */
 const RECENT_REFUSAL_MS = 3_600_000;
 
+const NO_RIGHT_CODES: readonly unknown[] = ['NotPermitted', 'OutsideInterests', 'SpaceDeleted'];
+const RIGHT_LOST = 'The right to edit the document was lost.';
+
 /** The name of a part is its actor, which has 8 characters, and its number. */
 const dotOf = (name: string): [Actor, number] => [name.slice(0, 8) as Actor, Number(name.slice(8))];
 
 /** Not by its class: in a page the store may come from another bundle, with classes of its own. */
 const codeOf = (error: unknown): unknown => (error as { code?: unknown }).code;
+
+/** Stores a draft. */
+type Keep = () => Promise<void>;
 
 export class Keeper {
   readonly #store: DocumentStore;
@@ -109,8 +126,16 @@ export class Keeper {
   readonly #held = new Clock();
   /** The refused dots that `#held` was last compared with. */
   #compared: Clock | undefined;
-  #stopped: { readonly refusal: DocumentRefusal; readonly error: Error; readonly draft: Draft } | undefined;
+  #stopped: { readonly refusal: DocumentRefusal; readonly error: Error; readonly keep: Keep } | undefined;
   #isDraftDue = false;
+
+  readonly #withheldDraft: WithheldDraft;
+  /** On a leaf: the local changes since all of them were last durable, and whether `#withheldDraft` lacks any. */
+  #unsaved: Uint8Array[] = [];
+  #hasUndrafted = false;
+  #lastWithheld: string | undefined;
+  /** A write was withheld, and the document has not been compared with its log since. */
+  #isInDoubt = false;
 
   /**
    * The library has the stored document once this returns, unless `isPaused`. `failed` is called when a change cannot be written or read, and with
@@ -131,6 +156,8 @@ export class Keeper {
     this.#failed = failed;
     this.#log = new DocumentLog(store.key(key), kind);
     this.#refusals = refusalsAt(store);
+    this.#lastWithheld = this.#refusals.lastWithheld;
+    this.#withheldDraft = new WithheldDraft(store, key, kind);
     if (!isPaused) this.resume();
     this.#stopListening = this.#refusals.subscribe(() => this.#checkRefusals());
     store.on('closing', this.#onClosing);
@@ -332,6 +359,7 @@ export class Keeper {
     clearTimeout(this.#comparison);
     this.#comparison = undefined;
     this.#flushIfDue();
+    if (this.#isInDoubt) this.#checkWithheld();
     // A refused change is not in the log, so the comparison would show a delete.
     if (!this.#isDetached || this.#unwritten.length > 0 || this.refusal !== null) return;
     const beginMs = performance.now();
@@ -342,6 +370,8 @@ export class Keeper {
       if (rest === 'all' && this.#checkRoots()) this.#attach();
       // Chunks that are still to be applied make the two differ as well. Applying them starts another comparison.
       else if (all.some(({ parts }) => parts.some(({ name }) => !this.#read.has(name)))) this.#compareLater();
+      // The app has dismissed the withheld chunks before this keeper saw them.
+      else if (this.#isInDoubt) this.#stopWithheld();
       else if (rest === 'less') this.#reportDelete();
       else if (rest === 'broken') {
         this.#unwritten.push(this.#library.whole());
@@ -353,6 +383,7 @@ export class Keeper {
 
   #attach(): void {
     this.#isDetached = false;
+    this.#isInDoubt = false;
     this.#isDeleteReported = false;
   }
 
@@ -366,9 +397,13 @@ export class Keeper {
 
   // ---------------------------------------------------------------- refusals
 
-  /** Stops if the document holds a chunk that a member has refused. */
+  /** Stops if the document holds a chunk that a member has refused, or that was withheld. */
   #checkRefusals(): void {
-    const { dots } = this.#refusals;
+    const { dots, lastWithheld = this.#lastWithheld } = this.#refusals;
+    if (lastWithheld !== this.#lastWithheld) {
+      this.#lastWithheld = lastWithheld;
+      this.#doubt();
+    }
     if (this.#stopped !== undefined || dots === this.#compared) return;
     this.#compared = dots;
     if (dots.intersect(this.#held).isEmpty) return;
@@ -376,11 +411,47 @@ export class Keeper {
     const records = this.#refusals.list.filter((each) => isOfDocument(each, this.#key));
     // The app may have dismissed the item already.
     const reason = (records.find(isHeld) ?? records.at(-1))?.reason ?? 'A member refused an edit.';
+    const draft = new Draft(this.#refusals, this.#key, this.#log.kind, reason);
+    this.#stop(reason, () => draft.keep(this.#library.whole()));
+  }
+
+  /** The list of withheld writes may be dismissed already. So until a comparison, no write relies on what the log has. */
+  #doubt(): void {
+    if (!this.#hasContent) return;
+    this.#isDetached = this.#isInDoubt = true;
+    this.#compareLater();
+    // Only the commit records which writes of a lost prefix were unsent.
+    onceCommitted(this.#store, () => this.#checkWithheld());
+  }
+
+  #checkWithheld(): void {
+    if (this.#isClosed) return;
+    this.#guarded(() => {
+      const dots = withheldDots(this.#store, this.#key, this.#log.kind);
+      if (dots.some(({ actor, n }) => this.#held.has(actor, n))) this.#stopWithheld();
+    });
+  }
+
+  /** The device must not keep the text of others once the user may not read it. */
+  #stopWithheld(): void {
+    if (this.#stopped !== undefined) return;
+    this.#stop(RIGHT_LOST, async () =>
+      this.#withheldDraft.keep(mayRead(this.#store, this.#key) ? this.#library.whole() : this.#mergeUnsaved()),
+    );
+  }
+
+  #mergeUnsaved(): Uint8Array {
+    const merged = this.#library.merge(this.#unsaved);
+    this.#unsaved = [merged];
+    return merged;
+  }
+
+  #stop(reason: string, keep: Keep): void {
     const key = this.#key;
     const text = `An edit of document ${JSON.stringify(key)} was refused: ${reason} Open the document again to continue.`;
     const error = new HearsayError('WriteRefused', text, { key, reason });
     const refusal = Object.freeze({ reason });
-    this.#stopped = { refusal, error, draft: new Draft(this.#refusals, key, this.#log.kind, reason) };
+    this.#stopped = { refusal, error, keep };
     const report = (): void => {
       if (this.#isClosed) return;
       this.#library.refused?.(refusal);
@@ -391,16 +462,16 @@ export class Keeper {
       .then(report, report);
   }
 
-  /** Keeps the document among the refused writes. Unless `isUrgent`, it first waits for the previous draft to be durable. */
-  #handBack(draft: Draft, isUrgent: boolean): void {
+  /** Keeps the document among the refused or withheld writes. Unless `isUrgent`, it first waits for the previous draft to be durable. */
+  #handBack(keep: Keep, isUrgent: boolean): void {
     this.#isDraftDue ||= this.#unwritten.splice(0).length > 0;
     if (!this.#isDraftDue || (this.#writingCount > 0 && !isUrgent)) return;
     this.#isDraftDue = false;
     this.#writingCount++;
-    const done = draft.keep(this.#library.whole()).then(
+    const done = keep().then(
       () => {
         this.#writingCount--;
-        this.#handBack(draft, false);
+        this.#handBack(keep, false);
       },
       (error: Error) => {
         this.#writingCount--;
@@ -427,9 +498,14 @@ export class Keeper {
   /** Writes the local changes now, and those that were refused before. Never throws: refusals go to `failed`. `isUrgent`: see `#handBack`. */
   flush(isUrgent = true): void {
     this.#isFlushDue = false;
-    if (!this.#isClosed) this.#unwritten.push(...this.#library.takeChanges());
+    const changes = this.#isClosed ? [] : this.#library.takeChanges();
+    this.#unwritten.push(...changes);
+    if (this.#refusals.isOfLeaf && changes.length > 0) {
+      this.#unsaved.push(...changes);
+      this.#hasUndrafted = true;
+    }
     this.#checkRefusals();
-    if (this.#stopped !== undefined) return this.#handBack(this.#stopped.draft, isUrgent);
+    if (this.#stopped !== undefined) return this.#handBack(this.#stopped.keep, isUrgent);
     if (this.#unwritten.length === 0) return;
     if (this.#refusals.isOfLeaf) this.#log.refusalTime = this.#refusals.time;
     this.#unwritten.unshift(...this.#borrowed.splice(0));
@@ -505,6 +581,10 @@ export class Keeper {
       this.#writingCount--;
       if (!isNamed) noteNames();
       this.#quorumError = quorumError;
+      if (this.#writingCount > 0 || this.#unwritten.length > 0 || this.#stopped !== undefined) return;
+      this.#unsaved = [];
+      this.#hasUndrafted = false;
+      this.#waitFor(this.#withheldDraft.remove());
     };
     const wasDetached = this.#isDetached;
     const done = write.then(
@@ -522,8 +602,21 @@ export class Keeper {
 
   #refused(error: Error): void {
     this.#failure = { error };
+    if (this.#hasUndrafted && NO_RIGHT_CODES.includes(codeOf(error))) {
+      this.#hasUndrafted = false;
+      this.#waitFor(this.#withheldDraft.keep(this.#mergeUnsaved()));
+    }
     if (codeOf(error) === 'Overloaded') setTimeout(() => this.flush(), OVERLOADED_MS);
     else this.#failed(error);
+  }
+
+  /** Makes `saved` wait for a change of the withheld draft. */
+  #waitFor(change: Promise<void>): void {
+    const done = change.catch((error: Error) => {
+      this.#hasUndrafted = this.#unsaved.length > 0;
+      if (codeOf(error) !== 'StorageClosed') this.#failed(error);
+    });
+    this.#settled = this.#settled.then(() => done);
   }
 
   /** Resolves once all local changes so far are durable and readable. Rejects if the store refuses one; a later call tries again. */

@@ -19,7 +19,7 @@ export interface Library {
   merge(changes: readonly Uint8Array[]): Uint8Array;
   /** The document was deleted. The next local change stores all of it again. */
   deleted(): void;
-  /** A member has refused a change that the document holds. Its changes are no longer written to the log. */
+  /** A change that the document holds was refused or withheld. Its changes are no longer written to the log. */
   refused?(refusal: DocumentRefusal): void;
   /** Compares the document with one that has only these changes. Without it, a document that is deleted and created again raises no `deleted`. */
   compare?(changes: readonly Uint8Array[]): Rest;

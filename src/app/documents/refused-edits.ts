@@ -2,22 +2,38 @@
  * The edits of a document that are handed back to the app. They are among the leaf's refused writes
  * (src/api/store/space/refusals.ts), in two forms: the chunks that members have refused, and the *draft* of an editor that was
  * used after it had stopped saving. A draft is the whole document. Chunks that a lost right has withheld count too.
+ * A draft that is due to a lost right is stored as a withheld write.
  */
+import { Writer } from '../../../crdts/bytes.ts';
 import { kindOfField } from '../../../crdts/chunk-path.ts';
 import { chunksAmong, DocumentLog } from '../../../crdts/document-log.ts';
-import type { Actor } from '../../../crdts/dot.ts';
-import { NO_BYTES } from '../../../crdts/record.ts';
+import type { Actor, Dot } from '../../../crdts/dot.ts';
+import { fieldPrefix, keyPrefix, typed } from '../../../crdts/path.ts';
+import { NO_BYTES, writeRow } from '../../../crdts/record.ts';
+import { dotOfKey, keyOfDot } from '../../../crdts/records.ts';
 import { encodeValue } from '../../../crdts/types/register.ts';
 import { idOf } from '../../core/cluster/notices.ts';
+import { FINAL, WITHHELD } from '../../core/replica/withholding.ts';
+import type { StoreStatus } from '../../api/types/status.ts';
 import type { SpaceContext } from '../../api/store/space/context.ts';
 import { type Refusals, refusalsOf, type StoredRefusal } from '../../api/store/space/refusals.ts';
-import { withheldIn } from '../../api/store/space/withheld-items.ts';
+import { keyOfId, withheldIn, type WithheldWrite } from '../../api/store/space/withheld-items.ts';
 import type { DocumentStore } from './library.ts';
 
 const contextOf = (store: DocumentStore): SpaceContext | undefined =>
   (store as unknown as { host?: { context?: SpaceContext } }).host?.context;
 
 export const refusalsAt = (store: DocumentStore): Refusals => refusalsOf(contextOf(store));
+
+const spaceOf = (store: DocumentStore) => store as unknown as { status(): StoreStatus; flush(): Promise<void> };
+
+/** Calls `then` once the changes so far are in a commit, at once if they are. A store that fails reports that itself. */
+export function onceCommitted(store: DocumentStore, then: () => void): void {
+  if (contextOf(store)?.observed?.isDirty !== true) return then();
+  Promise.resolve()
+    .then(() => spaceOf(store).flush())
+    .then(then, () => {});
+}
 
 const draftSlot = (kind: string): string => `~doc:${kind}:~draft`;
 
@@ -31,24 +47,76 @@ export function withRefusedChanges(store: DocumentStore, key: string, kind: stri
   );
   const isDraft = ({ slot }: StoredRefusal): boolean => slot === draftSlot(kind);
   const payloads = records.filter((each) => !isDraft(each)).map(({ value }) => value);
-  const chunks = chunksAmong([...payloads, ...withheldPayloads(store, key, kind)]);
-  const refused = [...chunks, ...records.filter(isDraft).map(({ value }) => value)];
+  const drafts = records.filter(isDraft).map(({ value }) => value);
+  for (const { fields, value } of withheldOf(store, key, kind)) {
+    if (fields[0] === draftSlot(kind)) drafts.push(value as Uint8Array);
+    else if (value !== undefined) payloads.push(encodeValue(value));
+  }
+  const refused = [...chunksAmong(payloads), ...drafts];
   if (refused.length === 0) return null;
   const stored = [...new DocumentLog(store.key(key), kind).chunks()].sort((a, b) => a.timeMs - b.timeMs);
   return [...stored.map(({ bytes }) => bytes), ...refused];
 }
 
-function* withheldPayloads(store: DocumentStore, document: string, kind: string): Generator<Uint8Array> {
+function withheldOf(store: DocumentStore, document: string, kind: string): WithheldWrite[] {
   const keys = contextOf(store)?.observed?.engine.store;
-  for (const { key, fields, value } of keys === undefined ? [] : withheldIn(keys))
-    if (key === document && kindOfField(fields[0] ?? '') === kind && value !== undefined) yield encodeValue(value);
+  const all = keys === undefined ? [] : [...withheldIn(keys)];
+  return all.filter(({ key, fields }) => key === document && kindOfField(fields[0] ?? '') === kind);
+}
+
+/** Returns the dots of the document's withheld chunks that are not dismissed. */
+export const withheldDots = (store: DocumentStore, key: string, kind: string): Dot[] =>
+  withheldOf(store, key, kind).map(({ id }) => dotOfKey(keyOfId(id).slice(WITHHELD.length)));
+
+/** Whether the token still lets the user read the key. False without a token: only a deleted space then withholds writes. */
+export function mayRead(store: DocumentStore, key: string): boolean {
+  const read = spaceOf(store).status().signIn?.read;
+  return read === null || read?.some((prefix) => key.startsWith(prefix)) === true;
+}
+
+const randomActor = (): Actor => String.fromCharCode(...crypto.getRandomValues(new Uint8Array(8))) as Actor;
+
+/** Keeps the edits that one editor has no right to write among the withheld writes. */
+export class WithheldDraft {
+  readonly #context: SpaceContext;
+  readonly #key: string;
+  readonly #kind: string;
+  readonly #actor = randomActor();
+  #n = 0;
+  #storedKey: string | undefined;
+
+  constructor(store: DocumentStore, key: string, kind: string) {
+    this.#context = contextOf(store) as SpaceContext;
+    this.#key = key;
+    this.#kind = kind;
+  }
+
+  /** Replaces the draft. It gets a new id, so that dismissing what the user has seen leaves it. */
+  async keep(change: Uint8Array): Promise<void> {
+    const [actor, n] = [this.#actor, ++this.#n];
+    const entry = { actor, n, time: 0, kind: 'live', body: encodeValue(change), expires: 0 } as const;
+    const writer = new Writer();
+    writer.byte(FINAL);
+    writer.byteStringBlob(typed(fieldPrefix(typed(keyPrefix(this.#key), 'map'), draftSlot(this.#kind)), 'register'));
+    writeRow(writer, { entries: [entry], causalContext: null });
+    const key = WITHHELD + keyOfDot(actor, n);
+    const done = [this.#context.notes.forget(key, writer.finish()), this.remove()];
+    this.#storedKey = key;
+    await Promise.all(done);
+  }
+
+  async remove(): Promise<void> {
+    const key = this.#storedKey;
+    this.#storedKey = undefined;
+    if (key !== undefined) await this.#context.notes.forget(key);
+  }
 }
 
 /** Keeps the latest state of one editor among the refused writes. */
 export class Draft {
   readonly #refusals: Refusals;
   readonly #record: Omit<StoredRefusal, 'id' | 'atMs' | 'value'>;
-  readonly #writer = String.fromCharCode(...crypto.getRandomValues(new Uint8Array(8))) as Actor;
+  readonly #writer = randomActor();
   #id: string | undefined;
   #time = 0;
 

@@ -197,7 +197,7 @@ export class HearsayProvider {
   }
 
   /**
-   * Set once a member has refused an edit that this document holds. Later changes are then handed back instead of saved.
+   * Set once an edit that this document holds was refused or withheld. Later changes are then handed back instead of saved.
    * Open the document anew to continue.
    */
   get refusal(): DocumentRefusal | null {

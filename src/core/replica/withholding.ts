@@ -15,7 +15,7 @@
  * ⚑ write-off: only a member that vouches completes the debt. It has each of the leaf's events that any member has.
  * While a member is down, none vouches.
  */
-import { Reader, Writer } from '../../../crdts/bytes.ts';
+import { fromByteString, Reader, Writer } from '../../../crdts/bytes.ts';
 import { Clock } from '../../../crdts/clock.ts';
 import type { Engine, HeldDot } from '../../../crdts/engine.ts';
 import { type Path, SYSTEM } from '../../../crdts/path.ts';
@@ -29,6 +29,8 @@ import { encodeClock } from '../sync/wire-clock.ts';
 /** Followed by a dot. The value is a state byte, the path, and a row with that dot's entry. */
 export const WITHHELD = 'h\0\0w';
 export const WITHHELD_END = 'h\0\0x';
+/** The key of the latest withheld write. It outlives a dismissal, so that an open document cannot miss the loss. */
+export const LAST_WITHHELD = 'h\0\0x';
 export const DEBT = 'h\0\0d';
 
 /** No member has been asked. Most of these writes were sent long ago. */
@@ -160,5 +162,6 @@ function keep(engine: Engine, dot: HeldDot, state: number): boolean {
   writer.byteStringBlob(dot.path);
   writeRow(writer, { entries: [entry], causalContext: null });
   engine.store.put(key, writer.finish());
+  engine.store.put(LAST_WITHHELD, fromByteString(key));
   return true;
 }

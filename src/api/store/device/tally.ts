@@ -17,7 +17,8 @@ export const putCountOf = ({ node, context }: LocalSpace): number =>
 export class Tallier {
   readonly #space: LocalSpace;
   #last: Tally | undefined;
-  #isStale = true;
+  /** The space's `forgetCount` at the last count. -1 if the space has moved since. */
+  #countedAt = -1;
 
   constructor(space: LocalSpace) {
     this.#space = space;
@@ -25,21 +26,22 @@ export class Tallier {
 
   /** Call when anything may have happened in the space. */
   moved(): void {
-    this.#isStale = true;
+    this.#countedAt = -1;
   }
 
   /**
    * Returns undefined if the space has failed, and the last result once it has closed. The result is never too low, even
-   * before `moved` is called: a write becomes withheld or refused only by leaving the unsent ones, which are counted anew.
+   * before `moved` is called: a write becomes withheld or refused only through `LeafNotes`, or by leaving the unsent ones.
    */
   read(state: Tally['state'] = 'held'): Tally | undefined {
-    const { node, replica } = this.#space;
+    const { node, replica, forgetCount } = this.#space;
     if (node.failure !== undefined) return undefined;
     if (node.state === 'closed') return this.#last;
     // The unsent writes of a lost space are listed as withheld, from their commit on.
     const unsent = (state === 'held' || replica.isDirty ? node.unsentCount() : 0) + putCountOf(this.#space);
-    if (!this.#isStale && this.#last?.unsent === unsent && this.#last.state === state) return this.#last;
-    this.#isStale = false;
+    if (this.#countedAt === forgetCount && this.#last?.unsent === unsent && this.#last.state === state)
+      return this.#last;
+    this.#countedAt = forgetCount;
     try {
       return (this.#last = { state, unsent, ...handedBackIn(replica.engine.store, state) });
     } catch {

@@ -26,6 +26,8 @@ export interface Observer {
 export interface Observed {
   readonly engine: Engine;
   readonly isDoubtful?: boolean;
+  /** The replica has changes that are not in a commit yet. */
+  readonly isDirty?: boolean;
   /** A member's write rules. */
   readonly rules?: { readonly isJudging: boolean } | undefined;
 }
@@ -38,8 +40,8 @@ export interface KeyHook {
 
 /** Changes to what a leaf stores about its own writes. None of it is replicated. A promise resolves once its change is durable. */
 export interface LeafNotes {
-  /** Deletes a stored key that is not a record. For `hearsay/accounts`. */
-  forget(key: Key): Promise<void>;
+  /** Deletes a stored key that is not a record, or gives it the value `instead`. For withheld writes. */
+  forget(key: Key, instead?: Uint8Array): Promise<void>;
   /** Deletes and adds stored refusals. For refusals.ts. */
   changeRefusals(removed: readonly string[], added: readonly StoredRefusal[]): Promise<void>;
   /** Call before a write that gets a note. Otherwise the write may be committed and uploaded without it. */

@@ -66,6 +66,8 @@ export interface SpaceOwner {
 const FIRST_KEY: Path = '\x02';
 
 export class LocalSpace implements SpaceBackend {
+  /** Counts the calls of `LeafNotes.forget`, which change the withheld writes. */
+  forgetCount = 0;
   readonly config: Config;
   readonly storage: Storage;
   readonly replica: Replica;
@@ -141,8 +143,11 @@ export class LocalSpace implements SpaceBackend {
   #createNotes(): LeafNotes {
     const { node } = this;
     return {
-      forget: async (key) => {
+      forget: async (key, instead) => {
         node.change((replica) => replica.deleteLocal(key));
+        // A call from another tab may end with its options.
+        if (instead instanceof Uint8Array) node.keep(key, instead);
+        this.forgetCount++;
         await node.flush();
       },
       changeRefusals: async (removed, added) => {

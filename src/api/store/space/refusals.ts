@@ -2,6 +2,7 @@
  * Reads the refused writes that a leaf has stored (src/core/replica/refusal-inbox.ts), in whichever tab it runs. Documents,
  * undo and `hearsay/accounts` build on it. A member and a closed store have none.
  */
+import { toByteString } from '../../../../crdts/bytes.ts';
 import { Clock } from '../../../../crdts/clock.ts';
 import type { OrderedStore } from '../../../../crdts/store.ts';
 import {
@@ -12,6 +13,7 @@ import {
   UNLISTED,
   versionIn,
 } from '../../../core/replica/stored-refusals.ts';
+import { LAST_WITHHELD } from '../../../core/replica/withholding.ts';
 import { idle, type Timer } from '../../../platform/system/timers.ts';
 import type { SpaceContext } from './context.ts';
 
@@ -32,10 +34,11 @@ interface Snapshot {
   readonly version: number;
   readonly dots: Clock;
   readonly time: number;
+  readonly lastWithheld: string;
   list?: readonly StoredRefusal[];
 }
 
-const NONE: Snapshot = { version: 0, dots: new Clock(), time: 0, list: [] };
+const NONE: Snapshot = { version: 0, dots: new Clock(), time: 0, lastWithheld: '', list: [] };
 
 const all = new WeakMap<SpaceContext, Refusals>();
 
@@ -83,6 +86,11 @@ export class Refusals {
   /** The timestamp of the latest refused batch. */
   get time(): number {
     return this.#current.time;
+  }
+
+  /** Changes whenever a write is withheld, and subscribers are then woken. Undefined if the store cannot be read. */
+  get lastWithheld(): string | undefined {
+    return this.#store && this.#current.lastWithheld;
   }
 
   /** The refused records that are not dismissed, oldest first. It is the same array until they change. */
@@ -152,9 +160,11 @@ export class Refusals {
     if (store === undefined) return NONE;
     try {
       const version = versionIn(store);
-      if (version !== this.#snapshot.version) {
+      const last = store.get(LAST_WITHHELD);
+      const lastWithheld = last === undefined ? '' : toByteString(last);
+      if (version !== this.#snapshot.version || lastWithheld !== this.#snapshot.lastWithheld) {
         const state = stateIn(store);
-        this.#snapshot = { version, dots: refusedDotsOf(state), time: state.time };
+        this.#snapshot = { version, dots: refusedDotsOf(state), time: state.time, lastWithheld };
       }
     } catch {
       // The store has failed or is moving to another tab. It reports that itself.
