@@ -77,10 +77,7 @@ export const FILE_ROUTES: readonly Route[] = [
       type: { schema: LABEL, description: 'The media type. Default: the content type of the request.' },
       ...QUORUM,
     },
-    headers: {
-      'content-type': header('The media type of the file.'),
-      'content-length': header('Lets the node refuse a file that is too large before it is sent.'),
-    },
+    headers: { 'content-type': header('The media type of the file.') },
     hasUpload: true,
     answer: json(object({ ...FILE_FIELDS, 'acknowledged?': list(ID) })),
     codes: [...WRITE_CODES, 'FileTooLarge', 'FileUnavailable'],

@@ -148,7 +148,7 @@ class Exchange {
       // A holder answers HEAD with a body, unless that is a stream.
       method: route.answer.type === 'bytes' ? call.method : route.method,
       url,
-      headers: Object.fromEntries(Object.keys(route.headers ?? {}).map((name) => [name, call.headers[name]])),
+      headers: Object.fromEntries(forwardedHeadersOf(route).map((name) => [name, call.headers[name]])),
       token: call.caller.token,
       requestId: call.requestId,
       traceparent: call.traceparent,
@@ -231,3 +231,8 @@ export const spaceUnavailable = (space: string, advice: string): HearsayError =>
     `This node cannot reach a member that serves the space ${JSON.stringify(space)}. ${advice}`,
     { space },
   );
+
+/** The length of an upload lets the holder refuse a file that is too large before it is sent. */
+function forwardedHeadersOf({ headers = {}, hasUpload }: Route): string[] {
+  return [...Object.keys(headers), ...(hasUpload ? ['content-length'] : [])];
+}
