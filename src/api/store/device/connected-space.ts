@@ -26,7 +26,7 @@ import type { Loaded } from './shelf.ts';
 import { Tallier } from './tally.ts';
 
 /** Present once a member has said that the space is deleted. */
-const DELETED_KEY = 'h\0\0g';
+const DELETED_KEY = 'h\0\0h';
 
 const NO_RIGHTS: Grant = { id: '', mode: 'read', prefixes: [], writable: [], expiresMs: null };
 
