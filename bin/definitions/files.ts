@@ -30,7 +30,7 @@ export function defineFiles(program: Command): void {
     .description('Upload, download, list and delete files.')
     .addHelpText(
       'after',
-      examples('hearsay files put docs/menu menu.pdf', 'hearsay files get docs/menu --out copy.pdf'),
+      examples('hearsay files put menus/lunch menu.pdf', 'hearsay files get menus/lunch --out copy.pdf'),
     );
 
   withQuorum(withSpace(nodeCommand(commands, 'put', 'Store a file under a key, replacing any earlier one.')))
@@ -40,7 +40,7 @@ export function defineFiles(program: Command): void {
     .option('--type <type>', 'the media type, such as image/png; default: guessed from the name')
     .addHelpText(
       'after',
-      examples('hearsay files put docs/menu menu.pdf', 'tar cz docs | hearsay files put docs.tgz -'),
+      examples('hearsay files put menus/lunch menu.pdf', 'tar cz docs | hearsay files put docs.tgz -'),
     )
     .action(async (key: string, file: string, options: PutFileOptions) => (await files()).put(key, file, options));
 
@@ -48,7 +48,7 @@ export function defineFiles(program: Command): void {
     .argument('<key>')
     .option('-o, --out <file>', 'write to this file, which appears only when it is complete; - is standard output')
     .option('--range <bytes>', 'only these bytes: 0-99, 100- or -100', parseRange)
-    .addHelpText('after', examples('hearsay files get docs/menu --out menu.pdf', 'hearsay files get log --range -1000'))
+    .addHelpText('after', examples('hearsay files get menus/lunch --out menu.pdf', 'hearsay files get log --range -1000'))
     .action(async (key: string, options: GetFileOptions) => (await files()).get(key, options));
 
   withSpace(readOnlyCommand(commands, 'ls', 'List files, with their size, type and name.'))
@@ -61,6 +61,6 @@ export function defineFiles(program: Command): void {
 
   withQuorum(withSpace(nodeCommand(commands, 'rm', 'Delete a file.')))
     .argument('<key>')
-    .addHelpText('after', examples('hearsay files rm docs/menu'))
+    .addHelpText('after', examples('hearsay files rm menus/lunch'))
     .action(async (key: string, options: QuorumOptions) => (await files()).remove(key, options));
 }

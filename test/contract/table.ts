@@ -22,7 +22,7 @@ export function supportPage(features: readonly Feature[], places: readonly Place
   );
   return `# What works where
 
-One suite, [test/contract](../../test/contract/contract.test.ts), tests every cell of this table and generates this page.
+One suite, \`test/contract\`, tests every cell of this table and generates this page.
 
 ${tableOf([['feature', ...places.map(({ name }) => name)], ...rows])}
 
