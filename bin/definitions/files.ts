@@ -48,7 +48,10 @@ export function defineFiles(program: Command): void {
     .argument('<key>')
     .option('-o, --out <file>', 'write to this file, which appears only when it is complete; - is standard output')
     .option('--range <bytes>', 'only these bytes: 0-99, 100- or -100', parseRange)
-    .addHelpText('after', examples('hearsay files get menus/lunch --out menu.pdf', 'hearsay files get log --range -1000'))
+    .addHelpText(
+      'after',
+      examples('hearsay files get menus/lunch --out menu.pdf', 'hearsay files get log --range -1000'),
+    )
     .action(async (key: string, options: GetFileOptions) => (await files()).get(key, options));
 
   withSpace(readOnlyCommand(commands, 'ls', 'List files, with their size, type and name.'))

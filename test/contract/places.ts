@@ -23,10 +23,12 @@ export interface Rights {
 }
 
 function tokenFor(isInSpace: boolean, { write, read, quotaBytes }: Rights = { write: [''] }): string {
-  if (!isInSpace) return issueToken(key, { user: 'ann', write, read, quotaBytes });
+  // A user's uploads count against their quota in every place.
+  const user = quotaBytes === undefined ? 'ann' : `ann ${write[0]}`;
+  if (!isInSpace) return issueToken(key, { user, write, read, quotaBytes });
   const readable = read === undefined ? [] : [{ name: SPACE, mode: 'read' as const, keys: read }];
   const spaces = [{ name: SPACE, mode: 'write' as const, ...(write[0] !== '' && { keys: write }) }, ...readable];
-  return issueToken(key, { user: 'ann', spaces, quotaBytes });
+  return issueToken(key, { user, spaces, quotaBytes });
 }
 
 /** The members refuse a key that ends in `locked`, and the value `bad`. */

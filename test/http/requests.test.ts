@@ -11,6 +11,7 @@ import { afterAll, beforeAll, expect, test } from 'vitest';
 import { generateKey, open, type Store } from '../../src/index.ts';
 import { Contract, type Document, type JsonSchema, type Operation } from '../support/contract.ts';
 import { type Components, namedValues, othersThan, resolved, valuesOf } from '../support/from-schema.ts';
+import { filesOf } from '../../src/app/files/index.ts';
 import { nextSeed } from '../support/seeds.ts';
 
 /** Of each operation. */
@@ -34,6 +35,9 @@ beforeAll(async () => {
   await store.spaces.enable();
   await store.agreed('a').set(1);
   await store.lease('a').acquire({ ttlMs: 600_000 });
+  const space = await store.space('user:1');
+  await space.agreed('a').set(1);
+  await space.lease('a').acquire({ ttlMs: 600_000 });
   const document = (await (await fetch(`${store.address}/v1/openapi.json`)).json()) as Document;
   const { clock } = (await (await fetch(`${store.address}/v1/clock`)).json()) as { clock: string };
   const known = {
@@ -296,6 +300,9 @@ test('every response matches the OpenAPI document, and no request harms the node
   // A deleted space refuses all later requests.
   const deletes = (each: Operation): number => Number(nameOf(each) === 'DELETE /v1/spaces/{name}');
   for (const each of contract.operations.toSorted((a, b) => deletes(a) - deletes(b))) {
+    // Earlier requests would have overwritten the file.
+    if (/^GET .*\/files\/\{key\}$/.test(nameOf(each)))
+      for (const place of [store, await store.space('user:1')]) await filesOf(place).put('user:2', new Blob(['tea']));
     const fine = requestsOf(each);
     const wrong = fine.chain(broken);
     const requests = isLeaving(each)

@@ -85,7 +85,7 @@ test('a line that is not in the export format is diagnosed, with an example', as
     ['[{"key":"a","type":"register","value":1}]', 'an export has one item per line'],
     ['"{""key"":""a""}"', 'is not a JSON object'],
     ['{"export":"1"}', 'without a valid version'],
-    ['{"export":2}', 'A newer version'],
+    ['{"export":3}', 'A newer version'],
     ['{"name":"a"}', 'no column is called "id" or "key"'],
   ];
   for (const [line = '', told] of cases) {
