@@ -629,7 +629,7 @@ describe('the routes', () => {
     'POST /v1/import': (c) => c.import([{ key: 'a', type: 'register', value: new Date(0) }]),
   };
 
-  const inSpace = ROUTES.filter(({ scope, method, path }) => scope === 'space' && !(`${method} ${path}` in calls)).map(
+  const inSpace = ROUTES.filter(({ method, path }) => path.includes('{name}') && !(`${method} ${path}` in calls)).map(
     ({ method, path }) => {
       const call = calls[`${method} ${path.replace('/spaces/{name}', '')}`]!;
       return [`${method} ${path}`, (c: Client) => call(c.space('a/b $& 100% é') as Client)] as const;
