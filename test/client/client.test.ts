@@ -620,6 +620,7 @@ describe('the routes', () => {
     'GET /v1/spaces/{name}/rights': (c) => c.spaces.rights('a/b'),
     'GET /v1/spaces/{name}/usage': (c) => c.spaces.usage('a/b $& 100% é'),
     'GET /v1/placement': (c) => c.spaces.placement(),
+    'PUT /v1/placement': (c) => c.spaces.setCopies(3),
     'GET /v1/files': (c) => all(c.files.list('a')),
     'GET /v1/files/{key}': (c) => c.bytes('GET', '/v1/files/a'),
     'PUT /v1/files/{key}': (c) => c.files.put('a', new Blob(['a']), { name: 'a', w: 'all' }),
