@@ -37,9 +37,12 @@ export function openMember({ limits, ...options }: MemberOptions = {}, others: r
 export async function allSettled(stores: readonly Store[]): Promise<void> {
   await Promise.all(stores.map((store) => store.ready()));
   const ids = stores.map((store) => store.status().node);
+  // A member with a small weight may own no slot.
   const isKnown = (store: Store): boolean =>
     store.spaces.copies !== null &&
-    ids.every((id) => store.spaces.placement().members.some(({ node, owned }) => node === id && owned > 0));
+    ids.every((id) =>
+      store.spaces.placement().members.some(({ node, standing }) => node === id && standing === 'active'),
+    );
   while (!stores.every(isKnown)) await new Promise((resolve) => setTimeout(resolve, 20));
   for (const store of stores) await store.spaces.settled();
 }
