@@ -6,6 +6,8 @@ import { expect, test, vi } from 'vitest';
 import { Client } from '../../src/api/client/index.ts';
 import { withheldWrites } from '../../src/app/accounts/index.ts';
 import { presence } from '../../src/app/documents/presence.ts';
+import { hostOf } from '../../src/app/live/source.ts';
+import { REVOKED } from '../../src/core/cluster/revocations.ts';
 import {
   type Authorization,
   type Authorize,
@@ -85,8 +87,8 @@ test('a user without a space connects, adds nothing to the default space, and ge
   });
   await member.register('shared').set(1);
   const clock = async (): Promise<unknown> => (await member.session()).token();
-  // The member notes that it has `authorize` in the next turn.
-  await new Promise((resolve) => setTimeout(resolve));
+  // The member writes one record to say that it has `authorize` (app-marker.ts).
+  await until(() => hostOf(member).entries(`${REVOKED}app`).length > 0);
   const before = await clock();
   const token = tokenOf({ claims: { org: 'acme' } });
   const device = await openLeaf(member, { token });
