@@ -82,7 +82,7 @@ export async function dotsOfCopy(engine: Engine, copy: Path): Promise<Clock | un
 
 /** What the HTTP API reads. */
 export interface StoredFiles {
-  /** Like `storedContents`, but throws `FileUnavailable` if there are none. */
+  /** Like `storedContents`, but throws `FileUnavailable` if the contents are missing. */
   contentsOf(key: string, description: FileDescription): Contents;
   mayHaveFiles(prefix: string): Promise<boolean>;
 }
