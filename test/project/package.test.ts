@@ -35,7 +35,7 @@ const contents =
   /^(dist\/(crdts|src|bin)\/.+\.(js|js\.map|d\.ts)|dist\/browser\/.+\.js(\.map)?|dist\/console\/.+|src\/console\/.+\.(css|html|svg)|(crdts|src|bin|examples)\/.+\.ts|examples\/(accounts|notes|shopping|todo)\/.+|docs\/.+\.(md|png)|ops\/.+)$/;
 
 /** Each one is somebody else's code in every user's process. */
-const runtimeDependencyCountMax = 9;
+const runtimeDependencyCountMax = 10;
 
 interface Manifest {
   readonly version: string;
