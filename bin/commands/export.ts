@@ -3,10 +3,11 @@ import { createWriteStream } from 'node:fs';
 import { writeFile } from 'node:fs/promises';
 import { Readable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
+import { Sheet, type SheetItem } from '../../src/api/text/sheet.ts';
 import { asciiJson, harmlessJson, jsonText } from '../controls.ts';
-import { EXIT } from '../failure.ts';
+import { EXIT, Failure } from '../failure.ts';
 import { exactCountText } from '../format.ts';
-import { Sheet, type SheetItem } from '../import/sheet.ts';
+import { count, quoted } from '../import/table.ts';
 import { isTerminal, note, printJson } from '../output.ts';
 import { isRecoded } from '../platform.ts';
 import { Progress } from '../progress.ts';
@@ -77,7 +78,8 @@ async function exportCsv(
   target: string | undefined,
   { out, json }: { readonly out: string | undefined; readonly json: boolean | undefined },
 ): Promise<void> {
-  const sheet = new Sheet();
+  const hint = 'Export fewer keys by passing a prefix, or use --format jsonl.';
+  const sheet = new Sheet((message) => new Failure(EXIT.failed, 'OutputFailed', message, { hint }));
   let itemCount = 0;
   let last = '';
   using progress = new Progress('export', 'items');
@@ -95,7 +97,12 @@ async function exportCsv(
   const { text, rowCount } = sheet.finish();
   if (target === undefined) await pipeline(Readable.from([text]), process.stdout, { end: false });
   else await replaceFile(target, (part) => writeFile(part, text));
-  for (const warning of sheet.warnings()) note(warning);
+  if (sheet.leftOutCount > 0)
+    note(
+      `CSV cannot hold nested maps, lists or documents. Items left out: ${count(sheet.leftOutCount)}, the first under ${quoted(sheet.firstLeftOut)}.`,
+    );
+  if (sheet.expiringCount > 0)
+    note(`CSV cannot hold expiry times. Items written without theirs: ${count(sheet.expiringCount)}.`);
   const end = endOf(`${last}\n`);
   reportMissing(end);
   if (end.files !== undefined)

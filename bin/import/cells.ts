@@ -1,43 +1,9 @@
-/**
- * The cells and headers of an exported CSV file, in both directions.
- *
- *     ~key,~value,id,name,votes (counter),tags (set)
- *     greeting,'=hello,,,,
- *     people/7,,'7,Ann,-3,"[""red""]"
- *
- * Text is written as it is. Other values are written as tagged JSON, and so is text with control characters or
- * with a formula after a separator. An
- * apostrophe precedes text that a spreadsheet would read as a formula or a number, or that import would read as JSON.
- * The header `~key` marks a file that follows these rules.
- */
-import { fromJson, type Json, parseJson } from '../../src/api/client/index.ts';
-import type { ExportedItem, Value } from '../../src/index.ts';
-import { escaped, isSteering, jsonText } from '../controls.ts';
+/** Reads the cells and headers of an exported CSV file. src/api/text/cells.ts writes them, and describes the format. */
+import { fromJson, parseJson } from '../../src/api/client/index.ts';
+import { type Column, TYPE_SUFFIX, VALUE_HEADER } from '../../src/api/text/cells.ts';
+import type { Value } from '../../src/index.ts';
 
-export const KEY_HEADER = '~key';
-const VALUE_HEADER = '~value';
-
-export interface Column {
-  /** Undefined for the value of the key itself. */
-  readonly field: string | undefined;
-  readonly type: ExportedItem['type'];
-}
-
-const NEEDS_MARK = /^(?:$|[\s=+\-@＝＋－＠'"[{]|[\d.][\d.,]*(?:e[+-]?\d+)?\s*$|(?:true|false|null)\s*$)/i;
 const NUMBER = /^-?(?:0|[1-9]\d*)(?:\.\d+)?(?:e[+-]?\d+)?$/i;
-const TYPE_SUFFIX = / \((register|counter|flag|flag-disable-wins|set|set-remove-wins)\)$/;
-
-/**
- * A separator before the start of a formula. A spreadsheet that splits this file at another separator than the comma ignores the
- * quotes around a cell, because they are then in the middle of its cell.
- */
-const BEFORE_FORMULA = /[;|\t\n](?=(?:[^\S\t\n]|")*[=+\-@＝＋－＠])/g;
-
-export function cellOf(json: Json): string {
-  if (typeof json !== 'string' || isSteering(json) || json.search(BEFORE_FORMULA) >= 0)
-    return jsonText(json).replace(BEFORE_FORMULA, escaped);
-  return NEEDS_MARK.test(json) ? `'${json}` : json;
-}
 
 /** The inverse of `cellOf`. Throws for invalid JSON and for a number that would lose digits. */
 export function valueOf(cell: string): Value {
@@ -52,18 +18,8 @@ export function textOf(cell: string): string {
   return cell.startsWith("'") ? cell.slice(1) : cell;
 }
 
-export function headerOf({ field, type }: Column): string {
-  const isReserved = field === KEY_HEADER || field === VALUE_HEADER;
-  const name = field === undefined ? VALUE_HEADER : isReserved ? `'${field}` : cellOf(field);
-  return type === 'register' && !TYPE_SUFFIX.test(name) ? name : `${name} (${type})`;
-}
-
 export function columnOf(header: string): Column {
   const name = header.replace(TYPE_SUFFIX, '');
   const type = (TYPE_SUFFIX.exec(header)?.[1] ?? 'register') as Column['type'];
   return { field: name === VALUE_HEADER ? undefined : textOf(name), type };
 }
-
-/** Formats a record. Semicolons, tabs and bars are also quoted, because spreadsheets may split at them. */
-export const csvLine = (cells: readonly (string | undefined)[]): string =>
-  `${Array.from(cells, (cell = '') => (/[",;|\t\n]|\s$/.test(cell) ? `"${cell.replaceAll('"', '""')}"` : cell)).join(',')}\r\n`;

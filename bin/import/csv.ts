@@ -1,7 +1,8 @@
 /** Converts CSV records to rows. A column has one type (column-types.ts), but a file that `hearsay export` wrote has one per cell (cells.ts). */
 import type { Value } from '../../src/index.ts';
 import { usageFailure } from '../failure.ts';
-import { type Column, columnOf, KEY_HEADER, textOf, valueOf } from './cells.ts';
+import { type Column, KEY_HEADER } from '../../src/api/text/cells.ts';
+import { columnOf, textOf, valueOf } from './cells.ts';
 import { type ColumnType, groupingIn, numberReader, typeOf, whyFraction, whyText } from './column-types.ts';
 import { type CsvRecord, type Layout, layoutOf, widthOf } from './layout.ts';
 import { headerMatcher, totalsRows } from './summary-rows.ts';

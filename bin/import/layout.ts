@@ -6,7 +6,7 @@
  */
 import { CsvError, parse } from 'csv-parse/sync';
 import { usageFailure } from '../failure.ts';
-import { KEY_HEADER } from './cells.ts';
+import { KEY_HEADER } from '../../src/api/text/cells.ts';
 import { COLUMNS_MAX, isKeyName, quoted, refusal, ROWS_MAX, type TableOptions, tooMany } from './table.ts';
 
 export interface CsvRecord {

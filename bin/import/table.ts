@@ -1,14 +1,12 @@
 /** The rows that the CSV and JSON readers produce, and the limits and checks that both share (docs/reference/FORMATS.md). */
+import { COLUMNS_MAX, FILE_BYTES_MAX, ROWS_MAX } from '../../src/api/text/sheet.ts';
 import type { ExportedItem, Value } from '../../src/index.ts';
 import { jsonText } from '../controls.ts';
 import { EXIT, Failure } from '../failure.ts';
 import { shellQuote } from '../format.ts';
 import { cutLine } from '../output.ts';
 
-/** A file is held in memory, so that all of it is checked before the first write. */
-export const FILE_BYTES_MAX = 64 * 2 ** 20;
-export const ROWS_MAX = 1_000_000;
-export const COLUMNS_MAX = 1_000;
+export { COLUMNS_MAX, FILE_BYTES_MAX, ROWS_MAX };
 
 export interface TableOptions {
   readonly format?: 'export' | 'csv' | 'json' | 'jsonl';

@@ -4,7 +4,7 @@ import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import type { Failure } from '../../bin/failure.ts';
 import { itemsOf, readTable } from '../../bin/import/load.ts';
-import { Sheet, type SheetItem } from '../../bin/import/sheet.ts';
+import { Sheet, type SheetItem } from '../../src/api/text/sheet.ts';
 import type { TableOptions } from '../../bin/import/table.ts';
 import { toJson } from '../../src/api/client/index.ts';
 import type { Value } from '../../src/index.ts';
@@ -227,7 +227,7 @@ describe('JSON', () => {
 
 describe('CSV export', () => {
   function exported(items: readonly SheetItem[]): string {
-    const sheet = new Sheet();
+    const sheet = new Sheet(Error);
     for (const item of items) sheet.add(item);
     return sheet.finish().text;
   }

@@ -53,6 +53,7 @@ const LAYERS = [
   'src/api/types/',
   'src/api/diagnosis/',
   'src/api/http/',
+  'src/api/text/',
   'src/api/client/',
   'src/console/',
   'src/api/store/',
@@ -78,6 +79,8 @@ const OUTSIDE = /^(bin|examples)\//;
 const publicEntries = ['src/index.ts', 'src/api/client/index.ts', 'src/testing/index.ts', 'crdts/index.ts'];
 /** The command also sees this folder, so that `hearsay doctor` and `GET /v1/doctor` run the same checks. */
 const DIAGNOSIS = 'src/api/diagnosis/';
+/** And this one, so that `hearsay export` and the console write the same CSV. */
+const TEXT = 'src/api/text/';
 
 /** The layer of a file, by its path from the root of the repository, as its place in `LAYERS`; -1 when none claims it. */
 const layerOf = (path: string): number =>
@@ -135,7 +138,7 @@ function nodesOwn(path: string, source: string): string[] {
 
 function mayReach(path: string, layer: number, imported: string): boolean {
   const target = posix.join(posix.dirname(path), imported);
-  if (path.startsWith('bin/') && target.startsWith(DIAGNOSIS)) return true;
+  if (path.startsWith('bin/') && [DIAGNOSIS, TEXT].some((folder) => target.startsWith(folder))) return true;
   if (OUTSIDE.test(path)) return publicEntries.includes(target) || topFolder(target) === topFolder(path);
   const targetLayer = layerOf(target);
   return targetLayer >= 0 && targetLayer <= layer;
@@ -321,8 +324,8 @@ describe('the sources', () => {
     expect(reached.flatMap((path) => nodesOwn(path, read(path)))).toEqual([]);
   });
 
-  test('the diagnosis loads nothing of the library', () => {
-    expect(reachedFrom(sourceFiles(DIAGNOSIS))).toEqual(sourceFiles(DIAGNOSIS));
+  test.each([DIAGNOSIS, TEXT])('%s loads nothing of the library', (folder) => {
+    expect(reachedFrom(sourceFiles(folder))).toEqual(sourceFiles(folder));
   });
 
   test('published code imports only packages that package.json declares', () => {
