@@ -14,7 +14,7 @@ import type { Write } from '../../runtime/node/write.ts';
 import type { AppStore } from '../../api/store/app-store.ts';
 import type { WritingHost } from '../../api/store/space/store-host.ts';
 import { liveProblems, onChange, type RowChange } from './changes.ts';
-import type { Definition } from './definition.ts';
+import { type Definition, isId } from './definition.ts';
 import { insertEdits, invalidRow, registerOf, type Target, updateEdits } from './edits.ts';
 import type { Editable, Fields, Input, Patch, Row } from './fields.ts';
 import { newId } from './ids.ts';
@@ -24,7 +24,7 @@ import { LiveQuery, type Query, type QueryOptions, Sorted } from './query.ts';
 import { keyOfQuery } from './query-key.ts';
 import { Readings } from './readings.ts';
 import { EDITED_SUFFIX, ID_SUFFIX, type Problem } from './rows.ts';
-import { isId, Table } from './table.ts';
+import { Table } from './table.ts';
 import { warnOfUndefined } from './undefined-filter.ts';
 
 export interface Placement {

@@ -18,6 +18,8 @@ export const ID = 'id';
 export const EDITED = '~edited';
 export const ORDER = '~order';
 
+export const isId = (id: unknown): id is string => typeof id === 'string' && id !== '' && !id.includes('/');
+
 export interface DefinitionOptions {
   /** Keeps the rows in a manual order, which `move` changes. Default: false, which sorts them by id. */
   readonly isOrdered?: boolean | undefined;

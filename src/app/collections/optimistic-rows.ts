@@ -3,13 +3,12 @@
  * A mutation carries only that row to its handler, so the inputs wait here until they are written.
  */
 import type { Collection } from './collection.ts';
-import { type Column, ID } from './definition.ts';
+import { type Column, ID, isId } from './definition.ts';
 import { registerOf } from './edits.ts';
 import { isSame, keyOf, type Parts } from './equality.ts';
 import { asInput, type Fields } from './fields.ts';
 import { newId } from './ids.ts';
 import { inputFor } from './inputs.ts';
-import { isId } from './table.ts';
 import { type Issue, type Reading, readingOf } from './validation.ts';
 import type { ValidationResult } from './validator.ts';
 

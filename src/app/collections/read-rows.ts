@@ -3,10 +3,9 @@ import { HearsayError } from '../../../crdts/error.ts';
 import { endOfPrefix, keyPrefix, keysPrefix, nameAt, PATH_BYTES_MAX, type Path, typed } from '../../../crdts/path.ts';
 import { isEqual } from '../live/sharing.ts';
 import type { SpaceReader, StoredRecord } from '../../core/replica/rules/reader.ts';
-import type { Definition } from './definition.ts';
+import { type Definition, isId } from './definition.ts';
 import type { Fields, Row } from './fields.ts';
 import { type AnyRow, RowReader } from './rows.ts';
-import { isId } from './table.ts';
 
 /** Testing this many decoded rows takes about as long as reading one record. */
 const ROWS_PER_READ = 20;

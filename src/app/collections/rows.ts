@@ -41,6 +41,16 @@ export const ID_SUFFIX = suffixOf(ID, 'register');
 export const EDITED_SUFFIX = suffixOf(EDITED, 'flag');
 export const ORDER_SUFFIX = suffixOf(ORDER, 'register');
 
+/** The fields of a map that is not empty, by the result of `suffixOf`. */
+export interface FieldValues {
+  /** For a register or a flag. */
+  has(suffix: Path): boolean;
+  register(suffix: Path): Value | undefined;
+  counter(suffix: Path): number;
+  elements(suffix: Path): readonly Value[];
+  all(): Problem['stored'];
+}
+
 export class RowReader {
   readonly #columns: readonly (readonly [Path, Column])[];
   readonly #readings: Readings | undefined;
@@ -57,7 +67,10 @@ export class RowReader {
    */
   read(id: string, map: Path, records: Records, previous: StoredRow | undefined): StoredRow | 'leftovers' | undefined {
     try {
-      const next = readStored(map, () => this.#decode(id, map, records, Date.now()));
+      const next = readStored(map, () => {
+        const fields = fieldsIn(map, records, Date.now());
+        return fields && this.decode(id, fields);
+      });
       return typeof next === 'object' ? share(previous, next) : next;
     } catch (error) {
       const problem = { id, issues: [{ field: '', message: (error as Error).message }], stored: {} };
@@ -65,35 +78,29 @@ export class RowReader {
     }
   }
 
-  #decode(id: string, map: Path, records: Records, nowMs: number): StoredRow | 'leftovers' | undefined {
-    const present = records.filter(([path, entries]) => readStored(path, () => isPresent(path, entries, nowMs)));
-    if (present.length === 0) return undefined;
-    const bySuffix = new Map<Path, readonly Entry[]>();
-    for (const [path, entries] of present) bySuffix.set(path.slice(map.length), entries);
-    // The error must name the record, so that a member can have it repaired.
-    const valueAt = <Result>(suffix: Path, read: (entries: readonly Entry[], nowMs: number) => Result): Result =>
-      readStored(map + suffix, () => read(bySuffix.get(suffix) ?? [], nowMs));
-    const exists = bySuffix.has(ID_SUFFIX);
-    if (!exists && bySuffix.has(EDITED_SUFFIX)) return 'leftovers';
+  /** Like `read`, for fields that come from anywhere. The result is not frozen. */
+  decode(id: string, fields: FieldValues): StoredRow | 'leftovers' {
+    const exists = fields.has(ID_SUFFIX);
+    if (!exists && fields.has(EDITED_SUFFIX)) return 'leftovers';
     const issues: Issue[] = exists ? [] : [{ field: ID, message: 'a row needs this field, set to its id' }];
     const row: { id: string; [name: string]: unknown } = { id };
     let isUsable = exists;
     for (const [suffix, column] of this.#columns) {
-      if (column.type === 'counter') row[column.name] = Number(valueAt(suffix, counterValue));
-      else if (column.type === 'set') row[column.name] = elementsOf(column, map + suffix, present, issues);
+      if (column.type === 'counter') row[column.name] = fields.counter(suffix);
+      else if (column.type === 'set') row[column.name] = outputsOf(column, fields.elements(suffix), issues);
       else {
         const { length } = issues;
-        row[column.name] = this.#output(id, column, valueAt(suffix, registerValue), issues);
+        row[column.name] = this.#output(id, column, fields.register(suffix), issues);
         if (issues.length === length) continue;
         if (isValid(column, undefined)) row[column.name] = this.#output(id, column, undefined, []);
         else isUsable = false;
       }
     }
-    const position = valueAt(ORDER_SUFFIX, registerValue);
+    const position = fields.register(ORDER_SUFFIX);
     return {
       id,
       row: isUsable ? row : undefined,
-      problem: issues.length === 0 ? undefined : { id, issues, stored: storedFields(map, present, nowMs) },
+      problem: issues.length === 0 ? undefined : { id, issues, stored: fields.all() },
       position: typeof position === 'string' && isPosition(position) ? position : '',
     };
   }
@@ -104,16 +111,31 @@ export class RowReader {
 }
 
 /** Returns the valid elements of a set. Inputs with the same output are one element. */
-function elementsOf(column: Column, set: Path, records: Records, issues: Issue[]): unknown[] {
+function outputsOf(column: Column, inputs: readonly Value[], issues: Issue[]): unknown[] {
   const elements = new Map<string, unknown>();
-  for (const [path] of records) {
-    if (!path.startsWith(set)) continue;
+  for (const input of inputs) {
     const { length } = issues;
-    const element = validate(column, parsePath(path).element, issues);
+    const element = validate(column, input, issues);
     if (issues.length === length) elements.set(keyOf(element), element);
   }
   return [...elements.values()];
 }
 
-const storedFields = (map: Path, records: Records, nowMs: number): Problem['stored'] =>
-  Object.fromEntries(fieldsOf(patch(NO_BRANCHES, map.length, { records, isWhole: true, nowMs })));
+/** Returns undefined if no record is present. */
+function fieldsIn(map: Path, records: Records, nowMs: number): FieldValues | undefined {
+  const present = records.filter(([path, entries]) => readStored(path, () => isPresent(path, entries, nowMs)));
+  if (present.length === 0) return undefined;
+  const bySuffix = new Map<Path, readonly Entry[]>();
+  for (const [path, entries] of present) bySuffix.set(path.slice(map.length), entries);
+  // The error must name the record, so that a member can have it repaired.
+  const valueAt = <Result>(suffix: Path, read: (entries: readonly Entry[], nowMs: number) => Result): Result =>
+    readStored(map + suffix, () => read(bySuffix.get(suffix) ?? [], nowMs));
+  return {
+    has: (suffix) => bySuffix.has(suffix),
+    register: (suffix) => valueAt(suffix, registerValue),
+    counter: (suffix) => Number(valueAt(suffix, counterValue)),
+    elements: (suffix) =>
+      present.filter(([path]) => path.startsWith(suffix, map.length)).map(([path]) => parsePath(path).element as Value),
+    all: () => Object.fromEntries(fieldsOf(patch(NO_BRANCHES, map.length, { records: present, isWhole: true, nowMs }))),
+  };
+}

@@ -8,7 +8,7 @@ import { Cursor, type Hub } from '../live/hub.ts';
 import type { Follow } from '../live/live.ts';
 import { declareCollection } from '../live/row-keys.ts';
 import type { Records } from '../live/tree.ts';
-import type { Definition } from './definition.ts';
+import { type Definition, isId } from './definition.ts';
 import { Leftovers } from './leftovers.ts';
 import { Readings } from './readings.ts';
 import { ID_SUFFIX, RowReader, type StoredRow } from './rows.ts';
@@ -171,5 +171,3 @@ export class Table {
     return row;
   }
 }
-
-export const isId = (id: unknown): id is string => typeof id === 'string' && id !== '' && !id.includes('/');
