@@ -40,6 +40,7 @@ const LAYERS = [
   'src/core/agreement/',
   'src/core/replica/',
   'src/core/spaces/',
+  'src/core/feed/',
   'src/platform/system/',
   'src/platform/storage/',
   'src/platform/auth/',
