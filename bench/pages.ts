@@ -71,7 +71,7 @@ async function inTab<Result>(site: Site, measure: (page: Page) => Promise<Result
 // ---------------------------------------------------------------- what runs in a page
 
 /** A function cannot be passed to a page. */
-type PlainOptions = Omit<OpenOptions, 'token' | 'authorize'>;
+type PlainOptions = Omit<OpenOptions, 'token' | 'authorize' | 'oidc'>;
 declare const hearsay: { open(options: OpenOptions): Promise<Store> };
 declare let store: Store;
 declare let records: readonly (readonly [string, Uint8Array<ArrayBuffer>])[];

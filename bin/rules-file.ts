@@ -7,7 +7,7 @@ import { existsSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { dirname, resolve } from 'node:path';
 import { pathToFileURL } from 'node:url';
-import type { AnyRule, Authorize } from '../src/index.ts';
+import type { AnyRule, Authorize, Identify } from '../src/index.ts';
 import { usageFailure } from './failure.ts';
 import { oneLine } from './output.ts';
 
@@ -26,7 +26,12 @@ const BUNDLER_CODES = [
   'ERR_UNSUPPORTED_NODE_MODULES_TYPE_STRIPPING',
 ];
 
-type Exports = { readonly default?: unknown; readonly authorize?: unknown; readonly __esModule?: unknown };
+type Exports = {
+  readonly default?: unknown;
+  readonly authorize?: unknown;
+  readonly identify?: unknown;
+  readonly __esModule?: unknown;
+};
 type Tsx = { tsImport(url: string, parent: string): Promise<Exports> };
 type Vite = { runnerImport?(path: string, config: object): Promise<{ module: Exports }> };
 /** An entry of `exports` in a package.json. */
@@ -38,11 +43,20 @@ export async function rulesIn(file: string): Promise<readonly AnyRule[]> {
   return rules;
 }
 
-/** The export is named, so that one file can have the rules too, and a rule is never mistaken for it. */
-export async function authorizeIn(file: string): Promise<Authorize> {
+export interface RightsFunctions {
+  readonly authorize?: Authorize | undefined;
+  readonly identify?: Identify | undefined;
+}
+
+/**
+ * The exports are named, so that one file can have the rules too, and a rule is never mistaken for them. With a sign-in
+ * provider, `identify` alone is enough.
+ */
+export async function authorizeIn(file: string, hasProvider: boolean): Promise<RightsFunctions> {
   const exports = await load(file, 'authorize', AUTHORIZE_HINT);
-  const { authorize = Object(exports.default).authorize } = exports;
-  if (typeof authorize === 'function') return authorize as Authorize;
+  const { authorize = Object(exports.default).authorize, identify = Object(exports.default).identify } = exports;
+  if (typeof authorize === 'function' || (hasProvider && authorize === undefined && identify !== undefined))
+    return { authorize, identify } as RightsFunctions;
   throw usageFailure(`${oneLine(file)} exports no function named authorize.`, AUTHORIZE_HINT);
 }
 

@@ -132,6 +132,8 @@ export type ErrorCode =
   | 'SealBroken'
   | 'SealSpent'
   | 'SessionTooLarge'
+  | 'SignInOff'
+  | 'SignInUnavailable'
   | 'SpaceDeleted'
   | 'SpaceMismatch'
   | 'SpacesOff'

@@ -128,6 +128,13 @@ export type {
   AuthorizeRequest,
   ReauthorizeOptions,
 } from './runtime/spaces/rights/authorize.ts';
+export type {
+  Identify,
+  IdentifyRequest,
+  Identity,
+  OidcOptions,
+  ProviderClaims,
+} from './runtime/leaves/oidc/options.ts';
 export type { Invitation } from './platform/auth/invitation.ts';
 export { type KeySource, loadKey, saveKey } from './platform/auth/key-file.ts';
 export type { ContentsOptions, Inspector } from './api/store/space/inspector.ts';

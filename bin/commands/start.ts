@@ -18,13 +18,14 @@ import { type Credentials, credentialsOf, endFounding, inviteLine, keyFileOf } f
 import { EXIT, usageFailure } from '../failure.ts';
 import { shellQuote } from '../format.ts';
 import { createLogger, type LogLevel, type Logger } from '../logging.ts';
+import { type OidcFlags, oidcOf } from '../oidc-flags.ts';
 import { isTerminal, note, oneLine, paint, print, printJson } from '../output.ts';
 import { isLoopbackHost, ownCommand, reachableHosts, stopSignals, urlOf } from '../platform.ts';
 import { appUrlOf, inviteUrl, qrLines } from '../qr.ts';
 import { authorizeIn, rulesIn } from '../rules-file.ts';
 import { wildcardHint } from '../wildcards.ts';
 
-export interface StartOptions {
+export interface StartOptions extends OidcFlags {
   readonly dir: string;
   readonly port: number;
   readonly host?: string;
@@ -84,9 +85,12 @@ export async function start(flags: StartOptions, version: string): Promise<void>
     if (hint !== undefined) logger.warn({ prefix }, hint);
   }
   const validate = options.rules === undefined ? undefined : await rulesIn(options.rules);
-  const authorize = options.authorize === undefined ? undefined : await authorizeIn(options.authorize);
-  const credentials = await credentialsOf({ ...options, keyNeeded: keyNeed(options) });
-  const store = await open({ ...storeOptions(options, credentials, logger), validate, authorize }).catch(
+  const provider = oidcOf(options);
+  const { authorize, identify } =
+    options.authorize === undefined ? {} : await authorizeIn(options.authorize, provider !== undefined);
+  const oidc = provider && { ...provider, identify };
+  const credentials = await credentialsOf({ ...options, keyNeeded: keyNeed(options) ?? (oidc && '--oidc-audience') });
+  const store = await open({ ...storeOptions(options, credentials, logger), validate, authorize, oidc }).catch(
     (error: unknown) => {
       credentials.giveUp();
       throw error;

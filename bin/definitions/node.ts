@@ -87,6 +87,22 @@ export function defineNode(program: Command): void {
     )
     .option('--rules <file>', 'members: a JavaScript or TypeScript module with write rules for leaves and HTTP clients')
     .option('--authorize <file>', 'members: a module whose function authorize says what a user may do in a space')
+    .addOption(
+      new Option(
+        '--oidc-issuer <url>',
+        "members: accept this OpenID provider's JWTs; --authorize may export identify",
+      ).env('HEARSAY_OIDC_ISSUER'),
+    )
+    .addOption(
+      new Option('--oidc-audience <audiences...>', 'members: the claim aud that a JWT must have').env(
+        'HEARSAY_OIDC_AUDIENCE',
+      ),
+    )
+    .addOption(
+      new Option('--oidc-jwks-url <url>', "members: the provider's keys; default: found from the issuer").env(
+        'HEARSAY_OIDC_JWKS_URL',
+      ),
+    )
     .option(
       '--journal <entries>',
       'keep this many replaced or deleted values for hearsay explain; default: none',

@@ -570,6 +570,7 @@ describe('the routes', () => {
     'POST /v1/user-tokens/revoke': (c) => c.revokeUser('a'),
     // Asked by the command line, and by pages before they have a token.
     'POST /v1/invitations': (c) => c.request('POST', '/v1/invitations', { body: {} }),
+    'POST /v1/sign-in': (c) => c.request('POST', '/v1/sign-in', { body: { token: 'a.b.c' } }),
     'POST /v1/invitations/redeem': (c) => c.request('POST', '/v1/invitations/redeem', { body: { code: 'hi1_a' } }),
     'GET /v1/explain/{key}': (c) => c.explain('a'),
     'GET /v1/pending': (c) => c.pending(),

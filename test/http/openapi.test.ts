@@ -252,6 +252,8 @@ const CHECKED_ELSEWHERE = new Set<string>([
   // test/http/invitations.test.ts
   'POST /v1/invitations',
   'POST /v1/invitations/redeem',
+  // test/auth/oidc.test.ts
+  'POST /v1/sign-in',
   // test/http/operator.test.ts
   'GET /v1/backup-download',
   // test/http/agreed.test.ts

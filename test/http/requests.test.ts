@@ -402,6 +402,7 @@ const NEVER_ANSWERED = new Set([
   'POST /v1/leave',
   'DELETE /v1/tokens/{id}',
   'POST /v1/invitations/redeem',
+  'POST /v1/sign-in',
   'POST /v1/compare',
   'POST /v1/spaces/{name}/compare',
   'GET /v1/backup-download',

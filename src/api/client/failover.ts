@@ -37,7 +37,7 @@ const PROBE_MS = 10_000;
 /** The node cannot serve any request. These codes alone do not say whether a write has run. */
 const DOWN = ['Unreachable', 'Closing', 'StorageClosed', 'StorageFailed'] as const;
 /** The node is up and has changed nothing. Another node may be able to serve the request. */
-const DECLINED = ['Leaving', 'NotReady', 'SpaceUnavailable'] as const;
+const DECLINED = ['Leaving', 'NotReady', 'SignInOff', 'SignInUnavailable', 'SpaceUnavailable'] as const;
 
 export class Failover {
   readonly nodes: readonly Endpoint[];

@@ -67,9 +67,15 @@ interface AttemptOptions extends SendOptions {
   readonly cancelled?: AbortSignal | undefined;
 }
 
+/** Returns a token or a provider's JWT, or null if the user must sign in. */
+export type ClientTokenFunction = () => string | null | PromiseLike<string | null>;
+
 export interface SenderOptions {
-  /** A token (`ht1_…`) from `hearsay token create`. Not needed for a node on this machine. */
-  readonly token?: string | undefined;
+  /**
+   * A token (`ht1_…`), the JWT of a sign-in provider, or a function that returns either. The function is called before the
+   * first request, and again when its token expires or is revoked. Not needed for a node on this machine.
+   */
+  readonly token?: string | ClientTokenFunction | undefined;
   /** Default: the global `fetch`. */
   readonly fetch?: Fetch | undefined;
   /** Aborts all calls of this client. */
@@ -133,12 +139,12 @@ export class Endpoint {
   /** True for a node that predates names in the query, once it is known that paths reach it unchanged. */
   #takesNamesInPath = false;
 
-  /** Throws `InvalidUrl`, `InvalidToken`. */
-  constructor(url: string | URL, options: SenderOptions) {
+  readonly #token: () => string | undefined;
+
+  /** `token` returns the token to send. Throws `InvalidUrl`. */
+  constructor(url: string | URL, options: SenderOptions, token: () => string | undefined) {
     this.base = nodeUrl(String(url));
-    if (options.token !== undefined && !/^[\u0021-\u007e]+$/.test(options.token)) {
-      throw new ClientError('InvalidToken', 'A token must be ASCII and begin with ht1_.');
-    }
+    this.#token = token;
     this.options = options;
   }
 
@@ -192,7 +198,8 @@ export class Endpoint {
 
   async #open(method: string, target: string, options: AttemptOptions): Promise<Opened> {
     const { body, upload, headers = {}, signal, cancelled, waitMs = 0 } = options;
-    const { token, silenceMs = SILENCE_MS } = this.options;
+    const { silenceMs = SILENCE_MS } = this.options;
+    const token = this.#token();
     const url = this.#absolute(target);
     const request = {
       method,

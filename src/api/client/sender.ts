@@ -1,4 +1,6 @@
 /** Sends the requests of one space. All senders of a client share its choice of a node (failover.ts). */
+import { hasCode } from '../../../crdts/error.ts';
+import { isJwt, SIGN_IN_PATH } from '../../platform/auth/jwt.ts';
 import { Failover, type RequestKind } from './failover.ts';
 import {
   type Answered,
@@ -10,6 +12,7 @@ import {
   type SendOptions,
   spacePath,
 } from './http.ts';
+import { Renewal } from './renewal.ts';
 
 /** POST routes that change nothing. They take a body because their input can be too long for a URL. */
 const READING_POST = /^\/v1\/(spaces\/[^/]+\/)?(backup|compare|differences|digests)$/;
@@ -21,20 +24,35 @@ export class Sender {
   readonly #failover: Failover;
   /** What replaces `/v1/` in paths. */
   readonly #root: string;
+  /** Undefined if the token never changes. */
+  readonly #renewal: Renewal | undefined;
 
-  private constructor(failover: Failover, root: string) {
+  private constructor(failover: Failover, root: string, renewal: Renewal | undefined) {
+    this.#renewal = renewal;
     this.#failover = failover;
     this.#root = root;
   }
 
   /** Returns the sender for the default space. Throws `InvalidUrl`, `InvalidToken`. */
   static to(urls: readonly (string | URL)[], options: SenderOptions): Sender {
-    return new Sender(new Failover(urls.map((url) => new Endpoint(url, options))), '/v1/');
+    const { token } = options;
+    const failover = new Failover(urls.map((url) => new Endpoint(url, options, () => sender.token)));
+    if (typeof token !== 'function' && token !== undefined && !/^[\u0021-\u007e]+$/.test(token))
+      throw new ClientError('InvalidToken', 'A token must be ASCII and begin with ht1_.');
+    const fetchToken = typeof token === 'function' ? token : token && isJwt(token) ? () => token : undefined;
+    const exchange = async (jwt: string): Promise<string> => {
+      const { json } = await failover.send('read', options.signal, (node, cancelled) =>
+        node.ask<{ token: string }>('POST', SIGN_IN_PATH, { body: { token: jwt }, cancelled }),
+      );
+      return json.token;
+    };
+    const sender: Sender = new Sender(failover, '/v1/', fetchToken && new Renewal(fetchToken, exchange));
+    return sender;
   }
 
   /** Returns a sender whose paths under `/v1/` address a named space. Throws `InvalidSpace`. */
   in(space: string): Sender {
-    return new Sender(this.#failover, `${spacePath(space)}/`);
+    return new Sender(this.#failover, `${spacePath(space)}/`, this.#renewal);
   }
 
   /** The URL of the node in use. */
@@ -50,8 +68,9 @@ export class Sender {
     return this.#failover.current.options;
   }
 
+  /** The token to send. If it is renewed, it is current only after `urlOf` or a request. */
   get token(): string | undefined {
-    return this.options.token;
+    return this.#renewal === undefined ? (this.options.token as string | undefined) : this.#renewal.token;
   }
 
   get signal(): AbortSignal | undefined {
@@ -60,6 +79,7 @@ export class Sender {
 
   /** Returns the full URL for a path such as `/v1/watch`. With several nodes, it first finds one that responds. */
   async urlOf(path: string, query: Query, signal: AbortSignal): Promise<string> {
+    if (this.#renewal !== undefined) await this.#renewal.ready(signal);
     return (await this.#failover.choose(signal)).urlOf(this.#inSpace(path), query);
   }
 
@@ -89,13 +109,14 @@ export class Sender {
   async #send<Result>(
     method: string,
     path: string,
-    { signal }: SendOptions,
+    { signal, upload }: SendOptions,
     attempt: (node: Endpoint, cancelled?: AbortSignal) => Promise<Result>,
   ): Promise<Result> {
     if (ONE_NODE_ONLY.has(path) && this.#failover.nodes.length > 1)
       throw new ClientError('InvalidOption', `${path} acts on one node. Use a client that has only that node's URL.`);
     try {
-      return await this.#failover.send(kindOf(method, path), signal, attempt);
+      const send = (): Promise<Result> => this.#failover.send(kindOf(method, path), signal, attempt);
+      return await (this.#renewal === undefined ? send() : renewing(this.#renewal, send, signal, upload ? 0 : 1));
     } catch (error) {
       // The client's signal also aborts the probes, which then look like nodes that are down.
       if (error instanceof ClientError && error.code === 'Unreachable') this.signal?.throwIfAborted();
@@ -105,6 +126,25 @@ export class Sender {
 
   #inSpace(path: string): string {
     return path.replace(/^\/v1\//, this.#root);
+  }
+}
+
+/** A node refuses a token before it runs the request, so the request can be repeated. An upload's stream cannot. */
+async function renewing<Result>(
+  renewal: Renewal,
+  send: () => Promise<Result>,
+  signal: AbortSignal | undefined,
+  retryCount: number,
+): Promise<Result> {
+  await renewal.ready(signal);
+  const { token } = renewal;
+  try {
+    return await send();
+  } catch (error) {
+    if (!hasCode(error, ['TokenExpired', 'TokenRevoked', 'TokenRefused'])) throw error;
+    renewal.drop(token);
+    if (retryCount === 0) throw error;
+    return renewing(renewal, send, signal, retryCount - 1);
   }
 }
 

@@ -175,10 +175,11 @@ function overSocket(sender: Sender, query: Query, provided: SocketClass | undefi
     );
   }
   return async (since, signal) => {
-    const protocols = [SUBPROTOCOL, ...(sender.token === undefined ? [] : [BEARER + sender.token])];
     const tried = new Set<string>();
-    for (let url = await sender.urlOf(PATH, { ...query, since }, signal); !tried.has(url); ) {
-      tried.add(url);
+    for (let url = await sender.urlOf(PATH, { ...query, since }, signal); !tried.has(url + sender.token); ) {
+      // A failed attempt may have renewed the token.
+      tried.add(url + sender.token);
+      const protocols = [SUBPROTOCOL, ...(sender.token === undefined ? [] : [BEARER + sender.token])];
       const inbox = new Inbox(new socketClass(url.replace(/^http/, 'ws'), protocols), signal);
       if (await inbox.opened) return inbox.events();
       signal.throwIfAborted();

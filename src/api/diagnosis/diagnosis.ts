@@ -50,6 +50,7 @@ export function diagnose({ status, disk, openFilesMax }: NodeFacts, quote: Quote
     members: status === null ? [] : checkMemberVersions(status),
     agreement: status === null ? [] : checkAgreement(status, quote),
     spaces: status === null ? [] : checkSpaces(status, quote),
+    'sign-in': status?.oidc === undefined ? [] : [checkProvider(status.oidc, quote)],
     LAN: status === null ? [] : checkDiscovery(status, quote),
   };
   return Object.entries(checks).flatMap(([check, all]) => all.map((found) => ({ check, ...found })));
@@ -77,6 +78,20 @@ function checkDisk({ freeBytes, totalBytes }: NonNullable<NodeFacts['disk']>): F
   const text = `The disk has ${bytesText(freeBytes)} free of ${bytesText(totalBytes)}.`;
   if (freeBytes >= FREE_BYTES_LEAST) return good(text);
   return bad(text, 'Free some space. A store on a full disk rejects writes.');
+}
+
+// ---------------------------------------------------------------- sign-in
+
+function checkProvider({ provider, keyCount, fetchedMs, error }: NonNullable<Status['oidc']>, quote: Quote): Found {
+  const keys = `${counted(keyCount, 'key')} of ${quote(provider)}`;
+  if (error !== null) {
+    const todo = 'Check the provider, and --oidc-issuer or --oidc-jwks-url.';
+    if (keyCount === 0) return bad(`No user can sign in. ${quote(error)}`, todo);
+    return warning(`The node uses its saved ${keys}, and cannot learn of new or withdrawn ones. ${quote(error)}`, todo);
+  }
+  if (fetchedMs === null) return skipped(`The node is fetching the keys of ${quote(provider)}.`);
+  if (keyCount > 0) return good(`The node has ${keys}.`);
+  return bad(`No user can sign in: ${quote(provider)} publishes no keys.`, 'Make it sign with RS256 or ES256.');
 }
 
 // ---------------------------------------------------------------- the node

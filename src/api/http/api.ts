@@ -44,7 +44,8 @@ export type { ApiStore, Logger } from '../types/api-store.ts';
 export { type Reply, responseOf } from './reply.ts';
 export type { ServerEvent } from './route.ts';
 
-export interface ApiOptions extends Partial<Pick<Context, 'leave' | 'metrics' | 'invitations' | 'userTokens'>> {
+export interface ApiOptions
+  extends Partial<Pick<Context, 'leave' | 'metrics' | 'invitations' | 'userTokens' | 'oidc'>> {
   readonly logger?: Logger | undefined;
   /** Verifies tokens. By default, all tokens are rejected. */
   readonly authority?: Authority | undefined;
@@ -136,6 +137,7 @@ export function createApi(store: ApiStore, options: ApiOptions = {}): Api {
     metrics: options.metrics,
     invitations: options.invitations,
     userTokens: options.userTokens,
+    oidc: options.oidc,
   });
   const { slots } = pipeline;
   const bodies = new BodyReader();

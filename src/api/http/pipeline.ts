@@ -7,8 +7,8 @@
  *
  * `answer` runs these steps in order. It throws errors, and the entry point turns them into responses.
  *
- * Invariants: at most 1 KiB of an unauthenticated body is read. A stream ends when its token expires or is revoked,
- * and any request when `authorize` takes a right away.
+ * Invariants: at most 1 KiB of an unauthenticated body is read, or 17 KiB to sign in. A stream ends when its token
+ * expires or is revoked, and any request when `authorize` takes a right away.
  */
 import type { IncomingMessage } from 'node:http';
 import { HearsayError } from '../../../crdts/error.ts';
@@ -87,7 +87,7 @@ export interface Visit {
 /** An in-process caller passes parsed JSON. */
 type SentBody = RawBody | { readonly json: Body };
 
-export interface PipelineParts extends Pick<Context, 'leave' | 'metrics' | 'invitations' | 'userTokens'> {
+export interface PipelineParts extends Pick<Context, 'leave' | 'metrics' | 'invitations' | 'userTokens' | 'oidc'> {
   readonly store: ApiStore;
   readonly spaces: () => ApiSpaces | undefined;
   readonly hasRules: boolean;
@@ -112,6 +112,7 @@ export class Pipeline {
       metrics,
       invitations,
       userTokens,
+      oidc: parts.oidc,
       spaces,
       isClosing: () => this.#isClosing,
     };
@@ -152,7 +153,8 @@ export class Pipeline {
     if (visit.turn !== undefined) await this.#waitFor(visit.turn, visit);
     const { headers, signal, requestId, traceparent, responseHeaders, slot } = visit;
     checkHeaders(headers, route.headers);
-    const sent = route.body && (await visit.body(route.needs === 'nobody' ? ANONYMOUS_BODY_BYTES_MAX : undefined));
+    const bytesMax = route.needs === 'nobody' ? (route.bodyBytesMax ?? ANONYMOUS_BODY_BYTES_MAX) : undefined;
+    const sent = route.body && (await visit.body(bytesMax));
     if (sent !== undefined && 'bytes' in sent && slot !== undefined) this.slots.holdBody(slot, sent.bytes.length);
     // `authorize` may have taken the right away while the body arrived.
     if (listed === undefined) signal().throwIfAborted();

@@ -91,6 +91,8 @@ const STATUS_OF_CODE: Readonly<Record<string, number>> = {
   SpaceDeleted: 410,
   SpaceUnavailable: 503,
   AuthorizeFailed: 503,
+  SignInOff: 409,
+  SignInUnavailable: 503,
   InvalidKey: 400,
   InvalidOption: 400,
   AgreementOff: 409,

@@ -6,6 +6,7 @@
 import type { Invitations } from '../../platform/auth/invitation.ts';
 import type { IssueOptions } from '../../platform/auth/issuer.ts';
 import type { Token, TokenClaims, TokenMode } from '../../platform/auth/token.ts';
+import type { OidcExchange } from '../../runtime/leaves/oidc/exchange.ts';
 import type { ApiSpaces } from '../types/api-spaces.ts';
 import type { ApiStore } from '../types/api-store.ts';
 import type { Json } from './json.ts';
@@ -44,6 +45,8 @@ export interface Route {
   readonly headers?: Parameters;
   /** The schema of the JSON body. If absent, no body is read. */
   readonly body?: Schema;
+  /** For a public route: the size limit of its body. Default: 1 KiB. */
+  readonly bodyBytesMax?: number;
   /** The body is any bytes, which the handler streams with `Call.upload`. */
   readonly hasUpload?: boolean;
   readonly answer: AnswerShape;
@@ -131,6 +134,8 @@ export interface Context {
   readonly invitations: Invitations | undefined;
   /** Undefined if the store is not a running node. */
   readonly userTokens: ApiUserTokens | undefined;
+  /** Undefined if the node has no sign-in provider. */
+  readonly oidc: Pick<OidcExchange, 'exchange' | 'status'> | undefined;
   /** Returns undefined on a leaf. */
   readonly spaces: () => ApiSpaces | undefined;
   /** Returns true if the node is closing and serves only public routes. */

@@ -19,6 +19,7 @@ import { RIGHTS_ROUTE, SPACE_RIGHTS_ROUTE } from './routes/rights.ts';
 import { agreedInSpace, inSpace, SPACES_ROUTES } from './routes/spaces.ts';
 import { SPACE_USAGE_ROUTE, USAGE_ROUTES } from './routes/usage.ts';
 import { RESOLVE_ROUTE } from './routes/resolve.ts';
+import { SIGN_IN_ROUTE } from './routes/sign-in.ts';
 import { USER_TOKEN_ROUTES } from './routes/user-tokens.ts';
 
 let document: Uint8Array | undefined;
@@ -55,6 +56,7 @@ export const ROUTES: readonly Route[] = [
   RIGHTS_ROUTE,
   ...USAGE_ROUTES,
   ...USER_TOKEN_ROUTES,
+  SIGN_IN_ROUTE,
   ...INVITATION_ROUTES,
   ...LEAF_ROUTES,
   ...NODE_ROUTES,

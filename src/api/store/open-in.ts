@@ -22,6 +22,7 @@ import { backupOf } from '../../runtime/backup/backup.ts';
 import { decodeSince } from '../../runtime/backup/format.ts';
 import { asksForCarrier, CarrierServer } from '../../runtime/leaves/carrier-server.ts';
 import { ChannelServer, type ServerFor } from '../../runtime/leaves/channel-server.ts';
+import type { OidcExchange } from '../../runtime/leaves/oidc/exchange.ts';
 import { SignIn } from '../../runtime/leaves/sign-in.ts';
 import { UserTokens } from '../../runtime/leaves/user-tokens.ts';
 import { Peers } from '../../runtime/mesh/peers.ts';
@@ -41,6 +42,7 @@ import { memberFiles } from './features/files.ts';
 import type { leafSpaceOf } from './features/in-space.ts';
 import { leafAgreement } from './features/leaf-agreement.ts';
 import { leafFiles } from './features/leaf-files.ts';
+import { splitOidc, startExchange } from './features/oidc.ts';
 import { LEAF_SPACES } from './features/refusing.ts';
 import { splitRules } from './features/rule-options.ts';
 import {
@@ -102,11 +104,14 @@ interface MemberFeatures extends StoreFeatures {
 
 /** Like `open`, in the given environment. */
 export async function openIn(environment: Environment, options: OpenOptions): Promise<Store> {
-  const [rules, withSpaces] = splitRules(options);
+  const [oidc, withRules] = splitOidc(options);
+  const [rules, withSpaces] = splitRules(withRules);
   const [limits, withAuthorize] = splitSpaces(withSpaces);
   const [rights, others] = splitAuthorize(withAuthorize);
   const checked = checkOptions(others);
   const { key, dir, role, logger } = checked;
+  if (oidc !== undefined && (oidc.identify ?? rights.authorize) === undefined)
+    logger.warn({}, 'users who sign in get no rights; grant them with identify or authorize');
   // The working directory may change before `destroy`.
   const home = dir === null ? null : resolve(dir);
   const spans = await environment.openSpans();
@@ -174,7 +179,15 @@ export async function openIn(environment: Environment, options: OpenOptions): Pr
     return {
       features: member ?? { ...leafFeatures(space, dial), spaces: leaf ?? LEAF_SPACES },
       network: (parts) => (peers = new Peers(parts, environment.dial, { lanes, channels, spaces: running })),
-      serve: (parts) => listen(environment, parts, { space, member, peers, channels, hasRules: rules.length > 0 }),
+      serve: (parts) =>
+        listen(environment, parts, {
+          space,
+          member,
+          peers,
+          channels,
+          hasRules: rules.length > 0,
+          oidc: oidc && startExchange(oidc, space, home),
+        }),
       issuer: issuerOf(space),
       exporter: (sample) =>
         prometheusExporter(async () => ({
@@ -235,13 +248,14 @@ interface Listener {
   readonly peers: Peers;
   readonly channels: ChannelServer | undefined;
   readonly hasRules: boolean;
+  readonly oidc: OidcExchange | undefined;
 }
 
 /** Serves the HTTP API, and gives each incoming connection to the feature that it asks for, or else to `peers`. */
 function listen(
   environment: Environment,
   parts: ServingParts,
-  { space, member, peers, channels, hasRules }: Listener,
+  { space, member, peers, channels, hasRules, oidc }: Listener,
 ): Promise<Served> {
   const { config, node, replica } = space;
   if (config.listen === null) throw new Error('The store was opened without the option listen.');
@@ -260,6 +274,7 @@ function listen(
     where: config.listen,
     config,
     hasRules,
+    oidc,
     accept: (connection, url) => ((asksForCarrier(url) ? carriers : serverFor(space, url)) ?? peers).accept(connection),
   });
 }

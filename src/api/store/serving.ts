@@ -37,6 +37,7 @@ export interface ServingOptions {
   readonly where: ListenConfig;
   readonly config: Config;
   readonly hasRules: boolean;
+  readonly oidc?: ApiOptions['oidc'];
   /** Called when a peer connects, with the URL of its request. */
   readonly accept: (connection: Connection, url?: string) => void;
 }
@@ -44,7 +45,7 @@ export interface ServingOptions {
 /** Throws `PortInUse`, `PortForbidden`, `AddressUnavailable`, or a certificate error. */
 export async function serve(
   { store, node, leave, metrics }: ServingParts,
-  { where, config, hasRules, accept }: ServingOptions,
+  { where, config, hasRules, oidc, accept }: ServingOptions,
 ): Promise<Served> {
   const { host, port, connectionsMax, tls, cors, serve: dir } = where;
   const { logger, key } = config;
@@ -64,6 +65,7 @@ export async function serve(
     loadConsole: () => (consoleFiles ??= loadConsole(key !== null)),
     authority: key === null ? undefined : { key, isRevoked: (_, token) => isRevoked(engine, token) },
     userTokens: new UserTokens(node, key),
+    oidc,
     leave,
     invitations,
     isRemoved: () => node.isRemoved,

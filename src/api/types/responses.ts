@@ -2,6 +2,7 @@
  * The responses specified in docs/reference/HTTP.md, as `hearsay/client` exports them. They are derived from the
  * library's types. A field is declared again where a node of another version may omit it or send other values.
  */
+import type { ProviderStatus } from '../../runtime/leaves/oidc/provider-keys.ts';
 import type { Value } from '../../../crdts/value.ts';
 import type { Level as StoreLevel, LinkStatus, PeerReport } from '../../core/protocol/terms.ts';
 import type { ListedToken as StoreToken } from '../../core/cluster/tokens.ts';
@@ -135,6 +136,8 @@ type CommonStatus = Omit<
 export interface Status extends CommonStatus {
   /** Absent while agreement is off. */
   readonly agreement?: AgreementReport;
+  /** Absent if the node has no sign-in provider. */
+  readonly oidc?: ProviderStatus;
   /** Absent on a leaf, and until spaces are enabled. */
   readonly spaces?: SpacesSummary;
   /** The number of leaves that `leaves()` lists. Present with `spaces`, except on older nodes. */

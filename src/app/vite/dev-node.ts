@@ -38,7 +38,7 @@ export interface DevNodeOptions extends Omit<OpenOptions, 'listen' | 'authorize'
   readonly port?: number | undefined;
   /** A module with write rules, as for `hearsay start --rules`, relative to Vite's root. They are added to `validate`. */
   readonly rules?: string | undefined;
-  /** The function, or a module that exports it as for `hearsay start --authorize`. It needs `key`, and enables spaces. */
+  /** The function, or a module that exports it and `identify` as for `hearsay start --authorize`. It needs `key`, and enables spaces. */
   readonly authorize?: OpenOptions['authorize'] | string;
   /** Called with the node's store each time it has started, for a backend that runs in Vite's server. */
   readonly onOpen?: ((store: Store) => void) | undefined;
@@ -112,16 +112,19 @@ function attach(server: Server, options: DevNodeOptions): void {
 /** Resolves to undefined if the node cannot start. The app then still loads, and works offline. */
 async function start(server: Server, bound: AddressInfo, provided: DevNodeOptions): Promise<Store | undefined> {
   const { logger, root } = server.config;
-  const { port = 0, onOpen, rules, authorize, ...options } = provided;
+  const { port = 0, onOpen, rules, authorize: given, oidc, ...options } = provided;
   try {
     await stopped;
     const { open } = await import('../../api/store/open.ts');
+    const { authorize, identify } =
+      typeof given === 'string' ? await loadAuthorize(server, given, oidc !== undefined) : { authorize: given };
     const store = await open({
       // Pages also dial the addresses that a node advertises, and its own port would refuse their origin.
       addresses: [originOf(server, bound)],
       ...options,
       ...(rules !== undefined && { validate: [options.validate ?? [], await loadRules(server, rules)].flat() }),
-      authorize: typeof authorize === 'string' ? await loadAuthorize(server, authorize) : authorize,
+      authorize,
+      oidc: oidc && { ...oidc, identify: oidc.identify ?? identify },
       dir: options.storage === undefined ? resolve(root, options.dir ?? DIR_DEFAULT) : options.dir,
       listen: { port },
     });

@@ -3,10 +3,12 @@ import { resolve } from 'node:path';
 import * as vite from 'vite';
 import { HearsayError } from '../../../crdts/error.ts';
 import { type AnyRule, isRule } from '../../core/replica/rules/rule.ts';
+import type { Identify } from '../../runtime/leaves/oidc/options.ts';
 import type { Authorize } from '../../runtime/spaces/rights/authorize.ts';
 
 type Server = vite.ViteDevServer | vite.PreviewServer;
-type Exports = { readonly default?: unknown; readonly authorize?: unknown };
+type Exports = { readonly default?: unknown; readonly authorize?: unknown; readonly identify?: unknown };
+type RightsFunctions = { readonly authorize?: Authorize | undefined; readonly identify?: Identify | undefined };
 
 /** Throws `InvalidOption`, and whatever the module throws. */
 export async function loadRules(server: Server, file: string): Promise<AnyRule[]> {
@@ -20,14 +22,15 @@ export async function loadRules(server: Server, file: string): Promise<AnyRule[]
   throw new HearsayError('InvalidOption', `The default export of ${file} must be a rule or an array of rules.`);
 }
 
-/** Throws like `loadRules`. */
-export async function loadAuthorize(server: Server, file: string): Promise<Authorize> {
-  const { authorize } = await load(
+/** With a sign-in provider, `identify` alone is enough. Throws like `loadRules`. */
+export async function loadAuthorize(server: Server, file: string, hasProvider: boolean): Promise<RightsFunctions> {
+  const { authorize, identify } = await load(
     server,
     file,
     'A file as authorize needs Vite 6.1. Import the function and pass it.',
   );
-  if (typeof authorize === 'function') return authorize as Authorize;
+  if (typeof authorize === 'function' || (hasProvider && authorize === undefined && identify !== undefined))
+    return { authorize, identify } as RightsFunctions;
   throw new HearsayError('InvalidOption', `${file} must export a function named authorize.`);
 }
 

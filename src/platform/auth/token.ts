@@ -41,6 +41,7 @@ import type { AppClaims, SpaceRight } from '../../core/cluster/grants.ts';
 import { hex, unhex } from '../../core/protocol/terms.ts';
 import { fromBase64Url, toBase64Url } from '../system/base64url.ts';
 import { hide } from './hide.ts';
+import { isJwt } from './jwt.ts';
 import type { Primitives } from './primitives.ts';
 
 export const TOKEN_MODES = ['read', 'write', 'admin'] as const;
@@ -125,6 +126,8 @@ export function parseToken(text: string): Token {
   if (trimmed.startsWith('hk1_')) {
     throw invalidToken('this is a cluster key. A leaf needs a token from "hearsay token create"');
   }
+  if (isJwt(trimmed))
+    throw invalidToken('this is a JWT. Exchange it at /v1/sign-in, or pass a function that returns it');
   if (!trimmed.startsWith(PREFIX)) throw invalidToken(`it does not begin with ${PREFIX}`);
   if (trimmed.length > TEXT_CHARS_MAX) throw invalidToken('it is too long');
   const bytes = fromBase64Url(trimmed.slice(PREFIX.length));

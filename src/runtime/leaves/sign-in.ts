@@ -1,5 +1,6 @@
 /**
- * Holds a leaf's token, renews it with the app's token function, and reports when the user must sign in.
+ * Holds a leaf's token, renews it with the app's token function, and reports when the user must sign in. If the
+ * function returns a provider's JWT, a member exchanges that for the token (redeem-jwt.ts).
  *
  * The store saves the token's claims and its user, but never its secret. The claims let it check writes while offline.
  * A secret on disk would outlive the app's own session.
@@ -13,12 +14,14 @@ import { writableOf } from '../../core/cluster/grants.ts';
 import { decodeUtf8 } from '../../../crdts/bytes.ts';
 import { HearsayError } from '../../../crdts/error.ts';
 import type { OrderedStore } from '../../../crdts/store.ts';
+import { isJwt } from '../../platform/auth/jwt.ts';
 import { parseToken, type Token, type TokenClaims } from '../../platform/auth/token.ts';
 import { idle, type Timer } from '../../platform/system/timers.ts';
 import type { Connection, Dial, DialOnce } from '../../platform/transport/contract.ts';
 import { backoffMs, withJitter } from '../../core/cluster/backoff.ts';
 import { type Node, now } from '../node/node.ts';
 import type { Config, TokenFunction } from '../options/options.ts';
+import { isJwtRefusal, redeemJwt } from './redeem-jwt.ts';
 
 /** In the key space of a leaf's own state (sync/key-spaces.ts). Versions that do not know this key ignore it. */
 const KEY = 'h\0\0t';
@@ -40,11 +43,14 @@ export interface SignInStatus {
   /**
    * The latest problem, or null if there is none:
    * - `TokenExpired`, `TokenRevoked`, `InvalidToken`, `WrongKey`: a member refused the token.
+   * - `TokenRefused`, `TokenExpired`, `TokenRevoked`, `NotPermitted`: a member refused the provider's JWT.
    * - `SignedOut`: the token function returned null.
    * - `UserMismatch`: it returned a token of another user.
-   * - `RenewalFailed`: it threw, timed out or returned something that is not a token.
+   * - `RenewalFailed`: it threw, timed out or returned something that is not a token, or no member could exchange its JWT.
    */
   readonly reason: string | null;
+  /** Why the provider's JWT was not exchanged, such as the check that it failed. Absent for any other reason. */
+  readonly detail?: string;
   /** The user whose data the store holds, or null if none was ever named. */
   readonly user: string | null;
   /** The id of the current token, or null while there is none. */
@@ -104,6 +110,9 @@ export class SignIn {
   #user: string | undefined;
   #isNeeded = false;
   #reason: string | null = null;
+  #detail: string | undefined;
+  /** Cancels the exchange of the latest call. */
+  #exchange: AbortController | undefined;
   /** The code with which a member refused the current token. */
   #refusal: string | null = null;
   /** `paused` lasts from a null result until `renew`. */
@@ -153,6 +162,7 @@ export class SignIn {
     return {
       isNeeded: this.#isNeeded,
       reason: this.#reason,
+      ...(this.#detail !== undefined && { detail: this.#detail }),
       user: this.#user ?? null,
       tokenId: claims?.id ?? null,
       expiresMs: claims?.expiresMs ?? null,
@@ -174,6 +184,7 @@ export class SignIn {
 
   stop(): void {
     this.#state = 'stopped';
+    this.#exchange?.abort();
     clearTimeout(this.#timer);
     globalThis.removeEventListener?.('online', this.#onOnline);
   }
@@ -197,10 +208,11 @@ export class SignIn {
     if (text !== JSON.stringify(savedIn(this.#storage))) this.#node.keep(KEY, new TextEncoder().encode(text));
   }
 
-  #report(isNeeded: boolean, reason: string | null): void {
+  #report(isNeeded: boolean, reason: string | null, detail?: string): void {
     const isNewlyNeeded = isNeeded && !this.#isNeeded;
     this.#isNeeded = isNeeded;
     this.#reason = reason;
+    this.#detail = detail;
     this.#events.changed(isNewlyNeeded && this.status, this.#token === this.#config.token ? null : this.#token);
     for (const follower of [...this.#followers]) follower.changed?.();
   }
@@ -258,22 +270,29 @@ export class SignIn {
       this.#soonestMs = now().monoMs + pauseMs;
       act();
     };
+    this.#exchange?.abort();
+    const { signal } = (this.#exchange = new AbortController());
+    let isExchanging = false;
     this.#state = 'calling';
     this.#timer = idle(setTimeout(() => end(() => this.#failed('Timeout')), CALL_MS_MAX));
     try {
-      const text = await fetchToken();
+      let text = await fetchToken();
       if (text !== null && typeof text !== 'string') throw new TypeError('Expected a token or null.');
+      isExchanging = text !== null && isJwt(text);
+      if (isExchanging) text = await redeemJwt(text as string, this.#config.join, signal);
       const token = text === null ? null : parseToken(text);
       end(() => this.#take(token));
     } catch (error) {
-      end(() => this.#failed(error));
+      end(() => this.#failed(error, isExchanging ? (error as Error).message : undefined));
     }
   }
 
-  #failed(error: unknown): void {
+  /** `detail` is set if the exchange of a JWT has failed. A refusal is retried too: the provider may renew the JWT. */
+  #failed(error: unknown, detail?: string): void {
     this.#callIn(0);
     this.#config.logger.warn({ cause: error }, 'token renewal failed; retrying');
-    this.#report(false, 'RenewalFailed');
+    if (detail !== undefined && isJwtRefusal(error)) this.#report(true, error.code, detail);
+    else this.#report(false, 'RenewalFailed', detail);
   }
 
   #take(token: Token | null): void {
@@ -358,7 +377,7 @@ export class SignIn {
     if (code !== 'TokenRevoked' && this.#connections.size > 0) return;
     this.#refusal = code;
     if (this.#state === 'paused' || this.#state === 'stopped') return;
-    if (now().monoMs - this.#takenMs > 2 * PAUSE_MS.max) this.#callCount = 0;
+    if (now().monoMs - this.#takenMs > 2 * PAUSE_MS.max) this.#callCount = this.#soonestMs = 0;
     this.#callIn(0);
     this.#report(this.#config.fetchToken === undefined, code);
   }

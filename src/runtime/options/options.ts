@@ -9,6 +9,7 @@ import { syncUrl } from '../../platform/transport/sync-url.ts';
 import type { ClusterKey } from '../../platform/auth/key.ts';
 import type { Token } from '../../platform/auth/token.ts';
 import type { JournalBounds } from '../../core/inspect/journal.ts';
+import type { OidcOptions } from '../leaves/oidc/options.ts';
 import type { Authorize } from '../spaces/rights/authorize.ts';
 import type { AnyRule } from '../../core/replica/rules/rule.ts';
 import { NAME_CHARS_MAX } from '../../core/protocol/messages.ts';
@@ -168,10 +169,15 @@ export interface OpenOptions {
   readonly authorizeCacheMs?: number | undefined;
   /** How long a member waits for an answer of `authorize`, up to one minute. Default: 10 s. */
   readonly authorizeTimeoutMs?: number | undefined;
+  /**
+   * Members only: accepts the JWTs of an OpenID provider, and exchanges them for user tokens (docs/guides/SIGN-IN.md).
+   * Give it to every member that users connect to. Needs `key`.
+   */
+  readonly oidc?: OidcOptions | undefined;
 }
 
 /**
- * Returns a new token, or null if the user must sign in. It is called after `open`, before the token expires, and when
+ * Returns a new token or a provider's JWT, or null if the user must sign in. It is called after `open`, before the token expires, and when
  * a member refuses the token. If it throws or takes over 30 s, it is called again with backoff. After null, it is not
  * called until `store.renewToken()`.
  */

@@ -46,7 +46,9 @@ export function reportOf(
 /** Returns the node's status. It has `agreement` only if that is on or has failed, and `spaces` once they are enabled. */
 export function statusOf(call: Call): Status {
   const own = call.store.status();
-  const status = { ...own, ...spacesStatusOf(call, own.state) };
+  // The provider's errors name internal addresses, which are not for an app's users.
+  const oidc = call.caller.token?.user === undefined ? call.context.oidc?.status : undefined;
+  const status = { ...own, ...spacesStatusOf(call, own.state), ...(oidc && { oidc }) };
   const agreement = reportOf(call, status);
   const isSilent = agreement === undefined || (agreement.state === 'off' && agreement.failure === null);
   return isSilent ? status : { ...status, agreement };

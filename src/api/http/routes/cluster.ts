@@ -17,6 +17,7 @@ import {
   table,
   TEXT,
 } from '../schema.ts';
+import { PROVIDER_STATUS } from './sign-in.ts';
 import { SPACES_SUMMARY } from './spaces.ts';
 
 const ROLE = oneOf('member', 'leaf');
@@ -137,6 +138,7 @@ const STATUS: Schema = object(
     refused: COUNTS,
     'agreement?': REPORT,
     'spaces?': SPACES_SUMMARY,
+    'oidc?': PROVIDER_STATUS,
     'leafCount?': {
       ...COUNT,
       description: 'Present with `spaces`: the connected leaves. A device with several spaces is one.',

@@ -1,0 +1,70 @@
+/** The option `oidc`: its public types, and their validation. Only members have it, so pages do not load this file. */
+import type { IssueOptions } from '../../../platform/auth/issuer.ts';
+import { check, checkFunction, isList, unknownOption } from '../../../platform/system/checks.ts';
+
+export interface OidcOptions {
+  /**
+   * The provider's issuer, exactly as in the claim `iss` of its tokens. Its keys are found by OpenID Connect discovery.
+   * It must be an https URL, except on loopback. It may be omitted only with `jwksUrl`, and `iss` is then not checked.
+   */
+  readonly issuer?: string | undefined;
+  /** A token's claim `aud` must contain this value, or one of these. */
+  readonly audience: string | readonly string[];
+  /** The URL of the provider's keys, in place of discovery. It must be https, except on loopback. */
+  readonly jwksUrl?: string | undefined;
+  /** Maps a token's claims to a user and their rights. Default: everyone signs in, with only what `authorize` grants. */
+  readonly identify?: Identify | undefined;
+}
+
+/** The claims of a provider's token that has passed every check. */
+export interface ProviderClaims {
+  readonly sub: string;
+  readonly [name: string]: unknown;
+}
+
+export interface IdentifyRequest {
+  readonly claims: ProviderClaims;
+  /** Aborted when the member stops waiting for the answer, after 10 s. */
+  readonly signal: AbortSignal;
+}
+
+/**
+ * The options of `issueToken`. `user` defaults to `sub`. `claims` defaults to the provider's `name`, and its `email` if
+ * that is verified. Whatever `ttlMs` says, the user token expires with the provider's token at the latest.
+ */
+export type Identity = Omit<IssueOptions, 'user'> & { readonly user?: string | undefined };
+
+/** Returns nothing to refuse the user. If it throws or hangs, the device retries and keeps its data. */
+export type Identify = (request: IdentifyRequest) => IdentifyResult | PromiseLike<IdentifyResult>;
+type IdentifyResult = Identity | false | null | undefined | void;
+
+const NAMES = ['issuer', 'audience', 'jwksUrl', 'identify'] satisfies (keyof OidcOptions)[];
+const SECURE_URL = 'an https URL without a user name, or an http URL on loopback';
+
+/** Throws `InvalidOption`. */
+export function checkOidc(oidc: OidcOptions): void {
+  check('oidc', oidc, typeof oidc === 'object' && oidc !== null, '{ issuer, audience }');
+  const unknown = Object.keys(oidc).find((name) => !(NAMES as string[]).includes(name));
+  if (unknown !== undefined) throw unknownOption(`oidc.${unknown}`, NAMES);
+  const { issuer, audience, jwksUrl, identify } = oidc;
+  if (jwksUrl === undefined) {
+    check('oidc.issuer', issuer, isSecureUrl(issuer) && !/[?#]/.test(issuer), `${SECURE_URL}, with no query`);
+  } else {
+    check('oidc.jwksUrl', jwksUrl, isSecureUrl(jwksUrl), SECURE_URL);
+    check('oidc.issuer', issuer, issuer === undefined || isName(issuer), "the claim iss of the provider's tokens");
+  }
+  const audiences = [audience].flat();
+  const expected = "the claim aud of the provider's tokens for this app, or a list of them";
+  check('oidc.audience', audience, isList(audiences) && audiences.every(isName), expected);
+  if (identify !== undefined) checkFunction('oidc.identify', identify);
+}
+
+const isName = (value: unknown): boolean => typeof value === 'string' && value !== '';
+
+/** Whoever can change the keys in transit can sign in as any user. */
+export function isSecureUrl(text: unknown): text is string {
+  if (typeof text !== 'string' || !URL.canParse(text)) return false;
+  const { protocol, hostname, username, password } = new URL(text);
+  const isLoopback = /^(localhost|127(\.\d+){3}|\[::1\])$/.test(hostname);
+  return username + password === '' && (protocol === 'https:' || (protocol === 'http:' && isLoopback));
+}
