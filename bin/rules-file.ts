@@ -1,5 +1,5 @@
 /**
- * Loads the modules that `hearsay start --rules` and `--authorize` name. One usually imports the app's `schema.ts`, which Node 20 cannot
+ * Loads the modules that `hearsay start --rules`, `--authorize` and `--backend` name. One usually imports the app's `schema.ts`, which Node 20 cannot
  * load. Later versions cannot either if it has an enum, or an import without an extension. The app's own tsx or Vite
  * loads such a module.
  */
@@ -7,7 +7,7 @@ import { existsSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { dirname, resolve } from 'node:path';
 import { pathToFileURL } from 'node:url';
-import type { AnyRule, Authorize, Identify } from '../src/index.ts';
+import type { AnyRule, Authorize, Backend, Identify } from '../src/index.ts';
 import { usageFailure } from './failure.ts';
 import { oneLine } from './output.ts';
 
@@ -15,6 +15,8 @@ const HINT =
   "The file's default export must be a rule or an array of rules, as in: export default [schemaRule(todos), rowRules(todos, { … })]";
 const AUTHORIZE_HINT =
   "The file must export the function by name, as in: export async function authorize({ user, claims, space }) { return 'write'; }";
+const BACKEND_PARTS = ['validate', 'authorize', 'identify', 'functions', 'onOpen'];
+const BACKEND_HINT = `The file's default export must be an object with some of: ${BACKEND_PARTS.join(', ')}.`;
 const TOOL_HINT =
   'If it uses TypeScript, run "npm install tsx" in the project that has this file. hearsay then loads it with tsx.';
 
@@ -60,6 +62,16 @@ export async function authorizeIn(file: string, hasProvider: boolean): Promise<R
   throw usageFailure(`${oneLine(file)} exports no function named authorize.`, AUTHORIZE_HINT);
 }
 
+export async function backendIn(file: string): Promise<Backend> {
+  const backend = defaultOf(await load(file, 'the backend', BACKEND_HINT));
+  const names = typeof backend === 'object' && backend !== null ? Object.keys(backend) : [];
+  const { onOpen = () => {} } = Object(backend) as Backend;
+  // A misspelt `validate` would start a member without its rules.
+  if (names.length > 0 && names.every((name) => BACKEND_PARTS.includes(name)) && typeof onOpen === 'function')
+    return backend as Backend;
+  throw usageFailure(`${oneLine(file)} exports no valid backend.`, BACKEND_HINT);
+}
+
 async function load(file: string, what: string, usage: string): Promise<Exports> {
   const path = resolve(file);
   const cannotLoad = (why: unknown, hint: string): Error =>
@@ -91,7 +103,9 @@ async function loadWithTool(path: string): Promise<Exports | undefined> {
   const tsx = await importFrom<Tsx>(path, 'tsx', './esm/api');
   if (tsx !== undefined) return tsx.tsImport(url, url);
   const vite = await importFrom<Vite>(path, 'vite', '.');
-  return (await vite?.runnerImport?.(path, { root: dirname(path), logLevel: 'silent' }))?.module;
+  // By default Vite keeps syntax that this Node may lack, such as `await using`.
+  const oxc = { target: `node${process.versions.node}` };
+  return (await vite?.runnerImport?.(path, { root: dirname(path), logLevel: 'silent', oxc }))?.module;
 }
 
 /**

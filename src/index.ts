@@ -135,6 +135,8 @@ export type {
   OidcOptions,
   ProviderClaims,
 } from './runtime/leaves/oidc/options.ts';
+export type { FunctionCall, ServerFunction, ServerFunctions } from './runtime/options/functions.ts';
+export type { Backend } from './api/store/app-backend.ts';
 export type { Invitation } from './platform/auth/invitation.ts';
 export { type KeySource, loadKey, saveKey } from './platform/auth/key-file.ts';
 export type { ContentsOptions, Inspector } from './api/store/space/inspector.ts';

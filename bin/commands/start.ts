@@ -10,7 +10,7 @@
  */
 import { existsSync, statSync } from 'node:fs';
 import { resolve } from 'node:path';
-import { open, type OpenOptions, type Sighting, type Store } from '../../src/index.ts';
+import { type Backend, open, type OpenOptions, type Sighting, type Store } from '../../src/index.ts';
 import { PORT_DEFAULT } from '../arguments.ts';
 import { parseNodeUrl } from '../client.ts';
 import { harmless } from '../controls.ts';
@@ -22,7 +22,7 @@ import { type OidcFlags, oidcOf } from '../oidc-flags.ts';
 import { isTerminal, note, oneLine, paint, print, printJson } from '../output.ts';
 import { isLoopbackHost, ownCommand, reachableHosts, stopSignals, urlOf } from '../platform.ts';
 import { appUrlOf, inviteUrl, qrLines } from '../qr.ts';
-import { authorizeIn, rulesIn } from '../rules-file.ts';
+import { authorizeIn, backendIn, rulesIn } from '../rules-file.ts';
 import { wildcardHint } from '../wildcards.ts';
 
 export interface StartOptions extends OidcFlags {
@@ -62,6 +62,7 @@ export interface StartOptions extends OidcFlags {
   readonly journal?: number;
   readonly rules?: string;
   readonly authorize?: string;
+  readonly backend?: string;
   readonly logLevel: LogLevel;
   readonly json?: boolean;
 }
@@ -86,11 +87,12 @@ export async function start(flags: StartOptions, version: string): Promise<void>
   }
   const validate = options.rules === undefined ? undefined : await rulesIn(options.rules);
   const provider = oidcOf(options);
-  const { authorize, identify } =
-    options.authorize === undefined ? {} : await authorizeIn(options.authorize, provider !== undefined);
+  const rights = options.authorize === undefined ? {} : await authorizeIn(options.authorize, provider !== undefined);
+  const { onOpen, identify, ...parts }: Backend =
+    options.backend === undefined ? { validate, ...rights } : await backendIn(options.backend);
   const oidc = provider && { ...provider, identify };
   const credentials = await credentialsOf({ ...options, keyNeeded: keyNeed(options) ?? (oidc && '--oidc-audience') });
-  const store = await open({ ...storeOptions(options, credentials, logger), validate, authorize, oidc }).catch(
+  const store = await open({ ...storeOptions(options, credentials, logger), ...parts, oidc }).catch(
     (error: unknown) => {
       credentials.giveUp();
       throw error;
@@ -102,6 +104,7 @@ export async function start(flags: StartOptions, version: string): Promise<void>
     note('Until it is restarted, this node serves reads but rejects writes and does not sync.');
   });
   warnOfOtherClusters(store, logger);
+  onOpen?.(store);
   await store.flush();
   endFounding(options.dir, credentials);
   await (options.json
@@ -148,7 +151,8 @@ const isForOthers = ({ lan, serve, role }: StartOptions): boolean =>
 const isFolder = (path: string): boolean => existsSync(path) && statSync(path).isDirectory();
 
 /** Returns the option that requires a cluster key, if any. */
-function keyNeed({ lan, swarm, host, cors, serve, authorize }: Settings): string | undefined {
+function keyNeed({ lan, swarm, host, cors, serve, authorize, backend }: Settings): string | undefined {
+  if (backend !== undefined) return '--backend';
   if (authorize !== undefined) return '--authorize';
   if (lan === true) return '--lan';
   if (serve !== undefined && !isLoopbackHost(host)) return '--serve';

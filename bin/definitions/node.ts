@@ -89,6 +89,12 @@ export function defineNode(program: Command): void {
     .option('--authorize <file>', 'members: a module whose function authorize says what a user may do in a space')
     .addOption(
       new Option(
+        '--backend <file>',
+        "members: a module with the app's rules, authorize, server functions and jobs",
+      ).conflicts(['rules', 'authorize']),
+    )
+    .addOption(
+      new Option(
         '--oidc-issuer <url>',
         "members: accept this OpenID provider's JWTs; --authorize may export identify",
       ).env('HEARSAY_OIDC_ISSUER'),

@@ -568,6 +568,7 @@ describe('the routes', () => {
     'DELETE /v1/tokens/{id}': (c) => c.revokeToken('a'),
     'POST /v1/user-tokens': (c) => c.issueToken({ user: 'a', write: ['a/'] }),
     'POST /v1/user-tokens/revoke': (c) => c.revokeUser('a'),
+    'POST /v1/call': (c) => c.call('f', 1),
     // Asked by the command line, and by pages before they have a token.
     'POST /v1/invitations': (c) => c.request('POST', '/v1/invitations', { body: {} }),
     'POST /v1/sign-in': (c) => c.request('POST', '/v1/sign-in', { body: { token: 'a.b.c' } }),

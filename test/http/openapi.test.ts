@@ -249,6 +249,8 @@ describe('responses match the document', () => {
 const CHECKED_ELSEWHERE = new Set<string>([
   'GET /metrics',
   'POST /v1/verify',
+  // test/http/functions.test.ts
+  'POST /v1/call',
   // test/http/invitations.test.ts
   'POST /v1/invitations',
   'POST /v1/invitations/redeem',

@@ -11,6 +11,8 @@
  * library, including bigints, dates and bytes. Errors are `ClientError`, with the codes in docs/reference/ERRORS.md. An
  * aborted call throws the reason of its signal.
  */
+import type { Value } from '../../../crdts/value.ts';
+import { fromJson, type Json, toJson } from '../http/json.ts';
 import type { AgreementReport, InitOptions, RecoverOptions } from '../../runtime/coordination/operator.ts';
 import type { Finding } from '../diagnosis/diagnosis.ts';
 import type {
@@ -258,6 +260,16 @@ export class Client extends RemoteSpace {
     { signal }: CallOptions = {},
   ): Promise<{ readonly user: string; readonly isRevoked: boolean }> {
     return this.#ask('POST', '/v1/user-tokens/revoke', { body: { user }, signal });
+  }
+
+  /**
+   * Runs one of the app's server functions as the token's user, and returns its result. `Result` is not checked. Like
+   * any write, a call that may have run is not repeated.
+   */
+  async call<Result = Value | undefined>(name: string, input?: Value, { signal }: CallOptions = {}): Promise<Result> {
+    const body = input === undefined ? { name } : { name, input: toJson(input) };
+    const { result } = await this.#ask<{ result?: Json }>('POST', '/v1/call', { body, signal });
+    return (result === undefined ? undefined : fromJson(result)) as Result;
   }
 
   async #ask<Answer extends object>(method: string, path: string, options: SendOptions): Promise<Answer> {

@@ -63,6 +63,7 @@ export interface ApiOptions
   readonly isRemoved?: (() => boolean) | undefined;
   /** Returns the named spaces. Default: those of the store, if it is a member. */
   readonly spaces?: (() => ApiSpaces | undefined) | undefined;
+  readonly functions?: Context['functions'];
   /** Whether the store has write rules. */
   readonly hasRules?: boolean | undefined;
   /** Traces requests. */
@@ -133,6 +134,7 @@ export function createApi(store: ApiStore, options: ApiOptions = {}): Api {
     admission: { authority, origins: cors, ownOrigins: options.ownOrigins },
     spans,
     isRemoved: options.isRemoved,
+    functions: options.functions,
     leave: options.leave,
     metrics: options.metrics,
     invitations: options.invitations,

@@ -91,6 +91,7 @@ export interface PipelineParts extends Pick<Context, 'leave' | 'metrics' | 'invi
   readonly store: ApiStore;
   readonly spaces: () => ApiSpaces | undefined;
   readonly hasRules: boolean;
+  readonly functions?: Context['functions'];
   readonly admission: Admission;
   readonly spans: Spans | null;
   readonly isRemoved?: (() => boolean) | undefined;
@@ -108,6 +109,7 @@ export class Pipeline {
     const { leave, metrics, invitations, userTokens, spaces } = parts;
     this.#context = {
       store: parts.store,
+      functions: parts.functions,
       leave,
       metrics,
       invitations,

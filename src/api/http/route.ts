@@ -7,6 +7,7 @@ import type { Invitations } from '../../platform/auth/invitation.ts';
 import type { IssueOptions } from '../../platform/auth/issuer.ts';
 import type { Token, TokenClaims, TokenMode } from '../../platform/auth/token.ts';
 import type { OidcExchange } from '../../runtime/leaves/oidc/exchange.ts';
+import type { ServerFunctions } from '../../runtime/options/functions.ts';
 import type { ApiSpaces } from '../types/api-spaces.ts';
 import type { ApiStore } from '../types/api-store.ts';
 import type { Json } from './json.ts';
@@ -136,6 +137,8 @@ export interface Context {
   readonly userTokens: ApiUserTokens | undefined;
   /** Undefined if the node has no sign-in provider. */
   readonly oidc: Pick<OidcExchange, 'exchange' | 'status'> | undefined;
+  /** The app's server functions. */
+  readonly functions?: ServerFunctions | undefined;
   /** Returns undefined on a leaf. */
   readonly spaces: () => ApiSpaces | undefined;
   /** Returns true if the node is closing and serves only public routes. */

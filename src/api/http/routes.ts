@@ -7,6 +7,7 @@ import { AGREED_ROUTES } from './routes/agreed.ts';
 import { AGREEMENT_ROUTES } from './routes/agreement.ts';
 import { GATEWAY_ROUTES } from './routes/agreement-gateway.ts';
 import { BACKUP_ROUTES, forUsers, MAINTENANCE_ROUTES, NODE_BACKUP_ROUTES } from './routes/maintenance.ts';
+import { CALL_ROUTE } from './routes/call.ts';
 import { CLUSTER_ROUTES } from './routes/cluster.ts';
 import { FILE_ROUTES } from './routes/files.ts';
 import { INSPECT_ROUTES } from './routes/inspect.ts';
@@ -58,6 +59,7 @@ export const ROUTES: readonly Route[] = [
   ...USER_TOKEN_ROUTES,
   SIGN_IN_ROUTE,
   ...INVITATION_ROUTES,
+  CALL_ROUTE,
   ...LEAF_ROUTES,
   ...NODE_ROUTES,
   ...MAINTENANCE_ROUTES,

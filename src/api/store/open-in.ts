@@ -35,6 +35,7 @@ import { type LeafSpaces, leafSpaces, type SpaceStorages } from './device/leaf-s
 import { memorySpaces } from './device/memory-spaces.ts';
 import { shareDial } from './device/shared-dial.ts';
 import { type MemberAgreement, memberAgreement } from './features/agreement.ts';
+import { type ServerFunctions, splitFunctions } from '../../runtime/options/functions.ts';
 import { splitAuthorize } from './features/authorize-options.ts';
 import { diskSpaces } from './features/disk-spaces.ts';
 import type { LeafDial } from './features/feature.ts';
@@ -104,7 +105,8 @@ interface MemberFeatures extends StoreFeatures {
 
 /** Like `open`, in the given environment. */
 export async function openIn(environment: Environment, options: OpenOptions): Promise<Store> {
-  const [oidc, withRules] = splitOidc(options);
+  const [oidc, withFunctions] = splitOidc(options);
+  const [functions, withRules] = splitFunctions(withFunctions);
   const [rules, withSpaces] = splitRules(withRules);
   const [limits, withAuthorize] = splitSpaces(withSpaces);
   const [rights, others] = splitAuthorize(withAuthorize);
@@ -185,6 +187,7 @@ export async function openIn(environment: Environment, options: OpenOptions): Pr
           member,
           peers,
           channels,
+          functions,
           hasRules: rules.length > 0,
           oidc: oidc && startExchange(oidc, space, home),
         }),
@@ -249,13 +252,14 @@ interface Listener {
   readonly channels: ChannelServer | undefined;
   readonly hasRules: boolean;
   readonly oidc: OidcExchange | undefined;
+  readonly functions: ServerFunctions | undefined;
 }
 
 /** Serves the HTTP API, and gives each incoming connection to the feature that it asks for, or else to `peers`. */
 function listen(
   environment: Environment,
   parts: ServingParts,
-  { space, member, peers, channels, hasRules, oidc }: Listener,
+  { space, member, peers, channels, hasRules, oidc, functions }: Listener,
 ): Promise<Served> {
   const { config, node, replica } = space;
   if (config.listen === null) throw new Error('The store was opened without the option listen.');
@@ -275,6 +279,7 @@ function listen(
     config,
     hasRules,
     oidc,
+    functions,
     accept: (connection, url) => ((asksForCarrier(url) ? carriers : serverFor(space, url)) ?? peers).accept(connection),
   });
 }

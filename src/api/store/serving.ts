@@ -38,6 +38,7 @@ export interface ServingOptions {
   readonly config: Config;
   readonly hasRules: boolean;
   readonly oidc?: ApiOptions['oidc'];
+  readonly functions?: ApiOptions['functions'];
   /** Called when a peer connects, with the URL of its request. */
   readonly accept: (connection: Connection, url?: string) => void;
 }
@@ -45,7 +46,7 @@ export interface ServingOptions {
 /** Throws `PortInUse`, `PortForbidden`, `AddressUnavailable`, or a certificate error. */
 export async function serve(
   { store, node, leave, metrics }: ServingParts,
-  { where, config, hasRules, oidc, accept }: ServingOptions,
+  { where, config, hasRules, oidc, functions, accept }: ServingOptions,
 ): Promise<Served> {
   const { host, port, connectionsMax, tls, cors, serve: dir } = where;
   const { logger, key } = config;
@@ -70,6 +71,7 @@ export async function serve(
     invitations,
     isRemoved: () => node.isRemoved,
     hasRules,
+    functions,
   });
   runningNodeOf(store)?.spaces?.onTunnel('http', (channel) => api.accept(channel));
   const certificate = tls === null ? undefined : readCertificate(tls.cert, tls.key);

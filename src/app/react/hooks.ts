@@ -1,5 +1,5 @@
 /** The hooks for stored data and the status. Each is a live value passed to `useLive`. */
-import { useEffect } from 'react';
+import { useEffect, useState } from 'react';
 import type { CounterHandle, FlagHandle, List, MapHandle, RegisterHandle, SetHandle } from '../../../crdts/handles.ts';
 import type { Storable, Value } from '../../../crdts/value.ts';
 import {
@@ -72,4 +72,28 @@ export function useIsSaved(): boolean {
     if (store.status().device === undefined) store.device.list().catch(() => {});
   }, [store]);
   return useLive(liveStatus(store), isSaved);
+}
+
+/**
+ * Returns the names of the device's spaces, open or closed, that have refused or withheld work. Render a `SpaceProvider`
+ * for each to show that work. A name goes when all of it is dismissed.
+ */
+export function useUnsavedSpaces(): readonly string[] {
+  const store = useStore();
+  const [names, setNames] = useState<readonly string[]>([]);
+  const counts = useLive(liveStatus(store), ({ device }) => [device?.refused, device?.withheld]);
+  useEffect(() => {
+    let isCurrent = true;
+    store.device.list().then(
+      (spaces) => {
+        const next = spaces.filter(({ refused, withheld }) => refused + withheld > 0).map(({ name }) => name);
+        // A name has no control characters.
+        if (isCurrent) setNames((before) => (before.join('\n') === next.join('\n') ? before : next));
+      },
+      // The store is closing, or has no named spaces.
+      () => {},
+    );
+    return () => void (isCurrent = false);
+  }, [store, counts]);
+  return names;
 }

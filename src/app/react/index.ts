@@ -8,7 +8,16 @@
  *     const todo = useRow(todos, id);
  *     useCollection(todos).update(id, { done: true });
  */
-export { useCollection, useIsSaved, useQuery, useQueryIds, useRow, useStatus, useValue } from './hooks.ts';
+export {
+  useCollection,
+  useIsSaved,
+  useQuery,
+  useQueryIds,
+  useRow,
+  useStatus,
+  useUnsavedSpaces,
+  useValue,
+} from './hooks.ts';
 export { usePresence } from './presence.ts';
 export {
   SpaceProvider,

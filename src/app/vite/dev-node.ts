@@ -4,7 +4,8 @@
  *
  *     page ──▶ Vite's port, /v1/sync ──▶ the node, on a loopback port
  *
- * Only the sync WebSocket is forwarded, so the HTTP API stays local. Pages of other sites are refused, as by any node.
+ * Only sync, sign-in and calls of server functions are forwarded, so the rest of the HTTP API stays local.
+ * Pages of other sites are refused, as by any node.
  *
  * Known limits: with `vite --host`, every device that reaches the server can sync, unless the node has a key. In
  * middleware mode Vite has no port, so no node is started.
@@ -29,7 +30,8 @@ import type { Store } from '../../api/store/store.ts';
 import { SYNC_PATH } from '../../platform/transport/contract.ts';
 import { callListener } from '../../platform/system/listeners.ts';
 import { isAllowedHost } from './allowed-hosts.ts';
-import { loadAuthorize, loadRules } from './rules-file.ts';
+import { forwardRequest, isForNode } from './forward-request.ts';
+import { loadAuthorize, loadBackend, loadRules } from './rules-file.ts';
 import { sourceMaps } from './source-maps.ts';
 
 /** The options of `open`. `dir` is relative to Vite's root, and defaults to `.hearsay-dev`. */
@@ -40,6 +42,8 @@ export interface DevNodeOptions extends Omit<OpenOptions, 'listen' | 'authorize'
   readonly rules?: string | undefined;
   /** The function, or a module that exports it and `identify` as for `hearsay start --authorize`. It needs `key`, and enables spaces. */
   readonly authorize?: OpenOptions['authorize'] | string;
+  /** A module as for `hearsay start --backend`. Its parts replace the options of the same names. */
+  readonly backend?: string | undefined;
   /** Called with the node's store each time it has started, for a backend that runs in Vite's server. */
   readonly onOpen?: ((store: Store) => void) | undefined;
 }
@@ -91,6 +95,10 @@ function attach(server: Server, options: DevNodeOptions): void {
   let node: Promise<Store | undefined> = Promise.resolve(undefined);
   // When Vite restarts, it configures the new server while the old one still holds the directory.
   httpServer.once('listening', () => void (node = start(server, httpServer.address() as AddressInfo, options)));
+  server.middlewares.use((request, response, next) => {
+    if (isForNode(request)) void node.then((store) => forwardRequest(request, response, store?.port ?? undefined));
+    else next();
+  });
   httpServer.on('upgrade', (request: IncomingMessage, socket: Duplex, head: Buffer) => {
     if (request.url?.split('?', 1)[0] !== SYNC_PATH) return;
     socket.on('error', () => {});
@@ -112,11 +120,20 @@ function attach(server: Server, options: DevNodeOptions): void {
 /** Resolves to undefined if the node cannot start. The app then still loads, and works offline. */
 async function start(server: Server, bound: AddressInfo, provided: DevNodeOptions): Promise<Store | undefined> {
   const { logger, root } = server.config;
-  const { port = 0, onOpen, rules, authorize: given, oidc, ...options } = provided;
+  const { backend, ...own } = provided;
   try {
     await stopped;
+    const { identify: identifyOfBackend, ...parts } = backend === undefined ? {} : await loadBackend(server, backend);
+    const {
+      port = 0,
+      onOpen,
+      rules,
+      authorize: given,
+      oidc,
+      ...options
+    }: Omit<DevNodeOptions, 'backend'> = { ...own, ...parts };
     const { open } = await import('../../api/store/open.ts');
-    const { authorize, identify } =
+    const { authorize, identify = identifyOfBackend } =
       typeof given === 'string' ? await loadAuthorize(server, given, oidc !== undefined) : { authorize: given };
     const store = await open({
       // Pages also dial the addresses that a node advertises, and its own port would refuse their origin.

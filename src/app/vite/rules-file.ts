@@ -1,7 +1,8 @@
-/** Loads the modules that the options `rules` and `authorize` name, and restarts the development server when one or an import changes. */
+/** Loads the modules that the options `rules`, `authorize` and `backend` name, and restarts the development server when one or an import changes. */
 import { resolve } from 'node:path';
 import * as vite from 'vite';
 import { HearsayError } from '../../../crdts/error.ts';
+import type { Backend } from '../../api/store/app-backend.ts';
 import { type AnyRule, isRule } from '../../core/replica/rules/rule.ts';
 import type { Identify } from '../../runtime/leaves/oidc/options.ts';
 import type { Authorize } from '../../runtime/spaces/rights/authorize.ts';
@@ -9,6 +10,11 @@ import type { Authorize } from '../../runtime/spaces/rights/authorize.ts';
 type Server = vite.ViteDevServer | vite.PreviewServer;
 type Exports = { readonly default?: unknown; readonly authorize?: unknown; readonly identify?: unknown };
 type RightsFunctions = { readonly authorize?: Authorize | undefined; readonly identify?: Identify | undefined };
+
+const BACKEND_PARTS = ['validate', 'authorize', 'identify', 'functions', 'onOpen'];
+
+/** By default Vite keeps syntax that this Node may lack, such as `await using`. */
+const oxc = { target: `node${process.versions.node}` };
 
 /** Throws `InvalidOption`, and whatever the module throws. */
 export async function loadRules(server: Server, file: string): Promise<AnyRule[]> {
@@ -34,6 +40,15 @@ export async function loadAuthorize(server: Server, file: string, hasProvider: b
   throw new HearsayError('InvalidOption', `${file} must export a function named authorize.`);
 }
 
+/** Throws like `loadRules`. */
+export async function loadBackend(server: Server, file: string): Promise<Backend> {
+  const { default: backend } = await load(server, file, 'The option backend needs Vite 6.1.');
+  const names = typeof backend === 'object' && backend !== null ? Object.keys(backend) : [];
+  if (names.length > 0 && names.every((name) => BACKEND_PARTS.includes(name))) return backend as Backend;
+  const text = `The default export of ${file} must be an object with some of: ${BACKEND_PARTS.join(', ')}.`;
+  throw new HearsayError('InvalidOption', text);
+}
+
 async function load(server: Server, file: string, ifTooOld: string): Promise<Exports> {
   if (vite.runnerImport === undefined) throw new HearsayError('InvalidOption', ifTooOld);
   const { root } = server.config;
@@ -45,7 +60,7 @@ async function load(server: Server, file: string, ifTooOld: string): Promise<Exp
       if (files.length === 0 || files.includes(vite.normalizePath(changed))) void server.restart();
     });
   }
-  const { module, dependencies } = await vite.runnerImport<Exports>(path, { root, logLevel: 'silent' });
+  const { module, dependencies } = await vite.runnerImport<Exports>(path, { root, logLevel: 'silent', oxc });
   files.push(path, ...dependencies);
   return module;
 }

@@ -10,6 +10,7 @@ import type { ClusterKey } from '../../platform/auth/key.ts';
 import type { Token } from '../../platform/auth/token.ts';
 import type { JournalBounds } from '../../core/inspect/journal.ts';
 import type { OidcOptions } from '../leaves/oidc/options.ts';
+import type { ServerFunctions } from './functions.ts';
 import type { Authorize } from '../spaces/rights/authorize.ts';
 import type { AnyRule } from '../../core/replica/rules/rule.ts';
 import { NAME_CHARS_MAX } from '../../core/protocol/messages.ts';
@@ -165,6 +166,11 @@ export interface OpenOptions {
    * function, and call `store.spaces.reauthorize` when its answers change. Needs `key`.
    */
   readonly authorize?: Authorize | undefined;
+  /**
+   * Members only: the app's own functions, which a user runs with `client.call(name, input)`. Use them for changes that
+   * only trusted code may make. Give every member the same ones. Needs `key`.
+   */
+  readonly functions?: ServerFunctions | undefined;
   /** How long an answer of `authorize` is used, up to one hour. Default: 5 minutes. */
   readonly authorizeCacheMs?: number | undefined;
   /** How long a member waits for an answer of `authorize`, up to one minute. Default: 10 s. */
