@@ -9,8 +9,8 @@ export function defineApp(program: Command): void {
     .description('Create a web app with Vite, React and TypeScript.')
     .argument('<directory>', 'a new or empty directory; the app is named after it')
     .addOption(
-      new Option('--template <name>', 'todo: a shared list; notes: rich text with cursors')
-        .choices(['todo', 'notes'])
+      new Option('--template <name>', 'todo: a shared list; notes: rich text with cursors; team: sign-in and teams')
+        .choices(['todo', 'notes', 'team'])
         .default('todo'),
     )
     .option('--json', 'print the result as one line of JSON')

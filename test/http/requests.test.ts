@@ -403,6 +403,7 @@ const NEVER_ANSWERED = new Set([
   'DELETE /v1/tokens/{id}',
   'POST /v1/invitations/redeem',
   'POST /v1/sign-in',
+  'POST /v1/call',
   'POST /v1/compare',
   'POST /v1/spaces/{name}/compare',
   'GET /v1/backup-download',

@@ -32,7 +32,7 @@ const papers = [
 ];
 /** What may be in the package besides its papers: the compiled files, their sources, and what the documents lead to. */
 const contents =
-  /^(dist\/(crdts|src|bin)\/.+\.(js|js\.map|d\.ts)|dist\/browser\/.+\.js(\.map)?|dist\/console\/.+|src\/console\/.+\.(css|html|svg)|(crdts|src|bin|examples)\/.+\.ts|examples\/(accounts|notes|shopping|todo)\/.+|docs\/.+\.(md|png)|ops\/.+)$/;
+  /^(dist\/(crdts|src|bin)\/.+\.(js|js\.map|d\.ts)|dist\/browser\/.+\.js(\.map)?|dist\/console\/.+|src\/console\/.+\.(css|html|svg)|(crdts|src|bin|examples)\/.+\.ts|examples\/(accounts|notes|shopping|team|todo)\/.+|docs\/.+\.(md|png)|ops\/.+)$/;
 
 /** Each one is somebody else's code in every user's process. */
 const runtimeDependencyCountMax = 10;

@@ -35,7 +35,7 @@ export const LONG: readonly string[] = files(`
   node/fair-share testing/agreement-releases coordination/spaces e2e/cli/shell e2e/cli/import-tables client/proxies e2e/cli/spaces
   e2e/cli/files files/placement files/released e2e/browser/spaces e2e/browser/sign-out e2e/browser/client e2e/browser/refusals e2e/browser/use-field
   e2e/browser/react-provider e2e/browser/listeners files/undo live/undo-refusals e2e/browser/offline
-  node/released-members e2e/processes/device-kill
+  node/released-members e2e/processes/device-kill e2e/browser/team team/backend
 `);
 
 /**

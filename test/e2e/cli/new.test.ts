@@ -53,7 +53,7 @@ test('a write that fails leaves no part of the app', async () => {
   expect(existsSync(join(cwd, 'my'))).toBe(false);
 });
 
-test.each(['todo', 'notes'])('examples/%s asks for the versions that are tested here', (name) => {
+test.each(['todo', 'notes', 'team'])('examples/%s asks for the versions that are tested here', (name) => {
   const { dependencies, devDependencies } = manifestOf(join(repository, 'examples', name));
   const tested = manifestOf(repository).devDependencies;
   for (const [each, range] of Object.entries({ ...dependencies, ...devDependencies }))

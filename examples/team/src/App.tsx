@@ -1,0 +1,143 @@
+/** The frame of the app. Its hooks read the user's own space, and `Team` opens a team's. */
+import { HearsayError } from 'hearsay';
+import { SpaceProvider, useCollection, useQuery, useStatus, useStore } from 'hearsay/react';
+import { call } from './api.ts';
+import { auth } from './auth/index.ts';
+import { forgetDrafts } from './drafts.ts';
+import { NotSaved } from './NotSaved.tsx';
+import { notifications, teams, teamSpace } from './schema.ts';
+import { Status } from './Status.tsx';
+import { Team } from './Team.tsx';
+import { Avatar, TextForm, useAction, useRoute, useSession } from './ui.tsx';
+
+export function App() {
+  const { user, name } = useSession();
+  const store = useStore();
+  const [screen, team = '', rest] = useRoute();
+  const myTeams = useQuery(teams, { orderBy: 'name' });
+  const unread = useQuery(notifications, { where: { isRead: false } }).length;
+  const isLoading = useStatus((status) => status.isLoading);
+  const { run, problem } = useAction();
+
+  async function createTeam(teamName: string) {
+    location.hash = `/teams/${await call('createTeam', { teamName, name })}`;
+  }
+
+  async function signOut() {
+    const discard = () => confirm('Some changes are only on this device. Discard them and sign out?');
+    const isForced = store.status().device?.isSaved === false;
+    if (isForced && !discard()) return;
+    try {
+      await store.destroy({ isForced });
+    } catch (error) {
+      // Another tab has just written something.
+      if (!(error instanceof HearsayError && error.code === 'WritesUnsent')) throw error;
+      if (!discard()) return;
+      await store.destroy({ isForced: true });
+    }
+    forgetDrafts();
+    await auth.signOut();
+  }
+
+  return (
+    <div className={screen ? 'app' : 'app home'}>
+      <header>
+        <a className="brand" href="#/">
+          <img src="/icon.svg" alt="" /> Teamwork
+        </a>
+        <Status />
+      </header>
+      <aside>
+        <a href="#/inbox" aria-current={screen === 'inbox' && 'page'}>
+          Inbox {unread > 0 && <span className="badge">{unread}</span>}
+        </a>
+        <nav aria-label="My teams">
+          <h2>My teams</h2>
+          {myTeams.map(({ id, name }) => (
+            <a key={id} href={`#/teams/${id}`} aria-current={id === team && 'page'}>
+              <Avatar id={id} name={name} /> <span className="grow">{name}</span>
+            </a>
+          ))}
+          {myTeams.length === 0 && <small>{isLoading ? 'Loading…' : 'Create a team, or open an invitation.'}</small>}
+        </nav>
+        <TextForm label="New team" button="Create team" maxLength={60} submit={createTeam} />
+        <footer className="row">
+          <Avatar id={user} name={name} /> <span className="grow">{name}</span>
+          <button className="quiet" onClick={() => run(signOut)}>
+            Sign out
+          </button>
+        </footer>
+        {problem}
+      </aside>
+      <main>
+        {screen && (
+          <a className="back" href="#/">
+            ‹ Teams and inbox
+          </a>
+        )}
+        <NotSaved />
+        {screen === 'teams' && /^[\w-]{1,64}$/.test(team) ? (
+          <SpaceProvider name={teamSpace(team)}>
+            <Team team={team} tab={rest} />
+          </SpaceProvider>
+        ) : screen === 'join' ? (
+          <Join team={team} secret={rest ?? ''} />
+        ) : screen === 'inbox' ? (
+          <Inbox />
+        ) : (
+          <p className="empty start">Choose a team, or create one.</p>
+        )}
+      </main>
+    </div>
+  );
+}
+
+function Join({ team, secret }: { team: string; secret: string }) {
+  const { name } = useSession();
+  const { run, isBusy, problem } = useAction();
+  async function join() {
+    await call('join', { team, secret, name });
+    location.replace(`#/teams/${team}`);
+  }
+  return (
+    <section className="card welcome">
+      <h1>You are invited to a team</h1>
+      <p>Its members will see you as {name}.</p>
+      <button className="primary" disabled={isBusy} onClick={() => run(join)}>
+        Join team
+      </button>
+      {problem}
+    </section>
+  );
+}
+
+function Inbox() {
+  const rows = useCollection(notifications);
+  const all = useQuery(notifications, { orderBy: ['atMs', 'desc'], limit: 100 });
+  const myTeams = useQuery(teams);
+  const markAllRead = () =>
+    rows
+      .query({ where: { isRead: false } })
+      .get()
+      .forEach(({ id }) => void rows.update(id, { isRead: true }));
+  return (
+    <>
+      <div className="row">
+        <h1 className="grow">Inbox</h1>
+        <button onClick={markAllRead}>Mark all as read</button>
+      </div>
+      <ul className="card list" aria-label="Notifications">
+        {all.map(({ id, team, title, atMs, isRead }) => (
+          <li key={id} className={isRead ? 'row' : 'row unread'}>
+            <a className="grow" href={`#/teams/${team}`} onClick={() => void rows.update(id, { isRead: true })}>
+              {title}
+              <small>Assigned to you in {myTeams.find(({ id }) => id === team)?.name ?? 'a former team'}</small>
+            </a>
+            <small>{new Date(atMs).toLocaleDateString()}</small>
+          </li>
+        ))}
+      </ul>
+      {all.length === 0 && <p className="empty">Tasks that are assigned to you appear here.</p>}
+    </>
+  );
+}

@@ -1,0 +1,77 @@
+/** The team's note: a Yjs document in a TipTap editor, with the cursors of the others. */
+import { type ChainedCommands, Editor } from '@tiptap/core';
+import { Collaboration } from '@tiptap/extension-collaboration';
+import { CollaborationCaret } from '@tiptap/extension-collaboration-caret';
+import { StarterKit } from '@tiptap/starter-kit';
+import { useSpace } from 'hearsay/react';
+import { HearsayProvider } from 'hearsay/yjs';
+import { useEffect, useRef, useState } from 'react';
+import * as Y from 'yjs';
+import { keepDraft } from './drafts.ts';
+import { NOTE } from './schema.ts';
+import { colorOf, useSession } from './ui.tsx';
+
+const TOOLS = [
+  { name: 'bold', label: 'Bold', toggle: (chain: ChainedCommands) => chain.toggleBold() },
+  { name: 'italic', label: 'Italic', toggle: (chain: ChainedCommands) => chain.toggleItalic() },
+  { name: 'heading', label: 'Heading', toggle: (chain: ChainedCommands) => chain.toggleHeading({ level: 2 }) },
+  { name: 'bulletList', label: 'List', toggle: (chain: ChainedCommands) => chain.toggleBulletList() },
+];
+
+export default function Note({ isEditable }: { isEditable: boolean }) {
+  const { user, name } = useSession();
+  const space = useSpace();
+  const element = useRef<HTMLDivElement>(null);
+  const editor = useRef<Editor>(null);
+  const [active, setActive] = useState<string[]>([]);
+  const [refusalCount, setRefusalCount] = useState(0);
+
+  useEffect(() => {
+    const doc = new Y.Doc();
+    const provider = new HearsayProvider(space, NOTE, doc);
+    // A document cannot take an edit back, so the editor starts again from what is stored.
+    provider.once('refused', () => setRefusalCount((count) => count + 1));
+    const created = new Editor({
+      element: element.current,
+      editable: isEditable,
+      editorProps: { attributes: { role: 'textbox', 'aria-label': 'Team note', 'aria-multiline': 'true' } },
+      extensions: [
+        // Collaboration has its own undo, which leaves the changes of others alone. A trailing node would be an edit
+        // that a viewer makes by opening the note.
+        StarterKit.configure({ undoRedo: false, trailingNode: false }),
+        Collaboration.configure({ document: doc }),
+        CollaborationCaret.configure({ provider, user: { name, color: colorOf(user) } }),
+      ],
+      onTransaction: ({ editor }) => setActive(TOOLS.map(({ name }) => name).filter((name) => editor.isActive(name))),
+    });
+    doc.on('update', (_update, _origin, _doc, { local }) => local && keepDraft(space.name, created.getText()));
+    editor.current = created;
+    return () => {
+      created.destroy();
+      // This also stores the last changes and destroys the provider.
+      doc.destroy();
+    };
+  }, [space, user, name, isEditable, refusalCount]);
+
+  return (
+    <div className="card note">
+      {isEditable && (
+        <div className="tools">
+          {TOOLS.map(({ name, label, toggle }) => (
+            <button
+              key={name}
+              className="quiet"
+              aria-pressed={active.includes(name)}
+              // Keeps the focus in the editor, so that a phone's keyboard stays open.
+              onMouseDown={(event) => event.preventDefault()}
+              onClick={() => editor.current && toggle(editor.current.chain().focus()).run()}
+            >
+              {label}
+            </button>
+          ))}
+        </div>
+      )}
+      <div ref={element} />
+    </div>
+  );
+}

@@ -1,0 +1,37 @@
+import type { StoreStatus } from 'hearsay';
+import { liveStatus } from 'hearsay/live';
+import { useLive, useStore } from 'hearsay/react';
+import { useEffect } from 'react';
+import { auth } from './auth/index.ts';
+import { forgetDrafts } from './drafts.ts';
+import { useAction, useSession } from './ui.tsx';
+
+/** Says whether the server has all of the user's work, in every team and from every tab. */
+export function Status() {
+  const { name } = useSession();
+  const status = liveStatus(useStore());
+  const [tone, text] = useLive(status, describe);
+  const isSignInNeeded = useLive(status, ({ signIn }) => signIn?.isNeeded);
+  const isSaved = useLive(status, ({ device }) => device?.isSaved);
+  const { run, problem } = useAction();
+  useEffect(() => {
+    if (isSaved) forgetDrafts();
+  }, [isSaved]);
+  return (
+    <>
+      {problem}
+      {isSignInNeeded && <button onClick={() => run(() => auth.signIn(name))}>Sign in again</button>}
+      <p className={`status ${tone}`} role="status">
+        {text}
+      </p>
+    </>
+  );
+}
+
+function describe({ failure, device, peers }: StoreStatus) {
+  if (failure !== null) return ['bad', `Not saved: ${failure.message}`];
+  if (device && device.refused + device.withheld > 0) return ['bad', 'Needs attention'];
+  if (peers.targets.some(({ state }) => state === 'linked'))
+    return device?.isSaved ? ['good', 'Saved'] : ['waiting', 'Saving…'];
+  return ['waiting', device?.isSaved === false ? 'Offline, changes on this device' : 'Offline'];
+}

@@ -1,0 +1,70 @@
+/** One team. Its hooks read the team's space. */
+import { type UndoHistory, undoHistory } from 'hearsay/live';
+import { usePresence, useQuery, useSpace, useStatus, useValue } from 'hearsay/react';
+import { lazy, Suspense, useEffect, useState } from 'react';
+import { People } from './People.tsx';
+import { canEdit, members, PRESENCE, TEAM_NAME } from './schema.ts';
+import { Tasks } from './Tasks.tsx';
+import { Avatar, useSession } from './ui.tsx';
+
+// The editor is half of the app's code. The tasks do not wait for it, but it loads at once, while there is a network.
+const noteModule = import('./Note.tsx');
+const Note = lazy(() => noteModule);
+
+const TABS = { tasks: 'Tasks', note: 'Note', people: 'People' };
+
+export function Team({ team, tab = 'tasks' }: { team: string; tab?: string }) {
+  const { user } = useSession();
+  const space = useSpace();
+  const name = useValue(space.register<string>(TEAM_NAME));
+  const people = useQuery(members, { orderBy: 'name' });
+  const me = people.find((member) => member.user === user);
+  const isOutside = useStatus(({ space }) => space?.refusal?.code === 'NotPermitted' || space?.state === 'deleted');
+  const [history, setHistory] = useState<UndoHistory>();
+  useEffect(() => {
+    const created = undoHistory(space, { prefixes: ['tasks/'] });
+    setHistory(created);
+    return () => created.close();
+  }, [space]);
+
+  if (me === undefined || history === undefined)
+    return <p className="empty">{isOutside ? 'You are not in this team.' : 'Loading the team…'}</p>;
+  return (
+    <>
+      <div className="row">
+        <h1 className="grow">{name}</h1>
+        <Visitors />
+      </div>
+      <nav className="tabs" aria-label="Sections">
+        {Object.entries(TABS).map(([id, label]) => (
+          <a key={id} href={`#/teams/${team}/${id}`} aria-current={id === tab && 'page'}>
+            {label}
+          </a>
+        ))}
+      </nav>
+      {tab === 'tasks' && <Tasks me={me} people={people} history={history} />}
+      {tab === 'note' && (
+        <Suspense>
+          <Note isEditable={canEdit(me.role)} />
+        </Suspense>
+      )}
+      {tab === 'people' && <People team={team} me={me} people={people} />}
+    </>
+  );
+}
+
+/** The other members who have this team open. */
+function Visitors() {
+  const { user } = useSession();
+  const present = new Set(usePresence(PRESENCE, user).values());
+  const visitors = useQuery(members).filter((member) => member.user !== user && present.has(member.user));
+  return (
+    <ul className="visitors" aria-label="Here now">
+      {visitors.map(({ user, name }) => (
+        <li key={user} title={name} aria-label={name}>
+          <Avatar id={user} name={name} />
+        </li>
+      ))}
+    </ul>
+  );
+}

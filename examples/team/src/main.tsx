@@ -1,0 +1,53 @@
+import { HearsayError, open } from 'hearsay';
+import { SpaceProvider, StoreProvider } from 'hearsay/react';
+import { StrictMode } from 'react';
+import { createRoot } from 'react-dom/client';
+import { App } from './App.tsx';
+import { auth } from './auth/index.ts';
+import type { Session } from './auth/types.ts';
+import { forgetDrafts } from './drafts.ts';
+import { ErrorBoundary } from './ErrorBoundary.tsx';
+import { userSpace } from './schema.ts';
+import { SignIn } from './SignIn.tsx';
+import { SessionContext } from './ui.tsx';
+
+const STORE = { name: 'team' };
+const root = createRoot(document.getElementById('root')!);
+const showSignIn = (problem?: string) => root.render(<SignIn problem={problem} />);
+
+async function openStore({ user }: Session) {
+  const options = { ...STORE, user, join: [location.origin], token: auth.getToken };
+  const store = await open(options).catch(async (error: unknown) => {
+    if (!(error instanceof HearsayError && error.code === 'UserMismatch')) throw error;
+    if (!confirm('Another user did not sign out here. Remove their data, with any changes that are not saved?')) {
+      await auth.signOut();
+      throw error;
+    }
+    await (await open(STORE)).destroy({ isForced: true });
+    forgetDrafts();
+    return open(options);
+  });
+  // Every tab gets this event when the user signs out in one.
+  return store.on('destroyed', () => showSignIn());
+}
+
+function showApp(session: Session) {
+  root.render(
+    <StrictMode>
+      <ErrorBoundary>
+        <SessionContext value={session}>
+          <StoreProvider store={() => openStore(session)}>
+            <SpaceProvider name={userSpace(session.user)}>
+              <App />
+            </SpaceProvider>
+          </StoreProvider>
+        </SessionContext>
+      </ErrorBoundary>
+    </StrictMode>,
+  );
+}
+
+auth.session().then(
+  (session) => (session === null ? showSignIn() : showApp(session)),
+  (error: Error) => showSignIn(error.message),
+);

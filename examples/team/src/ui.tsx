@@ -1,0 +1,100 @@
+/** The parts that several screens share. */
+import { createContext, type ReactNode, use, useState, useSyncExternalStore } from 'react';
+import type { Session } from './auth/types.ts';
+
+export const SessionContext = createContext<Session | null>(null);
+export const useSession = () => use(SessionContext)!;
+
+function onHashChange(listener: () => void) {
+  addEventListener('hashchange', listener);
+  return () => removeEventListener('hashchange', listener);
+}
+
+/** The address `#/teams/7/note` is ['teams', '7', 'note']. */
+export const useRoute = (): (string | undefined)[] =>
+  useSyncExternalStore(onHashChange, () => location.hash)
+    .split('/')
+    .slice(1);
+
+/** Runs a user's action, and keeps its error for display. */
+export function useAction() {
+  const [state, setState] = useState({ isBusy: false, error: '' });
+  async function attempt(action: () => unknown) {
+    setState({ isBusy: true, error: '' });
+    try {
+      await action();
+      setState({ isBusy: false, error: '' });
+    } catch (error) {
+      setState({ isBusy: false, error: (error as Error).message });
+    }
+  }
+  const run = (action: () => unknown) => void attempt(action);
+  return { run, isBusy: state.isBusy, problem: <Problem>{state.error}</Problem> };
+}
+
+export const Problem = ({ children }: { children?: ReactNode }) =>
+  children ? (
+    <p className="problem" role="alert">
+      {children}
+    </p>
+  ) : null;
+
+interface TextFormProps {
+  label: string;
+  button: string;
+  maxLength: number;
+  submit: (text: string) => unknown;
+}
+
+/** One input and a button. The text returns if `submit` fails. */
+export function TextForm({ label, button, maxLength, submit }: TextFormProps) {
+  const [text, setText] = useState('');
+  const { run, problem } = useAction();
+  async function send() {
+    setText('');
+    try {
+      if (text.trim() !== '') await submit(text.trim());
+    } catch (error) {
+      setText((typed) => typed || text);
+      throw error;
+    }
+  }
+  return (
+    <>
+      <form
+        className="row"
+        onSubmit={(event) => {
+          event.preventDefault();
+          run(send);
+        }}
+      >
+        <input
+          aria-label={label}
+          placeholder={label}
+          maxLength={maxLength}
+          value={text}
+          onChange={(event) => setText(event.target.value)}
+        />
+        <button className="primary">{button}</button>
+      </form>
+      {problem}
+    </>
+  );
+}
+
+const COLORS = ['#c2410c', '#15803d', '#1d4ed8', '#9333ea', '#be185d', '#0e7490'];
+export const colorOf = (id: string) =>
+  COLORS[Array.from(id).reduce((sum, letter) => sum + letter.charCodeAt(0), 0) % COLORS.length];
+
+export const Avatar = ({ id, name }: { id: string; name: string }) => (
+  <span className="avatar" aria-hidden style={{ backgroundColor: colorOf(id) }}>
+    {Array.from(name)[0]}
+  </span>
+);
+
+/** Saves a file. Opening it instead would let a colleague's HTML run as part of the app. */
+export function download(file: File) {
+  const href = URL.createObjectURL(new Blob([file], { type: 'application/octet-stream' }));
+  Object.assign(document.createElement('a'), { href, download: file.name }).click();
+  setTimeout(() => URL.revokeObjectURL(href), 60_000);
+}

@@ -1,0 +1,40 @@
+import react from '@vitejs/plugin-react';
+import { hearsay, offline } from 'hearsay/vite';
+import { defineConfig, loadEnv } from 'vite';
+import { developmentKey, localSignIn } from './server/development.ts';
+
+export default defineConfig(({ command, mode, isSsrBuild }) => {
+  if (isSsrBuild)
+    return {
+      build: {
+        outDir: 'dist/server',
+        target: 'node20',
+        copyPublicDir: false,
+        rolldownOptions: { input: 'server/backend.ts' },
+      },
+    };
+
+  // These are public: they become part of the page. They come from the environment, or from a file named .env.
+  const env = loadEnv(mode, '.', ['HEARSAY_OIDC_', 'OIDC_']);
+  const { HEARSAY_OIDC_ISSUER: issuer, HEARSAY_OIDC_AUDIENCE: audience, OIDC_CLIENT_ID: clientId } = env;
+  const { OIDC_SCOPE: scope = 'openid profile offline_access', OIDC_RESOURCE: resource } = env;
+  const provider = issuer && audience && clientId ? { issuer, audience, clientId, scope, resource } : null;
+  const define = { OIDC: JSON.stringify(provider) };
+  if (provider === null && (command === 'build' || issuer))
+    throw new Error('Set HEARSAY_OIDC_ISSUER, HEARSAY_OIDC_AUDIENCE and OIDC_CLIENT_ID. README.md explains them.');
+  if (command === 'build')
+    return {
+      define,
+      plugins: [react(), hearsay(), offline()],
+      build: { outDir: 'dist/web', chunkSizeWarningLimit: 1_200 },
+    };
+
+  const key = developmentKey();
+  const node = hearsay({
+    key,
+    alone: true,
+    backend: 'server/backend.ts',
+    ...(provider && { oidc: { issuer, audience } }),
+  });
+  return { define, plugins: [react(), node, provider === null && localSignIn(key)] };
+});
