@@ -481,6 +481,20 @@ describe('addresses', () => {
     expect(world.dialled()).toEqual(['fake:seed', 'fake:seed']);
   });
 
+  test('behind a load balancer, the backoff belongs to the join URL, not to members without an address', () => {
+    const world = new World({ role: 'leaf' });
+    world.mesh.setMembers(['7', '8', '9'].map((node) => ({ node, addresses: [] })));
+    world.places.set('fake:all', { node: '7' });
+    world.mesh.join('fake:all');
+    world.timers.advance(60_000);
+    for (const node of ['8', '9']) {
+      world.places.set('fake:all', { node });
+      world.links.at(-1)?.connection.close('Closing', 'It restarts.');
+      world.timers.advance(500);
+      expect(world.target(node)?.state).toBe('linked');
+    }
+  });
+
   test('two join URLs of one node form one target with both addresses', () => {
     const world = new World();
     world.places.set('fake:x', { node: '9' }).set('fake:y', { node: '9' });

@@ -98,12 +98,12 @@ export class FileConnection {
   }
 
   #greeted(greeting: FileHeader): void {
-    const { node, space } = this.#parts;
+    const { node, space, isMember } = this.#parts;
     // In a named space, `node` may be the holder behind a member that relays.
     if (space !== undefined) {
       this.#isSpaceNamed = true;
       this.#dial.send(encodeFileMessage({ id: SPACE_REQUEST_ID, type: 'space', space, holder: node }));
-    } else if (greeting['node'] === node) this.#isGreeted = true;
+    } else if (greeting['node'] === node || isMember?.(greeting['node']) === true) this.#isGreeted = true;
     else this.close('Another node answered at the address of the member.');
   }
 

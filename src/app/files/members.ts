@@ -136,6 +136,7 @@ export class Members {
       url,
       space: this.#access.space,
       dial: dial(() => ({ node: unhex(self.node), cluster: unhex(self.cluster ?? '') })),
+      isMember: (other) => this.#store.status().peers.targets.some((target) => target.node === other),
       isLinked: () => this.#routes().some((route) => route.node === node),
       closed: () => this.#connections.delete(node),
     });

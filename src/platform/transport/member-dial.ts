@@ -31,6 +31,8 @@ export const withQuery = (url: string, query: string): string => `${url}${url.in
 export interface MemberDialParts extends Pick<MemberRoute, 'node' | 'url'> {
   /** Resolves when the leaf's token is at hand. */
   readonly dial: Promise<DialOnce>;
+  /** Whether a node other than `node` may answer. A load balancer leads each connection to any member. */
+  readonly isMember?: (node: unknown) => boolean;
 }
 
 /** One attempt to connect, and the connection that it opens. It can be closed at any stage. */

@@ -505,7 +505,11 @@ export class Mesh {
     else from.book.set('join', rest);
     const to = this.#targets.of(node) ?? this.#targets.add(node);
     to?.book.set('join', [...to.book.list('join'), ...urls]);
-    if (to !== undefined) join.target = to;
+    if (to !== undefined) {
+      join.target = to;
+      // The failures of a member without an address would delay the next failover behind a load balancer.
+      to.redial = from.redial;
+    }
     this.#choice.choose();
   }
 

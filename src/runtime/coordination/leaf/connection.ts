@@ -166,9 +166,9 @@ export class AgreementConnection {
   #receive(message: MemberMessage): void {
     if (message.type === 'pong') return;
     if (message.type === 'hello') {
-      const { node, space, isLinked } = this.#parts;
+      const { node, space, isLinked, isMember } = this.#parts;
       // A space's link may lead through the member at this address to a holder.
-      const mayDiffer = space !== undefined && isLinked === true;
+      const mayDiffer = (space !== undefined && isLinked === true) || isMember?.(message.node) === true;
       if (message.node !== node && !mayDiffer)
         return this.#fail('DialFailed', "Another node has the member's address.");
       this.#isEntering = space !== undefined && !this.#isEntering;

@@ -95,7 +95,7 @@ export class Members {
     // The member may be closing it. A request sent now would have an unknown outcome.
     if (connectivity.space?.refusal?.code === 'NotPermitted') this.#retire();
     for (const node of this.#failures.keys()) {
-      if (!connectivity.peers.targets.some((target) => target.node === node)) this.#failures.delete(node);
+      if (!this.#isMember(node)) this.#failures.delete(node);
     }
     this.changes.notify();
   }
@@ -131,7 +131,9 @@ export class Members {
     if (current?.connection !== connection) return;
     if (hasLeader) return void (this.#leaderlessMs = undefined);
     const nowMs = this.timers.now();
-    if (nowMs - (this.#leaderlessMs ??= nowMs) < LEADERLESS_MS || this.#routes().length < 2) return;
+    if (nowMs - (this.#leaderlessMs ??= nowMs) < LEADERLESS_MS) return;
+    // Members without an address count, because a load balancer may lead the next connection to one of them.
+    if (this.#connectivity.peers.targets.length < 2) return;
     const error = new HearsayError('NoMajority', 'The member knows no leader.');
     this.#failures.set(current.route.node, { error, ms: nowMs });
     this.#retire();
@@ -147,6 +149,10 @@ export class Members {
     const connection = this.#current?.connection;
     this.#current = undefined;
     connection?.retire();
+  }
+
+  #isMember(node: unknown): boolean {
+    return this.#connectivity.peers.targets.some((target) => target.node === node);
   }
 
   #routes(): MemberRoute[] {
@@ -200,6 +206,7 @@ export class Members {
       ...route,
       space: this.#connectivity.space?.name,
       dial: this.#dial(this.#connectivity),
+      isMember: (node) => this.#isMember(node),
       tokenId: this.#connectivity.signIn?.tokenId,
       timeoutTicks: this.#timeoutTicks,
       timers: this.timers,
