@@ -32,9 +32,12 @@ export interface ProxyOptions {
 /** Another process may take the port between choosing it and starting the proxy. */
 const ATTEMPTS_MAX = 5;
 
-/** Starts nginx with its defaults and these directives in its one `server` block, such as `location / { ... }`. */
+/**
+ * Starts nginx with its defaults and these directives in its one `server` block, such as `location / { ... }`. A function
+ * returns whole blocks instead, given the directives that make one listen.
+ */
 export async function startNginx(
-  directives: string,
+  directives: string | ((listen: string) => string),
   { tls = false, host = '127.0.0.1' }: ProxyOptions = {},
 ): Promise<ReverseProxy> {
   const directory = temporaryDirectory();
@@ -45,10 +48,12 @@ export async function startNginx(
     .join(' ');
   return start(directory, `${tls ? 'https' : 'http'}://${host}`, (port) => {
     const file = join(directory, 'nginx.conf');
+    const listen = `listen 127.0.0.1:${port}${ssl};`;
+    const blocks = typeof directives === 'string' ? `server { ${listen} ${directives} }` : directives(listen);
     writeFileSync(
       file,
       `daemon off; master_process off; pid ${join(directory, 'pid')}; error_log stderr notice; events {}
-       http { access_log off; ${temporaryPaths} server { listen 127.0.0.1:${port}${ssl}; ${directives} } }`,
+       http { access_log off; ${temporaryPaths} ${blocks} }`,
     );
     // nginx logs its version once it has opened its sockets.
     return {

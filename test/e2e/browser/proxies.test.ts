@@ -1,19 +1,15 @@
-/** Pages in Chromium behind a real Caddy and a real nginx, with TLS and the recipes of docs/guides/PROXIES.md. */
-import { readFileSync, writeFileSync } from 'node:fs';
-import { join } from 'node:path';
-import { fileURLToPath } from 'node:url';
-import { build } from 'esbuild';
+/** Pages in Chromium behind a real Caddy and a real nginx, with TLS and the recipes of ops/app/single. */
 import type { Page } from 'playwright-core';
 import { describe, expect, test } from 'vitest';
 import { filesOf } from '../../../src/app/files/index.ts';
 import { generateKey, type OpenOptions, type Store } from '../../../src/index.ts';
-import { consoleBrowser, hasChromium, openNode } from '../../support/console.ts';
+import { consoleBrowser, openNode } from '../../support/console.ts';
+import { filesPage, hasCaddy, hasNginx, startRecipe, TLS, VISIT } from '../../support/deployment.ts';
 import { eventually } from '../../support/eventually.ts';
 import { contentsOf, digestOf, digestOfBlob } from '../../support/files.ts';
 import { startProxy } from '../../support/proxy.ts';
-import { type ReverseProxy, startCaddy, startNginx } from '../../support/reverse-proxies.ts';
+import { type ReverseProxy, startNginx } from '../../support/reverse-proxies.ts';
 import { later, temporaryDir } from '../../support/stores.ts';
-import { findTool, hasTool } from '../../support/tools.ts';
 
 const browser = consoleBrowser();
 
@@ -21,38 +17,9 @@ const browser = consoleBrowser();
 declare const hearsay: { open(options: OpenOptions): Promise<Store>; filesOf: typeof filesOf };
 declare const store: Store;
 
-const hasBasics = hasChromium && hasTool('openssl');
-const hasCaddy = hasBasics && findTool(process.env['CADDY'], 'caddy') !== undefined;
-const hasNginx = hasBasics && findTool(process.env['NGINX_BIN'], 'nginx') !== undefined;
-
-/** Chromium resolves the name to loopback. To a node, it is a name like any other. */
-const TLS = { tls: true, host: 'app.localhost' };
-const VISIT = { ignoreHTTPSErrors: true };
-
-const guide = readFileSync(new URL('../../../docs/guides/PROXIES.md', import.meta.url), 'utf8');
-const recipe = (part: RegExp, port: number): string => part.exec(guide)![0].replace(':7717', `:${port}`);
-
 type Start = (port: number) => Promise<ReverseProxy>;
-const caddy: Start = (port) => startCaddy(recipe(/reverse_proxy .*/, port), TLS);
-const nginx: Start = (port) => startNginx(recipe(/location \/ \{[^}]*\}/, port), TLS);
-
-async function appDir(): Promise<string> {
-  const dir = temporaryDir();
-  writeFileSync(
-    join(dir, 'index.html'),
-    '<!doctype html><link rel=icon href=data:,><script type=module src=app.js></script>',
-  );
-  await build({
-    absWorkingDir: fileURLToPath(new URL('../../..', import.meta.url)),
-    entryPoints: ['test/support/files-page.ts'],
-    outfile: join(dir, 'app.js'),
-    bundle: true,
-    format: 'esm',
-    target: 'es2022',
-    logLevel: 'warning',
-  });
-  return dir;
-}
+const caddy: Start = (port) => startRecipe('caddy', 'single', [`127.0.0.1:${port}`]);
+const nginx: Start = (port) => startRecipe('nginx', 'single', [`127.0.0.1:${port}`]);
 
 /** Starts a node that serves an app behind a proxy. Each needs the other's port first, so a TCP relay joins them. */
 async function publish(start: Start, { hasAddress = true } = {}) {
@@ -68,7 +35,7 @@ async function publish(start: Start, { hasAddress = true } = {}) {
     pace: 'lan',
     detector: 'lan',
     addresses: hasAddress ? [url] : undefined,
-    listen: { port: 0, serve: await appDir() },
+    listen: { port: 0, serve: await filesPage() },
     logger: { debug() {}, info() {}, warn, error: warn },
   });
   relay.targetPort = node.port as number;
