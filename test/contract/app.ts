@@ -1,13 +1,13 @@
 /** The contract of the entry points for apps. */
 import { expect } from 'vitest';
 import * as Y from 'yjs';
-import { collection, counter, defineCollection } from '../../src/app/collections/index.ts';
+import { collection, counter, defineCollection, type Query } from '../../src/app/collections/index.ts';
 import { document } from '../../src/app/documents/automerge.ts';
 import { presence } from '../../src/app/documents/presence.ts';
 import { HearsayProvider } from '../../src/app/documents/yjs.ts';
 import { live, undoHistory } from '../../src/app/live/index.ts';
 import { eventually } from '../support/eventually.ts';
-import { type Feature, NEEDS_REPLICA } from './feature.ts';
+import { awaited, type Feature, failureOf, NEEDS_REPLICA } from './feature.ts';
 import type { Local } from './places.ts';
 
 export const APP: readonly Feature[] = [
@@ -25,18 +25,42 @@ export const APP: readonly Feature[] = [
   },
   {
     name: '[Collections and queries](../guides/APPS.md)',
-    gaps: [NEEDS_REPLICA],
     async check({ here, witness, p }) {
       const todos = defineCollection('todos', { title: '', done: false, votes: counter() }).under(p);
       const [mine, theirs] = [collection(here, todos), collection(witness, todos)];
-      const open = mine.query({ where: ({ done }) => !done });
-      const stop = open.subscribe(() => {});
+      const open = async (): Promise<unknown> => {
+        const [result] = await awaited(mine.query({ where: { done: false }, orderBy: 'title', limit: 5 }));
+        return Array.isArray(result) ? result : (result as Query<unknown>).get();
+      };
       await mine.insert({ id: 'tea', title: 'Tea' });
       await theirs.insert({ id: 'milk', title: 'Milk', done: true });
-      await eventually(() => expect([theirs.get('tea')?.title, mine.get('milk')?.done]).toEqual(['Tea', true]));
+      await eventually(async () =>
+        expect(await awaited(theirs.get('tea'), mine.get('milk'))).toMatchObject([{ title: 'Tea' }, { done: true }]),
+      );
+      expect(await failureOf(() => mine.insert({ id: 'milk' }))).toBe('RowExists');
       await Promise.all([mine, theirs].map((each) => each.update('tea', { votes: { add: 1 } })));
-      await eventually(() => expect(open.get()).toEqual([{ id: 'tea', title: 'Tea', done: false, votes: 2 }]));
-      await theirs.delete('tea');
+      await eventually(async () => expect(await open()).toEqual([{ id: 'tea', title: 'Tea', done: false, votes: 2 }]));
+      await Promise.all([theirs.delete('tea'), mine.delete('milk')]);
+      await eventually(async () => expect([await open(), theirs.get('milk')]).toEqual([[], undefined]));
+    },
+  },
+  {
+    name: '[Live queries](../guides/APPS.md#query)',
+    gaps: [
+      {
+        ...NEEDS_REPLICA,
+        instead: async ({ remote, p }) =>
+          expect(await collection(remote!, defineCollection(p, {})).query()).toEqual([]),
+      },
+    ],
+    async check({ here, witness, p }) {
+      const todos = defineCollection('todos', { title: '', done: false }).under(p);
+      const [mine, theirs] = [collection(here, todos), collection(witness, todos)];
+      const open = mine.query({ where: ({ done }) => !done });
+      const stop = open.subscribe(() => {});
+      await theirs.insert({ id: 'tea', title: 'Tea' });
+      await eventually(() => expect(open.get()).toEqual([{ id: 'tea', title: 'Tea', done: false }]));
+      await mine.update('tea', { done: true });
       await eventually(() => expect(open.get()).toEqual([]));
       stop();
     },

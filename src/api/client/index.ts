@@ -88,6 +88,16 @@ export {
   type TtlOption,
   type WriteOptions,
 } from './places.ts';
+export type { FieldEdit } from '../../../crdts/row-layout.ts';
+export type {
+  ListedRow,
+  RemoteRows,
+  RowField,
+  RowPageOptions,
+  RowReadOptions,
+  RowWriteOptions,
+  RowWritten,
+} from './rows.ts';
 export type { CallOptions, PageOptions } from './requests.ts';
 export {
   ClientError,

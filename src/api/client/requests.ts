@@ -59,8 +59,10 @@ export class SessionRequests implements Requests {
   }
 
   async #ask<Answer extends object>(method: string, path: string, options: SendOptions): Promise<Answer> {
-    // Only the key and document routes support sessions.
-    const headers = /^\/v1\/(keys|documents)\//.test(path) ? { [SESSION_HEADER]: this.#token ?? NEW_SESSION } : {};
+    // Only the key, document and row routes support sessions.
+    const headers = /^\/v1\/(keys\/|documents\/|rows)/.test(path)
+      ? { [SESSION_HEADER]: this.#token ?? NEW_SESSION }
+      : {};
     try {
       const answer = await ask<Answer>(this.#sender, method, path, {
         ...options,

@@ -41,6 +41,7 @@ import {
   SessionRequests,
 } from './requests.ts';
 import { ClientError, type SendOptions, truncated } from './http.ts';
+import { RemoteRows } from './rows.ts';
 import type { Sender } from './sender.ts';
 import { ask } from './waits.ts';
 import { type SocketClass, watch, type WatchItem, type WatchOptions } from './watch.ts';
@@ -85,11 +86,14 @@ export class Keys {
 
 /** A session sees its own earlier writes and reads, on any member. Its requests run one at a time. */
 export class RemoteSession extends Keys {
+  /** The rows of collections, without a schema. `collection(session, definition)` uses it. */
+  readonly rows: RemoteRows;
   readonly #requests: SessionRequests;
 
   constructor(requests: SessionRequests) {
     super(() => requests);
     this.#requests = requests;
+    this.rows = new RemoteRows(requests, () => requests);
   }
 
   /**
@@ -129,6 +133,8 @@ const REPAIR_MS = 120_000;
 export class RemoteSpace extends Keys {
   /** Uploads, downloads, lists and deletes the files of this space. */
   readonly files: RemoteFiles;
+  /** The rows of collections, without a schema. `collection(client, definition)` uses it. */
+  readonly rows: RemoteRows;
   readonly #sender: Sender;
   readonly #socketClass: SocketClass | undefined;
 
@@ -138,6 +144,7 @@ export class RemoteSpace extends Keys {
     this.#sender = sender;
     this.#socketClass = socketClass;
     this.files = new RemoteFiles(sender);
+    this.rows = new RemoteRows(requests, () => new SessionRequests(sender, undefined));
   }
 
   /** Starts a session, or continues the one that `token` came from. A session belongs to one space. */

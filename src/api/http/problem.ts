@@ -71,6 +71,7 @@ const STATUS_OF_CODE: Readonly<Record<string, number>> = {
   MemberUnknown: 404,
   MemberAlive: 409,
   ValueChanged: 409,
+  RowExists: 409,
   RemoveSelf: 409,
   NotRemoved: 409,
   OperationPending: 503,

@@ -21,6 +21,7 @@ import { agreedInSpace, inSpace, SPACES_ROUTES } from './routes/spaces.ts';
 import { SPACE_USAGE_ROUTE, USAGE_ROUTES } from './routes/usage.ts';
 import { RESOLVE_ROUTE } from './routes/resolve.ts';
 import { SIGN_IN_ROUTE } from './routes/sign-in.ts';
+import { ROW_ROUTES } from './routes/rows.ts';
 import { USER_TOKEN_ROUTES } from './routes/user-tokens.ts';
 
 let document: Uint8Array | undefined;
@@ -39,6 +40,7 @@ const DOCUMENT_ROUTE: Route = {
 const DATA_ROUTES = [
   ...KEY_ROUTES,
   RESOLVE_ROUTE,
+  ...ROW_ROUTES,
   ...FILE_ROUTES,
   ...INSPECT_ROUTES,
   ...MAINTENANCE_ROUTES.map(forUsers),
@@ -48,6 +50,7 @@ const DATA_ROUTES = [
 export const ROUTES: readonly Route[] = [
   ...KEY_ROUTES,
   RESOLVE_ROUTE,
+  ...ROW_ROUTES,
   ...FILE_ROUTES,
   ...AGREED_ROUTES,
   ...AGREEMENT_ROUTES,

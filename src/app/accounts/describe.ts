@@ -1,7 +1,8 @@
 /** Describes records that were not saved in the app's terms: as changes to rows and documents. */
+import { EDITED, ID, ORDER } from '../../../crdts/row-layout.ts';
 import type { Value } from '../../../crdts/value.ts';
 import type { Notice } from '../../core/cluster/notices.ts';
-import { type Definition, EDITED, ID, ORDER } from '../collections/definition.ts';
+import type { Definition } from '../collections/definition.ts';
 
 /** A change to one row. */
 export interface UnsavedRow {

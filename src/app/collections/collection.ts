@@ -3,6 +3,7 @@ import { HearsayError } from '../../../crdts/error.ts';
 import { removalsUnder } from '../../../crdts/host.ts';
 import { endOfName } from '../../../crdts/path.ts';
 import type { Edit } from '../../../crdts/records.ts';
+import { EDITED_SUFFIX, editOf, ID_SUFFIX, isId } from '../../../crdts/row-layout.ts';
 import { setRegister } from '../../../crdts/types/register.ts';
 import { turnOn } from '../../../crdts/types/toggle.ts';
 import { type Hub, hubOf } from '../live/hub.ts';
@@ -14,23 +15,19 @@ import type { Write } from '../../runtime/node/write.ts';
 import type { AppStore } from '../../api/store/app-store.ts';
 import type { WritingHost } from '../../api/store/space/store-host.ts';
 import { liveProblems, onChange, type RowChange } from './changes.ts';
-import { type Definition, isId } from './definition.ts';
-import { insertEdits, invalidRow, registerOf, type Target, updateEdits } from './edits.ts';
+import type { Definition } from './definition.ts';
+import { idToInsert, insertEdits, registerOf, storedIn, type Target, updateEdits } from './edits.ts';
 import type { Editable, Fields, Input, Patch, Row } from './fields.ts';
-import { newId } from './ids.ts';
 import { inputOf, shows } from './inputs.ts';
-import { ManualOrder } from './order.ts';
-import { LiveQuery, type Query, type QueryOptions, Sorted } from './query.ts';
+import { ManualOrder, type Placement, unordered } from './order.ts';
+import { LiveQuery, type Query, Sorted } from './query.ts';
 import { keyOfQuery } from './query-key.ts';
+import type { QueryOptions } from './query-plan.ts';
 import { Readings } from './readings.ts';
-import { EDITED_SUFFIX, ID_SUFFIX, type Problem } from './rows.ts';
+import { isRemote, type Remote, RemoteCollection } from './remote-collection.ts';
+import type { Problem } from './rows.ts';
 import { Table } from './table.ts';
 import { warnOfUndefined } from './undefined-filter.ts';
-
-export interface Placement {
-  /** The id of the row to follow, or null for the start. Default: the end. */
-  readonly after?: string | null | undefined;
-}
 
 /** What the collections of a store and of its views share. */
 interface Shared {
@@ -54,24 +51,24 @@ function cached<Owner extends object, Item>(
   return items.get(definition) as Item;
 }
 
+/** Returns the collection over HTTP, for a `Client`, one of its spaces or a session. Throws `InvalidOption`. */
+export function collection<F extends Fields>(client: Remote, definition: Definition<F>): RemoteCollection<F>;
 /**
  * Returns the collection in `store`, which may be a view or a session. It reads nothing yet, and is the same object for
  * the same arguments. Throws `InvalidOption`.
  */
-export function collection<F extends Fields>(store: AppStore<Write>, definition: Definition<F>): Collection<F> {
-  const hub = hubOf(store);
+export function collection<F extends Fields>(store: AppStore<Write>, definition: Definition<F>): Collection<F>;
+export function collection(store: AppStore<Write> | Remote, definition: Definition): object {
   if (!(definition?.columns instanceof Map))
     throw new HearsayError('InvalidOption', 'collection() takes a store and the result of defineCollection().');
+  if (isRemote(store))
+    return cached(collections, store, definition, () => new RemoteCollection(store.rows, definition));
+  const hub = hubOf(store);
   const parts = cached(shared, hub, definition, () => {
     const table = new Table(hub, definition);
     return { table, order: new ManualOrder(table), values: new WeakCache() };
   });
-  return cached(
-    collections,
-    store,
-    definition,
-    () => new Collection(hostOf(store), definition, parts),
-  ) as Collection<F>;
+  return cached(collections, store, definition, () => new Collection(hostOf(store), definition, parts));
 }
 
 /** The methods are bound, so they can be destructured. Inside `store.batch`, writes become part of the batch. */
@@ -161,16 +158,17 @@ export class Collection<F extends Fields> {
    */
   readonly insert = (values: Input<F>, { after }: Placement = {}): Write & { readonly id: string } => {
     const { definition } = this;
-    const provided = (values as { readonly id?: unknown } | null)?.id;
-    const id = provided ?? newId();
-    if (!isId(id)) throw invalidRow(definition, [{ field: 'id', message: 'expected text without a slash' }]);
+    const { id, isProvided } = idToInsert(definition, values);
     const map = this.#table.pathOf(id);
-    const edits = [setRegister(map + ID_SUFFIX, id, 0), ...insertEdits(definition, map, values)];
-    if (id === provided && this.#table.current(id) !== undefined)
+    const edits = [
+      setRegister(map + ID_SUFFIX, id, 0),
+      ...insertEdits(definition, map, values).map((edit) => editOf(map, edit)),
+    ];
+    if (isProvided && this.#table.current(id) !== undefined)
       throw new HearsayError('RowExists', `${definition.name} already has a row ${id}. Use update().`, { id });
     if (definition.isOrdered || after !== undefined) for (const edit of this.#place(id, after)) edits.push(edit);
     // An earlier row with this id may have left fields behind.
-    const write = this.#host.write(id === provided ? removalsUnder(this.#host, map).concat(edits) : edits);
+    const write = this.#host.write(isProvided ? removalsUnder(this.#host, map).concat(edits) : edits);
     // Inside a batch, all writes are one object, which cannot hold every id.
     const result = new Proxy(write, {
       get: (_, name: keyof Write | 'id') => {
@@ -188,9 +186,8 @@ export class Collection<F extends Fields> {
    * Does nothing if there is no such row. Throws `InvalidRow`, and the errors of any write.
    */
   readonly update = (id: string, changes: Patch<F>): Write => {
-    const edits = updateEdits(this.definition, this.targetOf(id), changes);
-    if ('id' in changes && (changes.id as unknown) !== id)
-      throw invalidRow(this.definition, [{ field: 'id', message: 'cannot be changed' }]);
+    const target = this.targetOf(id);
+    const edits = updateEdits(this.definition, target, changes).map((edit) => editOf(target.map, edit));
     return this.#edit(id, edits);
   };
 
@@ -207,7 +204,7 @@ export class Collection<F extends Fields> {
     const table = this.#table;
     // A row that the table has not read was never shown, and the table would never forget its readings.
     const readings = table.hasRead(id) ? table.readings : new Readings();
-    return { id, map: table.pathOf(id), records: table.hub.source, readings };
+    return { id, map: table.pathOf(id), stored: storedIn(table.hub.source), readings };
   }
 
   #edit(id: string, edits: readonly Edit[]): Write {
@@ -219,6 +216,6 @@ export class Collection<F extends Fields> {
 
   #place(id: string, after: string | null | undefined): Edit[] {
     if (this.definition.isOrdered) return this.#order.place(id, after);
-    throw new HearsayError('InvalidOption', `${this.definition.name} has no manual order. Define it with isOrdered.`);
+    throw unordered(this.definition);
   }
 }

@@ -1,12 +1,13 @@
 /** Decodes a row from the value of its map, for code that has no replica, such as a client or a consumer of a feed. */
 import { HearsayError } from '../../../crdts/error.ts';
 import { type Path, TYPE_BYTES, type TypeName } from '../../../crdts/path.ts';
+import { EDITED, ID, isId, ORDER, suffixOf } from '../../../crdts/row-layout.ts';
 import type { Value } from '../../../crdts/value.ts';
 import { share } from '../live/sharing.ts';
-import { type Definition, EDITED, ID, isId, ORDER } from './definition.ts';
+import type { Definition } from './definition.ts';
 import { isPlain, own } from './equality.ts';
 import type { Fields, Row } from './fields.ts';
-import { type FieldValues, type Problem, RowReader, suffixOf } from './rows.ts';
+import { type FieldValues, type Problem, RowReader } from './rows.ts';
 
 /** The data of one type in a field of a map. A set is an array. */
 export interface TypedField {

@@ -10,15 +10,10 @@
  * `~edited` sorts after `id`, so an import that is cut into batches never shows it first.
  */
 import { HearsayError } from '../../../crdts/error.ts';
+import { ID } from '../../../crdts/row-layout.ts';
 import { WeakCache } from '../live/weak-cache.ts';
 import { type Field, type Fields, type Row, schemaOf } from './fields.ts';
 import type { Validator } from './validator.ts';
-
-export const ID = 'id';
-export const EDITED = '~edited';
-export const ORDER = '~order';
-
-export const isId = (id: unknown): id is string => typeof id === 'string' && id !== '' && !id.includes('/');
 
 export interface DefinitionOptions {
   /** Keeps the rows in a manual order, which `move` changes. Default: false, which sorts them by id. */

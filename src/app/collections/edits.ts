@@ -10,44 +10,78 @@
 import { HearsayError } from '../../../crdts/error.ts';
 import { elementPath, endOfPrefix, parsePath, type Path } from '../../../crdts/path.ts';
 import { liveEntries } from '../../../crdts/record.ts';
-import type { Edit } from '../../../crdts/records.ts';
-import { addToCounter, counterValue } from '../../../crdts/types/counter.ts';
-import { registerValue, removeRecord, setRegister } from '../../../crdts/types/register.ts';
-import { isOn, turnOff, turnOn } from '../../../crdts/types/toggle.ts';
+import { type FieldEdit, ID, isId, suffixOf } from '../../../crdts/row-layout.ts';
+import { counterValue } from '../../../crdts/types/counter.ts';
+import { registerValue } from '../../../crdts/types/register.ts';
+import { isOn } from '../../../crdts/types/toggle.ts';
 import type { Value } from '../../../crdts/value.ts';
 import type { Source } from '../live/source.ts';
-import { type Column, type Definition, ID } from './definition.ts';
+import type { Column, Definition } from './definition.ts';
 import { isSame, keyOf, type Parts } from './equality.ts';
 import { AsInput } from './fields.ts';
+import { newId } from './ids.ts';
 import { inputFor, inputOf, shows } from './inputs.ts';
 import { Readings } from './readings.ts';
-import { suffixOf } from './rows.ts';
 import { describe, type Issue, type Reading, readingOf, validate } from './validation.ts';
 
 /** A row that is written. */
 export interface Target {
   readonly id: string;
   readonly map: Path;
-  readonly records: Pick<Source, 'entries' | 'scan'>;
+  readonly stored: StoredFields;
   readonly readings: Readings;
 }
+
+/** What a row holds before the write, by the path of the field. */
+export interface StoredFields {
+  register(path: Path): { readonly value: Value | undefined; readonly hasConflict: boolean };
+  counter(path: Path): number;
+  /** Returns the paths of the elements. */
+  elements(path: Path): Path[];
+}
+
+export const storedIn = (records: Pick<Source, 'entries' | 'scan'>): StoredFields => ({
+  register(path) {
+    const live = liveEntries(records.entries(path), Date.now());
+    return { value: registerValue(live, 0), hasConflict: live.length > 1 };
+  },
+  counter: (path) => Number(counterValue(records.entries(path))),
+  elements: (path) =>
+    Array.from(records.scan(path, endOfPrefix(path)))
+      .filter(([, entries]) => isOn(entries, Date.now()))
+      .map(([element]) => element),
+});
+
+const NOTHING = storedIn({ entries: () => [], scan: () => [] });
 
 export const invalidRow = ({ name }: Definition, issues: readonly Issue[]): HearsayError =>
   new HearsayError('InvalidRow', `Invalid row for ${name}: ${describe(issues)}.`, { collection: name, issues });
 
-/** Returns the edits that create the fields of a row. Throws `InvalidRow`, and the errors of a register's `set`. */
-export function insertEdits(definition: Definition, map: Path, values: object): Edit[] {
-  const target = { id: '', map, records: { entries: () => [], scan: () => [] }, readings: new Readings() };
+/** Returns the id that `values` has, or a new one. Throws `InvalidRow`. */
+export function idToInsert(definition: Definition, values: unknown): { id: string; isProvided: boolean } {
+  const provided = (values as { readonly id?: unknown } | null)?.id;
+  const id = provided ?? newId();
+  if (isId(id)) return { id, isProvided: id === provided };
+  throw invalidRow(definition, [{ field: ID, message: 'expected text without a slash' }]);
+}
+
+/** Returns the edits that create the fields of a row. Throws `InvalidRow`, and the errors of a set's `add`. */
+export function insertEdits(definition: Definition, map: Path, values: object): FieldEdit[] {
+  const target = { id: '', map, stored: NOTHING, readings: new Readings() };
   return editsOf(definition, target, checked(definition, values), 'insert');
 }
 
 /** Returns the edits that change the given fields. Throws like `insertEdits`. */
-export function updateEdits(definition: Definition, target: Target, values: object): Edit[] {
+export function updateEdits(definition: Definition, target: Target, values: object): FieldEdit[] {
   const isBroken = (column: Column | undefined): boolean =>
     column?.type === 'register' && registerOf(target, column).isBroken;
   const names = Object.keys(checked(definition, values));
   const isRepair = names.every((name) => isBroken(definition.columns.get(name)));
-  return editsOf(definition, target, values as Parts, isRepair ? 'repair' : names.includes(ID) ? 'row' : 'fields');
+  const mode = isRepair ? 'repair' : names.includes(ID) ? 'row' : 'fields';
+  const edits = editsOf(definition, target, values as Parts, mode);
+  if (ID in values && values[ID] !== target.id)
+    throw invalidRow(definition, [{ field: ID, message: 'cannot be changed' }]);
+  return edits;
 }
 
 function checked(definition: Definition, values: unknown): Parts {
@@ -58,11 +92,11 @@ function checked(definition: Definition, values: unknown): Parts {
 /** `row` is an update with the id, as in `{ ...row, title }`. Its values were read earlier, and may be out of date. */
 type Mode = 'insert' | 'fields' | 'row' | 'repair';
 
-function editsOf(definition: Definition, target: Target, values: Parts, mode: Mode): Edit[] {
+function editsOf(definition: Definition, target: Target, values: Parts, mode: Mode): FieldEdit[] {
   const issues: Issue[] = Object.keys(values)
     .filter((name) => name !== ID && !definition.columns.has(name))
     .map((field) => ({ field, message: 'no such field' }));
-  const edits: Edit[] = [];
+  const edits: FieldEdit[] = [];
   for (const column of definition.columns.values()) {
     const isProvided = Object.hasOwn(values, column.name);
     if (!isProvided && mode !== 'insert') continue;
@@ -101,13 +135,12 @@ export function registerOf(target: Target, column: Column): Register {
     const output = target.readings.output(target.id, column, input, issues);
     return issues.length === 0 ? { input, output } : undefined;
   };
-  const live = liveEntries(target.records.entries(pathOf(target, column)), Date.now());
-  const stored = registerValue(live, 0);
+  const { value: stored, hasConflict } = target.stored.register(pathOf(target, column));
   const reading = read(stored);
-  return { stored, shown: reading ?? read(undefined), isBroken: reading === undefined || live.length > 1 };
+  return { stored, shown: reading ?? read(undefined), isBroken: reading === undefined || hasConflict };
 }
 
-function registerEdits({ target, column, path, value, mode, issues }: Request): Edit[] {
+function registerEdits({ target, column, value, mode, issues }: Request): FieldEdit[] {
   const { stored, shown } = mode === 'insert' ? { stored: undefined, shown: undefined } : registerOf(target, column);
   const isShown = shown !== undefined && isSame(value, shown.output);
   if (isShown && mode !== 'repair') return [];
@@ -119,7 +152,8 @@ function registerEdits({ target, column, path, value, mode, issues }: Request): 
       ? inputFor(column, unwrapped(value), value instanceof AsInput ? undefined : shown, issues)
       : inputOf(column, known);
   if (issues.length > 0 || (mode !== 'repair' && isSame(input, stored))) return [];
-  return [input === undefined ? removeRecord(path) : setRegister(path, input as Value, 0)];
+  const register = { field: column.storedName, type: 'register' } as const;
+  return [input === undefined ? { ...register, op: 'delete' } : { ...register, op: 'set', value: input as Value }];
 }
 
 const isChange = (value: unknown, names: readonly string[]): value is { add?: unknown; remove?: unknown } =>
@@ -128,31 +162,36 @@ const isChange = (value: unknown, names: readonly string[]): value is { add?: un
   Object.getPrototypeOf(value) === Object.prototype &&
   Object.keys(value).every((name) => names.includes(name));
 
-function counterEdits({ target, column, path, value, issues }: Request): Edit[] {
-  const shown = Number(counterValue(target.records.entries(path)));
+function counterEdits({ target, column, path, value, issues }: Request): FieldEdit[] {
+  const shown = target.stored.counter(path);
   if (value === shown) return [];
   const isAddition = isChange(value, ['add']);
   const provided = validate(column, isAddition ? value.add : unwrapped(value), issues) as number | undefined;
   if (provided === undefined) return [];
   const amount = isAddition ? provided : provided - shown;
-  return amount === 0 ? [] : [addToCounter(path, amount)];
+  return amount === 0 ? [] : [{ field: column.storedName, type: 'counter', op: 'add', value: amount }];
 }
 
 /**
  * Elements are identified by their output, which several stored inputs may share. An array replaces only the elements
  * that this version of the schema shows. Undefined removes the others too.
  */
-function setEdits({ target, column, path, value, issues }: Request): Edit[] {
+function setEdits({ target, column, path, value, issues }: Request): FieldEdit[] {
   const isWhole = !isChange(value, ['add', 'remove']);
   const { add = [], remove = [] } = isWhole ? { add: value } : value;
   if (!Array.isArray(add) || !Array.isArray(remove)) {
     issues.push({ field: column.name, message: 'expected an array, or arrays in add and remove' });
     return [];
   }
-  const held = Array.from(target.records.scan(path, endOfPrefix(path)))
-    .filter(([, entries]) => isOn(entries, Date.now()))
-    .map(([element]) => element);
-  if (value === undefined) return held.map(turnOff);
+  const edits = (op: 'add' | 'remove', elements: Iterable<Path>): FieldEdit[] =>
+    Array.from(elements, (each) => ({
+      field: column.storedName,
+      type: 'set',
+      op,
+      value: parsePath(each).element as Value,
+    }));
+  const held = target.stored.elements(path);
+  if (value === undefined) return edits('remove', held);
 
   // The paths of the elements, by the key of their output and by that of their input.
   const byOutput = new Map<string, Path[]>();
@@ -184,7 +223,7 @@ function setEdits({ target, column, path, value, issues }: Request): Edit[] {
     for (const element of paths) added.add(element);
   }
   if (isWhole) for (const element of [...byOutput.values()].flat()) if (!added.delete(element)) removed.push(element);
-  return [...removed.map(turnOff), ...Array.from(added, (element) => turnOn(element, 0))];
+  return [...edits('remove', removed), ...edits('add', added)];
 }
 
 const EDITORS = { register: registerEdits, counter: counterEdits, set: setEdits } as const;

@@ -1,6 +1,6 @@
 /** `hearsay/collections`: typed rows with live queries. See docs/guides/APPS.md. */
 export type { RowChange } from './changes.ts';
-export { type Collection, collection, type Placement } from './collection.ts';
+export { type Collection, collection } from './collection.ts';
 export { type DecodedRow, decodeFields, decodeRow, type TypedField } from './decode-row.ts';
 export { defineCollection, type Definition, type DefinitionOptions, type RowOf } from './definition.ts';
 export {
@@ -16,8 +16,11 @@ export {
   set,
   storedAs,
 } from './fields.ts';
-export type { Query, QueryOptions } from './query.ts';
+export type { Placement } from './order.ts';
+export type { Query } from './query.ts';
+export type { QueryOptions } from './query-plan.ts';
 export { type ReadRows, readRows, type RowFilter } from './read-rows.ts';
+export type { RemoteCollection } from './remote-collection.ts';
 export {
   type RowDelete,
   type RowInsert,

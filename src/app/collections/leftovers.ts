@@ -7,10 +7,10 @@
  */
 import { isPresent, removalsUnder } from '../../../crdts/host.ts';
 import type { Path } from '../../../crdts/path.ts';
+import { EDITED_SUFFIX, ID_SUFFIX } from '../../../crdts/row-layout.ts';
 import { hostOf, type Source } from '../live/source.ts';
 import { unrecorded } from '../live/unrecorded.ts';
 import { soon } from '../../platform/system/timers.ts';
-import { EDITED_SUFFIX, ID_SUFFIX } from './rows.ts';
 
 /** Rows per turn of the event loop. */
 const ROWS_MAX = 100;

@@ -2,8 +2,9 @@
  * The rows that TanStack DB shows while a mutation is under way. Like all rows, they show the outputs of validators.
  * A mutation carries only that row to its handler, so the inputs wait here until they are written.
  */
+import { ID, isId } from '../../../crdts/row-layout.ts';
 import type { Collection } from './collection.ts';
-import { type Column, ID, isId } from './definition.ts';
+import type { Column } from './definition.ts';
 import { registerOf } from './edits.ts';
 import { isSame, keyOf, type Parts } from './equality.ts';
 import { asInput, type Fields } from './fields.ts';

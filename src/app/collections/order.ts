@@ -4,13 +4,39 @@
  */
 import { HearsayError } from '../../../crdts/error.ts';
 import type { Edit } from '../../../crdts/records.ts';
+import { ORDER_SUFFIX } from '../../../crdts/row-layout.ts';
 import { firstIndex } from '../../../crdts/search.ts';
 import { setRegister } from '../../../crdts/types/register.ts';
 import { hostOf } from '../live/source.ts';
+import type { Definition } from './definition.ts';
 import { Sorted } from './query.ts';
 import type { RowList } from './row-list.ts';
-import { ORDER_SUFFIX } from './rows.ts';
+import type { StoredRow } from './rows.ts';
 import type { Table } from './table.ts';
+
+export interface Placement {
+  /** The id of the row to follow, or null for the start. Default: the end. */
+  readonly after?: string | null | undefined;
+}
+
+export type Placed = Pick<StoredRow, 'id' | 'position'>;
+
+export const unordered = ({ name }: Definition): HearsayError =>
+  new HearsayError('InvalidOption', `${name} has no manual order. Define it with isOrdered.`);
+
+export const unknownRow = ({ name }: Definition, id: string): HearsayError =>
+  new HearsayError('ItemUnknown', `${name} has no row ${id}.`, { id });
+
+/** Returns the rows without a position that must follow `id` once it is after `left`. They get a position too. */
+export function followersOf(sorted: Iterable<Placed>, left: Placed, id: string): string[] {
+  const ids: string[] = [];
+  if (left.position !== '') return ids;
+  for (const { id: other, position } of sorted) {
+    if (position !== '') break;
+    if (other > left.id && other !== id) ids.push(other);
+  }
+  return ids;
+}
 
 export class ManualOrder {
   readonly #table: Table;
@@ -35,17 +61,9 @@ export class ManualOrder {
       return this.#between(items, stored > drafted ? stored : drafted, [id]);
     }
     const left = after === null ? { id: '', position: '' } : this.#table.current(after);
-    if (left === undefined)
-      throw new HearsayError('ItemUnknown', `${this.#table.definition.name} has no row ${after}.`, { id: after });
-    const ids = [id];
-    // The rows without a position that must follow get one too.
-    if (left.position === '') {
-      for (const { id: other, position } of items) {
-        if (position !== '') break;
-        if (other > left.id && other !== id && this.#table.current(other)?.position === '') ids.push(other);
-      }
-    }
-    return this.#between(items, left.position, ids);
+    if (left === undefined) throw unknownRow(this.#table.definition, after as string);
+    const followers = followersOf(items, left, id).filter((other) => this.#table.current(other)?.position === '');
+    return this.#between(items, left.position, [id, ...followers]);
   }
 
   /** Gives `ids` consecutive positions directly after `left`. */

@@ -4,13 +4,14 @@ import { isPresent } from '../../../crdts/host.ts';
 import { keyPrefix, nameAt, parsePath, type Path, typed, typeOf } from '../../../crdts/path.ts';
 import { isPosition } from '../../../crdts/positions.ts';
 import { type Entry, ofKind } from '../../../crdts/record.ts';
+import { EDITED_SUFFIX, ID_SUFFIX, ORDER_SUFFIX, suffixOf } from '../../../crdts/row-layout.ts';
 import { byPrecedence, decodeValue } from '../../../crdts/types/register.ts';
 import type { SpaceReader, StoredRecord } from '../../core/replica/rules/reader.ts';
 import type { Change } from '../../core/replica/rules/rule.ts';
 import { except } from '../../core/replica/rules/values.ts';
 import { type Column, defineCollection, type Definition } from './definition.ts';
 import { recordsOf } from './read-rows.ts';
-import { type AnyRow, EDITED_SUFFIX, ID_SUFFIX, ORDER_SUFFIX, RowReader, type StoredRow, suffixOf } from './rows.ts';
+import { type AnyRow, RowReader, type StoredRow } from './rows.ts';
 import type { Issue } from './validation.ts';
 
 /** A stored row. A field that is invalid has its default, or is undefined. */

@@ -1,9 +1,10 @@
 /** Typed rows for write rules: a collection as a rule's `SpaceReader` shows it. Nothing is kept beyond one batch. */
 import { HearsayError } from '../../../crdts/error.ts';
 import { endOfPrefix, keyPrefix, keysPrefix, nameAt, PATH_BYTES_MAX, type Path, typed } from '../../../crdts/path.ts';
+import { isId } from '../../../crdts/row-layout.ts';
 import { isEqual } from '../live/sharing.ts';
 import type { SpaceReader, StoredRecord } from '../../core/replica/rules/reader.ts';
-import { type Definition, isId } from './definition.ts';
+import type { Definition } from './definition.ts';
 import type { Fields, Row } from './fields.ts';
 import { type AnyRow, RowReader } from './rows.ts';
 

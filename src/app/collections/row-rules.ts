@@ -15,10 +15,11 @@
  * Known limit: a member judges against its own copy. Batches that two members accept at the same time are both kept.
  */
 import { HearsayError } from '../../../crdts/error.ts';
+import { ORDER } from '../../../crdts/row-layout.ts';
 import type { AppClaims, Grant } from '../../core/cluster/grants.ts';
 import type { SpaceReader } from '../../core/replica/rules/reader.ts';
 import type { BatchRule, Change, ProposedBatch, Question } from '../../core/replica/rules/rule.ts';
-import { type Column, type Definition, ORDER } from './definition.ts';
+import type { Column, Definition } from './definition.ts';
 import type { Fields, Row } from './fields.ts';
 import { isRemoval, type ProposedRow, proposedRows, RowDecoder, type RowState } from './proposed-row.ts';
 import { describe, type Issue } from './validation.ts';

@@ -1,18 +1,19 @@
 /** Decodes the records under one key into a row. */
 import { readStored } from '../../../crdts/corruption.ts';
 import { isPresent } from '../../../crdts/host.ts';
-import { fieldPrefix, parsePath, type Path, typed, type TypeName } from '../../../crdts/path.ts';
+import { parsePath, type Path } from '../../../crdts/path.ts';
 import { isPosition } from '../../../crdts/positions.ts';
 import type { Entry } from '../../../crdts/record.ts';
+import { EDITED_SUFFIX, ID, ID_SUFFIX, ORDER_SUFFIX, suffixOf } from '../../../crdts/row-layout.ts';
 import { counterValue } from '../../../crdts/types/counter.ts';
 import { registerValue } from '../../../crdts/types/register.ts';
 import type { Value } from '../../../crdts/value.ts';
 import { share } from '../live/sharing.ts';
 import { fieldsOf, NO_BRANCHES, patch, type Records } from '../live/tree.ts';
-import { type Column, type Definition, EDITED, ID, ORDER } from './definition.ts';
+import type { Column, Definition } from './definition.ts';
 import { keyOf } from './equality.ts';
 import type { Readings } from './readings.ts';
-import { isValid, type Issue, validate } from './validation.ts';
+import { describe, isValid, type Issue, validate } from './validation.ts';
 
 export type AnyRow = { readonly id: string; readonly [name: string]: unknown };
 
@@ -24,6 +25,12 @@ export interface Problem {
   readonly stored: { readonly [name: string]: Value };
 }
 
+export function warnOfProblem({ name }: Definition, { id, issues }: Problem): void {
+  const key = JSON.stringify(`${name}/${id}`);
+  const advice = "The collection's `problems` lists all such rows.";
+  console.warn(`hearsay: the row ${key} does not fit its schema (${describe(issues)}). ${advice}`);
+}
+
 /** What a key holds. Immutable. */
 export interface StoredRow {
   readonly id: string;
@@ -33,13 +40,6 @@ export interface StoredRow {
   /** The position in the manual order, or '' if the row has none. */
   readonly position: string;
 }
-
-/** The path of a field, relative to the map of its row. */
-export const suffixOf = (name: string, type: TypeName): Path => typed(fieldPrefix('', name), type);
-
-export const ID_SUFFIX = suffixOf(ID, 'register');
-export const EDITED_SUFFIX = suffixOf(EDITED, 'flag');
-export const ORDER_SUFFIX = suffixOf(ORDER, 'register');
 
 /** The fields of a map that is not empty, by the result of `suffixOf`. */
 export interface FieldValues {

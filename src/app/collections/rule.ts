@@ -1,7 +1,8 @@
 /** Turns the schema of a collection into a write rule for members. */
 import type { ProposedWrite, Rule } from '../../core/replica/rules/rule.ts';
 import { isPosition } from '../../../crdts/positions.ts';
-import { type Definition, EDITED, ID, ORDER } from './definition.ts';
+import { EDITED, ID, ORDER } from '../../../crdts/row-layout.ts';
+import type { Definition } from './definition.ts';
 import { describe, type Issue, validate } from './validation.ts';
 
 export interface SchemaRuleOptions {

@@ -4,15 +4,15 @@
  */
 import { endOfName, endOfPrefix, keyPrefix, keysPrefix, nameAt, type Path, typed } from '../../../crdts/path.ts';
 import { type Entry, liveEntries } from '../../../crdts/record.ts';
+import { ID_SUFFIX, isId } from '../../../crdts/row-layout.ts';
 import { Cursor, type Hub } from '../live/hub.ts';
 import type { Follow } from '../live/live.ts';
 import { declareCollection } from '../live/row-keys.ts';
 import type { Records } from '../live/tree.ts';
-import { type Definition, isId } from './definition.ts';
+import type { Definition } from './definition.ts';
 import { Leftovers } from './leftovers.ts';
 import { Readings } from './readings.ts';
-import { ID_SUFFIX, RowReader, type StoredRow } from './rows.ts';
-import { describe } from './validation.ts';
+import { RowReader, type StoredRow, warnOfProblem } from './rows.ts';
 
 /** One reader's progress through the changes of a table. */
 export interface TableCursor {
@@ -164,9 +164,7 @@ export class Table {
     }
     if (row?.problem !== undefined && !this.isQuiet && !this.hub.source.isLoading) {
       this.isQuiet = true;
-      const key = JSON.stringify(`${this.definition.name}/${id}`);
-      const advice = "The collection's `problems` lists all such rows.";
-      console.warn(`hearsay: the row ${key} does not fit its schema (${describe(row.problem.issues)}). ${advice}`);
+      warnOfProblem(this.definition, row.problem);
     }
     return row;
   }

@@ -2,8 +2,9 @@
 import { hasCode } from '../../../crdts/error.ts';
 import { endOfPrefix, keyPrefix, parsePath, type Path } from '../../../crdts/path.ts';
 import { namesOf } from '../../../crdts/record.ts';
+import { EDITED, ID } from '../../../crdts/row-layout.ts';
 import { type Collection, collection } from '../../app/collections/collection.ts';
-import { type Definition, EDITED, ID } from '../../app/collections/definition.ts';
+import type { Definition } from '../../app/collections/definition.ts';
 import type { Fields, Patch } from '../../app/collections/fields.ts';
 import { hostOf } from '../../app/live/source.ts';
 import type { Space } from '../../api/store/space/space-api.ts';

@@ -130,7 +130,7 @@ const WRITE = {
   answer: json(WRITTEN, SESSION_ANSWER),
 } as const;
 
-const WRITE_CODES = [
+export const WRITE_CODES = [
   ...DEMAND_CODES,
   'BatchTooLarge',
   'WriteRefused',
@@ -142,7 +142,7 @@ const WRITE_CODES = [
   'RecordDamaged',
   'StorageFull',
 ];
-const VALUE_CODES = ['ClockWrong', 'InvalidTtl', 'ValueTooDeep', 'ValueTooLarge'];
+export const VALUE_CODES = ['ClockWrong', 'InvalidTtl', 'ValueTooDeep', 'ValueTooLarge'];
 
 export const KEY_ROUTES: readonly Route[] = [
   {
@@ -407,19 +407,26 @@ function change(call: Call, act: Act): Promise<Answer> {
     const { written, type, value } = changeOnce(call, placeAt(places, address), act);
     const isAsked = call.query.has('w') || call.headers[SESSION_HEADER] !== undefined;
     const receipt = await (isAsked ? written : awaitWrite(written));
-    const dots = receipt.latest?.(DOTS_MAX) ?? receipt.dots;
-    // If a write waited for no other member, the local copy satisfied the quorum.
-    const isOwnEnough = receipt.acknowledged.length === 0 && dots.length > 0;
     return {
       ...named(address),
       ...(type && { type }),
       // A guest copy does not know the counter's sum.
       ...(value !== undefined && call.isHint !== true && { value }),
-      dots,
-      ...(call.query.flag('sloppy') && { isSloppy: call.isHint === true || receipt.isSloppy === true }),
-      ...(call.query.has('w') && { acknowledged: isOwnEnough ? [call.store.status().node] : receipt.acknowledged }),
+      ...receiptOf(call, receipt),
     };
   });
+}
+
+/** Returns the fields that the response of every write has. */
+export function receiptOf(call: Call, receipt: Written): object {
+  const dots = receipt.latest?.(DOTS_MAX) ?? receipt.dots;
+  // If a write waited for no other member, the local copy satisfied the quorum.
+  const isOwnEnough = receipt.acknowledged.length === 0 && dots.length > 0;
+  return {
+    dots,
+    ...(call.query.flag('sloppy') && { isSloppy: call.isHint === true || receipt.isSloppy === true }),
+    ...(call.query.has('w') && { acknowledged: isOwnEnough ? [call.store.status().node] : receipt.acknowledged }),
+  };
 }
 
 /**

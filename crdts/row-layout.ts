@@ -1,0 +1,40 @@
+/**
+ * The internal fields of a row, and the changes to its other fields as plain data. A store's collection and the HTTP
+ * API both write through `editOf`, so they store the same records. src/app/collections/definition.ts describes a row.
+ */
+import { elementPath, fieldPrefix, type Path, typed, type TypeName } from './path.ts';
+import type { Edit } from './records.ts';
+import { addToCounter } from './types/counter.ts';
+import { removeRecord, setRegister } from './types/register.ts';
+import { turnOff, turnOn } from './types/toggle.ts';
+import type { Value } from './value.ts';
+
+export const ID = 'id';
+export const EDITED = '~edited';
+export const ORDER = '~order';
+
+export const isId = (id: unknown): id is string => typeof id === 'string' && id !== '' && !id.includes('/');
+
+/** The path of a field, relative to the map of its row. */
+export const suffixOf = (name: string, type: TypeName): Path => typed(fieldPrefix('', name), type);
+
+export const ID_SUFFIX = suffixOf(ID, 'register');
+export const EDITED_SUFFIX = suffixOf(EDITED, 'flag');
+export const ORDER_SUFFIX = suffixOf(ORDER, 'register');
+
+/** A change to one field of a row. `field` is the stored name. */
+export type FieldEdit = { readonly field: string } & (
+  | { readonly type: 'register'; readonly op: 'set'; readonly value: Value }
+  | { readonly type: 'register'; readonly op: 'delete'; readonly value?: undefined }
+  | { readonly type: 'counter'; readonly op: 'add'; readonly value: number }
+  | { readonly type: 'set'; readonly op: 'add' | 'remove'; readonly value: Value }
+);
+
+/** Throws `PathTooLong`, `InvalidAmount`, and the errors of a register's `set`. */
+export function editOf(map: Path, { field, type, op, value }: FieldEdit): Edit {
+  const path = typed(fieldPrefix(map, field), type);
+  if (type === 'counter') return addToCounter(path, value);
+  if (type === 'register') return op === 'set' ? setRegister(path, value, 0) : removeRecord(path);
+  const element = elementPath(path, value);
+  return op === 'add' ? turnOn(element, 0) : turnOff(element);
+}

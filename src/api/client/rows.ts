@@ -1,0 +1,147 @@
+/**
+ * Maps with the types of their fields, and atomic writes of rows. It knows no schema: `collection(client, definition)`
+ * of `hearsay/collections` adds that.
+ */
+import type { FieldEdit } from '../../../crdts/row-layout.ts';
+import type { Value } from '../../../crdts/value.ts';
+import { fromAnswer, type Json, toJson } from '../http/json.ts';
+import type { Page, TypeName, Written } from '../types/responses.ts';
+import { keySegment, type ReadOptions, RemotePlace, type WriteOptions } from './places.ts';
+import type { Requests } from './requests.ts';
+
+export interface ListedRow {
+  readonly key: string;
+  /** One item per field and type. */
+  readonly fields: readonly RowField[];
+  /** The map has more fields than one response can hold. */
+  readonly isTruncated?: true;
+  /** The map has a corrupt record, so its fields are unknown. */
+  readonly isDamaged?: true;
+}
+
+export interface RowField<V = Value> {
+  readonly field: string;
+  readonly type: TypeName;
+  /** Absent if it is too large for one response. See `RemoteRows.whole`. */
+  readonly value?: V;
+  /** The register has concurrent values. */
+  readonly hasConflict?: true;
+}
+
+export interface RowReadOptions extends ReadOptions {
+  /** The fields to read. Default: all. */
+  readonly fields?: readonly string[] | undefined;
+}
+
+export interface RowPageOptions extends Omit<RowReadOptions, 'r'> {
+  readonly after?: string | undefined;
+  /** The number of keys that the first page covers, 1–1,000. Default, and for later pages: 1,000. */
+  readonly limit?: number | undefined;
+  readonly reverse?: boolean | undefined;
+  /** Leaves out keys that have a slash after the prefix. */
+  readonly isShallow?: boolean | undefined;
+}
+
+export interface RowWriteOptions extends WriteOptions {
+  /** New places in the manual order, for the row and others of its collection. */
+  readonly positions?: readonly { readonly id: string; readonly position: string }[] | undefined;
+}
+
+export interface RowWritten extends Written {
+  /** There is no such row, so nothing was written. */
+  readonly isMissing?: true;
+}
+
+type JsonRow = Omit<ListedRow, 'fields'> & { readonly fields: readonly RowField<Json>[] };
+
+const PAGE_LIMIT_MAX = 1_000;
+
+export class RemoteRows {
+  readonly #requests: Requests;
+  readonly #inSession: () => Requests;
+
+  /** Internal. `inSession` returns a new session, or `requests` if that is one. */
+  constructor(requests: Requests, inSession: () => Requests) {
+    this.#requests = requests;
+    this.#inSession = inSession;
+  }
+
+  /** Returns the same rows in a session, so that a write runs on a node that has what was read before it. */
+  inSession(): RemoteRows {
+    const requests = this.#inSession();
+    return new RemoteRows(requests, () => requests);
+  }
+
+  /** Returns the map under `key`. It has no fields if there is none. */
+  async get(key: string, { fields, r, timeoutMs, signal }: RowReadOptions = {}): Promise<ListedRow> {
+    const options = { query: { field: fields, r, timeoutMs }, waitMs: timeoutMs, signal };
+    return rowOf(await this.#requests.ask<JsonRow>('GET', pathOf(key), options));
+  }
+
+  /** Yields the maps under `prefix`, in the order of their keys. A page may be empty and still have a `next`. */
+  async *pages(prefix = '', options: RowPageOptions = {}): AsyncGenerator<Page<ListedRow>, void> {
+    const { fields, reverse, isShallow, timeoutMs, signal } = options;
+    for (let { after, limit = PAGE_LIMIT_MAX } = options; ; limit = PAGE_LIMIT_MAX) {
+      const query = { prefix, shallow: isShallow, field: fields, after, limit, reverse, timeoutMs };
+      const page = await this.#requests.ask<Page<JsonRow>>('GET', '/v1/rows', { query, waitMs: timeoutMs, signal });
+      yield { items: page.items.map(rowOf), next: page.next };
+      if (page.next === null) return;
+      after = page.next;
+    }
+  }
+
+  /** Fetches the registers and sets that were too large for the row's response. */
+  async whole(row: ListedRow, { timeoutMs, signal }: ReadOptions = {}): Promise<ListedRow> {
+    const fields: RowField[] = [];
+    for (const each of row.fields) {
+      const place = new RemotePlace(this.#requests, row.key, [each.field]);
+      if (each.value === undefined && each.type === 'register') {
+        const value = await place.register().get({ timeoutMs, signal });
+        if (value !== undefined) fields.push({ ...each, value });
+      } else if (each.value === undefined && each.type === 'set') {
+        const value: Value[] = [];
+        for await (const element of place.set().values({ timeoutMs, signal })) value.push(element);
+        fields.push({ ...each, value });
+      } else fields.push(each);
+    }
+    return { ...row, fields };
+  }
+
+  /** Creates a row, whose id is the end of `key`. Throws `RowExists`. */
+  insert(key: string, edits: readonly FieldEdit[], options?: RowWriteOptions): Promise<Written> {
+    return this.#write('insert', key, edits, options);
+  }
+
+  /** Applies the edits in one batch, unless the row does not exist. */
+  update(key: string, edits: readonly FieldEdit[], options?: RowWriteOptions): Promise<RowWritten> {
+    return this.#write('update', key, edits, options);
+  }
+
+  /** Deletes a row with all its fields. */
+  delete(key: string, options?: WriteOptions): Promise<Written> {
+    return new RemotePlace(this.#requests, key).map().clear(options);
+  }
+
+  async #write(
+    op: 'insert' | 'update',
+    key: string,
+    edits: readonly FieldEdit[],
+    { positions, w, sloppy, timeoutMs, idempotencyKey, signal }: RowWriteOptions = {},
+  ): Promise<RowWritten> {
+    const sent = edits.map(({ value, ...edit }) => (value === undefined ? edit : { ...edit, value: toJson(value) }));
+    return this.#requests.ask<RowWritten>('POST', pathOf(key), {
+      query: { w, sloppy, timeoutMs },
+      headers: idempotencyKey === undefined ? {} : { 'idempotency-key': idempotencyKey },
+      body: { op, edits: sent, positions },
+      waitMs: timeoutMs,
+      signal,
+    });
+  }
+}
+
+const pathOf = (key: string): string => `/v1/rows/${keySegment(key)}`;
+
+const rowOf = ({ fields, ...row }: JsonRow): ListedRow => ({
+  ...row,
+  fields: fields.map(({ value, ...field }) => (value === undefined ? field : { ...field, value: fromAnswer(value) })),
+});

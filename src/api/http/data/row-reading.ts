@@ -1,0 +1,150 @@
+/**
+ * Reads maps with the type of each field. A plain value cannot tell a counter from a register, and a schema needs to.
+ *
+ * The registers, counters, flags and sets of one map are read in one synchronous step, so a batch shows whole or not at
+ * all. Nested maps are read afterwards. A listing yields between maps, and is not a snapshot.
+ */
+import { readStored } from '../../../../crdts/corruption.ts';
+import { hasCode } from '../../../../crdts/error.ts';
+import { groupsIn, type Host, isPresent } from '../../../../crdts/host.ts';
+import {
+  endOfName,
+  endOfPrefix,
+  fieldPrefix,
+  nameAt,
+  parsePath,
+  type Path,
+  type TypeName,
+  typeNameOf,
+} from '../../../../crdts/path.ts';
+import { type Entry, liveEntries } from '../../../../crdts/record.ts';
+import type { Value } from '../../../../crdts/value.ts';
+import { ITEMS_MAX, WHOLE_BYTES_MAX } from '../../../core/inspect/listing.ts';
+import { valueOf } from '../../../core/inspect/reading.ts';
+import { nextTurn } from '../../../runtime/node/turns.ts';
+import { type Json, toJson } from '../json.ts';
+import type { Call } from '../route.ts';
+import { limitOf } from './listing.ts';
+import { isSet } from './values.ts';
+
+/** The map that takes a page past this size is its last. */
+const PAGE_BYTES = 2 ** 20;
+/** Records to read between yields: a few milliseconds of work. */
+const TURN_RECORDS = 512;
+
+interface Field {
+  readonly field: string;
+  readonly type: TypeName;
+  value?: Json;
+  hasConflict?: true;
+}
+
+interface Item {
+  readonly key: string;
+  readonly fields: readonly Field[];
+  readonly isTruncated?: true;
+  readonly isDamaged?: true;
+}
+
+/** What has been read of one map. */
+class Spent {
+  records = 0;
+  bytes = 0;
+
+  /** Returns false if the record does not fit in the response. */
+  add(path: Path, entries: readonly Entry[]): boolean {
+    this.records++;
+    this.bytes += entries.reduce((sum, { body }) => sum + body.length, path.length);
+    return !this.isFull;
+  }
+
+  get isFull(): boolean {
+    return this.records > ITEMS_MAX || this.bytes > WHOLE_BYTES_MAX;
+  }
+}
+
+type Asking = Pick<Call, 'store' | 'query'> & { readonly signal: AbortSignal };
+
+/** Returns the map under `key`, with the fields that the query names, or all. Throws `RecordDamaged`, `PathTooLong`. */
+export async function readRow({ store, query, signal }: Asking, key: string, spent = new Spent()): Promise<Item> {
+  const place = store.key(key);
+  const { path: map } = place.map();
+  const names = new Set(query.all('field'));
+  const prefixes = names.size === 0 ? [map] : Array.from(names, (name) => fieldPrefix(map, name));
+  const fields: Field[] = [];
+  for (const prefix of prefixes) {
+    for (const [path, entries] of groupsIn(place['host'], prefix, (each) => endOfName(each, map.length) + 1)) {
+      if (fields.length === ITEMS_MAX) return { key, fields, isTruncated: true };
+      fields.push(readStored(path, () => fieldAt(place['host'], map, path, entries, spent)));
+    }
+  }
+  for (const field of fields) {
+    if (field.type !== 'map' || spent.isFull) continue;
+    const value = await store.inspect().whole(key, { fields: [field.field], type: 'map', signal });
+    if (value !== undefined) field.value = toJson(value);
+    // A map that is too large has cost as much as a full response.
+    spent.bytes += value === undefined ? WHOLE_BYTES_MAX : JSON.stringify(field.value).length;
+    if (++spent.records % 16 === 0) await nextTurn();
+  }
+  return { key, fields };
+}
+
+/** `entries` are those of the first record under `path`. */
+function fieldAt(host: Host<unknown>, map: Path, path: Path, entries: readonly Entry[], spent: Spent): Field {
+  const type = typeNameOf(path.charCodeAt(path.length - 1));
+  const field: Field = { field: nameAt(path, map.length), type };
+  if (type === 'map') return field;
+  const nowMs = host.nowMs();
+  // Counters and flags are small, so they are never left out.
+  const fits = isSet(type) || spent.add(path, entries) || type !== 'register';
+  const value = isSet(type) ? elementsAt(host, path, spent) : fits ? valueOf(type, entries, nowMs) : undefined;
+  if (value !== undefined) field.value = toJson(value);
+  if (type === 'register' && liveEntries(entries, nowMs).length > 1) field.hasConflict = true;
+  return field;
+}
+
+function elementsAt(host: Host<unknown>, set: Path, spent: Spent): Value[] | undefined {
+  const elements: Value[] = [];
+  for (const [path, entries] of host.scan(set, endOfPrefix(set))) {
+    if (!spent.add(path, entries)) return undefined;
+    if (isPresent(path, entries, host.nowMs())) elements.push(readStored(path, () => parsePath(path).element as Value));
+  }
+  return elements;
+}
+
+/** `limit` counts the keys of every type, so a page may have fewer items, or none. */
+export async function listRows(asking: Asking): Promise<{ items: Item[]; next: string | null }> {
+  const { store, query, signal } = asking;
+  const prefix = query.text('prefix') ?? '';
+  const range = { after: query.text('after'), limit: limitOf(query), reverse: query.flag('reverse') };
+  const page = await store.inspect().list({ prefix, ...range, signal });
+  const maps = page.items.filter(
+    ({ name, type }) => type === 'map' && !(query.flag('shallow') && name.includes('/', prefix.length)),
+  );
+  // Corrupt items come last, out of order. A page that ends early has only those before its cursor.
+  const damaged = maps.filter(({ isDamaged }) => isDamaged).map(({ name }) => name);
+  const items: Item[] = [];
+  let bytes = 0;
+  let records = 0;
+  for (const { name: key, isDamaged } of maps) {
+    if (isDamaged) continue;
+    const spent = new Spent();
+    const item = await readRow(asking, key, spent).catch((error: unknown) => {
+      if (hasCode(error, ['RecordDamaged', 'PageDamaged'])) return damagedItem(key);
+      throw error;
+    });
+    if (item.fields.length > 0 || item.isDamaged) items.push(item);
+    if ((bytes += spent.bytes) > PAGE_BYTES) {
+      const sign = range.reverse ? -1 : 1;
+      const passed = damaged.filter((name) => sign * Buffer.compare(Buffer.from(name), Buffer.from(key)) < 0);
+      return { items: items.concat(passed.map(damagedItem)), next: key };
+    }
+    if ((records += spent.records + query.all('field').length) < TURN_RECORDS) continue;
+    records = 0;
+    await nextTurn();
+    signal.throwIfAborted();
+  }
+  return { items: items.concat(damaged.map(damagedItem)), next: page.next };
+}
+
+const damagedItem = (key: string): Item => ({ key, fields: [], isDamaged: true });
