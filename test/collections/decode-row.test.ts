@@ -1,5 +1,5 @@
 /** `decodeRow` and `decodeFields` give the row that a store's collection shows. */
-import { expect, test, vi } from 'vitest';
+import { expect, expectTypeOf, test, vi } from 'vitest';
 import { z } from 'zod';
 import {
   collection,
@@ -7,10 +7,12 @@ import {
   decodeFields,
   decodeRow,
   defineCollection,
+  type RowOf,
   set,
   storedAs,
 } from '../../src/app/collections/index.ts';
 import type { Store } from '../../src/index.ts';
+import type { FeedCollection } from '../../src/runtime/feed/contract.ts';
 import { afterEachTidy, openStore } from '../support/stores.ts';
 
 afterEachTidy();
@@ -82,4 +84,16 @@ test('only typed fields tell a register from the counter that replaced it', asyn
   store.map('tasks/a').set('votes', 7);
   expect(collection(store, tasks).get('a')?.votes).toBe(0);
   expect(decodedBothWays(store, 'tasks/a')).toMatchObject([{ row: { votes: 7 } }, { row: { votes: 0 } }]);
+});
+
+test('a feed gets the row that a collection shows, or the reason why it shows none', () => {
+  const rowOf = <Row>(each: FeedCollection<Row>): Row | undefined => each.fromFeed('tasks/a', undefined)?.row;
+  expectTypeOf(rowOf(tasks)).toEqualTypeOf<RowOf<typeof tasks> | undefined>();
+  expect(tasks.fromFeed('other/a', {})).toBeNull();
+  expect(tasks.fromFeed('tasks/a', { name: 'tea', '~edited': true })).toEqual({ id: 'a' });
+  expect(tasks.fromFeed('tasks/a', { id: 'a', name: 'tea', price: 'free' })).toEqual({
+    id: 'a',
+    row: { id: 'a', title: 'tea', price: 500, votes: 0, tags: [] },
+  });
+  expect(tasks.fromFeed('tasks/a', { id: 'a' })).toEqual({ id: 'a', reason: expect.stringMatching(/^title: /) });
 });

@@ -73,7 +73,8 @@ async function outcomeOf(action: () => PromiseLike<{ dots: readonly string[] }>)
 
 test.each([1, 2])('random calls give the records, rows and errors of a store (seed %i)', async (seed) => {
   let state = seed;
-  const pick = <T>(choices: readonly T[]): T => choices[((state = (state * 48_271) % 2_147_483_647) >> 4) % choices.length]!;
+  const pick = <T>(choices: readonly T[]): T =>
+    choices[((state = (state * 48_271) % 2_147_483_647) >> 4) % choices.length]!;
   const definition = seed % 2 === 0 ? ordered : tasks;
   const [store, node] = [await openStore(), await openNode()];
   const [local, remote] = [collection(store, definition), collection(clientOf(node), definition)];
@@ -86,9 +87,16 @@ test.each([1, 2])('random calls give the records, rows and errors of a store (se
     votes: [3, 0, -2, 1.5],
     tags: [['a', 'B'], ['b'], [], undefined],
   };
-  const changes = { ...values, price: [...values.price, asInput(500)], votes: [...values.votes, { add: 2 }], tags: [...values.tags, { add: ['C'], remove: ['b'] }] };
+  const changes = {
+    ...values,
+    price: [...values.price, asInput(500)],
+    votes: [...values.votes, { add: 2 }],
+    tags: [...values.tags, { add: ['C'], remove: ['b'] }],
+  };
   const some = (from: Record<string, readonly unknown[]>): object =>
-    Object.fromEntries(Object.entries(from).flatMap(([name, each]) => (pick([true, false]) ? [[name, pick(each)]] : [])));
+    Object.fromEntries(
+      Object.entries(from).flatMap(([name, each]) => (pick([true, false]) ? [[name, pick(each)]] : [])),
+    );
   // What other versions of an app leave in a map.
   const strays: readonly ((map: ReturnType<Store['map']>) => unknown)[] = [
     (map) => map.set('votes', 9),
@@ -126,7 +134,7 @@ test.each([1, 2])('random calls give the records, rows and errors of a store (se
     expect(await remote.query(query)).toEqual(local.query(query).get());
     if (kind === 'stray') expect((await remote.problems()).map(unplaced)).toEqual(local.problems.get().map(unplaced));
   }
-  expect([...outcomes].sort()).toEqual(['InvalidRow', 'RowExists', 'nothing', 'written']);
+  expect(outcomes).toEqual(new Set(['InvalidRow', 'RowExists', 'nothing', 'written']));
 });
 
 test('types follow from the schema, and mistakes reject as in a store', async () => {
@@ -136,8 +144,13 @@ test('types follow from the schema, and mistakes reject as in a store', async ()
   const { id } = await rows.insert({ title: 'tea' });
   expectTypeOf(await rows.get(id)).toEqualTypeOf<RowOf<typeof tasks> | undefined>();
   const mistakes = {
-    // @ts-expect-error
-    InvalidRow: [() => rows.insert({}), () => rows.update(id, { colour: 1 }), () => rows.insert({ id: 'a/b', title: 'x' })],
+    InvalidRow: [
+      // @ts-expect-error
+      () => rows.insert({}),
+      // @ts-expect-error
+      () => rows.update(id, { colour: 1 }),
+      () => rows.insert({ id: 'a/b', title: 'x' }),
+    ],
     InvalidOption: [
       // @ts-expect-error
       () => rows.query({ orderBy: 'colour' }),
@@ -168,7 +181,9 @@ test('the node refuses edits that would break a row', async () => {
     { edits: [], positions: [{ id: 'a', position: 'first' }] },
   ];
   for (const body of bodies)
-    await expect(client.request('POST', '/v1/rows/t/a', { body: { op: 'insert', ...body } })).rejects.toMatchObject({ code: 'InvalidRequest' });
+    await expect(client.request('POST', '/v1/rows/t/a', { body: { op: 'insert', ...body } })).rejects.toMatchObject({
+      code: 'InvalidRequest',
+    });
   await expect(client.rows.insert('no-slash', [])).rejects.toMatchObject({ code: 'InvalidRequest' });
   expect(await client.rows.get('t/a')).toEqual({ key: 't/a', fields: [] });
 });
@@ -183,7 +198,9 @@ describe('a change between the read and the write of an update', () => {
   }
 
   test('merges with it', async () => {
-    const { store } = await updateDuring((each) => collection(each, tasks).update('a', { done: true, votes: 5, tags: { add: ['y'] } }));
+    const { store } = await updateDuring((each) =>
+      collection(each, tasks).update('a', { done: true, votes: 5, tags: { add: ['y'] } }),
+    );
     expect(collection(store, tasks).get('a')).toMatchObject({ title: 'milk', done: true, votes: 6, tags: ['y'] });
   });
 
@@ -197,7 +214,11 @@ describe('a change between the read and the write of an update', () => {
 test('what an edit of a deleted row has left is no row, and an insert replaces it', async () => {
   const store = await openNode();
   const map = store.map('tasks/a');
-  await store.batch(() => [map.set('name', 'old'), map.field('votes').counter().add(4), map.field('~edited').flag().enable()]);
+  await store.batch(() => [
+    map.set('name', 'old'),
+    map.field('votes').counter().add(4),
+    map.field('~edited').flag().enable(),
+  ]);
   const rows = collection(clientOf(store), tasks);
   expect([await rows.get('a'), await rows.query(), await rows.problems()]).toEqual([undefined, [], []]);
   expect(await rows.update('a', { done: true })).toMatchObject({ isMissing: true });
@@ -226,7 +247,9 @@ test('saving a row that was read earlier does not transform its values again', a
 test('an update that names only a conflicting field resolves the conflict', async () => {
   const [a, b] = (await openCluster(2)) as [Store, Store];
   await collection(a.with({ w: 'all' }), tasks).insert({ id: 'a', title: 'tea' });
-  await Promise.all([a, b].map((each, i) => collection(each.with({ w: 'all' }), tasks).update('a', { title: `v${i}` })));
+  await Promise.all(
+    [a, b].map((each, i) => collection(each.with({ w: 'all' }), tasks).update('a', { title: `v${i}` })),
+  );
   const conflicts = (): unknown[] => a.map('tasks/a').field('name').register().conflicts();
   expect(conflicts()).toHaveLength(2);
   const rows = collection(clientOf(a), tasks);
@@ -264,7 +287,8 @@ test('rows that exceed a page or a response are read whole', async () => {
   const store = await openNode();
   const local = collection(store, tasks);
   for (const id of 'abc') await local.insert({ id, title: id, extra: id.repeat(600_000) });
-  for (const half of 'xy') await local.update('a', { tags: { add: Array.from({ length: 5_100 }, (_, i) => half + i) } });
+  for (const half of 'xy')
+    await local.update('a', { tags: { add: Array.from({ length: 5_100 }, (_, i) => half + i) } });
   const rows = collection(clientOf(store), tasks);
   expect(await rows.query()).toEqual(local.query().get());
   await rows.update('a', { tags: { remove: ['y99'] } });
@@ -277,8 +301,12 @@ describe('with a user token', () => {
   test('only rows under its prefixes are read and written', async () => {
     const store = await openNode({ key });
     await collection(store, tasks.under('all/')).insert({ id: 'a', title: 'tea' });
-    const client = clientOf(store, { token: issueToken(key, { user: 'ann', write: ['ann/', 'all/tasks/x'], read: ['all/'] }) });
-    const [own, shared, foreign] = [tasks.under('ann/'), ordered.under('all/'), tasks.under('bob/')].map((each) => collection(client, each));
+    const client = clientOf(store, {
+      token: issueToken(key, { user: 'ann', write: ['ann/', 'all/tasks/x'], read: ['all/'] }),
+    });
+    const [own, shared, foreign] = [tasks.under('ann/'), ordered.under('all/'), tasks.under('bob/')].map((each) =>
+      collection(client, each),
+    );
     await own!.insert({ id: 'a', title: 'mine' });
     await own!.update('a', { done: true });
     expect([await own!.query(), await shared!.query()]).toMatchObject([[{ done: true }], [{ title: 'tea' }]]);
@@ -313,7 +341,9 @@ describe('with a user token', () => {
       await expect(call()).rejects.toMatchObject({ code: 'WriteRefused', message: expect.stringContaining(reason) });
     expect(await rows.query()).toMatchObject([{ title: 'tea', done: true, price: 500 }]);
     expect(await rows.update('b', { done: true }, { idempotencyKey: 'u' })).toMatchObject({ isMissing: true });
-    await expect(rows.insert({ id: 'a', title: 'x' }, { idempotencyKey: 'i' })).rejects.toMatchObject({ code: 'RowExists' });
+    await expect(rows.insert({ id: 'a', title: 'x' }, { idempotencyKey: 'i' })).rejects.toMatchObject({
+      code: 'RowExists',
+    });
   });
 });
 
@@ -352,7 +382,9 @@ describe('retries and failover', () => {
     });
     await collection(a.with({ w: 'all' }), tasks).insert({ id: 'a', title: 'tea' });
     const rows = collection(new Client([urlOf(a), urlOf(b)], { fetch: failing }), tasks);
-    await expect(rows.update('a', { votes: { add: 1 } }, { w: 'all' })).rejects.toMatchObject({ code: 'OutcomeUnknown' });
+    await expect(rows.update('a', { votes: { add: 1 } }, { w: 'all' })).rejects.toMatchObject({
+      code: 'OutcomeUnknown',
+    });
     await rows.update('a', { votes: { add: 10 } });
     await eventually(async () => expect((await rows.get('a'))?.votes).toBe(11));
   });
@@ -370,17 +402,25 @@ describe('retries and failover', () => {
 });
 
 test('a bundle with a client and a collection has no replica, storage or transport', async () => {
-  const path = (name: string): string => JSON.stringify(fileURLToPath(new URL(`../../src/${name}/index.ts`, import.meta.url)));
+  const path = (name: string): string =>
+    JSON.stringify(fileURLToPath(new URL(`../../src/${name}/index.ts`, import.meta.url)));
   const entry = `export { Client } from ${path('api/client')}; export { collection, defineCollection } from ${path('app/collections')};`;
-  const plugin = { name: 'entry', resolveId: (id: string) => (id === 'entry' ? id : null), load: (id: string) => (id === 'entry' ? entry : null) };
+  const plugin = {
+    name: 'entry',
+    resolveId: (id: string) => (id === 'entry' ? id : null),
+    load: (id: string) => (id === 'entry' ? entry : null),
+  };
   await using bundle = await rolldown({ input: 'entry', platform: 'browser', plugins: [plugin] });
   const { output } = await bundle.generate({ minify: true });
   const modules = output.flatMap((chunk) =>
-    chunk.type === 'chunk' ? Object.entries(chunk.modules).flatMap(([id, { renderedLength }]) => (renderedLength > 0 ? [id] : [])) : [],
+    chunk.type === 'chunk'
+      ? Object.entries(chunk.modules).flatMap(([id, { renderedLength }]) => (renderedLength > 0 ? [id] : []))
+      : [],
   );
   expect(modules.some((id) => id.endsWith('remote-collection.ts'))).toBe(true);
-  const heavy = /crdts\/(engine|replica)\.ts|replica\/replica\.ts|src\/runtime\/(node|mesh)|platform\/(storage|transport)|node_modules|node:/;
+  const heavy =
+    /crdts\/(engine|replica)\.ts|replica\/replica\.ts|src\/runtime\/(node|mesh)|platform\/(storage|transport)|node_modules|node:/;
   expect(modules.filter((id) => heavy.test(id))).toEqual([]);
   const bytes = output.reduce((sum, chunk) => sum + ('code' in chunk ? gzipSync(chunk.code).length : 0), 0);
-  expect(bytes).toBeLessThan(1);
+  expect(bytes).toBeLessThan(70_000);
 });

@@ -48,7 +48,8 @@ export const APP: readonly Feature[] = [
     name: '[Live queries](../guides/APPS.md#query)',
     gaps: [
       {
-        ...NEEDS_REPLICA,
+        where: NEEDS_REPLICA.where,
+        reason: "A client's query returns a promise of the rows. To follow changes, use `watch` or open a leaf.",
         instead: async ({ remote, p }) =>
           expect(await collection(remote!, defineCollection(p, {})).query()).toEqual([]),
       },

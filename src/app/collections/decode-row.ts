@@ -4,7 +4,7 @@ import { type Path, TYPE_BYTES, type TypeName } from '../../../crdts/path.ts';
 import { EDITED, ID, isId, ORDER, suffixOf } from '../../../crdts/row-layout.ts';
 import type { Value } from '../../../crdts/value.ts';
 import { share } from '../live/sharing.ts';
-import type { Definition } from './definition.ts';
+import type { Schema } from './column.ts';
 import { isPlain, own } from './equality.ts';
 import type { Fields, Row } from './fields.ts';
 import { type FieldValues, type Problem, RowReader } from './rows.ts';
@@ -33,7 +33,7 @@ export type DecodedRow<F extends Fields = Fields> =
  * A plain value does not say which type a field has, so this assumes the schema's type if the value fits it. After a
  * register has become a counter, it shows the register's number where a collection shows 0. `decodeFields` is exact.
  */
-export function decodeRow<F extends Fields>(definition: Definition<F>, key: string, value: unknown): DecodedRow<F> {
+export function decodeRow<F extends Fields>(definition: Schema<F>, key: string, value: unknown): DecodedRow<F> {
   return decode(definition, key, ({ slots }) => {
     // A map that holds only a list has an array as its value.
     const all = (
@@ -47,7 +47,7 @@ export function decodeRow<F extends Fields>(definition: Definition<F>, key: stri
 
 /** Like `decodeRow`, for all fields of the map with their types, in the order in which a store lists them. */
 export function decodeFields<F extends Fields>(
-  definition: Definition<F>,
+  definition: Schema<F>,
   key: string,
   fields: readonly TypedField[],
 ): DecodedRow<F> {
@@ -86,9 +86,9 @@ interface Decoder {
   readonly slots: readonly Slot[];
 }
 
-const decoders = new WeakMap<Definition, Decoder>();
+const decoders = new WeakMap<Schema, Decoder>();
 
-function decoderOf(definition: Definition): Decoder {
+function decoderOf(definition: Schema): Decoder {
   if (!(definition?.columns instanceof Map))
     throw new HearsayError('InvalidOption', 'Decoding a row needs the result of defineCollection().');
   let decoder = decoders.get(definition);
@@ -120,7 +120,7 @@ function guess(all: Problem['stored'], { name, type, laterName, earlierNames }: 
 }
 
 function decode<F extends Fields>(
-  definition: Definition<F>,
+  definition: Schema<F>,
   key: string,
   fieldsOf: (decoder: Decoder) => FieldValues | undefined,
 ): DecodedRow<F> {

@@ -11,8 +11,12 @@
  */
 import { HearsayError } from '../../../crdts/error.ts';
 import { ID } from '../../../crdts/row-layout.ts';
+import type { Value } from '../../../crdts/value.ts';
 import { WeakCache } from '../live/weak-cache.ts';
+import type { Column } from './column.ts';
+import { decodeRow } from './decode-row.ts';
 import { type Field, type Fields, type Row, schemaOf } from './fields.ts';
+import { describe } from './validation.ts';
 import type { Validator } from './validator.ts';
 
 export interface DefinitionOptions {
@@ -20,13 +24,7 @@ export interface DefinitionOptions {
   readonly isOrdered?: boolean | undefined;
 }
 
-/** A field in a uniform shape. The schema of a set is that of its elements. */
-export interface Column {
-  readonly name: string;
-  readonly storedName: string;
-  readonly type: 'register' | 'counter' | 'set';
-  readonly schema: Validator;
-}
+export type { Column };
 
 export type RowOf<D> = D extends Definition<infer F> ? Row<F> : never;
 
@@ -63,6 +61,16 @@ export class Definition<F extends Fields = Fields> {
   under(prefix: string): Definition<F> {
     if (typeof prefix !== 'string') throw invalid(`The prefix of ${this.name} must be a string.`);
     return this.#prefixed.get(prefix, () => new Definition(prefix + this.name, this.fields, this));
+  }
+
+  /** Internal: decodes a key for a feed. It returns the row that a collection shows, or the reason why it shows none. */
+  fromFeed(key: string, map: Value | undefined): { id: string; row?: Row<F>; reason?: string } | null {
+    const decoded = decodeRow(this, key, map);
+    if (decoded.status === 'foreign') return null;
+    const { id } = decoded;
+    if (decoded.status === 'absent') return { id };
+    if (decoded.status === 'valid') return { id, row: decoded.row };
+    return decoded.row === undefined ? { id, reason: describe(decoded.issues) } : { id, row: decoded.row };
   }
 }
 

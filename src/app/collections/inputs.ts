@@ -15,7 +15,7 @@
  * Standard Schema cannot invert a transform or reveal the input of a default. This file tries a few candidates, and the
  * validator checks each. If none fits a default, nothing is stored and each reader computes the default.
  */
-import type { Column } from './definition.ts';
+import type { Column } from './column.ts';
 import { isPlain, isSame, keyOf, own, type Parts, textOf } from './equality.ts';
 import { type Issue, isValid, type Reading, readingOf, validate } from './validation.ts';
 import type { Validator } from './validator.ts';

@@ -4,7 +4,7 @@
  */
 import { ID, isId } from '../../../crdts/row-layout.ts';
 import type { Collection } from './collection.ts';
-import type { Column } from './definition.ts';
+import type { Column } from './column.ts';
 import { registerOf } from './edits.ts';
 import { isSame, keyOf, type Parts } from './equality.ts';
 import { asInput, type Fields } from './fields.ts';

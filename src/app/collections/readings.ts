@@ -8,7 +8,7 @@
  *
  * An output that equals its input needs no entry, so most rows have none.
  */
-import type { Column } from './definition.ts';
+import type { Column } from './column.ts';
 import { isSame, keyOf } from './equality.ts';
 import { type Issue, type Reading, validate } from './validation.ts';
 

@@ -10,7 +10,7 @@ import { registerValue } from '../../../crdts/types/register.ts';
 import type { Value } from '../../../crdts/value.ts';
 import { share } from '../live/sharing.ts';
 import { fieldsOf, NO_BRANCHES, patch, type Records } from '../live/tree.ts';
-import type { Column, Definition } from './definition.ts';
+import type { Column, Schema } from './column.ts';
 import { keyOf } from './equality.ts';
 import type { Readings } from './readings.ts';
 import { describe, isValid, type Issue, validate } from './validation.ts';
@@ -25,7 +25,7 @@ export interface Problem {
   readonly stored: { readonly [name: string]: Value };
 }
 
-export function warnOfProblem({ name }: Definition, { id, issues }: Problem): void {
+export function warnOfProblem({ name }: Schema, { id, issues }: Problem): void {
   const key = JSON.stringify(`${name}/${id}`);
   const advice = "The collection's `problems` lists all such rows.";
   console.warn(`hearsay: the row ${key} does not fit its schema (${describe(issues)}). ${advice}`);
@@ -56,7 +56,7 @@ export class RowReader {
   readonly #readings: Readings | undefined;
 
   /** With `readings`, a field shows the same output while its stored value is the same. */
-  constructor({ columns }: Pick<Definition, 'columns'>, readings?: Readings) {
+  constructor({ columns }: Pick<Schema, 'columns'>, readings?: Readings) {
     this.#readings = readings;
     this.#columns = Array.from(columns.values(), (column) => [suffixOf(column.storedName, column.type), column]);
   }

@@ -1,5 +1,5 @@
 /** Runs the validator of a field. */
-import type { Column } from './definition.ts';
+import type { Column } from './column.ts';
 
 /** A reason why a row is invalid. */
 export interface Issue {

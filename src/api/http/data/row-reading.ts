@@ -4,6 +4,7 @@
  * The registers, counters, flags and sets of one map are read in one synchronous step, so a batch shows whole or not at
  * all. Nested maps are read afterwards. A listing yields between maps, and is not a snapshot.
  */
+import { setImmediate as nextTurn } from 'node:timers/promises';
 import { readStored } from '../../../../crdts/corruption.ts';
 import { hasCode } from '../../../../crdts/error.ts';
 import { groupsIn, type Host, isPresent } from '../../../../crdts/host.ts';
@@ -21,7 +22,6 @@ import { type Entry, liveEntries } from '../../../../crdts/record.ts';
 import type { Value } from '../../../../crdts/value.ts';
 import { ITEMS_MAX, WHOLE_BYTES_MAX } from '../../../core/inspect/listing.ts';
 import { valueOf } from '../../../core/inspect/reading.ts';
-import { nextTurn } from '../../../runtime/node/turns.ts';
 import { type Json, toJson } from '../json.ts';
 import type { Call } from '../route.ts';
 import { limitOf } from './listing.ts';
