@@ -120,6 +120,26 @@ export { type Nearby, nearby, type NearbyOptions } from './platform/discovery/ne
 export type { Durability, Snapshot, Storage } from './platform/storage/contract.ts';
 export { type ClusterKey, generateKey, parseKey } from './platform/auth/key.ts';
 export { type IssueOptions, issueToken } from './platform/auth/issuer.ts';
+export type {
+  FeedChange,
+  FeedMarker,
+  FeedWriter,
+  KeyDeleted,
+  KeySet,
+  KeyUnreadable,
+} from './core/feed/change.ts';
+export type {
+  Feed,
+  FeedBatch,
+  FeedCollection,
+  FeedOptions,
+  FeedScope,
+  FeedsOperator,
+  FeedStatus,
+  OpenFeed,
+  RowChange as FeedRowChange,
+  RowFeedOptions,
+} from './runtime/feed/contract.ts';
 export type { SpaceStatus } from './runtime/spaces/leaves/space-leaf.ts';
 export type { SpaceRight } from './core/cluster/grants.ts';
 export type {

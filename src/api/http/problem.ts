@@ -101,6 +101,9 @@ const STATUS_OF_CODE: Readonly<Record<string, number>> = {
   AgreementRefused: 409,
   AgreementFull: 507,
   LockHeld: 409,
+  FeedInUse: 409,
+  FeedUnacknowledged: 409,
+  TooManyFeeds: 409,
   LeaseLost: 409,
   NoMajority: 503,
   // A 4xx would say that the request failed. curl and many libraries repeat a request after 500, 502, 503 and 504.

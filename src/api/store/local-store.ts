@@ -72,7 +72,8 @@ class LocalStore implements StoreBackend {
     const signIn = (this.#signIn = parts.SignIn && new parts.SignIn(config, storage, leafSpace?.rightsOf));
     const space = new LocalSpace({ ...parts, space: leafSpace?.options, grant: signIn?.claims }, this.#asOwner());
     const { features, ...services } = parts.equip(space, signIn);
-    for (const feature of [features.files, features.agreement, features.spaces]) if (feature) space.attach(feature);
+    for (const feature of [features.files, features.agreement, features.spaces, features.feeds])
+      if (feature) space.attach(feature);
     leafSpace?.attachTo(space);
     this.space = space;
     this.features = space.context.features = features;

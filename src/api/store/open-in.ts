@@ -4,6 +4,7 @@ import { resolve } from 'node:path';
 import { HearsayError } from '../../../crdts/error.ts';
 import { LEAF_SPACE_KEY, savedName } from '../../core/cluster/identity.ts';
 import { isRevoked } from '../../core/cluster/revocations.ts';
+import { Retention } from '../../core/feed/retention.ts';
 import { hex } from '../../core/protocol/terms.ts';
 import { roleInNodeWith } from '../../core/replica/roles.ts';
 import { createToken } from '../../platform/auth/issuer.ts';
@@ -39,6 +40,7 @@ import { type ServerFunctions, splitFunctions } from '../../runtime/options/func
 import { splitAuthorize } from './features/authorize-options.ts';
 import { diskSpaces } from './features/disk-spaces.ts';
 import type { LeafDial } from './features/feature.ts';
+import { type MemberFeeds, memberFeeds } from './features/feeds.ts';
 import { memberFiles } from './features/files.ts';
 import type { leafSpaceOf } from './features/in-space.ts';
 import { leafAgreement } from './features/leaf-agreement.ts';
@@ -101,6 +103,7 @@ export const NODE: Environment = {
 interface MemberFeatures extends StoreFeatures {
   readonly agreement: MemberAgreement;
   readonly spaces: MemberSpacesFeature;
+  readonly feeds: MemberFeeds;
 }
 
 /** Like `open`, in the given environment. */
@@ -128,7 +131,11 @@ export async function openIn(environment: Environment, options: OpenOptions): Pr
   /** Undefined on a member, and with the option `space`. */
   let leaf: LeafSpaces | undefined;
 
+  let defaultSpace!: LocalSpace;
+  const retention = new Retention(() => defaultSpace.replica.engine);
+
   const platform: Platform = {
+    isUnread: role === 'member' ? retention.in(null, () => 0) : undefined,
     hash: sha256,
     randomBytes,
     makeRole: environment.roleWith(rules),
@@ -144,21 +151,14 @@ export async function openIn(environment: Environment, options: OpenOptions): Pr
 
   const equip: StoreParts['equip'] = (space, signIn) => {
     const dial = leafDial(environment, signIn);
+    defaultSpace = space;
     if (role === 'member') {
       const files = memberFiles(space);
-      member = {
-        files,
-        agreement: (voting = memberAgreement(space, vote, () => member!.spaces.operator)),
-        spaces: memberSpaces(space, {
-          platform,
-          limits,
-          rights,
-          files,
-          preloaded,
-          peers: () => peers.status(),
-          callsIn: (name) => member!.agreement.callsIn(name),
-        }),
-      };
+      const agreement = (voting = memberAgreement(space, vote, () => spaces.operator));
+      const { callsIn } = agreement;
+      const parts = { platform, limits, rights, files, preloaded, retention, callsIn, peers: () => peers.status() };
+      const spaces: MemberSpacesFeature = memberSpaces(space, parts);
+      member = { files, agreement, spaces, feeds: memberFeeds(space, spaces.operator, agreement, limits.feed) };
       answerForwarded(member.spaces.operator, () => space.context.space as Store, { logger, spans });
     } else if (config.space === undefined) {
       const inMemory = config.storage === 'memory' ? memorySpaces() : undefined;
@@ -267,6 +267,7 @@ function listen(
     gateway: member?.agreement.gateway,
     gatewayIn: member?.agreement.gatewayIn,
     spaces: member?.spaces.operator,
+    feeds: member?.feeds.gateway,
     spaceLeaves: () => member?.spaces.leaves.links() ?? [],
     links: () => node.status().links,
     arrivalOf: (link) => peers.arrivals.of(link),

@@ -23,6 +23,7 @@ import type { PortRefusal } from '../types/status.ts';
 
 /** What every space needs. */
 export interface Platform extends Required<Pick<ReplicaOptions, 'hash' | 'randomBytes' | 'makeRole'>> {
+  readonly isUnread?: ReplicaOptions['isUnread'];
   /** Null if tracing is off. */
   readonly spans: Spans | null;
   readonly inspector: (host: InspectorHost) => Inspector;

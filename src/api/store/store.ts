@@ -3,10 +3,12 @@
  * other spaces, its connections, membership and tokens. A backend carries out the calls: local-store.ts in this process, or
  * src/browser/tab-store.ts in whichever tab leads.
  */
+import { HearsayError } from '../../../crdts/error.ts';
 import type { ListedToken } from '../../core/cluster/tokens.ts';
 import type { Invitation } from '../../platform/auth/invitation.ts';
 import type { IssueOptions } from '../../platform/auth/issuer.ts';
 import type { AgreementOperator } from '../../runtime/coordination/operator.ts';
+import type { FeedsOperator, OpenFeed } from '../../runtime/feed/contract.ts';
 import type { SpacesOperator, SpacesWait } from '../../runtime/spaces/operator.ts';
 import type { Device } from '../types/device.ts';
 import type { DestroyOptions } from './destroying.ts';
@@ -33,7 +35,14 @@ export interface SpacesFeature extends Feature {
   readonly device: Device;
 }
 
+export interface FeedsFeature extends Feature {
+  readonly open: OpenFeed;
+  readonly operator: FeedsOperator;
+}
+
 export interface StoreFeatures extends SpaceFeatures {
+  /** Members only. */
+  readonly feeds?: FeedsFeature;
   readonly agreement: AgreementFeature;
   readonly spaces: SpacesFeature;
 }
@@ -95,6 +104,19 @@ export class Store extends SpaceApi {
   /** Members only: turns agreement on, changes its voters, recovers it and reports its state. */
   get agreement(): AgreementOperator {
     return this.#backend.features.agreement.operator;
+  }
+
+  /**
+   * Members only: opens a named, durable feed of the changes in many spaces. Iterate over its batches, and acknowledge each.
+   * See docs/guides/FEED.md.
+   */
+  get feed(): OpenFeed {
+    return feedsOf(this.#backend).open;
+  }
+
+  /** Members only: lists the feeds with their lag, and deletes them. */
+  get feeds(): FeedsOperator {
+    return feedsOf(this.#backend).operator;
   }
 
   // ---------------------------------------------------------------- connections
@@ -241,4 +263,9 @@ export class Store extends SpaceApi {
   destroy(options: DestroyOptions = {}): Promise<void> {
     return this.#backend.destroy(options);
   }
+}
+
+function feedsOf({ features }: StoreBackend): FeedsFeature {
+  if (features.feeds !== undefined) return features.feeds;
+  throw new HearsayError('NotPermitted', 'A leaf has no feeds. Use a member or hearsay/client.');
 }

@@ -6,6 +6,7 @@ import type { TokenCheck } from '../../platform/auth/issuer.ts';
 import type { Gateway } from '../../runtime/coordination/gateway.ts';
 import type { Grant } from '../../core/cluster/grants.ts';
 import type { LinkId, LinkStatus } from '../../core/protocol/terms.ts';
+import type { FeedGateway, FeedsOperator } from '../../runtime/feed/contract.ts';
 import type { Arrival, ListedLink } from '../../runtime/mesh/arrivals.ts';
 import type { ApiSpaces } from './api-spaces.ts';
 import type { ApiStore } from './api-store.ts';
@@ -21,6 +22,7 @@ export interface RunningNode {
   readonly gatewayIn?: ((space: string, grant: Grant | undefined) => Gateway) | undefined;
   /** Undefined on a leaf. */
   readonly spaces?: ApiSpaces | undefined;
+  readonly feeds?: (FeedGateway & FeedsOperator) | undefined;
   /** The links of leaves to named spaces, oldest first. */
   readonly spaceLeaves?: (() => readonly ListedLink[]) | undefined;
 }

@@ -23,7 +23,7 @@ import {
   typed,
   typeNameOf,
 } from '../../../crdts/path.ts';
-import type { Row } from '../../../crdts/record.ts';
+import type { Entry, Row } from '../../../crdts/record.ts';
 import type { Value } from '../../../crdts/value.ts';
 import type {
   ElementOptions,
@@ -340,4 +340,35 @@ export function* wholeOf(subject: Subject, key: string, { fields = [], type }: W
   const room = new Room();
   const value = yield* wholeAt(new Cursor(subject, thing, endOfPrefix(thing)), thing, type, subject.nowMs, room);
   return room.isSpent ? undefined : value;
+}
+
+/** One key with all its types. `things` is empty if it has only tombstones or expired records. */
+export interface WholeKey {
+  /** The prefix of its paths. */
+  readonly place: Path;
+  readonly things: readonly TypedValue[];
+  /** Its latest write or delete. */
+  readonly latest: { readonly path: Path; readonly entry: Entry } | undefined;
+  readonly recordCount: number;
+  readonly bytes: number;
+}
+
+/** Yields the keys between two paths. It gives no turns, so the store must not change meanwhile. Throws `RecordDamaged`. */
+export function* wholeKeys(engine: Engine, start: Path, end: Path, nowMs: number): Generator<WholeKey> {
+  // The cursor has always seen the first record of the next key.
+  const passed: (readonly [Path, readonly Entry[]])[] = [];
+  const seen: Subject['seen'] = (path, entries) => (passed.push([path, entries]), entries);
+  const cursor = new Cursor({ engine, seen }, start, end);
+  while (cursor.path !== '') {
+    const place = cursor.path.slice(0, endOfName(cursor.path, 0));
+    const before = cursor.bytesPassed;
+    const turns = thingsAt(cursor, place, nowMs, () => new Room());
+    let turn = turns.next();
+    while (turn.done !== true) turn = turns.next();
+    const records = passed.splice(0, passed.length - (cursor.path === '' ? 0 : 1));
+    let latest: WholeKey['latest'];
+    for (const [path, entries] of records)
+      for (const entry of entries) if (latest === undefined || entry.time > latest.entry.time) latest = { path, entry };
+    yield { place, things: turn.value, latest, recordCount: records.length, bytes: cursor.bytesPassed - before };
+  }
 }

@@ -71,6 +71,8 @@ function whyOf(subject: Subject, wait: Wait): string {
         : `${memberText(subject, wait.node)} has not been reached since this node started, so its state is unknown`;
     case 'residue':
       return "the anti-entropy round that covers the record's causal context has not completed";
+    case 'feed':
+      return 'a change feed has not acknowledged it';
     case 'chain':
       return `the counter still holds additions by ${writerOf(subject, wait.actor)} that the reset cancels`;
     case 'actor':

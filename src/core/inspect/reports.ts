@@ -157,7 +157,7 @@ export interface PendingDelete extends RecordPlace, NamedDot {
 
 export interface WaitsFor {
   /** The kind of condition. `residue` refers to the record's causal context. */
-  readonly for: 'member' | 'residue' | 'chain' | 'actor' | 'clock' | 'leaf' | 'turn' | 'word';
+  readonly for: 'member' | 'residue' | 'chain' | 'actor' | 'clock' | 'leaf' | 'turn' | 'word' | 'feed';
   /** The id of the node concerned, or null if there is none or it is unknown. */
   readonly node: string | null;
   readonly name: string | null;

@@ -142,6 +142,7 @@ export class Components extends Inputs {
     batch: () => this.batches.last,
     clockOf: this.#clockOf,
     isSilent: () => this.cluster.isSilent,
+    isUnread: (dot) => this.options.isUnread?.(this, dot, this.now.wallMs),
     isHeldHere: (path) => this.reach.holds(path),
     inPathOrder: (prefixes) => this.roleHooks.inPathOrder(prefixes),
     assign: (link, dotCount) => this.roleHooks.assign(link, dotCount),

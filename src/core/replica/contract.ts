@@ -53,11 +53,14 @@ import type { Expected } from './hello-exchange.ts';
 import type { RoleMaker } from './role.ts';
 import type { SpaceOptions } from './space-hooks.ts';
 import type { History } from '../sync/upload/history.ts';
+import type { Core } from '../sync/core.ts';
 import type { Holders } from '../sync/holders.ts';
 import type { RefusalInbox } from './refusal-inbox.ts';
 import type { Removals } from './removals.ts';
 import type { Rules } from './rules/rules.ts';
 import type { ClockTrouble, WallClock } from './wall-clock.ts';
+
+export type IsUnread = (replica: Pick<Core, 'engine' | 'bases'>, tombstone: Dot, nowMs: number) => boolean;
 
 export interface ReplicaOptions extends IdentityOptions {
   readonly store: OrderedStore & DataFile;
@@ -89,6 +92,8 @@ export interface ReplicaOptions extends IdentityOptions {
   readonly detector?: DetectorOptions | undefined;
   /** Makes the replica one copy of a named space (src/core/spaces/space-replica.ts). */
   readonly space?: SpaceOptions | undefined;
+  /** Tells whether a change feed needs a tombstone (src/core/feed/retention.ts). */
+  readonly isUnread?: IsUnread | undefined;
 }
 
 /** One row of the membership table. */

@@ -12,6 +12,7 @@ import { type RowDigest, ROWS_MAX } from '../protocol/spaces.ts';
 import type { Done, Pin } from './contract.ts';
 import type { Copies, CopiesParts } from './copies.ts';
 import type { Copy } from './copy.ts';
+import type { Quorums } from './holder-list.ts';
 import type { Slot } from './lists.ts';
 import { joinPages } from './operations.ts';
 
@@ -20,6 +21,8 @@ export interface QuorumRow {
   readonly isDeleted: boolean;
   /** The digest of all copies that the quorum has, or null if they differ. */
   readonly digest: bigint | null;
+  /** Whether a write quorum has that digest, durably. */
+  readonly isWritten: boolean;
 }
 
 export interface QuorumRows {
@@ -88,7 +91,8 @@ export class QuorumReads {
       const { pages } = under;
       if (quorums.isRead('quorum', new Set([...pages.keys(), ...this.#selfIn(slot)]))) {
         this.#reads.delete(read);
-        return done(null, mergeRows([directory.page(slot.number, after, ROWS_MAX), ...pages.values()]));
+        const all = new Map([[context.node, directory.page(slot.number, after, ROWS_MAX)], ...pages]);
+        return context.afterDurable(() => done(null, mergeRows(all, quorums)));
       }
       if (context.now.monoMs < retryMs) return;
       retryMs = context.now.monoMs + context.limits.retryMs;
@@ -185,9 +189,9 @@ function isOnlyBorrowed({ isGuest, isEvictable, hasAccepted, row, running, slot:
   return quorums.isWritten('quorum', new Set([...quorums.listed].filter((node) => running.isContainedBy(node))));
 }
 
-function mergeRows(pages: readonly (readonly RowDigest[])[]): QuorumRows {
-  const { rows, next } = joinPages(pages);
-  const merged = new Map<string, QuorumRow>();
+function mergeRows(pages: ReadonlyMap<string, readonly RowDigest[]>, quorums: Quorums): QuorumRows {
+  const { rows, next } = joinPages([...pages.values()]);
+  const merged = new Map<string, Omit<QuorumRow, 'isWritten'>>();
   for (const { name, digest, isDeleted } of rows) {
     const known = merged.get(name) ?? { digest, isDeleted };
     merged.set(name, {
@@ -196,5 +200,11 @@ function mergeRows(pages: readonly (readonly RowDigest[])[]): QuorumRows {
       digest: digest === known.digest ? digest : null,
     });
   }
-  return { rows: [...merged.values()], next };
+  const names = Array.from(pages, ([node, page]) => [node, new Set(page.map(({ name }) => name))] as const);
+  const isWritten = (name: string): boolean =>
+    quorums.isWritten('quorum', new Set(names.filter(([, held]) => held.has(name)).map(([node]) => node)));
+  return {
+    rows: Array.from(merged.values(), (row) => ({ ...row, isWritten: row.digest !== null && isWritten(row.name) })),
+    next,
+  };
 }

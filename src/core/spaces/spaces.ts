@@ -11,6 +11,7 @@
  *     time passes             → comparing.ts → fetching.ts; upkeep.ts
  */
 import { HearsayError } from '../../../crdts/error.ts';
+import type { OrderedStore } from '../../../crdts/store.ts';
 import type { Grant } from '../cluster/grants.ts';
 import { checkSpaceName, isSpaceName } from '../cluster/space-name.ts';
 import type { Finding } from '../inspect/verify.ts';
@@ -21,12 +22,14 @@ import { Comparing } from './comparing.ts';
 import { Context } from './context.ts';
 import type { Channel, Done, KnownMember, Pin, SpacesEffect, SpacesOptions } from './contract.ts';
 import { Copies, type CopiesParts } from './copies.ts';
+import { CopyStore } from './copy-store.ts';
 import { countCreation } from './creations.ts';
 import { Directory, type Row } from './directory.ts';
 import { Fetching } from './fetching.ts';
 import { Guests } from './guests.ts';
 import { HandOver } from './hand-over.ts';
 import type { Quorums } from './holder-list.ts';
+import { prefixOfCopy } from './keys.ts';
 import { Lists } from './lists.ts';
 import { type NamesPage, Operations } from './operations.ts';
 import { Owners } from './owners.ts';
@@ -51,6 +54,12 @@ export interface LocalSpaces {
   readonly fetching: number;
   /** Event counters since the start. */
   readonly counts: Readonly<Record<string, number>>;
+}
+
+export interface SlotSum {
+  readonly list: bigint;
+  readonly quorums: Quorums | null;
+  readonly sum: bigint | null;
 }
 
 export class Spaces {
@@ -363,6 +372,27 @@ export class Spaces {
 
   borrow(name: string, timeoutMs: number, now: Now, done: Done<BorrowedCopy>): void {
     this.#run(now, () => this.#reads.borrow(name, timeoutMs, done));
+  }
+
+  // ---------------------------------------------------------------- change feeds
+
+  slotOf(name: string): number {
+    return this.#parts.context.slotOf(name);
+  }
+
+  /** For each slot: its holder list's hash and quorums, and its sum if this member counts for a read of it. */
+  slotSums(): SlotSum[] {
+    const { context, directory, lists } = this.#parts;
+    return lists.slots.map((slot) => {
+      const quorums = slot.isSettled ? slot.quorums : null;
+      const isCounted = quorums?.serving.has(context.node) === true && lists.isVerified(slot);
+      return { list: slot.hash, quorums, sum: isCounted ? (directory.sums[slot.number] as bigint) : null };
+    });
+  }
+
+  /** Returns the stored keys of a copy, for reading in this turn without loading it. */
+  storeOf({ copy }: Row): OrderedStore {
+    return new CopyStore(this.#parts.context.store, prefixOfCopy(copy));
   }
 
   // ---------------------------------------------------------------- leaving

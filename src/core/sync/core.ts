@@ -4,7 +4,7 @@
  */
 import type { Effect, Now, Pace, Role } from '../protocol/terms.ts';
 import type { Clock } from '../../../crdts/clock.ts';
-import type { Actor } from '../../../crdts/dot.ts';
+import type { Actor, Dot } from '../../../crdts/dot.ts';
 import type { Engine } from '../../../crdts/engine.ts';
 import type { Path } from '../../../crdts/path.ts';
 import type { DetectorOptions } from '../cluster/detector.ts';
@@ -48,6 +48,8 @@ export interface Core {
   clockOf(node: string): PeerClock | undefined;
   /** Whether this node was away and must catch up before it sends anything. */
   isSilent(): boolean;
+  /** Whether a change feed has yet to deliver this tombstone. */
+  isUnread(tombstone: Dot): boolean | undefined;
   /** Returns false if this is a leaf and the path is outside its prefixes. */
   isHeldHere(path: string): boolean;
   /** Reads the records under a leaf's prefixes in path order. Returns null if this node is a leaf. */

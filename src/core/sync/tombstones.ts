@@ -39,6 +39,8 @@ export type Wait =
   | { readonly for: 'member'; readonly node: string; readonly hasConnected: boolean }
   /** Its record has causal context, which is pruned when a round completes. */
   | { readonly for: 'residue' }
+  /** A change feed has yet to deliver it. */
+  | { readonly for: 'feed' }
   | MarkWait;
 
 /** A record with its tombstones by name. */
@@ -208,6 +210,7 @@ export class Tombstones {
       if (entry !== found.entry && !isStable(entry)) continue;
       const [wait] = this.#waits({ ...found, entry }, evidence);
       if (wait?.for === 'residue') return this.#core.count('ghost: kept for residue');
+      if (wait?.for === 'feed') continue;
       if (wait !== undefined) this.#core.count('ghost: mark kept');
       else if (this.#core.space?.keeps(entry) !== true) free.push(entry);
     }
@@ -242,6 +245,7 @@ export class Tombstones {
     // Whether there is causal context does not depend on the record's dots, and subtracting them is slow.
     const row = { entries: [], causalContext: whole.causalContext };
     if (this.#core.engine.causalContextOf(row, path) !== null) yield { for: 'residue' };
+    if (this.#core.isUnread(entry)) yield { for: 'feed' };
     if (isMark(entry)) yield* this.marks.waits(whole, entry, evidence);
   }
 

@@ -16,10 +16,7 @@ export interface FeedScope {
 }
 
 export interface SessionOptions extends FeedScope {
-  /**
-   * For a consumer that stores `batch.position` together with its results: the stored position, or null if it has none.
-   * The feed continues right after it. If it cannot, it starts again with a `reset`. Default: after the last `ack`.
-   */
+  /** See `FeedOptions`. */
   readonly from?: string | null | undefined;
   /** Throws `FeedInUse` instead of waiting while another process has the feed. Default: false. */
   readonly ifAvailable?: boolean | undefined;
@@ -27,7 +24,13 @@ export interface SessionOptions extends FeedScope {
   readonly signal?: AbortSignal | undefined;
 }
 
-export interface FeedOptions extends SessionOptions {
+export interface FeedOptions extends Omit<SessionOptions, 'from'> {
+  /**
+   * For a consumer that stores `batch.position` together with its results: the stored position, or null if it has none.
+   * The feed continues right after it. If it cannot, it starts again with a `reset`. Default: after the last `ack`.
+   * A function is called whenever the feed connects. Use one if a second process may stand by.
+   */
+  readonly from?: SessionOptions['from'] | (() => Promise<string | null> | string | null);
   /** Called once for each outage, which the feed outlasts. Default: writes to the console. */
   readonly onError?: ((error: Error) => void) | undefined;
 }

@@ -132,7 +132,7 @@ export class Quorum {
 
   /** Resolves once this replica durably has everything that the token stands for. Throws `Timeout`. */
   async catchUp(
-    { clock, isWhole }: SessionToken,
+    { clock, isWhole }: Omit<SessionToken, 'cluster'>,
     { timeoutMs = QUORUM_TIMEOUT_MS, signal, scope }: WaitOptions & { readonly scope?: Scope | undefined },
   ): Promise<void> {
     if (await this.#hasCaughtUp('session', clock, isWhole, { timeoutMs, signal })) return;

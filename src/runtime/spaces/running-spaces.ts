@@ -49,7 +49,7 @@ export class RunningSpaces {
   /** A member has said that spaces are enabled. Its link may close before the settings arrive. */
   #wasAnnounced = false;
   #starting: Promise<Driver> | undefined;
-  readonly watches = new Set<NameWatch>();
+  readonly watches = new Set<Pick<NameWatch, 'changed' | 'end'>>();
   readonly #calls = new Waiters<symbol, readonly [HearsayError | null, unknown]>();
   #stopping: Promise<void> | undefined;
 
@@ -209,6 +209,11 @@ export class RunningSpaces {
   isConnected(node: string): boolean {
     for (const peer of this.#peers.values()) if (peer === node) return true;
     return false;
+  }
+
+  /** The connected members that support spaces. Suspected ones come last. */
+  peers(): string[] {
+    return [...new Set(this.#peers.values())].sort((a, b) => Number(this.isSuspected(a)) - Number(this.isSuspected(b)));
   }
 
   isSuspected(node: string): boolean {

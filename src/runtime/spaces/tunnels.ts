@@ -9,13 +9,13 @@ import type { Logger } from '../node/logger.ts';
 
 /**
  * What a tunnel carries: forwarded HTTP requests, a relayed leaf, the question which spaces were deleted, a leaf's file
- * connection, or a poll about the contents of files.
+ * connection, a poll about the contents of files, or a change feed's requests.
  */
-export type TunnelKind = 'http' | 'leaf' | 'deleted' | 'files' | 'file-poll';
+export type TunnelKind = 'http' | 'leaf' | 'deleted' | 'files' | 'file-poll' | 'feed';
 
 export type AcceptTunnel = (channel: Channel, header: Uint8Array) => void;
 
-const KINDS: readonly TunnelKind[] = ['http', 'leaf', 'deleted', 'files', 'file-poll'];
+const KINDS: readonly TunnelKind[] = ['http', 'leaf', 'deleted', 'files', 'file-poll', 'feed'];
 
 export const headerOf = (kind: TunnelKind, header: Uint8Array): Uint8Array =>
   Buffer.concat([Uint8Array.of(KINDS.indexOf(kind)), header]);

@@ -6,6 +6,7 @@ import { HearsayError } from '../../../../crdts/error.ts';
 import { backupOf } from '../../../runtime/backup/backup.ts';
 import { decodeSince } from '../../../runtime/backup/format.ts';
 import type { Proven } from '../../../core/cluster/grants.ts';
+import type { Retention } from '../../../core/feed/retention.ts';
 import type { SpacesWait } from '../../../runtime/spaces/operator.ts';
 import type { ApiSpace } from '../../types/api-spaces.ts';
 import { QUORUM_TIMEOUT_MS } from '../../../runtime/node/limits.ts';
@@ -37,6 +38,7 @@ export interface CopySetting {
   /** The configuration of the default space. */
   readonly config: Config;
   readonly host: SpaceHost;
+  readonly retention: Retention;
   readonly peers: Network['status'];
   /** Returns the agreed keys, locks and queues for one handle of a space. */
   readonly callsIn: (space: string) => AgreementCalls;
@@ -117,7 +119,7 @@ export class SpaceCopy implements NodeCopy, SharedCopy {
       {
         config,
         storage: this.#storage,
-        platform: this.#platformOf(setting.platform, driver),
+        platform: this.#platformOf(setting, driver),
         space: spaceOptions({ name, slot, actor, host, demand }),
         readiness: (node) => new SpaceReadiness(config, node, { slot, demand, isConnected }),
       },
@@ -128,10 +130,11 @@ export class SpaceCopy implements NodeCopy, SharedCopy {
     return space;
   }
 
-  #platformOf(platform: Platform, driver: Driver): Platform {
+  #platformOf({ platform, retention }: CopySetting, driver: Driver): Platform {
     const { name } = this;
     return {
       ...platform,
+      isUnread: retention.in(name, () => driver.machine.slotOf(name)),
       inspector: (host) => new Inspector(host),
       backup: ({ since, signal }) => {
         const earlier = since === undefined ? null : decodeSince(since);

@@ -13,6 +13,7 @@ import { check, checkNames, isCount, isText } from '../../../platform/system/che
 import type { OpenOptions } from '../../../runtime/options/options.ts';
 import { doubtServer } from '../../../runtime/spaces/leaves/doubt-server.ts';
 import { lostSpacesServer } from '../../../runtime/spaces/leaves/lost-spaces-server.ts';
+import type { FeedLimits } from '../../../runtime/feed/member.ts';
 import type { DriverLimits } from '../../../runtime/spaces/driver.ts';
 import { asksForSpace, SpaceLeafServer } from '../../../runtime/spaces/leaves/server.ts';
 import { leavingError, MemberSpaces } from '../../../runtime/spaces/member-spaces.ts';
@@ -35,7 +36,7 @@ export interface MemberSpacesFeature extends SpacesFeature {
   observe(): ObservedSpaces | undefined;
 }
 
-export interface SpacesParts extends Pick<CopySetting, 'callsIn' | 'platform' | 'peers'> {
+export interface SpacesParts extends Pick<CopySetting, 'callsIn' | 'platform' | 'peers' | 'retention'> {
   readonly rights: RightsSettings;
   readonly limits: DriverLimits;
   readonly files: MemberFiles;
@@ -43,11 +44,13 @@ export interface SpacesParts extends Pick<CopySetting, 'callsIn' | 'platform' | 
   readonly preloaded: typeof runtimeOf | undefined;
 }
 
-/** For tests: under this key, the option `spaces` takes all of `SpacesLimits`. */
+/** For tests: under this key, the option `spaces` takes all of `SpacesLimits`, and `feed`. */
 export const LIMITS = Symbol.for('hearsay.spaces.limits');
 
 /** Returns the values of the option `spaces`, and the other options. Throws `InvalidOption`. */
-export function splitSpaces(options: OpenOptions): [limits: DriverLimits, others: OpenOptions] {
+export function splitSpaces(
+  options: OpenOptions,
+): [limits: DriverLimits & { readonly feed?: FeedLimits }, others: OpenOptions] {
   if (typeof options !== 'object' || options === null || !('spaces' in options)) return [{}, options];
   const { spaces, ...others } = options;
   if (spaces === undefined) return [{}, others];

@@ -393,12 +393,13 @@ export class LocalSpace implements SpaceBackend {
 }
 
 function replicaOptionsOf({ config, storage, platform, founding, space, grant }: SpaceParts): ReplicaOptions {
-  const { hash, randomBytes, makeRole } = platform;
+  const { hash, randomBytes, makeRole, isUnread } = platform;
   const { name, isNameGiven, role, interests, cluster, pace, detector, journal } = config;
   return {
     store: storage,
     hash,
     makeRole,
+    isUnread,
     random: Math.random,
     randomBytes,
     now: now(),

@@ -1,0 +1,158 @@
+/** A member's feeds: opens sessions on them, and lists and deletes them. */
+import { encodeUtf8 } from '../../../crdts/bytes.ts';
+import { HearsayError } from '../../../crdts/error.ts';
+import { keyRange } from '../../../crdts/path.ts';
+import { removeRecord, setRegister } from '../../../crdts/types/register.ts';
+import { SPACE_NAME_BYTES_MAX } from '../../core/cluster/space-name.ts';
+import { type Head, headOf, headsIn, pathOfHead, prefixOfMarks, type Scope, valueAt } from '../../core/feed/marks.ts';
+import { onAbort, unlessAborted } from '../../platform/system/abort.ts';
+import { check, checkOptions, checkSignal, isText } from '../../platform/system/checks.ts';
+import type { FeedGateway, FeedSession, FeedsOperator, FeedStatus, SessionOptions } from './contract.ts';
+import type { FeedMember } from './member.ts';
+import { canContinue, decodePosition, type Position } from './position.ts';
+import { type FeedLease, leaseLost, Session } from './session.ts';
+
+/** Each stores about 150 bytes per space on every member. */
+const FEEDS_MAX = 100;
+const NAME_BYTES_MAX = 100;
+/** A session that has not reported for this many intervals has ended with its member. */
+const MISSED_REPORTS_MAX = 3;
+
+/** Takes the right to a feed. With `ifAvailable`, resolves with null if another session has it. */
+export type TakeLease = (
+  name: string,
+  options: Pick<SessionOptions, 'ifAvailable' | 'signal'>,
+) => Promise<FeedLease | null>;
+
+export class Feeds implements FeedGateway, FeedsOperator {
+  readonly #member: FeedMember;
+  readonly #takeLease: TakeLease;
+  readonly #sessions = new Set<FeedSession>();
+
+  constructor(member: FeedMember, takeLease: TakeLease) {
+    this.#member = member;
+    this.#takeLease = takeLease;
+  }
+
+  async open(name: string, options: SessionOptions): Promise<FeedSession> {
+    checkName(name);
+    const scope = scopeOf(options);
+    const { from, signal } = options;
+    const position = typeof from === 'string' ? decodePosition(from) : from;
+    if (scope.spaces !== null) await this.#member.spaces.whenOn(signal);
+    const lease = await this.#lease(name, options);
+    try {
+      await unlessAborted(this.#member.home.refresh(), signal);
+      const stored = this.#continued(name, scope, position);
+      const head = stored ?? (await this.#begin(name, scope, lease));
+      signal?.throwIfAborted();
+      const session = new Session({ member: this.#member, name, head, lease, from: stored && (position ?? undefined) });
+      this.#sessions.add(session);
+      onAbort(session.signal, () => this.#sessions.delete(session));
+      return session;
+    } catch (error) {
+      await lease.release();
+      throw error;
+    }
+  }
+
+  async #lease(name: string, { ifAvailable, signal }: SessionOptions): Promise<FeedLease> {
+    const lease = await this.#takeLease(name, { ifAvailable, signal });
+    if (lease !== null) return lease;
+    throw new HearsayError('FeedInUse', `The feed ${JSON.stringify(name)} has a consumer. Stop it first.`, { name });
+  }
+
+  #headOf(name: string): Head | undefined {
+    return headOf(valueAt(this.#member.home.engine, pathOfHead(name)));
+  }
+
+  /** Returns undefined if the feed must start from nothing. */
+  #continued(name: string, scope: Scope, from: Position | null | undefined): Head | undefined {
+    const head = this.#headOf(name);
+    if (head === undefined || from === null) return undefined;
+    if (textOf(head) !== textOf(scope)) {
+      const text = `The feed ${JSON.stringify(name)} was created with ${textOf(head)}. Use those options or another name, or delete the feed.`;
+      throw new HearsayError('InvalidOption', text, { name });
+    }
+    return from === undefined || canContinue(from, head) ? head : undefined;
+  }
+
+  async #begin(name: string, scope: Scope, lease: FeedLease): Promise<Head> {
+    const { home, environment } = this.#member;
+    const old = this.#headOf(name);
+    if (old === undefined && headsIn(home.engine).length >= FEEDS_MAX) {
+      const text = `The cluster has ${FEEDS_MAX} feeds. Delete one that is no longer used.`;
+      throw new HearsayError('TooManyFeeds', text, { limit: FEEDS_MAX });
+    }
+    const { wallMs } = environment.now();
+    const generation = environment.id().slice(0, 16);
+    const lag = { updatedMs: wallMs, behindMs: wallMs, pendingSpaces: 0, error: null };
+    const head = { ...scope, ...lag, generation, sequence: 0, node: null };
+    await this.#replace(name, old, head, lease);
+    return head;
+  }
+
+  async #replace(name: string, old: Head | undefined, head: Head | undefined, lease: FeedLease): Promise<void> {
+    const { home } = this.#member;
+    if (!lease.isHeld()) throw leaseLost();
+    const path = pathOfHead(name);
+    const written = home.write([head === undefined ? removeRecord(path) : setRegister(path, { ...head }, 0)]);
+    await Promise.all([written, old && home.removeUnder(prefixOfMarks(old.generation))]);
+  }
+
+  list(): FeedStatus[] {
+    const { home, environment, limits } = this.#member;
+    const { wallMs } = environment.now();
+    return headsIn(home.engine).map(([name, head]) => {
+      const { spaces, defaultSpace, prefix, pendingSpaces, error, updatedMs, behindMs } = head;
+      const node = wallMs - updatedMs < MISSED_REPORTS_MAX * limits.sweepMs ? head.node : null;
+      const lagMs = Math.max(0, wallMs - (behindMs ?? (node === null ? updatedMs : wallMs)));
+      return { name, spaces, defaultSpace, prefix, node, lagMs, pendingSpaces, error, updatedMs };
+    });
+  }
+
+  async delete(name: string): Promise<boolean> {
+    checkName(name);
+    await this.#member.home.refresh();
+    if (this.#headOf(name) === undefined) return false;
+    const lease = await this.#lease(name, { ifAvailable: true });
+    try {
+      await this.#replace(name, this.#headOf(name), undefined, lease);
+      return true;
+    } finally {
+      await lease.release();
+    }
+  }
+
+  /** Ends all sessions. Call it while the store still takes writes. */
+  close(): void {
+    for (const session of [...this.#sessions]) void session.close();
+  }
+}
+
+const isShort = (text: unknown, bytesMax: number): text is string =>
+  isText(text) && encodeUtf8(text).length <= bytesMax;
+
+function checkName(name: unknown): void {
+  const isName = isShort(name, NAME_BYTES_MAX) && !/^\.{0,2}$|\p{Cc}/u.test(name);
+  check('name', name, isName, `1–${NAME_BYTES_MAX} bytes without control characters, and not "." or ".."`);
+}
+
+/** Throws `InvalidOption`, `PathTooLong`. */
+function scopeOf(options: SessionOptions): Scope {
+  checkOptions(options, ['spaces', 'defaultSpace', 'prefix', 'from', 'ifAvailable', 'signal']);
+  const { spaces, defaultSpace = spaces === undefined, prefix = '', from, ifAvailable = false, signal } = options;
+  const isPrefix = spaces === undefined || isShort(spaces, SPACE_NAME_BYTES_MAX);
+  check('spaces', spaces, isPrefix, "the start of the spaces' names, or '' for all");
+  check('defaultSpace', defaultSpace, typeof defaultSpace === 'boolean', 'true or false');
+  check('defaultSpace', defaultSpace, defaultSpace || spaces !== undefined, 'true unless spaces is given');
+  check('prefix', prefix, isText(prefix), 'a string');
+  check('from', from, typeof (from ?? '') === 'string', 'the position of a batch, or null');
+  check('ifAvailable', ifAvailable, typeof ifAvailable === 'boolean', 'true or false');
+  checkSignal(signal);
+  keyRange(prefix);
+  return { spaces: spaces ?? null, defaultSpace, prefix };
+}
+
+const textOf = ({ spaces, defaultSpace, prefix }: Scope): string =>
+  JSON.stringify({ spaces: spaces ?? undefined, defaultSpace, prefix: prefix || undefined });

@@ -1,0 +1,71 @@
+/** The members that a session reads from: its own, and a tunnel to each connected one. */
+import { encodeUtf8 } from '../../../crdts/bytes.ts';
+import { HearsayError } from '../../../crdts/error.ts';
+import { backoffMs } from '../../core/cluster/backoff.ts';
+import { type Holder, LocalHolder } from './holder.ts';
+import type { FeedMember } from './member.ts';
+import { RemoteHolder } from './tunnel.ts';
+
+export class Holders {
+  readonly #member: FeedMember;
+  readonly #prefix: string;
+  readonly #changed: (space: string) => void;
+  readonly #local: Holder;
+  readonly #remote = new Map<string, RemoteHolder>();
+  /** The members whose tunnels have closed. An older release refuses every one. */
+  readonly #closed = new Map<string, { readonly count: number; readonly retryMs: number }>();
+  readonly #unwatch: () => void;
+  #hasMissed = true;
+
+  /** `changed` is called from within the state machine of the spaces. */
+  constructor(member: FeedMember, prefix: string, changed: (space: string) => void) {
+    this.#member = member;
+    this.#prefix = prefix;
+    this.#changed = (space) => void (space.startsWith(prefix) && changed(space));
+    this.#local = new LocalHolder(member);
+    this.#unwatch = member.spaces.watch(this.#changed);
+  }
+
+  /** Opens the missing tunnels. Returns true if changes may have gone unreported since the last call. */
+  connect(): boolean {
+    const { spaces, environment, limits } = this.#member;
+    const openedMs = environment.now().monoMs;
+    for (const node of spaces.peers()) {
+      if (this.#remote.has(node) || openedMs < (this.#closed.get(node)?.retryMs ?? 0)) continue;
+      const channel = spaces.tunnel(node, encodeUtf8(this.#prefix));
+      if (channel === undefined) continue;
+      const closed = (): void => {
+        const { monoMs } = environment.now();
+        const count = monoMs - openedMs > limits.quorumMs ? 0 : (this.#closed.get(node)?.count ?? -1) + 1;
+        this.#closed.set(node, { count, retryMs: monoMs + backoffMs(count, limits.tickMs, limits.sweepMs) });
+        this.#remote.delete(node);
+        this.#hasMissed = true;
+      };
+      this.#remote.set(node, new RemoteHolder(this.#member, channel, { changed: this.#changed, closed }));
+      this.#hasMissed = true;
+    }
+    const hasMissed = this.#hasMissed;
+    this.#hasMissed = false;
+    return hasMissed;
+  }
+
+  all(): (readonly [node: string, holder: Holder])[] {
+    return [[this.#member.node(), this.#local], ...this.#remote];
+  }
+
+  /** Returns a serving holder of the space: this member if it is one. Throws `SpaceUnavailable`. */
+  of(space: string): Holder {
+    const { spaces } = this.#member;
+    const serving = spaces.look((machine) => machine.quorumsOf(space)?.serving);
+    if (serving?.has(this.#member.node()) === true) return this.#local;
+    const node = spaces.peers().find((peer) => serving?.has(peer) === true && this.#remote.has(peer));
+    if (node !== undefined) return this.#remote.get(node) as Holder;
+    const text = `No holder of the space ${JSON.stringify(space)} is connected and supports change feeds.`;
+    throw new HearsayError('SpaceUnavailable', text, { space });
+  }
+
+  close(): void {
+    this.#unwatch();
+    for (const holder of [...this.#remote.values()]) holder.close();
+  }
+}

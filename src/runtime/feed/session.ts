@@ -1,0 +1,307 @@
+/**
+ * One consumer's session at one member. docs/internals/FEED.md explains the design.
+ *
+ *     finder.ts ──▶ pending spaces ──holder.ts reads a page──▶ outbox.ts ──next──▶ the consumer ──ack──▶ stored marks
+ *
+ * Several spaces are read at once, and one space never twice at once. Reading pauses while the outbox is full, so a slow
+ * consumer costs no memory, and gets only the latest state of each key.
+ */
+import { HearsayError } from '../../../crdts/error.ts';
+import { setRegister } from '../../../crdts/types/register.ts';
+import { type Head, pathOfHead, staleSinceMs } from '../../core/feed/marks.ts';
+import type { Page } from '../../core/feed/page.ts';
+import { onAbort, unlessAborted } from '../../platform/system/abort.ts';
+import { check } from '../../platform/system/checks.ts';
+import { Task } from '../../platform/system/task.ts';
+import type { Lease } from '../coordination/lease.ts';
+import type { FeedSession, SessionBatch } from './contract.ts';
+import { Finder, type Found } from './finder.ts';
+import { LocalHolder } from './holder.ts';
+import type { FeedMember } from './member.ts';
+import { Outbox } from './outbox.ts';
+import { encodePosition, type Position } from './position.ts';
+import { NO_SLOT, Progress } from './progress.ts';
+
+/** The exclusive right to a feed. */
+export type FeedLease = Pick<Lease, 'signal' | 'isHeld' | 'release'>;
+
+export interface SessionParts {
+  readonly member: FeedMember;
+  readonly name: string;
+  readonly head: Head;
+  readonly lease: FeedLease;
+  /** A position that continues `head`. */
+  readonly from: Position | undefined;
+}
+
+/** The spaces that are read at once. Each read may hold a page. */
+const READS_MAX = 8;
+/** Each keeps its marks in memory. */
+const UNACKNOWLEDGED_MAX = 100;
+/** The records in one write. */
+const EDITS_MAX = 2_000;
+
+type SpaceName = string | null;
+
+export class Session implements FeedSession {
+  readonly signal: AbortSignal;
+  readonly #parts: SessionParts;
+  readonly #task: Task;
+  readonly #progress: Progress;
+  readonly #outbox: Outbox;
+  readonly #finder: Finder | undefined;
+  readonly #unwatch: () => void;
+  readonly #pending = new Map<SpaceName, Found>();
+  readonly #reading = new Map<SpaceName, Found>();
+  /** Whether the default space waits for the next tick, because its read has failed. */
+  #isDefaultPaused = false;
+  #isWoken = false;
+  #wakeConsumer: (() => void) | undefined;
+  #isCaughtUpSaid = false;
+  #error: { readonly text: string; readonly monoMs: number } | undefined;
+  #nextReportMs = 0;
+  #storing: Promise<unknown> = Promise.resolve();
+  #reported: Pick<Head, 'behindMs' | 'error'> | undefined;
+  #ended: Promise<void> = Promise.resolve();
+
+  /** If this throws, the caller must release the lease. */
+  constructor(parts: SessionParts) {
+    const { member, head, lease, from } = parts;
+    const sinceMs = staleSinceMs(head);
+    this.#parts = parts;
+    this.#progress = new Progress(member.home.engine, head.generation);
+    this.#outbox = new Outbox(from?.sequence ?? head.sequence, member.limits.batchChanges);
+    if (this.#outbox.taken === 0) this.#outbox.add({ changes: [{ type: 'reset' }], updates: [], sinceMs });
+    this.#finder = head.spaces === null ? undefined : this.#newFinder(head.spaces, sinceMs);
+    this.#unwatch = head.defaultSpace ? member.home.watch(head.prefix, () => this.#defaultChanged()) : () => {};
+    if (head.defaultSpace) this.#found(null, { sinceMs, isUnsure: false, agreed: null });
+    this.#task = new Task(member.environment, new Set(), lease.signal);
+    this.signal = this.#task.signal;
+    onAbort(this.signal, () => void (this.#ended = this.#end()));
+    this.#guard(() => {
+      for (const [space, mark] of from !== undefined && from.sequence > head.sequence ? from.marks : [])
+        this.#outbox.add({ changes: [], updates: this.#progress.setMark(this.#slotOf(space), space, mark), sinceMs });
+      this.#tick();
+    });
+  }
+
+  #newFinder(prefix: string, sinceMs: number): Finder {
+    const { member } = this.#parts;
+    return new Finder({
+      member,
+      prefix,
+      sinceMs,
+      progress: this.#progress,
+      outbox: this.#outbox,
+      hasRoom: () => this.#pending.size < member.limits.pendingMax,
+      found: (space, found) => this.#found(space, found),
+      failed: (error) => this.#failed(error),
+      wake: () => this.#wake(),
+    });
+  }
+
+  #slotOf(space: SpaceName): number {
+    return space === null ? NO_SLOT : (this.#finder?.slotOf(space) ?? NO_SLOT);
+  }
+
+  // ---------------------------------------------------------------- the consumer's calls
+
+  async next(signal?: AbortSignal): Promise<SessionBatch> {
+    const outbox = this.#outbox;
+    for (;;) {
+      signal?.throwIfAborted();
+      this.#checkHeld();
+      if (!outbox.isEmpty || (this.#isCaughtUp && !this.#isCaughtUpSaid)) break;
+      await unlessAborted(this.#task.race(new Promise<void>((resolve) => (this.#wakeConsumer = resolve))), signal);
+    }
+    if (outbox.taken - outbox.acknowledged >= UNACKNOWLEDGED_MAX && !outbox.isEmpty) {
+      const text = `${UNACKNOWLEDGED_MAX} batches of the feed are not acknowledged. Call batch.ack() after handling a batch.`;
+      throw new HearsayError('FeedUnacknowledged', text, { limit: UNACKNOWLEDGED_MAX });
+    }
+    const changes = outbox.isEmpty ? [] : outbox.take();
+    const { base, marks } = outbox.unstored();
+    const position = encodePosition(this.#parts.head.generation, base, outbox.taken, marks);
+    this.#isCaughtUpSaid = this.#isCaughtUp;
+    this.#wake();
+    return { changes, isCaughtUp: this.#isCaughtUpSaid, sequence: outbox.taken, position };
+  }
+
+  async ack(sequence: number): Promise<void> {
+    this.#checkHeld();
+    const isTaken = Number.isSafeInteger(sequence) && sequence <= this.#outbox.taken;
+    check('sequence', sequence, isTaken, 'the number of a delivered batch');
+    const isNew = sequence > this.#outbox.acknowledged;
+    this.#outbox.acknowledge(sequence);
+    await this.#task.race(isNew ? this.#store() : this.#storing);
+  }
+
+  close(): Promise<void> {
+    this.#task.abort(new HearsayError('Closing', 'The session of the feed has ended.'));
+    return this.#ended;
+  }
+
+  /** The last report says that the feed has no consumer. */
+  async #end(): Promise<void> {
+    this.#unwatch();
+    this.#finder?.holders.close();
+    await this.#store().catch(() => {});
+    await this.#parts.lease.release();
+  }
+
+  /** ⚑ feed-lease: after a pause, the lease may have ended before its timer says so. */
+  #checkHeld(): void {
+    if (!this.#parts.lease.isHeld()) this.#task.abort(leaseLost());
+    this.signal.throwIfAborted();
+  }
+
+  get #isCaughtUp(): boolean {
+    return this.#outbox.isEmpty && this.#pending.size + this.#reading.size === 0 && this.#finder?.isIdle !== false;
+  }
+
+  // ---------------------------------------------------------------- reading
+
+  #defaultChanged(): void {
+    this.#found(null, { sinceMs: this.#parts.member.environment.now().wallMs, isUnsure: false, agreed: null });
+    this.#wake();
+  }
+
+  #found(space: SpaceName, found: Found): void {
+    const earlier = this.#pending.get(space) ?? found;
+    const sinceMs = Math.min(earlier.sinceMs, found.sinceMs);
+    this.#pending.set(space, { sinceMs, isUnsure: earlier.isUnsure || found.isUnsure, agreed: found.agreed });
+  }
+
+  /** Callers may be inside a replica. A timer also lets other work run between the pages of a long listing. */
+  #wake(): void {
+    if (this.#isWoken) return;
+    this.#isWoken = true;
+    this.#task.after(0, () => {
+      this.#isWoken = false;
+      this.#guard(() => this.#advance());
+    });
+  }
+
+  #guard(action: () => void): void {
+    try {
+      if (!this.signal.aborted) action();
+    } catch (error) {
+      this.#task.abort(error);
+    }
+  }
+
+  #advance(): void {
+    for (const [space, found] of this.#pending) {
+      if (this.#reading.size >= READS_MAX || this.#outbox.isFull) break;
+      if (this.#reading.has(space) || (space === null && this.#isDefaultPaused)) continue;
+      this.#pending.delete(space);
+      this.#reading.set(space, found);
+      void this.#read(space, this.#slotOf(space), found).then(() => {
+        this.#reading.delete(space);
+        this.#wakeConsumer?.();
+        this.#wake();
+      });
+    }
+    this.#finder?.advance();
+    this.#wakeConsumer?.();
+  }
+
+  /** Never rejects. */
+  async #read(space: SpaceName, slot: number, found: Found): Promise<void> {
+    const { member, head } = this.#parts;
+    const { prefix } = head;
+    const { sinceMs, isUnsure, agreed } = found;
+    const finder = this.#finder as Finder;
+    try {
+      const mark = this.#progress.markOf(slot, space);
+      if (space === null)
+        return this.#take(space, slot, found, await new LocalHolder(member).readDefault(prefix, mark));
+      if (mark?.isDeleted === true) return;
+      finder.checkReachable(slot);
+      const page = await finder.holders.of(space).read({ space, prefix, mark, isUnsure, agreed });
+      // The listing finds out whether a quorum has the deletion.
+      if (page === 'deleted') finder.retry(slot, sinceMs);
+      else if (page !== null) this.#take(space, slot, found, page);
+    } catch (error) {
+      this.#failed(error);
+      if (space !== null) {
+        // A report that has arrived meanwhile does not know that the space must still catch up.
+        this.#pending.delete(space);
+        return finder.retry(slot, sinceMs);
+      }
+      this.#isDefaultPaused = true;
+      this.#found(space, found);
+    }
+  }
+
+  #take(space: SpaceName, slot: number, found: Found, { changes, bytes, mark, isDone }: Page): void {
+    if (this.signal.aborted || this.#progress.markOf(slot, space)?.isDeleted === true) return;
+    this.#outbox.add({ changes, bytes, updates: this.#progress.setMark(slot, space, mark), sinceMs: found.sinceMs });
+    // Only a page with changes renews the witness.
+    if (!isDone) this.#found(space, { ...found, isUnsure: found.isUnsure && changes.length === 0 });
+  }
+
+  #failed(error: unknown): void {
+    const text = error instanceof Error ? error.message : String(error);
+    this.#error = { text, monoMs: this.#parts.member.environment.now().monoMs };
+  }
+
+  // ---------------------------------------------------------------- storing
+
+  #tick(): void {
+    const { member, head } = this.#parts;
+    const { monoMs } = member.environment.now();
+    this.#checkHeld();
+    this.#task.after(member.limits.tickMs, () => this.#guard(() => this.#tick()));
+    this.#isDefaultPaused = false;
+    const isReportDue = monoMs >= this.#nextReportMs;
+    const { behindMs, error } = this.#head();
+    const isNews = behindMs !== this.#reported?.behindMs || error !== this.#reported.error;
+    if (isReportDue || isNews || this.#outbox.storableCount > 0) void this.#store().catch(() => {});
+    this.#finder?.tick();
+    if (isReportDue) {
+      this.#nextReportMs = monoMs + member.limits.sweepMs;
+      // Its mark must keep up with the system records, or their tombstones would be kept for it.
+      if (head.defaultSpace) this.#defaultChanged();
+    }
+    this.#advance();
+  }
+
+  /** Writes the acknowledged marks and the head. If a quorum does not confirm them, the session ends. */
+  #store(): Promise<void> {
+    const { member, name, lease } = this.#parts;
+    const sequence = this.#outbox.acknowledged;
+    const write = async (): Promise<void> => {
+      if (!lease.isHeld()) throw leaseLost();
+      const edits = this.#progress.editsOf(this.#outbox.takeStorable());
+      edits.push(setRegister(pathOfHead(name), { ...(this.#reported = this.#head()) }, 0));
+      const writes: Promise<unknown>[] = [this.#storing];
+      while (edits.length > 0) writes.push(member.home.write(edits.splice(0, EDITS_MAX)));
+      await Promise.all(writes);
+      this.#outbox.stored(sequence);
+    };
+    const stored = write();
+    stored.catch((error: unknown) => this.#task.abort(error));
+    return (this.#storing = stored);
+  }
+
+  #head(): Head {
+    const { member, head } = this.#parts;
+    const { monoMs, wallMs } = member.environment.now();
+    const waiting = this.#outbox.waiting();
+    const found = [...this.#pending, ...this.#reading];
+    const times = [...waiting, ...found.map(([, each]) => each)].map(({ sinceMs }) => sinceMs);
+    const behindMs = [...times, ...(this.#finder?.doubts() ?? [])].reduce((a, b) => Math.min(a, b), Infinity);
+    const isFailing = behindMs < Infinity && monoMs - (this.#error?.monoMs ?? -Infinity) < member.limits.sweepMs;
+    return {
+      ...head,
+      sequence: this.#outbox.acknowledged,
+      node: this.signal.aborted ? null : member.node(),
+      updatedMs: wallMs,
+      behindMs: behindMs < Infinity ? behindMs : null,
+      pendingSpaces: new Set([...waiting.flatMap(({ spaces }) => spaces), ...found.map(([space]) => space)]).size,
+      error: isFailing ? (this.#error?.text ?? null) : null,
+    };
+  }
+}
+
+export const leaseLost = (): HearsayError => new HearsayError('LeaseLost', 'The lease on the feed has ended.');
