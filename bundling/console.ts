@@ -38,6 +38,8 @@ const assets = (): Plugin => ({
 export default defineConfig({
   input: { console: 'src/console/main.ts' },
   platform: 'browser',
+  // The table and the charts load on first use, and import what they share from this file.
+  preserveEntrySignatures: false,
   plugins: [assets()],
   // The client would load it for a lock or a queue, and the console uses neither.
   external: [/[/\\]client[/\\]gateway\.ts$/],
@@ -48,6 +50,9 @@ export default defineConfig({
     dir: 'dist/console',
     cleanDir: true,
     minify: true,
+    // src/api/http/static/files.ts knows by it what never changes.
+    chunkFileNames: '[name]-[hash].js',
+    hashCharacters: 'hex',
     sourcemap: true,
     comments: false,
     postBanner: '/*! Includes htm, Preact, uPlot and uqr. See licenses.txt. */',

@@ -27,6 +27,7 @@ export const LONG: readonly string[] = files(`
   e2e/processes/spaces e2e/processes/zones e2e/processes/agreement e2e/processes/runtimes e2e/browser/proxies e2e/cli/demo e2e/cli/secrets
   e2e/browser/accounts e2e/browser/apps e2e/browser/react e2e/browser/agreement e2e/browser/console-cluster
   e2e/browser/console-devices e2e/browser/console-health e2e/browser/console-data e2e/browser/console-shell
+  e2e/browser/console-table
   e2e/browser/console-why replica/replica sync/slow-line inspect/inspect backup/backup sync/grants testing/convergence
   testing/spaces testing/aged testing/mutants http/fair-share storage/write-ahead-log client/client http/spaces
   node/node e2e/cli/keys e2e/browser/leaving e2e/processes/limits backup/spaces e2e/cli/completion node/cluster
@@ -44,7 +45,7 @@ export const LONG: readonly string[] = files(`
  */
 export const SHARING: readonly string[] = files(`
   agreement/machine agreement/machine-parts agreement/table console/cluster console/devices console/frame console/health
-  crdts/list crdts/list-gaps http/operator http/shortcuts http/topology protocol/agreement-codec
+  console/table crdts/list crdts/list-gaps http/operator http/shortcuts http/topology protocol/agreement-codec
   auth/keys-and-tokens auth/user-tokens backup/backup backup/maintenance backup/spaces bin/progress bin/text browser/msgpack
   browser/primitives browser/seal browser/sha256 client/waits cluster/detector cluster/placement
   collections/collection collections/query crdts/clock crdts/document-log crdts/dot-index crdts/editing crdts/engine

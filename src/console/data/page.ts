@@ -1,8 +1,9 @@
-/** The Data page: the keys under a prefix, beside the open value. The URL holds both. */
+/** The Data page: the keys under a prefix, beside the open value, or its maps as a table. The URL holds all that. */
 import type { VNode } from 'preact';
 import { useEffect, useRef, useState } from 'preact/hooks';
 import type { Page } from '../../api/client/index.ts';
 import { html } from '../html.ts';
+import { lazy } from '../lazy.ts';
 import { hrefOf, navigate, type PageProps, routeOf } from '../router.ts';
 import { useSession } from '../session.ts';
 import { Empty, PageHeader } from '../states.ts';
@@ -17,10 +18,13 @@ import { byName } from './text.ts';
 
 type Key = Listed & { readonly key: string };
 
+const Table = lazy(async () => (await import('./table/table.ts')).Table);
+
 export function DataPage({ params }: PageProps): VNode {
   const { space, rights, canWrite } = useSession();
   const [isCreating, setCreating] = useState(false);
-  const place = placeOf(params);
+  const view = params['view'] === 'table' ? 'table' : undefined;
+  const place = view ? undefined : placeOf(params);
   // One watch serves the list and the open value, so the prefix must cover its key.
   const covers = (prefix: string): boolean => place?.key.startsWith(prefix) ?? true;
   const prefix = [params['prefix'] ?? [], rights.prefixes ?? ''].flat().find(covers) ?? place?.key ?? '';
@@ -48,16 +52,25 @@ export function DataPage({ params }: PageProps): VNode {
     );
   const empty = html`<${Empty} title=${prefix === '' ? 'No keys yet' : 'No keys begin with this prefix'}>
     Keys appear here as soon as they are written.<//>`;
+  const tablePrefix = prefix || place?.key.slice(0, place.key.lastIndexOf('/') + 1);
 
   return html`<${PageHeader} title="Data" lead="The keys ${params['space'] ? 'in this space' : 'on this node'}. Values update as they change.">
+      <nav class="data-views" aria-label="View">
+        <a class="button" href=${hrefOf('data', { prefix: prefix || undefined })} aria-current=${!view || undefined}>Keys</a>
+        <a class="button" href=${hrefOf('data', { view: 'table', prefix: tablePrefix || undefined })} aria-current=${!!view || undefined}>Table</a>
+      </nav>
       ${canWrite() ? html`<button class="primary" onClick=${() => setCreating(true)}>New key</button>` : html`<span class="muted">Your token cannot write.</span>`}
     <//>
     <div class="data-panes">
-      <section class="card stack data-keys" aria-label="Browse">
+      <section class="card stack data-keys ${view ? 'data-table' : ''}" aria-label="Browse">
         <input ref=${input} type="search" aria-label="Key prefix" placeholder="Filter by key prefix" autocapitalize="off" spellcheck=${false}
-          onInput=${(event: Event) => navigate('data', { prefix: typedIn(event) }, { isReplacing: true })} />
-        <${Prefixes} page="data" />
-        <${Paged} key=${prefix} label="Keys" changes=${changes} listing=${listing} row=${row} empty=${empty} />
+          onInput=${(event: Event) => navigate('data', { view, prefix: typedIn(event) }, { isReplacing: true })} />
+        <${Prefixes} page="data" view=${view} />
+        ${
+          view
+            ? html`<${Table} key=${prefix} prefix=${prefix} params=${params} changes=${changes} />`
+            : html`<${Paged} key=${prefix} label="Keys" changes=${changes} listing=${listing} row=${row} empty=${empty} />`
+        }
       </section>
       ${place && html`<${Detail} key=${hrefTo(place)} place=${place} prefix=${prefix} changes=${changes} />`}
     </div>

@@ -5,11 +5,11 @@ import { hrefOf } from '../router.ts';
 import { useSession } from '../session.ts';
 import { Name } from './parts.ts';
 
-export function Prefixes({ page }: { readonly page: string }): VNode | null {
+export function Prefixes({ page, view }: { readonly page: string; readonly view?: string }): VNode | null {
   const { prefixes } = useSession().rights;
   if (prefixes === null || prefixes.includes('')) return null;
   return html`<div class="row small">
     <span class="muted">Your token covers</span>
-    ${prefixes.map((prefix) => html`<a class="mono" href=${hrefOf(page, { prefix })}><${Name} text=${prefix} /></a>`)}
+    ${prefixes.map((prefix) => html`<a class="mono" href=${hrefOf(page, { view, prefix })}><${Name} text=${prefix} /></a>`)}
   </div>`;
 }

@@ -2,14 +2,16 @@
 import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
 import type { Finding } from '../../api/client/index.ts';
-import { Chart } from '../chart.ts';
 import { formatBytes, formatDuration, plural } from '../format.ts';
 import { html } from '../html.ts';
+import { lazy } from '../lazy.ts';
 import { usePoll } from '../poll.ts';
 import { useSession } from '../session.ts';
 import { Empty, ErrorNotice, Loading, PageHeader } from '../states.ts';
 import { useHistory } from './recorder.ts';
 import type { Point } from './samples.ts';
+
+const Chart = lazy(async () => (await import('../chart.ts')).Chart);
 
 export function HealthPage(): VNode {
   return html`<${PageHeader} title="Health" lead="Checks, load and backups of this node." />
