@@ -14,6 +14,8 @@ afterEachTidy();
 
 const key = generateKey();
 const VISITS = 6;
+/** The actors of a space after the first visit: the leaf's, and that of the member, which has noted the leaf's user. */
+const LATER_ACTORS = Array(VISITS - 1).fill(2);
 
 type Device = (options: OpenOptions) => Promise<Store>;
 
@@ -57,7 +59,7 @@ describe.each(Object.entries(DEVICES))('%s', (_, newDevice) => {
     const [holder] = holdersOf(stores, 'team').holders as [Store];
     const token = issueToken(key, { user: 'ann', spaces: [{ name: 'team', mode: 'write' }] });
     const actors = await visit(newDevice(), { token, space: 'team', join: [holder.address as string] });
-    expect(actors).toEqual(Array(VISITS).fill(1));
+    expect(actors.slice(1)).toEqual(LATER_ACTORS);
     await using team = await holder.space('team');
     expect(team.counter('visits').get()).toBe(VISITS);
   });
@@ -83,7 +85,6 @@ test('a space that was unloaded between two visits still has the writer id', asy
     await until(() => member.spaces.placement().local.loaded === 0);
     return open({ storage: 'memory', role: 'leaf', ...options });
   };
-  expect(await visit(device, { token, space: 'team', join: [member.address as string] })).toEqual(
-    Array(VISITS).fill(1),
-  );
+  const actors = await visit(device, { token, space: 'team', join: [member.address as string] });
+  expect(actors.slice(1)).toEqual(LATER_ACTORS);
 });

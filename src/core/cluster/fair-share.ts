@@ -25,6 +25,10 @@ export function userOf(token: { readonly id: string; readonly user?: string | un
   return token.user === undefined ? `token ${token.id}` : `user ${token.user}`;
 }
 
+/** Returns the id of the user in a result of `userOf`, if it has one. */
+export const userNamedIn = (name: string | undefined): string | undefined =>
+  name?.startsWith('user ') ? name.slice('user '.length) : undefined;
+
 /** What one connection or request holds of a limit. It starts empty. */
 export interface Claim {
   /** Takes `amount` more, by the rule. Returns false, and changes nothing, if it is refused. Default: 1. */

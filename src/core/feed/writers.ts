@@ -3,16 +3,20 @@ import type { Engine } from '../../../crdts/engine.ts';
 import type { Path } from '../../../crdts/path.ts';
 import type { Entry } from '../../../crdts/record.ts';
 import { wallMsOf } from '../../../crdts/timestamp.ts';
+import { authorOf } from '../cluster/authors.ts';
 import { NodeTable } from '../cluster/node-table.ts';
+import { copyAt } from '../replica/rules/notes.ts';
 import type { FeedWriter } from './change.ts';
 
 /** The result caches what it reads, so use it only until the engine changes. */
 export function writersIn(engine: Engine): (path: Path, entry: Entry) => FeedWriter {
   let nodes: NodeTable | undefined;
-  return (_path, { actor, time }) => {
+  return (path, entry) => {
     nodes ??= new NodeTable(engine);
-    const node = nodes.nodeOf(actor);
+    // A value that a member has restored after a refused write still belongs to its first writer.
+    const dot = copyAt(engine, entry)?.original ?? entry;
+    const node = nodes.nodeOf(dot.actor);
     const name = node === null ? null : (nodes.get(node)?.entry.name ?? null);
-    return { user: null, node, name, timeMs: wallMsOf(time) };
+    return { user: authorOf(engine, path, dot, node), node, name, timeMs: wallMsOf(entry.time) };
   };
 }

@@ -175,8 +175,9 @@ export interface ReplicaInput {
   /**
    * Applies the edits as events of this replica, all in the current batch, and returns their dots. `trace` is a trace
    * context of 1–64 bytes, passed to the platforms of the members to which this replica pushes the events.
+   * `client` is `userOf` the verified token of a request. A member notes its user (cluster/authors.ts).
    */
-  write(edits: readonly Edit[], now: Now, trace?: Uint8Array): Dot[];
+  write(edits: readonly Edit[], now: Now, trace?: Uint8Array, client?: string): Dot[];
   /**
    * Removes everything under a prefix, in slices over time. Readers that use `removals.notes` see it disappear at once.
    * The effect `removed` follows, even across a restart. Throws `Overloaded` and the errors of `write`.

@@ -58,7 +58,7 @@ export class Events implements ComponentEvents {
     if (links.source !== null) ownEvents.received(path, before, after);
     identity.changed(path, before, after);
     leaves?.changed(path);
-    if (links.parking?.isOfLeaf(path, before, after) !== true) this.tableChanged();
+    if (links.parking?.isRoutine(path, before, after) !== true) this.tableChanged();
   }
 
   tableChanged(): void {

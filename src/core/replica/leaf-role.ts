@@ -112,6 +112,5 @@ export class LeafRole implements RoleHooks {
   actorBegun(): void {}
   closed(): void {}
   changed(): void {}
-  sendTrace(): void {}
   makeBase(): void {}
 }

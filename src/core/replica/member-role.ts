@@ -7,7 +7,9 @@ import { Clock } from '../../../crdts/clock.ts';
 import type { Dot } from '../../../crdts/dot.ts';
 import type { Path } from '../../../crdts/path.ts';
 import type { Row, SentRecord } from '../../../crdts/record.ts';
+import { Authors } from '../cluster/authors.ts';
 import { FailureDetector } from '../cluster/detector.ts';
+import { userNamedIn } from '../cluster/fair-share.ts';
 import type { LeafRights } from '../cluster/grants.ts';
 import { Tokens } from '../cluster/tokens.ts';
 import { type Journal, journalOf } from '../inspect/journal.ts';
@@ -16,7 +18,7 @@ import { Candidates } from '../repair/candidates.ts';
 import type { RecordRepair } from '../repair/record-repair.ts';
 import { ActorHearing } from '../sync/actor-hearing.ts';
 import { Answers } from '../sync/answers.ts';
-import type { Assignment, Core, Now } from '../sync/core.ts';
+import type { Assignment, Core, Now, Sending } from '../sync/core.ts';
 import { packGone } from '../sync/gone.ts';
 import { LeafTrust } from '../sync/leaf-trust.ts';
 import type { Accounts } from '../sync/rewrite-budget.ts';
@@ -54,6 +56,7 @@ export class MemberRole implements RoleHooks {
   readonly leaves: Leaves;
   readonly #parts: RoleParts;
   readonly #core: Core;
+  readonly #authors: Authors;
   readonly #baseMaker: BaseMaker;
   readonly #secondHop: SecondHop;
   readonly #vouching: Vouching;
@@ -70,6 +73,8 @@ export class MemberRole implements RoleHooks {
     this.expiryTurns = new ExpiryTurns(core);
     this.wallClock = new WallClock(core);
     this.#baseMaker = new BaseMaker(core, (edit) => writing.applyWhole([edit]), parts.baseIntervals);
+    this.#authors = new Authors(core.engine, core.identity, (edit) => writing.applyWhole([edit]));
+    core.withAuthors = (records, link, outbox) => this.#withAuthors(records, link, outbox);
     this.#vouching = new Vouching(core, parts.hangUp);
     this.#leafQuorums = new LeafQuorums(parts);
     this.writerIds = new WriterIds(core);
@@ -93,7 +98,8 @@ export class MemberRole implements RoleHooks {
 
   newPeer(link: Link, receiveHooks: ReceiveHooks, nowMs: number): Peer {
     const sender = new Sender(this.#core, link, nowMs, Answers);
-    const trustOf = (rights: LeafRights): LeafTrust => new LeafTrust(this.#core, link, rights, this.#accounts);
+    const trustOf = (rights: LeafRights): LeafTrust =>
+      new LeafTrust(this.#core, link, rights, this.#accounts, this.#authors);
     const gate = this.rules.gate(link, receiveHooks);
     const receiver = new Receiver(this.#core, link, receiveHooks, { trustOf, gate, receiveUpload });
     return { link, sender, receiver, traces: new Traces() };
@@ -119,6 +125,18 @@ export class MemberRole implements RoleHooks {
 
   packGone(seen: Clock, held: Clock): Uint8Array | null {
     return packGone(seen, held);
+  }
+
+  /** ⚑ author-first: a feed may read a record as soon as it arrives, so its notes must not arrive later. */
+  #withAuthors(records: readonly SentRecord[], link: Link, outbox: Sending): readonly SentRecord[] {
+    if (link.rights !== null) return records;
+    const lacking = this.#authors.sourcesOf(records).flatMap((path) => {
+      const row = this.#core.engine.storedRow(path);
+      return row?.entries.some((entry) => !outbox.willHave(entry)) ? outbox.recordOf(path, row) : [];
+    });
+    if (lacking.length === 0) return records;
+    const paths = new Set(lacking.map(({ path }) => path));
+    return [...lacking, ...records.filter(({ path }) => !paths.has(path))];
   }
 
   // ---------------------------------------------------------------- links
@@ -187,8 +205,14 @@ export class MemberRole implements RoleHooks {
     this.rules.changed(path, before, after);
   }
 
+  written(dots: readonly Dot[], trace?: Uint8Array, client?: string): void {
+    const user = userNamedIn(client);
+    if (user !== undefined) this.#authors.requested(dots, user, this.#parts.now().wallMs);
+    if (trace !== undefined && dots.length > 0) this.#sendTrace(dots, trace);
+  }
+
   /** Sends the trace context ahead of the records, which are put into frames when the batch is closed. */
-  sendTrace(written: readonly Dot[], context: Uint8Array): void {
+  #sendTrace(written: readonly Dot[], context: Uint8Array): void {
     if (this.#core.isSilent()) return;
     const dots = new Clock();
     for (const { actor, n } of written) dots.add(actor, n, n);

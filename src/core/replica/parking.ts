@@ -21,6 +21,7 @@ import { Clock } from '../../../crdts/clock.ts';
 import type { Actor } from '../../../crdts/dot.ts';
 import { type Path, SYSTEM } from '../../../crdts/path.ts';
 import { type Row, without } from '../../../crdts/record.ts';
+import { isAuthorNote } from '../cluster/authors.ts';
 import { NODES, pathOfNode, readRecord, REMOVALS } from '../cluster/node-record.ts';
 import type { Message } from '../protocol/messages.ts';
 import { ClockLog, type Position } from '../sync/clock-log.ts';
@@ -246,7 +247,7 @@ export class Parking implements ParkingHooks {
     const isAdded = without(after.entries, before.entries).length > 0;
     // Dropping a tombstone means nothing to a leaf.
     if (!isAdded && without(before.entries, after.entries).every(({ kind }) => kind === 'ghost')) return;
-    const isForAll = path.startsWith(SYSTEM) && !path.startsWith(NOTICES) && !this.isOfLeaf(path, before, after);
+    const isForAll = path.startsWith(SYSTEM) && !path.startsWith(NOTICES) && !this.#isOfLeaf(path, before, after);
     if (isForAll && !path.startsWith(NODES) && !path.startsWith(REMOVALS)) return;
     for (const link of isForAll ? this.#parked.keys() : this.#index.at(path)) {
       if (link === source || !link.wants(path)) continue;
@@ -261,8 +262,13 @@ export class Parking implements ParkingHooks {
     }
   }
 
+  /** Whether this change to a system record is frequent and concerns no link. Any other makes the member check them all. */
+  isRoutine(path: Path, before: Row, after: Row): boolean {
+    return isAuthorNote(path) || this.#isOfLeaf(path, before, after);
+  }
+
   /** Whether this changes the node record of a leaf that was not removed. It then concerns no other node. */
-  isOfLeaf(path: Path, before: Row, after: Row): boolean {
+  #isOfLeaf(path: Path, before: Row, after: Row): boolean {
     if (!path.startsWith(NODES)) return false;
     const node = path.slice(NODES.length);
     const live = [...before.entries, ...after.entries].filter(({ kind }) => kind === 'live');

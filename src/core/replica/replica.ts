@@ -97,10 +97,10 @@ export class Replica implements ReplicaCore {
 
   // ---------------------------------------------------------------- ReplicaInput
 
-  write(edits: readonly Edit[], now: Now, trace?: Uint8Array): Dot[] {
+  write(edits: readonly Edit[], now: Now, trace?: Uint8Array, client?: string): Dot[] {
     const parts = this.#parts.enter(now);
     const dots = parts.write(edits);
-    if (trace !== undefined && dots.length > 0) parts.roleHooks.sendTrace(dots, trace);
+    parts.roleHooks.written?.(dots, trace, client);
     return dots;
   }
 

@@ -109,8 +109,8 @@ export interface RoleHooks extends Pick<Core, 'assign' | 'inPathOrder' | 'packBa
   closed(link: Link): void;
 
   changed(path: Path, before: Row, after: Row): void;
-  /** These dots were written here as part of a trace. */
-  sendTrace(written: readonly Dot[], context: Uint8Array): void;
+  /** One batch was written here. See `ReplicaInput.write`. */
+  written?(dots: readonly Dot[], trace?: Uint8Array, client?: string): void;
   /** Creates a base for the clock if one is due. */
   makeBase(now: Now): void;
   sweep(now: Now): void;

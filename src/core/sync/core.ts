@@ -7,6 +7,7 @@ import type { Clock } from '../../../crdts/clock.ts';
 import type { Actor, Dot } from '../../../crdts/dot.ts';
 import type { Engine } from '../../../crdts/engine.ts';
 import type { Path } from '../../../crdts/path.ts';
+import type { Entry, Row, SentRecord } from '../../../crdts/record.ts';
 import type { DetectorOptions } from '../cluster/detector.ts';
 import type { Identity } from '../cluster/identity.ts';
 import type { Forwarding } from './forwarding.ts';
@@ -22,6 +23,12 @@ export interface Assignment {
   readonly isMine: (actor: Actor) => boolean;
   /** How long to wait without progress before sending the dots of others. */
   readonly stallMs: number;
+}
+
+/** A part of `Outbox`. */
+export interface Sending {
+  willHave(entry: Entry): boolean;
+  recordOf(path: Path, row: Row): SentRecord;
 }
 
 export interface Core {
@@ -63,6 +70,8 @@ export interface Core {
   packGone(seen: Clock, held: Clock): Uint8Array | null;
   /** Encodes the bases whose markers a round with this target delivers (clock-bases.ts). A leaf sends none. */
   packBases(link: Link, target: Clock): Uint8Array | undefined;
+  /** Set by a member's role. Adds the records that say who wrote these, if the peer is a member and lacks them. */
+  withAuthors?: (records: readonly SentRecord[], link: Link, outbox: Sending) => readonly SentRecord[];
   /** Increments an event counter. docs/internals/PROTOCOL.md lists the names. */
   count(name: string): void;
   log(level: (Effect & { type: 'log' })['level'], message: string, fields?: Readonly<Record<string, unknown>>): void;

@@ -20,6 +20,7 @@ import { PARSED_BYTES_A_DOT, SplitRow } from '../../../crdts/large-counters.ts';
 import { type Entry, ofKind, type Row, type SentRecord } from '../../../crdts/record.ts';
 import { type Path, SYSTEM } from '../../../crdts/path.ts';
 import { WideContext } from '../../../crdts/wide-context.ts';
+import type { Authors } from '../cluster/authors.ts';
 import { type LeafRights, notPermitted, OPERATIONS } from '../cluster/grants.ts';
 import { isEstablished } from '../cluster/membership.ts';
 import { NOTICES, noticesOf } from '../cluster/notices.ts';
@@ -61,10 +62,12 @@ export class LeafTrust implements Trust {
   readonly #link: Link;
   readonly #rights: LeafRights;
   readonly #rewrites: RewriteBudget;
+  readonly #authors: Authors;
   /** Events of other writers that the leaf had seen and this node had not when the leaf's round began. */
   #offered = new Clock();
 
-  constructor(core: Core, link: Link, rights: LeafRights, accounts: Accounts) {
+  constructor(core: Core, link: Link, rights: LeafRights, accounts: Accounts, authors: Authors) {
+    this.#authors = authors;
     this.#core = core;
     this.#link = link;
     this.#rights = rights;
@@ -156,6 +159,9 @@ export class LeafTrust implements Trust {
     for (const record of records) if (!record.path.startsWith(NOTICES)) this.#rights.check(record);
     checkCausalContext(this.#core.engine, this.#link, records);
     checkNewGaps(this.#core.engine.clock, records);
+    const { grant } = this.#rights;
+    if (grant !== null)
+      this.#authors.arriving(records, { node: this.#link.info?.node ?? '', user: grant.user ?? null });
   }
 
   join(records: readonly SentRecord[], seen?: Seen): void {

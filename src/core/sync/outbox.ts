@@ -133,7 +133,9 @@ export class Outbox {
 
   /** ⚑ one-instant: call this in the same synchronous step in which the records were read. */
   sendRecords(records: readonly SentRecord[], nowMs: number, isPush = false): void {
-    for (const portion of portionsOf(this.#withDocuments(records))) this.#sendPortion(portion, nowMs, isPush);
+    const all = this.#withDocuments(records);
+    for (const portion of portionsOf(this.#core.withAuthors?.(all, this.#link, this) ?? all))
+      this.#sendPortion(portion, nowMs, isPush);
   }
 
   /**

@@ -184,7 +184,7 @@ export class Node extends ReplicaView {
     this.#admitWrite(user);
     const begin = now();
     const bytesBefore = user === undefined ? 0 : this.#storage.pendingBytes;
-    const dots = this.#apply(edits, begin, follower?.span.context);
+    const dots = this.#apply(edits, begin, follower?.span.context, user);
     if (user !== undefined) this.#pendingWrites.add(user, this.#storage.pendingBytes - bytesBefore, this.#commits.open);
     this.meter.writes++;
     this.#unsent?.written(dots);
@@ -257,10 +257,10 @@ export class Node extends ReplicaView {
     );
   }
 
-  #apply(edits: readonly Edit[], at: Now, trace: Uint8Array | undefined): Dot[] {
+  #apply(edits: readonly Edit[], at: Now, trace: Uint8Array | undefined, user: string | undefined): Dot[] {
     this.#commits.begin();
     try {
-      return this.#replica.write(edits, at, trace);
+      return this.#replica.write(edits, at, trace, user);
     } catch (error) {
       if (!isCleanRefusal(error, edits.length)) this.#fail(error);
       this.#refused(error);

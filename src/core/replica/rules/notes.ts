@@ -50,6 +50,10 @@ export const isSameDot = (a: Dot, b: Dot | null): boolean => a.actor === b?.acto
 
 const nameOf = (actor: Actor, n: number): string => `${formatActor(actor)}.${n}.`;
 
+/** Returns what the dot is a copy of, if it is one. Throws `RecordDamaged`. */
+export const copyAt = (engine: Engine, { actor, n }: Dot): Copy | undefined =>
+  registerValue(engine.read(COPIES + nameOf(actor, n)).entries, 0) as Copy | undefined;
+
 export class Notes {
   readonly #engine: Engine;
   readonly #write: Write;
@@ -79,8 +83,8 @@ export class Notes {
     return (this.#read(path) as { path?: Path } | undefined)?.path;
   }
 
-  copyAt({ actor, n }: Dot): Copy | undefined {
-    return this.#read(COPIES + nameOf(actor, n)) as Copy | undefined;
+  copyAt(dot: Dot): Copy | undefined {
+    return copyAt(this.#engine, dot);
   }
 
   /** Describes the next events of this member, which follow their notes. */
