@@ -45,6 +45,8 @@ export interface Head extends Scope {
   readonly sequence: number;
   /** The member that runs the session, or null. */
   readonly node: string | null;
+  /** Whether the session has a remote consumer, which may outlive the member's process. */
+  readonly isReserved?: boolean;
   readonly updatedMs: number;
   /** When the oldest unacknowledged change was noticed, or null if there is none. */
   readonly behindMs: number | null;

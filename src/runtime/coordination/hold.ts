@@ -47,7 +47,7 @@ export class Hold {
 
   /** Resolves to true if the grant can be used. One that arrived too late to be trusted is renewed first. */
   async begin(): Promise<boolean> {
-    if (this.#leftMs() <= 0) await this.#renew();
+    if (this.leftMs() <= 0) await this.#renew();
     if (!this.isHeld()) return false;
     this.#watchExpiry();
     // It rejects only when the hold has ended.
@@ -57,7 +57,7 @@ export class Hold {
 
   /** Reads the clocks, and aborts the signal if the grant has run out. */
   readonly isHeld = (): boolean => {
-    if (this.#leftMs() <= 0) this.lose('it was not renewed in time');
+    if (this.leftMs() <= 0) this.lose('it was not renewed in time');
     return !this.#holding.signal.aborted;
   };
 
@@ -78,12 +78,13 @@ export class Hold {
     this.#using.abort(error);
   }
 
-  #leftMs(): number {
+  /** For how long the grant is still trusted. */
+  leftMs(): number {
     return this.#ttlMs * TRUSTED_SHARE - this.#stopwatch.elapsedMs();
   }
 
   #watchExpiry(): void {
-    if (this.isHeld()) this.#holding.after(Math.min(Math.ceil(this.#leftMs()), CHECK_MS), () => this.#watchExpiry());
+    if (this.isHeld()) this.#holding.after(Math.min(Math.ceil(this.leftMs()), CHECK_MS), () => this.#watchExpiry());
   }
 
   async #keepRenewing(): Promise<void> {

@@ -54,6 +54,12 @@ export interface Lease extends HeldLock, AsyncDisposable {
   readonly release: () => Promise<void>;
 }
 
+/** What `acquire` really returns. Feeds use it to pass their lease on to a consumer in another process. */
+export interface ReservableLease extends Lease {
+  /** Returns for how long the lease is certainly held. From then on, closing lets it expire instead of releasing it. */
+  readonly reserve: () => number;
+}
+
 export interface LeaseHolder {
   readonly owner: string;
   /** The fencing token, or -1 for a lease from before a recovery. */
@@ -75,7 +81,7 @@ export interface LeaseHandle {
 export function leaseHandle(caller: Caller, name: string): LeaseHandle {
   checkName(name);
   const range = { kind: 'lease', name } as const;
-  const take = async (options: LockOptions): Promise<Lease> => {
+  const take = async (options: LockOptions): Promise<ReservableLease> => {
     const grant = await acquire(caller, name, options);
     const { signal, isHeld } = grant.hold;
     const release = (): Promise<void> => {
@@ -84,9 +90,14 @@ export function leaseHandle(caller: Caller, name: string): LeaseHandle {
     };
     if (signal.aborted) await release();
     signal.throwIfAborted();
+    let isReserved = false;
+    const reserve = (): number => {
+      isReserved = true;
+      return isHeld() ? grant.hold.leftMs() : 0;
+    };
     // No function will return and release it, so closing does.
-    signal.addEventListener('abort', () => void release());
-    return { token: grant.token, signal, isHeld, release, [Symbol.asyncDispose]: release };
+    signal.addEventListener('abort', () => void (isReserved || release()));
+    return { token: grant.token, signal, isHeld, release, reserve, [Symbol.asyncDispose]: release };
   };
   return {
     acquire: (options = {}) => caller.track(take({ ...options, ifAvailable: false })),

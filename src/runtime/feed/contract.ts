@@ -122,6 +122,11 @@ export interface FeedSession {
   next(signal?: AbortSignal): Promise<SessionBatch>;
   /** Idempotent. If it fails, the session ends. */
   ack(sequence: number): Promise<void>;
+  /**
+   * On a member, for a consumer in another process: resolves with a time in ms in which no other consumer gets the feed,
+   * unless `close` is called. The session then keeps the feed until `close`, even if it has ended.
+   */
+  reserve?(): Promise<number>;
   /** Idempotent. Never rejects. */
   close(): Promise<void>;
 }

@@ -7,10 +7,11 @@ import { SPACE_NAME_BYTES_MAX } from '../../core/cluster/space-name.ts';
 import { type Head, headOf, headsIn, pathOfHead, prefixOfMarks, type Scope, valueAt } from '../../core/feed/marks.ts';
 import { onAbort, unlessAborted } from '../../platform/system/abort.ts';
 import { check, checkOptions, checkSignal, isText } from '../../platform/system/checks.ts';
+import { Task } from '../../platform/system/task.ts';
 import type { FeedGateway, FeedSession, FeedsOperator, FeedStatus, SessionOptions } from './contract.ts';
 import type { FeedMember } from './member.ts';
 import { canContinue, decodePosition, type Position } from './position.ts';
-import { type FeedLease, leaseLost, Session } from './session.ts';
+import { type FeedLease, leaseLost, RESERVED_MS_MAX, Session } from './session.ts';
 
 /** Each stores about 150 bytes per space on every member. */
 const FEEDS_MAX = 100;
@@ -27,11 +28,13 @@ export type TakeLease = (
 export class Feeds implements FeedGateway, FeedsOperator {
   readonly #member: FeedMember;
   readonly #takeLease: TakeLease;
-  readonly #sessions = new Set<FeedSession>();
+  readonly #sessions = new Set<Session>();
+  readonly #startedMs: number;
 
   constructor(member: FeedMember, takeLease: TakeLease) {
     this.#member = member;
     this.#takeLease = takeLease;
+    this.#startedMs = member.environment.now().monoMs;
   }
 
   async open(name: string, options: SessionOptions): Promise<FeedSession> {
@@ -43,6 +46,7 @@ export class Feeds implements FeedGateway, FeedsOperator {
     const lease = await this.#lease(name, options);
     try {
       await unlessAborted(this.#member.home.refresh(), signal);
+      if (this.#headOf(name)?.isReserved === true) await this.#outwaitEarlierRun(signal);
       const stored = this.#continued(name, scope, position);
       const head = stored ?? (await this.#begin(name, scope, lease));
       signal?.throwIfAborted();
@@ -60,6 +64,15 @@ export class Feeds implements FeedGateway, FeedsOperator {
     const lease = await this.#takeLease(name, { ifAvailable, signal });
     if (lease !== null) return lease;
     throw new HearsayError('FeedInUse', `The feed ${JSON.stringify(name)} has a consumer. Stop it first.`, { name });
+  }
+
+  /** A member without agreement has no lease that outlasts its restart, but its promise to a remote consumer does. */
+  async #outwaitEarlierRun(signal: AbortSignal | undefined): Promise<void> {
+    const { environment } = this.#member;
+    const leftMs = Math.ceil(this.#startedMs + RESERVED_MS_MAX - environment.now().monoMs);
+    if (leftMs <= 0) return;
+    const task = new Task(environment, new Set(), signal);
+    await task.sleep(leftMs).finally(() => task.end());
   }
 
   #headOf(name: string): Head | undefined {
@@ -126,7 +139,7 @@ export class Feeds implements FeedGateway, FeedsOperator {
 
   /** Ends all sessions. Call it while the store still takes writes. */
   close(): void {
-    for (const session of [...this.#sessions]) void session.close();
+    for (const session of [...this.#sessions]) session.stop();
   }
 }
 

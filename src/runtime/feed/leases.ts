@@ -4,7 +4,7 @@
  */
 import { hasCode, HearsayError } from '../../../crdts/error.ts';
 import { abortWith, unlessAborted } from '../../platform/system/abort.ts';
-import type { Lease, LeaseHandle } from '../coordination/lease.ts';
+import type { LeaseHandle, ReservableLease } from '../coordination/lease.ts';
 import type { TakeLease } from './feeds.ts';
 
 export interface LeaseParts {
@@ -23,9 +23,10 @@ export function feedLeases({ isAlone, lease, closed }: LeaseParts): TakeLease {
     name: string,
     ifAvailable: boolean | undefined,
     signal: AbortSignal,
-  ): Promise<Lease | null> {
+  ): Promise<ReservableLease | null> {
     try {
-      return await lease(`hearsay:feed:${name}`)[ifAvailable === true ? 'tryAcquire' : 'acquire']({ signal });
+      const taken = await lease(`hearsay:feed:${name}`)[ifAvailable === true ? 'tryAcquire' : 'acquire']({ signal });
+      return taken as ReservableLease | null;
     } catch (error) {
       if (!hasCode(error, ['AgreementOff'])) throw error;
       const text = 'In a cluster of several members, a feed needs agreement. Run "hearsay agreement init" once.';
@@ -56,6 +57,7 @@ export function feedLeases({ isAlone, lease, closed }: LeaseParts): TakeLease {
       return {
         signal: holding.signal,
         isHeld: () => released === undefined && !holding.signal.aborted && (agreed?.isHeld() ?? isAlone()),
+        reserve: () => agreed?.reserve() ?? Number.POSITIVE_INFINITY,
         release: () => (released ??= release()),
       };
     } catch (error) {

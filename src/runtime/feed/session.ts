@@ -13,7 +13,7 @@ import type { Page } from '../../core/feed/page.ts';
 import { onAbort, unlessAborted } from '../../platform/system/abort.ts';
 import { check } from '../../platform/system/checks.ts';
 import { Task } from '../../platform/system/task.ts';
-import type { Lease } from '../coordination/lease.ts';
+import type { ReservableLease } from '../coordination/lease.ts';
 import type { FeedSession, SessionBatch } from './contract.ts';
 import { Finder, type Found } from './finder.ts';
 import { LocalHolder } from './holder.ts';
@@ -23,7 +23,7 @@ import { encodePosition, type Position } from './position.ts';
 import { NO_SLOT, Progress } from './progress.ts';
 
 /** The exclusive right to a feed. */
-export type FeedLease = Pick<Lease, 'signal' | 'isHeld' | 'release'>;
+export type FeedLease = Pick<ReservableLease, 'signal' | 'isHeld' | 'release' | 'reserve'>;
 
 export interface SessionParts {
   readonly member: FeedMember;
@@ -40,6 +40,9 @@ const READS_MAX = 8;
 const UNACKNOWLEDGED_MAX = 100;
 /** The records in one write. */
 const EDITS_MAX = 2_000;
+
+/** The longest promise to a remote consumer. A lease rarely has much more left. */
+export const RESERVED_MS_MAX = 5_000;
 
 type SpaceName = string | null;
 
@@ -63,6 +66,8 @@ export class Session implements FeedSession {
   #storing: Promise<unknown> = Promise.resolve();
   #reported: Pick<Head, 'behindMs' | 'error'> | undefined;
   #ended: Promise<void> = Promise.resolve();
+  /** Set from the first `reserve` until `close`. It resolves once the head says so. */
+  #reserved: Promise<void> | undefined;
 
   /** If this throws, the caller must release the lease. */
   constructor(parts: SessionParts) {
@@ -135,9 +140,28 @@ export class Session implements FeedSession {
     await this.#task.race(isNew ? this.#store() : this.#storing);
   }
 
-  close(): Promise<void> {
+  async reserve(): Promise<number> {
+    this.#checkHeld();
+    if (this.#reserved === undefined) {
+      // `#store` reads the field.
+      this.#reserved = Promise.resolve();
+      this.#reserved = this.#store();
+    }
+    await this.#task.race(this.#reserved);
+    this.#checkHeld();
+    return Math.min(this.#parts.lease.reserve(), RESERVED_MS_MAX);
+  }
+
+  async close(): Promise<void> {
+    this.#reserved = undefined;
+    this.stop();
+    await this.#ended;
+    await this.#parts.lease.release();
+  }
+
+  /** Ends the session without its consumer's consent. */
+  stop(): void {
     this.#task.abort(new HearsayError('Closing', 'The session of the feed has ended.'));
-    return this.#ended;
   }
 
   /** The last report says that the feed has no consumer. */
@@ -145,7 +169,8 @@ export class Session implements FeedSession {
     this.#unwatch();
     this.#finder?.holders.close();
     await this.#store().catch(() => {});
-    await this.#parts.lease.release();
+    // A remote consumer may be cut off, and still at work.
+    if (this.#reserved === undefined) await this.#parts.lease.release();
   }
 
   /** ⚑ feed-lease: after a pause, the lease may have ended before its timer says so. */
@@ -296,6 +321,7 @@ export class Session implements FeedSession {
       ...head,
       sequence: this.#outbox.acknowledged,
       node: this.signal.aborted ? null : member.node(),
+      isReserved: this.#reserved !== undefined,
       updatedMs: wallMs,
       behindMs: behindMs < Infinity ? behindMs : null,
       pendingSpaces: new Set([...waiting.flatMap(({ spaces }) => spaces), ...found.map(([space]) => space)]).size,
