@@ -37,6 +37,7 @@ export type ErrorCode =
   | 'DirectoryNotWritable'
   | 'DiscoveryUnavailable'
   | 'EntriesUnexpected'
+  | 'FeedElsewhere'
   | 'FeedInUse'
   | 'FeedUnacknowledged'
   | 'FileChanged'

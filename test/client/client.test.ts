@@ -614,6 +614,15 @@ describe('the routes', () => {
     'GET /v1/queues': (c) => c.request('GET', '/v1/queues'),
     'GET /v1/queues/{key}': (c) => c.request('GET', '/v1/queues/a'),
     'POST /v1/queues/{key}': (c) => c.request('POST', '/v1/queues/a', { body: { op: 'claim' } }),
+    // test/feed/http.test.ts has the requests of `client.feed`.
+    'POST /v1/feed-sessions': (c) => c.request('POST', '/v1/feed-sessions', { body: { name: 'a' } }),
+    'POST /v1/feed-sessions/{session}/next': (c) => c.request('POST', '/v1/feed-sessions/a/next', { body: {} }),
+    'POST /v1/feed-sessions/{session}/ack': (c) =>
+      c.request('POST', '/v1/feed-sessions/a/ack', { body: { sequence: 1 } }),
+    'POST /v1/feed-sessions/{session}/renew': (c) => c.request('POST', '/v1/feed-sessions/a/renew', { body: {} }),
+    'DELETE /v1/feed-sessions/{session}': (c) => c.request('DELETE', '/v1/feed-sessions/a'),
+    'GET /v1/feeds': (c) => c.feeds.list(),
+    'DELETE /v1/feeds': (c) => c.feeds.delete('a/b'),
     'GET /v1/doctor': (c) => c.doctor(),
     'GET /v1/leaves': (c) => c.leaves({ search: 'a', after: '1', limit: 1 }),
     'GET /v1/spaces': (c) => c.spaces.list({ prefix: 'a', after: 'a1', limit: 1 }),
@@ -953,8 +962,8 @@ describe('without Node', () => {
       format: 'iife',
       globalName: 'hearsay',
       entryPoints: ['src/api/client/index.ts'],
-      // It is loaded on first use.
-      external: ['./gateway.ts'],
+      // They are loaded on first use.
+      external: ['./gateway.ts', './feed-gateway.ts'],
       metafile: true,
     });
 

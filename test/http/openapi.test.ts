@@ -269,6 +269,8 @@ const CHECKED_ELSEWHERE = new Set<string>([
   ),
   // test/files/http.test.ts
   ...ROUTES.filter(({ path }) => path.startsWith('/v1/files')).map((each) => `${each.method} ${each.path}`),
+  // test/feed/http.test.ts
+  ...ROUTES.filter(({ path }) => path.startsWith('/v1/feed')).map((each) => `${each.method} ${each.path}`),
   // test/http/spaces.test.ts
   ...ROUTES.filter(({ path }) => /^\/v1\/(space|placement|reauthorize)/.test(path)).map(
     (each) => `${each.method} ${each.path}`,

@@ -14,6 +14,7 @@
 import type { Value } from '../../../crdts/value.ts';
 import { fromJson, type Json, toJson } from '../http/json.ts';
 import type { AgreementReport, InitOptions, RecoverOptions } from '../../runtime/coordination/operator.ts';
+import type { FeedOptions, OpenFeed } from '../../runtime/feed/contract.ts';
 import type { Finding } from '../diagnosis/diagnosis.ts';
 import type {
   IssuedToken,
@@ -27,6 +28,7 @@ import type {
   Topology,
   Usage,
 } from '../types/responses.ts';
+import { lazyFeed, type RemoteFeeds, remoteFeeds } from './feeds.ts';
 import type { CallOptions } from './requests.ts';
 import { ClientError, idSegment, type SenderOptions, type SendOptions, textOf } from './http.ts';
 import { Sender } from './sender.ts';
@@ -120,6 +122,15 @@ export class Client extends RemoteSpace {
   /** Spreads keys over `count` spaces, 1–65,536. Another count is another key space. Throws `InvalidOption`. */
   sharded(name: string, count: number): ShardedKeys {
     return new ShardedKeys(name, count, (space) => this.#sender.in(space));
+  }
+
+  // ---------------------------------------------------------------- change feeds (docs/guides/FEED.md)
+
+  /** Returns a named, durable consumer of the cluster's changes, as `store.feed` does. It connects on the first `next`. */
+  readonly feed = ((name: string, options?: FeedOptions) => lazyFeed(this.#sender, name, options)) as OpenFeed;
+
+  get feeds(): RemoteFeeds {
+    return remoteFeeds(this.#sender);
   }
 
   // ---------------------------------------------------------------- agreement (docs/guides/AGREEMENT.md)

@@ -60,6 +60,8 @@ export interface SendOptions {
   readonly waitMs?: number | undefined;
   /** Overrides the idle timeout, in ms, for streams that have a heartbeat. */
   readonly silenceMs?: number | undefined;
+  /** Overrides the size limit of a buffered response, in bytes. */
+  readonly answerBytesMax?: number | undefined;
 }
 
 interface AttemptOptions extends SendOptions {
@@ -161,7 +163,7 @@ export class Endpoint {
   /** Returns the response's JSON object, not decoded. Throws `ClientError`, or the reason of an aborted signal. */
   async ask<Answer extends object>(method: string, path: string, options: AttemptOptions): Promise<Answered<Answer>> {
     const { url, headers, chunks } = await this.open(method, path, options);
-    const text = await textOf(chunks, this.options.answerBytesMax ?? ANSWER_BYTES_MAX);
+    const text = await textOf(chunks, options.answerBytesMax ?? this.options.answerBytesMax ?? ANSWER_BYTES_MAX);
     const json = parseObject(text);
     if (json !== undefined) return { url, json: json as Answer, headers };
     // A node's headers show that the body was a JSON object when it left.

@@ -55,6 +55,17 @@ export type {
   WorkOptions,
 } from '../../runtime/coordination/coordination.ts';
 export type { AgreementReport, InitOptions, RecoverOptions } from '../../runtime/coordination/operator.ts';
+export type { FeedChange, FeedMarker, FeedWriter, KeyDeleted, KeySet, KeyUnreadable } from '../../core/feed/change.ts';
+export type {
+  Feed,
+  FeedBatch,
+  FeedOptions,
+  FeedStatus,
+  OpenFeed,
+  RowChange,
+  RowFeedOptions,
+} from '../../runtime/feed/contract.ts';
+export type { RemoteFeeds } from './feeds.ts';
 export { fromJson, type Json, parseJson, toJson } from '../http/json.ts';
 export type { Value } from '../../../crdts/value.ts';
 export type { Finding } from '../diagnosis/diagnosis.ts';

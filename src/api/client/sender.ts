@@ -17,6 +17,9 @@ import { Renewal } from './renewal.ts';
 /** POST routes that change nothing. They take a body because their input can be too long for a URL. */
 const READING_POST = /^\/v1\/(spaces\/[^/]+\/)?(backup|compare|differences|digests)$/;
 
+/** The requests of feed sessions can be repeated. A session that is opened twice expires. */
+const FEED_SESSIONS = '/v1/feed-sessions';
+
 /** Irreversible operations on the node that receives them. The client must not be the one to choose that node. */
 const ONE_NODE_ONLY: ReadonlySet<string> = new Set(['/v1/leave', '/v1/agreement/recover']);
 
@@ -149,6 +152,6 @@ async function renewing<Result>(
 }
 
 function kindOf(method: string, path: string): RequestKind {
-  if (method === 'GET' || method === 'HEAD' || READING_POST.test(path)) return 'read';
+  if (method === 'GET' || method === 'HEAD' || READING_POST.test(path) || path.startsWith(FEED_SESSIONS)) return 'read';
   return path === '/v1/agreement/tries' ? 'try' : 'write';
 }

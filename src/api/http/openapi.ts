@@ -23,6 +23,7 @@ const PATH_PARAMETERS: Parameters = {
     description: 'The name of a space, as one segment: write / as %2F and % as %25.',
   },
   node: { schema: TEXT, description: 'A node id: 32 hexadecimal digits.' },
+  session: { schema: TEXT, description: 'The id of a feed session: 64 hexadecimal digits.' },
   id: { schema: TEXT, description: 'A token id: 16 hexadecimal digits, or 24 for a user token.' },
 };
 

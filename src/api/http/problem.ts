@@ -101,6 +101,7 @@ const STATUS_OF_CODE: Readonly<Record<string, number>> = {
   AgreementRefused: 409,
   AgreementFull: 507,
   LockHeld: 409,
+  FeedElsewhere: 503,
   FeedInUse: 409,
   FeedUnacknowledged: 409,
   TooManyFeeds: 409,

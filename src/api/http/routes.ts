@@ -9,6 +9,7 @@ import { GATEWAY_ROUTES } from './routes/agreement-gateway.ts';
 import { BACKUP_ROUTES, forUsers, MAINTENANCE_ROUTES, NODE_BACKUP_ROUTES } from './routes/maintenance.ts';
 import { CALL_ROUTE } from './routes/call.ts';
 import { CLUSTER_ROUTES } from './routes/cluster.ts';
+import { FEED_ROUTES } from './routes/feeds.ts';
 import { FILE_ROUTES } from './routes/files.ts';
 import { INSPECT_ROUTES } from './routes/inspect.ts';
 import { INVITATION_ROUTES } from './routes/invitations.ts';
@@ -68,6 +69,7 @@ export const ROUTES: readonly Route[] = [
   ...MAINTENANCE_ROUTES,
   ...NODE_BACKUP_ROUTES,
   ...SPACES_ROUTES,
+  ...FEED_ROUTES,
   ...DATA_ROUTES.map(inSpace),
   inSpace(SPACE_USAGE_ROUTE),
   SPACE_RIGHTS_ROUTE,

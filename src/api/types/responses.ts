@@ -9,6 +9,7 @@ import type { ListedToken as StoreToken } from '../../core/cluster/tokens.ts';
 import type { Topology as StoreTopology } from '../../core/inspect/topology.ts';
 import type { MemberReport } from '../../core/replica/contract.ts';
 import type { ClockTrouble } from '../../core/replica/wall-clock.ts';
+import type { FeedStatus } from '../../runtime/feed/contract.ts';
 import type { SpacesSummary } from '../../core/spaces/summary.ts';
 import type { DiscoveryStatus, Sighting as NodeSighting } from '../../platform/discovery/contract.ts';
 import type { ExportedItem as StoreItem } from '../../runtime/backup/export.ts';
@@ -140,6 +141,8 @@ export interface Status extends CommonStatus {
   readonly oidc?: ProviderStatus;
   /** Absent on a leaf, and until spaces are enabled. */
   readonly spaces?: SpacesSummary;
+  /** The change feeds that the caller may see. Absent if there are none. */
+  readonly feeds?: readonly FeedStatus[];
   /** The number of leaves that `leaves()` lists. Present with `spaces`, except on older nodes. */
   readonly leafCount?: number;
   readonly role: 'member' | 'leaf';

@@ -2,6 +2,7 @@
 import type { Status } from '../../types/responses.ts';
 import { spacesStatusOf } from '../routes/spaces.ts';
 import type { AgreementReport } from '../../../runtime/coordination/operator.ts';
+import { visibleFeeds } from '../feeds/access.ts';
 import type { Call } from '../route.ts';
 import { BOOLEAN, COUNT, ID, list, object, oneOf, orNull, table, TEXT } from '../schema.ts';
 
@@ -48,7 +49,13 @@ export function statusOf(call: Call): Status {
   const own = call.store.status();
   // The provider's errors name internal addresses, which are not for an app's users.
   const oidc = call.caller.token?.user === undefined ? call.context.oidc?.status : undefined;
-  const status = { ...own, ...spacesStatusOf(call, own.state), ...(oidc && { oidc }) };
+  const feeds = own.state === 'open' ? visibleFeeds(call) : [];
+  const status = {
+    ...own,
+    ...spacesStatusOf(call, own.state),
+    ...(oidc && { oidc }),
+    ...(feeds.length > 0 && { feeds }),
+  };
   const agreement = reportOf(call, status);
   const isSilent = agreement === undefined || (agreement.state === 'off' && agreement.failure === null);
   return isSilent ? status : { ...status, agreement };

@@ -2,6 +2,7 @@
 import { HearsayError } from '../../../../crdts/error.ts';
 import { parseToken, TOKEN_MODES, type TokenMode } from '../../../platform/auth/token.ts';
 import { REPORT, statusOf } from '../agreement/report.ts';
+import { FEED_STATUS } from '../feeds/shapes.ts';
 import { type Answer, type Call, json, type Route } from '../route.ts';
 import {
   BOOLEAN,
@@ -138,6 +139,7 @@ const STATUS: Schema = object(
     refused: COUNTS,
     'agreement?': REPORT,
     'spaces?': SPACES_SUMMARY,
+    'feeds?': list(FEED_STATUS),
     'oidc?': PROVIDER_STATUS,
     'leafCount?': {
       ...COUNT,
