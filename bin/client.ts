@@ -40,7 +40,8 @@ function tokenOf(file: string | undefined, env = process.env): string | undefine
 }
 
 /** A stream or a long wait has its own connection, so that it does not hold up the other requests of a command in the shell. */
-const STREAM = /\/v1\/(spaces\/[^/]+\/)?(watch|verify|backup|export|files\/.+|move|leave|agreement\/(watch|wait))$/;
+const STREAM =
+  /\/v1\/(spaces\/[^/]+\/)?(watch|verify|backup|export|files\/.+|move|leave|feed-sessions.*|agreement\/(watch|wait))$/;
 
 const overNodeHttp: Fetch = (target, { method, headers, body, signal }) => {
   const url = new URL(target);

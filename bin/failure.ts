@@ -89,6 +89,7 @@ export const HINTS: Readonly<Record<string, string>> = {
   OutcomeUnknown: 'Read the key or list the queue before you repeat the command.',
   AgreementConflict: 'See: hearsay agreement recover --help',
   AgreementFull: 'Delete agreed keys or jobs. See: hearsay agreement status',
+  FeedInUse: 'Run "hearsay feed list" to see where its consumer is connected.',
   SpaceUnavailable: 'Run "hearsay placement" to see which members are unreachable.',
   DirectoryNotWritable: 'Choose another directory with --dir, or change its permissions.',
 };
@@ -121,6 +122,7 @@ const EXIT_OF_CODE: Readonly<Record<string, number>> = {
   AnswerInvalid: EXIT.unreachable,
   ValueChanged: EXIT.lostComparison,
   LockHeld: EXIT.lostComparison,
+  FeedInUse: EXIT.lostComparison,
   NoMajority: EXIT.noMajority,
   OutcomeUnknown: EXIT.outcomeUnknown,
   LeaseLost: EXIT.leaseLost,

@@ -10,6 +10,7 @@ import { defineMaintenance } from './definitions/maintenance.ts';
 import { defineCluster } from './definitions/cluster.ts';
 import { examples } from './definitions/common.ts';
 import { defineData } from './definitions/data.ts';
+import { defineFeed } from './definitions/feed.ts';
 import { defineFiles } from './definitions/files.ts';
 import { defineMonitor } from './definitions/monitor.ts';
 import { defineNode } from './definitions/node.ts';
@@ -25,7 +26,7 @@ Exit codes:
   2  invalid command line
   3  no node responds at the URL
   4  diff could not compare the nodes
-  5  a comparison was lost, or a lock is held
+  5  a comparison was lost, or a lock or a feed is held
   6  no majority of the voters; the request was not executed
   7  the request may or may not have been executed
   8  a lock or a claim was lost`;
@@ -64,6 +65,7 @@ export function createProgram(version: string, isJson = false): Command {
   defineAgreement(program);
   program.commandsGroup('Monitoring:');
   defineMonitor(program);
+  defineFeed(program);
   program.commandsGroup('Debugging:');
   defineWhy(program);
   program.commandsGroup('Managing the cluster:');

@@ -7,6 +7,7 @@ import { stripVTControlCharacters } from 'node:util';
 import type { Link, Member, Status, Target, Usage } from '../../src/api/client/index.ts';
 import * as diagnosis from '../../src/api/diagnosis/diagnosis.ts';
 import { agreementFacts, agreementProblemsOf } from '../agreement-text.ts';
+import { FEED_HEAD, feedRows } from '../feeds-text.ts';
 import { bytesText, equalText, lagText, membershipText, namesOf, secondsText, trafficText } from '../format.ts';
 import { isTerminal, oneLine, paint, print, printJson, table } from '../output.ts';
 import { sourceOf, type NodeOptions } from '../source.ts';
@@ -47,12 +48,14 @@ export function statusLines(status: StatusWithUsage, rows = 0, columns = 80): st
   const waiting = peers.targets.filter(
     ({ state, lastError }) => state !== 'linked' && (state !== 'idle' || lastError !== null),
   );
+  const feeds = (status.feeds ?? []).toSorted((a, b) => b.lagMs - a.lagMs);
   const tables = [
     {
       head: MEMBER_HEAD,
       lines: others.map((member) => memberRow(member, names)),
       rest: 'run "hearsay members" to list all',
     },
+    { head: FEED_HEAD, lines: feedRows(feeds, members), rest: 'run "hearsay feed list" to list all' },
     { head: LINK_HEAD, lines: further.map(linkRow), rest: '' },
     { head: DIAL_HEAD, lines: waiting.map((target) => dialRow(target, names)), rest: '' },
   ].filter(({ lines }) => lines.length > 0);

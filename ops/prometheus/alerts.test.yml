@@ -217,3 +217,25 @@ tests:
         exp_alerts:
           - exp_labels: { severity: ticket, instance: ann }
             exp_annotations: { summary: "ann keeps reaching its limit of loaded spaces" }
+
+  - name: change feeds
+    interval: 1m
+    input_series:
+      - series: hearsay_feed_lag_seconds{job="hearsay", instance="ann", feed="mailer"}
+        values: "0+60x30"
+      - series: hearsay_feed_lag_seconds{job="hearsay", instance="bob", feed="mailer"}
+        values: "0+60x30"
+      # A member that is cut off has an old report of a feed that keeps up.
+      - series: hearsay_feed_lag_seconds{job="hearsay", instance="ann", feed="mirror"}
+        values: "0x30"
+      - series: hearsay_feed_lag_seconds{job="hearsay", instance="bob", feed="mirror"}
+        values: "0+60x30"
+    alert_rule_test:
+      - eval_time: 12m
+        alertname: HearsayFeedBehind
+        exp_alerts: []
+      - eval_time: 20m
+        alertname: HearsayFeedBehind
+        exp_alerts:
+          - exp_labels: { severity: ticket, job: hearsay, feed: mailer }
+            exp_annotations: { summary: "The change feed mailer is 20m 0s behind" }

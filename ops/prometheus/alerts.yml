@@ -189,3 +189,9 @@ groups:
         labels: { severity: ticket }
         annotations:
           summary: "{{ $labels.instance }} keeps reaching its limit of loaded spaces"
+      - alert: HearsayFeedBehind
+        expr: min by (job, feed) (hearsay_feed_lag_seconds) > 300
+        for: 10m
+        labels: { severity: ticket }
+        annotations:
+          summary: "The change feed {{ $labels.feed }} is {{ $value | humanizeDuration }} behind"

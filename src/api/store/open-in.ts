@@ -197,6 +197,7 @@ export async function openIn(environment: Environment, options: OpenOptions): Pr
           ...(await observe(sample, dir)),
           agreement: member?.agreement.operator.status(),
           spaces: member?.spaces.observe(),
+          feeds: member?.feeds.operator.list(),
         })),
       destroy: (parts, how) =>
         destroyStore(

@@ -8,6 +8,7 @@ import { usePoll } from '../poll.ts';
 import { useSession } from '../session.ts';
 import { ErrorNotice, Loading, PageHeader } from '../states.ts';
 import { Agreement } from './agreement.ts';
+import { Feeds } from './feeds.ts';
 import { graphOf } from './graph.ts';
 import { type History, recorded } from './history.ts';
 import { ClusterMap } from './map.ts';
@@ -61,6 +62,7 @@ export function ClusterPage(): VNode {
         φ grows while a member is silent. The line shows the last minute; above the dashes, the member is suspect. Lag counts writes.
       </p>
     </section>
+    <${Feeds} status=${status} />
     <${Placement} status=${status} />
     <${Agreement} status=${status} />`;
 }

@@ -7,9 +7,10 @@
  * scrapes. A snapshot costs as much as `status()` and does not depend on the amount of data.
  *
  * ⚑ bounded: label values come from fixed lists, API routes, and up to `PEERS_MAX` members (the rest are counted in
- * `hearsay_peers_unlisted`). Except for a member's name, no value chosen by a client, a peer or a key becomes a label.
+ * `hearsay_peers_unlisted`). Except for the names of members and feeds, nothing that a client or a peer chooses becomes a label.
  */
 import { AGREEMENT } from './metrics/agreement.ts';
+import { FEEDS } from './metrics/feeds.ts';
 import type { Metric } from './metrics/metric.ts';
 import { API, NETWORK } from './metrics/network.ts';
 import { PEERS } from './metrics/peers.ts';
@@ -28,6 +29,7 @@ export const METRICS_BY_PART: ReadonlyMap<string, readonly Metric[]> = new Map([
   ['Storage', STORAGE],
   ['Agreement (only while it is on)', AGREEMENT],
   ['Spaces (only once they are enabled)', SPACES],
+  ['Change feeds (only if there are any)', FEEDS],
 ]);
 
 export const METRICS: readonly Metric[] = [...METRICS_BY_PART.values()].flat();

@@ -43,6 +43,16 @@ export interface Observed {
   readonly agreement?: ObservedAgreement | undefined;
   /** Absent on a leaf, and until spaces are enabled. */
   readonly spaces?: ObservedSpaces | undefined;
+  /** Absent on a leaf. */
+  readonly feeds?: readonly ObservedFeed[] | undefined;
+}
+
+export interface ObservedFeed {
+  readonly name: string;
+  readonly node: string | null;
+  readonly lagMs: number;
+  readonly pendingSpaces: number;
+  readonly error: string | null;
 }
 
 export interface ObservedSpaces extends SpacesSummary {
