@@ -316,7 +316,8 @@ describe('the sources', () => {
     const loaded = ['src/api/http', 'src/api/client', 'src/console']
       .flatMap(sourceFiles)
       .flatMap((path) => filesImportedBy(path, isNoType));
-    expect(loaded.filter((path) => /^src\/runtime\/(?!coordination\/)/.test(path))).toEqual([]);
+    // A client runs the same code for locks and for the consumer of a feed as a store does.
+    expect(loaded.filter((path) => /^src\/runtime\/(?!coordination\/|feed\/consumer)/.test(path))).toEqual([]);
   });
 
   test('page code does not depend on Node', () => {
