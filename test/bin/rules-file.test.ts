@@ -89,3 +89,27 @@ test('the error says what to install, to export or to fix', { timeout: 60_000 },
   expect(await startWith('broken.ts')).toContain('no database');
   expect(await errorOf(['token', 'issue', 'ann', '--write', 'a', '--claims', 'role=admin'])).toContain('JSON object');
 });
+
+test("a backend in TypeScript loads with the app's Vite, and a wrong one is refused", { timeout: 60_000 }, async () => {
+  const { app } = appWith(['vite']);
+  const key = generateKey();
+  const env = { HEARSAY_KEY: key.text() };
+  const args = ['--dir', join(app, 'data'), '--backend', join(app, 'backend.ts')];
+  writeFileSync(join(app, 'backend.ts'), 'export default { rules: [] };');
+  const { code, err } = await run(['start', '--port', '0', ...args], { env });
+  expect([code, err]).toEqual([2, expect.stringContaining('exports no valid backend')]);
+
+  // Node 20 lacks `await using`.
+  const source = `import validate from './rules';
+    let name: string;
+    async function where() { await using _ = null; return name; }
+    export default { validate, functions: { where }, onOpen: (store) => (name = store.status().name) };`;
+  writeFileSync(join(app, 'backend.ts'), source);
+  const node = await startNode([...args, '--name', 'one'], { env });
+  later(() => node.stop());
+  const client = new Client(node.url, { token: issueToken(key, { user: 'ann', write: ['todos/'] }) });
+  expect([await client.call('where'), await client.map('todos/1').set('id', '1').catch(codeOf)]).toEqual([
+    'one',
+    'WriteRefused',
+  ]);
+});

@@ -20,6 +20,7 @@ import {
   TEAM_NAME,
   teams,
   teamSpace,
+  USER_BYTES_MAX,
   userSpace,
 } from '../src/schema.ts';
 
@@ -67,7 +68,7 @@ export const functions = {
     const rows = collection(space.with(QUORUM), invitations);
     const all = rows.query().get();
     const expired = all.filter(({ expiresMs }) => expiresMs < Date.now());
-    if (all.filter(({ usedBy, expiresMs }) => usedBy === '' && expiresMs >= Date.now()).length >= INVITATIONS_MAX)
+    if (all.filter(({ usedBy, expiresMs }) => usedBy.length === 0 && expiresMs >= Date.now()).length >= INVITATIONS_MAX)
       throw refusal(`This team has ${INVITATIONS_MAX} open invitations. Revoke some first.`);
     const secret = randomBytes(24).toString('base64url');
     const added = rows.insert({ id: hashOf(secret), role, invitedBy: user, expiresMs: Date.now() + INVITATION_MS });
@@ -83,28 +84,21 @@ export const functions = {
     await collection(space.with(QUORUM), invitations).delete(id);
   },
 
-  /** It can be repeated after a failure. */
+  /** For a user who is in the team already, it only repeats the last steps. */
   async join(store: Store, { user, input }: FunctionCall) {
     const { team, secret, name } = parse({ team: z.uuid(), secret: z.string(), name: Name }, input);
     await using space = await store.space(teamSpace(team));
     if ((await memberOf(space, user)) === undefined) {
-      const id = hashOf(secret);
-      await space.refresh(`invitations/${id}`, { r: 'quorum' });
-      const { invitedBy } = collection(space, invitations).get(id) ?? {};
-      // A link ends with its author's role, or an admin could keep one for after their removal.
-      const isBacked = invitedBy !== undefined && canManage((await memberOf(space, invitedBy))?.role);
-      const invitation = collection(space, invitations).get(id);
-      if (!isBacked || invitation?.usedBy !== '' || invitation.expiresMs < Date.now())
-        throw refusal('This invitation has expired or was used. Ask for a new one.');
-      await space.with(QUORUM).batch((batch) => {
-        void collection(batch, invitations).update(id, { usedBy: user });
-        void collection(batch, members).insert({ id: memberId(user), user, name, role: invitation.role });
-      });
+      const role = await claim(space, hashOf(secret), user);
+      if (role === undefined) throw refusal('This invitation has expired or was used. Ask for a new one.');
+      await collection(space.with(QUORUM), members).insert({ id: memberId(user), user, name, role });
     }
     await store.spaces.reauthorize({ user, space: space.name });
     await using home = await store.space(userSpace(user));
     await space.refresh(TEAM_NAME, { r: 'quorum' });
-    await collection(home.with(QUORUM), teams).insert({ id: team, name: space.register<string>(TEAM_NAME).get()! });
+    await home.refresh(`teams/${team}`, { r: 'quorum' });
+    const list = collection(home.with(QUORUM), teams);
+    if (list.get(team) === undefined) await list.insert({ id: team, name: space.register<string>(TEAM_NAME).get()! });
   },
 
   async setRole(store: Store, { user, input }: FunctionCall) {
@@ -134,6 +128,20 @@ export const functions = {
   },
 };
 
+/** Uses an invitation up, and returns its role. Returns undefined if it does not admit the user. */
+async function claim(space: Space, id: string, user: string) {
+  const rows = collection(space.with(QUORUM), invitations);
+  await space.refresh(`invitations/${id}`, { r: 'quorum' });
+  const invitation = rows.get(id);
+  if (invitation === undefined || invitation.usedBy.length > 0 || invitation.expiresMs < Date.now()) return undefined;
+  // A link ends with its author's role, or an admin could keep one for after their removal.
+  if (!canManage((await memberOf(space, invitation.invitedBy))?.role)) return undefined;
+  // Two users may get this far at once. Quorums overlap, so at most one of them finds only their own name.
+  await rows.update(id, { usedBy: { add: [user] } });
+  await space.refresh(`invitations/${id}`, { r: 'quorum' });
+  return rows.get(id)?.usedBy.length === 1 ? invitation.role : undefined;
+}
+
 async function requireAdmin(space: Space, user: string) {
   if (!canManage((await memberOf(space, user))?.role)) throw refusal('Only an admin of the team can do this.');
 }
@@ -151,6 +159,6 @@ function parse<Shape extends z.ZodRawShape>(shape: Shape, input: unknown) {
   return data;
 }
 
-const UserId = z.string().min(1).max(255);
+const UserId = z.string().min(1).max(USER_BYTES_MAX);
 const refusal = (message: string) => new HearsayError('NotPermitted', message);
 const hashOf = (secret: string) => createHash('sha256').update(secret).digest('hex');

@@ -43,7 +43,10 @@ function NotSavedInSpace() {
           ))}
           {rows.length + documents.length === 0 && writes.length > 0 && <p>A change to an attachment</p>}
           {documents.length > 0 && (
-            <textarea aria-label="Your version of the note" readOnly rows={4} value={draftOf(space.name) ?? ''} />
+            <label className="stack">
+              Your version of the note
+              <textarea readOnly rows={4} value={draftOf(space.name) ?? ''} />
+            </label>
           )}
         </div>
       ))}

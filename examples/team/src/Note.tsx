@@ -3,7 +3,8 @@ import { type ChainedCommands, Editor } from '@tiptap/core';
 import { Collaboration } from '@tiptap/extension-collaboration';
 import { CollaborationCaret } from '@tiptap/extension-collaboration-caret';
 import { StarterKit } from '@tiptap/starter-kit';
-import { useSpace } from 'hearsay/react';
+import { refusedActions, withheldWrites } from 'hearsay/accounts';
+import { useLive, useSpace } from 'hearsay/react';
 import { HearsayProvider } from 'hearsay/yjs';
 import { useEffect, useRef, useState } from 'react';
 import * as Y from 'yjs';
@@ -18,19 +19,21 @@ const TOOLS = [
   { name: 'bulletList', label: 'List', toggle: (chain: ChainedCommands) => chain.toggleBulletList() },
 ];
 
-export default function Note({ isEditable }: { isEditable: boolean }) {
+export default function Note({ mayEdit }: { mayEdit: boolean }) {
   const { user, name } = useSession();
   const space = useSpace();
   const element = useRef<HTMLDivElement>(null);
   const editor = useRef<Editor>(null);
   const [active, setActive] = useState<string[]>([]);
-  const [refusalCount, setRefusalCount] = useState(0);
+  // A document cannot take an edit back. After a refusal the editor starts again from what is stored, and stays locked
+  // until the user has dismissed their version, which more typing would replace.
+  const isRefused = useLive(refusedActions(space), (actions) => actions.some(({ documents }) => documents.length > 0));
+  const isWithheld = useLive(withheldWrites(space), (writes) => writes.some(({ key }) => key === NOTE));
+  const isEditable = mayEdit && !isRefused && !isWithheld;
 
   useEffect(() => {
     const doc = new Y.Doc();
     const provider = new HearsayProvider(space, NOTE, doc);
-    // A document cannot take an edit back, so the editor starts again from what is stored.
-    provider.once('refused', () => setRefusalCount((count) => count + 1));
     const created = new Editor({
       element: element.current,
       editable: isEditable,
@@ -51,7 +54,7 @@ export default function Note({ isEditable }: { isEditable: boolean }) {
       // This also stores the last changes and destroys the provider.
       doc.destroy();
     };
-  }, [space, user, name, isEditable, refusalCount]);
+  }, [space, user, name, isEditable, isRefused]);
 
   return (
     <div className="card note">

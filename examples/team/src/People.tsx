@@ -65,8 +65,13 @@ function Invitations({ team }: { team: string }) {
   const [role, setRole] = useState('editor');
   const [link, setLink] = useState('');
   const { run, isBusy, problem } = useAction();
-  const unused = useQuery(invitations, { where: { usedBy: '' }, orderBy: 'expiresMs' });
-  const invite = async () => setLink(`${location.origin}/#/join/${team}/${await call('invite', { team, role })}`);
+  const unused = useQuery(invitations, { orderBy: 'expiresMs' }).filter(
+    ({ usedBy, expiresMs }) => usedBy.length === 0 && expiresMs > Date.now(),
+  );
+  async function invite() {
+    setLink('');
+    setLink(`${location.origin}/#/join/${team}/${await call('invite', { team, role })}`);
+  }
   return (
     <section className="card stack" aria-label="Invitations">
       <h2>Invite somebody</h2>

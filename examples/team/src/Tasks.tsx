@@ -91,7 +91,7 @@ function TaskItem({ task, me, people, files }: TaskProps & Pick<Props, 'people'>
           disabled={!mayEdit}
           onChange={(event) => void rows.update(id, { assignee: event.target.value })}
         >
-          <option value="">Unassigned</option>
+          <option value="">Nobody</option>
           {isFormer && <option value={assignee}>Former member</option>}
           {people.map(({ user, name }) => (
             <option key={user} value={user}>

@@ -45,7 +45,7 @@ export function Team({ team, tab = 'tasks' }: { team: string; tab?: string }) {
       {tab === 'tasks' && <Tasks me={me} people={people} history={history} />}
       {tab === 'note' && (
         <Suspense>
-          <Note isEditable={canEdit(me.role)} />
+          <Note mayEdit={canEdit(me.role)} />
         </Suspense>
       )}
       {tab === 'people' && <People team={team} me={me} people={people} />}

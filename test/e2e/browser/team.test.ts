@@ -106,6 +106,8 @@ test.skipIf(command === undefined)('two users work in a team, until one is demot
   line.cut();
   await enter(bob, 'New task', 'Buy cups');
   await bob.getByLabel('Done: Order').check();
+  await go(bob, 'Note');
+  await bob.getByLabel('Team note').fill('Cups first');
   await hasStatus(bob, /^Offline, changes on this device$/);
   await ann.getByLabel('Role: Bob').selectOption('viewer');
   await eventually(async () => expect(await ann.getByLabel('Role: Bob').inputValue()).toBe('viewer'));
@@ -113,6 +115,9 @@ test.skipIf(command === undefined)('two users work in a team, until one is demot
   const notSaved = bob.getByRole('region', { name: 'Not saved' });
   await has(notSaved, /A viewer can only.*Buy cups/);
   await hasStatus(bob, /^Needs attention$/);
+  await has(bob.getByLabel('Team note'), /^Agenda/);
+  expect(await notSaved.getByLabel('Your version of the note').inputValue()).toBe('Cups first');
+  await go(bob, 'Tasks');
   await hasTasks(bob, ['Order <b>tea</b>']);
   expect(await bob.getByLabel('Done: Order').isChecked()).toBe(true);
   await click(bob, 'Dismiss');
@@ -154,6 +159,12 @@ test.skipIf(command === undefined)('two users work in a team, until one is demot
   await hasTasks(bob, ['Order <b>tea</b>']);
 
   await go(bob, /Teams and inbox/);
+  await go(bob, 'Inbox 1');
+  await has(bob.getByRole('list', { name: 'Notifications' }), /Order.*in Kitchen/);
+  await click(bob, 'Mark all as read');
+  await go(bob, /Teams and inbox/);
+  await bob.getByRole('link', { name: 'Inbox', exact: true }).waitFor();
+  await hasStatus(bob, /^Saved$/);
   await Promise.all([bob.waitForEvent('load'), click(bob, 'Sign out')]);
   await bob.getByLabel('Your name').waitFor();
   expect(await bob.evaluate(async () => [await indexedDB.databases(), Object.keys(localStorage)])).toEqual([[], []]);

@@ -1,5 +1,5 @@
 /** OpenID Connect in the page: the authorization code flow with PKCE. Members accept the provider's access token. */
-import { ErrorResponse, UserManager, WebStorageStateStore } from 'oidc-client-ts';
+import { ErrorResponse, OidcClient, UserManager, WebStorageStateStore } from 'oidc-client-ts';
 import type { Auth } from './types.ts';
 
 export interface Provider {
@@ -13,6 +13,9 @@ export interface Provider {
 
 /** The store asks for a new token at most this long before its own expires. */
 const MARGIN_SECONDS = 5 * 60;
+
+/** A refresh token may work only once, so tabs take turns. */
+const LOCK = 'oidc-user';
 
 export function oidcAuth({ issuer, clientId, audience, scope, resource }: Provider): Auth {
   const manager = new UserManager({
@@ -65,12 +68,12 @@ export function oidcAuth({ issuer, clientId, audience, scope, resource }: Provid
       }),
     async signOut() {
       const user = await manager.getUser();
+      await navigator.locks.request(LOCK, () => manager.removeUser());
       // These fail offline, and with a provider that lacks the endpoint. The device is signed out all the same.
-      await manager.revokeTokens(['refresh_token']).catch(console.warn);
-      await manager.removeUser();
+      if (user?.refresh_token)
+        await new OidcClient(manager.settings).revokeToken(user.refresh_token, 'refresh_token').catch(() => {});
       await manager.signoutRedirect({ id_token_hint: user?.id_token }).catch(() => location.replace('/'));
     },
-    // A refresh token may work only once, so tabs take turns.
-    getToken: () => navigator.locks.request('oidc-token', token),
+    getToken: () => navigator.locks.request(LOCK, token),
   };
 }
