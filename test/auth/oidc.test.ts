@@ -195,6 +195,19 @@ describe('the user token', () => {
     expect(error).toHaveBeenCalledTimes(code === 'NotPermitted' ? 0 : 1);
   });
 
+  test('is not issued if identify hangs, which is then told to stop', async () => {
+    let called!: (signal: AbortSignal) => void;
+    const call = new Promise<AbortSignal>((resolve) => (called = resolve));
+    const member = await openMember(shared, { identify: ({ signal }) => new Promise(() => called(signal)) });
+    const timers = vi.spyOn(globalThis, 'setTimeout');
+    const answer = exchange(member, await shared.token('ann'));
+    const signal = await call;
+    // Fake timers would also stop the member and `fetch`.
+    timers.mock.calls.findLast(([, ms]) => ms === 10_000)?.[0]();
+    timers.mockRestore();
+    expect([(await answer).code, signal.aborted]).toEqual(['SignInUnavailable', true]);
+  });
+
   test('one user cannot keep identify busy, or keep others out', async () => {
     const member = await openMember(shared);
     const jwt = await shared.token('ann');
@@ -231,6 +244,17 @@ describe("the provider's keys", () => {
     vi.useRealTimers();
     await until(() => keys.keys[0] !== first);
     expect(keys.keys.map(({ kid }) => kid)).not.toContain(first?.kid);
+  });
+
+  test('a fetch that gets no response ends after 5 s', async () => {
+    const jwksUrl = await serve(() => {});
+    vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] });
+    const keys = new ProviderKeys({ jwksUrl, audience: 'x' }, null, silent);
+    later(() => keys.close());
+    vi.advanceTimersByTime(5_000);
+    vi.useRealTimers();
+    await keys.started;
+    expect(keys.status.error).toContain('no response in 5 s');
   });
 
   test.each([false, true])('unknown key ids do not flood the provider (down: %s)', async (isDown) => {

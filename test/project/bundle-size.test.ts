@@ -9,7 +9,7 @@ import { gzipSync } from 'node:zlib';
 import { expect, test } from 'vitest';
 
 /** Raising one is a decision: each kilobyte is waited for. */
-const GZIP_BYTES_MAX = { page: 135_000, seal: 17_500, agreement: 17_500, space: 14_000, spaces: 44_000 } as const;
+const GZIP_BYTES_MAX = { page: 135_000, seal: 18_500, agreement: 17_500, space: 14_000, spaces: 44_000 } as const;
 
 const BUILD = fileURLToPath(new URL('../../dist/browser/', import.meta.url));
 

@@ -6,7 +6,8 @@ import { expect, test } from 'vitest';
 import { Client } from '../../src/api/client/index.ts';
 import { generateKey, type Store } from '../../src/index.ts';
 import { hearsay } from '../../src/app/vite/index.ts';
-import { afterEachTidy, codeOf, later, temporaryDir, until } from '../support/stores.ts';
+import { startProvider } from '../support/oidc-provider.ts';
+import { afterEachTidy, codeOf, later, openStore, temporaryDir, until } from '../support/stores.ts';
 
 afterEachTidy();
 
@@ -76,4 +77,36 @@ test('the node asks the authorize of a module, in spaces that it has enabled', a
       .set(1)
       .then(() => 'ok', codeOf);
   expect([await write('a'), await write('b')]).toEqual(['ok', 'NotPermitted']);
+});
+
+test("the node exchanges a provider's JWT, with the identify of a module", async () => {
+  const root = temporaryDir();
+  writeFileSync(
+    join(root, 'rights.ts'),
+    "export const identify = ({ claims }: any) => ({ write: [claims.sub + '/'] });",
+  );
+  const provider = await startProvider();
+  later(() => provider.close());
+  const { issuer, audience } = provider;
+  const opened: Store[] = [];
+  const options = { key: generateKey(), oidc: { issuer, audience }, authorize: 'rights.ts' };
+  const server = await createServer({
+    root,
+    configFile: false,
+    logLevel: 'silent',
+    server: { host: '127.0.0.1', port: 0 },
+    plugins: [hearsay({ ...options, onOpen: (store) => opened.push(store) })],
+  });
+  later(() => server.close());
+  await server.listen();
+  await until(() => opened.length > 0);
+  // Through Vite's port, as a page does.
+  const leaf = await openStore({
+    role: 'leaf',
+    storage: 'memory',
+    join: server.resolvedUrls?.local,
+    token: () => provider.token('ann'),
+  });
+  await until(() => (leaf.status().signIn?.user ?? leaf.status().signIn?.reason) !== null);
+  expect(leaf.status().signIn).toMatchObject({ user: 'ann', write: ['ann/'] });
 });

@@ -112,6 +112,7 @@ export type {
 export type { CallOptions, PageOptions } from './requests.ts';
 export {
   ClientError,
+  type ClientTokenFunction,
   type Fetch,
   type FetchInit,
   type FetchResponse,
