@@ -449,6 +449,23 @@ describe('hearsay/client', () => {
     expect(await rightsOf(client)).toMatchObject({ prefixes: ['ann/'] });
   });
 
+  test("replaces a backend's token when it is refused, and before an upload", async () => {
+    const member = await openMember(shared);
+    const issued: string[] = [];
+    const token = async (): Promise<string> => {
+      issued.push(await member.issueToken({ user: 'ann', write: ['ann/'] }));
+      return issued.at(-1) as string;
+    };
+    const revoke = (): Promise<unknown> => member.revokeToken(parseToken(issued.at(-1) as string).claims.id);
+    const client = new Client(urlOf(member), { token });
+    await client.counter('ann/n').add();
+    await revoke();
+    await client.counter('ann/n').add();
+    await revoke();
+    await client.files.put('ann/file', new Blob(['abc']));
+    expect([member.counter('ann/n').get(), issued.length]).toEqual([2, 3]);
+  });
+
   test('sends no request without a token, and passes a refusal on', async () => {
     const url = urlOf(await openMember(shared));
     await expect(rightsOf(new Client(url, { token: () => null }))).rejects.toMatchObject({ code: 'TokenRequired' });

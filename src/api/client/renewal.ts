@@ -3,7 +3,6 @@
  * is kept until shortly before it expires, or until a node refuses it. Concurrent requests share one renewal.
  */
 import { isJwt } from '../../platform/auth/jwt.ts';
-import { parseToken } from '../../platform/auth/token.ts';
 import { unlessAborted } from '../../platform/system/abort.ts';
 import { ClientError, type ClientTokenFunction } from './http.ts';
 
@@ -12,15 +11,24 @@ const EARLY_MS_MAX = 60_000;
 /** A function that hangs must not block every later request. */
 const CALL_MS_MAX = 30_000;
 
+/** A user token, and when it expires. */
+type Exchange = (jwt: string) => Promise<{ readonly token: string; readonly expiresMs: number }>;
+
+/** Throws `InvalidToken` for a text that cannot be sent in a header. */
+export function checkToken(token: string): void {
+  if (!/^[\u0021-\u007e]+$/.test(token))
+    throw new ClientError('InvalidToken', 'A token must be ASCII and begin with ht1_.');
+}
+
 export class Renewal {
   readonly #fetchToken: ClientTokenFunction;
-  readonly #exchange: (jwt: string) => Promise<string>;
+  readonly #exchange: Exchange;
   #token: string | undefined;
   #renewMs = 0;
   #expiresMs = 0;
   #renewing: Promise<void> | undefined;
 
-  constructor(fetchToken: ClientTokenFunction, exchange: (jwt: string) => Promise<string>) {
+  constructor(fetchToken: ClientTokenFunction, exchange: Exchange) {
     this.#fetchToken = fetchToken;
     this.#exchange = exchange;
   }
@@ -29,8 +37,12 @@ export class Renewal {
     return this.#token;
   }
 
-  /** Resolves when `token` can be used. Throws what the function or the exchange throws, or `TokenRequired`. */
-  async ready(signal: AbortSignal | undefined): Promise<void> {
+  /**
+   * Resolves when `token` can be used. Throws what the function or the exchange throws, or `TokenRequired`. A request that
+   * cannot be repeated (`isOnlyTry`) gets a new token if the expiry of the current one is unknown.
+   */
+  async ready(signal: AbortSignal | undefined, isOnlyTry = false): Promise<void> {
+    if (isOnlyTry && this.#expiresMs === Number.POSITIVE_INFINITY) this.drop(this.#token);
     if (Date.now() < this.#renewMs) return;
     this.#renewing ??= this.#renew()
       .catch((error: unknown) => {
@@ -53,11 +65,11 @@ export class Renewal {
       this.drop(this.#token);
       throw new ClientError('TokenRequired', 'The token function returned no token. The user must sign in.');
     }
-    const token = parseToken(isJwt(text) ? await this.#exchange(text) : text);
-    const { expiresMs } = token.claims;
-    this.#token = token.text();
-    // This clock may be wrong, so a token that looks expired on arrival is used until a node refuses it.
-    this.#expiresMs = expiresMs !== null && expiresMs > Date.now() ? expiresMs : Number.POSITIVE_INFINITY;
+    const { token, expiresMs } = isJwt(text) ? await this.#exchange(text) : { token: text.trim(), expiresMs: 0 };
+    checkToken(token);
+    this.#token = token;
+    // A token of unknown expiry is used until a node refuses it. So is one that looks expired: this clock may be wrong.
+    this.#expiresMs = expiresMs > Date.now() ? expiresMs : Number.POSITIVE_INFINITY;
     this.#plan();
   }
 

@@ -1,6 +1,7 @@
 /** Sends the requests of one space. All senders of a client share its choice of a node (failover.ts). */
 import { hasCode } from '../../../crdts/error.ts';
 import { isJwt, SIGN_IN_PATH } from '../../platform/auth/jwt.ts';
+import type { IssuedToken } from '../types/responses.ts';
 import { Failover, type RequestKind } from './failover.ts';
 import {
   type Answered,
@@ -12,7 +13,7 @@ import {
   type SendOptions,
   spacePath,
 } from './http.ts';
-import { Renewal } from './renewal.ts';
+import { checkToken, Renewal } from './renewal.ts';
 
 /** POST routes that change nothing. They take a body because their input can be too long for a URL. */
 const READING_POST = /^\/v1\/(spaces\/[^/]+\/)?(backup|compare|differences|digests)$/;
@@ -40,14 +41,13 @@ export class Sender {
   static to(urls: readonly (string | URL)[], options: SenderOptions): Sender {
     const { token } = options;
     const failover = new Failover(urls.map((url) => new Endpoint(url, options, () => sender.token)));
-    if (typeof token !== 'function' && token !== undefined && !/^[\u0021-\u007e]+$/.test(token))
-      throw new ClientError('InvalidToken', 'A token must be ASCII and begin with ht1_.');
+    if (typeof token !== 'function' && token !== undefined) checkToken(token);
     const fetchToken = typeof token === 'function' ? token : token && isJwt(token) ? () => token : undefined;
-    const exchange = async (jwt: string): Promise<string> => {
+    const exchange = async (jwt: string): Promise<IssuedToken> => {
       const { json } = await failover.send('read', options.signal, (node, cancelled) =>
-        node.ask<{ token: string }>('POST', SIGN_IN_PATH, { body: { token: jwt }, cancelled }),
+        node.ask<IssuedToken>('POST', SIGN_IN_PATH, { body: { token: jwt }, cancelled }),
       );
-      return json.token;
+      return json;
     };
     const sender: Sender = new Sender(failover, '/v1/', fetchToken && new Renewal(fetchToken, exchange));
     return sender;
@@ -139,7 +139,7 @@ async function renewing<Result>(
   signal: AbortSignal | undefined,
   retryCount: number,
 ): Promise<Result> {
-  await renewal.ready(signal);
+  await renewal.ready(signal, retryCount === 0);
   const { token } = renewal;
   try {
     return await send();

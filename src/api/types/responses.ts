@@ -2,7 +2,7 @@
  * The responses specified in docs/reference/HTTP.md, as `hearsay/client` exports them. They are derived from the
  * library's types. A field is declared again where a node of another version may omit it or send other values.
  */
-import type { ProviderStatus } from '../../runtime/leaves/oidc/provider-keys.ts';
+import type { ProviderStatus } from '../../runtime/leaves/oidc/options.ts';
 import type { Value } from '../../../crdts/value.ts';
 import type { Level as StoreLevel, LinkStatus, PeerReport } from '../../core/protocol/terms.ts';
 import type { ListedToken as StoreToken } from '../../core/cluster/tokens.ts';

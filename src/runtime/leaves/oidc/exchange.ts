@@ -20,8 +20,8 @@ import { abortWith, unlessAborted } from '../../../platform/system/abort.ts';
 import { RateLimit } from '../../mesh/rate-limit.ts';
 import type { Logger } from '../../node/logger.ts';
 import type { Node } from '../../node/node.ts';
-import type { Identity, OidcOptions, ProviderClaims } from './options.ts';
-import { ProviderKeys, type ProviderStatus } from './provider-keys.ts';
+import type { Identity, OidcOptions, ProviderClaims, ProviderStatus } from './options.ts';
+import { ProviderKeys } from './provider-keys.ts';
 import type * as Verifying from './verifier.ts';
 
 /** Each holds a token of up to 16 KiB. */

@@ -38,6 +38,17 @@ export type Identity = Omit<IssueOptions, 'user'> & { readonly user?: string | u
 export type Identify = (request: IdentifyRequest) => IdentifyResult | PromiseLike<IdentifyResult>;
 type IdentifyResult = Identity | false | null | undefined | void;
 
+/** A member's copy of the provider's keys. */
+export interface ProviderStatus {
+  /** The issuer, or else the URL of the keys. */
+  readonly provider: string;
+  readonly keyCount: number;
+  /** When the keys were last fetched, as wall-clock time. Null if that has not happened since the node started. */
+  readonly fetchedMs: number | null;
+  /** Why the latest fetch failed. Null if it succeeded. */
+  readonly error: string | null;
+}
+
 const NAMES = ['issuer', 'audience', 'jwksUrl', 'identify'] satisfies (keyof OidcOptions)[];
 const SECURE_URL = 'an https URL without a user name, or an http URL on loopback';
 

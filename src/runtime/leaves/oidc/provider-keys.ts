@@ -14,23 +14,13 @@ import type { JWK } from 'jose';
 import type { Logger } from '../../node/logger.ts';
 import { RateLimit } from '../../mesh/rate-limit.ts';
 import { fetchKeys } from './fetch-keys.ts';
-import type { OidcOptions } from './options.ts';
+import type { OidcOptions, ProviderStatus } from './options.ts';
 
 /** The pause after a fetch, and after one that failed. */
 const PAUSE_MS = { done: 600_000, failed: 60_000 } as const;
 const FETCH_MS_MAX = 5_000;
 /** The fetches that tokens can cause. During a flood, a new key is found within 10 s. */
 const FETCHES = { burst: 3, perSecond: 0.1 } as const;
-
-export interface ProviderStatus {
-  /** The issuer, or else the URL of the keys. */
-  readonly provider: string;
-  readonly keyCount: number;
-  /** When the keys were last fetched, as wall-clock time. Null if that has not happened since the node started. */
-  readonly fetchedMs: number | null;
-  /** Why the latest fetch failed. Null if it succeeded. */
-  readonly error: string | null;
-}
 
 export class ProviderKeys {
   readonly #options: OidcOptions;
