@@ -229,7 +229,8 @@ function stop(store: Store, logger: Logger): void {
     logger.error({}, `still not stopped after ${STOP_MS / 1_000} s; exiting now, acknowledged writes are on disk`);
     process.exit(EXIT.failed);
   }, STOP_MS).unref();
-  store.close().then(
+  const closed = store.drain().then(() => store.close());
+  closed.then(
     () => {
       logger.info({}, 'stopped');
       process.exit(EXIT.ok);

@@ -152,6 +152,14 @@ export class Store extends SpaceApi {
     return this.#backend.served?.consolePort;
   }
 
+  /**
+   * Stops listening, and gives the HTTP requests in progress two seconds to finish while the store still works. Call it
+   * before `close`, which would end a server function between two of its steps. It cannot be undone. Idempotent.
+   */
+  async drain(): Promise<void> {
+    await this.#backend.served?.close();
+  }
+
   /** The listening address as `http://host:port`, for other nodes to join. Null if the store is not listening. */
   get address(): string | null {
     if (this.#backend.served === null) return null;
