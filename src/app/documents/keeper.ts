@@ -14,38 +14,19 @@
  *   log may lack earlier changes, and the in-memory document is *detached*: its next write is the whole document, with
  *   a new marker. A document stored by a release without markers is detached too.
  *
- * A member may refuse a chunk long after it was written. No library can take a change back, so a keeper whose document
- * holds a refused chunk *stops*: it writes nothing more to the log, and hands later changes back (refused-edits.ts).
- * Members refuse what it wrote before it knew (src/core/replica/rules/document-barriers.ts).
- *
- * A lost right has the same effect if it withholds a chunk. A change that the store rejects for lack of a right is not
- * in the log, so the keeper carries on. It keeps a copy among the withheld writes until a later attempt succeeds.
+ * A keeper whose document holds a refused or withheld chunk *stops* writing to the log (keeper-refusals.ts).
  *
  * Only local changes and deletes cause writes. Applying a chunk never does, so idle editors cannot keep each other
  * busy.
  */
 import type { Marker } from '../../../crdts/chunk-path.ts';
-import { Clock } from '../../../crdts/clock.ts';
 import { type Chunk, DocumentLog } from '../../../crdts/document-log.ts';
-import type { Actor } from '../../../crdts/dot.ts';
-import { HearsayError } from '../../../crdts/error.ts';
-import { wallMsOf } from '../../../crdts/timestamp.ts';
-import { dotOfId } from '../../core/cluster/notices.ts';
 import { idle, soon, type Timer } from '../../platform/system/timers.ts';
 import type { Write } from '../../runtime/node/write.ts';
-import type { Refusals } from '../../api/store/space/refusals.ts';
 import type { Watch } from '../../api/store/space/watch.ts';
 import { bytesOf, CHUNKS_MAX, chunksToMerge, isWasteful } from './compaction.ts';
 import type { DocumentRefusal, DocumentStore, Library } from './library.ts';
-import {
-  Draft,
-  isOfDocument,
-  mayRead,
-  onceCommitted,
-  refusalsAt,
-  WithheldDraft,
-  withheldDots,
-} from './refused-edits.ts';
+import { codeOf, type Keep, KeeperRefusals } from './keeper-refusals.ts';
 import { checkStore } from './check-store.ts';
 
 /** A keeper that only reads prunes its names of replaced chunks at this number. */
@@ -60,24 +41,6 @@ const COMPARE_SHARE = 0.02;
 
 /** The wait before a write is repeated after `Overloaded`. */
 const OVERLOADED_MS = 100;
-
-/** How long the report of a refusal waits for the verdicts on later changes. A document that is opened before them is refused again. */
-const REFUSAL_REPORT_DELAY_MS = 3_000;
-
-/** Longer: more editors begin with a rewrite. Shorter: a delete at a full quota is more often refused once before it works. */
-const RECENT_REFUSAL_MS = 3_600_000;
-
-const NO_RIGHT_CODES: readonly unknown[] = ['NotPermitted', 'OutsideInterests', 'SpaceDeleted'];
-const RIGHT_LOST = 'The right to edit the document was lost.';
-
-/** The name of a part is its actor, which has 8 characters, and its number. */
-const dotOf = (name: string): [Actor, number] => [name.slice(0, 8) as Actor, Number(name.slice(8))];
-
-/** Not by its class: in a page the store may come from another bundle, with classes of its own. */
-const codeOf = (error: unknown): unknown => (error as { code?: unknown }).code;
-
-/** Stores a draft. */
-type Keep = () => Promise<void>;
 
 export class Keeper {
   readonly #store: DocumentStore;
@@ -120,20 +83,9 @@ export class Keeper {
   /** The latest write is durable here, but too few members have confirmed it. */
   #quorumError: Error | undefined;
 
-  readonly #refusals: Refusals;
+  readonly #refusals: KeeperRefusals;
   readonly #stopListening: () => void;
-  /** On a leaf: the dots of all chunks that the library has ever had. */
-  readonly #held = new Clock();
-  /** The refused dots that `#held` was last compared with. */
-  #compared: Clock | undefined;
-  #stopped: { readonly refusal: DocumentRefusal; readonly error: Error; readonly keep: Keep } | undefined;
   #isDraftDue = false;
-
-  readonly #withheldDraft: WithheldDraft;
-  /** On a leaf: the local changes since all of them were last durable, and whether `#withheldDraft` lacks any. */
-  #unsaved: Uint8Array[] = [];
-  #hasUndrafted = false;
-  #lastWithheld: string | undefined;
   /** A write was withheld, and the document has not been compared with its log since. */
   #isInDoubt = false;
 
@@ -155,11 +107,19 @@ export class Keeper {
     this.#library = library;
     this.#failed = failed;
     this.#log = new DocumentLog(store.key(key), kind);
-    this.#refusals = refusalsAt(store);
-    this.#lastWithheld = this.#refusals.lastWithheld;
-    this.#withheldDraft = new WithheldDraft(store, key, kind);
+    this.#refusals = new KeeperRefusals({
+      store,
+      key,
+      kind,
+      library,
+      failed,
+      isClosed: () => this.#isClosed,
+      guarded: (read) => this.#guarded(read),
+      doubt: () => this.#doubt(),
+      waitFor: (change) => this.#waitFor(change),
+    });
     if (!isPaused) this.resume();
-    this.#stopListening = this.#refusals.subscribe(() => this.#checkRefusals());
+    this.#stopListening = this.#refusals.follow();
     store.on('closing', this.#onClosing);
     store.on('flushing', this.#onFlushing);
     store.on('caughtUp', this.#onCaughtUp);
@@ -174,8 +134,8 @@ export class Keeper {
   }
 
   get refusal(): DocumentRefusal | null {
-    this.#checkRefusals();
-    return this.#stopped?.refusal ?? null;
+    this.#refusals.check();
+    return this.#refusals.stopped?.refusal ?? null;
   }
 
   /** Whether the store has nothing of the document. */
@@ -277,11 +237,7 @@ export class Keeper {
   #catchUp(fields: readonly string[] | undefined, withDrafts = false): void {
     if (this.#read.size > READ_MAX) this.#recount();
     let isComplete = true;
-    // A notice may arrive before the correction that removes the chunk.
-    const refused = this.#refusals.dots;
-    const known = refused.isEmpty
-      ? this.#read
-      : { has: (name: string) => this.#read.has(name) || refused.has(...dotOf(name)) };
+    const known = this.#refusals.withRefused(this.#read);
     let chunks = [...this.#log.chunks({ known, fields, damaged: () => (isComplete = false) })];
     // The other parts of a long chunk may be in fields that have not changed.
     if (!isComplete && fields !== undefined) chunks = [...this.#log.chunks({ known })];
@@ -316,10 +272,7 @@ export class Keeper {
 
   #noteRead(name: string): void {
     this.#read.add(name);
-    if (!this.#refusals.isOfLeaf) return;
-    this.#held.add(...dotOf(name));
-    // A follower tab may learn the names of its chunks late.
-    if (this.#compared?.has(...dotOf(name)) === true) this.#compared = undefined;
+    this.#refusals.hold(name);
   }
 
   /** Returns the chunks in the log that the library has, and forgets the names of all others. */
@@ -359,7 +312,7 @@ export class Keeper {
     clearTimeout(this.#comparison);
     this.#comparison = undefined;
     this.#flushIfDue();
-    if (this.#isInDoubt) this.#checkWithheld();
+    if (this.#isInDoubt) this.#refusals.checkWithheld();
     // A refused change is not in the log, so the comparison would show a delete.
     if (!this.#isDetached || this.#unwritten.length > 0 || this.refusal !== null) return;
     const beginMs = performance.now();
@@ -371,7 +324,7 @@ export class Keeper {
       // Chunks that are still to be applied make the two differ as well. Applying them starts another comparison.
       else if (all.some(({ parts }) => parts.some(({ name }) => !this.#read.has(name)))) this.#compareLater();
       // The app has dismissed the withheld chunks before this keeper saw them.
-      else if (this.#isInDoubt) this.#stopWithheld();
+      else if (this.#isInDoubt) this.#refusals.stopWithheld();
       else if (rest === 'less') this.#reportDelete();
       else if (rest === 'broken') {
         this.#unwritten.push(this.#library.whole());
@@ -397,69 +350,12 @@ export class Keeper {
 
   // ---------------------------------------------------------------- refusals
 
-  /** Stops if the document holds a chunk that a member has refused, or that was withheld. */
-  #checkRefusals(): void {
-    const { dots, lastWithheld = this.#lastWithheld } = this.#refusals;
-    if (lastWithheld !== this.#lastWithheld) {
-      this.#lastWithheld = lastWithheld;
-      this.#doubt();
-    }
-    if (this.#stopped !== undefined || dots === this.#compared) return;
-    this.#compared = dots;
-    if (dots.intersect(this.#held).isEmpty) return;
-    const isHeld = ({ id }: { id: string }): boolean => this.#held.has(...dotOfId(id));
-    const records = this.#refusals.list.filter((each) => isOfDocument(each, this.#key));
-    // The app may have dismissed the item already.
-    const reason = (records.find(isHeld) ?? records.at(-1))?.reason ?? 'A member refused an edit.';
-    const draft = new Draft(this.#refusals, this.#key, this.#log.kind, reason);
-    this.#stop(reason, () => draft.keep(this.#library.whole()));
-  }
-
   /** The list of withheld writes may be dismissed already. So until a comparison, no write relies on what the log has. */
   #doubt(): void {
     if (!this.#hasContent) return;
     this.#isDetached = this.#isInDoubt = true;
     this.#compareLater();
-    // Only the commit records which writes of a lost prefix were unsent.
-    onceCommitted(this.#store, () => this.#checkWithheld());
-  }
-
-  #checkWithheld(): void {
-    if (this.#isClosed) return;
-    this.#guarded(() => {
-      const dots = withheldDots(this.#store, this.#key, this.#log.kind);
-      if (dots.some(({ actor, n }) => this.#held.has(actor, n))) this.#stopWithheld();
-    });
-  }
-
-  /** The device must not keep the text of others once the user may not read it. */
-  #stopWithheld(): void {
-    if (this.#stopped !== undefined) return;
-    this.#stop(RIGHT_LOST, async () =>
-      this.#withheldDraft.keep(mayRead(this.#store, this.#key) ? this.#library.whole() : this.#mergeUnsaved()),
-    );
-  }
-
-  #mergeUnsaved(): Uint8Array {
-    const merged = this.#library.merge(this.#unsaved);
-    this.#unsaved = [merged];
-    return merged;
-  }
-
-  #stop(reason: string, keep: Keep): void {
-    const key = this.#key;
-    const text = `An edit of document ${JSON.stringify(key)} was refused: ${reason} Open the document again to continue.`;
-    const error = new HearsayError('WriteRefused', text, { key, reason });
-    const refusal = Object.freeze({ reason });
-    this.#stopped = { refusal, error, keep };
-    const report = (): void => {
-      if (this.#isClosed) return;
-      this.#library.refused?.(refusal);
-      this.#failed(error);
-    };
-    Promise.resolve()
-      .then(() => this.#store.synced?.({ timeoutMs: REFUSAL_REPORT_DELAY_MS }))
-      .then(report, report);
+    this.#refusals.checkWithheldOnceCommitted();
   }
 
   /** Keeps the document among the refused or withheld writes. Unless `isUrgent`, it first waits for the previous draft to be durable. */
@@ -479,7 +375,7 @@ export class Keeper {
         this.#refused(error);
       },
     );
-    this.#settled = this.#settled.then(() => done);
+    this.#waitFor(done);
   }
 
   // ---------------------------------------------------------------- writing
@@ -500,14 +396,12 @@ export class Keeper {
     this.#isFlushDue = false;
     const changes = this.#isClosed ? [] : this.#library.takeChanges();
     this.#unwritten.push(...changes);
-    if (this.#refusals.isOfLeaf && changes.length > 0) {
-      this.#unsaved.push(...changes);
-      this.#hasUndrafted = true;
-    }
-    this.#checkRefusals();
-    if (this.#stopped !== undefined) return this.#handBack(this.#stopped.keep, isUrgent);
+    this.#refusals.changed(changes);
+    this.#refusals.check();
+    if (this.#refusals.stopped !== undefined) return this.#handBack(this.#refusals.stopped.keep, isUrgent);
     if (this.#unwritten.length === 0) return;
-    if (this.#refusals.isOfLeaf) this.#log.refusalTime = this.#refusals.time;
+    const { time } = this.#refusals;
+    if (time !== undefined) this.#log.refusalTime = time;
     this.#unwritten.unshift(...this.#borrowed.splice(0));
     try {
       if (this.#unwritten.length > UNWRITTEN_MAX) this.#unwritten = [this.#library.merge(this.#unwritten)];
@@ -530,8 +424,7 @@ export class Keeper {
    * write therefore replaces the log, if that drops deleted text.
    */
   get #mayNeedRoom(): boolean {
-    const { dots, time } = this.#refusals;
-    if (this.#log.written.length > 0 || dots.isEmpty || Date.now() - wallMsOf(time) > RECENT_REFUSAL_MS) return false;
+    if (this.#log.written.length > 0 || !this.#refusals.isRecent) return false;
     return (this.#library.garbageBytes ?? 0) > 0 && !this.keepsHistory;
   }
 
@@ -581,10 +474,7 @@ export class Keeper {
       this.#writingCount--;
       if (!isNamed) noteNames();
       this.#quorumError = quorumError;
-      if (this.#writingCount > 0 || this.#unwritten.length > 0 || this.#stopped !== undefined) return;
-      this.#unsaved = [];
-      this.#hasUndrafted = false;
-      this.#waitFor(this.#withheldDraft.remove());
+      if (this.#writingCount === 0 && this.#unwritten.length === 0) this.#refusals.allSaved();
     };
     const wasDetached = this.#isDetached;
     const done = write.then(
@@ -597,25 +487,18 @@ export class Keeper {
         this.#refused(error);
       },
     );
-    this.#settled = this.#settled.then(() => done);
+    this.#waitFor(done);
   }
 
   #refused(error: Error): void {
     this.#failure = { error };
-    if (this.#hasUndrafted && NO_RIGHT_CODES.includes(codeOf(error))) {
-      this.#hasUndrafted = false;
-      this.#waitFor(this.#withheldDraft.keep(this.#mergeUnsaved()));
-    }
+    this.#refusals.rejected(error);
     if (codeOf(error) === 'Overloaded') setTimeout(() => this.flush(), OVERLOADED_MS);
     else this.#failed(error);
   }
 
-  /** Makes `saved` wait for a change of the withheld draft. */
-  #waitFor(change: Promise<void>): void {
-    const done = change.catch((error: Error) => {
-      this.#hasUndrafted = this.#unsaved.length > 0;
-      if (codeOf(error) !== 'StorageClosed') this.#failed(error);
-    });
+  /** Makes `saved` wait for `done`. */
+  #waitFor(done: Promise<void>): void {
     this.#settled = this.#settled.then(() => done);
   }
 
@@ -636,8 +519,8 @@ export class Keeper {
       if (codeOf(failure.error) !== 'Overloaded') throw failure.error;
       await new Promise((resolve) => setTimeout(resolve, OVERLOADED_MS));
     }
-    this.#checkRefusals();
-    if (this.#stopped !== undefined) throw this.#stopped.error;
+    this.#refusals.check();
+    if (this.#refusals.stopped !== undefined) throw this.#refusals.stopped.error;
     if (this.#quorumError !== undefined) throw this.#quorumError;
   }
 
