@@ -5,7 +5,7 @@ import { basename, extname } from 'node:path';
 import { pipeline } from 'node:stream/promises';
 import type { FileGetOptions, FilePutOptions, RemoteFile } from '../../src/api/client/index.ts';
 import { jsonText } from '../controls.ts';
-import { EXIT, Failure, usageFailure } from '../failure.ts';
+import { EXIT, Failure, failureOf, usageFailure } from '../failure.ts';
 import { bytesText, shellQuote } from '../format.ts';
 import { isTerminal, note, oneLine, print, printJson, table } from '../output.ts';
 import { replaceFile, targetOf } from '../output-file.ts';
@@ -36,14 +36,26 @@ export async function put(key: string, file: string, options: PutFileOptions): P
   const name = options.name ?? (size === undefined ? undefined : basename(file));
   const type = options.type ?? MEDIA_TYPES[extname(name ?? key).toLowerCase()];
   await using source = await sourceOf(options);
+  // A wrong scheme and a node that dies during the upload both reset the connection. This request tells them apart.
+  await source.data.request('GET', '/v1/rights').catch((error: unknown) => {
+    if (failureOf(error).code === 'Unreachable') throw error;
+  });
   using progress = new Progress('upload', '', { textOf: bytesText });
   const contents = input?.createReadStream({ autoClose: false }) ?? process.stdin;
   const stored = await source.data.files
     .put(key, contents, { name, type, w, timeoutMs: timeout, onProgress: ({ bytes }) => progress.show(bytes, size) })
+    .catch((error: unknown) => Promise.reject(uploadFailure(error)))
     .finally(() => contents.destroy());
   progress.end();
   if (json) await printJson(stored);
   else note(`${oneLine(key)}: ${bytesText(stored.size)} stored`);
+}
+
+function uploadFailure(error: unknown): unknown {
+  const { code, message, exitCode } = failureOf(error);
+  if (code !== 'Unreachable') return error;
+  const hint = `The connection broke during the upload. Check "hearsay status" and the node's log, then upload again.`;
+  return new Failure(exitCode, code, message, { cause: error, hint });
 }
 
 const openInput = (file: string): Promise<FileHandle> =>

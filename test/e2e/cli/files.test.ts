@@ -1,5 +1,7 @@
 /** `hearsay files`, files in `export` and `import`, and `hearsay spaces move`, as processes. */
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { createServer } from 'node:http';
+import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { filesOf } from '../../../src/app/files/index.ts';
@@ -7,7 +9,7 @@ import type { Store } from '../../../src/index.ts';
 import { type RunOptions, run } from '../../support/cli-process.ts';
 import { contentsOf, digestOf, digestOfBlob } from '../../support/files.ts';
 import { openCluster } from '../../support/spaces.ts';
-import { afterEachTidy, temporaryDir } from '../../support/stores.ts';
+import { afterEachTidy, later, temporaryDir } from '../../support/stores.ts';
 
 afterEachTidy();
 
@@ -45,6 +47,21 @@ test('files go up from a file or a pipe, and come down whole or not at all', asy
   expect((await hearsay('files get note --out .')).err).toContain('use --out -');
   const long = await hearsay(`files put ${'k'.repeat(300)} - --json`, { input: 'a' });
   expect(JSON.parse(long.out)).toMatchObject({ name: 'k'.repeat(255) });
+});
+
+test.each([
+  ['during the upload', 'PUT', 'The connection broke during the upload'],
+  ['at once, as a TLS port does', 'GET', 'If the node was started with --tls-cert'],
+])('the hint fits a connection that is reset %s', async (_, firstReset, hint) => {
+  const server = createServer((request, response) => {
+    if (request.method === 'GET' && firstReset === 'PUT') response.end('{}');
+    else request.socket.resetAndDestroy();
+  });
+  await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
+  later(() => server.close());
+  const env = { HEARSAY_URL: `http://127.0.0.1:${(server.address() as AddressInfo).port}` };
+  const { err } = await run(['files', 'put', 'a', '-'], { cwd: temporaryDir(), env, input: 'tea' });
+  expect(err).toContain(hint);
 });
 
 test('export and import carry files into a space, and say when they cannot', async () => {
