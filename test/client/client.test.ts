@@ -663,7 +663,7 @@ describe('the routes', () => {
     const asked: Parameters<Fetch>[] = [];
     const fetch: Fetch = async (...each) => {
       asked.push(each);
-      return new Response('{"items": [], "values": [], "left": [], "next": null}');
+      return new Response('{"items": [],"fields":[], "values": [], "left": [], "next": null}');
     };
     await call(new Client('http://nas.lan', { fetch }));
     const [url = '', init] = asked[0] ?? [];

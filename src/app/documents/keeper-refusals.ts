@@ -15,7 +15,15 @@ import { wallMsOf } from '../../../crdts/timestamp.ts';
 import type { Refusals } from '../../api/store/space/refusals.ts';
 import { dotOfId } from '../../core/cluster/notices.ts';
 import type { DocumentRefusal, DocumentStore, Library } from './library.ts';
-import { Draft, isOfDocument, mayRead, onceCommitted, refusalsAt, WithheldDraft, withheldDots } from './refused-edits.ts';
+import {
+  Draft,
+  isOfDocument,
+  mayRead,
+  onceCommitted,
+  refusalsAt,
+  WithheldDraft,
+  withheldDots,
+} from './refused-edits.ts';
 
 /** How long the report of a refusal waits for the verdicts on later changes. A document that is opened before them is refused again. */
 const REFUSAL_REPORT_DELAY_MS = 3_000;
