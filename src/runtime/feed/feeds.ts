@@ -5,6 +5,7 @@ import { keyRange } from '../../../crdts/path.ts';
 import { removeRecord, setRegister } from '../../../crdts/types/register.ts';
 import { SPACE_NAME_BYTES_MAX } from '../../core/cluster/space-name.ts';
 import { type Head, headOf, headsIn, pathOfHead, prefixOfMarks, type Scope, valueAt } from '../../core/feed/marks.ts';
+import { storeClosed } from '../../platform/storage/refusals.ts';
 import { onAbort, unlessAborted } from '../../platform/system/abort.ts';
 import { check, checkOptions, checkSignal, isText } from '../../platform/system/checks.ts';
 import { Task } from '../../platform/system/task.ts';
@@ -139,7 +140,7 @@ export class Feeds implements FeedGateway, FeedsOperator {
 
   /** Ends all sessions. Call it while the store still takes writes. */
   close(): void {
-    for (const session of [...this.#sessions]) session.stop();
+    for (const session of [...this.#sessions]) session.stop(storeClosed());
   }
 }
 

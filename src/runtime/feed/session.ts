@@ -154,14 +154,14 @@ export class Session implements FeedSession {
 
   async close(): Promise<void> {
     this.#reserved = undefined;
-    this.stop();
+    this.stop(new HearsayError('Closing', 'The session of the feed has ended.'));
     await this.#ended;
     await this.#parts.lease.release();
   }
 
   /** Ends the session without its consumer's consent. */
-  stop(): void {
-    this.#task.abort(new HearsayError('Closing', 'The session of the feed has ended.'));
+  stop(reason: Error): void {
+    this.#task.abort(reason);
   }
 
   /** The last report says that the feed has no consumer. */
