@@ -3,6 +3,9 @@ import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { afterEach, describe, expect, test, vi } from 'vitest';
 import { z } from 'zod';
+import type { Engine } from '../../crdts/engine.ts';
+import type { Observed } from '../../src/api/store/space/context.ts';
+import { hostOf } from '../../src/app/live/source.ts';
 import { counter, defineCollection } from '../../src/app/collections/index.ts';
 import { pack, unpack } from '../../src/core/feed/packing.ts';
 import { RETENTION_MS } from '../../src/core/feed/retention.ts';
@@ -15,7 +18,10 @@ import { afterEachTidy, findingsInDir, openStore, temporaryDir } from '../suppor
 afterEachTidy();
 afterEach(() => void vi.useRealTimers());
 
-const member = (feed = {}, dir?: string): Promise<Store> => openMember({ ...(dir && { dir }), limits: quickFeeds(feed) });
+const engineOf = (store: Store): Engine => (hostOf(store).context!.observed as Observed).engine;
+
+const member = (feed = {}, dir?: string): Promise<Store> =>
+  openMember({ ...(dir && { dir }), limits: quickFeeds(feed) });
 
 /** Reads a feed until it has caught up, and closes it. */
 async function readAll(store: Store, options: FeedOptions = {}): Promise<string[]> {
@@ -51,7 +57,9 @@ describe('a feed of the default space', () => {
     await store.batch(() => [store.counter('k').add(1), store.map('k').set('a', 1n)].forEach(() => {}));
     expect(await drain(feed)).toMatchObject([{ valueType: 'map', value: { a: 1n }, otherValues: { counter: 1 } }]);
 
-    await store.register('brief').set(1, { ttlMs: 50 });
+    await store.register('brief').set(1, { ttlMs: 60_000 });
+    await drain(feed);
+    vi.useFakeTimers({ toFake: ['Date'], now: Date.now() + 600_000, shouldAdvanceTime: true });
     await drain(feed, (changes) => linesOf(changes).includes('delete brief'));
 
     for (let i = 0; i <= 10_000; i++) void store.set('big').add(i);
@@ -84,7 +92,8 @@ describe('a feed of the default space', () => {
     await using feed = store.feed('mailer');
     const applied = new Applied();
     for (let round = 1, isCaughtUp = false; !isCaughtUp || round < 40; round++) {
-      if (round < 40) await store.register(`k${(round * 37) % 100}`)[round % 3 === 0 ? 'delete' : 'set'](round as never);
+      if (round < 40)
+        await store.register(`k${(round * 37) % 100}`)[round % 3 === 0 ? 'delete' : 'set'](round as never);
       const batch = await nextBatch(feed);
       expect(batch.changes.length).toBeLessThan(15);
       applied.apply(batch.changes);
@@ -116,7 +125,7 @@ describe('resuming', () => {
   test('keeps tombstones for a day, and lists the keys again after that', async () => {
     const store = await member();
     const waits = async (): Promise<string[]> =>
-      (await store.inspect().pending()).tombstones.oldest.flatMap(({ waitsFor }) => waitsFor?.map((wait) => wait.for) ?? []);
+      (await store.inspect().pending()).items.flatMap(({ waitsFor }) => waitsFor?.map((wait) => wait.for) ?? []);
     for (const key of ['a', 'b', 'c']) await store.register(key).set(1);
     await readAll(store);
     await store.register('a').delete();
@@ -167,7 +176,7 @@ describe('resuming', () => {
     await store.close();
 
     const dir = temporaryDir();
-    await restore(dir, [file]);
+    await restore({ dir, files: [file], keepId: true });
     const restored = await openStore({ dir, alone: true, spaces: spacesOption({ ...quickFeeds(), slotCount: 1024 }) });
     await restored.spaces.enable();
     applied.apply(await drain(restored.feed('mirror', { spaces: '', from })));
@@ -207,6 +216,7 @@ describe('managing feeds', () => {
     await expect(readAll(store)).rejects.toThrow(/was created with .*"prefix":"a"/);
     expect([await store.feeds.delete('mailer'), await store.feeds.delete('mailer')]).toEqual([true, false]);
     expect(store.feeds.list()).toEqual([]);
+    await eventually(() => expect([...engineOf(store).rows('\x01c', '\x01d')]).toEqual([]));
     expect(await readAll(store)).toContain('reset');
   });
 

@@ -7,6 +7,7 @@ import { beforeAll, expect, test } from 'vitest';
 import { filesOf } from '../../src/app/files/index.ts';
 import { generateKey, issueToken, type open, type OpenOptions, type Store } from '../../src/index.ts';
 import { eventually } from '../support/eventually.ts';
+import { drain, linesOf } from '../support/feeds.ts';
 import { buildRelease, hasCommit } from '../support/released.ts';
 import { allSettled, holdersOf, openCluster, openMember, spacesOption } from '../support/spaces.ts';
 import { afterEachTidy, later, openStore, temporaryDir } from '../support/stores.ts';
@@ -177,5 +178,25 @@ test.skipIf(!hasCommit(commit))(
       .set('set')
       .add('kept');
     expect(await readAt(members[1] as Store, 'team:1')).toEqual(new Set(['kept']));
+  },
+);
+
+test.skipIf(!hasCommit(commit))(
+  'an older member keeps the marks of a feed, which reads from the newer holders',
+  async () => {
+    const members = await openCluster(2, { key, copies: 3 });
+    const old = await openReleasedMember(members);
+    await allSettled([...members, old]);
+    await members[0]?.agreement.init();
+    await using space = await old.space('team:1');
+    await space.with({ w: 'quorum' }).register('title').set('Plans');
+    const options = { spaces: 'team:', defaultSpace: true };
+    const first = (members[0] as Store).feed('mailer', options);
+    expect(linesOf(await drain(first))).toContain('set team:1 title');
+    await first.close();
+    await old.synced(PATIENT);
+    expect(old.status()).toMatchObject({ state: 'open', failure: null });
+    await using second = (members[1] as Store).feed('mailer', options);
+    expect(await drain(second)).toEqual([]);
   },
 );

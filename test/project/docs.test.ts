@@ -66,6 +66,7 @@ describe('TypeScript in the documents', () => {
     ['docs/guides/DOCUMENTS.md', null],
     ['docs/guides/DOCUMENTS.md', 'Tea'],
     ['docs/guides/DOCUMENTS.md', null],
+    ['docs/guides/FEED.md', 'team:7 title Kitchen'],
     ['docs/guides/FILES.md', 'menu.txt Tea'],
     ['docs/guides/LIBRARY.md', 'hello'],
     ['docs/guides/LIBRARY.md', "Groceries 2 { logins: 1, name: 'Ann' }"],

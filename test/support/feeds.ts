@@ -3,7 +3,9 @@ import type { Feed, FeedBatch, FeedChange } from '../../src/index.ts';
 import { FEED_LIMITS, type FeedLimits } from '../../src/runtime/feed/member.ts';
 
 /** For the option `limits` of `openMember`. */
-export const quickFeeds = (limits: Partial<FeedLimits> = {}): object => ({ feed: { ...FEED_LIMITS, tickMs: 50, ...limits } });
+export const quickFeeds = (limits: Partial<FeedLimits> = {}): object => ({
+  feed: { ...FEED_LIMITS, tickMs: 50, ...limits },
+});
 
 export class Applied {
   /** By space ('' for the default one) and key. */

@@ -60,7 +60,7 @@ const MARKS: Path = `${SYSTEM}cm`;
 const partOf = (name: string): Path => toByteString(encodeUtf8(name));
 
 export const pathOfHead = (name: string): Path => HEADS + partOf(name);
-export const prefixOfMarks = (generation: string): Path => MARKS + generation;
+const prefixOfMarks = (generation: string): Path => MARKS + generation;
 export const pathOfSum = (generation: string, slot: number): Path =>
   prefixOfMarks(generation) + slot.toString(16).padStart(3, '0');
 
@@ -116,6 +116,23 @@ export const headsIn = (engine: Stored): [string, Head][] =>
     const [name, head] = [unlessCorrupt(() => nameAfter(HEADS, path)), headOf(value)];
     return name === undefined || head === undefined ? [] : [[name, head]];
   });
+
+/** Yields the paths of the marks whose generation has no head, a thousand at a time. The caller may write in between. */
+export function* orphansIn(engine: Stored): Generator<Path[]> {
+  for (let start = MARKS; ; ) {
+    const prefixes = headsIn(engine).map(([, { generation }]) => prefixOfMarks(generation));
+    const paths: Path[] = [];
+    const from = start;
+    for (const [path, row] of engine.storedRows(start, endOfPrefix(MARKS))) {
+      const used = prefixes.find((prefix) => path.startsWith(prefix));
+      start = used === undefined ? `${path}\0` : endOfPrefix(used);
+      if (used !== undefined) break;
+      if (row?.entries.some(({ kind }) => kind === 'live') === true && paths.push(path) === 1_000) break;
+    }
+    if (paths.length > 0) yield paths;
+    if (start === from) return;
+  }
+}
 
 // ---------------------------------------------------------------- encoding marks
 

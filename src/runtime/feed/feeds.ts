@@ -4,7 +4,7 @@ import { HearsayError } from '../../../crdts/error.ts';
 import { keyRange } from '../../../crdts/path.ts';
 import { removeRecord, setRegister } from '../../../crdts/types/register.ts';
 import { SPACE_NAME_BYTES_MAX } from '../../core/cluster/space-name.ts';
-import { type Head, headOf, headsIn, pathOfHead, prefixOfMarks, type Scope, valueAt } from '../../core/feed/marks.ts';
+import { type Head, headOf, headsIn, orphansIn, pathOfHead, type Scope, valueAt } from '../../core/feed/marks.ts';
 import { storeClosed } from '../../platform/storage/refusals.ts';
 import { onAbort, unlessAborted } from '../../platform/system/abort.ts';
 import { check, checkOptions, checkSignal, isText } from '../../platform/system/checks.ts';
@@ -93,8 +93,7 @@ export class Feeds implements FeedGateway, FeedsOperator {
 
   async #begin(name: string, scope: Scope, lease: FeedLease): Promise<Head> {
     const { home, environment } = this.#member;
-    const old = this.#headOf(name);
-    if (old === undefined && headsIn(home.engine).length >= FEEDS_MAX) {
+    if (this.#headOf(name) === undefined && headsIn(home.engine).length >= FEEDS_MAX) {
       const text = `The cluster has ${FEEDS_MAX} feeds. Delete one that is no longer used.`;
       throw new HearsayError('TooManyFeeds', text, { limit: FEEDS_MAX });
     }
@@ -102,16 +101,17 @@ export class Feeds implements FeedGateway, FeedsOperator {
     const generation = environment.id().slice(0, 16);
     const lag = { updatedMs: wallMs, behindMs: wallMs, pendingSpaces: 0, error: null };
     const head = { ...scope, ...lag, generation, sequence: 0, node: null };
-    await this.#replace(name, old, head, lease);
+    await this.#replace(name, head, lease);
     return head;
   }
 
-  async #replace(name: string, old: Head | undefined, head: Head | undefined, lease: FeedLease): Promise<void> {
+  /** Also removes the marks of the replaced head, and those that an earlier call left when it was interrupted. */
+  async #replace(name: string, head: Head | undefined, lease: FeedLease): Promise<void> {
     const { home } = this.#member;
     if (!lease.isHeld()) throw leaseLost();
     const path = pathOfHead(name);
-    const written = home.write([head === undefined ? removeRecord(path) : setRegister(path, { ...head }, 0)]);
-    await Promise.all([written, old && home.removeUnder(prefixOfMarks(old.generation))]);
+    await home.write([head === undefined ? removeRecord(path) : setRegister(path, { ...head }, 0)]);
+    for (const paths of orphansIn(home.engine)) await home.write(paths.map(removeRecord));
   }
 
   list(): FeedStatus[] {
@@ -131,7 +131,7 @@ export class Feeds implements FeedGateway, FeedsOperator {
     if (this.#headOf(name) === undefined) return false;
     const lease = await this.#lease(name, { ifAvailable: true });
     try {
-      await this.#replace(name, this.#headOf(name), undefined, lease);
+      await this.#replace(name, undefined, lease);
       return true;
     } finally {
       await lease.release();

@@ -1,7 +1,6 @@
 /** What feeds need from the member that runs them. src/api/store/features/feeds.ts implements it, and so does the simulator. */
 import type { Clock } from '../../../crdts/clock.ts';
 import type { Edit, Engine } from '../../../crdts/engine.ts';
-import type { Path } from '../../../crdts/path.ts';
 import type { Now } from '../../core/protocol/terms.ts';
 import type { Channel, Done, RunningCopy } from '../../core/spaces/contract.ts';
 import type { Spaces } from '../../core/spaces/spaces.ts';
@@ -26,8 +25,6 @@ export interface FeedHome extends FeedReplica {
   awaitClock(clock: Clock): Promise<boolean>;
   /** Applies the edits at once, and resolves when a write quorum has them. */
   write(edits: readonly Edit[]): Promise<unknown>;
-  /** Removes any number of records. It continues after a restart. */
-  removeUnder(prefix: Path): Promise<unknown>;
   /** Calls back when a key under `prefix` may have changed. Returns a function that stops that. */
   watch(prefix: string, changed: () => void): () => void;
 }

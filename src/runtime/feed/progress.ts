@@ -30,6 +30,9 @@ export interface Update {
 /** The slot under which the default space is filed. */
 export const NO_SLOT = -1;
 
+/** Only a clock with tens of thousands of actors and no base (sync/clock-bases.ts) is larger. */
+const MARK_BYTES_MAX = 400_000;
+
 export class Progress {
   readonly #engine: Engine;
   readonly #generation: string;
@@ -85,9 +88,10 @@ export class Progress {
     return update;
   }
 
-  /** The caller must apply the result in this turn. */
+  /** The caller must apply the result in this turn. A mark that is too large for a record stays in memory. */
   editsOf(updates: Iterable<Update>): Edit[] {
-    return Array.from(updates, (update) => {
+    const fitting = [...updates].filter(({ value }) => typeof value === 'bigint' || value.length <= MARK_BYTES_MAX);
+    return fitting.map((update) => {
       const inSlot = this.#unstored.get(update.slot);
       if (inSlot?.get(update.path) === update) inSlot.delete(update.path);
       return setRegister(update.path, update.value, 0);

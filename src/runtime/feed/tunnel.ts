@@ -2,9 +2,10 @@
  * A session's tunnel to another member. Its header is the prefix of the spaces. Each message is a kind, a request number
  * and a packed value (packing.ts):
  *
- *     SUMS, READ  ──▶  any number of PART, then ANSWER or FAILED
+ *     SUMS, READ  ──▶  ANSWER or FAILED
  *                 ◀──  CHANGED, with a space's name, from the moment that the tunnel opens
  *
+ * A long value is split: all messages but its last are of the kind PART.
  * A tunnel that cannot keep up with the names is closed. The session then compares the slots.
  */
 import { concat, decodeUtf8, encodeUtf8, Reader, refuseUnless, Writer } from '../../../crdts/bytes.ts';
@@ -20,11 +21,12 @@ import { type FeedMember, sleep } from './member.ts';
 
 const [SUMS, READ, PART, ANSWER, FAILED, CHANGED] = [1, 2, 3, 4, 5, 6];
 
-const PART_BYTES = 128 * 1024;
+/** A link carries messages of up to 64 KiB. */
+const PART_BYTES = 60 * 1024;
 /** An answer waits while the tunnel has this much queued. Names close it at four times as much. */
 const QUEUED_BYTES_MAX = 512 * 1024;
-/** Far more than a page whose last key has the largest size. */
-const ANSWER_BYTES_MAX = 128 * 2 ** 20;
+/** The unfinished values of one tunnel. It allows for all reads of a session to end with a key of the largest size. */
+const PARTS_BYTES_MAX = 256 * 2 ** 20;
 /** Requests that a holder works on for one tunnel. A session makes 9 at once, and gives up on slow ones. */
 const REQUESTS_MAX = 64;
 
@@ -36,15 +38,37 @@ function frame(kind: number, id: number, body: Uint8Array): Uint8Array {
   return writer.finish();
 }
 
-function unframe(bytes: Uint8Array): { readonly kind: number; readonly id: number; readonly body: Uint8Array } {
-  const reader = new Reader(bytes);
-  return { kind: reader.byte(), id: reader.varint(), body: reader.bytes(reader.left) };
+function* framesOf(kind: number, id: number, value: unknown): Generator<Uint8Array> {
+  const body = pack(value);
+  for (let at = 0; at < body.length; at += PART_BYTES)
+    yield frame(at + PART_BYTES < body.length ? PART : kind, id, body.subarray(at, at + PART_BYTES));
+}
+
+/** Joins the parts of each value. `received` is also called for a part, without a body. Throws `Malformed`. */
+function receiver(received: (kind: number, id: number, body?: Uint8Array) => void): (bytes: Uint8Array) => void {
+  const parts = new Map<number, Uint8Array[]>();
+  let byteCount = 0;
+  return (bytes) => {
+    const reader = new Reader(bytes);
+    const [kind, id, part] = [reader.byte(), reader.varint(), new Uint8Array(reader.bytes(reader.left))];
+    const earlier = parts.get(id) ?? [];
+    if (kind === PART) {
+      refuseUnless(part.length === PART_BYTES && (byteCount += PART_BYTES) <= PARTS_BYTES_MAX, 'a message of a feed');
+      parts.set(id, [...earlier, part]);
+      return received(kind, id);
+    }
+    parts.delete(id);
+    byteCount -= earlier.length * PART_BYTES;
+    received(kind, id, concat([...earlier, part]));
+  };
 }
 
 type SentRequest = Omit<ReadRequest, 'mark'> & { readonly mark: Uint8Array | null };
 type SentPage = Omit<Page, 'mark'> & { readonly mark: Uint8Array };
 
 // ---------------------------------------------------------------- the holder's end
+
+const UNEXPECTED = { code: 'Internal', message: 'A request of a feed could not be handled.' };
 
 export function serveTunnel(member: FeedMember, channel: Channel, header: Uint8Array): void {
   const holder = new LocalHolder(member);
@@ -65,26 +89,27 @@ export function serveTunnel(member: FeedMember, channel: Channel, header: Uint8A
     const result = await holder.read({ ...request, mark: markOf(request.mark) });
     return result === null || result === 'deleted' ? result : { ...result, mark: encodeMark(result.mark) };
   };
-  const reply = async (id: number, body: Uint8Array): Promise<void> => {
-    for (let at = 0; at < body.length; at += PART_BYTES) {
+  const reply = async (kind: number, id: number, value: unknown): Promise<void> => {
+    for (const bytes of framesOf(kind, id, value)) {
       while (channel.bufferedBytes > QUEUED_BYTES_MAX) {
         await sleep(member.environment, 1);
         if (!isOpen) return;
       }
-      channel.send(frame(at + PART_BYTES < body.length ? PART : ANSWER, id, body.subarray(at, at + PART_BYTES)));
+      channel.send(bytes);
     }
   };
-  channel.onMessage = (bytes) => {
-    const { kind, id, body } = unframe(bytes);
+  channel.onMessage = receiver((kind, id, body) => {
+    if (body === undefined) return;
     requestCount++;
-    void answer(kind, new Uint8Array(body))
-      .then((result) => reply(id, pack(result)))
+    void answer(kind, body)
+      .then((result) => reply(ANSWER, id, result))
       .catch((error: unknown) => {
-        const { code, message } = error instanceof HearsayError ? error : { code: 'Internal', message: String(error) };
-        channel.send(frame(FAILED, id, pack([code, message])));
+        const { code, message } = error instanceof HearsayError ? error : UNEXPECTED;
+        return reply(FAILED, id, [code, message]);
       })
+      .catch(() => channel.close(UNEXPECTED.code, UNEXPECTED.message))
       .finally(() => requestCount--);
-  };
+  });
   channel.onClose = () => {
     isOpen = false;
     unwatch();
@@ -94,11 +119,9 @@ export function serveTunnel(member: FeedMember, channel: Channel, header: Uint8A
 // ---------------------------------------------------------------- the session's end
 
 interface Pending {
-  readonly parts: Uint8Array[];
   readonly settle: (result: Uint8Array | HearsayError) => void;
   /** Restarts its timeout. */
   readonly moved: () => void;
-  bytes: number;
 }
 
 /** Both are called from within the state machine. */
@@ -117,11 +140,12 @@ export class RemoteHolder implements Holder {
   constructor(member: FeedMember, channel: Channel, events: TunnelEvents) {
     this.#member = member;
     this.#channel = channel;
-    channel.onMessage = (bytes) => {
-      const { kind, id, body } = unframe(bytes);
-      if (kind === CHANGED) events.changed(decodeUtf8(body));
-      else this.#received(kind, this.#pending.get(id), body);
-    };
+    channel.onMessage = receiver((kind, id, body) => {
+      const pending = this.#pending.get(id);
+      if (body === undefined) pending?.moved();
+      else if (kind === CHANGED) events.changed(decodeUtf8(body));
+      else pending?.settle(kind === FAILED ? new HearsayError(...(unpack(body) as [ErrorCode, string])) : body);
+    });
     channel.onClose = (code, reason) => {
       this.#fail(code === 'Refused' ? 'It runs a release without change feeds. Upgrade it.' : reason);
       events.closed();
@@ -160,23 +184,14 @@ export class RemoteHolder implements Holder {
           settle(this.#unreachable('It did not answer in time.')),
         );
       };
-      this.#pending.set(id, { parts: [], bytes: 0, settle, moved });
+      this.#pending.set(id, { settle, moved });
       moved();
-      this.#channel.send(frame(kind, id, pack(request)));
+      for (const bytes of framesOf(kind, id, request)) this.#channel.send(bytes);
     });
     cancel();
     this.#pending.delete(id);
     if (result instanceof HearsayError) throw result;
     return unpack(result);
-  }
-
-  #received(kind: number, pending: Pending | undefined, body: Uint8Array): void {
-    if (pending === undefined) return;
-    if (kind === FAILED) return pending.settle(new HearsayError(...(unpack(body) as [ErrorCode, string])));
-    refuseUnless((pending.bytes += body.length) <= ANSWER_BYTES_MAX, 'a page of a feed');
-    pending.parts.push(new Uint8Array(body));
-    if (kind === ANSWER) pending.settle(concat(pending.parts));
-    else pending.moved();
   }
 
   #fail(reason: string): void {

@@ -90,7 +90,6 @@ function homeOf(space: LocalSpace, limits: FeedLimits, watches: Map<() => void, 
       }
     },
     write: async (edits) => (await node.write(edits)).replicated({ copies: 'quorum', timeoutMs }),
-    removeUnder: async (prefix) => await node.removeUnder(prefix).write,
     watch: (prefix, changed) => {
       watches.set(changed, keysPrefix(prefix));
       return () => void watches.delete(changed);
