@@ -5,7 +5,7 @@
  *     npm run bench -- --json             one JSON object a line: name, value, unit, limit, ok
  *     npm run bench -- --only writes      one part (several: repeat it); an unknown name lists them
  *     npm run bench -- --quick            small numbers, one round: to see that it runs, not to quote
- *     npm run bench -- --runs 10000       the size of `age`; likewise --leaves, --records (for `copies`) and --spaces
+ *     npm run bench -- --runs 10000       the size of `age`; likewise --leaves, --records (for `copies` and `mirror`) and --spaces
  *
  * Nothing else should run on the machine meanwhile. The exit status tells whether everything ran, not how fast it was.
  */
@@ -27,6 +27,7 @@ import { latency } from './latency.ts';
 import { leaves } from './leaves.ts';
 import { lists } from './lists.ts';
 import { mesh } from './mesh.ts';
+import { mirror } from './mirror.ts';
 import { opening } from './opening.ts';
 import { pages } from './pages.ts';
 import { reads } from './reads.ts';
@@ -66,6 +67,7 @@ const GROUPS: readonly Group[] = [
   agreement,
   spaces,
   placement,
+  mirror,
   mesh,
   documents,
   redis,

@@ -12,6 +12,7 @@ import { examples } from './definitions/common.ts';
 import { defineData } from './definitions/data.ts';
 import { defineFeed } from './definitions/feed.ts';
 import { defineFiles } from './definitions/files.ts';
+import { defineMirror } from './definitions/mirror.ts';
 import { defineMonitor } from './definitions/monitor.ts';
 import { defineNode } from './definitions/node.ts';
 import { defineShell } from './definitions/shell.ts';
@@ -57,6 +58,7 @@ export function createProgram(version: string, isJson = false): Command {
   defineNode(program);
   program.commandsGroup('Building an app:');
   defineApp(program);
+  defineMirror(program);
   program.commandsGroup('Reading and writing:');
   defineData(program);
   defineFiles(program);

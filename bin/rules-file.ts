@@ -1,12 +1,14 @@
 /**
- * Loads the modules that `hearsay start --rules`, `--authorize` and `--backend` name. One usually imports the app's `schema.ts`, which Node 20 cannot
- * load. Later versions cannot either if it has an enum, or an import without an extension. The app's own tsx or Vite
+ * Loads the modules that `hearsay start --rules`, `--authorize`, `--backend` and `hearsay mirror --collections` name.
+ * One usually imports the app's `schema.ts`, which Node 20 cannot load.
+ * Later versions cannot either if it has an enum, or an import without an extension. The app's own tsx or Vite
  * loads such a module.
  */
 import { existsSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { dirname, resolve } from 'node:path';
 import { pathToFileURL } from 'node:url';
+import type { MirrorOptions } from '../src/app/mirror/index.ts';
 import type { AnyRule, Authorize, Backend, Identify } from '../src/index.ts';
 import { usageFailure } from './failure.ts';
 import { oneLine } from './output.ts';
@@ -17,6 +19,8 @@ const AUTHORIZE_HINT =
   "The file must export the function by name, as in: export async function authorize({ user, claims, space }) { return 'write'; }";
 const BACKEND_PARTS = ['validate', 'authorize', 'identify', 'functions', 'onOpen'];
 const BACKEND_HINT = `The file's default export must be an object with some of: ${BACKEND_PARTS.join(', ')}.`;
+const COLLECTIONS_HINT =
+  "The file must export definitions, as in: export const tasks = defineCollection('tasks', { … })";
 const TOOL_HINT =
   'If it uses TypeScript, run "npm install tsx" in the project that has this file. hearsay then loads it with tsx.';
 
@@ -70,6 +74,15 @@ export async function backendIn(file: string): Promise<Backend> {
   if (names.length > 0 && names.every((name) => BACKEND_PARTS.includes(name)) && typeof onOpen === 'function')
     return backend as Backend;
   throw usageFailure(`${oneLine(file)} exports no valid backend.`, BACKEND_HINT);
+}
+
+/** Returns the exported definitions of collections, also those in an exported array or in the default export. */
+export async function collectionsIn(file: string): Promise<NonNullable<MirrorOptions['collections']>> {
+  const exports = await load(file, 'the collections', COLLECTIONS_HINT);
+  const values: unknown[] = [...Object.values(exports), ...Object.values(Object(exports.default) as object)];
+  const definitions = values.flat().filter((value) => Object(value).columns instanceof Map && 'under' in Object(value));
+  if (definitions.length === 0) throw usageFailure(`${oneLine(file)} exports no collection.`, COLLECTIONS_HINT);
+  return definitions as NonNullable<MirrorOptions['collections']>;
 }
 
 async function load(file: string, what: string, usage: string): Promise<Exports> {

@@ -21,7 +21,18 @@ export interface Outcome {
 }
 
 /** Commands that run a node or another program, or that have nothing to do with the shell's node. */
-const OUTSIDE = new Set(['start', 'demo', 'simulate', 'shell', 'completion', 'new', 'restore', 'compact', 'lock']);
+const OUTSIDE = new Set([
+  'start',
+  'demo',
+  'simulate',
+  'shell',
+  'completion',
+  'new',
+  'restore',
+  'compact',
+  'lock',
+  'mirror',
+]);
 
 const HELP = `
 In the shell, leave out "hearsay". Quotes and backslashes work as in a POSIX

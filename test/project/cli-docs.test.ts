@@ -13,6 +13,7 @@ import { createProgram } from '../../bin/program.ts';
 import { generateKey } from '../../src/index.ts';
 import { type Outcome, run, Running, type StartedNode, startNode } from '../support/cli-process.ts';
 import { commandsOf } from '../support/command-tree.ts';
+import { hasPostgres, startPostgres } from '../support/postgres.ts';
 
 const document = readFileSync(new URL('../../docs/reference/CLI.md', import.meta.url), 'utf8');
 
@@ -84,7 +85,9 @@ describe('its examples', () => {
     rmSync(scratch, { recursive: true, force: true });
   });
 
-  const all = commands.flatMap(({ name, examples }) => examples.map((example) => ({ name, ...example })));
+  const all = commands
+    .filter(({ name }) => name !== 'mirror' || hasPostgres)
+    .flatMap(({ name, examples }) => examples.map((example) => ({ name, ...example })));
 
   test.each(all.map((example) => [example.command, example] as const))(
     '%s',
@@ -109,6 +112,14 @@ describe('its examples', () => {
     ).slice(1);
     if (/^hearsay queue (extend|n?ack)/.test(command)) args[4] = claimToken;
     if (name === 'members remove') await nodes.cem.stop('SIGKILL');
+    if (name === 'mirror') {
+      // The cluster has no agreement yet, and a single member needs none.
+      const [postgres, node] = await Promise.all([startPostgres(), startNode(['--dir', join(scratch, 'mirrored')])]);
+      const own = args.map((word) => (word.startsWith('postgres://') ? postgres.url : word));
+      const outcome = await run([...own, '--url', node.url]);
+      await Promise.all([postgres.stop(), node.stop()]);
+      return outcome;
+    }
     if (name === 'demo') {
       const demo = new Running(args);
       await demo.line();

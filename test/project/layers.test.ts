@@ -63,6 +63,7 @@ const LAYERS = [
   'src/app/collections/',
   'src/app/accounts/',
   'src/app/files/',
+  'src/app/mirror/',
   'src/app/react/',
   'src/app/vite/',
   'src/browser/',
@@ -77,7 +78,13 @@ const IN_A_PAGE = 'src/browser/';
 const OUTSIDE = /^(bin|examples)\//;
 
 /** What they may see of the repository; everything else is private to the package. */
-const publicEntries = ['src/index.ts', 'src/api/client/index.ts', 'src/testing/index.ts', 'crdts/index.ts'];
+const publicEntries = [
+  'src/index.ts',
+  'src/api/client/index.ts',
+  'src/app/mirror/index.ts',
+  'src/testing/index.ts',
+  'crdts/index.ts',
+];
 /** The command also sees this folder, so that `hearsay doctor` and `GET /v1/doctor` run the same checks. */
 const DIAGNOSIS = 'src/api/diagnosis/';
 /** And this one, so that `hearsay export` and the console write the same CSV. */

@@ -36,7 +36,7 @@ export const LONG: readonly string[] = files(`
   node/fair-share testing/agreement-releases coordination/spaces e2e/cli/shell e2e/cli/import-tables client/proxies e2e/cli/spaces
   e2e/cli/feed feed/http e2e/cli/files files/placement files/released e2e/browser/spaces e2e/browser/sign-out e2e/browser/oidc e2e/browser/client e2e/browser/refusals e2e/browser/use-field
   e2e/browser/react-provider e2e/browser/listeners files/undo live/undo-refusals e2e/browser/offline
-  node/released-members e2e/processes/device-kill e2e/browser/team team/backend
+  node/released-members e2e/processes/device-kill e2e/processes/mirror e2e/browser/team team/backend
 `);
 
 /**

@@ -1,0 +1,48 @@
+/** `hearsay mirror`: runs `hearsay/mirror` with a client, until a signal stops it. */
+import { type ColumnType, mirror } from '../../src/app/mirror/index.ts';
+import { connect, type NodeAddress } from '../client.ts';
+import { usageFailure } from '../failure.ts';
+import { createLogger, type LogLevel } from '../logging.ts';
+import { oneLine } from '../output.ts';
+import { stopSignals } from '../platform.ts';
+import { collectionsIn } from '../rules-file.ts';
+
+export interface MirrorCommandOptions extends NodeAddress {
+  readonly to: string;
+  readonly collections?: string;
+  readonly collection?: readonly string[];
+  readonly type?: readonly string[];
+  readonly spaces?: string;
+  readonly defaultSpace?: boolean;
+  readonly schema: string;
+  readonly name: string;
+  readonly reload?: boolean;
+  readonly once?: boolean;
+  readonly logLevel: LogLevel;
+}
+
+export async function runMirror(options: MirrorCommandOptions): Promise<void> {
+  const { collections: file, collection: names = [], type = [], logLevel, ...rest } = options;
+  const types = Object.fromEntries(type.map(typeOf));
+  const collections = [...(file === undefined ? [] : await collectionsIn(file)), ...names];
+  const stopping = new AbortController();
+  const stop = (): void => stopping.abort();
+  for (const signal of stopSignals()) process.once(signal, stop);
+  try {
+    await mirror(connect(options), {
+      ...rest,
+      collections,
+      types,
+      signal: stopping.signal,
+      logger: createLogger(logLevel),
+    });
+  } finally {
+    for (const signal of stopSignals()) process.off(signal, stop);
+  }
+}
+
+function typeOf(text: string): [string, ColumnType] {
+  const at = text.lastIndexOf('=');
+  if (at < 0) throw usageFailure(`--type ${oneLine(text)} has no type.`, 'Example: --type tasks.due=timestamptz');
+  return [text.slice(0, at), text.slice(at + 1) as ColumnType];
+}

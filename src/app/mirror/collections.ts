@@ -1,0 +1,86 @@
+/** The collections that a mirror has tables for, and which of them a key belongs to. */
+import { ID } from '../../../crdts/row-layout.ts';
+import { defineCollection, type Definition } from '../collections/definition.ts';
+import { COLUMN_TYPES, type ColumnType } from './cells.ts';
+import { traitsOf, typeOfField } from './field-types.ts';
+import { hashOf, tableName } from './names.ts';
+import { invalidOption, type MirrorOptions } from './options.ts';
+
+export interface Mirrored {
+  readonly definition: Definition;
+  /** False if only its name was given. */
+  readonly hasSchema: boolean;
+  readonly table: string;
+  /** The columns of the primary key. */
+  readonly keys: readonly string[];
+  /** Set if the name has a `*`, which matches any text without a slash. */
+  readonly pattern: RegExp | undefined;
+  /** The fields whose types are known in advance. */
+  readonly types: ReadonlyMap<string, ColumnType>;
+  /** The stored fields that the definition reads. */
+  readonly storedNames: ReadonlySet<string>;
+}
+
+export class Collections {
+  readonly all: readonly Mirrored[];
+  /** Changes if the same data may give other rows. */
+  readonly signature: string;
+  readonly #byName: ReadonlyMap<string, Mirrored>;
+  readonly #withPatterns: readonly Mirrored[];
+
+  /** Throws `InvalidOption`. */
+  constructor({ collections = [], types = {} }: Pick<MirrorOptions, 'collections' | 'types'>) {
+    if (!Array.isArray(collections) || !collections.every(isCollection))
+      throw invalidOption('The collections of a mirror must be an array of names or results of defineCollection().');
+    const given = [...new Set<Definition | string>(collections)].sort((a, b) => (nameOf(a) < nameOf(b) ? -1 : 1));
+    const names = given.map(nameOf);
+    const twice = names.find((name, i) => name === names[i + 1]);
+    if (twice !== undefined) throw invalidOption(`Two collections are named ${twice}. Pass only one to the mirror.`);
+    const overrides = new Map(Object.entries(types));
+    this.all = given.map((each) => mirrored(each, tableName(nameOf(each), names), overrides));
+    const [unused] = overrides.keys();
+    if (unused !== undefined)
+      throw invalidOption(`A type is given for ${unused}, but no collection has that field. Write COLLECTION.FIELD.`);
+    this.#byName = new Map(this.all.map((each) => [each.definition.name, each]));
+    this.#withPatterns = this.all.filter(({ pattern }) => pattern !== undefined);
+    const traits = this.all.map(({ definition: { name, isOrdered, columns }, hasSchema, types: known }) => {
+      return [name, isOrdered, hasSchema, [...known], Array.from(columns.values(), traitsOf)];
+    });
+    this.signature = hashOf(JSON.stringify(traits));
+  }
+
+  /** `name` is a key without its last slash and the id. An exact name comes before a pattern. */
+  find(name: string): Mirrored | undefined {
+    return this.#byName.get(name) ?? this.#withPatterns.find(({ pattern }) => pattern?.test(name));
+  }
+}
+
+/** A definition may come from another copy of the package. */
+const isCollection = (value: unknown): boolean => typeof value === 'string' || Object(value).columns instanceof Map;
+
+const nameOf = (given: Definition | string): string => (typeof given === 'string' ? given : given.name);
+
+/** Removes the overrides that it uses. */
+function mirrored(given: Definition | string, table: string, overrides: Map<string, ColumnType>): Mirrored {
+  const hasSchema = typeof given !== 'string';
+  const definition = hasSchema ? given : defineCollection(given, {});
+  const { name, columns } = definition;
+  const types = new Map<string, ColumnType>();
+  for (const column of columns.values()) {
+    const type = typeOfField(column);
+    if (type !== undefined) types.set(column.name, type);
+  }
+  for (const [path, type] of overrides) {
+    const field = path.slice(name.length + 1);
+    if (!path.startsWith(`${name}.`) || (hasSchema && !columns.has(field))) continue;
+    if (!COLUMN_TYPES.includes(type))
+      throw invalidOption(`The type of ${path} must be one of ${COLUMN_TYPES.join(', ')}.`);
+    types.set(field, type);
+    overrides.delete(path);
+  }
+  const parts = name.split('*').map((part) => part.replaceAll(/[$()+.?[\\\]^{|}]/g, '\\$&'));
+  const pattern = parts.length > 1 ? new RegExp(`^${parts.join('[^/]*')}$`) : undefined;
+  const keys = pattern === undefined ? ['space', ID] : ['space', 'collection', ID];
+  const storedNames = new Set(Array.from(columns.values(), ({ storedName }) => storedName));
+  return { definition, hasSchema, table, keys, pattern, types, storedNames };
+}

@@ -1,0 +1,55 @@
+/** The options of `mirror`, and their checks. */
+import { HearsayError } from '../../../crdts/error.ts';
+import type { FeedScope, OpenFeed } from '../../runtime/feed/contract.ts';
+import type { Logger } from '../../runtime/node/logger.ts';
+import type { Definition } from '../collections/definition.ts';
+import type { ColumnType } from './cells.ts';
+import { isIdentifier } from './names.ts';
+
+/** A member's store, or a client. */
+export interface MirrorSource {
+  readonly feed: OpenFeed;
+}
+
+export interface MirrorOptions {
+  /** A `postgres://` URL. What it omits comes from `PGPASSWORD` and the other `PG*` variables. */
+  readonly to: string;
+  /** Each gets a table. A name without a definition gets a column for each field that occurs. Default: none. */
+  readonly collections?: readonly (Definition | string)[] | undefined;
+  /** Overrides the types of columns, as in `{ 'tasks.due': 'timestamptz' }`. */
+  readonly types?: Readonly<Record<string, ColumnType>> | undefined;
+  /** The prefix of the spaces' names. Default: all spaces. */
+  readonly spaces?: string | undefined;
+  /** Whether the default space is included. Default: only if `spaces` is omitted. */
+  readonly defaultSpace?: boolean | undefined;
+  /** The Postgres schema of the tables. Default: 'hearsay'. */
+  readonly schema?: string | undefined;
+  /** The name of the feed. Each database or schema needs its own. Default: 'mirror'. */
+  readonly name?: string | undefined;
+  /** Copies all data again. Default: only if the collections or the tables have changed. */
+  readonly reload?: boolean | undefined;
+  /** Resolves when the mirror has caught up, and rejects at the first outage. Default: false. */
+  readonly once?: boolean | undefined;
+  /** Stops the mirror. */
+  readonly signal?: AbortSignal | undefined;
+  /** Default: warnings go to the console. */
+  readonly logger?: Logger | undefined;
+}
+
+export interface Settings {
+  readonly to: string;
+  readonly schema: string;
+  readonly name: string;
+  readonly scope: FeedScope;
+}
+
+export const invalidOption = (text: string): HearsayError => new HearsayError('InvalidOption', text);
+
+export function settingsOf({ to, schema = 'hearsay', name = 'mirror', spaces, defaultSpace }: MirrorOptions): Settings {
+  // The message must not quote the URL, which may hold a password.
+  if (typeof to !== 'string' || !/^postgres(ql)?:\/\//.test(to))
+    throw invalidOption('The mirror needs a URL such as postgres://user@host/database.');
+  if (typeof schema !== 'string' || !isIdentifier(schema) || schema.startsWith('pg_'))
+    throw invalidOption('The name of a Postgres schema must have 1–63 bytes, and must not start with "pg_".');
+  return { to, schema, name, scope: { spaces: spaces ?? '', defaultSpace: defaultSpace ?? spaces === undefined } };
+}

@@ -1,0 +1,94 @@
+/** Converts the state of one key to rows: at most one each in its collection's table, `other_keys` and `mirror_problems`. */
+import { EDITED, ID, ORDER } from '../../../crdts/row-layout.ts';
+import type { KeyDeleted, KeySet, KeyUnreadable } from '../../core/feed/change.ts';
+import { decodeRow } from '../collections/decode-row.ts';
+import { isPlain } from '../collections/equality.ts';
+import { describe } from '../collections/validation.ts';
+import { type Cell, cellOf, type ColumnType, escaped, jsonText, typeOfValue } from './cells.ts';
+import type { Collections, Mirrored } from './collections.ts';
+import { MORE, POSITION } from './names.ts';
+import { indexOf, type Table, type Tables } from './tables.ts';
+
+export type KeyChange = KeySet | KeyDeleted | KeyUnreadable;
+
+/** By the index of the column. A hole is NULL. */
+export type Cells = (Cell | undefined)[];
+
+export interface KeyRows {
+  /** Set if the key is one of a collection. Without `cells`, the row is deleted. */
+  readonly row:
+    | { readonly table: Table; readonly keyCells: readonly string[]; readonly cells: Cells | undefined }
+    | undefined;
+  readonly other: Cells | undefined;
+  readonly reasons: readonly string[];
+}
+
+export function rowsOf(change: KeyChange, collections: Collections, tables: Tables): KeyRows {
+  const reasons = change.type === 'unreadable' ? [change.reason] : [];
+  const slash = change.key.lastIndexOf('/');
+  const [name, id] = [change.key.slice(0, slash), change.key.slice(slash + 1)];
+  const collection = slash > 0 && id !== '' ? collections.find(name) : undefined;
+  const values =
+    change.type === 'set'
+      ? [[change.valueType, change.value] as const, ...Object.entries(change.otherValues ?? {})]
+      : [];
+  let row: KeyRows['row'];
+  if (collection !== undefined) {
+    const map = values[0]?.[0] === 'map' ? values.shift()?.[1] : undefined;
+    const keyCells = collection.pattern === undefined ? [escaped(id)] : [escaped(name), escaped(id)];
+    const cells = map === undefined ? undefined : cellsOfMap(collection, id, map, tables, reasons);
+    row = { table: tables.of(collection), keyCells, cells };
+  }
+  const [first, ...others] = values;
+  if (first === undefined) return { row, other: undefined, reasons };
+  const other: Cells = [];
+  const { otherKeys } = tables;
+  other[indexOf(otherKeys, 'type')] = first[0];
+  other[indexOf(otherKeys, 'value')] = jsonText(first[1]) ?? misfit('value', 'jsonb', reasons);
+  if (others.length > 0) other[indexOf(otherKeys, 'other_values')] = jsonText(Object.fromEntries(others));
+  return { row, other, reasons };
+}
+
+/** Returns undefined if the app shows no row. */
+function cellsOfMap(
+  collection: Mirrored,
+  id: string,
+  map: unknown,
+  tables: Tables,
+  reasons: string[],
+): Cells | undefined {
+  const { definition, hasSchema, storedNames } = collection;
+  const decoded = decodeRow(definition, `${definition.name}/${id}`, map);
+  if (decoded.status === 'foreign' || decoded.status === 'absent') return undefined;
+  if (hasSchema && decoded.status === 'invalid') reasons.push(describe(decoded.issues));
+  if (hasSchema && decoded.row === undefined) return undefined;
+
+  const table = tables.of(collection);
+  const cells: Cells = [];
+  const more: [string, unknown][] = [];
+  const put = (field: string, value: unknown): void => {
+    const typeIfNew = typeOfValue(value);
+    if (typeIfNew === undefined) return;
+    const index = tables.columnOf(table, field, typeIfNew);
+    const type = table.columns[index]?.type;
+    if (type === undefined) return void more.push([field, value]);
+    cells[index] = cellOf(type, value) ?? misfit(field, type, reasons);
+    if (cells[index] === null && jsonText(value) !== undefined) more.push([field, value]);
+  };
+  for (const field of definition.columns.keys()) put(field, decoded.row?.[field]);
+  // A map that holds only a list has an array as its value.
+  for (const [field, value] of isPlain(map) ? Object.entries(map) : [['items', map] as const]) {
+    if (storedNames.has(field) || field === EDITED || field === ORDER || (field === ID && value === id)) continue;
+    if (!hasSchema) put(field, value);
+    else if (!more.some(([name]) => name === field)) more.push([field, value]);
+  }
+  if (definition.isOrdered) cells[indexOf(table, POSITION)] = escaped(decoded.position);
+  if (more.length > 0)
+    cells[indexOf(table, MORE)] = jsonText(Object.fromEntries(more)) ?? misfit(MORE, 'jsonb', reasons);
+  return cells;
+}
+
+function misfit(field: string, type: ColumnType, reasons: string[]): null {
+  reasons.push(`${field}: the value does not fit the column's type, ${type}`);
+  return null;
+}

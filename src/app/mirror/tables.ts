@@ -1,0 +1,142 @@
+/**
+ * The tables and columns that the mirror has made, and the statements that add to them.
+ *
+ * The mirror changes only what its state lists as its own, and drops nothing: a table may have a user's grants, indexes and
+ * views. The table of a removed collection becomes empty, and the column of a removed field becomes NULL.
+ */
+import { HearsayError } from '../../../crdts/error.ts';
+import type { ColumnType } from './cells.ts';
+import type { Mirrored } from './collections.ts';
+import {
+  columnName,
+  GENERATION,
+  MORE,
+  OTHER_KEYS,
+  POSITION,
+  primaryKeyName,
+  PROBLEMS,
+  qualified,
+  quoted,
+} from './names.ts';
+
+/** A row must fit a page of 8 KiB, and Postgres keeps up to 24 bytes of each value there. Further fields go to `_more`. */
+export const COLUMNS_MAX = 300;
+
+export interface Table {
+  readonly name: string;
+  /** The columns of the primary key. The first is `space`. */
+  readonly keys: readonly string[];
+  /** The other columns but `_generation`. A column keeps its index. */
+  readonly columns: { readonly name: string; type: ColumnType }[];
+}
+
+/** What the Postgres schema holds: the type of each column, by relation. */
+export type Catalog = ReadonlyMap<string, ReadonlyMap<string, string>>;
+
+export const conflict = (text: string, cause?: unknown): HearsayError =>
+  new HearsayError('MirrorConflict', text, {}, cause);
+
+export class Tables {
+  /** False if someone has dropped a table or a column, so that data is missing. */
+  readonly isIntact: boolean;
+  readonly otherKeys: Table;
+  readonly problems: Table;
+  readonly #schema: string;
+  readonly #catalog: Catalog;
+  readonly #own = new Map<string, Table>();
+  /** The index of each field's column. */
+  readonly #indexes = new Map<Table, Map<string, number>>();
+  readonly #statements: string[] = [];
+
+  /** `recorded` is `all` of an earlier run. Throws `MirrorConflict`. */
+  constructor(schema: string, recorded: readonly Table[], catalog: Catalog, collections: readonly Mirrored[]) {
+    this.#schema = schema;
+    this.#catalog = catalog;
+    for (const table of recorded) {
+      const found = catalog.get(table.name);
+      if (found === undefined || ![...table.keys, GENERATION].every((name) => found.has(name))) continue;
+      const columns = table.columns.filter(({ name, type }) => found.get(name) === type);
+      this.#own.set(table.name, { ...table, columns });
+    }
+    this.isIntact = recorded.every(({ name, columns }) => this.#own.get(name)?.columns.length === columns.length);
+    this.otherKeys = this.#ensure(OTHER_KEYS, ['space', 'key'], {
+      type: 'text',
+      value: 'jsonb',
+      other_values: 'jsonb',
+    });
+    this.problems = this.#ensure(PROBLEMS, ['space', 'key'], { reason: 'text' });
+    for (const { table: name, keys, types, definition } of collections) {
+      const table = this.#ensure(name, keys, {});
+      for (const [field, type] of types) {
+        const column = columnName(field, keys);
+        if (table.columns.length < COLUMNS_MAX || indexOf(table, column) >= 0) this.#ensureColumn(table, column, type);
+      }
+      if (definition.isOrdered) this.#ensureColumn(table, POSITION, 'text');
+      this.#ensureColumn(table, MORE, 'jsonb');
+    }
+  }
+
+  get all(): Table[] {
+    return [...this.#own.values()];
+  }
+
+  of({ table }: Mirrored): Table {
+    return this.#own.get(table) as Table;
+  }
+
+  /** Returns the index of the field's column, which it adds with `type` if needed. Returns -1 if it cannot have one. */
+  columnOf(table: Table, field: string, type: ColumnType): number {
+    const indexes = this.#indexes.get(table) ?? new Map<string, number>();
+    let index = indexes.get(field);
+    if (index !== undefined) return index;
+    const name = columnName(field, table.keys);
+    index = indexOf(table, name);
+    if (index < 0) {
+      if (table.columns.length >= COLUMNS_MAX || this.#catalog.get(table.name)?.has(name)) return -1;
+      index = table.columns.length;
+      this.#ensureColumn(table, name, type);
+    }
+    this.#indexes.set(table, indexes.set(field, index));
+    return index;
+  }
+
+  /** Returns the statements that Postgres has not been given yet. */
+  takeStatements(): string[] {
+    return this.#statements.splice(0);
+  }
+
+  #ensure(name: string, keys: readonly string[], columns: Readonly<Record<string, ColumnType>>): Table {
+    const path = qualified(this.#schema, name);
+    let table = this.#own.get(name);
+    if (table === undefined) {
+      if (this.#catalog.has(name))
+        throw conflict(`${path} exists, and the mirror did not make it. Rename it, or give the mirror another schema.`);
+      const keyColumns = keys.map((key) => `${quoted(key)} text COLLATE "C"`).join(', ');
+      const primaryKey = `CONSTRAINT ${quoted(primaryKeyName(name))} PRIMARY KEY (${keys.map(quoted).join(', ')})`;
+      this.#statements.push(`CREATE TABLE ${path} (${keyColumns}, ${GENERATION} bigint NOT NULL, ${primaryKey})`);
+      this.#own.set(name, (table = { name, keys, columns: [] }));
+    }
+    if (table.keys.length !== keys.length) throw conflict(`${path} was made for another collection. Drop that table.`);
+    for (const [column, type] of Object.entries(columns)) this.#ensureColumn(table, column, type);
+    return table;
+  }
+
+  #ensureColumn(table: Table, name: string, type: ColumnType): void {
+    const path = qualified(this.#schema, table.name);
+    const column = table.columns[indexOf(table, name)];
+    if (column === undefined) {
+      if (this.#catalog.get(table.name)?.has(name))
+        throw conflict(`${path} has a column ${quoted(name)} that the mirror did not make. Rename it or drop it.`);
+      // Positions sort by code unit.
+      const collation = name === POSITION ? ' COLLATE "C"' : '';
+      this.#statements.push(`ALTER TABLE ${path} ADD ${quoted(name)} ${type}${collation}`);
+      table.columns.push({ name, type });
+    } else if (column.type !== type) {
+      // A changed type changes the signature, so all rows are written again.
+      this.#statements.push(`ALTER TABLE ${path} ALTER ${quoted(name)} TYPE ${type} USING NULL`);
+      column.type = type;
+    }
+  }
+}
+
+export const indexOf = ({ columns }: Table, column: string): number => columns.findIndex(({ name }) => name === column);
