@@ -22,6 +22,16 @@ async function set(store: Store, name: string, key: string, value: unknown): Pro
 }
 
 describe('a feed of named spaces', () => {
+  test('that includes the default space works before spaces are enabled, and covers them afterwards', async () => {
+    const store = await openMember({ limits: quickFeeds() });
+    await expect(store.feed('named', { spaces: '' }).next()).rejects.toMatchObject({ code: 'SpacesOff' });
+    await using feed = store.feed('all', { spaces: '', defaultSpace: true });
+    await drain(feed);
+    await store.spaces.enable();
+    await set(store, 'team:1', 'title', 'Tea');
+    await drain(feed, (changes) => linesOf(changes).includes('set team:1 title'));
+  });
+
   test('delivers the matching spaces from all their holders, and resumes at another member', async () => {
     const [a, b, , , e] = (await cluster(5)) as [Store, Store, Store, Store, Store];
     const expected: Record<string, object> = {};

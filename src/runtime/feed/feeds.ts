@@ -1,6 +1,6 @@
 /** A member's feeds: opens sessions on them, and lists and deletes them. */
 import { encodeUtf8 } from '../../../crdts/bytes.ts';
-import { HearsayError } from '../../../crdts/error.ts';
+import { hasCode, HearsayError } from '../../../crdts/error.ts';
 import { keyRange } from '../../../crdts/path.ts';
 import { removeRecord, setRegister } from '../../../crdts/types/register.ts';
 import { SPACE_NAME_BYTES_MAX } from '../../core/cluster/space-name.ts';
@@ -43,7 +43,7 @@ export class Feeds implements FeedGateway, FeedsOperator {
     const scope = scopeOf(options);
     const { from, signal } = options;
     const position = typeof from === 'string' ? decodePosition(from) : from;
-    if (scope.spaces !== null) await this.#member.spaces.whenOn(signal);
+    const areSpacesOn = scope.spaces !== null && (await this.#areSpacesOn(scope, signal));
     const lease = await this.#lease(name, options);
     try {
       await unlessAborted(this.#member.home.refresh(), signal);
@@ -51,12 +51,30 @@ export class Feeds implements FeedGateway, FeedsOperator {
       const stored = this.#continued(name, scope, position);
       const head = stored ?? (await this.#begin(name, scope, lease));
       signal?.throwIfAborted();
-      const session = new Session({ member: this.#member, name, head, lease, from: stored && (position ?? undefined) });
+      const session = new Session({
+        member: this.#member,
+        name,
+        head,
+        lease,
+        areSpacesOn,
+        from: stored && (position ?? undefined),
+      });
       this.#sessions.add(session);
       onAbort(session.signal, () => this.#sessions.delete(session));
       return session;
     } catch (error) {
       await lease.release();
+      throw error;
+    }
+  }
+
+  /** A feed that includes the default space also works in a cluster without named spaces. */
+  async #areSpacesOn({ defaultSpace }: Scope, signal: AbortSignal | undefined): Promise<boolean> {
+    try {
+      await this.#member.spaces.whenOn(signal);
+      return true;
+    } catch (error) {
+      if (defaultSpace && hasCode(error, ['SpacesOff'])) return false;
       throw error;
     }
   }

@@ -32,6 +32,8 @@ export interface SessionParts {
   readonly lease: FeedLease;
   /** A position that continues `head`. */
   readonly from: Position | undefined;
+  /** If not, the session covers its named spaces from the time that they are enabled. */
+  readonly areSpacesOn: boolean;
 }
 
 /** The spaces that are read at once. Each read may hold a page. */
@@ -52,7 +54,7 @@ export class Session implements FeedSession {
   readonly #task: Task;
   readonly #progress: Progress;
   readonly #outbox: Outbox;
-  readonly #finder: Finder | undefined;
+  #finder: Finder | undefined;
   readonly #unwatch: () => void;
   readonly #pending = new Map<SpaceName, Found>();
   readonly #reading = new Map<SpaceName, Found>();
@@ -77,7 +79,7 @@ export class Session implements FeedSession {
     this.#progress = new Progress(member.home.engine, head.generation);
     this.#outbox = new Outbox(from?.sequence ?? head.sequence, member.limits.batchChanges);
     if (this.#outbox.taken === 0) this.#outbox.add({ changes: [{ type: 'reset' }], updates: [], sinceMs });
-    this.#finder = head.spaces === null ? undefined : this.#newFinder(head.spaces, sinceMs);
+    this.#finder = head.spaces === null || !parts.areSpacesOn ? undefined : this.#newFinder(head.spaces, sinceMs);
     this.#unwatch = head.defaultSpace ? member.home.watch(head.prefix, () => this.#defaultChanged()) : () => {};
     if (head.defaultSpace) this.#found(null, { sinceMs, isUnsure: false, agreed: null });
     this.#task = new Task(member.environment, new Set(), lease.signal);
@@ -103,6 +105,19 @@ export class Session implements FeedSession {
       failed: (error) => this.#failed(error),
       wake: () => this.#wake(),
     });
+  }
+
+  #findOnceEnabled(prefix: string): void {
+    const { member } = this.#parts;
+    const start = (): void => {
+      this.#finder ??= this.#newFinder(prefix, member.environment.now().wallMs);
+      this.#wake();
+    };
+    // If they are still off, the next tick asks again.
+    void member.spaces.whenOn(this.signal).then(
+      () => this.#guard(start),
+      () => {},
+    );
   }
 
   #slotOf(space: SpaceName): number {
@@ -283,6 +298,7 @@ export class Session implements FeedSession {
     const isNews = behindMs !== this.#reported?.behindMs || error !== this.#reported.error;
     if (isReportDue || isNews || this.#outbox.storableCount > 0) void this.#store().catch(() => {});
     this.#finder?.tick();
+    if (head.spaces !== null && this.#finder === undefined) this.#findOnceEnabled(head.spaces);
     if (isReportDue) {
       this.#nextReportMs = monoMs + member.limits.sweepMs;
       // Its mark must keep up with the system records, or their tombstones would be kept for it.
