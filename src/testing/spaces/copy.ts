@@ -1,9 +1,10 @@
 /** Runs the real replica of one space on a simulated machine, as src/runtime/spaces/ does on a real one. */
 import { Handles } from '../../../crdts/handles.ts';
-import { keyRange } from '../../../crdts/path.ts';
+import { keyRange, type Path } from '../../../crdts/path.ts';
 import type { Proven } from '../../core/cluster/grants.ts';
 import type { Effect, LinkId, Now, Outcome, RequestId, Role } from '../../core/protocol/terms.ts';
 import type { Level } from '../../core/quorum/levels.ts';
+import type { IsUnread } from '../../core/replica/contract.ts';
 import { roleInPage } from '../../core/replica/leaf-role.ts';
 import { roleInNode } from '../../core/replica/roles.ts';
 import { Replica } from '../../core/replica/replica.ts';
@@ -25,6 +26,7 @@ export interface CopyPlatform {
   readonly host: SpaceHost;
   readonly ledger: Ledger;
   readonly history: History;
+  readonly isUnread?: IsUnread | undefined;
   /** Called before each call of the replica. */
   readonly entering: () => void;
   /** Runs `action` once the batch that was just passed to `CopyParts.commit` is stored. */
@@ -37,6 +39,8 @@ export class SimulatedCopy implements RunningCopy {
   readonly replica: Replica;
   readonly parts: CopyParts;
   isEnded = false;
+  /** Called with the paths that a batch has changed, or null if they are too many. */
+  onBatch: (paths: readonly Path[] | null) => void = () => {};
   readonly #space: SpaceReplica;
   readonly #platform: CopyPlatform;
   readonly #channels = new Map<LinkId, Channel>();
@@ -45,6 +49,7 @@ export class SimulatedCopy implements RunningCopy {
   /** The writes of the open batch. */
   #writes: Write[] = [];
   #isClosing = false;
+  #atBatchClose: (() => void)[] = [];
 
   constructor(parts: CopyParts, platform: CopyPlatform) {
     const { machine, role, host } = platform;
@@ -62,6 +67,7 @@ export class SimulatedCopy implements RunningCopy {
       role,
       cluster: CLUSTER,
       pace: PACE,
+      isUnread: platform.isUnread,
       space: spaceOptions({
         name: parts.name,
         slot: parts.slot,
@@ -93,7 +99,7 @@ export class SimulatedCopy implements RunningCopy {
     const writes = this.#writes.splice(0);
     this.#isClosing = false;
     const batch = this.replica.closeBatch(now);
-    this.replica.takeChanged();
+    const changed = this.replica.takeChanged();
     this.parts.commit(this.#space.summary());
     for (const write of writes) ledger.committed(write);
     history.observe(machine.name, this.replica.engine, ledger);
@@ -101,6 +107,8 @@ export class SimulatedCopy implements RunningCopy {
       for (const write of writes) write.promisedCount ||= 1;
       this.#drive((later) => this.replica.durable(batch, later));
     });
+    this.onBatch(changed);
+    for (const action of this.#atBatchClose.splice(0)) action();
   }
 
   #carryOut(effect: Effect): void {
@@ -197,14 +205,29 @@ export class SimulatedCopy implements RunningCopy {
   }
 
   awaitCopies(writes: Write[], level: Level, isSloppy: boolean, ms: number, done: (outcome: Outcome) => void): void {
-    this.#drive((now) => {
-      this.#requests.set(this.replica.awaitCopies(writes, level, now.monoMs + ms, now, isSloppy), done);
-    });
+    this.request((now) => this.replica.awaitCopies(writes, level, now.monoMs + ms, now, isSloppy), done);
   }
 
   read(level: Level, ms: number, done: (outcome: Outcome) => void): void {
-    this.#drive((now) => {
-      this.#requests.set(this.replica.read(keyRange(''), level, now.monoMs + ms, now), done);
-    });
+    this.request((now) => this.replica.read(keyRange(''), level, now.monoMs + ms, now), done);
+  }
+
+  request(start: (now: Now) => RequestId, done: (outcome: Outcome) => void): void {
+    this.#drive((now) => void this.#requests.set(start(now), done));
+  }
+
+  /** Calls the replica. The ledger learns nothing of what it writes. */
+  run(call: (now: Now) => void): void {
+    this.#drive(call);
+  }
+
+  /** Runs `read` when no batch is open, and `done` once what it read is stored. */
+  whenBatchClosed(read: () => void, done: () => void): void {
+    const action = (): void => {
+      read();
+      this.#platform.afterStored(done);
+    };
+    if (this.replica.isDirty) this.#atBatchClose.push(action);
+    else action();
   }
 }

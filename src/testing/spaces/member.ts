@@ -6,6 +6,7 @@
 import { MEMBER_STATUSES, type MemberStatus } from '../../core/cluster/membership.ts';
 import type { Site } from '../../core/protocol/spaces.ts';
 import type { LinkId, Now } from '../../core/protocol/terms.ts';
+import type { IsUnread } from '../../core/replica/contract.ts';
 import type { CopyParts, Pin, SpacesEffect, SpacesLimits } from '../../core/spaces/contract.ts';
 import type { SpaceHost } from '../../core/spaces/space-replica.ts';
 import { Spaces } from '../../core/spaces/spaces.ts';
@@ -25,6 +26,15 @@ export interface Platform {
   readonly slotCount: number;
   ledgerOf(space: string): Ledger;
   sent(from: Member, bytes: Uint8Array): void;
+  /** Starts what runs on each member beside its spaces. */
+  newService?: ((member: Member) => Service) | undefined;
+}
+
+/** It lasts for one run of the member's process. */
+export interface Service {
+  changed(space: string): void;
+  isUnreadIn(space: string): IsUnread;
+  halted(): void;
 }
 
 interface Known {
@@ -46,6 +56,7 @@ export class Member {
   readonly machine: Machine;
   /** Null while the process is not running. */
   spaces: Spaces | null = null;
+  service: Service | undefined;
   /** Its membership table. */
   readonly view = new Map<string, Known>();
   /** It has begun to drain in this run. */
@@ -89,6 +100,7 @@ export class Member {
       slotCount: this.#platform.slotCount,
       site: this.site,
     });
+    this.service = this.#platform.newService?.(this);
     this.#publishMembers();
   }
 
@@ -98,6 +110,8 @@ export class Member {
       this.#platform.timeline.count(name, amount);
     this.#platform.network.ended(this.machine, isSilent);
     this.machine.halt();
+    this.service?.halted();
+    this.service = undefined;
     this.spaces = this.#waiting = null;
     this.isLeaving = false;
     for (const each of [this.links, this.#suspects, this.#histories]) each.clear();
@@ -110,6 +124,7 @@ export class Member {
     for (const effect of spaces.takeEffects()) this.#carryOut(effect);
     this.#commitSoon(spaces);
     this.#tickAt(spaces.nextTickMs());
+    if (this.service !== undefined) this.#platform.timeline.woke();
   }
 
   #commitSoon(spaces: Spaces): void {
@@ -126,7 +141,8 @@ export class Member {
     if (effect.type === 'send') {
       this.#platform.sent(this, effect.bytes);
       this.links.get(effect.link)?.send(effect.bytes);
-    } else if (effect.type === 'close') failure('HungUp', `${this.name} closed a link: ${effect.reason}`);
+    } else if (effect.type === 'changed') this.service?.changed(effect.name);
+    else if (effect.type === 'close') failure('HungUp', `${this.name} closed a link: ${effect.reason}`);
     else if (effect.type === 'log' && effect.level === 'error')
       failure('Logged', `${this.name}: ${effect.message} ${JSON.stringify(effect.fields)}`);
   }
@@ -143,6 +159,7 @@ export class Member {
       host: this.#host(),
       ledger: this.#platform.ledgerOf(parts.name),
       history,
+      isUnread: this.service?.isUnreadIn(parts.name),
       entering: () => spaces.setNow(this.machine.now()),
       afterStored: (action) => {
         this.#commitSoon(spaces);
@@ -183,6 +200,10 @@ export class Member {
     if (isSuspected) this.#suspects.add(node);
     else this.#suspects.delete(node);
     this.drive((spaces, now) => spaces.setSuspected(node, isSuspected, now));
+  }
+
+  isSuspected(node: string): boolean {
+    return this.#suspects.has(node);
   }
 
   statusOf(node: string): MemberStatus | undefined {

@@ -23,9 +23,11 @@ export function ownersIn({ members, copies }: World, slot: number): Member[] {
   return members.filter(({ node }) => owners.includes(node));
 }
 
-/** Waits until the holders of every slot are its owners, and their copies are equal. */
-export async function settle(world: World): Promise<void> {
-  await mustReach(world, () => problemOfLists(world) ?? firstProblem(world, problemOfCopies));
+/** Waits until the holders of every slot are its owners, and their copies are equal. Members may keep `inUse` open. */
+export async function settle(world: World, inUse?: string): Promise<void> {
+  const problemIn = (_: World, ledger: Ledger): string | undefined =>
+    ledger.space === inUse ? undefined : problemOfCopies(world, ledger);
+  await mustReach(world, () => problemOfLists(world) ?? firstProblem(world, problemIn));
 }
 
 export async function comeToRest(world: World): Promise<void> {
@@ -42,7 +44,7 @@ export async function comeToRest(world: World): Promise<void> {
   await mustBeQuiet(world);
 }
 
-function stopFaults(world: World): void {
+export function stopFaults(world: World): void {
   world.noteCopies();
   const { network, members, copies } = world;
   world.timeline.note('all faults end');
@@ -61,7 +63,7 @@ function stopFaults(world: World): void {
     if (member.isLeaving && members.filter(({ isLeaving }) => !isLeaving).length < required) world.stay(member);
 }
 
-async function mustReach(world: World, problem: () => string | undefined): Promise<void> {
+export async function mustReach(world: World, problem: () => string | undefined): Promise<void> {
   if (await world.until(() => problem() === undefined, REST_MS, 200)) return;
   for (const member of world.members) world.timeline.note(`${member.name}: ${JSON.stringify(member.spaces?.local())}`);
   failure('Stuck', `${problem()}`);

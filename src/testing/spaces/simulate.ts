@@ -2,6 +2,8 @@
 import { formatSeries, runSeries, type SeriesOptions, type SeriesReport } from '../kit/series.ts';
 import { CHANGE_SCRIPTS } from './changes.ts';
 import { Faults } from './faults.ts';
+import { feedUnderFaults } from './feed/profile.ts';
+import { FEED_SCRIPTS } from './feed/scenarios.ts';
 import { LEAF_SCRIPTS } from './leaf-quorums.ts';
 import { comeToRest, settle } from './rest.ts';
 import { MEASUREMENTS } from './scale.ts';
@@ -47,6 +49,8 @@ const PROFILES: Readonly<Record<string, (world: World) => Promise<void>>> = {
     return mixed(Object.assign(world, { slotCount: 2 }), 7);
   },
   changing: (world) => mixed(Object.assign(world, { slotCount: 2 }), 2, true),
+  feed: feedUnderFaults,
+  ...FEED_SCRIPTS,
   ...SCENARIOS,
   ...MEASUREMENTS,
 };

@@ -61,6 +61,7 @@ export class World extends SeededWorld implements Platform {
   readonly counts = new Set<CopyCount>();
   /** Gives each new member its zone and weight. */
   newSite = (): Site => ({ zone: '', weight: 1 });
+  newService: Platform['newService'];
   isRelaxed = false;
   /** The chance that a member hears a connected member's table in one step. */
   gossipShare = 1;
@@ -72,7 +73,7 @@ export class World extends SeededWorld implements Platform {
   readonly ledgers = new Map<string, Ledger>();
   /** While it is set, it counts the messages between members and their bytes, by type. */
   traffic: Map<string, { count: number; bytes: number }> | null = null;
-  readonly #removed = new Set<string>();
+  readonly removed = new Set<string>();
   readonly #left = new Set<string>();
   /** The members that have left, and whose release of a slot was lost with a disk. An operator must remove them. */
   readonly stranded = new Set<string>();
@@ -273,7 +274,7 @@ export class World extends SeededWorld implements Platform {
 
   /** Reads promise nothing about the writes whose only serving holder is removed. */
   #giveUp(member: Member): void {
-    this.#removed.add(member.node);
+    this.removed.add(member.node);
     this.#noteOrphans();
     for (const { space, writes } of this.ledgers.values()) {
       const others = this.members.filter((other) => other !== member && this.#isServing(other, space));
@@ -286,10 +287,10 @@ export class World extends SeededWorld implements Platform {
 
   /** A member whose list has only removed serving holders may start the slot anew, whatever the others do. */
   #noteOrphans(): void {
-    for (const member of this.#removed.size === 0 ? [] : this.members)
+    for (const member of this.removed.size === 0 ? [] : this.members)
       for (let slot = 0; slot < this.slotCount; slot++) {
         const serving = this.listOn(member, slot).filter(({ state }) => isServing(state));
-        if (serving.length > 0 && serving.every(({ node }) => this.#removed.has(node))) this.doQuorumsOverlap = false;
+        if (serving.length > 0 && serving.every(({ node }) => this.removed.has(node))) this.doQuorumsOverlap = false;
       }
   }
 
