@@ -47,6 +47,8 @@ export interface Head extends Scope {
   readonly node: string | null;
   /** Whether the session has a remote consumer, which may outlive the member's process. */
   readonly isReserved?: boolean;
+  /** Whether a space may have been listed again since its mark was stored. Unfinished listings must then restart. */
+  readonly isRelisting?: boolean;
   readonly updatedMs: number;
   /** When the oldest unacknowledged change was noticed, or null if there is none. */
   readonly behindMs: number | null;

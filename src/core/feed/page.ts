@@ -41,6 +41,8 @@ export interface Page {
   readonly mark: Mark;
   /** Whether the copy has nothing after this page. */
   readonly isDone: boolean;
+  /** Whether the page may be used only once a write quorum has the witness of its mark. */
+  readonly needsQuorum: boolean;
 }
 
 /** The key that takes a page past this size is its last. */
@@ -142,10 +144,11 @@ class PageBuilder {
 
   #page(position: Clock, cursor: Path, isDone: boolean): Page {
     const { bases, digest } = this.#source;
-    // A page without changes is not held back until a quorum has this copy's clock, so it must not vouch for it.
-    const witness = this.changes.length > 0 ? bases.witness() : (this.#request.mark?.witness ?? new Clock());
+    // ⚑ feed-written: an unfinished walk has passed overwritten events, and relies on finding what replaced them.
+    const needsQuorum = this.changes.length > 0 || !isDone;
+    const witness = needsQuorum ? bases.witness() : (this.#request.mark?.witness ?? new Clock());
     const mark = { digest: isDone ? digest : 0n, position, witness, cursor, isDeleted: false };
-    return { changes: this.changes, bytes: this.#bytes, mark, isDone };
+    return { changes: this.changes, bytes: this.#bytes, mark, isDone, needsQuorum };
   }
 }
 

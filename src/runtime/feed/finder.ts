@@ -158,7 +158,6 @@ export class Finder {
     this.checkReachable(slot);
     const rows = await this.#rowsOf(slot);
     const marks = progress.marksIn(slot);
-    const isUnsure = !this.#sure.has(slot);
     let sum = 0n;
     for (const { name, digest } of rows) if (!name.startsWith(prefix)) sum ^= digest ?? 0n;
     for (const { digest } of marks.values()) sum ^= digest;
@@ -178,7 +177,8 @@ export class Finder {
         // The cluster was restored to a time before the deletion.
         if (mark?.isDeleted === true)
           outbox.add({ changes: [], updates: progress.setMark(slot, space, EMPTY_MARK), sinceMs });
-        found(space, { sinceMs, isUnsure, agreed: isWritten ? digest : null });
+        // ⚑ feed-read: the holder that is asked may lack what the quorum has reported.
+        found(space, { sinceMs, isUnsure: true, agreed: isWritten ? digest : null });
       }
     }
     // The cluster has lost these spaces, or they were created after the rows were read.

@@ -22,7 +22,7 @@ export interface ReadRequest {
   readonly space: string;
   readonly prefix: string;
   readonly mark: Mark | undefined;
-  /** Whether an earlier session may have delivered more than the mark says. */
+  /** Whether a quorum may have more than the holder. An earlier session may even have delivered that. */
   readonly isUnsure: boolean;
   /** The digest that a quorum has reported in this session, or null. */
   readonly agreed: bigint | null;
@@ -126,7 +126,7 @@ export class LocalHolder implements Holder {
     const page = await replica.batchClosed(() =>
       readPage({ engine, bases, digest: digest() }, request, environment.now().wallMs),
     );
-    if (page.changes.length > 0) await replica.replicated(page.mark.witness);
+    if (page.needsQuorum) await replica.replicated(page.mark.witness);
     return page;
   }
 

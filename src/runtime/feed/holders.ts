@@ -2,7 +2,7 @@
 import { encodeUtf8 } from '../../../crdts/bytes.ts';
 import { HearsayError } from '../../../crdts/error.ts';
 import { backoffMs } from '../../core/cluster/backoff.ts';
-import { type Holder, LocalHolder } from './holder.ts';
+import { type Holder, LocalHolder, type ReadRequest, type ReadResult } from './holder.ts';
 import type { FeedMember } from './member.ts';
 import { RemoteHolder } from './tunnel.ts';
 
@@ -14,6 +14,8 @@ export class Holders {
   readonly #remote = new Map<string, RemoteHolder>();
   /** The members whose tunnels have closed. An older release refuses every one. */
   readonly #closed = new Map<string, { readonly count: number; readonly retryMs: number }>();
+  /** When a read last failed at each member. */
+  readonly #failedMs = new Map<string, number>();
   readonly #unwatch: () => void;
   #hasMissed = true;
 
@@ -53,13 +55,26 @@ export class Holders {
     return [[this.#member.node(), this.#local], ...this.#remote];
   }
 
-  /** Returns a serving holder of the space: this member if it is one. Throws `SpaceUnavailable`. */
-  of(space: string): Holder {
-    const { spaces } = this.#member;
+  /** Reads at a serving holder of the space. Rejects with `SpaceUnavailable`, or like `Holder.read`. */
+  async read(request: ReadRequest): Promise<ReadResult> {
+    const node = this.#holderOf(request.space);
+    try {
+      return await (this.#remote.get(node) ?? this.#local).read(request);
+    } catch (error) {
+      this.#failedMs.set(node, this.#member.environment.now().monoMs);
+      throw error;
+    }
+  }
+
+  /** Prefers this member. One that has failed lately comes last: it may be cut off from the others, or have a corrupt record. */
+  #holderOf(space: string): string {
+    const { spaces, environment, limits } = this.#member;
     const serving = spaces.look((machine) => machine.quorumsOf(space)?.serving);
-    if (serving?.has(this.#member.node()) === true) return this.#local;
-    const node = spaces.peers().find((peer) => serving?.has(peer) === true && this.#remote.has(peer));
-    if (node !== undefined) return this.#remote.get(node) as Holder;
+    const nodes = [this.#member.node(), ...spaces.peers().filter((peer) => this.#remote.has(peer))];
+    const forgivenMs = environment.now().monoMs - limits.sweepMs;
+    const rankOf = (node: string): number => Math.max(forgivenMs, this.#failedMs.get(node) ?? forgivenMs);
+    const [node] = nodes.filter((each) => serving?.has(each)).sort((a, b) => rankOf(a) - rankOf(b));
+    if (node !== undefined) return node;
     const text = `No holder of the space ${JSON.stringify(space)} is connected and supports change feeds.`;
     throw new HearsayError('SpaceUnavailable', text, { space });
   }

@@ -8,7 +8,7 @@
  */
 import { HearsayError } from '../../../crdts/error.ts';
 import { setRegister } from '../../../crdts/types/register.ts';
-import { type Head, pathOfHead, staleSinceMs } from '../../core/feed/marks.ts';
+import { type Head, type Mark, pathOfHead, staleSinceMs } from '../../core/feed/marks.ts';
 import type { Page } from '../../core/feed/page.ts';
 import { onAbort, unlessAborted } from '../../platform/system/abort.ts';
 import { check } from '../../platform/system/checks.ts';
@@ -58,6 +58,10 @@ export class Session implements FeedSession {
   readonly #unwatch: () => void;
   readonly #pending = new Map<SpaceName, Found>();
   readonly #reading = new Map<SpaceName, Found>();
+  /** The spaces whose unfinished listing this session has read from. */
+  readonly #listings = new Set<SpaceName>();
+  /** See `Head`. It lasts until everything is acknowledged. */
+  #isRelisting: boolean;
   /** Whether the default space waits for the next tick, because its read has failed. */
   #isDefaultPaused = false;
   #isWoken = false;
@@ -76,6 +80,7 @@ export class Session implements FeedSession {
     const { member, head, lease, from } = parts;
     const sinceMs = staleSinceMs(head);
     this.#parts = parts;
+    this.#isRelisting = head.isRelisting === true;
     this.#progress = new Progress(member.home.engine, head.generation);
     this.#outbox = new Outbox(from?.sequence ?? head.sequence, member.limits.batchChanges);
     if (this.#outbox.taken === 0) this.#outbox.add({ changes: [{ type: 'reset' }], updates: [], sinceMs });
@@ -252,15 +257,15 @@ export class Session implements FeedSession {
     const { sinceMs, isUnsure, agreed } = found;
     const finder = this.#finder as Finder;
     try {
-      const mark = this.#progress.markOf(slot, space);
+      const mark = this.#markOf(slot, space);
       if (space === null)
-        return this.#take(space, slot, found, await new LocalHolder(member).readDefault(prefix, mark));
+        return await this.#take(space, slot, found, await new LocalHolder(member).readDefault(prefix, mark));
       if (mark?.isDeleted === true) return;
       finder.checkReachable(slot);
-      const page = await finder.holders.of(space).read({ space, prefix, mark, isUnsure, agreed });
+      const page = await finder.holders.read({ space, prefix, mark, isUnsure, agreed });
       // The listing finds out whether a quorum has the deletion.
       if (page === 'deleted') finder.retry(slot, sinceMs);
-      else if (page !== null) this.#take(space, slot, found, page);
+      else if (page !== null) await this.#take(space, slot, found, page);
     } catch (error) {
       this.#failed(error);
       if (space !== null) {
@@ -273,11 +278,27 @@ export class Session implements FeedSession {
     }
   }
 
-  #take(space: SpaceName, slot: number, found: Found, { changes, bytes, mark, isDone }: Page): void {
+  /**
+   * ⚑ feed-relisted: the consumer may have seen a later listing begin, without acknowledging that. The rest of the earlier
+   * one would complete it, and so delete the keys in between.
+   */
+  #markOf(slot: number, space: SpaceName): Mark | undefined {
+    const mark = this.#progress.markOf(slot, space);
+    const isInherited = mark?.cursor !== '' && !this.#listings.has(space);
+    return isInherited && this.#parts.head.isRelisting === true ? undefined : mark;
+  }
+
+  async #take(space: SpaceName, slot: number, found: Found, { changes, bytes, mark, isDone }: Page): Promise<void> {
+    if (changes[0]?.type === 'listing-begins' && this.#progress.markOf(slot, space) !== undefined) {
+      const isStored = this.#isRelisting;
+      this.#isRelisting = true;
+      await (isStored ? this.#storing : this.#store());
+    }
     if (this.signal.aborted || this.#progress.markOf(slot, space)?.isDeleted === true) return;
     this.#outbox.add({ changes, bytes, updates: this.#progress.setMark(slot, space, mark), sinceMs: found.sinceMs });
-    // Only a page with changes renews the witness.
-    if (!isDone) this.#found(space, { ...found, isUnsure: found.isUnsure && changes.length === 0 });
+    if (mark.cursor === '') this.#listings.delete(space);
+    else this.#listings.add(space);
+    if (!isDone) this.#found(space, { ...found, isUnsure: false });
   }
 
   #failed(error: unknown): void {
@@ -332,12 +353,14 @@ export class Session implements FeedSession {
     const found = [...this.#pending, ...this.#reading];
     const times = [...waiting, ...found.map(([, each]) => each)].map(({ sinceMs }) => sinceMs);
     const behindMs = [...times, ...(this.#finder?.doubts() ?? [])].reduce((a, b) => Math.min(a, b), Infinity);
+    if (behindMs === Infinity) this.#isRelisting = false;
     const isFailing = behindMs < Infinity && monoMs - (this.#error?.monoMs ?? -Infinity) < member.limits.sweepMs;
     return {
       ...head,
       sequence: this.#outbox.acknowledged,
       node: this.signal.aborted ? null : member.node(),
       isReserved: this.#reserved !== undefined,
+      isRelisting: this.#isRelisting,
       updatedMs: wallMs,
       behindMs: behindMs < Infinity ? behindMs : null,
       pendingSpaces: new Set([...waiting.flatMap(({ spaces }) => spaces), ...found.map(([space]) => space)]).size,

@@ -83,7 +83,6 @@ export class Rig {
       signal: over.signal,
       next: (signal) => unlessAborted(session.next(signal), ended.signal),
       ack: (sequence) => unlessAborted(session.ack(sequence), ended.signal),
-      reserve: () => unlessAborted(session.reserve(), ended.signal),
       close: () => unlessAborted(session.close(), ended.signal).catch(() => {}),
     };
   }
