@@ -29,7 +29,7 @@ export const LONG: readonly string[] = files(`
   e2e/browser/console-devices e2e/browser/console-health e2e/browser/console-data e2e/browser/console-shell
   e2e/browser/console-table
   e2e/browser/console-why replica/replica sync/slow-line inspect/inspect backup/backup sync/grants testing/convergence
-  testing/spaces testing/aged testing/mutants http/fair-share storage/write-ahead-log client/client http/spaces
+  testing/spaces testing/feed testing/aged testing/mutants http/fair-share storage/write-ahead-log client/client http/spaces
   node/node e2e/cli/keys e2e/browser/leaving e2e/processes/limits backup/spaces e2e/cli/completion node/cluster
   node/writer-ids crdts/list-counts e2e/browser/rich-editors client/failover replica/work-growth testing/rights
   e2e/browser/document-tabs replica/rights e2e/cli/agreement sync/rewrite-budget node/vote-hand-over node/path-prefix

@@ -112,7 +112,8 @@ export class Audit {
     const values = sink.valuesIn(space);
     for (const [key, { setMs, isDeleting, deletedMs }] of this.#lives.get(space) ?? []) {
       const isMissed = values.has(key) ? deletedMs < sinceMs : setMs < sinceMs && !isDeleting;
-      if (isMissed) failure('NotCaughtUp', `The feed said that it had caught up, but missed a write to ${space} ${key}.`);
+      if (isMissed)
+        failure('NotCaughtUp', `The feed said that it had caught up, but missed a write to ${space} ${key}.`);
     }
   }
 

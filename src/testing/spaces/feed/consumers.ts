@@ -62,7 +62,9 @@ export class Consumers {
     let skippedCount = 0;
     this.#running.add(feed);
     for await (const batch of feed) {
-      const habit = this.isErratic ? random.weighted({ prompt: 10, slow: 3, late: 3, skip: 3, lose: 1, crash: 1 }) : 'prompt';
+      const habit = this.isErratic
+        ? random.weighted({ prompt: 10, slow: 3, late: 3, skip: 3, lose: 1, crash: 1 })
+        : 'prompt';
       timeline.count(`consumer: ${habit}`);
       // It crashes before it has stored the batch, or after.
       if (habit === 'lose') break;

@@ -200,11 +200,11 @@ export class FeedHost implements Service {
     };
     return {
       ...this.#feedReplica(copy),
-      refresh: () => this.#reach(copy, (endMs, now) => replica.read({ start: '', end: PATHS_END }, 'quorum', endMs, now)),
+      refresh: () =>
+        this.#reach(copy, (endMs, now) => replica.read({ start: '', end: PATHS_END }, 'quorum', endMs, now)),
       awaitClock: (clock: Clock) => this.#isReached(copy, (endMs, now) => replica.awaitClock(clock, true, endMs, now)),
       write: (edits) =>
         this.#reach(copy, (endMs, now) => replica.awaitCopies(replica.write(edits, now), 'quorum', endMs, now)),
-      removeUnder: async (prefix) => copy.run((now) => replica.removeUnder(prefix, now)),
       watch: (prefix, changed) => {
         this.#homeWatches.set(changed, keysPrefix(prefix));
         return () => void this.#homeWatches.delete(changed);

@@ -93,7 +93,9 @@ export class Rig {
     const count = ++this.#batchCount;
     for (const change of changes) {
       const place = ['space' in change ? (change.space ?? HOME) : '', 'key' in change ? change.key : ''].join(' ');
-      timeline.note(`the feed delivers ${change.type} ${place} ${'value' in change ? JSON.stringify(change.value) : ''}`);
+      timeline.note(
+        `the feed delivers ${change.type} ${place} ${'value' in change ? JSON.stringify(change.value) : ''}`,
+      );
       timeline.count(`feed: ${change.type}`);
       this.#deliveries.set(place, count);
       this.audit.apply(this.sink, change);
@@ -111,7 +113,8 @@ export class Rig {
     const sweptMs = Math.max(this.#openedMs, timeline.nowMs - sweepMs - 4 * tickMs);
     timeline.note('the feed has caught up');
     timeline.count('feed: caught up');
-    for (const space of this.#spaces) this.audit.checkCaughtUp(this.sink, space, space === HOME ? this.#openedMs : sweptMs);
+    for (const space of this.#spaces)
+      this.audit.checkCaughtUp(this.sink, space, space === HOME ? this.#openedMs : sweptMs);
   }
 
   /**
