@@ -13,10 +13,11 @@ import { decodeUtf8, encodeUtf8, fromByteString, Reader, toByteString, Writer } 
 import { Clock } from '../../../crdts/clock.ts';
 import type { Engine } from '../../../crdts/engine.ts';
 import { hasCode } from '../../../crdts/error.ts';
-import { endOfPrefix, type Path, SYSTEM } from '../../../crdts/path.ts';
+import { endOfPrefix, type Path } from '../../../crdts/path.ts';
 import { registerValue } from '../../../crdts/types/register.ts';
 import type { Value } from '../../../crdts/value.ts';
 import { readHash, writeHash } from '../protocol/spaces.ts';
+import { FEED_RECORDS } from '../replica/parking.ts';
 
 export interface Mark {
   /** The digest of the space's directory row, if that state was delivered completely. Otherwise 0. */
@@ -56,8 +57,8 @@ export interface Head extends Scope {
   readonly error: string | null;
 }
 
-const HEADS: Path = `${SYSTEM}ch`;
-const MARKS: Path = `${SYSTEM}cm`;
+const HEADS: Path = `${FEED_RECORDS}h`;
+const MARKS: Path = `${FEED_RECORDS}m`;
 
 const partOf = (name: string): Path => toByteString(encodeUtf8(name));
 

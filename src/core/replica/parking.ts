@@ -34,6 +34,9 @@ import { PrefixIndex } from '../sync/prefix-index.ts';
 import { isBelow } from '../sync/watermarks.ts';
 import type { Peer } from './peer.ts';
 
+/** The prefix of what change feeds store (src/core/feed/marks.ts). */
+export const FEED_RECORDS: Path = `${SYSTEM}c`;
+
 /** Intervals in the log, at about 100 bytes each. Above it, the links that were parked first are refreshed. */
 const LOG_INTERVALS_MAX = 100_000;
 /** A leaf that lacks more unrelated intervals gets a round before it is parked, because each link stores its own. */
@@ -264,7 +267,7 @@ export class Parking implements ParkingHooks {
 
   /** Whether this change to a system record is frequent and concerns no link. Any other makes the member check them all. */
   isRoutine(path: Path, before: Row, after: Row): boolean {
-    return isAuthorNote(path) || this.#isOfLeaf(path, before, after);
+    return isAuthorNote(path) || path.startsWith(FEED_RECORDS) || this.#isOfLeaf(path, before, after);
   }
 
   /** Whether this changes the node record of a leaf that was not removed. It then concerns no other node. */
