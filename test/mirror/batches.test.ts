@@ -133,6 +133,12 @@ describe.skipIf(!hasPostgres)('the batches of a feed', () => {
     expect(await sql('SELECT * FROM hearsay.mirror_problems')).toEqual([]);
   });
 
+  test('with once, a mirror that stops before it has caught up fails', async () => {
+    const { to } = await newDatabase();
+    const stopped = mirror(scripted([{ changes: [RESET] }]), { to, once: true, logger: QUIET });
+    await expect(stopped).rejects.toMatchObject({ code: 'Cancelled' });
+  });
+
   test('a process that was paused while another one wrote cannot write, and continues from the new position', async () => {
     const { to, sql } = await newDatabase();
     const takeOver = (): Promise<void> => deliver(to, { changes: [set('a', 't/1', 2)], position: 'new' });

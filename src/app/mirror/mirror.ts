@@ -5,7 +5,7 @@
  * It asks once a second, each time with the current position. One batch is planned while the one before is written, so at
  * most two are in memory.
  */
-import { hasCode } from '../../../crdts/error.ts';
+import { hasCode, HearsayError } from '../../../crdts/error.ts';
 import { backoffMs } from '../../core/cluster/backoff.ts';
 import { abortWith, pause, unlessAborted } from '../../platform/system/abort.ts';
 import type { FeedBatch } from '../../runtime/feed/contract.ts';
@@ -33,10 +33,14 @@ const CONSOLE: Logger = { ...silent, warn: (fields, message) => console.warn(`he
  *     await mirror(store, { to: 'postgres://reports@db/app', collections: [tasks], signal });
  */
 export async function mirror(source: MirrorSource, options: MirrorOptions): Promise<void> {
-  return new Mirror(source, options).run();
+  const running = new Mirror(source, options);
+  await running.run();
+  if (options.once === true && !running.hasCaughtUp)
+    throw new HearsayError('Cancelled', 'The mirror was stopped before it had caught up. Run it again to continue.');
 }
 
 class Mirror {
+  hasCaughtUp = false;
   readonly #source: MirrorSource;
   readonly #options: MirrorOptions;
   readonly #settings: Settings;
@@ -161,6 +165,7 @@ class Mirror {
       this.#log.warn(fields, 'a value does not fit; see the table mirror_problems');
     }
     this.#log.debug({ changes: batch.changes.length }, 'wrote a batch');
+    this.hasCaughtUp ||= batch.isCaughtUp;
     if (batch.isCaughtUp) this.#say('info', 'the mirror has caught up');
   }
 

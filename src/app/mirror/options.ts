@@ -28,7 +28,7 @@ export interface MirrorOptions {
   readonly name?: string | undefined;
   /** Copies all data again. Default: only if the collections or the tables have changed. */
   readonly reload?: boolean | undefined;
-  /** Resolves when the mirror has caught up, and rejects at the first outage. Default: false. */
+  /** Resolves when the mirror has caught up, and rejects at an outage or if it is stopped before. Default: false. */
   readonly once?: boolean | undefined;
   /** Stops the mirror. */
   readonly signal?: AbortSignal | undefined;
