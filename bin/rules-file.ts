@@ -17,10 +17,10 @@ const HINT =
   "The file's default export must be a rule or an array of rules, as in: export default [schemaRule(todos), rowRules(todos, { … })]";
 const AUTHORIZE_HINT =
   "The file must export the function by name, as in: export async function authorize({ user, claims, space }) { return 'write'; }";
-const BACKEND_PARTS = ['validate', 'authorize', 'identify', 'functions', 'onOpen'];
-const BACKEND_HINT = `The file's default export must be an object with some of: ${BACKEND_PARTS.join(', ')}.`;
 const COLLECTIONS_HINT =
   "The file must export definitions, as in: export const tasks = defineCollection('tasks', { … })";
+const BACKEND_HINT =
+  "The file's default export must be an object, as in: export default { validate, authorize, functions }";
 const TOOL_HINT =
   'If it uses TypeScript, run "npm install tsx" in the project that has this file. hearsay then loads it with tsx.';
 
@@ -66,14 +66,11 @@ export async function authorizeIn(file: string, hasProvider: boolean): Promise<R
   throw usageFailure(`${oneLine(file)} exports no function named authorize.`, AUTHORIZE_HINT);
 }
 
+/** `open` checks the parts, and refuses one that is misspelt. */
 export async function backendIn(file: string): Promise<Backend> {
   const backend = defaultOf(await load(file, 'the backend', BACKEND_HINT));
-  const names = typeof backend === 'object' && backend !== null ? Object.keys(backend) : [];
-  const { onOpen = () => {} } = Object(backend) as Backend;
-  // A misspelt `validate` would start a member without its rules.
-  if (names.length > 0 && names.every((name) => BACKEND_PARTS.includes(name)) && typeof onOpen === 'function')
-    return backend as Backend;
-  throw usageFailure(`${oneLine(file)} exports no valid backend.`, BACKEND_HINT);
+  if (typeof backend === 'object' && backend !== null && Object.keys(backend).length > 0) return backend;
+  throw usageFailure(`${oneLine(file)} exports no backend.`, BACKEND_HINT);
 }
 
 /** Returns the exported definitions of collections, also those in an exported array or in the default export. */

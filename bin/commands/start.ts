@@ -104,7 +104,10 @@ export async function start(flags: StartOptions, version: string): Promise<void>
     note('Until it is restarted, this node serves reads but rejects writes and does not sync.');
   });
   warnOfOtherClusters(store, logger);
-  onOpen?.(store);
+  // The member keeps serving its share of the data if a job of the app fails.
+  void (async () => onOpen?.(store))().catch((error: unknown) =>
+    logger.error({ error }, "the backend's onOpen failed"),
+  );
   await store.flush();
   endFounding(options.dir, credentials);
   await (options.json

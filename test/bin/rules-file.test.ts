@@ -97,16 +97,20 @@ test("a backend in TypeScript loads with the app's Vite, and a wrong one is refu
   const args = ['--dir', join(app, 'data'), '--backend', join(app, 'backend.ts')];
   writeFileSync(join(app, 'backend.ts'), 'export default { rules: [] };');
   const { code, err } = await run(['start', '--port', '0', ...args], { env });
-  expect([code, err]).toEqual([2, expect.stringContaining('exports no valid backend')]);
+  expect([code === 0, err]).toEqual([false, expect.stringMatching(/rules.*InvalidOption/s)]);
 
   // Node 20 lacks `await using`.
   const source = `import validate from './rules';
     let name: string;
     async function where() { await using _ = null; return name; }
-    export default { validate, functions: { where }, onOpen: (store) => (name = store.status().name) };`;
+    export default { validate, functions: { where }, async onOpen(store) {
+      name = store.status().name;
+      throw new Error('The job broke.');
+    } };`;
   writeFileSync(join(app, 'backend.ts'), source);
   const node = await startNode([...args, '--name', 'one'], { env });
   later(() => node.stop());
+  await node.errorLine('The job broke.');
   const client = new Client(node.url, { token: issueToken(key, { user: 'ann', write: ['todos/'] }) });
   expect([await client.call('where'), await client.map('todos/1').set('id', '1').catch(codeOf)]).toEqual([
     'one',

@@ -54,6 +54,24 @@ test('the caller gets the message of a refusal, and not that of a bug', async ()
     expect(await ann.call(name).catch(codeOf)).toBe('NotFound');
 });
 
+test('a call that has failed midway is not repeated, whatever its error, and reveals no facts', async () => {
+  const codes = ['NotReady', 'Leaving', 'SpaceUnavailable', 'Closing', 'Overloaded', 'TokenExpired', 'NotFound'];
+  const calls: unknown[] = [];
+  const functions: ServerFunctions = {
+    fail({ input }) {
+      calls.push(input);
+      throw new HearsayError(input as string, 'No.', { hasRun: false, path: 'secret' });
+    },
+  };
+  const urls = (await Promise.all([memberWith(functions), memberWith(functions)])).map(({ store }) => store.address!);
+  const client = new Client(urls, { token: () => issueToken(key, { user: 'ann' }) });
+  for (const code of codes) {
+    const error = (await client.call('fail', code).catch((cause: unknown) => cause)) as HearsayError;
+    expect([error.code, error.facts['path']]).toEqual([code === 'NotFound' ? code : 'Internal', undefined]);
+  }
+  expect(calls).toEqual(codes);
+});
+
 test('a function learns that its caller has gone', async () => {
   const caller = new AbortController();
   let ended!: Promise<unknown>;

@@ -61,6 +61,7 @@ describe('TypeScript in the documents', () => {
     ['docs/guides/APPS.md', '[ 0, 2 ]'],
     ['docs/guides/APPS.md', null],
     ['docs/guides/APPS.md', null],
+    ['docs/guides/BACKEND.md', 'Hello, ann'],
     ['docs/guides/CLIENT.md', "greeting register { at: 1970-01-01T00:00:00.000Z, text: 'hello' }"],
     ['docs/guides/CONCEPTS.md', '5'],
     ['docs/guides/DOCUMENTS.md', null],

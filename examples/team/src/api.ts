@@ -11,7 +11,11 @@ export async function call<Name extends keyof Functions>(name: Name, input: Reco
   try {
     return await client.call<Awaited<ReturnType<Functions[Name]>>>(name, input);
   } catch (error) {
-    const isDown = !navigator.onLine || (error instanceof ClientError && error.code === 'Unreachable');
-    throw isDown ? new Error('This needs a connection to the server. Try again when you are online.') : error;
+    // Only a function's own refusals are written for the user.
+    if (error instanceof ClientError && ['NotPermitted', 'InvalidRequest'].includes(error.code)) throw error;
+    console.warn(error);
+    throw new Error(
+      navigator.onLine ? 'The server could not do this. Try again in a moment.' : 'This needs a connection.',
+    );
   }
 }

@@ -6,6 +6,6 @@ import type { Store } from './store.ts';
 export interface Backend extends Pick<OpenOptions, 'validate' | 'authorize' | 'functions'> {
   /** Maps the claims of a sign-in provider to a user. It is unused on a member without a provider. */
   readonly identify?: Identify | undefined;
-  /** Called with the member's store once it is open, which may be before it is ready. Start jobs here. */
-  readonly onOpen?: ((store: Store) => void) | undefined;
+  /** Called with the member's store once it is open, which may be before it is ready. Start jobs here. A failure is logged. */
+  readonly onOpen?: ((store: Store) => unknown) | undefined;
 }

@@ -45,7 +45,7 @@ export interface DevNodeOptions extends Omit<OpenOptions, 'listen' | 'authorize'
   /** A module as for `hearsay start --backend`. Its parts replace the options of the same names. */
   readonly backend?: string | undefined;
   /** Called with the node's store each time it has started, for a backend that runs in Vite's server. */
-  readonly onOpen?: ((store: Store) => void) | undefined;
+  readonly onOpen?: ((store: Store) => unknown) | undefined;
 }
 
 /** Not the default of `hearsay start`, which creates a cluster key there when it serves the build. */

@@ -11,8 +11,6 @@ type Server = vite.ViteDevServer | vite.PreviewServer;
 type Exports = { readonly default?: unknown; readonly authorize?: unknown; readonly identify?: unknown };
 type RightsFunctions = { readonly authorize?: Authorize | undefined; readonly identify?: Identify | undefined };
 
-const BACKEND_PARTS = ['validate', 'authorize', 'identify', 'functions', 'onOpen'];
-
 /** By default Vite keeps syntax that this Node may lack, such as `await using`. */
 const oxc = { target: `node${process.versions.node}` };
 
@@ -43,10 +41,8 @@ export async function loadAuthorize(server: Server, file: string, hasProvider: b
 /** Throws like `loadRules`. */
 export async function loadBackend(server: Server, file: string): Promise<Backend> {
   const { default: backend } = await load(server, file, 'The option backend needs Vite 6.1.');
-  const names = typeof backend === 'object' && backend !== null ? Object.keys(backend) : [];
-  if (names.length > 0 && names.every((name) => BACKEND_PARTS.includes(name))) return backend as Backend;
-  const text = `The default export of ${file} must be an object with some of: ${BACKEND_PARTS.join(', ')}.`;
-  throw new HearsayError('InvalidOption', text);
+  if (typeof backend === 'object' && backend !== null && Object.keys(backend).length > 0) return backend;
+  throw new HearsayError('InvalidOption', `The default export of ${file} must be an object such as { functions }.`);
 }
 
 async function load(server: Server, file: string, ifTooOld: string): Promise<Exports> {

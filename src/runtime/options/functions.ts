@@ -15,8 +15,8 @@ export interface FunctionCall {
 
 /**
  * The caller gets the result, which is any storable value or nothing, or a promise of that.
- * To refuse, throw a `HearsayError` with a code such as `NotPermitted`, `InvalidRequest` or
- * `NotFound`: the caller gets its message. Errors with other codes are logged, and the caller gets `Internal`.
+ * To refuse, throw a `HearsayError` with the code `NotPermitted`, `InvalidRequest` or `NotFound`: the caller gets its
+ * message. Any other error is logged, and the caller gets `Internal`.
  */
 export type ServerFunction = (call: FunctionCall) => unknown;
 

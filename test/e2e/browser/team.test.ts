@@ -47,6 +47,9 @@ test.skipIf(command === undefined)('two users work in a team, until one is demot
   const types = promisify(execFile)(process.execPath, [tsc], { cwd: app }).catch((error: { stdout: string }) => error);
   const [{ origin }, started] = await Promise.all([startDev(app), profile.start()]);
   expect((await types).stdout).toBe('');
+  // Vite passes a call on as a remote one, which needs a token.
+  const post = { method: 'POST', headers: { 'content-type': 'application/json' }, body: '{"name":"createTeam"}' };
+  expect((await fetch(`${origin}/v1/call`, post)).status).toBe(401);
   const errors: string[] = [];
   const visit = async (url: string, width: number): Promise<Page> => {
     const context = await started.browser()!.newContext({ viewport: { width, height: 760 } });

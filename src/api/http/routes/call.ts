@@ -5,6 +5,12 @@ import { fromJson, toJson } from '../json.ts';
 import { type Answer, type Call, json, type Route } from '../route.ts';
 import { object, TEXT } from '../schema.ts';
 
+/**
+ * The errors of a function that reach its caller, without their facts. Many other codes, such as `NotReady`, tell a
+ * client that the request has not run and may be repeated, but the function may already have written.
+ */
+const REFUSALS: readonly string[] = ['InvalidRequest', 'NotFound', 'NotPermitted'];
+
 export const CALL_ROUTE: Route = {
   method: 'POST',
   path: '/v1/call',
@@ -28,11 +34,14 @@ async function run({ body, caller: { token }, context: { functions = {} }, signa
     throw new HearsayError('NotFound', text);
   }
   const input = body['input'] === undefined ? undefined : fromJson(body['input']);
-  const result = await called({ user: token.user, claims: token.claims ?? {}, input, signal: signal() });
+  const call = { user: token.user, claims: token.claims ?? {}, input, signal: signal() };
   try {
+    const result = await called(call);
     return { json: result === undefined ? {} : { result: toJson(result as Value) } };
   } catch (cause) {
-    // `InvalidValue` would tell the caller that the request was wrong and has not run.
-    throw new TypeError(`The function ${name} has returned a value that is not storable.`, { cause });
+    if (cause instanceof HearsayError && REFUSALS.includes(cause.code))
+      throw new HearsayError(cause.code, cause.message);
+    call.signal.throwIfAborted();
+    throw new Error(`The function ${name} failed: ${String(cause)}`, { cause });
   }
 }
