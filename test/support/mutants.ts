@@ -950,7 +950,7 @@ export const MUTANTS: readonly Mutant[] = [
     without: 'all that the peer lacks of a document goes together',
     failure: 'ReadsLess',
     profile: 'documents',
-    patches: [patch('src/core/sync/outbox.ts', 'portionsOf(this.#withDocuments(records))', 'portionsOf(records)')],
+    patches: [patch('src/core/sync/outbox.ts', 'all = this.#withDocuments(records)', 'all = records')],
   },
   {
     rule: 'document-whole',
