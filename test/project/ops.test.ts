@@ -39,7 +39,7 @@ describe('the systemd unit', () => {
   const unit = read('ops/hearsay.service');
 
   test.skipIf(!hasTool('systemd-analyze'))('is valid and sandboxed (skipped without systemd-analyze)', () => {
-    expect(judge('systemd-analyze', ['verify', 'ops/hearsay.service'])).toBe('');
+    expect(judge('systemd-analyze', ['verify', 'ops/hearsay.service', 'ops/app/hearsay-mirror.service'])).toBe('');
     const security = ['security', '--offline=true', '--threshold=20', 'ops/hearsay.service'];
     expect(judge('systemd-analyze', security)).toBe('');
   });

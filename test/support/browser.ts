@@ -95,8 +95,8 @@ export class BrowserProcess {
 export class Profile extends BrowserProcess {
   #context: BrowserContext | undefined;
 
-  async start(): Promise<BrowserContext> {
-    const url = await this.launch(chromiumFlags(this.folder), DEVTOOLS);
+  async start(flags: readonly string[] = []): Promise<BrowserContext> {
+    const url = await this.launch([...flags, ...chromiumFlags(this.folder)], DEVTOOLS);
     const browser = await chromium.connectOverCDP(url);
     this.#context = browser.contexts()[0] as BrowserContext;
     return this.#context;

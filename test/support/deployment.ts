@@ -7,8 +7,9 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { build } from 'esbuild';
 import { expect } from 'vitest';
+import { Client } from '../../src/api/client/index.ts';
 import { generateKey } from '../../src/platform/auth/key.ts';
-import { LAN_ADDRESS, pause, run, type StartedNode, startNode } from './cli-process.ts';
+import { LAN_ADDRESS, pause, run, type RunningOptions, type StartedNode, startNode } from './cli-process.ts';
 import { hasChromium } from './console.ts';
 import { eventually } from './eventually.ts';
 import { freePort } from './ports.ts';
@@ -67,7 +68,7 @@ export class DeployedMember {
   /** What all its processes have logged. */
   log = '';
   #args: readonly string[] = [];
-  #env: Readonly<Record<string, string>> = {};
+  #options: RunningOptions = {};
   #process: StartedNode | undefined;
 
   constructor(host: string) {
@@ -80,12 +81,12 @@ export class DeployedMember {
   }
 
   /** Resolves when it listens. A restart needs no arguments. */
-  async start(args = this.#args, env = this.#env): Promise<void> {
-    [this.#args, this.#env] = [args, env];
+  async start(args = this.#args, options = this.#options): Promise<void> {
+    [this.#args, this.#options] = [args, options];
     const { hostname, port } = new URL(this.url);
     // The later of two equal options counts.
     const own = ['--dir', this.dir, '--host', hostname, '--port', port, '--console-port', '0'];
-    this.#process = await startNode([...args, ...own], { env });
+    this.#process = await startNode([...args, ...own], options);
     this.#process.child.stderr?.on('data', (text: string) => (this.log += text));
   }
 
@@ -99,6 +100,15 @@ export class DeployedMember {
     const { code, out, err } = await run(args, { env: { HEARSAY_URL: this.url } });
     if (code !== 0) throw new Error(`hearsay ${args.join(' ')} failed: ${err}`);
     return out;
+  }
+
+  /** Resolves when another voter may be restarted. */
+  votersNamed(): Promise<void> {
+    return eventually(async () => {
+      await pause();
+      const { voters } = await new Client(this.url).agreement.status();
+      expect(voters.map(({ state }) => state)).toEqual(['named', 'named', 'named']);
+    });
   }
 
   /** Resolves when it is ready, and in sync with `peerCount` other members. */
@@ -119,7 +129,9 @@ export interface App {
   readonly web: string;
   /** In place of /srv/app/dist/server/backend.js. Without it, the members run no server code. */
   readonly backend?: string;
-  /** Values for the variables of hearsay.env. Those that are not given are left out. */
+  /** The app's own copy of the command. Default: dist/bin. */
+  readonly program?: string;
+  /** In place of the variables in hearsay.env, apart from the options and the key. */
   readonly env?: Readonly<Record<string, string>>;
 }
 
@@ -142,9 +154,8 @@ export async function deploy(name: ProxyName, shape: Shape): Promise<Deployment>
   const proxy = await startRecipe(name, shape, hosts);
   const key = generateKey().text();
 
-  const start = async ({ web, backend, env }: App): Promise<void> => {
+  const start = async ({ web, backend, program, env }: App): Promise<void> => {
     const file = recipe(shape, 'hearsay.env', hosts);
-    for (const variable of Object.keys(env ?? {})) expect(file).toContain(`\n${variable}=`);
     const options = /^HEARSAY_OPTIONS=(.*)$/m
       .exec(file)![1]!
       .replace('https://app.example', proxy.url)
@@ -152,12 +163,16 @@ export async function deploy(name: ProxyName, shape: Shape): Promise<Deployment>
       .replace(/ --backend \S+/, backend === undefined ? '' : ` --backend ${backend}`);
     await Promise.all(
       members.map((member) =>
-        member.start(options.replace(/(?<=--address )http:\S+/, member.url).split(' '), { HEARSAY_KEY: key, ...env }),
+        member.start(options.replace(/(?<=--address )http:\S+/, member.url).split(' '), {
+          program,
+          env: { HEARSAY_KEY: key, ...env },
+        }),
       ),
     );
     for (const member of members) await member.inSync(members.length - 1);
     await members[0]!.run('spaces', 'enable', '--copies', '3');
     await members[0]!.run('agreement', 'init');
+    await members[0]!.run('placement', '--wait');
   };
   return { url: proxy.url, key, proxy, members, start };
 }

@@ -18,7 +18,7 @@ export const ALL: readonly string[] = readdirSync(new URL('test', root), { recur
 
 /** Slow files, which only `npm run test:full` runs: real processes, browsers, installs and long simulations. The longest come first. */
 export const LONG: readonly string[] = files(`
-  e2e/processes/lan e2e/processes/upgrade project/package e2e/cli/commands e2e/browser/store project/docs
+  e2e/browser/production e2e/processes/lan e2e/processes/upgrade project/package e2e/cli/commands e2e/browser/store project/docs
   contract/contract e2e/browser/deploy
   project/cli-docs project/operations storage/readers e2e/cli/inspect e2e/cli/maintenance e2e/cli/cluster
   e2e/browser/contracts storage/corrupt-pages project/examples e2e/browser/background e2e/cli/serve
