@@ -8,13 +8,14 @@ import { AGREEMENT } from './agreement.ts';
 import { APP } from './app.ts';
 import { DATA } from './data.ts';
 import { gapOf, type Scene } from './feature.ts';
+import { FEED } from './feed.ts';
 import { FILES } from './files.ts';
 import { OPERATIONS } from './operations.ts';
 import { type Cluster, openContractCluster, PLACES, SPACE } from './places.ts';
 import { RULES } from './rules.ts';
 import { supportPage } from './table.ts';
 
-const FEATURES = [...DATA, ...APP, ...FILES, ...RULES, ...AGREEMENT, ...OPERATIONS];
+const FEATURES = [...DATA, ...APP, ...FILES, ...RULES, ...AGREEMENT, ...FEED, ...OPERATIONS];
 
 let cluster: Promise<Cluster> | undefined;
 let sceneCount = 0;
