@@ -963,7 +963,7 @@ describe('without Node', () => {
       globalName: 'hearsay',
       entryPoints: ['src/api/client/index.ts'],
       // They are loaded on first use.
-      external: ['./gateway.ts', './feed-gateway.ts'],
+      external: ['./gateway.ts', './feed-gateway.ts', './end-markers.ts', './move.ts', './upload.ts'],
       metafile: true,
     });
 

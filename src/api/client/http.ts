@@ -12,7 +12,7 @@ import type { Json } from '../http/json.ts';
 import { namesIntoQuery, PLACEHOLDER } from '../http/path-names.ts';
 import { reasonOf } from '../../platform/system/network-reason.ts';
 import type { Chunks, Fetch, FetchInit, FetchResponse } from './fetch.ts';
-import { sendUpload, type Upload } from './upload.ts';
+import type { Upload } from './upload.ts';
 
 export type { Chunks, Fetch, FetchInit, FetchResponse };
 
@@ -227,7 +227,7 @@ export class Endpoint {
         credentials: 'omit',
       };
       response = await (upload
-        ? sendUpload(this.options.fetch, url, init, upload, idleTimeout)
+        ? (await import('./upload.ts')).sendUpload(this.options.fetch, url, init, upload, idleTimeout)
         : this.#fetch(url, init));
     } catch (error) {
       idleTimeout.end();

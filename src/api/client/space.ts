@@ -18,7 +18,6 @@ import type {
 import type { Copies, ExportedItem, ImportResult, ListedKey, Page, Resolution, Written } from '../types/responses.ts';
 import type { AgreedKey, HeldLock, LeaseHandle, LockOptions, Queue } from '../../runtime/coordination/coordination.ts';
 import { lazyHandle, loaded } from './coordinating.ts';
-import { checkedChunks } from './end-markers.ts';
 import { eventsOf, type ServerEvent } from './events.ts';
 import { RemoteFiles } from './files.ts';
 import {
@@ -373,6 +372,7 @@ export class RemoteSpace extends Keys {
 
   /** Calls any route that returns bytes. Iterate the result to the end, or exit the loop with `break`. */
   async bytes(method: string, path: string, options?: SendOptions): Promise<AsyncGenerator<Uint8Array, void>> {
+    const { checkedChunks } = await import('./end-markers.ts');
     return checkedChunks(path, await this.#sender.open(method, path, options));
   }
 

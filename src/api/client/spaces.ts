@@ -4,7 +4,7 @@ import type { SlotReport } from '../../core/spaces/report.ts';
 import type * as operator from '../../runtime/spaces/operator.ts';
 import type { Rights, SpaceUsage } from '../types/responses.ts';
 import { ClientError, type SendOptions, spacePath } from './http.ts';
-import { type MoveOptions, type MoveResult, runMove } from './move.ts';
+import type { MoveOptions, MoveResult } from './move.ts';
 import type { CallOptions } from './requests.ts';
 import type { RemoteSpace } from './space.ts';
 
@@ -115,6 +115,7 @@ export class RemoteSpaces {
    */
   async move({ to, onProgress, timeoutMs, signal, ...body }: MoveOptions): Promise<MoveResult> {
     const [path, options] = [`${spacePath(to)}/move`, { query: { timeoutMs }, waitMs: MOVE_STEP_MS, signal }];
+    const { runMove } = await import('./move.ts');
     return runMove((after) => this.#ask('POST', path, { ...options, body: { ...body, after } }), onProgress);
   }
 
