@@ -115,7 +115,7 @@ describe('the routes', () => {
     expect(await ask('DELETE', '/v1/feeds?name=audit', 200)).toMatchObject({ isDeleted: true });
     expect(await ask('DELETE', '/v1/feeds?name=audit', 200)).toMatchObject({ isDeleted: false });
     const routes = ROUTES.filter((route) => route.path.startsWith('/v1/feed'));
-    expect(asked).toEqual(new Set(routes.map((route) => `${route.method} ${route.path}`)));
+    expect(asked).toEqual(new Set(['GET /v1/status', ...routes.map((route) => `${route.method} ${route.path}`)]));
   });
 
   test('repeat a batch until the consumer names it, and lose none when a wait ends or is replaced', async () => {

@@ -399,7 +399,10 @@ test('no request with a prefix token reads or changes other keys', async () => {
 /** They need what chance does not find: the id of another member, an invitation, a ticket; and nobody is to leave. */
 const NEVER_ANSWERED = new Set([
   // Only a member knows a session's id: test/feed/http.test.ts.
-  'POST /v1/feed-sessions/{session}/next', 'POST /v1/feed-sessions/{session}/ack', 'POST /v1/feed-sessions/{session}/renew', 'DELETE /v1/feed-sessions/{session}',
+  'POST /v1/feed-sessions/{session}/next',
+  'POST /v1/feed-sessions/{session}/ack',
+  'POST /v1/feed-sessions/{session}/renew',
+  'DELETE /v1/feed-sessions/{session}',
 
   'DELETE /v1/members/{node}',
   'POST /v1/leave',

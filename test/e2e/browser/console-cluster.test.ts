@@ -76,19 +76,30 @@ test.skipIf(!hasChromium)('agreement appears once it is on, with names as text',
   expect(await page.evaluate(() => document.documentElement.scrollWidth)).toBeLessThanOrEqual(PHONE.viewport.width);
 });
 
-test.skipIf(!hasChromium)('change feeds show their consumer and lag, with names as text', { timeout: 60_000 }, async () => {
-  const store = await openNode({ name: 'ann' });
-  const page = await browser.open(store, PHONE);
-  await page.getByText('All writes are on this node only').waitFor();
-  const section = page.getByRole('region', { name: 'Change feeds' });
-  expect(await section.count()).toBe(0);
-  await using feed = store.feed(MARKUP, { prefix: 'tasks/' });
-  await (await feed.next()).value?.ack();
-  await section.getByText('running').waitFor();
-  const cells = await section.locator('tbody tr > *').allTextContents();
-  expect(cells).toEqual([MARKUP, 'running', expect.stringMatching(/s$/), expect.any(String), 'ann', 'tasks/* in the default space']);
-  await feed.close();
-  await section.getByText('no consumer').waitFor();
-  expect(await page.locator('img[src=x], b').count()).toBe(0);
-  expect(await page.evaluate(() => document.documentElement.scrollWidth)).toBeLessThanOrEqual(PHONE.viewport.width);
-});
+test.skipIf(!hasChromium)(
+  'change feeds show their consumer and lag, with names as text',
+  { timeout: 60_000 },
+  async () => {
+    const store = await openNode({ name: 'ann' });
+    const page = await browser.open(store, PHONE);
+    await page.getByText('All writes are on this node only').waitFor();
+    const section = page.getByRole('region', { name: 'Change feeds' });
+    expect(await section.count()).toBe(0);
+    await using feed = store.feed(MARKUP, { prefix: 'tasks/' });
+    await (await feed.next()).value?.ack();
+    await section.getByText('running').waitFor();
+    const cells = await section.locator('tbody tr > *').allTextContents();
+    expect(cells).toEqual([
+      MARKUP,
+      'running',
+      expect.stringMatching(/s$/),
+      expect.any(String),
+      'ann',
+      'tasks/* in the default space',
+    ]);
+    await feed.close();
+    await section.getByText('no consumer').waitFor();
+    expect(await page.locator('img[src=x], b').count()).toBe(0);
+    expect(await page.evaluate(() => document.documentElement.scrollWidth)).toBeLessThanOrEqual(PHONE.viewport.width);
+  },
+);

@@ -14,7 +14,7 @@ export interface Observed {
   readonly store: {
     readonly isReady: boolean;
     readonly hasFailed: boolean;
-    /** The number of open change feeds. */
+    /** The number of open watches. */
     readonly watches: number;
     readonly pendingBytes: number;
     readonly pendingBytesMax: number;

@@ -106,7 +106,7 @@ export const WRITES: readonly Metric[] = [
     { labels: ['kind', 'copies', 'end'] },
   ),
   gauge('quorum_waiting', 'Requests that are waiting for other members.', ({ measures }) => measures.requests),
-  gauge('watches', 'Open change feeds.', (o) => o.store.watches),
+  gauge('watches', 'Open watches.', (o) => o.store.watches),
 ];
 
 export const STORAGE: readonly Metric[] = [
