@@ -1,18 +1,18 @@
-/** `decodeRow` and `decodeFields` give the row that a store's collection shows. */
+/** `decodeRow` and a feed give the row that a store's collection shows. */
 import { expect, expectTypeOf, test, vi } from 'vitest';
 import { z } from 'zod';
+import { Client } from '../../src/api/client/index.ts';
 import {
   collection,
   counter,
-  decodeFields,
   decodeRow,
   defineCollection,
   type RowOf,
   set,
   storedAs,
 } from '../../src/app/collections/index.ts';
-import type { Store } from '../../src/index.ts';
-import type { FeedCollection } from '../../src/runtime/feed/contract.ts';
+import type { KeySet, Store } from '../../src/index.ts';
+import { drain } from '../support/feeds.ts';
 import { afterEachTidy, openStore } from '../support/stores.ts';
 
 afterEachTidy();
@@ -31,17 +31,17 @@ const tasks = defineCollection(
   { isOrdered: true },
 );
 
-function decodedBothWays(store: Store, key: string): unknown[] {
-  const map = store.map(key);
-  const fields = [...map.keys()].flatMap((field) =>
-    Array.from(map.field(field).things(), ({ type, value }) => ({ field, type, value: value() })),
-  );
-  return [decodeRow(tasks, key, map.toObject()), decodeFields(tasks, key, fields)];
+const openNode = (): Promise<Store> => openStore({ storage: 'memory', listen: { port: 0 } });
+
+async function mapsIn(store: Store): Promise<Map<string, KeySet>> {
+  await store.flush();
+  await using feed = store.feed('maps', { defaultSpace: true });
+  return new Map((await drain(feed)).flatMap((change) => (change.type === 'set' ? [[change.key, change]] : [])));
 }
 
 test('each kind of stored map decodes as in a collection', async () => {
   vi.spyOn(console, 'warn').mockImplementation(() => {});
-  const store = await openStore();
+  const store = await openNode();
   const rows = collection(store, tasks);
   const map = (id: string): ReturnType<Store['map']> => store.map(`tasks/${id}`);
   const statuses = {
@@ -63,37 +63,50 @@ test('each kind of stored map decodes as in a collection', async () => {
   map('noId').set('name', 'tea');
   map('leftovers').set('name', 'tea');
   map('leftovers').field('~edited').flag().enable();
+  const maps = await mapsIn(store);
   for (const [id, status] of Object.entries(statuses)) {
     const problem = rows.problems.get().find((each) => each.id === id);
     const shown = status === 'absent' ? {} : { row: rows.get(id), position: map(id).get('~order') ?? '', ...problem };
-    for (const decoded of decodedBothWays(store, `tasks/${id}`)) expect(decoded).toEqual({ status, id, ...shown });
+    const change = maps.get(`tasks/${id}`);
+    expect(decodeRow(tasks, `tasks/${id}`, change?.value, change?.fieldTypes)).toEqual({ status, id, ...shown });
   }
   expect(rows.get('twoTypes')).toMatchObject({ price: 500, tags: ['a', 'b'] });
 });
 
 test('a key of another or a nested collection is foreign', () => {
   for (const key of ['tasks', 'tasks/', 'tasks2/a', 'tasks/a/comments/b', 'x/tasks/a'])
-    expect(decodeRow(tasks, key, { id: 'a', name: 'tea' })).toEqual({ status: 'foreign' });
-  expect(decodeRow(tasks.under('x/'), 'x/tasks/a', { id: 'a', name: 'tea' }).status).toBe('valid');
-  expect(decodeRow(tasks, 'tasks/a', undefined)).toEqual({ status: 'absent', id: 'a' });
+    expect(decodeRow(tasks, key, { id: 'a', name: 'tea' }, {})).toEqual({ status: 'foreign' });
+  expect(decodeRow(tasks.under('x/'), 'x/tasks/a', { id: 'a', name: 'tea' }, {}).status).toBe('valid');
+  expect(decodeRow(tasks, 'tasks/a', undefined, undefined)).toEqual({ status: 'absent', id: 'a' });
 });
 
-test('only typed fields tell a register from the counter that replaced it', async () => {
-  const store = await openStore();
-  collection(store, tasks).insert({ id: 'a', title: 'tea' });
-  store.map('tasks/a').set('votes', 7);
-  expect(collection(store, tasks).get('a')?.votes).toBe(0);
-  expect(decodedBothWays(store, 'tasks/a')).toMatchObject([{ row: { votes: 7 } }, { row: { votes: 0 } }]);
+test('a feed shows the row of a collection after fields have changed their types, also over HTTP', async () => {
+  const store = await openNode();
+  const rows = collection(store, tasks);
+  await rows.insert({ id: 'a', title: 'tea' });
+  const map = store.map('tasks/a');
+  await store.batch(() => [map.set('votes', 7), map.set('tags', ['old']), map.delete('price'), map.field('price').counter().add(9)]);
+  await rows.insert({ id: 'b', title: 'registers only' });
+  await rows.insert({ id: 'c', title: 'a removed element', tags: ['x'] });
+  await store.map('tasks/c').field('tags').set().clear();
+  expect(rows.get('a')).toEqual({ id: 'a', title: 'tea', price: 500, votes: 0, tags: [] });
+  for (const [i, source] of [store, new Client(`http://127.0.0.1:${store.port}`)].entries()) {
+    await using feed = source.feed(`rows${i}`, { defaultSpace: true, collection: tasks });
+    const delivered = (await drain(feed)).flatMap((change) => (change.type === 'set' ? [change.row] : []));
+    expectTypeOf(delivered).toEqualTypeOf<RowOf<typeof tasks>[]>();
+    expect(delivered).toEqual(rows.query().get());
+  }
+  const types = Array.from((await mapsIn(store)).values(), ({ fieldTypes }) => fieldTypes);
+  expect(types).toEqual([{ price: ['counter'] }, undefined, undefined]);
 });
 
 test('a feed gets the row that a collection shows, or the reason why it shows none', () => {
-  const rowOf = <Row>(each: FeedCollection<Row>): Row | undefined => each.fromFeed('tasks/a', undefined)?.row;
-  expectTypeOf(rowOf(tasks)).toEqualTypeOf<RowOf<typeof tasks> | undefined>();
-  expect(tasks.fromFeed('other/a', {})).toBeNull();
-  expect(tasks.fromFeed('tasks/a', { name: 'tea', '~edited': true })).toEqual({ id: 'a' });
-  expect(tasks.fromFeed('tasks/a', { id: 'a', name: 'tea', price: 'free' })).toEqual({
+  expect(tasks.fromFeed('other/a', undefined)).toBeNull();
+  const leftovers = { value: { name: 'tea', '~edited': true }, fieldTypes: { '~edited': ['flag'] } } as const;
+  expect(tasks.fromFeed('tasks/a', leftovers)).toEqual({ id: 'a' });
+  expect(tasks.fromFeed('tasks/a', { value: { id: 'a', name: 'tea', price: 'free' } })).toEqual({
     id: 'a',
     row: { id: 'a', title: 'tea', price: 500, votes: 0, tags: [] },
   });
-  expect(tasks.fromFeed('tasks/a', { id: 'a' })).toEqual({ id: 'a', reason: expect.stringMatching(/^title: /) });
+  expect(tasks.fromFeed('tasks/a', { value: { id: 'a' } })).toEqual({ id: 'a', reason: expect.stringMatching(/^title: /) });
 });

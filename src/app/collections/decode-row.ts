@@ -1,20 +1,14 @@
-/** Decodes a row from the value of its map, for code that has no replica, such as a client or a consumer of a feed. */
+/** Decodes a row from the value of its map, for code that has no replica, such as the consumer of a feed. */
 import { HearsayError } from '../../../crdts/error.ts';
-import { type Path, TYPE_BYTES, type TypeName } from '../../../crdts/path.ts';
+import type { Path, TypeName } from '../../../crdts/path.ts';
 import { EDITED, ID, isId, ORDER, suffixOf } from '../../../crdts/row-layout.ts';
 import type { Value } from '../../../crdts/value.ts';
+import type { KeySet } from '../../core/feed/change.ts';
 import { share } from '../live/sharing.ts';
 import type { Schema } from './column.ts';
 import { isPlain, own } from './equality.ts';
 import type { Fields, Row } from './fields.ts';
-import { type FieldValues, type Problem, RowReader } from './rows.ts';
-
-/** The data of one type in a field of a map. A set is an array. */
-export interface TypedField {
-  readonly field: string;
-  readonly type: TypeName;
-  readonly value: Value;
-}
+import { fieldValues, type Problem, RowReader } from './rows.ts';
 
 /** `position` sorts the rows of a manual order, by code unit. It is '' for a row that has none. */
 export type DecodedRow<F extends Fields = Fields> =
@@ -27,58 +21,40 @@ export type DecodedRow<F extends Fields = Fields> =
   | ({ readonly status: 'invalid'; readonly row: Row<F> | undefined; readonly position: string } & Problem);
 
 /**
- * Decodes `value`, which is what `map.toObject()` returns for `key`, or undefined if there is no map. It changes
- * nothing. Throws `InvalidOption`.
- *
- * A plain value does not say which type a field has, so this assumes the schema's type if the value fits it. After a
- * register has become a counter, it shows the register's number where a collection shows 0. `decodeFields` is exact.
+ * Decodes a map as a store's collection does. `value` and `fieldTypes` are those of a feed's `KeySet`: a field that
+ * `fieldTypes` does not name is a register. `value` is undefined if there is no map. Throws `InvalidOption`.
  */
-export function decodeRow<F extends Fields>(definition: Schema<F>, key: string, value: unknown): DecodedRow<F> {
-  return decode(definition, key, ({ slots }) => {
-    // A map that holds only a list has an array as its value.
-    const all = (
-      isPlain(value) ? value : Object.fromEntries(Array.isArray(value) ? value.entries() : [])
-    ) as Problem['stored'];
-    if (Object.keys(all).length === 0) return undefined;
-    const values = new Map(slots.map((slot) => [slot.suffix, guess(all, slot)]));
-    return fieldValues(values, () => all);
-  });
-}
-
-/** Like `decodeRow`, for all fields of the map with their types, in the order in which a store lists them. */
-export function decodeFields<F extends Fields>(
+export function decodeRow<F extends Fields>(
   definition: Schema<F>,
   key: string,
-  fields: readonly TypedField[],
+  value: unknown,
+  fieldTypes: KeySet['fieldTypes'],
 ): DecodedRow<F> {
-  return decode(definition, key, () => (fields.length === 0 ? undefined : typedValues(fields)));
+  const { reader, slots } = decoderOf(definition);
+  const id = key.slice(definition.name.length + 1);
+  if (!key.startsWith(`${definition.name}/`) || !isId(id)) return { status: 'foreign' };
+  // A map that holds only a list has an array as its value.
+  const all = (isPlain(value) ? value : Object.fromEntries(Array.isArray(value) ? value.entries() : [])) as Problem['stored'];
+  if (Object.keys(all).length === 0) return { status: 'absent', id };
+  const values = new Map<Path, Value | undefined>();
+  for (const { name, type, suffix } of slots) {
+    const index = ((own(fieldTypes, name) ?? ONLY_REGISTER) as readonly TypeName[]).indexOf(type);
+    if (index >= 0) values.set(suffix, own(all, index === 0 ? name : `${name} (${type})`) as Value | undefined);
+  }
+  const stored = reader.decode(id, fieldValues(values, () => all));
+  if (stored === 'leftovers') return { status: 'absent', id };
+  const { problem, position } = stored;
+  const row = share(undefined, stored.row) as Row<F>;
+  return problem === undefined ? { status: 'valid', id, row, position } : { status: 'invalid', ...problem, row, position };
 }
 
-export function typedValues(fields: readonly TypedField[]): FieldValues {
-  return fieldValues(new Map(fields.map(({ field, type, value }) => [suffixOf(field, type), value])), () => {
-    const all = new Map<string, Value>();
-    for (const { field, type, value } of fields) all.set(all.has(field) ? `${field} (${type})` : field, value);
-    return Object.fromEntries(all);
-  });
-}
-
-const fieldValues = (values: ReadonlyMap<Path, Value | undefined>, all: FieldValues['all']): FieldValues => ({
-  has: (suffix) => values.get(suffix) !== undefined,
-  register: (suffix) => values.get(suffix),
-  counter: (suffix) => Number(values.get(suffix) ?? 0),
-  elements: (suffix) => (values.get(suffix) ?? []) as readonly Value[],
-  all,
-});
+const ONLY_REGISTER: readonly TypeName[] = ['register'];
 
 /** A field that decoding reads. */
 interface Slot {
   readonly name: string;
   readonly type: TypeName;
   readonly suffix: Path;
-  /** Its name in a plain value if the field also holds a type that sorts earlier. */
-  readonly laterName: string;
-  /** If a plain value has one of these names, `name` holds a type that sorts earlier. */
-  readonly earlierNames: readonly string[];
 }
 
 interface Decoder {
@@ -100,39 +76,4 @@ function decoderOf(definition: Schema): Decoder {
   return decoder;
 }
 
-const slotOf = (name: string, type: TypeName): Slot => ({
-  name,
-  type,
-  suffix: suffixOf(name, type),
-  laterName: `${name} (${type})`,
-  earlierNames: Object.entries(TYPE_BYTES)
-    .filter(([, byte]) => byte < TYPE_BYTES[type])
-    .map(([other]) => `${name} (${other})`),
-});
-
-function guess(all: Problem['stored'], { name, type, laterName, earlierNames }: Slot): Value | undefined {
-  const isLater = Object.hasOwn(all, laterName);
-  if (!isLater && earlierNames.some((other) => Object.hasOwn(all, other))) return undefined;
-  const value = own(all, isLater ? laterName : name) as Value | undefined;
-  if (type === 'counter') return Number.isSafeInteger(value) || typeof value === 'bigint' ? value : undefined;
-  if (type === 'set') return Array.isArray(value) ? value : undefined;
-  return type === 'register' || value === true ? value : undefined;
-}
-
-function decode<F extends Fields>(
-  definition: Schema<F>,
-  key: string,
-  fieldsOf: (decoder: Decoder) => FieldValues | undefined,
-): DecodedRow<F> {
-  const decoder = decoderOf(definition);
-  const id = key.slice(definition.name.length + 1);
-  if (!key.startsWith(`${definition.name}/`) || !isId(id)) return { status: 'foreign' };
-  const fields = fieldsOf(decoder);
-  const stored = fields && decoder.reader.decode(id, fields);
-  if (typeof stored !== 'object') return { status: 'absent', id };
-  const { problem, position } = stored;
-  const row = share(undefined, stored.row) as Row<F>;
-  return problem === undefined
-    ? { status: 'valid', id, row, position }
-    : { status: 'invalid', ...problem, row, position };
-}
+const slotOf = (name: string, type: TypeName): Slot => ({ name, type, suffix: suffixOf(name, type) });

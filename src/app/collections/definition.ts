@@ -11,7 +11,7 @@
  */
 import { HearsayError } from '../../../crdts/error.ts';
 import { ID } from '../../../crdts/row-layout.ts';
-import type { Value } from '../../../crdts/value.ts';
+import type { KeySet } from '../../core/feed/change.ts';
 import { WeakCache } from '../live/weak-cache.ts';
 import type { Column } from './column.ts';
 import { decodeRow } from './decode-row.ts';
@@ -64,8 +64,8 @@ export class Definition<F extends Fields = Fields> {
   }
 
   /** Internal: decodes a key for a feed. It returns the row that a collection shows, or the reason why it shows none. */
-  fromFeed(key: string, map: Value | undefined): { id: string; row?: Row<F>; reason?: string } | null {
-    const decoded = decodeRow(this, key, map);
+  fromFeed(key: string, map: Pick<KeySet, 'value' | 'fieldTypes'> | undefined): { id: string; row?: Row<F>; reason?: string } | null {
+    const decoded = decodeRow(this, key, map?.value, map?.fieldTypes);
     if (decoded.status === 'foreign') return null;
     const { id } = decoded;
     if (decoded.status === 'absent') return { id };

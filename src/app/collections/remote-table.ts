@@ -3,16 +3,15 @@ import { elementPath, keyPrefix, type Path, typed } from '../../../crdts/path.ts
 import { ID, isId, ORDER, suffixOf } from '../../../crdts/row-layout.ts';
 import type { Value } from '../../../crdts/value.ts';
 import type { ReadOptions } from '../../api/client/places.ts';
-import type { ListedRow, RemoteRows, RowField, RowPageOptions } from '../../api/client/rows.ts';
+import type { ListedRow, RemoteRows, RowPageOptions } from '../../api/client/rows.ts';
 import { share } from '../live/sharing.ts';
-import { typedValues } from './decode-row.ts';
 import type { Definition } from './definition.ts';
 import type { Target } from './edits.ts';
 import type { Placed } from './order.ts';
 import { compareRaw, type QueryPlan } from './query-plan.ts';
 import { Readings } from './readings.ts';
 import type { ValidRow } from './row-list.ts';
-import { type AnyRow, type Problem, RowReader, type StoredRow, warnOfProblem } from './rows.ts';
+import { type AnyRow, type FieldValues, fieldValues, type Problem, RowReader, type StoredRow, warnOfProblem } from './rows.ts';
 
 /** The readings of the rows that were read longest ago are forgotten beyond this number. */
 const READINGS_ROWS_MAX = 10_000;
@@ -160,5 +159,10 @@ export class RemoteTable {
 const hasId = ({ fields }: ListedRow): boolean => fields.some(({ field, type }) => field === ID && type === 'register');
 
 /** Only a field that no schema can name, such as a large nested map, still lacks its value. */
-const valuesOf = ({ fields }: ListedRow): ReturnType<typeof typedValues> =>
-  typedValues(fields.map(({ field, type, value = null }: RowField) => ({ field, type, value })));
+function valuesOf({ fields }: ListedRow): FieldValues {
+  return fieldValues(new Map(fields.map(({ field, type, value = null }) => [suffixOf(field, type), value])), () => {
+    const all = new Map<string, Value>();
+    for (const { field, type, value = null } of fields) all.set(all.has(field) ? `${field} (${type})` : field, value);
+    return Object.fromEntries(all);
+  });
+}

@@ -51,6 +51,15 @@ export interface FieldValues {
   all(): Problem['stored'];
 }
 
+/** For values that are decoded already. A set is an array. */
+export const fieldValues = (values: ReadonlyMap<Path, Value | undefined>, all: FieldValues['all']): FieldValues => ({
+  has: (suffix) => values.get(suffix) !== undefined,
+  register: (suffix) => values.get(suffix),
+  counter: (suffix) => Number(values.get(suffix) ?? 0),
+  elements: (suffix) => (values.get(suffix) ?? []) as readonly Value[],
+  all,
+});
+
 export class RowReader {
   readonly #columns: readonly (readonly [Path, Column])[];
   readonly #readings: Readings | undefined;

@@ -24,6 +24,11 @@ export interface KeySet extends AtKey {
   readonly valueType: TypeName;
   /** The whole value. A map is an object, and a set or a list is an array. */
   readonly value: Value;
+  /**
+   * For a map: the types of each field that holds anything but one register. `value` has the first under the field's
+   * name, and each other under `name (type)`.
+   */
+  readonly fieldTypes?: Readonly<Record<string, readonly TypeName[]>>;
   /** Present if the key holds several types. A map comes first, and the others are here. */
   readonly otherValues?: Readonly<Partial<Record<TypeName, Value>>>;
   /** Who made the latest write to any part of the key. */

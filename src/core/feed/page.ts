@@ -126,7 +126,7 @@ class PageBuilder {
     return this.#page(position, '', false);
   }
 
-  #add({ place, things, latest, recordCount, bytes }: WholeKey, isDeleteWanted: boolean): void {
+  #add({ place, things, fieldTypes, latest, recordCount, bytes }: WholeKey, isDeleteWanted: boolean): void {
     this.#recordCount += recordCount;
     const first = things.find(({ type }) => type === 'map') ?? things[0];
     if (latest === undefined || (first === undefined && !isDeleteWanted)) return;
@@ -136,7 +136,9 @@ class PageBuilder {
     if (first.value === undefined || things.some(({ value }) => value === undefined))
       return void this.changes.push({ type: 'unreadable', space, key, reason: TOO_LARGE, writer });
     this.#bytes += bytes;
-    const change = { type: 'set', space, key, valueType: first.type, value: first.value, writer } as const;
+    // A map that is only a list has no fields to name.
+    const types = fieldTypes !== undefined && !Array.isArray(first.value) && { fieldTypes };
+    const change = { type: 'set', space, key, valueType: first.type, value: first.value, ...types, writer } as const;
     if (things.length === 1) return void this.changes.push(change);
     const others = things.filter((thing) => thing !== first).map(({ type, value }) => [type, value]);
     this.changes.push({ ...change, otherValues: Object.fromEntries(others) });

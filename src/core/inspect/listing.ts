@@ -347,6 +347,8 @@ export interface WholeKey {
   /** The prefix of its paths. */
   readonly place: Path;
   readonly things: readonly TypedValue[];
+  /** The types of each field of its map that is not just a register. Undefined if there is no such field. */
+  readonly fieldTypes: Record<string, TypeName[]> | undefined;
   /** Its latest write or delete. */
   readonly latest: { readonly path: Path; readonly entry: Entry } | undefined;
   readonly recordCount: number;
@@ -369,6 +371,26 @@ export function* wholeKeys(engine: Engine, start: Path, end: Path, nowMs: number
     let latest: WholeKey['latest'];
     for (const [path, entries] of records)
       for (const entry of entries) if (latest === undefined || entry.time > latest.entry.time) latest = { path, entry };
-    yield { place, things: turn.value, latest, recordCount: records.length, bytes: cursor.bytesPassed - before };
+    const fieldTypes = fieldTypesIn(`${place}m`, records, nowMs);
+    yield { place, things: turn.value, fieldTypes, latest, recordCount: records.length, bytes: cursor.bytesPassed - before };
   }
+}
+
+function fieldTypesIn(
+  map: Path,
+  records: readonly (readonly [Path, readonly Entry[]])[],
+  nowMs: number,
+): WholeKey['fieldTypes'] {
+  let fields: Map<string, TypeName[]> | undefined;
+  let field = '';
+  let types: TypeName[] = [];
+  for (const [path, entries] of records) {
+    if (!path.startsWith(map) || !isPresent(path, entries, nowMs)) continue;
+    if (field === '' || !path.startsWith(field)) [field, types] = [path.slice(0, endOfName(path, map.length)), []];
+    const type = typeNameOf(path.charCodeAt(field.length));
+    if (types.at(-1) === type) continue;
+    types.push(type);
+    if (type !== 'register') (fields ??= new Map()).set(nameAt(path, map.length), types);
+  }
+  return fields && Object.fromEntries(fields);
 }

@@ -179,7 +179,7 @@ class Consumer implements Feed<FeedChange | RowChange<unknown>> {
 function rowChangeOf<Row>(collection: FeedCollection<Row>, change: FeedChange): RowChange<Row> | [] {
   if (!('key' in change)) return change;
   const { space, key, writer } = change;
-  const read = collection.fromFeed(key, change.type === 'set' && change.valueType === 'map' ? change.value : undefined);
+  const read = collection.fromFeed(key, change.type === 'set' && change.valueType === 'map' ? change : undefined);
   if (read === null) return [];
   const { id, row, reason = change.type === 'unreadable' ? change.reason : undefined } = read;
   if (row !== undefined) return { type: 'set', space, key, id, row, writer };

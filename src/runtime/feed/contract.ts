@@ -2,7 +2,6 @@
  * The interfaces of change feeds. An app iterates over a `Feed` (consumer.ts), which opens sessions through a gateway. A
  * store's gateway is its own member (feeds.ts). A client's gateway reaches one over HTTP.
  */
-import type { Value } from '../../../crdts/value.ts';
 import type { FeedChange, FeedMarker, KeyDeleted, KeySet, KeyUnreadable } from '../../core/feed/change.ts';
 
 /** What a feed covers. It is fixed by the first use of its name. */
@@ -41,7 +40,7 @@ export interface FeedCollection<Row> {
   /** Internal. Returns null if the key is not one of the collection. Without `row` and `reason`, the row is absent. */
   fromFeed(
     key: string,
-    map: Value | undefined,
+    map: Pick<KeySet, 'value' | 'fieldTypes'> | undefined,
   ): { readonly id: string; readonly row?: Row; readonly reason?: string } | null;
 }
 
