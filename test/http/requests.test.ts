@@ -303,7 +303,9 @@ test('every response matches the OpenAPI document, and no request harms the node
     // Earlier requests would have overwritten the file.
     if (/^GET .*\/files\/\{key\}$/.test(nameOf(each)))
       for (const place of [store, await store.space('user:1')]) await filesOf(place).put('user:2', new Blob(['tea']));
-    const fine = requestsOf(each);
+    // The key of a row needs a slash.
+    const rowKeys = each.path.endsWith('/rows/{key}') && { key: ['tasks/1'] };
+    const fine = requestsOf(each, { ...components, known: { ...components.known, ...rowKeys } });
     const wrong = fine.chain(broken);
     const requests = isLeaving(each)
       ? wrong
