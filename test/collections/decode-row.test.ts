@@ -85,7 +85,12 @@ test('a feed shows the row of a collection after fields have changed their types
   const rows = collection(store, tasks);
   await rows.insert({ id: 'a', title: 'tea' });
   const map = store.map('tasks/a');
-  await store.batch(() => [map.set('votes', 7), map.set('tags', ['old']), map.delete('price'), map.field('price').counter().add(9)]);
+  await store.batch(() => [
+    map.set('votes', 7),
+    map.set('tags', ['old']),
+    map.delete('price'),
+    map.field('price').counter().add(9),
+  ]);
   await rows.insert({ id: 'b', title: 'registers only' });
   await rows.insert({ id: 'c', title: 'a removed element', tags: ['x'] });
   await store.map('tasks/c').field('tags').set().clear();
@@ -108,5 +113,8 @@ test('a feed gets the row that a collection shows, or the reason why it shows no
     id: 'a',
     row: { id: 'a', title: 'tea', price: 500, votes: 0, tags: [] },
   });
-  expect(tasks.fromFeed('tasks/a', { value: { id: 'a' } })).toEqual({ id: 'a', reason: expect.stringMatching(/^title: /) });
+  expect(tasks.fromFeed('tasks/a', { value: { id: 'a' } })).toEqual({
+    id: 'a',
+    reason: expect.stringMatching(/^title: /),
+  });
 });

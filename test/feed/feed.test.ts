@@ -45,7 +45,9 @@ describe('a feed of the default space', () => {
     const writer = { user: null, node: store.status().node, name: 'solo', timeMs: expect.any(Number) };
     const value = { title: 'Buy tea', votes: 2, tags: ['home'] };
     const fieldTypes = { votes: ['counter'], tags: ['set'] };
-    expect(await drain(feed)).toEqual([{ type: 'set', space: null, key: 'tasks/1', valueType: 'map', value, fieldTypes, writer }]);
+    expect(await drain(feed)).toEqual([
+      { type: 'set', space: null, key: 'tasks/1', valueType: 'map', value, fieldTypes, writer },
+    ]);
 
     await store.map('tasks/1').clear();
     expect(await drain(feed)).toEqual([{ type: 'delete', space: null, key: 'tasks/1', writer }]);

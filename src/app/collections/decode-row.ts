@@ -34,18 +34,25 @@ export function decodeRow<F extends Fields>(
   const id = key.slice(definition.name.length + 1);
   if (!key.startsWith(`${definition.name}/`) || !isId(id)) return { status: 'foreign' };
   // A map that holds only a list has an array as its value.
-  const all = (isPlain(value) ? value : Object.fromEntries(Array.isArray(value) ? value.entries() : [])) as Problem['stored'];
+  const all = (
+    isPlain(value) ? value : Object.fromEntries(Array.isArray(value) ? value.entries() : [])
+  ) as Problem['stored'];
   if (Object.keys(all).length === 0) return { status: 'absent', id };
   const values = new Map<Path, Value | undefined>();
   for (const { name, type, suffix } of slots) {
     const index = ((own(fieldTypes, name) ?? ONLY_REGISTER) as readonly TypeName[]).indexOf(type);
     if (index >= 0) values.set(suffix, own(all, index === 0 ? name : `${name} (${type})`) as Value | undefined);
   }
-  const stored = reader.decode(id, fieldValues(values, () => all));
+  const stored = reader.decode(
+    id,
+    fieldValues(values, () => all),
+  );
   if (stored === 'leftovers') return { status: 'absent', id };
   const { problem, position } = stored;
   const row = share(undefined, stored.row) as Row<F>;
-  return problem === undefined ? { status: 'valid', id, row, position } : { status: 'invalid', ...problem, row, position };
+  return problem === undefined
+    ? { status: 'valid', id, row, position }
+    : { status: 'invalid', ...problem, row, position };
 }
 
 const ONLY_REGISTER: readonly TypeName[] = ['register'];

@@ -64,7 +64,10 @@ export class Definition<F extends Fields = Fields> {
   }
 
   /** Internal: decodes a key for a feed. It returns the row that a collection shows, or the reason why it shows none. */
-  fromFeed(key: string, map: Pick<KeySet, 'value' | 'fieldTypes'> | undefined): { id: string; row?: Row<F>; reason?: string } | null {
+  fromFeed(
+    key: string,
+    map: Pick<KeySet, 'value' | 'fieldTypes'> | undefined,
+  ): { id: string; row?: Row<F>; reason?: string } | null {
     const decoded = decodeRow(this, key, map?.value, map?.fieldTypes);
     if (decoded.status === 'foreign') return null;
     const { id } = decoded;

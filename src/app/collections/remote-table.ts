@@ -11,7 +11,15 @@ import type { Placed } from './order.ts';
 import { compareRaw, type QueryPlan } from './query-plan.ts';
 import { Readings } from './readings.ts';
 import type { ValidRow } from './row-list.ts';
-import { type AnyRow, type FieldValues, fieldValues, type Problem, RowReader, type StoredRow, warnOfProblem } from './rows.ts';
+import {
+  type AnyRow,
+  type FieldValues,
+  fieldValues,
+  type Problem,
+  RowReader,
+  type StoredRow,
+  warnOfProblem,
+} from './rows.ts';
 
 /** The readings of the rows that were read longest ago are forgotten beyond this number. */
 const READINGS_ROWS_MAX = 10_000;

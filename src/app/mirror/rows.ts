@@ -36,7 +36,7 @@ export function rowsOf(change: KeyChange, collections: Collections, tables: Tabl
   if (collection !== undefined) {
     const map = values[0]?.[0] === 'map' ? values.shift()?.[1] : undefined;
     const keyCells = collection.pattern === undefined ? [escaped(id)] : [escaped(name), escaped(id)];
-    const cells = map === undefined ? undefined : cellsOfMap(collection, id, map, tables, reasons);
+    const cells = map === undefined ? undefined : cellsOfMap(collection, id, change as KeySet, tables, reasons);
     row = { table: tables.of(collection), keyCells, cells };
   }
   const [first, ...others] = values;
@@ -53,12 +53,12 @@ export function rowsOf(change: KeyChange, collections: Collections, tables: Tabl
 function cellsOfMap(
   collection: Mirrored,
   id: string,
-  map: unknown,
+  { value: map, fieldTypes }: KeySet,
   tables: Tables,
   reasons: string[],
 ): Cells | undefined {
   const { definition, hasSchema, storedNames } = collection;
-  const decoded = decodeRow(definition, `${definition.name}/${id}`, map);
+  const decoded = decodeRow(definition, `${definition.name}/${id}`, map, fieldTypes);
   if (decoded.status === 'foreign' || decoded.status === 'absent') return undefined;
   if (hasSchema && decoded.status === 'invalid') reasons.push(describe(decoded.issues));
   if (hasSchema && decoded.row === undefined) return undefined;

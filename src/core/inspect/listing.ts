@@ -372,7 +372,14 @@ export function* wholeKeys(engine: Engine, start: Path, end: Path, nowMs: number
     for (const [path, entries] of records)
       for (const entry of entries) if (latest === undefined || entry.time > latest.entry.time) latest = { path, entry };
     const fieldTypes = fieldTypesIn(`${place}m`, records, nowMs);
-    yield { place, things: turn.value, fieldTypes, latest, recordCount: records.length, bytes: cursor.bytesPassed - before };
+    yield {
+      place,
+      things: turn.value,
+      fieldTypes,
+      latest,
+      recordCount: records.length,
+      bytes: cursor.bytesPassed - before,
+    };
   }
 }
 

@@ -11,7 +11,10 @@ const CHANGE = object(
     'key?': TEXT,
     'valueType?': TEXT,
     'value?': { description: 'The whole value of the key.' },
-    'fieldTypes?': { ...table(list(TEXT)), description: 'The types of each field of a map that is not just a register.' },
+    'fieldTypes?': {
+      ...table(list(TEXT)),
+      description: 'The types of each field of a map that is not just a register.',
+    },
     'otherValues?': { ...table({}), description: 'By type, if the key holds several types.' },
     'reason?': { ...TEXT, description: 'Why the key is unreadable.' },
     'writer?': object({ user: orNull(TEXT), node: orNull(ID), name: orNull(TEXT), timeMs: NUMBER }),
