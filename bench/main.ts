@@ -27,7 +27,7 @@ import { latency } from './latency.ts';
 import { leaves } from './leaves.ts';
 import { lists } from './lists.ts';
 import { mesh } from './mesh.ts';
-import { mirror } from './mirror.ts';
+import { feed, mirror } from './mirror.ts';
 import { opening } from './opening.ts';
 import { pages } from './pages.ts';
 import { reads } from './reads.ts';
@@ -67,6 +67,7 @@ const GROUPS: readonly Group[] = [
   agreement,
   spaces,
   placement,
+  feed,
   mirror,
   mesh,
   documents,

@@ -51,6 +51,25 @@ export async function fillSpaces(count: number, perSpace: number): Promise<void>
   });
 }
 
+/** Writes one key in each of the first `count` spaces of `createSpaces`. */
+export const changeSpaces = (count: number): Promise<void> =>
+  outstanding(count, 8, async (i) => {
+    await using space = await theStore().space(`user:${i}`);
+    await space.register('changed').set(i);
+  });
+
+/** Reads a feed of the spaces of `createSpaces` until it has caught up. */
+export async function catchUp(): Promise<Figures> {
+  const beginMs = performance.now();
+  let keyCount = 0;
+  for await (const batch of theStore().feed('resumed', { spaces: 'user:' })) {
+    keyCount += batch.changes.filter(({ type }) => type === 'set').length;
+    await batch.ack();
+    if (batch.isCaughtUp) break;
+  }
+  return { ms: performance.now() - beginMs, keyCount, loaded: theStore().spaces.placement().local.loaded };
+}
+
 async function withConnection<Result>(url: string, work: (client: pg.Client) => Promise<Result>): Promise<Result> {
   const client = new pg.Client(url);
   await client.connect();

@@ -21,8 +21,37 @@ import * as tasks from './mirror-tasks.ts';
 const { MIRROR_TASKS } = tasks;
 const MEMBER_COUNT = 3;
 const SPACE_COUNT = 10;
+const CHANGED_COUNT = 100;
 
 export const mirror: Group = { name: 'mirror', run };
+export const feed: Group = { name: 'feed', run: resuming };
+
+/** One member restarts before each session, so no space is loaded. */
+async function* resuming({ isQuick, sizes }: Effort): AsyncGenerator<Row> {
+  const count = sizes.spaces ?? (isQuick ? 2_000 : 100_000);
+  const [first, idle, changed] = await withDirectory((dir) =>
+    withChildren(async (spawn) => {
+      const member = spawn(MIRROR_TASKS);
+      const session = async (): Promise<Figures> => {
+        await member.call(tasks.stop);
+        await member.call(tasks.start, { dir });
+        return member.call(tasks.catchUp);
+      };
+      await member.call(tasks.start, { dir });
+      await member.call(tasks.enable, 1);
+      await member.call(tasks.createSpaces, count, 3);
+      const before = [await session(), await session()] as const;
+      await member.call(tasks.changeSpaces, CHANGED_COUNT);
+      return [...before, await session()] as const;
+    }),
+  );
+  yield rowOf({ name: `a new feed lists ${count} spaces`, unit: 'ms' }, 'ms', first);
+  yield rowOf({ name: 'it resumes, and no space has changed', unit: 'ms' }, 'ms', idle);
+  const name = `it resumes, and ${CHANGED_COUNT} spaces have changed`;
+  yield rowOf({ name, unit: 'ms' }, 'ms', changed);
+  yield rowOf({ name: `${name}: delivered`, unit: 'keys', limit: { atMost: CHANGED_COUNT } }, 'keyCount', changed);
+  yield rowOf({ name: `${name}: loaded afterwards`, unit: 'spaces' }, 'loaded', changed);
+}
 
 async function* run({ isQuick, rounds, sizes }: Effort): AsyncGenerator<Row> {
   if (!hasPostgres) return yield rowOf({ name: 'mirror', unit: '' }, '', new Error('Postgres is not installed.'));
@@ -33,12 +62,12 @@ async function* run({ isQuick, rounds, sizes }: Effort): AsyncGenerator<Row> {
   try {
     const writeCount = isQuick ? 30 : 200;
     const to = (): Promise<string> => postgres.createDatabase();
-    const { feed, table } = await inTurns(rounds, {
-      feed: () => latency(writeCount),
+    const { consumer, table } = await inTurns(rounds, {
+      consumer: () => latency(writeCount),
       table: async () => latency(writeCount, await to()),
     });
-    yield rowOf({ name: 'a write reaches a feed consumer, p50', unit: 'ms', limit: { atMost: 50 } }, 'p50', feed);
-    yield rowOf({ name: 'a write reaches a feed consumer, p99', unit: 'ms' }, 'p99', feed);
+    yield rowOf({ name: 'a write reaches a feed consumer, p50', unit: 'ms', limit: { atMost: 50 } }, 'p50', consumer);
+    yield rowOf({ name: 'a write reaches a feed consumer, p99', unit: 'ms' }, 'p99', consumer);
     yield rowOf({ name: 'a write reaches Postgres, p50', unit: 'ms', limit: { atMost: 250 } }, 'p50', table);
     yield rowOf({ name: 'a write reaches Postgres, p99', unit: 'ms' }, 'p99', table);
 
