@@ -4,6 +4,7 @@
  * The default space is not simulated. The named space `HOME` takes its place, and every member keeps it open. So the marks
  * of a feed are stored by real replicas and quorums, and suffer the same faults as the data.
  */
+import { setMaxListeners } from 'node:events';
 import type { Clock } from '../../../../crdts/clock.ts';
 import { PATHS_END } from '../../../../crdts/engine.ts';
 import { HearsayError } from '../../../../crdts/error.ts';
@@ -70,6 +71,8 @@ export class FeedHost implements Service {
   constructor(member: Member, options: HostOptions) {
     this.member = member;
     this.#options = options;
+    // Each session and each call of a consumer listens.
+    setMaxListeners(0, this.ended.signal);
     this.#spaces = member.spaces as Spaces;
     const environment = environmentOf(member.machine, options.timeline);
     this.#port = { environment, limits: options.limits, spaces: this.#feedSpaces(), node: () => member.node };
