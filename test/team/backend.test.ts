@@ -109,9 +109,9 @@ async function verdictOf(space: Space, write: PromiseLike<unknown>): Promise<str
   return action?.reason ?? 'ok';
 }
 
-async function inboxOf(user: string): Promise<unknown[]> {
+async function inboxOf(user: string, index = 0): Promise<unknown[]> {
   const titles = [];
-  for await (const { value } of as(user).space(`user:${user}`).keys('notifications/', { hasValues: true }))
+  for await (const { value } of as(user, index).space(`user:${user}`).keys('notifications/', { hasValues: true }))
     titles.push((value as { title: string }).title);
   return titles.toSorted();
 }
@@ -238,7 +238,8 @@ test('after the member that runs the job is killed, users are invited, notified 
   const team = await teamWith({ dia: 'editor' });
   const rows = collection(await device('owner', `team:${team}`), tasks);
   await rows.insert({ id: 'a', title: 'Salt', author: 'owner', assignee: 'dia' });
-  await eventually(async () => expect(await inboxOf('dia')).toEqual(['Salt']));
+  // While only the killed member has the inbox row, the request is rightly repeated.
+  for (const index of nodes.keys()) await eventually(async () => expect(await inboxOf('dia', index)).toEqual(['Salt']));
   const [killed] = nodes.splice(nodes.indexOf(worker!), 1);
   await killed!.stop('SIGKILL');
   expect(await accept('cem', team, await invite(team, 'editor'))).toBe('ok');
