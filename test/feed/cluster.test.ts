@@ -63,7 +63,7 @@ describe('a feed of named spaces', () => {
   test('loads no idle space, neither to list it nor to resume', async () => {
     const stores = await cluster(4);
     const [a, b] = stores as [Store, Store];
-    await Promise.all(Array.from({ length: 40 }, (_, i) => set(a, `team:${i}`, 'title', i)));
+    for (let i = 0; i < 40; i++) await set(a, `team:${i}`, 'title', i);
     await eventually(() => expect(stores.map((store) => store.spaces.placement().local.loaded)).toEqual([0, 0, 0, 0]));
     const loads = (): unknown[] => stores.map((store) => store.spaces.placement().local.counts['load: opened']);
     const before = loads();
