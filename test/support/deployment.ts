@@ -170,7 +170,7 @@ export async function deploy(name: ProxyName, shape: Shape): Promise<Deployment>
       ),
     );
     for (const member of members) await member.inSync(members.length - 1);
-    await members[0]!.run('spaces', 'enable', '--copies', '3');
+    await members[0]!.run('spaces', 'enable', ...(shape === 'cluster' ? ['--copies', '3'] : []));
     await members[0]!.run('agreement', 'init');
     await members[0]!.run('placement', '--wait');
   };
