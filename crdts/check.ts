@@ -36,8 +36,8 @@ export function isWellFormed(record: SentRecord): boolean {
   }
 }
 
-/** Fast path for the most common record, a register with an ASCII key. Parsing the path takes twenty times as long. */
-const PLAIN_REGISTER = /^0[\x02-\x7f]*\0r$/;
+/** Fast path for the most common record, a register in a key or a field with ASCII names. Parsing takes twenty times as long. */
+const PLAIN_REGISTER = /^0[\x02-\x7f]*\0(m0[\x02-\x7f]*\0)?r$/;
 
 /** Validates like `decodeValue`, but allocates nothing for byte arrays, which may be large, or for ASCII text. */
 function checkValue(payload: Uint8Array): void {
