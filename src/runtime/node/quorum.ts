@@ -124,7 +124,11 @@ export class Quorum {
     const who = missing
       .map((node) => `${names.get(node) ?? node}${linked.has(node) ? '' : ', not connected'}`)
       .join('; ');
-    const text = `Only ${acknowledged.length} of ${required} required members answered in time (missing: ${who}). ${meanwhile}`;
+    const shortage =
+      acknowledged.length < required
+        ? `Only ${acknowledged.length} of ${required} required members answered in time`
+        : 'The holders are changing, and too few of the old or the new ones answered in time';
+    const text = `${shortage} (missing: ${who}). ${meanwhile}`;
     throw new HearsayError('QuorumNotReached', text, facts);
   }
 
