@@ -13,6 +13,7 @@ import { HearsayError, hasCode } from '../../../crdts/error.ts';
 import { endOfPrefix, type Path } from '../../../crdts/path.ts';
 import { type Entry, NO_BYTES } from '../../../crdts/record.ts';
 import { registerValue, removeRecord, setRegister } from '../../../crdts/types/register.ts';
+import { userOf } from '../../core/cluster/fair-share.ts';
 import type { Grant } from '../../core/cluster/grants.ts';
 import {
   CHUNK_BYTES,
@@ -223,8 +224,8 @@ export class FileContents {
   }
 
   /** Writes, and waits for the connected members. A quorum request would report a slow member as a failure. */
-  async #store(edits: readonly Edit[]): Promise<void> {
-    const write = this.#node.write(edits);
+  async #store(edits: readonly Edit[], user?: string): Promise<void> {
+    const write = this.#node.write(edits, undefined, undefined, user);
     await write;
     const untilMs = performance.now() + REPLICATION_WAIT_MS;
     while (this.#node.state === 'open' && performance.now() < untilMs) {
@@ -249,7 +250,7 @@ export class FileContents {
       if (hasCode(error, ['WriteRefused'])) await this.remove(copy);
       throw error;
     }
-    await this.#describe(copy, header, description);
+    await this.#describe(copy, header, description, asker);
     this.#allowance.committed(copy);
   }
 
@@ -260,9 +261,11 @@ export class FileContents {
       throw invalid('The size does not match the contents.');
   }
 
-  #describe(copy: Path, header: Header, description: FileDescription): Promise<void> {
+  /** The member writes the description, and notes whose it is (cluster/authors.ts). */
+  #describe(copy: Path, header: Header, description: FileDescription, asker: Asker): Promise<void> {
     const committed: Header = { ...header, size: description.size, storedMs: description.storedMs, state: 'committed' };
-    return this.#store([setRegister(descriptionPath(header.key), description, 0), setRegister(copy, committed, 0)]);
+    const edits = [setRegister(descriptionPath(header.key), description, 0), setRegister(copy, committed, 0)];
+    return this.#store(edits, asker ? userOf(asker) : undefined);
   }
 
   /**
@@ -314,7 +317,7 @@ export class FileContents {
     if (header.storedMs === description.storedMs || this.#isOutdated(id.key, description)) await this.#node.flush();
     else {
       this.#checkRules(setRegister(descriptionPath(id.key), description, 0), asker);
-      await this.#describe(own, header, description);
+      await this.#describe(own, header, description, asker);
     }
     return true;
   }
