@@ -6,6 +6,7 @@ import { HearsayError } from '../../crdts/error.ts';
 import { SYSTEM } from '../../crdts/path.ts';
 import { refusedActions } from '../../src/app/accounts/index.ts';
 import { open as openPage } from '../../src/browser/open.ts';
+import { collection, defineCollection } from '../../src/app/collections/index.ts';
 import { filesOf } from '../../src/app/files/index.ts';
 import { generateKey, issueToken, type OpenOptions, type Store } from '../../src/index.ts';
 import { undoHistory } from '../../src/app/live/index.ts';
@@ -15,6 +16,7 @@ import { FileContents } from '../../src/runtime/files/contents.ts';
 import { CHUNK_BYTES, KEEP_MS } from '../../src/core/protocol/files.ts';
 import type { AskMember } from '../../src/api/store/features/feature.ts';
 import { eventually } from '../support/eventually.ts';
+import { drain } from '../support/feeds.ts';
 import {
   contentsOf,
   digestOf,
@@ -92,6 +94,46 @@ async function setUp(device: keyof typeof DEVICES, options: OpenOptions = {}, qu
   };
   return { member, proxy, store, files, history: undoHistory(store), settle, goOffline };
 }
+
+test.each(Object.keys(DEVICES) as (keyof typeof DEVICES)[])(
+  "on %s, the undo of an insert keeps a row that has somebody else's file, and removes one with the user's own",
+  async (device) => {
+    const { member, store, files, history, settle } = await setUp(device);
+    const tasks = collection(store, defineCollection('tasks', { title: '' }).under('a/'));
+    const ids = (): string[] =>
+      tasks
+        .query()
+        .get()
+        .map(({ id }) => id);
+    await tasks.insert({ id: 'shared' });
+    await filesOf(member).put('a/tasks/shared/files/1', ONE);
+    await tasks.insert({ id: 'own' });
+    await files.put('a/tasks/own/files/1', TWO);
+    await files.put('a/tasks/later/files/1', TWO);
+    await store.register('a/tasks/later/cover').set('red');
+    await tasks.insert({ id: 'later' });
+    await settle();
+    await store.batch(() => [tasks.insert({ id: 'batch' }), store.counter('a/tasks/batch/views').add(2)]);
+    while (await history.undo());
+    expect(ids()).toEqual(['shared']);
+  },
+);
+
+test('a feed names the user who has uploaded a file, or brought it back', async () => {
+  const { member, files, history, settle } = await setUp('a leaf in Node');
+  await using feed = member.feed('files', { prefix: 'a/new' });
+  const nextUser = async (type: string): Promise<unknown> => {
+    await settle();
+    const changes = await drain(feed, (all) => all.some((change) => change.type === type));
+    return changes.flatMap((change) => ('writer' in change ? [change.writer.user] : [])).at(-1);
+  };
+  await files.put('a/new', TWO);
+  expect(await nextUser('set')).toBe('ann');
+  await files.delete('a/new');
+  expect(await nextUser('delete')).toBe('ann');
+  await history.undo();
+  expect(await nextUser('set')).toBe('ann');
+});
 
 test('on a member, undo and redo pass through every version', async () => {
   const member = await openMember({ pace });

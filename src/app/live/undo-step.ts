@@ -8,11 +8,22 @@
  *     the step created a unit that others have changed since    the unit stays as it is
  *     the step deleted a row                                    the row returns whole, unless it exists again
  *
+ * Others also change a row by adding a key under its own, such as an attachment in `tasks/7/files/`.
+ *
  * The description of a file is no value to a step. It reads as absent, and undo-files.ts brings the file back.
  */
 import { isPresent, removalOf } from '../../../crdts/host.ts';
 import { AT, ITEM, TO } from '../../../crdts/list-fields.ts';
-import { endOfName, endOfPrefix, fieldPrefix, nameAt, type Path, typed, typeOf } from '../../../crdts/path.ts';
+import {
+  endOfName,
+  endOfPrefix,
+  fieldPrefix,
+  keysPrefix,
+  nameAt,
+  type Path,
+  typed,
+  typeOf,
+} from '../../../crdts/path.ts';
 import { isPosition } from '../../../crdts/positions.ts';
 import { type Entry, liveEntries } from '../../../crdts/record.ts';
 import type { Edit } from '../../../crdts/records.ts';
@@ -226,8 +237,8 @@ export class Step {
     return false;
   }
 
-  /** Returns the edits that revert what can still be reverted. `traces` are those of the whole history. */
-  edits(traces: Traces, nowMs: number): Edit[] {
+  /** Returns the edits that revert what can still be reverted. `traces` and `isOwnFile` cover the whole history. */
+  edits(traces: Traces, isOwnFile: (path: Path) => boolean, nowMs: number): Edit[] {
     const host = hostOf(this.#source.store);
     const plan: Plan = new Map();
     for (const change of this.changes.filter(isEffective)) {
@@ -236,8 +247,10 @@ export class Step {
       if (trace.check(entries, nowMs) && number > trace.voidCount && trace.isAt(change, nowMs))
         plan.set(path, reverted(change, entries, nowMs));
     }
+    const isOwn: IsOwn = (path, entries) => traces.get(path)?.check(entries, nowMs) === true || isOwnFile(path);
     for (const [prefix, unit] of this.#units) {
-      if (!this.#planUnit(prefix, unit, plan, traces, nowMs)) for (const { path } of unit.changes) plan.delete(path);
+      if (this.#isExtended(prefix, unit, isOwn, nowMs) || !this.#planUnit(prefix, unit, plan, traces, nowMs))
+        for (const { path } of unit.changes) plan.delete(path);
     }
     this.#planMoves(plan, nowMs);
 
@@ -283,6 +296,15 @@ export class Step {
     }
     for (const path of removed) plan.set(path, { value: undefined, edits: [removalOf(path)] });
     return true;
+  }
+
+  /** Returns true for a row that the step created, and under whose key others have written. */
+  #isExtended(prefix: Path, { isRow, existedBefore, existedAfter }: Unit, isOwn: IsOwn, nowMs: number): boolean {
+    if (!isRow || existedBefore || !existedAfter) return false;
+    const start = keysPrefix(`${nameAt(prefix, 0)}/`);
+    for (const [path, entries] of hostOf(this.#source.store).scan(start, endOfPrefix(start)))
+      if (isPresent(path, entries, nowMs) && !isEditedFlag(this.#source, path) && !isOwn(path, entries)) return true;
+    return false;
   }
 
   /** Drops the edits that would leave a list with records of moves that belong to no item. */
@@ -336,6 +358,7 @@ interface Outcome {
 type Plan = Map<Path, Outcome>;
 
 type Traces = ReadonlyMap<Path, Trace>;
+type IsOwn = (path: Path, entries: readonly Entry[]) => boolean;
 
 function reverted({ path, trace, before, after, amount }: Change, entries: readonly Entry[], nowMs: number): Outcome {
   if (isCounter(path)) {
