@@ -2,10 +2,11 @@
 import { describeWithheld, refusedActions, type UnsavedRow, withheldWrites } from 'hearsay/accounts';
 import { type FileInfo, filesOf } from 'hearsay/files';
 import { SpaceProvider, useLive, useRow, useSpace, useStatus, useUnsavedSpaces } from 'hearsay/react';
-import { useEffect, useState } from 'react';
-import { draftOf } from './drafts.ts';
+import { lazy, Suspense, useEffect, useState } from 'react';
 import { type Task, tasks } from './schema.ts';
 import { download, useAction } from './ui.tsx';
+
+const NoteDraft = lazy(async () => ({ default: (await import('./Note.tsx')).NoteDraft }));
 
 export const NotSaved = () =>
   useUnsavedSpaces().map((name) => (
@@ -43,10 +44,10 @@ function NotSavedInSpace() {
           ))}
           {rows.length + documents.length === 0 && writes.length > 0 && <p>A change to an attachment</p>}
           {documents.length > 0 && (
-            <label className="stack">
+            <Suspense>
               Your version of the note
-              <textarea readOnly rows={4} value={draftOf(space.name) ?? ''} />
-            </label>
+              <NoteDraft space={space.name} />
+            </Suspense>
           )}
         </div>
       ))}

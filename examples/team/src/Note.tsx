@@ -8,7 +8,7 @@ import { useLive, useSpace } from 'hearsay/react';
 import { HearsayProvider } from 'hearsay/yjs';
 import { useEffect, useRef, useState } from 'react';
 import * as Y from 'yjs';
-import { keepDraft } from './drafts.ts';
+import { draftOf, keepDraft } from './drafts.ts';
 import { NOTE } from './schema.ts';
 import { colorOf, useSession } from './ui.tsx';
 
@@ -47,7 +47,7 @@ export default function Note({ mayEdit }: { mayEdit: boolean }) {
       ],
       onTransaction: ({ editor }) => setActive(TOOLS.map(({ name }) => name).filter((name) => editor.isActive(name))),
     });
-    doc.on('update', (_update, _origin, _doc, { local }) => local && keepDraft(space.name, created.getText()));
+    doc.on('update', (_update, _origin, _doc, { local }) => local && keepDraft(space.name, created.getJSON()));
     editor.current = created;
     return () => {
       created.destroy();
@@ -77,4 +77,20 @@ export default function Note({ mayEdit }: { mayEdit: boolean }) {
       <div ref={element} />
     </div>
   );
+}
+
+/** The user's version of a note that was not saved. They can copy it with its formatting. */
+export function NoteDraft({ space }: { space: string }) {
+  const element = useRef<HTMLDivElement>(null);
+  useEffect(() => {
+    const editor = new Editor({
+      element: element.current,
+      editable: false,
+      editorProps: { attributes: { role: 'textbox', 'aria-label': 'Your version of the note' } },
+      extensions: [StarterKit.configure({ trailingNode: false })],
+      content: draftOf(space),
+    });
+    return () => editor.destroy();
+  }, [space]);
+  return <div className="card draft" ref={element} />;
 }

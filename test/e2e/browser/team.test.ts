@@ -119,7 +119,7 @@ test.skipIf(command === undefined)('two users work in a team, until one is demot
   await has(notSaved, /A viewer can only.*Buy cups/);
   await hasStatus(bob, /^Needs attention$/);
   await has(bob.getByLabel('Team note'), /^Agenda/);
-  expect(await notSaved.getByLabel('Your version of the note').inputValue()).toBe('Cups first');
+  expect(await notSaved.getByLabel('Your version of the note').textContent()).toBe('Cups first');
   await go(bob, 'Tasks');
   await hasTasks(bob, ['Order <b>tea</b>']);
   expect(await bob.getByLabel('Done: Order').isChecked()).toBe(true);
@@ -143,7 +143,7 @@ test.skipIf(command === undefined)('two users work in a team, until one is demot
   await bob.getByText('You are not in this team.').waitFor();
   await has(notSaved, /no longer in the team.*Buy milk/);
   await bob.goto(origin);
-  expect(await notSaved.getByLabel('Your version of the note').inputValue()).toBe('My last words');
+  expect(await notSaved.getByLabel('Your version of the note').textContent()).toBe('My last words');
   expect(await download(bob, 'Download milk.txt')).toBe('Oat');
   await click(bob, 'Dismiss');
   await hasStatus(bob, /^Saved$/);
