@@ -81,7 +81,7 @@ export const staleSinceMs = ({ behindMs, updatedMs }: Head): number => behindMs 
 
 // ---------------------------------------------------------------- reading
 
-type Stored = Pick<Engine, 'read' | 'storedRows'>;
+type Stored = Pick<Engine, 'read' | 'revision' | 'storedRows'>;
 
 function unlessCorrupt<Result>(read: () => Result): Result | undefined {
   try {
@@ -113,12 +113,21 @@ export function headOf(value: Value | undefined): Head | undefined {
   return isValid ? (head as Head) : undefined;
 }
 
-/** Returns all feeds by name. */
-export const headsIn = (engine: Stored): [string, Head][] =>
-  valuesUnder(engine, HEADS).flatMap(([path, value]) => {
-    const [name, head] = [unlessCorrupt(() => nameAfter(HEADS, path)), headOf(value)];
-    return name === undefined || head === undefined ? [] : [[name, head]];
-  });
+/** By the revision of the engine. */
+const knownHeads = new WeakMap<object, readonly (readonly [string, Head])[]>();
+
+/** Returns all feeds by name. It reads nothing while the engine is unchanged. */
+export function headsIn(engine: Stored): readonly (readonly [string, Head])[] {
+  const { revision } = engine;
+  const heads =
+    knownHeads.get(revision) ??
+    valuesUnder(engine, HEADS).flatMap(([path, value]) => {
+      const [name, head] = [unlessCorrupt(() => nameAfter(HEADS, path)), headOf(value)];
+      return name === undefined || head === undefined ? [] : [[name, head] as const];
+    });
+  knownHeads.set(revision, heads);
+  return heads;
+}
 
 /** Yields the paths of the marks whose generation has no head, a thousand at a time. The caller may write in between. */
 export function* orphansIn(engine: Stored): Generator<Path[]> {

@@ -12,7 +12,6 @@ export const RETENTION_MS = 24 * 3_600_000;
 
 export class Retention {
   readonly #engine: () => Engine;
-  #heads: { readonly revision: object; readonly all: readonly Head[] } | undefined;
 
   /** `engine` returns the default space. */
   constructor(engine: () => Engine) {
@@ -23,7 +22,7 @@ export class Retention {
   in(space: string | null, slot: () => number): IsUnread {
     const cache = new WeakMap<Head, { readonly revision: object; readonly missing: Clock }>();
     return ({ engine, bases }, { actor, n }, nowMs) =>
-      this.#all().some((head) => {
+      headsIn(this.#engine()).some(([, head]) => {
         if (!covers(head, space) || nowMs - staleSinceMs(head) > RETENTION_MS) return false;
         let cached = cache.get(head);
         if (cached?.revision !== engine.revision) {
@@ -34,12 +33,5 @@ export class Retention {
         // Dropping it raises the actor's GC watermark, which covers the earlier dots too.
         return (cached.missing.firstRun(actor, 0)?.from ?? Infinity) <= n;
       });
-  }
-
-  #all(): readonly Head[] {
-    const engine = this.#engine();
-    const { revision } = engine;
-    if (this.#heads?.revision !== revision) this.#heads = { revision, all: headsIn(engine).map(([, head]) => head) };
-    return this.#heads.all;
   }
 }
