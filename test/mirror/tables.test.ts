@@ -376,6 +376,18 @@ describe.skipIf(!hasPostgres)('the tables of a mirror', () => {
     expect(await sql('SELECT id FROM hearsay.tasks')).toEqual([{ id: 'new' }]);
   });
 
+  test('a restore is noticed while the cluster is idle', async () => {
+    const { to, sql, store } = await setUp();
+    const running = startMirror(store, { to, collections: [tasks] });
+    await eventually(() => expect(running.hasLogged('caught up')).toBe(true));
+    await sql('CREATE TABLE state AS TABLE hearsay.mirror_state');
+    await collection(store, tasks).insert({ id: 'new', title: '' });
+    const isCopied = () => eventually(async () => expect(await sql('SELECT id FROM hearsay.tasks')).toHaveLength(1));
+    await isCopied();
+    await sql('TRUNCATE hearsay.mirror_state, hearsay.tasks; INSERT INTO hearsay.mirror_state TABLE state');
+    await isCopied();
+  });
+
   test('a user needs no more than to own the schema', async () => {
     const { to, sql, copy } = await setUp({ collections: [tasks] });
     await sql('CREATE ROLE reports LOGIN');

@@ -19,6 +19,8 @@ import { Tables } from './tables.ts';
 import { Writer } from './writer.ts';
 
 const STANDBY_MS = 1_000;
+/** How often an idle mirror checks that Postgres still has what it wrote. */
+const CHECK_MS = 2_000;
 const RETRY_FIRST_MS = 100;
 const RETRY_MAX_MS = 5_000;
 /** The problems of one batch that are logged. `mirror_problems` has all. */
@@ -140,8 +142,17 @@ class Mirror {
       );
       signal.throwIfAborted();
     };
+    // A standby has nothing to check.
+    let checking: NodeJS.Timeout | undefined;
+    const check = (): void => {
+      writer.checkUnchanged().then(
+        () => checking?.refresh(),
+        (error: unknown) => ending.abort(error),
+      );
+    };
     try {
       for await (const batch of feed) {
+        checking ??= setTimeout(check, CHECK_MS);
         const plan = planOf(batch, progress, this.#collections, tables);
         ({ progress, position } = plan);
         await unlessAborted(writing, signal);
@@ -150,6 +161,8 @@ class Mirror {
         if (batch.isCaughtUp && this.#options.once === true) return await finish();
       }
     } finally {
+      clearTimeout(checking);
+      checking = undefined;
       await finish();
     }
   }

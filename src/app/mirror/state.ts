@@ -98,7 +98,8 @@ export async function checkRevision(database: Database, { schema }: Settings, re
   if (rows.length === 0) throw overtaken();
 }
 
-const overtaken = (): HearsayError => new HearsayError('FeedInUse', "Another process has written the mirror's tables.");
+const overtaken = (): HearsayError =>
+  new HearsayError('FeedInUse', "The mirror's tables were restored, or another process has written them.");
 
 async function readCatalog(database: Database, schema: string): Promise<Catalog> {
   const catalog = new Map<string, Map<string, string>>();

@@ -20,6 +20,7 @@ export class Writer {
   readonly #settings: Settings;
   readonly #signature: string;
   #revision: string;
+  #isWriting = false;
 
   constructor(database: Database, settings: Settings, signature: string, revision: string) {
     this.#database = database;
@@ -29,16 +30,21 @@ export class Writer {
   }
 
   /** Returns the problems that it has recorded. Make one call at a time. */
-  write(plan: Plan): Promise<Problem[]> {
-    return this.#commit(plan, false).catch((error: unknown) => {
+  async write(plan: Plan): Promise<Problem[]> {
+    this.#isWriting = true;
+    try {
+      return await this.#commit(plan, false);
+    } catch (error) {
       if (rowFaultOf(error) === undefined) throw error;
-      return this.#commit(plan, true);
-    });
+      return await this.#commit(plan, true);
+    } finally {
+      this.#isWriting = false;
+    }
   }
 
-  /** Throws `FeedInUse` if another process has written since this one has. */
-  checkUnchanged(): Promise<void> {
-    return checkRevision(this.#database, this.#settings, this.#revision);
+  /** Throws `FeedInUse` if another process has written since this one has. A write in progress checks that itself. */
+  async checkUnchanged(): Promise<void> {
+    if (!this.#isWriting) await checkRevision(this.#database, this.#settings, this.#revision);
   }
 
   async #commit(plan: Plan, isCareful: boolean): Promise<Problem[]> {
