@@ -4,6 +4,7 @@ import { readdirSync, readFileSync } from 'node:fs';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import { expect, test } from 'vitest';
 import * as inNode from '../../src/index.ts';
+import { eventually } from '../support/eventually.ts';
 
 const BUILD = fileURLToPath(new URL('../../dist/browser/', import.meta.url));
 const inPage = (await import(`${BUILD}index.js`)) as typeof inNode;
@@ -31,6 +32,8 @@ async function observed({ open }: typeof inNode): Promise<unknown> {
     const error = await store.refresh('b').catch(({ code, facts }: inNode.HearsayError) => ({ code, facts }));
     // A page reports `status().device` once that code is loaded.
     await store.device.list();
+    // The counts gain a name when the first scrub ends.
+    await eventually(() => expect(store.status().counts).toHaveProperty(['scrub: all records read']));
     const exported = await store.export().next();
     const data = [exported, store.status(), store.copies('a'), await store.inspect().explain('a'), await write, error];
     return { names: [...objects, ...handles].map(namesOf), fields: data.map(fieldsOf) };
