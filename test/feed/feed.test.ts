@@ -4,12 +4,14 @@ import { join } from 'node:path';
 import { afterEach, describe, expect, test, vi } from 'vitest';
 import { z } from 'zod';
 import type { Engine } from '../../crdts/engine.ts';
+import { HearsayError } from '../../crdts/error.ts';
 import type { Observed } from '../../src/api/store/space/context.ts';
 import { hostOf } from '../../src/app/live/source.ts';
 import { counter, defineCollection } from '../../src/app/collections/index.ts';
 import { pack, unpack } from '../../src/core/feed/packing.ts';
 import { RETENTION_MS } from '../../src/core/feed/retention.ts';
 import { type FeedOptions, restore, type Store } from '../../src/index.ts';
+import { feedOpener } from '../../src/runtime/feed/consumer.ts';
 import { eventually } from '../support/eventually.ts';
 import { Applied, drain, linesOf, nextBatch, quickFeeds } from '../support/feeds.ts';
 import { openMember, spacesOption } from '../support/spaces.ts';
@@ -256,4 +258,17 @@ test('a packed value keeps every type and name, at any size', () => {
   const value = [odd, -(2n ** 70n), new Date(5), Number.NaN, null, 'a\0b', Array(3).fill('x'.repeat(2 ** 19))];
   expect(unpack(pack(value))).toStrictEqual(value);
   expect(() => unpack(pack(value).subarray(0, 9))).toThrow(expect.objectContaining({ code: 'Malformed' }));
+});
+
+test('a consumer reports each cause of an outage once', async () => {
+  const causes = ['No node responds.', 'No node responds.', 'No majority.', 'No node responds.'];
+  const open = feedOpener({
+    open: async () =>
+      Promise.reject(new HearsayError(causes.length > 0 ? 'Unreachable' : 'NotPermitted', causes.shift() ?? '')),
+  });
+  const reported: string[] = [];
+  await expect(open('a', { onError: ({ message }) => reported.push(message) }).next()).rejects.toMatchObject({
+    code: 'NotPermitted',
+  });
+  expect(reported).toEqual(['No node responds.', 'No majority.']);
 });

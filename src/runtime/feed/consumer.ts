@@ -40,6 +40,8 @@ const RETRY_FIRST_MS = 100;
 const RETRY_MS_MAX = 5_000;
 /** How often a standby with a stored position asks for the feed. */
 const STANDBY_MS = 1_000;
+/** How many different causes of one outage are reported. */
+const CAUSES_MAX = 20;
 
 type Options = FeedOptions & { readonly collection?: FeedCollection<unknown> | undefined };
 type AnyBatch = FeedBatch<FeedChange | RowChange<unknown>>;
@@ -103,6 +105,7 @@ class Consumer implements Feed<FeedChange | RowChange<unknown>> {
 
   async #next(): Promise<IteratorResult<AnyBatch, undefined>> {
     const { signal } = this.#task;
+    const causes = new Set<string>();
     for (let failures = 1; !signal.aborted; failures++) {
       try {
         const session = this.#session ?? (await this.#connect());
@@ -116,7 +119,10 @@ class Consumer implements Feed<FeedChange | RowChange<unknown>> {
         }
         void this.#session?.close();
         this.#session = undefined;
-        if (failures === 1) this.#onError(error as HearsayError);
+        if (causes.size < CAUSES_MAX && !causes.has(error.message)) {
+          causes.add(error.message);
+          this.#onError(error);
+        }
         await this.#task.backOff(failures, RETRY_FIRST_MS, RETRY_MS_MAX).catch(() => {});
       }
     }

@@ -30,7 +30,7 @@ export interface FeedOptions extends Omit<SessionOptions, 'from'> {
    * A function is called whenever the feed connects. Use one if a second process may stand by.
    */
   readonly from?: SessionOptions['from'] | (() => Promise<string | null> | string | null);
-  /** Called once for each outage, which the feed outlasts. Default: writes to the console. */
+  /** Called once for each cause of an outage, which the feed outlasts. Default: writes to the console. */
   readonly onError?: ((error: Error) => void) | undefined;
 }
 

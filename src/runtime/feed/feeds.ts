@@ -135,9 +135,11 @@ export class Feeds implements FeedGateway, FeedsOperator {
   list(): FeedStatus[] {
     const { home, environment, limits } = this.#member;
     const { wallMs } = environment.now();
-    return headsIn(home.engine).map(([name, head]) => {
+    const heads = headsIn(home.engine);
+    const lost = new Set<string | null>(heads.length > 0 ? this.#member.lost() : []);
+    return heads.map(([name, head]) => {
       const { spaces, defaultSpace, prefix, pendingSpaces, error, updatedMs, behindMs } = head;
-      const node = wallMs - updatedMs < MISSED_REPORTS_MAX * limits.sweepMs ? head.node : null;
+      const node = wallMs - updatedMs < MISSED_REPORTS_MAX * limits.sweepMs && !lost.has(head.node) ? head.node : null;
       const lagMs = Math.max(0, wallMs - (behindMs ?? (node === null ? updatedMs : wallMs)));
       return { name, spaces, defaultSpace, prefix, node, lagMs, pendingSpaces, error, updatedMs };
     });

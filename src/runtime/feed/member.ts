@@ -75,6 +75,8 @@ export interface FeedMember {
   readonly home: FeedHome;
   readonly spaces: FeedSpaces;
   node(): string;
+  /** The other members that the failure detector suspects, and those that are gone. */
+  lost(): readonly string[];
 }
 
 /** Starts an operation of the spaces, which ends it by itself in time. */

@@ -4,6 +4,7 @@ import { afterAll, beforeAll, expect, test } from 'vitest';
 import { Client } from '../../../src/api/client/index.ts';
 import { generateKey } from '../../../src/index.ts';
 import { run, Running, type StartedNode, startNode } from '../../support/cli-process.ts';
+import { FEED_LIMITS } from '../../../src/runtime/feed/member.ts';
 import { eventually } from '../../support/eventually.ts';
 import { startCaddy, startNginx } from '../../support/reverse-proxies.ts';
 import { later, temporaryDir, tidy } from '../../support/stores.ts';
@@ -139,7 +140,16 @@ test('a client continues at another member when its own is killed, and values ne
     const value = Number(set.value);
     values.push(value);
     if (value === 6) break;
-    if (value === 3 && signals.size === 1) await nodes[2]!.stop('SIGKILL');
+    if (value === 3 && signals.size === 1) {
+      await nodes[2]!.stop('SIGKILL');
+      // Its last report is recent, so only the failure detector can tell.
+      const status = await eventually(async () => {
+        const found = (await client.feeds.list()).find(({ name }) => name === 'kill');
+        expect(found?.node).toBeNull();
+        return found!;
+      });
+      expect([status.lagMs > 0, status.lagMs < 3 * FEED_LIMITS.sweepMs]).toEqual([true, true]);
+    }
     await write('kill:1', 'n', String(value + 1));
     await batch.ack();
   }

@@ -43,6 +43,11 @@ export function memberFeeds(
     home: homeOf(space, limits, watches),
     spaces: spacesOf(spaces, limits),
     node: () => node.id,
+    lost: () =>
+      node
+        .status()
+        .members.filter(({ isSelf, peer }) => !isSelf && (peer === null || (peer.state ?? 'alive') !== 'alive'))
+        .map((each) => each.node),
   };
   const closed = new AbortController();
   setMaxListeners(0, closed.signal);

@@ -75,7 +75,8 @@ export class FeedHost implements Service {
     setMaxListeners(0, this.ended.signal);
     this.#spaces = member.spaces as Spaces;
     const environment = environmentOf(member.machine, options.timeline);
-    this.#port = { environment, limits: options.limits, spaces: this.#feedSpaces(), node: () => member.node };
+    const lost = (): string[] => [...member.view.keys()].filter((node) => member.isSuspected(node));
+    this.#port = { environment, limits: options.limits, spaces: this.#feedSpaces(), node: () => member.node, lost };
     this.#spaces.onTunnel = (channel, header) => this.#accept(channel, header);
     member.machine.after(0, () => this.#keepHome());
   }
