@@ -49,7 +49,7 @@ export type PortRefusal = 'garbage' | 'handshake' | 'subprotocol' | 'origin' | '
 export interface SpacesStatus {
   /** Only for a leaf's store: whether everything is saved, in all its spaces. */
   readonly device?: DeviceStatus;
-  /** Only for a space from a leaf's `store.space`: its part of `device`. Absent if it has failed. */
+  /** Only for a space from a leaf's `store.space`: its part of `device`, without the files in a page's outbox. Absent if it has failed. */
   readonly local?: Tally;
   /** Only for a leaf's named space: whether the leaf reaches it, and why not. */
   readonly space?: SpaceStatus;
