@@ -84,11 +84,13 @@ export const functions = {
     await collection(space.with(QUORUM), invitations).delete(id);
   },
 
-  /** For a user who is in the team already, it only repeats the last steps. */
+  /** For a user who is in the team already, it only repeats the last steps, and returns their role. Otherwise null. */
   async join(store: Store, { user, input }: FunctionCall) {
-    const { team, secret, name } = parse({ team: z.uuid(), secret: z.string(), name: Name }, input);
+    const Team = z.uuid('This invitation link is not valid. Check that you have copied all of it.');
+    const { team, secret, name } = parse({ team: Team, secret: z.string(), name: Name }, input);
     await using space = await store.space(teamSpace(team));
-    if ((await memberOf(space, user)) === undefined) {
+    const member = await memberOf(space, user);
+    if (member === undefined) {
       const role = await claim(space, hashOf(secret), user);
       if (role === undefined) throw refusal('This invitation has expired or was used. Ask for a new one.');
       await collection(space.with(QUORUM), members).insert({ id: memberId(user), user, name, role });
@@ -99,6 +101,7 @@ export const functions = {
     await home.refresh(`teams/${team}`, { r: 'quorum' });
     const list = collection(home.with(QUORUM), teams);
     if (list.get(team) === undefined) await list.insert({ id: team, name: space.register<string>(TEAM_NAME).get()! });
+    return member?.role ?? null;
   },
 
   async setRole(store: Store, { user, input }: FunctionCall) {

@@ -1,6 +1,7 @@
 /** The frame of the app. Its hooks read the user's own space, and `Team` opens a team's. */
 import { HearsayError } from 'hearsay';
 import { SpaceProvider, useCollection, useQuery, useStatus, useStore } from 'hearsay/react';
+import { useState } from 'react';
 import { call } from './api.ts';
 import { auth } from './auth/index.ts';
 import { forgetDrafts } from './drafts.ts';
@@ -81,7 +82,7 @@ export function App() {
             <Team team={team} tab={rest} />
           </SpaceProvider>
         ) : screen === 'join' ? (
-          <Join team={team} secret={rest ?? ''} />
+          <Join key={`${team}/${rest}`} team={team} secret={rest ?? ''} />
         ) : screen === 'inbox' ? (
           <Inbox />
         ) : (
@@ -95,10 +96,23 @@ export function App() {
 function Join({ team, secret }: { team: string; secret: string }) {
   const { name } = useSession();
   const { run, isBusy, problem } = useAction();
+  const [keptRole, setKeptRole] = useState<string | null>(null);
+  const openTeam = () => location.replace(`#/teams/${team}`);
   async function join() {
-    await call('join', { team, secret, name });
-    location.replace(`#/teams/${team}`);
+    const role = await call('join', { team, secret, name });
+    if (role === null) openTeam();
+    else setKeptRole(role);
   }
+  if (keptRole !== null)
+    return (
+      <section className="card welcome">
+        <h1>You are already in this team</h1>
+        <p>Your role is still {keptRole}. An invitation does not change it.</p>
+        <button className="primary" onClick={openTeam}>
+          Open team
+        </button>
+      </section>
+    );
   return (
     <section className="card welcome">
       <h1>You are invited to a team</h1>

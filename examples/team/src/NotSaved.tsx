@@ -1,9 +1,18 @@
 /** Hands back the work that the server did not take: a rule refused it, or the user was removed from the team. */
 import { describeWithheld, refusedActions, type UnsavedRow, withheldWrites } from 'hearsay/accounts';
 import { type FileInfo, filesOf } from 'hearsay/files';
-import { SpaceProvider, useLive, useRow, useSpace, useStatus, useUnsavedSpaces } from 'hearsay/react';
+import {
+  SpaceProvider,
+  useLive,
+  useQuery,
+  useRow,
+  useSpace,
+  useStatus,
+  useUnsavedSpaces,
+  useValue,
+} from 'hearsay/react';
 import { lazy, Suspense, useEffect, useState } from 'react';
-import { type Task, tasks } from './schema.ts';
+import { members, tasks, TEAM_NAME } from './schema.ts';
 import { download, useAction } from './ui.tsx';
 
 const NoteDraft = lazy(async () => ({ default: (await import('./Note.tsx')).NoteDraft }));
@@ -19,12 +28,24 @@ function NotSavedInSpace() {
   const space = useSpace();
   const [refused, withheld, files] = [refusedActions(space, [tasks]), withheldWrites(space), filesOf(space)];
   const [actions, writes] = [useLive(refused), useLive(withheld)];
-  const withheldCount = useStatus(({ local }) => local?.withheld);
+  // A removed user's device no longer has the name.
+  const team = useValue(space.register<string>(TEAM_NAME));
+  const isInTeam = useStatus(({ local }) => local?.state === 'held');
+  // The page keeps trying to upload a file, so it leaves this list if the user's right returns.
+  const uploads = useLive(files.live(), (all) => all.filter(({ upload }) => upload !== null));
   const [unsentFiles, setUnsentFiles] = useState<FileInfo[]>([]);
-  useEffect(() => void files.withheld().then(setUnsentFiles, console.warn), [files, withheldCount]);
+  useEffect(() => void files.withheld().then(setUnsentFiles, console.warn), [files, uploads, isInTeam]);
   const { run, problem } = useAction();
-  const lost = { ...describeWithheld(writes, [tasks]), reason: 'You are no longer in the team.' };
-  const items = writes.length > 0 ? [...actions, lost] : actions;
+
+  const removal = isInTeam ? 'You were out of the team when this was sent.' : 'You are no longer in the team.';
+  const all = [...actions, { ...describeWithheld(writes, [tasks]), reason: removal }];
+  // If a new task is refused, so is every later change to it. They are shown with the task, under its reason.
+  const changes = all.flatMap(({ rows }) => rows);
+  const headOf = (row: UnsavedRow) =>
+    changes.slice(0, changes.indexOf(row)).find(({ id, kind }) => id === row.id && kind === 'insert') ?? row;
+  const items = all
+    .map((item) => ({ ...item, rows: item.rows.filter((row) => headOf(row) === row) }))
+    .filter(({ rows, documents, writes }) => rows.length + documents.length + writes.length > 0);
 
   const dismiss = () =>
     Promise.all([
@@ -35,14 +56,14 @@ function NotSavedInSpace() {
 
   return (
     <section className="card stack not-saved" aria-label="Not saved">
-      <h2>Some changes were not saved</h2>
-      {items.map(({ reason, rows, documents, writes }, index) => (
+      <h2>Some changes {team && `in ${team}`} were not saved</h2>
+      {items.map(({ reason, rows, documents }, index) => (
         <div key={index} className="stack">
           <small>{reason}</small>
           {rows.map((row) => (
-            <UnsavedTask key={row.id} {...row} />
+            <UnsavedTask key={row.id} changes={changes.filter((each) => headOf(each) === row)} />
           ))}
-          {rows.length + documents.length === 0 && writes.length > 0 && <p>A change to an attachment</p>}
+          {rows.length + documents.length === 0 && <p>A change to an attachment</p>}
           {documents.length > 0 && (
             <Suspense>
               Your version of the note
@@ -62,16 +83,28 @@ function NotSavedInSpace() {
   );
 }
 
-function UnsavedTask({ id, kind, values }: UnsavedRow) {
-  const { title, done, assignee } = values as Partial<Task>;
+/** Lists every field that the user has entered, whichever fields `tasks` has. */
+function UnsavedTask({ changes: [{ id, kind, values }, ...later] }: { changes: UnsavedRow[] }) {
+  const people = useQuery(members);
   const stored = useRow(tasks, id)?.title;
   const name = stored === undefined ? 'a task' : `“${stored}”`;
-  if (kind === 'insert') return <p>{`New task “${title}”`}</p>;
   if (kind === 'delete') return <p>{`Deleting ${name}`}</p>;
-  const changes = [
-    title !== undefined && `title “${title}”`,
-    done !== undefined && (done ? 'done' : 'not done'),
-    assignee !== undefined && 'another assignee',
-  ];
-  return <p>{`Change to ${name}: ${changes.filter(Boolean).join(', ')}`}</p>;
+
+  function textOf(field: string, value: unknown) {
+    if (value === undefined || value === '') return 'none';
+    if (field === 'assignee') return people.find(({ user }) => user === value)?.name ?? 'somebody';
+    if (typeof value === 'boolean') return value ? 'yes' : 'no';
+    return typeof value === 'string' ? `“${value}”` : JSON.stringify(value);
+  }
+
+  const isNew = kind === 'insert';
+  const isEntered = ([field, value]: [string, unknown]) =>
+    !isNew || (field !== 'title' && field !== 'author' && value !== '' && value !== false);
+  const fields = [...Object.entries(values).filter(isEntered), ...later.flatMap((row) => Object.entries(row.values))];
+  return (
+    <p>
+      {isNew ? `New task ${textOf('title', values['title'])}` : `Change to ${name}`}
+      {fields.length > 0 && ` (${fields.map(([field, value]) => `${field}: ${textOf(field, value)}`).join(', ')})`}
+    </p>
+  );
 }

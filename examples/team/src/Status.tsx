@@ -4,7 +4,7 @@ import { useLive, useStore } from 'hearsay/react';
 import { useEffect } from 'react';
 import { auth } from './auth/index.ts';
 import { forgetDrafts } from './drafts.ts';
-import { useAction, useSession } from './ui.tsx';
+import { isConnected, useAction, useSession } from './ui.tsx';
 
 /** Says whether the server has all of the user's work, in every team and from every tab. */
 export function Status() {
@@ -28,10 +28,10 @@ export function Status() {
   );
 }
 
-function describe({ failure, device, peers }: StoreStatus) {
+function describe(status: StoreStatus) {
+  const { failure, device } = status;
   if (failure !== null) return ['bad', `Not saved: ${failure.message}`];
   if (device && device.refused + device.withheld > 0) return ['bad', 'Needs attention'];
-  if (peers.targets.some(({ state }) => state === 'linked'))
-    return device?.isSaved ? ['good', 'Saved'] : ['waiting', 'Saving…'];
+  if (isConnected(status)) return device?.isSaved ? ['good', 'Saved'] : ['waiting', 'Saving…'];
   return ['waiting', device?.isSaved === false ? 'Offline, changes on this device' : 'Offline'];
 }

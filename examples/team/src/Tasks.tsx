@@ -3,8 +3,9 @@ import { type FileInfo, filesOf } from 'hearsay/files';
 import type { UndoHistory } from 'hearsay/live';
 import { useCollection, useField, useLive, useQuery, useSpace } from 'hearsay/react';
 import { useState } from 'react';
-import { canEdit, canManage, filesPrefix, type Member, type Task, tasks } from './schema.ts';
-import { download, Problem, TextForm, useAction } from './ui.tsx';
+import { Attachments } from './Attachments.tsx';
+import { canEdit, canManage, filesPrefix, type Member, type Task, taskOfFile, tasks } from './schema.ts';
+import { Problem, TextForm, useAction } from './ui.tsx';
 
 interface Props {
   me: Member;
@@ -16,6 +17,9 @@ export function Tasks({ me, people, history }: Props) {
   const rows = useCollection(tasks);
   const all = useQuery(tasks);
   const files = useLive(filesOf(useSpace()).live('tasks/'));
+  // Somebody may attach a file while its task is being deleted.
+  const ids = new Set(all.map(({ id }) => id));
+  const orphans = files.filter(({ key, upload }) => upload === null && !ids.has(taskOfFile(key)));
   const [canUndo, canRedo] = [useLive(history.canUndo), useLive(history.canRedo)];
   const { run, problem } = useAction();
   return (
@@ -45,11 +49,17 @@ export function Tasks({ me, people, history }: Props) {
             task={task}
             me={me}
             people={people}
-            files={files.filter(({ key }) => key.startsWith(filesPrefix(task.id)))}
+            files={files.filter(({ key }) => taskOfFile(key) === task.id)}
           />
         ))}
       </ul>
       {all.length === 0 && <p className="empty">No tasks yet.</p>}
+      {orphans.length > 0 && (
+        <section className="card stack" aria-label="Files of deleted tasks">
+          <h2>Files of deleted tasks</h2>
+          <Attachments attached={orphans} mayEdit={canEdit(me.role)} />
+        </section>
+      )}
     </>
   );
 }
@@ -119,11 +129,6 @@ function Details({ task: { id, author }, me, files: attached }: TaskProps) {
     await Promise.all(chosen.map((file) => files.put(filesPrefix(id) + crypto.randomUUID(), file)));
   }
 
-  async function save(key: string) {
-    const file = await files.get(key);
-    if (file !== undefined) download(file);
-  }
-
   async function remove() {
     // A file has no key until it is uploaded.
     await Promise.all(attached.filter(({ upload }) => upload !== null).map(({ key }) => files.delete(key)));
@@ -138,19 +143,7 @@ function Details({ task: { id, author }, me, files: attached }: TaskProps) {
     <div className="details">
       {mayEdit && <input aria-label="Title" {...title.props} />}
       <Problem>{title.issue}</Problem>
-      {attached.map(({ key, name, size, upload }) => (
-        <div key={key} className="row">
-          <button className="link grow" onClick={() => run(() => save(key))}>
-            {name}
-          </button>
-          <small>{upload ? 'Not uploaded yet' : `${Math.ceil(size / 1000).toLocaleString()} kB`}</small>
-          {mayEdit && (
-            <button className="quiet" aria-label={`Delete ${name}`} onClick={() => run(() => files.delete(key))}>
-              ×
-            </button>
-          )}
-        </div>
-      ))}
+      <Attachments attached={attached} mayEdit={mayEdit} />
       {problem}
       {!mayEdit && attached.length === 0 && <small>No files.</small>}
       {mayEdit && (

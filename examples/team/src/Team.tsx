@@ -5,7 +5,7 @@ import { lazy, Suspense, useEffect, useState } from 'react';
 import { People } from './People.tsx';
 import { canEdit, members, PRESENCE, TEAM_NAME } from './schema.ts';
 import { Tasks } from './Tasks.tsx';
-import { Avatar, useSession } from './ui.tsx';
+import { Avatar, useIsConnected, useSession } from './ui.tsx';
 
 // The editor is half of the app's code. The tasks do not wait for it, but it loads at once, while there is a network.
 const noteModule = import('./Note.tsx');
@@ -20,6 +20,7 @@ export function Team({ team, tab = 'tasks' }: { team: string; tab?: string }) {
   const people = useQuery(members, { orderBy: 'name' });
   const me = people.find((member) => member.user === user);
   const isOutside = useStatus(({ space }) => space?.refusal?.code === 'NotPermitted' || space?.state === 'deleted');
+  const isConnected = useIsConnected();
   const [history, setHistory] = useState<UndoHistory>();
   useEffect(() => {
     const created = undoHistory(space, { prefixes: ['tasks/'] });
@@ -27,8 +28,10 @@ export function Team({ team, tab = 'tasks' }: { team: string; tab?: string }) {
     return () => created.close();
   }, [space]);
 
-  if (me === undefined || history === undefined)
-    return <p className="empty">{isOutside ? 'You are not in this team.' : 'Loading the team…'}</p>;
+  if (me === undefined && isOutside) return <p className="empty">You are not in this team.</p>;
+  if (me === undefined && !isConnected)
+    return <p className="empty">This team is not on this device yet. Opening it needs a connection.</p>;
+  if (me === undefined || history === undefined) return <p className="empty">Loading the team…</p>;
   return (
     <>
       <div className="row">

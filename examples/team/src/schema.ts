@@ -47,6 +47,7 @@ export const tasks = defineCollection('tasks', {
 });
 export type Task = RowOf<typeof tasks>;
 export const filesPrefix = (task: string) => `tasks/${task}/files/`;
+export const taskOfFile = (key: string) => key.split('/')[1];
 
 export const TEAM_NAME = 'name';
 export const NOTE = 'note';

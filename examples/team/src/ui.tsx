@@ -1,9 +1,15 @@
 /** The parts that several screens share. */
+import type { StoreStatus } from 'hearsay';
+import { liveStatus } from 'hearsay/live';
+import { useLive, useStore } from 'hearsay/react';
 import { createContext, type ReactNode, use, useState, useSyncExternalStore } from 'react';
 import type { Session } from './auth/types.ts';
 
 export const SessionContext = createContext<Session | null>(null);
 export const useSession = () => use(SessionContext)!;
+
+export const isConnected = ({ peers }: StoreStatus) => peers.targets.some(({ state }) => state === 'linked');
+export const useIsConnected = () => useLive(liveStatus(useStore()), isConnected);
 
 function onHashChange(listener: () => void) {
   addEventListener('hashchange', listener);

@@ -150,8 +150,7 @@ async function start(server: Server, bound: AddressInfo, provided: DevNodeOption
     if (authorize !== undefined && options.join === undefined && store.spaces.copies === null)
       await store.spaces.enable().catch(({ message }: Error) => logger.error(`hearsay: ${message}`));
     logger.info(`  ➜  hearsay: npx hearsay ls --url ${store.port}`);
-    if (store.consolePort !== undefined)
-      logger.info(`  ➜  hearsay console: http://127.0.0.1:${store.consolePort}/ui/`);
+    if (store.consolePort !== undefined) logger.info(`  ➜  hearsay console: http://127.0.0.1:${store.consolePort}/ui/`);
     if (options.key === undefined && !/^(127\.|::1$)/.test(bound.address))
       logger.warn('  ➜  hearsay: every device that reaches this server can read and write its data.');
     queueMicrotask(() => callListener('onOpen', () => onOpen?.(store)));

@@ -1,6 +1,6 @@
 /** The app of `hearsay new --template team` under `npm run dev`, with two users in Chromium. */
 import { execFile } from 'node:child_process';
-import { readFileSync } from 'node:fs';
+import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import type { Locator, Page } from 'playwright-core';
@@ -41,6 +41,11 @@ test.skipIf(command === undefined)('two users work in a team, until one is demot
   const app = join(temporaryDir(), 'my team');
   expect(await run(['new', app, '--template', 'team'])).toMatchObject({ code: 0 });
   installApp(app);
+  // A developer adds a field.
+  const edit = (file: string, from: string, to: string): void =>
+    writeFileSync(join(app, file), readFileSync(join(app, file), 'utf8').replace(from, to));
+  edit('src/schema.ts', 'done: false,', 'done: false, priority: z.number().optional(),');
+  edit('src/Tasks.tsx', '{ done: !done }', "{ done: !done, ...(title === 'Buy cups' && { priority: 2 }) }");
   const profile = new Profile(command as string);
   later(() => profile.end());
   const tsc = join(repository, 'node_modules/typescript/bin/tsc');
@@ -78,8 +83,11 @@ test.skipIf(command === undefined)('two users work in a team, until one is demot
       construct: (Socket, [url, protocols]) => new Socket(String(url).replace(/:\d+(?=\/v1\/)/, `:${port}`), protocols),
     });
   }, new URL(line.url).port);
-  await bob.goto(link);
+  await bob.goto(`${origin}/#/join/abc/def`);
   await enter(bob, 'Your name', 'Bob');
+  await click(bob, 'Join team');
+  await has(bob.getByRole('alert'), /^This invitation link is not valid/);
+  await bob.goto(link);
   await click(bob, 'Join team');
   await hasTasks(bob, ['Order <b>tea</b>']);
   await ann.getByRole('list', { name: 'Here now' }).getByRole('listitem', { name: 'Bob' }).waitFor();
@@ -98,6 +106,32 @@ test.skipIf(command === undefined)('two users work in a team, until one is demot
   expect(await download(bob, 'list.txt')).toBe('Assam');
   expect(await bob.locator('main').evaluate((main) => main.scrollWidth - main.clientWidth)).toBe(0);
 
+  // Offline, what the device lacks says so. A file stays reachable if its task is deleted meanwhile.
+  await enter(bob, 'New task', 'Descale');
+  await click(ann, 'Open: Descale');
+  await attach(ann, 'manual.txt', 'Vinegar');
+  await click(bob, 'Open: Descale');
+  await has(bob.locator('.details'), 'manual.txt');
+  await hasStatus(bob, /^Saved$/);
+  line.cut();
+  await hasStatus(bob, /^Offline$/);
+  await click(bob, 'manual.txt');
+  await has(bob.getByRole('alert'), 'needs a connection');
+  expect(await download(bob, 'list.txt')).toBe('Assam');
+  await bob.locator('.task', { hasText: 'Descale' }).getByRole('button', { name: 'Delete task' }).click();
+  await attach(ann, 'receipt.txt', 'Paid');
+  await has(ann.locator('.task'), '2 files');
+  const kitchen = bob.url();
+  await bob.goto(`${origin}/#/teams/unopened`);
+  await bob.getByText('This team is not on this device yet.').waitFor();
+  await bob.goto(kitchen);
+  line.mend();
+  const orphans = { name: 'Files of deleted tasks' };
+  for (const page of [ann, bob]) await has(page.getByRole('region', orphans), /tasksreceipt\.txt1 kB×$/);
+  expect(await download(bob, 'receipt.txt')).toBe('Paid');
+  await click(bob, 'Delete receipt.txt');
+  await ann.getByRole('region', orphans).waitFor({ state: 'detached' });
+
   for (const page of [ann, bob]) await go(page, 'Note');
   await ann.getByLabel('Team note').fill('Agenda');
   await has(bob.getByLabel('Team note'), 'Agenda');
@@ -108,6 +142,8 @@ test.skipIf(command === undefined)('two users work in a team, until one is demot
   await hasStatus(bob, /^Saved$/);
   line.cut();
   await enter(bob, 'New task', 'Buy cups');
+  await bob.getByLabel('Done: Buy cups').check();
+  await bob.getByLabel('Assignee: Buy cups').selectOption({ label: 'Ann' });
   await bob.getByLabel('Done: Order').check();
   await go(bob, 'Note');
   await bob.getByLabel('Team note').fill('Cups first');
@@ -116,7 +152,11 @@ test.skipIf(command === undefined)('two users work in a team, until one is demot
   await eventually(async () => expect(await ann.getByLabel('Role: Bob').inputValue()).toBe('viewer'));
   line.mend();
   const notSaved = bob.getByRole('region', { name: 'Not saved' });
-  await has(notSaved, /A viewer can only.*Buy cups/);
+  await has(notSaved, /in Kitchen were not saved.*A viewer can only.*Your version of the note/);
+  expect(await notSaved.locator('.stack > p').allTextContents()).toEqual([
+    'New task “Buy cups” (done: yes, priority: 2, assignee: Ann)',
+  ]);
+  expect(await notSaved.textContent()).not.toContain('no such row');
   await hasStatus(bob, /^Needs attention$/);
   await has(bob.getByLabel('Team note'), /^Agenda/);
   expect(await notSaved.getByLabel('Your version of the note').textContent()).toBe('Cups first');
@@ -134,6 +174,10 @@ test.skipIf(command === undefined)('two users work in a team, until one is demot
   await click(bob, 'Open: Buy milk');
   await attach(bob, 'milk.txt', 'Oat');
   await has(bob.locator('.details'), 'Not uploaded yet');
+  await click(bob, 'Open: Buy milk');
+  await click(bob, 'Open: Order <b>tea</b>');
+  await attach(bob, 'green.txt', 'Sencha');
+  await has(bob.locator('.details'), 'green.txt');
   await go(bob, 'Note');
   await bob.getByLabel('Team note').fill('My last words');
   await go(bob, 'Tasks');
@@ -145,8 +189,7 @@ test.skipIf(command === undefined)('two users work in a team, until one is demot
   await bob.goto(origin);
   expect(await notSaved.getByLabel('Your version of the note').textContent()).toBe('My last words');
   expect(await download(bob, 'Download milk.txt')).toBe('Oat');
-  await click(bob, 'Dismiss');
-  await hasStatus(bob, /^Saved$/);
+  await notSaved.getByText('Download green.txt').waitFor();
   await has(bob.getByRole('navigation', { name: 'My teams' }), 'Create a team');
   await go(ann, 'Tasks');
   await hasTasks(ann, ['Order <b>tea</b>']);
@@ -157,9 +200,22 @@ test.skipIf(command === undefined)('two users work in a team, until one is demot
   await has(bob.getByRole('alert'), 'expired or was used');
   await go(ann, 'People');
   await click(ann, 'Create invitation');
-  await bob.goto(await ann.getByLabel('Invitation link').inputValue());
+  const newLink = await ann.getByLabel('Invitation link').inputValue();
+  await bob.goto(newLink);
   await click(bob, 'Join team');
   await hasTasks(bob, ['Order <b>tea</b>']);
+
+  // The file of a task that exists is uploaded after all, and the card says only what is still true.
+  await go(ann, 'Tasks');
+  await has(ann.locator('.task'), '2 files');
+  await notSaved.getByText('Download green.txt').waitFor({ state: 'detached' });
+  await has(notSaved, /in Kitchen.*You were out of the team.*Buy milk.*Download milk/);
+  await click(bob, 'Dismiss');
+  await hasStatus(bob, /^Saved$/);
+
+  await ann.goto(newLink);
+  await click(ann, 'Join team');
+  await ann.getByText('Your role is still owner.').waitFor();
 
   await go(bob, /Teams and inbox/);
   await go(bob, 'Inbox 1');
