@@ -19,10 +19,11 @@ export interface MirrorCommandOptions extends NodeAddress {
   readonly reload?: boolean;
   readonly once?: boolean;
   readonly logLevel: LogLevel;
+  readonly json?: boolean;
 }
 
 export async function runMirror(options: MirrorCommandOptions): Promise<void> {
-  const { collections: file, collection: names = [], type = [], logLevel, ...rest } = options;
+  const { collections: file, collection: names = [], type = [], logLevel, json, ...rest } = options;
   const types = Object.fromEntries(type.map(typeOf));
   const collections = [...(file === undefined ? [] : await collectionsIn(file)), ...names];
   const stopping = new AbortController();
@@ -34,7 +35,7 @@ export async function runMirror(options: MirrorCommandOptions): Promise<void> {
       collections,
       types,
       signal: stopping.signal,
-      logger: createLogger(logLevel),
+      logger: json === true ? createLogger(logLevel, false) : createLogger(logLevel),
     });
   } finally {
     for (const signal of stopSignals()) process.off(signal, stop);

@@ -23,7 +23,7 @@ export function defineFeed(program: Command): void {
       'after',
       examples(
         'hearsay feed read audit --spaces team: --prefix tasks/',
-        "hearsay feed read nightly --spaces '' --default-space --until-caught-up --json >> changes.jsonl",
+        "hearsay feed read log --spaces '' --until-caught-up --json >> log.jsonl",
       ),
     )
     .action(async (name: string, options: ReadFeedOptions) => (await feed()).read(name, options));

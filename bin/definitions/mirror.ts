@@ -33,10 +33,11 @@ export function defineMirror(program: Command): void {
         .choices(['debug', 'info', 'warn', 'error', 'silent'])
         .default('info'),
     )
+    .option('--json', 'log JSON lines, also in a terminal')
     .addHelpText(
       'after',
       `${DETAILS}\n${examples(
-        'hearsay mirror --to postgres://reports@localhost/app --collections src/schema.ts',
+        'hearsay mirror --to postgres://localhost/app --collections src/schema.ts',
         'hearsay mirror --to postgres://localhost/app --collection orders --once',
       )}`,
     )
