@@ -119,6 +119,32 @@ test.each(Object.keys(DEVICES) as (keyof typeof DEVICES)[])(
   },
 );
 
+test('keys that were under a row before a step do not keep the row', async () => {
+  const { member, store, history, settle } = await setUp('a leaf in Node');
+  const definition = defineCollection('tasks', { title: '' }).under('a/');
+  const tasks = collection(store, definition);
+  await member.register('a/tasks/1/cover').set('red');
+  await member.register('a/tasks/2/cover').set('red');
+  await collection(member, definition).insert({ id: '1' });
+  await filesOf(member).put('a/tasks/1/file', ONE);
+  await until(() => store.has('a/tasks/1/file') && tasks.get('1') !== undefined && store.has('a/tasks/2/cover'));
+  const seen = async (write: unknown): Promise<unknown[]> => {
+    await write;
+    await settle();
+    return [tasks.get('1') !== undefined, await read(store, 'a/tasks/1/file')];
+  };
+  expect(await seen(store.batch(() => [tasks.delete('1'), store.delete('a/tasks/1/file')]))).toEqual([
+    false,
+    undefined,
+  ]);
+  expect(await seen(history.undo())).toEqual([true, 'one']);
+  expect(await seen(history.redo())).toEqual([false, undefined]);
+
+  await tasks.insert({ id: '2' });
+  await history.undo();
+  expect(tasks.get('2')).toBeUndefined();
+});
+
 test('a feed names the user who has uploaded a file, or brought it back', async () => {
   const { member, files, history, settle } = await setUp('a leaf in Node');
   await using feed = member.feed('files', { prefix: 'a/new' });

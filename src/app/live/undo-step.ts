@@ -298,12 +298,15 @@ export class Step {
     return true;
   }
 
-  /** Returns true for a row that the step created, and under whose key others have written. */
+  /** Returns true for a row that the step created, and under whose key others have written since. */
   #isExtended(prefix: Path, { isRow, existedBefore, existedAfter }: Unit, isOwn: IsOwn, nowMs: number): boolean {
     if (!isRow || existedBefore || !existedAfter) return false;
     const start = keysPrefix(`${nameAt(prefix, 0)}/`);
-    for (const [path, entries] of hostOf(this.#source.store).scan(start, endOfPrefix(start)))
-      if (isPresent(path, entries, nowMs) && !isEditedFlag(this.#source, path) && !isOwn(path, entries)) return true;
+    const created = this.#stored(prefix + ID, nowMs)?.time ?? Infinity;
+    for (const [path, entries] of hostOf(this.#source.store).scan(start, endOfPrefix(start))) {
+      const isLater = isPresent(path, entries, nowMs) && entries.some(({ time }) => time > created);
+      if (isLater && !isEditedFlag(this.#source, path) && !isOwn(path, entries)) return true;
+    }
     return false;
   }
 

@@ -160,7 +160,7 @@ export class UndoHistory {
   /** Returns undefined if nothing of the step can be reverted. */
   #revertTurn(turn: Turn): Write | undefined {
     const isOwnFile = (path: Path): boolean =>
-      this.#stacks.done.some(({ step }) => step.files.some((file) => file.path === path));
+      [turn, ...this.#stacks.done].some(({ step }) => step.files.some((file) => file.path === path));
     const recordEdits = turn.step.edits(this.#stacks.traces, isOwnFile, this.#host.nowMs());
     const { edits, changes, start } = this.#files.plan(turn.step.files, recordEdits);
     if (edits.length + changes.length === 0) return undefined;
