@@ -69,7 +69,9 @@ describe('a feed of the default space', () => {
 
     for (let i = 0; i <= 10_000; i++) void store.set('big').add(i);
     await store.flush();
-    expect(await drain(feed)).toMatchObject([{ type: 'unreadable', key: 'big', reason: /more than 10000 items/ }]);
+    expect(await drain(feed)).toMatchObject([
+      { type: 'unreadable', key: 'big', reason: expect.stringMatching(/more than 10000 items/) },
+    ]);
   });
 
   test('delivers typed rows of one collection', async () => {

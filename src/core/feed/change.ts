@@ -52,7 +52,7 @@ export type FeedMarker =
   | { readonly type: 'reset' }
   /**
    * All keys of the space are delivered between these two. A key that is not among them is deleted. Other spaces may come
-   * in between, and a listing may begin again before it has ended.
+   * in between, and a listing may begin again before it has ended, or never end.
    */
   | { readonly type: 'listing-begins' | 'listing-ends'; readonly space: string | null }
   /** The last change of a space. */
