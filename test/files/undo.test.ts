@@ -145,6 +145,42 @@ test('keys that were under a row before a step do not keep the row', async () =>
   expect(tasks.get('2')).toBeUndefined();
 });
 
+describe('a row that was deleted with its file, and brought back', () => {
+  async function restoredRow() {
+    const { member, store, history, settle } = await setUp('a leaf in Node');
+    const tasks = collection(store, defineCollection('tasks', { title: '' }).under('a/'));
+    const attach = async (key: string, contents: Uint8Array): Promise<void> => {
+      await filesOf(member).put(key, contents);
+      await eventually(async () => expect(await read(store, key)).toBe(await read(member, key)));
+    };
+    await tasks.insert({ id: '1' });
+    await attach('a/tasks/1/file', ONE);
+    await store.batch(() => [tasks.delete('1'), store.delete('a/tasks/1/file')]);
+    await settle();
+    await history.undo();
+    await settle();
+    await until(() => member.has('a/tasks/1/file'));
+    const state = async () => (await settle(), [tasks.get('1') !== undefined, await read(store, 'a/tasks/1/file')]);
+    return { history, attach, state };
+  }
+
+  test("outlasts the undo of its insert, because the file is somebody else's", async () => {
+    const { history, state } = await restoredRow();
+    await history.undo();
+    expect(await state()).toEqual([true, 'one']);
+  });
+
+  test.each([
+    ['replaced the file', 'a/tasks/1/file', 'two'],
+    ['added a file', 'a/tasks/1/second', 'one'],
+  ])('stays whole in a redo, if somebody else has %s', async (_, key, contents) => {
+    const { history, attach, state } = await restoredRow();
+    await attach(key, TWO);
+    await history.redo();
+    expect(await state()).toEqual([true, contents]);
+  });
+});
+
 test('a feed names the user who has uploaded a file, or brought it back', async () => {
   const { member, files, history, settle } = await setUp('a leaf in Node');
   await using feed = member.feed('files', { prefix: 'a/new' });

@@ -38,6 +38,9 @@ import { type Change, isSame, type Trace, unexpired, valueIn, visible, winnerOf 
 const registerIn = (map: Path, name: string): Path => typed(fieldPrefix(map, name), 'register');
 const mapIn = (map: Path, name: string): Path => typed(fieldPrefix(map, name), 'map');
 
+/** The prefix of the keys under a row's own. */
+const prefixUnder = (row: Path): Path => keysPrefix(`${nameAt(row, 0)}/`);
+
 const ID = registerIn('', 'id');
 const EDITED = typed(fieldPrefix('', '~edited'), 'flag');
 
@@ -48,6 +51,8 @@ const FILE_CHANGE_BYTES = 1_000;
 
 interface Unit {
   readonly isRow: boolean;
+  /** For a row that the step created: the records that were under its key at that time. */
+  pathsUnder?: ReadonlySet<Path>;
   existedBefore: boolean;
   readonly existedAfter: boolean;
   /** For a list item: the register that holds its position once it is moved, and its value after the step. */
@@ -223,6 +228,8 @@ export class Step {
         move: isRow ? undefined : { path: move, value: this.#stored(move, nowMs) },
         changes: [],
       };
+      if (isRow && !unit.existedBefore && unit.existedAfter)
+        unit.pathsUnder ??= new Set(Array.from(this.#recordsUnder(prefix, nowMs), ([each]) => each));
       this.#units.set(prefix, unit);
       return unit;
     });
@@ -237,8 +244,8 @@ export class Step {
     return false;
   }
 
-  /** Returns the edits that revert what can still be reverted. `traces` and `isOwnFile` cover the whole history. */
-  edits(traces: Traces, isOwnFile: (path: Path) => boolean, nowMs: number): Edit[] {
+  /** Returns the edits and the files of what can still be reverted. `traces` and `isOwnFile` cover the whole history. */
+  reversal(traces: Traces, isOwnFile: IsOwn, nowMs: number): { edits: Edit[]; files: FileChange[] } {
     const host = hostOf(this.#source.store);
     const plan: Plan = new Map();
     for (const change of this.changes.filter(isEffective)) {
@@ -247,9 +254,13 @@ export class Step {
       if (trace.check(entries, nowMs) && number > trace.voidCount && trace.isAt(change, nowMs))
         plan.set(path, reverted(change, entries, nowMs));
     }
-    const isOwn: IsOwn = (path, entries) => traces.get(path)?.check(entries, nowMs) === true || isOwnFile(path);
+    const isOwn: IsOwn = (path, entries) =>
+      traces.get(path)?.check(entries, nowMs) === true || isOwnFile(path, entries);
+    const kept = this.#extendedRows(isOwn, nowMs).flatMap((row) => [row, prefixUnder(row)]);
+    const isKept = (path: Path): boolean => kept.some((prefix) => path.startsWith(prefix));
+    for (const path of plan.keys()) if (isKept(path)) plan.delete(path);
     for (const [prefix, unit] of this.#units) {
-      if (this.#isExtended(prefix, unit, isOwn, nowMs) || !this.#planUnit(prefix, unit, plan, traces, nowMs))
+      if (isKept(prefix) || !this.#planUnit(prefix, unit, plan, traces, nowMs))
         for (const { path } of unit.changes) plan.delete(path);
     }
     this.#planMoves(plan, nowMs);
@@ -261,7 +272,7 @@ export class Step {
     );
     const rows = new Set(edits.flatMap(({ path }) => rowAt(this.#source, path) ?? []));
     for (const row of rows) if (this.#units.get(row)?.existedBefore) edits.push(turnOn(row + EDITED, 0));
-    return edits;
+    return { edits, files: this.files.filter(({ path }) => !isKept(path)) };
   }
 
   /** Adjusts the plan for one unit. Returns false if the unit must be left alone. */
@@ -298,16 +309,20 @@ export class Step {
     return true;
   }
 
-  /** Returns true for a row that the step created, and under whose key others have written since. */
-  #isExtended(prefix: Path, { isRow, existedBefore, existedAfter }: Unit, isOwn: IsOwn, nowMs: number): boolean {
-    if (!isRow || existedBefore || !existedAfter) return false;
-    const start = keysPrefix(`${nameAt(prefix, 0)}/`);
-    const created = this.#stored(prefix + ID, nowMs)?.time ?? Infinity;
-    for (const [path, entries] of hostOf(this.#source.store).scan(start, endOfPrefix(start))) {
-      const isLater = isPresent(path, entries, nowMs) && entries.some(({ time }) => time > created);
-      if (isLater && !isEditedFlag(this.#source, path) && !isOwn(path, entries)) return true;
-    }
-    return false;
+  /** Yields the present records of the keys under a row's own. */
+  *#recordsUnder(row: Path, nowMs: number): Generator<readonly [Path, readonly Entry[]]> {
+    const start = prefixUnder(row);
+    for (const [path, entries] of hostOf(this.#source.store).scan(start, endOfPrefix(start)))
+      if (isPresent(path, entries, nowMs) && !isEditedFlag(this.#source, path)) yield [path, entries];
+  }
+
+  /** Returns the rows that the step created, and under whose keys others have added something since. */
+  #extendedRows(isOwn: IsOwn, nowMs: number): Path[] {
+    const isExtended = ([row, { existedBefore, pathsUnder }]: [Path, Unit]): boolean =>
+      pathsUnder !== undefined &&
+      !existedBefore &&
+      [...this.#recordsUnder(row, nowMs)].some(([path, entries]) => !pathsUnder.has(path) && !isOwn(path, entries));
+    return [...this.#units].filter(isExtended).map(([row]) => row);
   }
 
   /** Drops the edits that would leave a list with records of moves that belong to no item. */

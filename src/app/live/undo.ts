@@ -24,7 +24,7 @@ import { isRefused } from '../../api/store/space/undo-log.ts';
 import { type Live, LiveValue, reportErrors } from './live.ts';
 import { onRights } from './rights.ts';
 import { hostOf, type Source, sourceOf } from './source.ts';
-import { type FileChange, UndoFiles } from './undo-files.ts';
+import { type FileChange, fileIn, UndoFiles } from './undo-files.ts';
 import { UndoNotes } from './undo-notes.ts';
 import { Stacks, type Turn } from './undo-stacks.ts';
 import { isEditedFlag, Step, type Written } from './undo-step.ts';
@@ -159,10 +159,14 @@ export class UndoHistory {
 
   /** Returns undefined if nothing of the step can be reverted. */
   #revertTurn(turn: Turn): Write | undefined {
-    const isOwnFile = (path: Path): boolean =>
-      [turn, ...this.#stacks.done].some(({ step }) => step.files.some((file) => file.path === path));
-    const recordEdits = turn.step.edits(this.#stacks.traces, isOwnFile, this.#host.nowMs());
-    const { edits, changes, start } = this.#files.plan(turn.step.files, recordEdits);
+    const nowMs = this.#host.nowMs();
+    const isOwnFile = (path: Path, entries: readonly Entry[]): boolean => {
+      const file = fileIn(path, entries, nowMs)?.file;
+      const isIt = (change: FileChange): boolean => change.path === path && change.after?.file === file;
+      return file !== undefined && [turn, ...this.#stacks.done].some(({ step }) => step.files.some(isIt));
+    };
+    const reversal = turn.step.reversal(this.#stacks.traces, isOwnFile, nowMs);
+    const { edits, changes, start } = this.#files.plan(reversal.files, reversal.edits);
     if (edits.length + changes.length === 0) return undefined;
     this.#reverting = { turn, files: changes };
     this.#host.context?.notes.keepCommitOpen();
