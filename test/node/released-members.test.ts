@@ -181,22 +181,19 @@ test.skipIf(!hasCommit(commit))(
   },
 );
 
-test.skipIf(!hasCommit(commit))(
-  'an older member keeps the marks of a feed, which reads from the newer holders',
-  async () => {
-    const members = await openCluster(2, { key, copies: 3 });
-    const old = await openReleasedMember(members);
-    await allSettled([...members, old]);
-    await members[0]?.agreement.init();
-    await using space = await old.space('team:1');
-    await space.with({ w: 'quorum' }).register('title').set('Plans');
-    const options = { spaces: 'team:', defaultSpace: true };
-    const first = (members[0] as Store).feed('mailer', options);
-    expect(linesOf(await drain(first))).toContain('set team:1 title');
-    await first.close();
-    await old.synced(PATIENT);
-    expect(old.status()).toMatchObject({ state: 'open', failure: null });
-    await using second = (members[1] as Store).feed('mailer', options);
-    expect(await drain(second)).toEqual([]);
-  },
-);
+test.skipIf(!hasCommit(commit))('a feed works beside an older member, and reads from the newer holders', async () => {
+  const members = await openCluster(2, { key, copies: 3 });
+  const old = await openReleasedMember(members);
+  await allSettled([...members, old]);
+  await members[0]?.agreement.init();
+  await using space = await old.space('team:1');
+  await space.with({ w: 'quorum' }).register('title').set('Plans');
+  const options = { spaces: 'team:', defaultSpace: true };
+  const first = (members[0] as Store).feed('mailer', options);
+  expect(linesOf(await drain(first))).toContain('set team:1 title');
+  await first.close();
+  await old.synced(PATIENT);
+  expect(old.status()).toMatchObject({ state: 'open', failure: null });
+  await using second = (members[1] as Store).feed('mailer', options);
+  expect(await drain(second)).toEqual([]);
+});

@@ -355,44 +355,44 @@ export interface WholeKey {
   readonly bytes: number;
 }
 
+/** What the cursor has passed of one key. It keeps no tombstones, which have no limit. */
+interface Passed {
+  readonly place: Path;
+  readonly present: Path[];
+  latest: WholeKey['latest'];
+  recordCount: number;
+}
+
 /** Yields the keys between two paths. It gives no turns, so the store must not change meanwhile. Throws `RecordDamaged`. */
 export function* wholeKeys(engine: Engine, start: Path, end: Path, nowMs: number): Generator<WholeKey> {
-  // The cursor has always seen the first record of the next key.
-  const passed: (readonly [Path, readonly Entry[]])[] = [];
-  const seen: Subject['seen'] = (path, entries) => (passed.push([path, entries]), entries);
+  // The key of the cursor's record. After a key has been read, that is the next one.
+  let passed: Passed | undefined;
+  const seen: Subject['seen'] = (path, entries) => {
+    if (passed === undefined || !path.startsWith(passed.place))
+      passed = { place: path.slice(0, endOfName(path, 0)), present: [], latest: undefined, recordCount: 0 };
+    passed.recordCount++;
+    if (isPresent(path, entries, nowMs)) passed.present.push(path);
+    for (const entry of entries) if (entry.time > (passed.latest?.entry.time ?? -1)) passed.latest = { path, entry };
+    return entries;
+  };
   const cursor = new Cursor({ engine, seen }, start, end);
   while (cursor.path !== '') {
-    const place = cursor.path.slice(0, endOfName(cursor.path, 0));
-    const before = cursor.bytesPassed;
-    const turns = thingsAt(cursor, place, nowMs, () => new Room());
+    const [key, before] = [passed as Passed, cursor.bytesPassed];
+    const turns = thingsAt(cursor, key.place, nowMs, () => new Room());
     let turn = turns.next();
     while (turn.done !== true) turn = turns.next();
-    const records = passed.splice(0, passed.length - (cursor.path === '' ? 0 : 1));
-    let latest: WholeKey['latest'];
-    for (const [path, entries] of records)
-      for (const entry of entries) if (latest === undefined || entry.time > latest.entry.time) latest = { path, entry };
-    const fieldTypes = fieldTypesIn(`${place}m`, records, nowMs);
-    yield {
-      place,
-      things: turn.value,
-      fieldTypes,
-      latest,
-      recordCount: records.length,
-      bytes: cursor.bytesPassed - before,
-    };
+    const { place, present, latest, recordCount } = key;
+    const fieldTypes = fieldTypesIn(`${place}m`, present);
+    yield { place, things: turn.value, fieldTypes, latest, recordCount, bytes: cursor.bytesPassed - before };
   }
 }
 
-function fieldTypesIn(
-  map: Path,
-  records: readonly (readonly [Path, readonly Entry[]])[],
-  nowMs: number,
-): WholeKey['fieldTypes'] {
+function fieldTypesIn(map: Path, present: readonly Path[]): WholeKey['fieldTypes'] {
   let fields: Map<string, TypeName[]> | undefined;
   let field = '';
   let types: TypeName[] = [];
-  for (const [path, entries] of records) {
-    if (!path.startsWith(map) || !isPresent(path, entries, nowMs)) continue;
+  for (const path of present) {
+    if (!path.startsWith(map)) continue;
     if (field === '' || !path.startsWith(field)) [field, types] = [path.slice(0, endOfName(path, map.length)), []];
     const type = typeNameOf(path.charCodeAt(field.length));
     if (types.at(-1) === type) continue;
