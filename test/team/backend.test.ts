@@ -76,7 +76,16 @@ beforeAll(async () => {
 }, 180_000);
 
 const operator = (): Client => new Client(nodes[0]!.url);
-const as = (user: string, index = 0): Client => new Client(nodes[index]!.url, { token: () => provider.token(user) });
+const clients = new Map<string, Client>();
+
+/** A new client signs in again, so polling with new ones would use up the user's sign-ins. */
+function as(user: string, index = 0): Client {
+  const { url } = nodes[index]!;
+  const client = clients.get(url + user) ?? new Client(url, { token: () => provider.token(user) });
+  clients.set(url + user, client);
+  return client;
+}
+
 const outcomeOf = (work: PromiseLike<unknown>): PromiseLike<unknown> => work.then(() => 'ok', codeOf);
 const invite = (team: string, role: string, by = 'owner'): Promise<string> => as(by).call('invite', { team, role });
 const accept = (user: string, team: string, secret: string, index = 1): PromiseLike<unknown> =>
