@@ -145,6 +145,28 @@ test('keys that were under a row before a step do not keep the row', async () =>
   expect(tasks.get('2')).toBeUndefined();
 });
 
+test.each(['overwritten', 'brought back'])(
+  "somebody else's value under a row keeps it, also one that was %s",
+  async (kind) => {
+    const { member, store, history, settle } = await setUp('a leaf in Node');
+    const tasks = collection(store, defineCollection('tasks', { title: '' }).under('a/'));
+    const cover = store.register('a/tasks/1/cover');
+    await store.batch(() => [tasks.insert({ id: '1' }), kind === 'overwritten' && cover.set('red')]);
+    await settle();
+    await member.register('a/tasks/1/cover').set('blue');
+    await until(() => cover.get() === 'blue');
+    if (kind === 'brought back') {
+      await store.batch(() => [tasks.delete('1'), cover.delete()]);
+      await history.undo();
+      await history.redo();
+      expect([tasks.get('1'), cover.get()]).toEqual([undefined, undefined]);
+      await history.undo();
+    }
+    await history.undo();
+    expect([tasks.get('1')?.id, cover.get()]).toEqual(['1', 'blue']);
+  },
+);
+
 describe('a row that was deleted with its file, and brought back', () => {
   async function restoredRow() {
     const { member, store, history, settle } = await setUp('a leaf in Node');

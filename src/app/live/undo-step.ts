@@ -51,7 +51,7 @@ const FILE_CHANGE_BYTES = 1_000;
 
 interface Unit {
   readonly isRow: boolean;
-  /** For a row that the step created: the records that were under its key at that time. */
+  /** For a row that the step created: the other records that were under its key at that time. */
   pathsUnder?: ReadonlySet<Path>;
   existedBefore: boolean;
   readonly existedAfter: boolean;
@@ -229,7 +229,9 @@ export class Step {
         changes: [],
       };
       if (isRow && !unit.existedBefore && unit.existedAfter)
-        unit.pathsUnder ??= new Set(Array.from(this.#recordsUnder(prefix, nowMs), ([each]) => each));
+        unit.pathsUnder ??= new Set(
+          Array.from(this.#recordsUnder(prefix, nowMs), ([each]) => each).filter((each) => !earlier.has(each)),
+        );
       this.#units.set(prefix, unit);
       return unit;
     });
@@ -254,8 +256,12 @@ export class Step {
       if (trace.check(entries, nowMs) && number > trace.voidCount && trace.isAt(change, nowMs))
         plan.set(path, reverted(change, entries, nowMs));
     }
+    const written = new Set(this.changes.map(({ path }) => path));
+    // An intact trace is not enough for another step's record: an undo may have written back somebody else's value.
     const isOwn: IsOwn = (path, entries) =>
-      traces.get(path)?.check(entries, nowMs) === true || isOwnFile(path, entries);
+      (written.has(path) || isCounter(path)
+        ? traces.get(path)?.check(entries, nowMs)
+        : traces.get(path)?.isAllOwn(entries, nowMs)) === true || isOwnFile(path, entries);
     const kept = this.#extendedRows(isOwn, nowMs).flatMap((row) => [row, prefixUnder(row)]);
     const isKept = (path: Path): boolean => kept.some((prefix) => path.startsWith(prefix));
     for (const path of plan.keys()) if (isKept(path)) plan.delete(path);
