@@ -141,7 +141,7 @@ export interface Status extends CommonStatus {
   readonly oidc?: ProviderStatus;
   /** Absent on a leaf, and until spaces are enabled. */
   readonly spaces?: SpacesSummary;
-  /** The change feeds that the caller may see. Absent if there are none. */
+  /** The change feeds visible to the caller. Omitted if the list is empty. */
   readonly feeds?: readonly FeedStatus[];
   /** The number of leaves that `leaves()` lists. Present with `spaces`, except on older nodes. */
   readonly leafCount?: number;

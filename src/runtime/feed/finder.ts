@@ -67,7 +67,7 @@ export class Finder {
     this.holders = new Holders(parts.member, parts.prefix, (space) => this.#changed(space));
   }
 
-  /** The times from which changes may be waiting to be found. Empty if there are none. */
+  /** For each pending sweep or slot comparison, the earliest time of a change that it may find. */
   doubts(): number[] {
     const slots = [...this.#due.values(), ...this.#paused.values(), ...this.#listing.values()];
     return this.#unsweptMs === null ? slots : [this.#unsweptMs, ...slots];
