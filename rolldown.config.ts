@@ -3,7 +3,6 @@
 import { fileURLToPath } from 'node:url';
 import { defineConfig } from 'rolldown';
 import webConsole from './bundling/console.ts';
-import { required } from './bundling/required.ts';
 import manifest from './package.json' with { type: 'json' };
 
 /**
@@ -38,33 +37,40 @@ const browser = defineConfig({
   },
 });
 
-/** What the command loads with `require`. The cipher is an ES module, so it is bundled instead. */
+/** Each entry point of package.json: its file in dist, without `.js`, and its source. */
+const entryPoints = Object.values(manifest.exports).flatMap((target) =>
+  typeof target === 'string'
+    ? []
+    : [[target.default.slice('./dist/'.length, -'.js'.length), target.types.replace(/dist\/types\/(.*)\.d/, '$1')]],
+);
+
 const packages = Object.keys({
   ...manifest.dependencies,
   ...manifest.optionalDependencies,
   ...manifest.peerDependencies,
-}).filter((name) => name !== '@noble/ciphers');
+});
 
 /**
- * dist/bin, the `hearsay` command. Node takes longer to find and link hundreds of modules than most commands take to run, so the
- * command has its own copy of the library, in a few files. A `--rules` file that imports `hearsay` loads the other copy;
- * `instanceof HearsayError` matches the errors of both.
+ * dist/node and dist/bin: every entry point, and the `hearsay` command. Node takes longer to find and link hundreds of modules than to
+ * open a store. They are one build, so that a process has one copy of each module.
+ *
+ * A chunk holds the modules that the same entry points need. An entry point that also runs in a page therefore imports nothing of Node.
  */
-const command = defineConfig({
-  input: { hearsay: './bin/hearsay.ts' },
+const node = defineConfig({
+  input: { ...Object.fromEntries(entryPoints), 'bin/hearsay': './bin/hearsay.ts' },
   platform: 'node',
-  plugins: [required(packages)],
+  external: packages.map((name) => new RegExp(`^${name}(/|$)`)),
   transform: { target: 'es2023' },
+  // An entry point keeps its 'use client'. test/project/bundlers.test.ts checks that.
+  checks: { moduleLevelDirective: false },
   output: {
-    dir: 'dist/bin',
-    cleanDir: true,
+    dir: 'dist',
     comments: { jsdoc: false },
+    // The maps include the sources, which the package has in no other form.
     sourcemap: true,
-    // The package has the sources.
-    sourcemapExcludeSources: true,
     // Two levels below dist, where src/platform/builds.ts expects to be.
-    chunkFileNames: 'chunks/[name].js',
+    chunkFileNames: 'node/chunks/[name].js',
   },
 });
 
-export default [browser, webConsole, command];
+export default [browser, webConsole, node];

@@ -25,8 +25,7 @@ ENV NODE_ENV=production
 WORKDIR /app
 COPY --from=build /build/package.json ./
 COPY --from=build /build/node_modules ./node_modules
-COPY --from=build /build/dist/crdts ./dist/crdts
-COPY --from=build /build/dist/src ./dist/src
+COPY --from=build /build/dist/node ./dist/node
 COPY --from=build /build/dist/bin ./dist/bin
 COPY --from=build /build/dist/browser ./dist/browser
 COPY --from=build /build/dist/console ./dist/console

@@ -1017,7 +1017,7 @@ describe('without Node', () => {
       extends: join(repository, 'tsconfig.json'),
       compilerOptions: { types: [], skipLibCheck: false, rootDir: repository },
       include: [],
-      files: [join(repository, 'dist/src/api/client/index.d.ts')],
+      files: [join(repository, 'dist/types/src/api/client/index.d.ts')],
     };
     writeFileSync(join(folder, 'tsconfig.json'), JSON.stringify(configuration));
     const { failed, output } = await runTool('tsc', ['-p', join(folder, 'tsconfig.json')]);

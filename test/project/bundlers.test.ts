@@ -7,13 +7,13 @@ import { expect, test } from 'vitest';
 const ROOT = fileURLToPath(new URL('../..', import.meta.url));
 const manifest = JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8')) as Record<string, object>;
 const OPTIONAL = Object.keys({ ...manifest['peerDependencies'], ...manifest['optionalDependencies'] });
-const IMPORT = /(?:\bfrom |^import |\bimport\(\s*(\/\* webpackIgnore: true \*\/)?\s*)'([^']+)'/gm;
+const IMPORT = /(?:\bfrom |^import |\bimport\(\s*(\/\* webpackIgnore: true \*\/)?\s*)"([^"]+)"/gm;
 
 /** The code of the built files that a bundler reaches from the package's main entry, without comment lines. */
 function reached(): Map<string, string> {
-  const files = new Map([[join(ROOT, 'dist/src/index.js'), '']]);
+  const files = new Map([[join(ROOT, 'dist/node/index.js'), '']]);
   for (const file of files.keys()) {
-    const code = readFileSync(file, 'utf8').replace(/^\s*(\/\/|\/?\*).*$/gm, '');
+    const code = readFileSync(file, 'utf8').replace(/^\s*\/\/.*$/gm, '');
     files.set(file, code);
     for (const [, , name = ''] of code.matchAll(IMPORT)) {
       const path = join(dirname(file), name);
@@ -34,4 +34,8 @@ test('the main entry tells bundlers to ignore every import of an optional packag
 test('the main entry uses only import.meta.url, which bundlers provide', () => {
   const files = [...reached()].filter(([, code]) => /import\.meta(?!\.url)/.test(code));
   expect(files.map(([file]) => file)).toEqual([]);
+});
+
+test('hearsay/react begins with the directive of a client component', () => {
+  expect(readFileSync(join(ROOT, 'dist/node/react.js'), 'utf8')).toMatch(/^"use client";/);
 });

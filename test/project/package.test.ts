@@ -30,9 +30,9 @@ const papers = [
   'src/browser/LICENSE',
   'bin/import/LICENSE',
 ];
-/** What may be in the package besides its papers: the compiled files, their sources, and what the documents lead to. */
+/** What may be in the package besides its papers: the bundles, their source maps and types, and what the documents lead to. */
 const contents =
-  /^(dist\/(crdts|src|bin)\/.+\.(js|js\.map|d\.ts)|dist\/browser\/.+\.js(\.map)?|dist\/console\/.+|src\/console\/.+\.(css|html|svg)|(crdts|src|bin|examples)\/.+\.ts|examples\/(accounts|notes|shopping|team|todo)\/.+|docs\/.+\.(md|png)|ops\/.+)$/;
+  /^(dist\/(node|bin|browser)\/.+\.js(\.map)?|dist\/types\/.+\.d\.ts|dist\/console\/.+|examples\/.+\.ts|examples\/(accounts|notes|shopping|team|todo)\/.+|docs\/.+\.(md|png)|ops\/.+)$/;
 
 /** Each one is somebody else's code in every user's process. */
 const runtimeDependencyCountMax = 10;
@@ -83,24 +83,24 @@ describe('the package', () => {
     expect(packed.paths).toEqual(expect.arrayContaining([...papers, ...webConsole, ...targets]));
   });
 
-  test('contains every file and heading that its documents link to', () => {
+  test('contains every file and heading that its documents link to, apart from source files', () => {
     const pages = packed.paths.filter((path) => path.endsWith('.md'));
     const links = pages.flatMap((page) => linksOf(page, textOf(page)).map((link) => ({ page, ...link })));
     expect(links.length).toBeGreaterThan(100);
     const lost = links.filter(({ path, heading }) => {
       if (heading !== undefined && isPacked(path)) return !headingsOf(textOf(path)).includes(heading);
-      return !isPacked(path);
+      return !isPacked(path) && !sources.includes(path.replace(/\/$/, ''));
     });
     expect(lost.map(({ page, text }) => `${page}: ${text}`)).toEqual([]);
   });
 
   test('every file that its documents, messages and comments name is in the package or the repository', () => {
-    const texts = packed.paths.filter((path) => /\.(md|ts)$/.test(path) && !path.startsWith('dist/'));
+    const texts = [...packed.paths, ...sources].filter((path) => /\.(md|ts)$/.test(path) && !path.startsWith('dist/'));
     const names = texts.flatMap((path) => namedIn(textOf(path)).map((name) => ({ path, name })));
     expect(names.map(({ name }) => name)).toContain('docs/reference/HTTP.md');
     // An app template names its files from its own root.
     const inApps = packed.paths.flatMap((path) => /^examples\/\w+\/(src\/.*)/.exec(path)?.[1] ?? []);
-    const lost = names.filter(({ name }) => !isNameIn([...packed.paths, ...inRepository, ...inApps], name));
+    const lost = names.filter(({ name }) => !isNameIn([...packed.paths, ...sources, ...inRepository, ...inApps], name));
     expect(lost.map(({ path, name }) => `${path}: ${name}`)).toEqual([]);
   });
 
@@ -209,10 +209,13 @@ const compilerSettings = {
   include: ['src'],
 };
 
-/** What the repository has and the package has not: paths in these two folders. */
-const inRepository = ['bench', 'test'].flatMap((folder) =>
-  readdirSync(join(repository, folder), { recursive: true, encoding: 'utf8' }).map((path) => `${folder}/${path}`),
-);
+const pathsBelow = (folder: string): string[] =>
+  readdirSync(join(repository, folder), { recursive: true, encoding: 'utf8' }).map((path) => `${folder}/${path}`);
+
+/** The package has these only inside its source maps. */
+const sources = ['bin', 'crdts', 'src'].flatMap(pathsBelow);
+/** What else the repository has and the package has not. */
+const inRepository = ['bench', 'test'].flatMap(pathsBelow);
 
 /** True for a file of the package, and for a folder. */
 const isPacked = (path: string): boolean => packed.paths.some((each) => each === path || each.startsWith(`${path}/`));

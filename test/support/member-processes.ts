@@ -11,7 +11,7 @@ import { type Proxy, startProxy } from './proxy.ts';
 import { buildRelease } from './released.ts';
 import { later, temporaryDir } from './stores.ts';
 
-export const THIS_BUILD = new URL('../../dist/src/index.js', import.meta.url).href;
+export const THIS_BUILD = new URL('../../dist/node/index.js', import.meta.url).href;
 /** The last release without agreement and spaces. It runs on the packages that are installed. A shallow clone lacks it. */
 export const OLDER_COMMIT = '5fd3495fe77b0c721d24803901ee07e886cb438f';
 export const KEY = generateKey().text();

@@ -30,7 +30,7 @@ export function entryPoints(): (readonly [name: string, path: string])[] {
   return Object.entries(exports).flatMap(([name, { types }]) =>
     types === undefined
       ? []
-      : [[`hearsay${name.slice(1)}`, types.replace('./dist/', '').replace('.d.ts', '.ts')] as const],
+      : [[`hearsay${name.slice(1)}`, types.replace('./dist/types/', '').replace('.d.ts', '.ts')] as const],
   );
 }
 

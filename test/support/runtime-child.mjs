@@ -1,8 +1,8 @@
 /** Uses each feature that depends on the runtime's sockets, files or ciphers, and prints what it reads. See runtimes.test.ts. */
 import { join } from 'node:path';
-import { Client } from '../../dist/src/api/client/index.js';
-import { filesOf } from '../../dist/src/app/files/index.js';
-import { open } from '../../dist/src/index.js';
+import { Client } from '../../dist/node/client.js';
+import { filesOf } from '../../dist/node/files.js';
+import { open } from '../../dist/node/index.js';
 
 const [dir, key, peer] = process.argv.slice(2);
 const report = (name, value) => console.log(JSON.stringify([name, value]));

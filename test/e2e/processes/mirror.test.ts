@@ -20,7 +20,7 @@ const SPACES = ['team:1', 'team:2', 'team:3', 'team:4'];
 const KEYS = Array.from({ length: 30 }, (_, i) => (i < 25 ? `tasks/${i}` : `setting:${i}`));
 const tasks = defineCollection('tasks', { title: '', rank: 0 });
 const SCHEMA = `
-  import { defineCollection } from ${JSON.stringify(new URL('../../../dist/src/app/collections/index.js', import.meta.url).href)};
+  import { defineCollection } from ${JSON.stringify(new URL('../../../dist/node/collections.js', import.meta.url).href)};
   export const tasks = defineCollection('tasks', { title: '', rank: 0 });
   export const NAME = 'not a collection';`;
 
@@ -171,7 +171,8 @@ describe.skipIf(!hasPostgres)('hearsay mirror', () => {
   test('without the package pg, it says what to install', async () => {
     const { to } = await newDatabase();
     const dir = temporaryDir();
-    for (const part of ['dist/bin', 'package.json']) cpSync(join(ROOT, part), join(dir, part), { recursive: true });
+    for (const part of ['dist/bin', 'dist/node', 'package.json'])
+      cpSync(join(ROOT, part), join(dir, part), { recursive: true });
     mkdirSync(join(dir, 'node_modules'));
     for (const name of readdirSync(join(ROOT, 'node_modules')).filter((each) => each !== 'pg'))
       symlinkSync(join(ROOT, 'node_modules', name), join(dir, 'node_modules', name));

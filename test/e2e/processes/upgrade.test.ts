@@ -171,7 +171,7 @@ async function formatOf(dir: string): Promise<string> {
   return format;
 }
 
-const THIS_BUILD = new URL('../../../dist/src/index.js', import.meta.url).href;
+const THIS_BUILD = new URL('../../../dist/node/index.js', import.meta.url).href;
 
 /** The releases before 0.2.0 share one version number and have no tags, so they are named by their commits. */
 const UNTAGGED = [
