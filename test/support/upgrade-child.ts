@@ -30,11 +30,16 @@ async function files(): Promise<ReturnType<typeof Files.filesOf>> {
 }
 
 export const tasks = {
-  /** Writes on a quorum, in the session of `token` (null: a new one). Returns the updated token. */
-  async write(kind: KindName, step: 'first' | 'second', key: string, token: string | null): Promise<string> {
-    const session = await store.session({ ...DEMAND, token: token ?? undefined });
+  /** Writes on a quorum, in a session that has seen all `tokens`. Returns the session's token. */
+  async write(kind: KindName, step: 'first' | 'second', key: string, tokens: string[]): Promise<string> {
+    for (const token of tokens) await store.session({ ...DEMAND, token });
+    const session = await store.session(DEMAND);
     await KINDS[kind][step]({ session, store, demand: DEMAND }, key);
     return session.token();
+  },
+  token: async (): Promise<string> => (await store.session()).token(),
+  async resume(token: string): Promise<void> {
+    await store.session({ token, ...WAIT });
   },
   /** Resolves when it has compared clocks with a member, or need not. */
   ready: (): Promise<void> => store.ready({ timeoutMs: 20_000 }),

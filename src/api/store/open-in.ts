@@ -43,6 +43,7 @@ import type { LeafDial } from './features/feature.ts';
 import { type MemberFeeds, memberFeeds } from './features/feeds.ts';
 import { memberFiles } from './features/files.ts';
 import type { leafSpaceOf } from './features/in-space.ts';
+import { lastSync } from './features/last-sync.ts';
 import { leafAgreement } from './features/leaf-agreement.ts';
 import { leafFiles } from './features/leaf-files.ts';
 import { splitOidc, startExchange } from './features/oidc.ts';
@@ -153,6 +154,7 @@ export async function openIn(environment: Environment, options: OpenOptions): Pr
     const dial = leafDial(environment, signIn);
     defaultSpace = space;
     if (role === 'member') {
+      space.attach(lastSync(space));
       const files = memberFiles(space);
       const agreement = (voting = memberAgreement(space, vote, () => spaces.operator));
       const { callsIn } = agreement;

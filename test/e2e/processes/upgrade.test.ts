@@ -123,16 +123,27 @@ class Ledger {
   readonly failures: Record<string, number> = {};
 }
 
-/** Writes at whichever node is up, in one session that goes from node to node. */
+/**
+ * Writes at whichever node is up, in one session that goes from node to node.
+ *
+ * A node that is killed, or an old one that closes, can take along events that a token covers: writes of others that
+ * were still on their way. The session then rightly waits for that node. Until it is back, the writer makes only first
+ * steps, which need no session. Then it resumes the session, with the tokens of those steps too.
+ */
 async function writeOn(writer: number, nodes: readonly Node[], ledger: Ledger, isOver: () => boolean): Promise<void> {
-  let token: string | null = null;
+  /** A node's token covers its earlier ones. */
+  const tokens = new Map<Node, string>();
+  let isSuspended = false;
+  const areAllUp = (): boolean => nodes.every(({ isUp }) => isUp);
   const waiting: { key: string; kind: KindName }[] = [];
   const write = async (kind: KindName, step: 'first' | 'second', key: string, at: number): Promise<boolean> => {
     const up = nodes.filter(({ isUp }) => isUp);
     const node = up[at % up.length];
     if (node === undefined) return false;
     try {
-      token = await node.ask('write', kind, step, key, token);
+      const token = await node.ask('write', kind, step, key, isSuspended ? [] : [...tokens.values()]);
+      if (!isSuspended) tokens.clear();
+      tokens.set(node, token);
       ledger.acknowledged++;
       ledger.expected.set(key, step === 'first' ? KINDS[kind].afterFirst : KINDS[kind].afterSecond);
       return true;
@@ -140,15 +151,17 @@ async function writeOn(writer: number, nodes: readonly Node[], ledger: Ledger, i
       ledger.doubtful.add(key);
       const { message } = error as Error;
       ledger.failures[message] = (ledger.failures[message] ?? 0) + 1;
+      if (message === 'Timeout' && !areAllUp()) isSuspended = true;
       await new Promise((resolve) => setTimeout(resolve, 20));
       return false;
     }
   };
   for (let i = 0; !isOver(); i++) {
+    if (areAllUp()) isSuspended = false;
     const kind = KIND_NAMES[i % KIND_NAMES.length] as KindName;
     const key = `${kind} ${writer}-${i}`;
     if (await write(kind, 'first', key, i)) waiting.push({ key, kind });
-    if (waiting.length > WAITING_MAX) {
+    if (waiting.length > WAITING_MAX && !isSuspended) {
       const { key: earlier, kind: its } = waiting.shift() as { key: string; kind: KindName };
       await write(its, 'second', earlier, i + 1);
     }
@@ -248,7 +261,12 @@ describe.skipIf(typeof release === 'string')('a cluster of an earlier release', 
         phases.push(`${name}: ${ledger.acknowledged - before}`);
       };
       const replace = async (node: Node, how: 'close' | 'SIGKILL', library: string): Promise<void> => {
+        const others = nodes.filter((other) => other !== node);
+        const token = await node.ask('token');
+        await Promise.all(others.map((other) => other.ask('resume', token)));
         await node.stop(how);
+        // A session whose data the others have never waits for the node that is away.
+        await Promise.all(others.map((other) => other.ask('resume', token)));
         await phase(`${node.name} is away`);
         await start(node, library);
         await phase(`${node.name} is ${library === THIS_BUILD ? 'new' : 'old'}`);

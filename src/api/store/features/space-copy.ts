@@ -25,6 +25,7 @@ import type { FilesFeature } from './feature.ts';
 import { Inspector } from '../space/inspector.ts';
 import type { AgreementCalls } from './feature.ts';
 import { KeptWriterIds } from './kept-writer-ids.ts';
+import { lastSync } from './last-sync.ts';
 import { LocalSpace } from '../space/local-space.ts';
 import { SpaceApi } from '../space/space-api.ts';
 import type { Platform } from '../platform.ts';
@@ -90,6 +91,7 @@ export class SpaceCopy implements NodeCopy, SharedCopy {
       const { node, storage, context } = this.space;
       const files = setting.files({ name, node, storage, work: this.#replica.fileWork, demand });
       this.space.attach(files);
+      this.space.attach(lastSync(this.space));
       context.features = { files };
     } catch (cause) {
       logFailure(cause);

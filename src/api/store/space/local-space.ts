@@ -68,6 +68,8 @@ const FIRST_KEY: Path = '\x02';
 export class LocalSpace implements SpaceBackend {
   /** Counts the calls of `LeafNotes.forget`, which change the withheld writes. */
   forgetCount = 0;
+  /** Whether a session has asked for its token in this run. */
+  hasIssuedToken = false;
   readonly config: Config;
   readonly storage: Storage;
   readonly replica: Replica;
@@ -226,6 +228,7 @@ export class LocalSpace implements SpaceBackend {
   }
 
   sessionToken(): Promise<string> {
+    this.hasIssuedToken = true;
     return this.#sessions.token();
   }
 
