@@ -15,6 +15,8 @@ const browser = defineConfig({
   input: { index: 'src/browser/index.ts' },
   platform: 'browser',
   transform: { target: 'es2022' },
+  // By default, a constant from another module is inlined only in conditions.
+  optimization: { inlineConst: { mode: 'all', pass: 3 } },
   resolve: {
     alias: {
       'msgpackr/index-no-eval': fileURLToPath(new URL('src/browser/msgpack.ts', import.meta.url)),

@@ -14,7 +14,8 @@ import { AddressBook, ADDRESSES_MAX, WRONG_ADDRESS_MS } from '../../src/runtime/
 import type { Connection, Dial, DialOnce } from '../../src/platform/transport/contract.ts';
 import { KICK_PAUSE_MS, kicked, REDIAL_CAP_MS } from '../../src/platform/transport/redial.ts';
 import { DIALS_MAX, DOUBTFUL_DIALS_MAX, HELLO_TIMEOUT_MS, SHARED_MS } from '../../src/runtime/mesh/dialler.ts';
-import { Mesh, type MeshLink, type MeshOptions, type Refusal } from '../../src/runtime/mesh/mesh.ts';
+import { meshInNode } from '../../src/runtime/mesh/member-choice.ts';
+import type { Mesh, MeshLink, MeshOptions, Refusal } from '../../src/runtime/mesh/mesh.ts';
 import { OWN_ADDRESS_MS, OWN_NAME_MS } from '../../src/runtime/mesh/own-addresses.ts';
 import {
   type Candidate,
@@ -70,7 +71,7 @@ class World {
   luck = 0.5;
 
   constructor(options: Partial<MeshOptions> = {}) {
-    this.mesh = new Mesh({
+    this.mesh = meshInNode({
       self: () => SELF,
       role: 'member',
       dial: this.#dial,
@@ -1052,7 +1053,7 @@ class Cluster {
 
   constructor(nodes: readonly string[], random: () => number = () => 0.5) {
     for (const node of nodes) {
-      const mesh = new Mesh({
+      const mesh = meshInNode({
         self: () => node,
         role: 'member',
         dial: (url, opened, failed) => this.#dial(node, url.slice('fake:'.length), opened, failed),
@@ -1194,7 +1195,7 @@ class TinyNode {
 
   constructor(node: string, lan: MemoryLan, changed: () => void) {
     this.#changed = changed;
-    this.mesh = new Mesh({
+    this.mesh = meshInNode({
       self: () => node,
       role: 'member',
       dial: dialWebSocket,

@@ -217,7 +217,7 @@ export const MUTANTS: readonly Mutant[] = [
     failure: 'DroppedTooEarly',
     patches: [
       patch(
-        'src/core/sync/tombstones.ts',
+        'src/core/sync/stable-tombstones.ts',
         'if (!isKnownTo(others, tombstone)) blockedCount++;',
         'if (others === null) blockedCount++;',
       ),
@@ -285,7 +285,7 @@ export const MUTANTS: readonly Mutant[] = [
       patch(
         'src/core/sync/tombstones.ts',
         '      this.#askStable(page);\n      return false;',
-        "      for (const tombstone of page) this.#dropIfFree(tombstone, 'vouched');\n      return false;",
+        "      for (const tombstone of page) this.dropIfFree(tombstone, 'vouched');\n      return false;",
       ),
     ],
   },
@@ -295,9 +295,9 @@ export const MUTANTS: readonly Mutant[] = [
     failure: 'CauseNotShown',
     patches: [
       patch(
-        'src/core/sync/tombstones.ts',
+        'src/core/sync/stable-tombstones.ts',
         'isKnownTo(others, dot) && !this.#isKept(dot)',
-        'isKnownTo(others, dot) && !this.#isMark(dot)',
+        'isKnownTo(others, dot) && !this.#tombstones.isMark(dot)',
       ),
     ],
   },
@@ -507,7 +507,7 @@ export const MUTANTS: readonly Mutant[] = [
     failure: 'Vanished',
     patches: [
       patch(
-        'src/core/repair/guard.ts',
+        'src/core/repair/peer-audits.ts',
         "if (differing.length > 0) this.#copying.push({ link, buckets: new Set(differing), at: '' });",
         `for (const [path, row] of [...this.#core.engine.rows('', PATHS_END)]) {
         if (!differing.includes(this.#bucketOf(path))) continue;
@@ -519,9 +519,9 @@ export const MUTANTS: readonly Mutant[] = [
       }`,
       ),
       patch(
-        'src/core/repair/guard.ts',
-        "import type { Core, Now } from '../sync/core.ts';",
-        "import type { Core, Now } from '../sync/core.ts';\nimport { Clock } from '../../../crdts/clock.ts';",
+        'src/core/repair/peer-audits.ts',
+        "import type { Core } from '../sync/core.ts';",
+        "import type { Core } from '../sync/core.ts';\nimport { Clock } from '../../../crdts/clock.ts';",
       ),
     ],
     profile: 'rot',
@@ -566,7 +566,7 @@ export const MUTANTS: readonly Mutant[] = [
     rule: 'forget-lost',
     without: 'the scrub finds what a disk has lost, with no alarm',
     failure: 'NotSettled',
-    patches: [patch('src/core/repair/guard.ts', '    if (isScrubDue) this.#pass ??= this.#newPass(null);\n', '')],
+    patches: [patch('src/core/repair/guard.ts', '    if (isScrubDue) this.#pass ??= this.#newPass();\n', '')],
     profile: 'rot',
   },
   {

@@ -20,6 +20,7 @@ import { sealedDial } from '../../platform/transport/seal.ts';
 import { dialWebSocket } from '../../platform/transport/ws.ts';
 import { loadVote } from '../../runtime/agreement/driver.ts';
 import { backupOf } from '../../runtime/backup/backup.ts';
+import { importItems } from '../../runtime/backup/import.ts';
 import { decodeSince } from '../../runtime/backup/format.ts';
 import { asksForCarrier, CarrierServer } from '../../runtime/leaves/carrier-server.ts';
 import { ChannelServer, type ServerFor } from '../../runtime/leaves/channel-server.ts';
@@ -141,6 +142,7 @@ export async function openIn(environment: Environment, options: OpenOptions): Pr
     randomBytes,
     makeRole: environment.roleWith(rules),
     spans,
+    importer: () => importItems,
     inspector: (host) =>
       new Inspector({ ...host, repairSpaces: async (...values) => member?.spaces.operator.repair(...values) ?? null }),
     backup: ({ since, signal }) => {

@@ -56,6 +56,9 @@ const LEAF_RUNS_MAX = 4_096;
 
 export const IDENTITY_KEY = 'midentity';
 
+/** In a member's copy of a space: the name of that space. */
+export const COPY_NAME_KEY = 'mname';
+
 /** In the store of a leaf that holds a named space: its name, empty if lost. The letter raises the format, so older builds refuse the store. */
 export const LEAF_SPACE_KEY = 'Pb';
 

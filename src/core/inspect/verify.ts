@@ -33,9 +33,9 @@ import { dotOfKey, isWide, keyOfDot } from '../../../crdts/records.ts';
 import type { Key, OrderedStore } from '../../../crdts/store.ts';
 import { endOfKeys } from '../../../crdts/stored-map.ts';
 import { Fingerprint } from '../repair/fingerprint.ts';
-import { IDENTITY_KEY } from '../cluster/identity.ts';
+import { COPY_NAME_KEY, IDENTITY_KEY } from '../cluster/identity.ts';
 import { CHECKSUMMED_KEYS, readChecksummed } from '../sync/checksummed.ts';
-import { COPY_NAME_KEY, KEY_SPACES, SPACES_KINDS } from '../sync/key-spaces.ts';
+import { KEY_SPACES, SPACES_KINDS } from '../sync/key-spaces.ts';
 import type { VerifyFinding, VerifyProgress, VerifyReport } from './reports.ts';
 import { placeOf } from './place.ts';
 

@@ -10,7 +10,7 @@
  *       │                               It removes the lost dots from its clock, closes all links and takes a new
  *       │                               actor. Its peers then resend them.
  *       └──▶ the sum matches: this node is self-consistent. It compares the sums of 256 buckets of paths with the
- *            peer's, and each side copies its records in the differing buckets to the other.
+ *            peer's, and each side copies its records in the differing buckets to the other (peer-audits.ts).
  *
  * ⚑ never-remove: if only one side has a dot, there is no way to know which side is wrong, so both keep the dot. That
  * may undo a delete, which a user can notice and repeat. Removing the dot might lose a record for good.
@@ -40,15 +40,13 @@
 import type { Dot } from '../../../crdts/dot.ts';
 import { type HeldDot, PATHS_END } from '../../../crdts/engine.ts';
 import { type Path, SYSTEM } from '../../../crdts/path.ts';
-import type { Row, SentRecord } from '../../../crdts/record.ts';
+import type { Row } from '../../../crdts/record.ts';
 import { isWide } from '../../../crdts/records.ts';
 import type { Core, Now } from '../sync/core.ts';
-import { bucketOf, FINGERPRINT_BYTES, Fingerprint, PATH_BUCKETS } from './fingerprint.ts';
-import type { Link } from '../sync/link.ts';
-import type { Sender } from '../sync/sender.ts';
+import { Fingerprint } from './fingerprint.ts';
 
 /** Records read per tick of an audit or a copy, about 10 ms of work. */
-const ROWS_A_TICK = 1_000;
+export const ROWS_A_TICK = 1_000;
 /** Limits for one page of a scrub, about 2 ms of work. */
 const SCRUB_ROWS = 200;
 const SCRUB_BYTES = 256 * 1024;
@@ -61,9 +59,6 @@ const SCRUB_CHANGES_MAX = 1_000;
 const SCRUB_WAITS_MAX = 10;
 /** The maximum number of corrupt records that are tracked and logged individually. */
 const CORRUPT_MAX = 1_000;
-const BUCKETS = PATH_BUCKETS;
-/** Bytes of copied records in one message. */
-const COPY_BYTES = 48 * 1024;
 
 /** A scan of all records, followed by a scan of the dot index. */
 interface Pass {
@@ -77,20 +72,8 @@ interface Pass {
    */
   readonly wide: Map<Path, number>;
   readonly sum: Fingerprint;
-  /** Per-bucket sums for an audit. Null for a scrub. */
-  readonly buckets: readonly Fingerprint[] | null;
-}
-
-interface PeerSums {
-  /** Null until the peer has sent its sums. */
-  readonly sums: Uint8Array | null;
-  readonly isAnswerWanted: boolean;
-}
-
-interface Copying {
-  readonly link: Link;
-  readonly buckets: ReadonlySet<number>;
-  at: Path;
+  /** Undefined for a scrub. */
+  readonly buckets: BucketSums | undefined;
 }
 
 /** The checks for corrupt pages that a store with a data file offers (src/platform/storage/contract.ts). */
@@ -101,12 +84,30 @@ export interface DataFile {
   withPageChecks?(read: () => void): void;
 }
 
+/** The sums that an audit keeps for each bucket of paths. */
+export interface BucketSums {
+  /** The sum of the bucket that has `path`. */
+  at(path: Path): Fingerprint;
+  /** Called if the audit has found the store self-consistent. */
+  finish(): void;
+}
+
+/** A member's side of audits (peer-audits.ts). */
+export interface Audits {
+  readonly isCopying: boolean;
+  newSums(): BucketSums;
+  tick(): void;
+  /** Forgets the peers that wait for the audit. */
+  cancel(): void;
+}
+
 export class Guard {
+  /** Set by a member's role. A leaf compares no fingerprints, so it only scrubs. */
+  audits: Audits | undefined;
   readonly #core: Core;
   readonly #hash: (bytes: Uint8Array) => Uint8Array;
   readonly #running: () => Fingerprint;
   readonly #lost: (isRepair: boolean) => void;
-  readonly #senderOf: (link: Link) => Sender;
   readonly #file: DataFile;
   #pass: Pass | null = null;
   #scrubMs: number;
@@ -115,9 +116,6 @@ export class Guard {
   #scrubWaits = 0;
   /** The paths of records found to be corrupt. */
   readonly #corrupt = new Set<Path>();
-  /** The links that get the bucket sums when the audit ends, with any sums that they have sent. */
-  readonly #peers = new Map<Link, PeerSums>();
-  readonly #copying: Copying[] = [];
 
   /**
    * `lost` is called when this store has lost events. Its argument `isRepair` is true if an operator requested the
@@ -128,7 +126,6 @@ export class Guard {
     hash: (bytes: Uint8Array) => Uint8Array,
     running: () => Fingerprint,
     lost: (isRepair: boolean) => void,
-    senderOf: (link: Link) => Sender,
     file: DataFile,
     nowMs: number,
   ) {
@@ -136,14 +133,13 @@ export class Guard {
     this.#hash = hash;
     this.#running = running;
     this.#lost = lost;
-    this.#senderOf = senderOf;
     this.#file = file;
     this.#scrubMs = nowMs;
   }
 
   /** Whether an audit or a copy is in progress. A scrub does not count. */
   get isBusy(): boolean {
-    return (this.#pass !== null && this.#pass.buckets !== null) || this.#copying.length > 0;
+    return this.#pass?.buckets !== undefined || this.audits?.isCopying === true;
   }
 
   /** The monotonic time at which `tick` has something to do. */
@@ -151,37 +147,12 @@ export class Guard {
     return this.isBusy || this.#canHeal() ? monoMs : this.#scrubMs;
   }
 
-  /** Starts an audit. Called when a peer has an equal clock but a different fingerprint. */
-  alarm(link: Link): void {
-    if (this.#core.role === 'leaf' || this.#peers.has(link)) return;
-    this.#core.count('guard: alarm');
-    this.#core.log('error', 'equal clocks but different fingerprints; checking for lost events', {
-      node: link.info?.node,
-    });
-    this.#begin(link, { sums: null, isAnswerWanted: true });
-  }
-
-  /** Handles the bucket sums of a peer that has passed its own audit. */
-  buckets(link: Link, sums: Uint8Array, isAnswer: boolean): void {
-    this.#begin(link, { sums, isAnswerWanted: !isAnswer });
-  }
-
-  closed(link: Link): void {
-    if (this.#core.role === 'leaf') return;
-    this.#peers.delete(link);
-    for (let i = this.#copying.length - 1; i >= 0; i--) if (this.#copying[i]?.link === link) this.#copying.splice(i, 1);
-  }
-
   /** Starts an audit in place of any scrub, which may have read a record before it became corrupt. */
-  #begin(link: Link, peer: PeerSums): void {
-    // Only members compare fingerprints.
-    if (this.#core.role === 'leaf') return;
-    this.#peers.set(link, peer);
-    if ((this.#pass?.buckets ?? null) !== null) return;
-    this.#pass = this.#newPass(Array.from({ length: BUCKETS }, () => new Fingerprint(this.#hash)));
+  beginAudit(): void {
+    if (!this.#pass?.buckets) this.#pass = this.#newPass(this.audits?.newSums());
   }
 
-  #newPass(buckets: readonly Fingerprint[] | null): Pass {
+  #newPass(buckets?: BucketSums): Pass {
     return { at: '', after: undefined, wide: new Map(), sum: new Fingerprint(this.#hash), buckets };
   }
 
@@ -192,11 +163,7 @@ export class Guard {
     if (pass === null || path >= pass.at) return;
     if (pass.wide.has(path)) pass.wide.set(path, Number.POSITIVE_INFINITY);
     pass.sum.add(difference);
-    pass.buckets?.[this.#bucketOf(path)]?.add(difference);
-  }
-
-  #bucketOf(path: Path): number {
-    return bucketOf(path, this.#hash);
+    pass.buckets?.at(path).add(difference);
   }
 
   /** Advances the work in progress by one page. */
@@ -205,17 +172,15 @@ export class Guard {
     const isTime = monoMs >= this.#scrubMs;
     if (isTime) this.#scrubMs = monoMs + this.#core.pace.scrubMs;
     const isScrubDue = isTime && !this.#putOffScrub();
-    if (isScrubDue) this.#pass ??= this.#newPass(null);
+    if (isScrubDue) this.#pass ??= this.#newPass();
     const pass = this.#pass;
-    if (pass !== null && (isScrubDue || pass.buckets !== null)) this.#step(pass);
-    if (this.#core.role === 'leaf') return;
-    const copying = this.#copying[0];
-    if (copying !== undefined && this.#senderOf(copying.link).hasRoom) this.#copySome(copying);
+    if (pass !== null && (isScrubDue || pass.buckets !== undefined)) this.#step(pass);
+    this.audits?.tick();
   }
 
   /** Reads the next page of a scrub that has no timer. Returns true when the pass has ended. */
   scrub(): boolean {
-    this.#step((this.#pass ??= this.#newPass(null)));
+    this.#step((this.#pass ??= this.#newPass()));
     return this.#pass === null;
   }
 
@@ -234,7 +199,7 @@ export class Guard {
   }
 
   #readSome(pass: Pass): void {
-    const isScrub = pass.buckets === null;
+    const isScrub = pass.buckets === undefined;
     const rowsMax = isScrub ? SCRUB_ROWS : ROWS_A_TICK;
     if (pass.at < PATHS_END) return this.#readRows(pass, rowsMax, isScrub ? SCRUB_BYTES : Number.POSITIVE_INFINITY);
     const page = this.#core.engine.indexed(rowsMax, pass.after);
@@ -270,7 +235,7 @@ export class Guard {
         continue;
       }
       pass.sum.addRow(path, row);
-      pass.buckets?.[this.#bucketOf(path)]?.addRow(path, row);
+      pass.buckets?.at(path).addRow(path, row);
       bytes += bytesOf(row);
       if (isWide(row)) pass.wide.set(path, row.entries.length);
       areIndexed = row.entries.every((entry) => engine.isIndexed(path, entry));
@@ -286,7 +251,7 @@ export class Guard {
   #finish({ buckets }: Pass): void {
     this.#pass = null;
     this.#core.count('scrub: all records read');
-    if (this.#core.role === 'member' && buckets !== null) this.#compare(buckets);
+    buckets?.finish();
   }
 
   // ---------------------------------------------------------------- lost events
@@ -331,47 +296,12 @@ export class Guard {
 
   #recover(isRepair = false): void {
     this.#pass = null;
-    this.#peers.clear();
+    this.audits?.cancel();
     this.#corrupt.clear();
     this.#core.count('guard: events lost here');
     this.#core.log('error', 'this store lost events; fetching them from peers', {});
     this.#lost(isRepair);
   }
-
-  // ---------------------------------------------------------------- comparing with a peer
-
-  #compare(buckets: readonly Fingerprint[]): void {
-    const sums = new Uint8Array(BUCKETS * FINGERPRINT_BYTES);
-    buckets.forEach((bucket, i) => sums.set(bucket.bytes(), i * FINGERPRINT_BYTES));
-    const { shard } = this.#core.engine;
-    for (const [link, { sums: theirs, isAnswerWanted }] of this.#peers) {
-      if (!link.isReady) continue;
-      if (isAnswerWanted) link.send({ type: 'buckets', shard, sums, isAnswer: theirs !== null }, this.#core.batch());
-      // The comparison runs again when the peer's sums arrive.
-      if (theirs === null) continue;
-      const differing = buckets.flatMap((bucket, i) =>
-        bucket.equals(theirs.subarray(i * FINGERPRINT_BYTES, (i + 1) * FINGERPRINT_BYTES)) ? [] : [i],
-      );
-      if (differing.length > 0) this.#copying.push({ link, buckets: new Set(differing), at: '' });
-    }
-    this.#peers.clear();
-  }
-
-  #copySome(copying: Copying): void {
-    const { engine } = this.#core;
-    const records: SentRecord[] = [];
-    let count = 0;
-    let bytes = 0;
-    for (const [path, row] of engine.rows(copying.at, PATHS_END)) {
-      if (++count > ROWS_A_TICK || bytes > COPY_BYTES) break;
-      copying.at = `${path}\x00`;
-      if (!copying.buckets.has(this.#bucketOf(path)) || !copying.link.wants(path)) continue;
-      records.push({ path, entries: row.entries, causalContext: null });
-      bytes += path.length + bytesOf(row);
-    }
-    if (records.length > 0) this.#senderOf(copying.link).copy(records);
-    if (count <= ROWS_A_TICK && bytes <= COPY_BYTES) this.#copying.shift();
-  }
 }
 
-const bytesOf = ({ entries }: Row): number => entries.reduce((sum, { body }) => sum + body.length + 32, 0);
+export const bytesOf = ({ entries }: Row): number => entries.reduce((sum, { body }) => sum + body.length + 32, 0);

@@ -42,7 +42,6 @@ import { Links } from './links.ts';
 import { Liveness } from './liveness.ts';
 import { HelloExchange } from './hello-exchange.ts';
 import { OwnEvents } from './own-events.ts';
-import type { Peer } from './peer.ts';
 import { Reach } from './reach.ts';
 import { Removals } from './removals.ts';
 import type { RoleHooks } from './role.ts';
@@ -183,13 +182,10 @@ export class Components extends Inputs {
   readonly contents: Contents = new Contents(
     {
       core: this.core,
-      tombstones: this.tombstones,
       hash: this.options.hash,
-      senderOf: (link) => (this.links.get(link.id) as Peer).sender,
       hangUp: this.hangUp,
       touched: this.touched,
       file: this.options.store,
-      newCandidates: (repair) => this.roleHooks.newCandidates(repair),
     },
     // One scrub serves all spaces of a member.
     this.#spaceRules && this.options.role === 'member' ? Number.POSITIVE_INFINITY : this.now.monoMs,
@@ -197,6 +193,7 @@ export class Components extends Inputs {
   readonly roleHooks: RoleHooks = this.options.makeRole({
     core: this.core,
     contents: this.contents,
+    hash: this.options.hash,
     links: this.links,
     tombstones: this.tombstones,
     writing: this.writing,

@@ -9,9 +9,7 @@
  *     this node lost events → the stored and the recomputed fingerprint differ by the hashes of the lost events
  *                             (src/core/repair/record-repair.ts)
  *
- * Equal clocks imply equal contents only under three conditions, so fingerprints are compared only when all three hold.
- * Both nodes are members. No anti-entropy round is running. And this node is not waiting for events that it knows of only
- * from the causal context of a record.
+ * Only members compare fingerprints (comparison.ts).
  *
  * The fingerprint is stored with every batch that changes it. After a restart it therefore describes what was written,
  * even if the disk has corrupted the records.
@@ -20,19 +18,14 @@ import { hashBytes, isHashOf } from '../../../crdts/hashed-clock.ts';
 import type { Path } from '../../../crdts/path.ts';
 import type { Row, SentRecord } from '../../../crdts/record.ts';
 import type { Key } from '../../../crdts/store.ts';
-import type { Candidates } from '../repair/candidates.ts';
 import { Fingerprint } from '../repair/fingerprint.ts';
 import { type DataFile, Guard } from '../repair/guard.ts';
 import { RecordRepair } from '../repair/record-repair.ts';
 import { corruptionOf } from '../inspect/corruption.ts';
 import type { Check } from '../protocol/messages.ts';
 import { type Core, jittered, type Now } from '../sync/core.ts';
-import type { Tombstones } from '../sync/tombstones.ts';
 import type { Link } from '../sync/link.ts';
-import type { Sender } from '../sync/sender.ts';
-import { isLeaf } from './leaves.ts';
 import type { Peer } from './peer.ts';
-import { causalContextToCome } from './seen.ts';
 
 export const RECOVERING = ['Recovering', 'This replica lost events and is resyncing.'] as const;
 
@@ -41,19 +34,27 @@ const RESTING_CHECKS = 20;
 
 export interface ContentsParts {
   readonly core: Core;
-  readonly tombstones: Tombstones;
   readonly hash: (bytes: Uint8Array) => Uint8Array;
-  readonly senderOf: (link: Link) => Sender;
   readonly hangUp: (link: Link, code: string, reason: string) => void;
   /** Signals that `save` has work although no record was written. */
   readonly touched: () => void;
   readonly file: DataFile;
-  /** See `RoleHooks`. */
-  readonly newCandidates: (repair: RecordRepair) => Candidates | null;
+}
+
+/** A member's comparison of fingerprints with other members (comparison.ts). */
+export interface FingerprintComparison {
+  /** Whether a `check` on this link should carry the fingerprint. */
+  maySend(link: Link, hasRound: boolean): boolean;
+  /** Handles the fingerprint of a peer whose clock is equal. It is empty if the peer sent none. */
+  checked(peer: Peer, fingerprint: Uint8Array): void;
+  /** Handles records from a peer whose clock is equal but whose contents differ. */
+  copied(link: Link, records: readonly SentRecord[]): void;
 }
 
 export class Contents {
   readonly guard: Guard;
+  /** Set by a member's role. */
+  comparison: FingerprintComparison | undefined;
   readonly #parts: ContentsParts;
   readonly #core: Core;
   #fingerprint: Fingerprint;
@@ -62,8 +63,6 @@ export class Contents {
   #isChanged = false;
   /** Null if no repair is pending. */
   #recordRepair: RecordRepair | null;
-  /** Those of `#recordRepair`, once a peer has offered any. */
-  #candidates: Candidates | null = null;
   #isDeficitStored: boolean;
 
   constructor(parts: ContentsParts, nowMs: number) {
@@ -80,7 +79,6 @@ export class Contents {
       parts.hash,
       () => this.#fingerprint,
       (isRepair) => this.#onLost(isRepair),
-      parts.senderOf,
       parts.file,
       nowMs,
     );
@@ -135,47 +133,26 @@ export class Contents {
   }
 
   sendCheck(link: Link, hasRound: boolean): void {
-    const { engine, role } = this.#core;
-    const isWhole = role === 'member' && link.info?.role === 'member';
-    const isComparable = isWhole && this.#isComparable && !hasRound && !this.guard.isBusy;
+    const { engine } = this.#core;
     const check: Check = {
       type: 'check',
       shard: engine.shard,
       clockHash: hashBytes(engine.clock),
-      fingerprint: isComparable ? this.fingerprint : new Uint8Array(0),
+      fingerprint: this.comparison?.maySend(link, hasRound) ? this.fingerprint : new Uint8Array(0),
     };
     link.send(check, this.#core.batch());
   }
 
   /** Handles a peer's `check`. */
-  checked({ link, sender, receiver }: Peer, check: Check): void {
+  checked(peer: Peer, check: Check): void {
+    const { link } = peer;
     // The peer sends it only after advertising its whole clock. If the clocks appear equal, the hashes must match.
     if (!link.isReady || link.parking?.isCurrent(link) === false || !link.peer.isEqual) return;
     if (!isHashOf(check.clockHash, this.#core.engine.clock)) {
       this.#core.count('check: clocks differ');
       return this.#parts.hangUp(link, 'ClocksDiffer', 'The clocks differ unexpectedly. Comparing again.');
     }
-    const isComparable =
-      this.#core.role === 'member' &&
-      check.fingerprint.length > 0 &&
-      !isLeaf(link) &&
-      this.#isComparable &&
-      !sender.hasRound &&
-      !receiver.hasRound &&
-      !this.guard.isBusy;
-    if (!isComparable) return;
-    if (!this.#fingerprint.equals(check.fingerprint)) this.guard.alarm(link);
-    // The contents match a healthy peer's, so the old sum was wrong and no value needs repair.
-    else this.#endRecordRepair();
-  }
-
-  get #isComparable(): boolean {
-    return causalContextToCome(this.#core, this.#parts.tombstones).isEmpty;
-  }
-
-  closed(link: Link): void {
-    this.guard.closed(link);
-    this.#candidates?.closed(link);
+    this.comparison?.checked(peer, check.fingerprint);
   }
 
   // ---------------------------------------------------------------- lost events
@@ -204,33 +181,26 @@ export class Contents {
       known.addAll(this.#recordRepair.known);
     }
     this.#recordRepair = deficit.isZero ? null : new RecordRepair(engine, hash, deficit, known);
-    this.#candidates = null;
     this.#fingerprint = sum;
     this.#isChanged = true;
     touched();
     for (const link of [...links.values()]) hangUp(link, ...RECOVERING);
   }
 
-  /** Handles records from a peer whose clock is equal but whose contents differ. */
-  copied(link: Link, records: readonly SentRecord[]): void {
-    const recordRepair = this.#recordRepair;
-    if (recordRepair === null) return;
-    this.#candidates ??= this.#parts.newCandidates(recordRepair);
-    if (this.#candidates === null) return;
-    const repairedCount = this.#candidates.offered(link, records);
-    for (let i = 0; i < repairedCount; i++) this.#core.count('guard: values mended');
-    if (recordRepair.isDone) this.#endRecordRepair();
+  /** Null if no repair is pending. */
+  get recordRepair(): RecordRepair | null {
+    return this.#recordRepair;
   }
 
   /** Whether a stored value appears to be corrupt and no peer has supplied the original yet. */
   get isDoubtful(): boolean {
-    if (this.#recordRepair?.isDone === true) this.#endRecordRepair();
+    if (this.#recordRepair?.isDone === true) this.endRecordRepair();
     return this.#recordRepair !== null;
   }
 
-  #endRecordRepair(): void {
+  endRecordRepair(): void {
     if (this.#recordRepair === null) return;
-    this.#recordRepair = this.#candidates = null;
+    this.#recordRepair = null;
     this.#isChanged = true;
     this.#parts.touched();
   }

@@ -167,7 +167,6 @@ export class Events implements ComponentEvents {
     parts.tombstones.closed(link);
     parts.holding.withholding.closed(link);
     parts.roster.closed(link);
-    parts.contents.closed(link);
     parts.liveness.closed(link);
     parts.roleHooks.closed(link);
     if (link.info !== null) parts.requests.closed(link.info.node, parts.now);
@@ -180,7 +179,7 @@ export class Events implements ComponentEvents {
     from: (source, work) => this.#parts.links.from(source, work),
     taken: (source, records) => this.#taken(source, records),
     completed: (source) => this.#caughtUp(source),
-    copied: (source, records) => this.#parts.contents.copied(source, records),
+    copied: (source, records) => this.#parts.contents.comparison?.copied(source, records),
   };
 
   #taken(link: Link, records: readonly SentRecord[]): void {

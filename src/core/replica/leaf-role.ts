@@ -104,10 +104,6 @@ export class LeafRole implements RoleHooks {
     return null;
   }
 
-  newCandidates(): null {
-    return null;
-  }
-
   linkAccepted(): void {}
   actorBegun(): void {}
   closed(): void {}

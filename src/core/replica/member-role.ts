@@ -14,8 +14,6 @@ import type { LeafRights } from '../cluster/grants.ts';
 import { Tokens } from '../cluster/tokens.ts';
 import { type Journal, journalOf } from '../inspect/journal.ts';
 import { unreachable } from '../protocol/unreachable.ts';
-import { Candidates } from '../repair/candidates.ts';
-import type { RecordRepair } from '../repair/record-repair.ts';
 import { ActorHearing } from '../sync/actor-hearing.ts';
 import { Answers } from '../sync/answers.ts';
 import type { Assignment, Core, Now, Sending } from '../sync/core.ts';
@@ -28,10 +26,12 @@ import { type ReceiveHooks, Receiver } from '../sync/receiver.ts';
 import { SecondHop } from '../sync/second-hop.ts';
 import { Sender } from '../sync/sender.ts';
 import { assign } from '../sync/shared-delivery.ts';
+import { StableTombstones } from '../sync/stable-tombstones.ts';
 import { Traces } from '../sync/traces.ts';
 import { receiveUpload } from '../sync/upload/receive.ts';
 import { decodeClock, encodeClock } from '../sync/wire-clock.ts';
 import { BaseMaker, basesOfRound } from './base-maker.ts';
+import { Comparison } from './comparison.ts';
 import { ExpiryTurns } from './expiry-turns.ts';
 import { LeafQuorums } from './leaf-quorums.ts';
 import { checkIsMember, Leaves } from './leaves.ts';
@@ -58,6 +58,8 @@ export class MemberRole implements RoleHooks {
   readonly #core: Core;
   readonly #authors: Authors;
   readonly #baseMaker: BaseMaker;
+  readonly #comparison: Comparison;
+  readonly #stable: StableTombstones;
   readonly #secondHop: SecondHop;
   readonly #vouching: Vouching;
   readonly #leafQuorums: LeafQuorums;
@@ -80,6 +82,9 @@ export class MemberRole implements RoleHooks {
     this.writerIds = new WriterIds(core);
     this.leaves = new Leaves(parts);
     this.tokens = new Tokens(core.engine);
+    this.#comparison = parts.contents.comparison = new Comparison(parts);
+    parts.contents.guard.audits = this.#comparison.audits;
+    this.#stable = parts.tombstones.collector = new StableTombstones(core, parts.tombstones);
     parts.tombstones.marks.hearing = new ActorHearing(core, parts.tombstones.marks);
     // These two run inside loops over links and records, so the owners of those loops call them directly.
     this.#secondHop = core.forwarding.secondHop = new SecondHop(core.identity);
@@ -103,10 +108,6 @@ export class MemberRole implements RoleHooks {
     const gate = this.rules.gate(link, receiveHooks);
     const receiver = new Receiver(this.#core, link, receiveHooks, { trustOf, gate, receiveUpload });
     return { link, sender, receiver, traces: new Traces() };
-  }
-
-  newCandidates(repair: RecordRepair): Candidates {
-    return new Candidates(this.#core.engine, repair);
   }
 
   // ---------------------------------------------------------------- rounds
@@ -151,10 +152,10 @@ export class MemberRole implements RoleHooks {
     switch (message.type) {
       case 'ask-stable':
         if (this.#vouching.asked(link, message.dots, now.monoMs)) return;
-        return this.#parts.tombstones.answerStable(link, message.dots);
+        return this.#stable.answer(link, message.dots);
       case 'buckets':
         checkIsMember(link);
-        return this.#parts.contents.guard.buckets(link, message.sums, message.isAnswer);
+        return this.#comparison.audits.buckets(link, message.sums, message.isAnswer);
       case 'fetch':
         this.#leafQuorums.fetching(peer, message, now);
         return this.#vouching.polled(link, message);
@@ -194,6 +195,8 @@ export class MemberRole implements RoleHooks {
   }
 
   closed(link: Link): void {
+    this.#stable.closed(link);
+    this.#comparison.closed(link);
     this.writerIds.closed(link);
     this.#leafQuorums.closed(link);
   }

@@ -14,8 +14,6 @@ import type { Journal, JournalBounds } from '../inspect/journal.ts';
 import type { Message } from '../protocol/messages.ts';
 import type { Effect } from '../protocol/terms.ts';
 import type { Requests } from '../quorum/requests.ts';
-import type { Candidates } from '../repair/candidates.ts';
-import type { RecordRepair } from '../repair/record-repair.ts';
 import type { Core, Now } from '../sync/core.ts';
 import type { Link } from '../sync/link.ts';
 import type { ReceiveHooks } from '../sync/receiver.ts';
@@ -37,6 +35,7 @@ import type { Writing } from './writing.ts';
 export interface RoleParts {
   readonly core: Core;
   readonly contents: Contents;
+  readonly hash: (bytes: Uint8Array) => Uint8Array;
   readonly links: Links;
   readonly tombstones: Tombstones;
   readonly writing: Writing;
@@ -88,8 +87,6 @@ export interface RoleHooks extends Pick<Core, 'assign' | 'inPathOrder' | 'packBa
   newDetector(self: string): FailureDetector | null;
   /** Returns null on a leaf, which leaves without handing anything over. */
   newLeaving(parts: LeavingParts): Leaving | null;
-  /** Returns null on a leaf, which does not compare contents. */
-  newCandidates(repair: RecordRepair): Candidates | null;
   /** Creates the state for a new link. */
   newPeer(link: Link, receiveHooks: ReceiveHooks, nowMs: number): Peer;
   /** Returns an earlier writer id that this node may write under, if it has one. */

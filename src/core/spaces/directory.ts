@@ -10,7 +10,7 @@ import { concat, decodeUtf8, encodeUtf8, type Reader } from '../../../crdts/byte
 import { NO_BYTES } from '../../../crdts/record.ts';
 import type { Key } from '../../../crdts/store.ts';
 import { hashOf, readHash, type RowDigest, ROWS_MAX, SLOTS, writeHash } from '../protocol/spaces.ts';
-import { COPY_NAME_KEY } from '../sync/key-spaces.ts';
+import { COPY_NAME_KEY } from '../cluster/identity.ts';
 import { checkedBytes, readChecked } from './checked.ts';
 import type { Context } from './context.ts';
 import {

@@ -24,7 +24,7 @@ import { toByteString, Writer } from '../../../crdts/bytes.ts';
 import { documentsAt } from '../../../crdts/chunk-path.ts';
 import { Clock } from '../../../crdts/clock.ts';
 import { HearsayError } from '../../../crdts/error.ts';
-import { type Path, PATH_BYTES_MAX } from '../../../crdts/path.ts';
+import { endOfPrefix, keyRange, type Path, PATH_BYTES_MAX } from '../../../crdts/path.ts';
 import { NO_BYTES, type Row, type SentRecord } from '../../../crdts/record.ts';
 import type { Fetch } from '../protocol/messages.ts';
 import type { PathRange } from '../protocol/terms.ts';
@@ -80,7 +80,7 @@ export class Answers {
 
   /** Queues an answer. With `members`, this replica has read the range from them since the request arrived. */
   enqueue(request: number, range: PathRange, members?: Uint8Array): void {
-    const ranges = this.#link.permittedRanges(range.start, range.end);
+    const ranges = permittedRanges(this.#link, range);
     ranges.forEach(({ start, end }, i) => {
       const isLast = i === ranges.length - 1;
       const bytes = start.length + end.length;
@@ -198,3 +198,23 @@ export function bytesOf(path: Path): Uint8Array {
   writer.reset().byteString(path);
   return writer.finish();
 }
+
+/**
+ * Restricts the range `start` <= path < `end` to what the peer may ask about. Returns one empty range if nothing
+ * remains.
+ * ⚑ leaf-range: an answer reveals the paths at which its pages end, even of records that are not sent. A leaf
+ * therefore gets answers only for keys under its prefixes.
+ */
+function permittedRanges(link: Link, { start, end }: PathRange): PathRange[] {
+  if (link.rights === null) return [{ start, end }];
+  const keys = keyRange('');
+  const ranges = (link.info?.interests ?? [keys.start]).map((prefix) => ({
+    start: [start, keys.start, prefix].reduce(greater),
+    end: [end, keys.end, endOfPrefix(prefix)].reduce(lesser),
+  }));
+  const asked = ranges.filter((range) => range.start < range.end);
+  return asked.length > 0 ? asked : [{ start, end: start }];
+}
+
+const greater = (a: Path, b: Path): Path => (a > b ? a : b);
+const lesser = (a: Path, b: Path): Path => (a < b ? a : b);

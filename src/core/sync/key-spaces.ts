@@ -34,6 +34,3 @@ export const KEY_SPACES: Readonly<Record<string, string>> = {
 
 /** The kinds that hold spaces (src/core/spaces/keys.ts). Their keys have no shard number. */
 export const SPACES_KINDS: readonly string[] = ['D', 'P', 'S'];
-
-/** In a member's copy of a space: the name of that space. */
-export const COPY_NAME_KEY = 'mname';

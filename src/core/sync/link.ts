@@ -9,7 +9,7 @@
 import type { Effect, LinkId, Now, Role } from '../protocol/terms.ts';
 import { Clock } from '../../../crdts/clock.ts';
 import type { Actor } from '../../../crdts/dot.ts';
-import { endOfPrefix, keyRange, type Path } from '../../../crdts/path.ts';
+import type { Path } from '../../../crdts/path.ts';
 import type { LeafRights, Proven } from '../cluster/grants.ts';
 import { writeIds } from '../protocol/ids.ts';
 import { type Message, SUSPECTS_MAX } from '../protocol/messages.ts';
@@ -220,23 +220,6 @@ export class Link {
     return interests === null || interests.some((prefix) => path.startsWith(prefix));
   }
 
-  /**
-   * Restricts the range `start` <= path < `end` to what the peer may ask about. Returns one empty range if nothing
-   * remains.
-   * ⚑ leaf-range: an answer reveals the paths at which its pages end, even of records that are not sent. A leaf
-   * therefore gets answers only for keys under its prefixes.
-   */
-  permittedRanges(start: Path, end: Path): { start: Path; end: Path }[] {
-    if (this.rights === null) return [{ start, end }];
-    const keys = keyRange('');
-    const ranges = (this.info?.interests ?? [keys.start]).map((prefix) => ({
-      start: [start, keys.start, prefix].reduce(greater),
-      end: [end, keys.end, endOfPrefix(prefix)].reduce(lesser),
-    }));
-    const asked = ranges.filter((range) => range.start < range.end);
-    return asked.length > 0 ? asked : [{ start, end: start }];
-  }
-
   /** Queues a message to be sent once `batch` is durable. `isData` means that the peer will acknowledge it. */
   send(message: Message, batch: number, isData = false): QueuedInfo {
     const queued = this.queue.add(message, batch, isData);
@@ -330,6 +313,3 @@ export class Link {
     return bytes;
   }
 }
-
-const greater = (a: Path, b: Path): Path => (a > b ? a : b);
-const lesser = (a: Path, b: Path): Path => (a < b ? a : b);

@@ -20,16 +20,12 @@
  * effect here once the local clock contains the clock that the reporter had at the time. A leaf hears no actors. It
  * drops a reset tombstone only on a member's claim to have dropped it. actor-hearing.ts has the member's part.
  */
-import { Clock } from '../../../crdts/clock.ts';
+import type { Clock } from '../../../crdts/clock.ts';
 import { type Actor, type Dot, formatDot } from '../../../crdts/dot.ts';
 import { type Entry, ofKind, type Row } from '../../../crdts/record.ts';
 import { type Chain, chainBegin, readMark } from '../../../crdts/types/counter.ts';
 import type { Core, Now } from './core.ts';
 import type { Link } from './link.ts';
-import { encodeClock } from './wire-clock.ts';
-
-/** About half a minute, at one sweep per second. */
-const SWEEPS_BETWEEN_QUESTIONS = 32;
 
 /** A reason to keep a reset tombstone, in addition to those for any tombstone. */
 export type MarkWait =
@@ -108,9 +104,6 @@ export class ResetTombstones {
   /** The names of a row's live chains: by actor for a large counter, otherwise all under null. */
   readonly #chains = new WeakMap<Row, Map<Actor | null, Set<string>>>();
   readonly #claims = new Map<Link, Claim[]>();
-  /** Reset tombstones that each link was recently asked about. */
-  readonly #asked = new Map<Link, Clock>();
-  #sweeps = 0;
 
   /**
    * `dropVouched` is called when a member has dropped tombstones and the local clock contains that member's clock.
@@ -122,7 +115,6 @@ export class ResetTombstones {
 
   closed(link: Link): void {
     this.#claims.delete(link);
-    this.#asked.delete(link);
   }
 
   // ---------------------------------------------------------------- reasons to keep a reset tombstone
@@ -193,27 +185,6 @@ export class ResetTombstones {
   #apply(claim: Claim, node: string): void {
     this.hearing?.noteHeard(claim, node);
     if (claim.dropped.size > 0) this.#dropVouched([...claim.dropped.values()]);
-  }
-
-  // ---------------------------------------------------------------- asking members
-
-  /**
-   * Asks members about reset tombstones that every member has but that still wait here. A member may have dropped them
-   * and sent its reports while this node was offline. The question is repeated periodically, because the member may not
-   * have dropped a tombstone yet, or may not know yet that all members have it.
-   */
-  askAbout(marks: readonly Dot[]): void {
-    if (this.#sweeps++ % SWEEPS_BETWEEN_QUESTIONS === 0) this.#asked.clear();
-    if (marks.length === 0) return;
-    for (const link of this.#core.links.values()) {
-      if (!link.isReady || link.info?.role !== 'member') continue;
-      const asked = this.#asked.get(link) ?? new Clock();
-      this.#asked.set(link, asked);
-      const dots = new Clock();
-      for (const { actor, n } of marks) if (asked.add(actor, n)) dots.add(actor, n);
-      if (!dots.isEmpty)
-        link.send({ type: 'ask-stable', shard: this.#core.engine.shard, dots: encodeClock(dots) }, this.#core.batch());
-    }
   }
 
   /** Handles a member's report that it has dropped these reset tombstones. */

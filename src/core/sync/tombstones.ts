@@ -5,9 +5,10 @@
  * record that holds it has no causal context.
  *
  * A counter's reset tombstone has further conditions (reset-tombstones.ts). A leaf does not know all members' clocks,
- * so it asks a member which of its tombstones meet the rule (are *stable*), and drops those.
+ * so it asks a member which of its tombstones meet the rule (are *stable*), and drops those. The member's side is in
+ * stable-tombstones.ts.
  *
- * `#waits` is the single source of the reasons to keep a tombstone. It drives both collection and diagnostics.
+ * `waits` is the single source of the reasons to keep a tombstone. It drives both collection and diagnostics.
  *
  * Dropping a tombstone late only costs 30 bytes. Dropping one too early is also safe, and can happen when a member is
  * restored from a backup that lacks it. The replica remembers the highest dot that it has dropped per actor (the *GC
@@ -18,7 +19,6 @@ import { Clock, dotsOf } from '../../../crdts/clock.ts';
 import type { Dot } from '../../../crdts/dot.ts';
 import type { Path } from '../../../crdts/path.ts';
 import { type Entry, namesOf, ofKind, type Row } from '../../../crdts/record.ts';
-import { isWide } from '../../../crdts/records.ts';
 import type { Core, Now } from './core.ts';
 import type { Link } from './link.ts';
 import { decodeClock, encodeClock } from './wire-clock.ts';
@@ -44,13 +44,13 @@ export type Wait =
   | MarkWait;
 
 /** A record with its tombstones by name. */
-interface HeldRecord {
+export interface HeldRecord {
   readonly path: Path;
   readonly row: Row;
   readonly tombstones: ReadonlyMap<string, Entry>;
 }
 
-interface HeldTombstone extends HeldRecord {
+export interface HeldTombstone extends HeldRecord {
   readonly entry: Entry;
 }
 
@@ -68,19 +68,25 @@ export interface TombstoneTally {
 
 const NO_TOMBSTONES: TombstoneTally = { kept: 0, blocked: 0 };
 
+/** Decides from the members' clocks which tombstones are stable (stable-tombstones.ts). */
+export interface Collector {
+  readonly blockedBy: readonly string[];
+  /** Drops the tombstones of one page that may go, and counts the others. */
+  collect(page: readonly Dot[], isFirstPage: boolean, now: Now): TombstoneTally;
+  /** Returns a reason for each member that is not known to have the tombstone. */
+  waitsOf(tombstone: Dot, others: readonly Other[]): Wait[];
+}
+
 export class Tombstones {
   readonly marks: ResetTombstones;
+  /** Set by a member's role. */
+  collector: Collector | undefined;
   readonly #core: Core;
   /** The last known clock of each member that was ever connected in this run. */
   readonly #members = new Map<string, PeerClock>();
-  #blockedBy: readonly string[] = [];
   #after: Dot | undefined;
   /** The record that was read last. Loops take the dots of one record together, and so read it once. */
   #last: (HeldRecord & { readonly revision: object }) | null = null;
-  /** The wide records whose tombstones the current pass has examined. Later pages skip them. */
-  readonly #swept = new Set<Path>();
-  /** The wide records that still held a tombstone when a peer asked since the last sweep. */
-  readonly #asked = new Set<Path>();
   /** Counts for the current pass over all tombstones, and for the last complete pass. */
   #tally: TombstoneTally = NO_TOMBSTONES;
   #tallied: TombstoneTally = NO_TOMBSTONES;
@@ -100,42 +106,21 @@ export class Tombstones {
    * dropped some and more remain, in which case the next sweep should follow soon.
    */
   sweep(now: Now): boolean {
-    const { engine, role } = this.#core;
+    const { engine } = this.#core;
+    const isFirstPage = this.#after === undefined;
     this.#last = null;
-    this.#asked.clear();
-    if (this.#after === undefined) this.#swept.clear();
     this.marks.listen();
     const page = engine.tombstones(TOMBSTONES_A_SWEEP, this.#after);
     this.#after = page.length < TOMBSTONES_A_SWEEP ? undefined : page.at(-1);
-    if (role === 'leaf') {
+    const { collector } = this;
+    if (collector === undefined) {
       this.#count(page.length, 0);
       this.#askStable(page);
       return false;
     }
-    const others = this.others();
-    this.#noteWhoBlocks(page, others);
-    const stable: Dot[] = [];
-    let blockedCount = 0;
-    for (const tombstone of page) {
-      if (!isKnownTo(others, tombstone)) blockedCount++;
-      else stable.push(tombstone);
-    }
-    const marks: Dot[] = [];
-    let droppedCount = 0;
-    for (const [path, dots] of engine.byPath(stable)) {
-      if (this.#swept.has(path)) continue;
-      const { row } = this.#read(path);
-      if (isWide(row)) this.#swept.add(path);
-      const [first] = dotsOf(dots);
-      this.#dropIfFree(first as Dot, 'heard', (other) => isKnownTo(others, other));
-      for (const tombstone of dotsOf(dots))
-        if (engine.pathOf(tombstone.actor, tombstone.n) === null) droppedCount++;
-        else if (this.#isMark(tombstone)) marks.push(tombstone);
-    }
-    this.#count(page.length - droppedCount, blockedCount);
-    this.marks.askAbout(marks);
-    this.marks.hearing?.reportHeard(now);
-    return droppedCount > 0 && this.#after !== undefined;
+    const { kept, blocked } = collector.collect(page, isFirstPage, now);
+    this.#count(kept, blocked);
+    return kept < page.length && this.#after !== undefined;
   }
 
   /** Adds one page to the counts. The last page ends the pass. */
@@ -151,44 +136,33 @@ export class Tombstones {
     return this.#tallied;
   }
 
-  /** Records the members whose clock is unknown or lacks a tombstone of this page. */
-  #noteWhoBlocks(page: readonly Dot[], others: readonly Other[]): void {
-    const blocking = others.filter((other) => page.some((tombstone) => !isKnownTo([other], tombstone)));
-    this.#blockedBy = blocking.map(({ node }) => node).sort();
-  }
-
   /** The members that block tombstone collection, as of the last sweep. */
   get blockedBy(): readonly string[] {
-    return this.#blockedBy;
+    return this.collector?.blockedBy ?? [];
   }
 
   /**
    * Returns the known reasons to keep a tombstone. Empty if the next sweep will drop it or the dot is not a tombstone.
    */
   waitsOf(tombstone: Dot, others: readonly Other[] = this.others()): Wait[] {
-    const { role } = this.#core;
-    const found = this.#find(tombstone);
+    const { collector } = this;
+    const found = this.find(tombstone);
     if (found === null) return [];
-    const waits: Wait[] = role === 'leaf' ? [{ for: 'word' }] : [];
-    if (role === 'member')
-      for (const other of others)
-        if (!isKnownTo([other], tombstone))
-          waits.push({ for: 'member', node: other.node, hasConnected: other.clock !== undefined });
+    const waits: Wait[] = collector?.waitsOf(tombstone, others) ?? [{ for: 'word' }];
     const end = waits.length + WAITS_MAX;
-    for (const wait of this.#waits(found, role === 'leaf' ? 'vouched' : 'looked at'))
-      if (waits.push(wait) === end) break;
+    for (const wait of this.waits(found, collector ? 'looked at' : 'vouched')) if (waits.push(wait) === end) break;
     return waits;
   }
 
-  #find({ actor, n }: Dot): HeldTombstone | null {
+  find({ actor, n }: Dot): HeldTombstone | null {
     const path = this.#core.engine.pathOf(actor, n);
     if (path === null) return null;
-    const { row, tombstones } = this.#read(path);
+    const { row, tombstones } = this.read(path);
     const entry = tombstones.get(actor + n);
     return entry === undefined ? null : { path, row, tombstones, entry };
   }
 
-  #read(path: Path): HeldRecord {
+  read(path: Path): HeldRecord {
     const { engine } = this.#core;
     if (this.#last?.path === path && this.#last.revision === engine.revision) return this.#last;
     const row = engine.read(path);
@@ -202,13 +176,13 @@ export class Tombstones {
    * Drops a stable tombstone, unless its record has causal context or it is a reset tombstone that must still wait. Does
    * the same, in the same write, for the record's other tombstones that `isStable` selects.
    */
-  #dropIfFree(tombstone: Dot, evidence: Evidence = 'heard', isStable = (_: Dot): boolean => false): void {
-    const found = this.#find(tombstone);
+  dropIfFree(tombstone: Dot, evidence: Evidence = 'heard', isStable = (_: Dot): boolean => false): void {
+    const found = this.find(tombstone);
     if (found === null) return;
     const free: Entry[] = [];
     for (const entry of found.tombstones.values()) {
       if (entry !== found.entry && !isStable(entry)) continue;
-      const [wait] = this.#waits({ ...found, entry }, evidence);
+      const [wait] = this.waits({ ...found, entry }, evidence);
       if (wait?.for === 'residue') return this.#core.count('ghost: kept for residue');
       if (wait?.for === 'feed') continue;
       if (wait !== undefined) this.#core.count('ghost: mark kept');
@@ -223,11 +197,11 @@ export class Tombstones {
     }
   }
 
-  /** Like `#dropIfFree` for each of these stable tombstones, with one write per record. */
+  /** Like `dropIfFree` for each of these stable tombstones, with one write per record. */
   #dropAll(tombstones: readonly Dot[], evidence: Evidence): void {
     for (const dots of this.#core.engine.byPath(tombstones).values()) {
-      const first = [...dotsOf(dots)].find((dot) => this.#find(dot) !== null);
-      if (first !== undefined) this.#dropIfFree(first, evidence, ({ actor, n }) => dots.has(actor, n));
+      const first = [...dotsOf(dots)].find((dot) => this.find(dot) !== null);
+      if (first !== undefined) this.dropIfFree(first, evidence, ({ actor, n }) => dots.has(actor, n));
     }
   }
 
@@ -241,7 +215,7 @@ export class Tombstones {
   }
 
   /** Yields the reasons to keep a tombstone that every member has. It may be dropped if there are none. */
-  *#waits({ path, row: whole, entry }: HeldTombstone, evidence: Evidence): Generator<Wait> {
+  *waits({ path, row: whole, entry }: HeldTombstone, evidence: Evidence): Generator<Wait> {
     // Whether there is causal context does not depend on the record's dots, and subtracting them is slow.
     const row = { entries: [], causalContext: whole.causalContext };
     if (this.#core.engine.causalContextOf(row, path) !== null) yield { for: 'residue' };
@@ -250,7 +224,7 @@ export class Tombstones {
   }
 
   /** Returns the first dots of a question or its answer, with those of one record next to each other. */
-  #byRecord(dots: Uint8Array): Dot[] {
+  byRecord(dots: Uint8Array): Dot[] {
     const found: (Dot & { readonly path: Path })[] = [];
     for (const { actor, n } of dotsOf(decodeClock(dots)))
       if (found.push({ actor, n, path: this.#core.engine.pathOf(actor, n) ?? '' }) === TOMBSTONES_A_QUESTION) break;
@@ -270,40 +244,8 @@ export class Tombstones {
     }
   }
 
-  /**
-   * Replies with the dots that this member would drop or has dropped. A reset tombstone is included only if it was
-   * dropped or replaced.
-   * ⚑ leaf-stable: the peer relies on the reply, so the conditions are as strict as for dropping a tombstone here.
-   */
-  answerStable(link: Link, dots: Uint8Array): void {
-    // Nodes ask only members.
-    if (this.#core.role === 'leaf') return;
-    const stable = new Clock();
-    const others = this.others();
-    if (link.rights !== null && others.some(({ clock }) => !clock?.behind.isEmpty)) this.#core.space?.demand();
-    for (const dot of this.#byRecord(dots)) {
-      if (this.#core.engine.clock.has(dot.actor, dot.n) && isKnownTo(others, dot) && !this.#isKept(dot))
-        stable.add(dot.actor, dot.n);
-    }
-    if (!stable.isEmpty)
-      link.send({ type: 'stable', shard: this.#core.engine.shard, dots: encodeClock(stable) }, this.#core.batch());
-  }
-
-  /**
-   * Whether the dot is a reset tombstone, or a tombstone whose record still has causal context. Any dot of a wide record
-   * counts as kept until it is dropped here, so that a peer cannot have the record read for each question.
-   */
-  #isKept(dot: Dot): boolean {
-    const path = this.#core.engine.pathOf(dot.actor, dot.n);
-    if (path === null) return false;
-    if (!this.#asked.has(path) && isWide(this.#read(path).row)) this.#asked.add(path);
-    if (this.#asked.has(path)) return true;
-    const found = this.#find(dot);
-    return found !== null && (isMark(found.entry) || this.#waits(found, 'looked at').next().done !== true);
-  }
-
-  #isMark(dot: Dot): boolean {
-    const found = this.#find(dot);
+  isMark(dot: Dot): boolean {
+    const found = this.find(dot);
     return found !== null && isMark(found.entry);
   }
 
@@ -312,7 +254,7 @@ export class Tombstones {
    */
   onStable(link: Link, dots: Uint8Array): void {
     const [marks, others]: [Dot[], Dot[]] = [[], []];
-    for (const dot of this.#byRecord(dots)) (this.#isMark(dot) ? marks : others).push(dot);
+    for (const dot of this.byRecord(dots)) (this.isMark(dot) ? marks : others).push(dot);
     if (this.#core.role === 'leaf') this.#dropAll(others, 'heard');
     if (marks.length > 0) this.marks.droppedElsewhere(link, marks);
   }
@@ -360,5 +302,5 @@ export class Tombstones {
  * ⚑ ghost-known: judged by the advertised clocks. A member that has not connected in this run counts as lacking the
  * dot.
  */
-const isKnownTo = (others: readonly Other[], { actor, n }: Dot): boolean =>
+export const isKnownTo = (others: readonly Other[], { actor, n }: Dot): boolean =>
   others.every(({ clock }) => clock?.has(actor, n) === true);

@@ -1,6 +1,7 @@
 /**
- * Decides which nodes this node *wants* a connection to. No other file changes `Target.isWanted`. This file determines
- * which nodes are eligible, and neighbours.ts selects among them.
+ * Decides which nodes this node *wants* a connection to. This file determines which nodes are eligible, and
+ * neighbours.ts selects among them. `Choice` is a leaf's, and member-choice.ts extends it. No other file changes
+ * `Target.isWanted`.
  *
  * The member list may contain thousands of nodes that never existed (member-list.ts). A member is therefore *doubtful*
  * if it is known only from that list and has never been linked. In a cluster too large to connect every pair of
@@ -13,7 +14,7 @@
 import type { Timers } from '../../platform/system/timers.ts';
 import { backoffMs, withJitter } from '../../core/cluster/backoff.ts';
 import { type KnownNode, MemberList } from './member-list.ts';
-import { type Candidate, CHOSEN_COUNT, neighboursOf, neighboursOfLeaf } from './neighbours.ts';
+import { type Candidate, neighboursOfLeaf } from './neighbours.ts';
 import { isDoubtful, type Target } from './target.ts';
 import type { Targets } from './targets.ts';
 
@@ -27,7 +28,6 @@ const REPLACE_MS = { first: 1_000, last: 60_000 } as const;
 
 export interface ChoiceParts {
   readonly self: () => string;
-  readonly role: 'member' | 'leaf';
   readonly targets: Targets;
   readonly timers: Timers;
   readonly random: () => number;
@@ -43,7 +43,7 @@ export interface ChoiceParts {
 export class Choice {
   readonly #parts: ChoiceParts;
   readonly #targets: Targets;
-  readonly #list = new MemberList();
+  protected readonly list = new MemberList();
   #replaceCount = 0;
   #replaceTimer: unknown = null;
   #isStopped = false;
@@ -56,8 +56,8 @@ export class Choice {
   /** Recomputes which connections are wanted. */
   choose(): void {
     const known = [...this.#targets.nodes()];
-    const eligible = known.filter(({ node }) => !this.#isGivenUp(node as string));
-    const chosen = this.#neighbours(eligible);
+    const eligible = known.filter(({ node }) => !this.isGivenUp(node as string));
+    const chosen = this.neighbours(eligible);
     for (const target of known) {
       const isWanted = target.book.has('join') || chosen.has(target.node as string);
       if (target.isWanted === isWanted) continue;
@@ -66,20 +66,17 @@ export class Choice {
     }
   }
 
-  #neighbours(eligible: readonly Target[]): ReadonlySet<string> {
-    const { role, self } = this.#parts;
-    if (role === 'leaf') return neighboursOfLeaf(eligible.map((target) => this.#candidateOf(target)));
-    // The list may hold thousands of bogus nodes, and a selection among all of them would miss the few real ones.
-    const isTrusted = (target: Target): boolean => !this.#list.hasGivenUpAny || !isDoubtful(target);
-    const chosen = neighboursOf(
-      self(),
-      eligible.filter(isTrusted).map((target) => this.#candidateOf(target)),
-    );
-    const tried = eligible.filter((target) => target.isWanted && !isTrusted(target)).map(({ node }) => node as string);
-    return new Set([...chosen, ...tried]);
+  protected neighbours(eligible: readonly Target[]): ReadonlySet<string> {
+    return neighboursOfLeaf(eligible.map((target) => this.candidateOf(target)));
   }
 
-  #candidateOf(target: Target): Candidate {
+  /** Called after members were given up, with the targets that could be tried instead. A leaf's choice covers that. */
+  protected tryMore(_targets: Iterable<Target>): void {}
+
+  /** Like `tryMore`, for members that were just added to the list. */
+  protected tryAdded(_added: readonly KnownNode[]): void {}
+
+  protected candidateOf(target: Target): Candidate {
     const { node, rank, hasConnected, redial } = target;
     return {
       node: node as string,
@@ -94,29 +91,19 @@ export class Choice {
 
   /** See `Mesh.setMembers`. */
   setMembers(members: readonly KnownNode[]): void {
-    const { added, others } = this.#list.set(members);
+    const { added, others } = this.list.set(members);
     for (const target of [...this.#targets.nodes()]) {
-      const isNamed = this.#list.get(target.node as string) !== undefined;
+      const isNamed = this.list.get(target.node as string) !== undefined;
       if (target.book.has('member') && !isNamed) this.#targets.withdraw(target, 'member');
     }
     if (added.length > 0) this.#replaceCount = 0;
     // New members go first. They are more likely to exist than those that found no slot earlier.
     const changed = [...this.#name(added, 1), ...this.#name(others, Number.POSITIVE_INFINITY)];
     this.choose();
-    if (this.#list.hasGivenUpAny) this.#tryMore(this.#targetsOf(added));
+    if (this.list.hasGivenUpAny) this.tryAdded(added);
     for (const { node } of changed) {
       const target = this.#targets.of(node);
       if (target !== undefined) this.#parts.changed(target);
-    }
-  }
-
-  /** Yields the targets of new members, under the same rate limit as announcements. */
-  *#targetsOf(added: readonly KnownNode[]): Generator<Target> {
-    for (const { node } of added) {
-      const target = this.#targets.of(node);
-      if (target === undefined) continue;
-      if (!this.#parts.mayTry()) return;
-      yield target;
     }
   }
 
@@ -128,7 +115,7 @@ export class Choice {
     let isFull = false;
     return members.filter(({ node, addresses }) => {
       if (this.#targets.of(node) === undefined) {
-        if (this.#isGivenUp(node)) return false;
+        if (this.isGivenUp(node)) return false;
         isFull ||= this.#targets.isFull && !this.#targets.makeRoom(failuresMin);
         if (isFull) {
           this.#targets.refusedCount++;
@@ -141,8 +128,8 @@ export class Choice {
 
   /** Returns the target of a node that has connected. Creates it if the node is a member that had no slot. */
   connected(node: string): Target | undefined {
-    const member = this.#list.get(node);
-    this.#list.retry(node);
+    const member = this.list.get(node);
+    this.list.retry(node);
     if (member !== undefined) this.#name([member], 0);
     return this.#targets.of(node);
   }
@@ -150,24 +137,24 @@ export class Choice {
   /** Called on the first link with the node, which proves that it exists. */
   trust(target: Target): void {
     target.hasConnected = true;
-    this.#list.retry(target.node as string);
+    this.list.retry(target.node as string);
     this.#replaceCount = 0;
     this.choose();
   }
 
   // ---------------------------------------------------------------- giving up
 
-  #isGivenUp(node: string): boolean {
-    return this.#list.isGivenUp(node, this.#parts.timers.now());
+  protected isGivenUp(node: string): boolean {
+    return this.list.isGivenUp(node, this.#parts.timers.now());
   }
 
   /** Called when another dial round has failed at every address of the target. */
   failed(target: Target): void {
     const isHopeless = isDoubtful(target) && target.redial.failures >= DOUBTFUL_ROUNDS && this.#targets.has(target);
-    if (!isHopeless || !this.#list.giveUp(target.node as string, this.#parts.timers.now())) return;
+    if (!isHopeless || !this.list.giveUp(target.node as string, this.#parts.timers.now())) return;
     target.isWanted = false;
     this.#parts.rest(target);
-    if (this.#list.size > this.#targets.nodeCount) this.#targets.withdraw(target, 'member');
+    if (this.list.size > this.#targets.nodeCount) this.#targets.withdraw(target, 'member');
     this.#replaceSoon();
   }
 
@@ -182,32 +169,18 @@ export class Choice {
   #replace(): void {
     this.#replaceTimer = null;
     while (!this.#targets.isFull) {
-      const member = this.#list.next();
+      const member = this.list.next();
       if (member === undefined) break;
       if (this.#targets.of(member.node) === undefined) this.#name([member], Number.POSITIVE_INFINITY);
     }
     this.choose();
-    this.#tryMore(this.#targets.nodes());
-    if (this.#list.hasGivenUpAny) this.#replaceSoon();
-  }
-
-  /** Marks more targets as wanted, up to `CHOSEN_COUNT` in total. */
-  #tryMore(targets: Iterable<Target>): void {
-    if (this.#parts.role === 'leaf') return;
-    let count = 0;
-    for (const { isWanted } of this.#targets.nodes()) if (isWanted) count++;
-    for (const target of targets) {
-      if (count >= CHOSEN_COUNT) return;
-      if (target.isWanted || this.#isGivenUp(target.node as string)) continue;
-      count++;
-      target.isWanted = true;
-      this.#parts.changed(target);
-    }
+    this.tryMore(this.#targets.nodes());
+    if (this.list.hasGivenUpAny) this.#replaceSoon();
   }
 
   /** Makes all members eligible again. Call it after the machine wakes up or changes network. */
   retryAll(): void {
-    this.#list.retryAll();
+    this.list.retryAll();
     this.#replaceCount = 0;
     this.choose();
   }

@@ -159,7 +159,8 @@ export class Mesh {
   readonly #sightings: RateLimit;
   #isStopped = false;
 
-  constructor(options: MeshOptions) {
+  /** `ChoiceOfRole` must match `options.role`. The default is a leaf's; `meshInNode` passes a member's. */
+  constructor(options: MeshOptions, ChoiceOfRole: typeof Choice = Choice) {
     this.#options = options;
     this.#timers = options.timers ?? processTimers;
     this.#sightings = new RateLimit(SIGHTINGS_BURST, SIGHTINGS_PER_SECOND, this.#timers.now());
@@ -174,9 +175,8 @@ export class Mesh {
       addressAdded: (target) => this.#kick(target),
       dropped: (target) => this.#dialler.drop(target, 'this node is not listed any more'),
     });
-    this.#choice = new Choice({
+    this.#choice = new ChoiceOfRole({
       self: options.self,
-      role: options.role,
       targets: this.#targets,
       timers: this.#timers,
       random: this.#random,

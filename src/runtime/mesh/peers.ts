@@ -26,7 +26,8 @@ import type { Lanes } from './lanes.ts';
 import { Arrivals } from './arrivals.ts';
 import { LATE_DIAL_MS } from './dialler.ts';
 import type { Logger } from '../node/logger.ts';
-import { Mesh, type MeshLink } from './mesh.ts';
+import { meshInNode } from './member-choice.ts';
+import type { Mesh, MeshLink } from './mesh.ts';
 import type { Listening, Network, NetworkOptions, PeersStatus } from './network.ts';
 import type { Node } from '../node/node.ts';
 import type { ChannelServer } from '../leaves/channel-server.ts';
@@ -74,7 +75,7 @@ export class Peers implements Network {
     const pace = isWan ? 'wan' : 'lan';
     this.#dialSocket = (url, opened, failed) => dialSocket(url, opened, failed, SOCKET_OPTIONS);
     const dial = this.dialAs(node);
-    this.mesh = new Mesh({
+    this.mesh = meshInNode({
       self: () => node.id,
       role,
       dial: options.wrapDial?.(dial) ?? dial,
