@@ -1,8 +1,10 @@
 /** Live rows and queries beside TinyBase. Both keep their data in memory, and the time ends when every listener has run. */
 import { createQueries, createStore } from 'tinybase';
-import { collection, defineCollection } from '../src/app/collections/index.ts';
-import { open } from '../src/index.ts';
+import type * as Collections from '../src/app/collections/index.ts';
 import { type Effort, type Figures, type Group, inChild, inTurns, median, type Row, rowOf } from './harness.ts';
+import { open, shipped } from './shipped.ts';
+
+const { collection, defineCollection } = await shipped<typeof Collections>('hearsay/collections');
 
 const APPS = import.meta.url;
 const CHANGES = 200;

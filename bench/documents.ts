@@ -5,10 +5,12 @@
 import { readdirSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import * as Y from 'yjs';
-import { HearsayProvider } from '../src/app/documents/yjs.ts';
-import { open } from '../src/index.ts';
+import type * as Provider from '../src/app/documents/yjs.ts';
 import { madeUpTrace, realTrace, type Trace } from './editing.ts';
 import { type Effort, type Figures, type Group, inChild, inTurns, type Row, withDirectory } from './harness.ts';
+import { open, shipped } from './shipped.ts';
+
+const { HearsayProvider } = await shipped<typeof Provider>('hearsay/yjs');
 
 const DOCUMENTS = import.meta.url;
 

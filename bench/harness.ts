@@ -125,6 +125,9 @@ process.once('exit', () => {
   for (const child of running) child.kill('SIGKILL');
 });
 
+/** The process ids of the running children. */
+export const childIds = (): number[] => [...running].flatMap(({ pid }) => pid ?? []);
+
 /** Calls exported functions of `module` in another process. Arguments and results are copied. */
 export class Child {
   readonly #process: ChildProcess;

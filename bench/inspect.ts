@@ -4,10 +4,10 @@
  * stores that are compared are copies, and one has 100 more writes.
  */
 import { cpSync } from 'node:fs';
-import { open } from '../src/index.ts';
 import { USUAL } from './data.ts';
 import { type Effort, type Figures, type Group, inChild, inTurns, median, type Row, withDirectory } from './harness.ts';
 import { fillNew, PEER } from './peer.ts';
+import { open } from './shipped.ts';
 
 const INSPECT = import.meta.url;
 const DIFFERENCES = 100;

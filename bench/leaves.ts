@@ -6,7 +6,6 @@
  */
 import { monitorEventLoopDelay } from 'node:perf_hooks';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { open } from '../src/index.ts';
 import {
   attempt,
   type Child,
@@ -22,6 +21,7 @@ import {
 import { anonymousBytes, startHidden, theStore } from './peer.ts';
 import { usedDuring } from './usage.ts';
 import { type Client, hasYWebsocket, type System, yWebsocket } from './y-websocket.ts';
+import { open } from './shipped.ts';
 
 export { used } from './usage.ts';
 

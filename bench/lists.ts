@@ -3,7 +3,7 @@
  * text that is typed character by character.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { open, type Store } from '../src/index.ts';
+import type { Store } from '../src/index.ts';
 import { outstanding, randomKeys } from './data.ts';
 import { madeUpTrace, realTrace, typeAgain } from './editing.ts';
 import {
@@ -18,6 +18,7 @@ import {
   withDirectory,
 } from './harness.ts';
 import { digest, linkBytes, start, synced, theStore } from './peer.ts';
+import { open } from './shipped.ts';
 
 // Called in the children.
 export { digest, linkBytes, start, synced } from './peer.ts';

@@ -5,7 +5,7 @@
  *     npm run bench -- --json             one JSON object a line: name, value, unit, limit, ok
  *     npm run bench -- --only writes      one part (several: repeat it); an unknown name lists them
  *     npm run bench -- --quick            small numbers, one round: to see that it runs, not to quote
- *     npm run bench -- --runs 10000       the size of `age`; likewise --leaves, --records (for `copies` and `mirror`) and --spaces
+ *     npm run bench -- --runs 10000       the size of `age`; likewise --leaves, --records (for `copies`, `mirror`, `rows` and `growth`) and --spaces
  *
  * Nothing else should run on the machine meanwhile. The exit status tells whether everything ran, not how fast it was.
  */
@@ -22,6 +22,7 @@ import { counters } from './counters.ts';
 import { documents } from './documents.ts';
 import { fetch } from './fetch.ts';
 import type { Effort, Group } from './harness.ts';
+import { growth } from './growth.ts';
 import { inspect } from './inspect.ts';
 import { latency } from './latency.ts';
 import { leaves } from './leaves.ts';
@@ -32,6 +33,7 @@ import { opening } from './opening.ts';
 import { pages } from './pages.ts';
 import { reads } from './reads.ts';
 import { redis } from './redis.ts';
+import { rows } from './rows.ts';
 import { scrape } from './scrape.ts';
 import { seal } from './seal.ts';
 import { quorum } from './quorum.ts';
@@ -50,6 +52,8 @@ const GROUPS: readonly Group[] = [
   reads,
   lists,
   apps,
+  rows,
+  growth,
   fetch,
   catchup,
   latency,

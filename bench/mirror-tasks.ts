@@ -1,12 +1,17 @@
 /** What the bench of the mirror runs in child processes: a member, a consumer of its feed, a mirror, and plain INSERTs. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import pg from 'pg';
-import { Client } from '../src/api/client/index.ts';
-import { collection, counter, defineCollection } from '../src/app/collections/index.ts';
-import { mirror } from '../src/app/mirror/index.ts';
+import type * as Http from '../src/api/client/index.ts';
+import type * as Collections from '../src/app/collections/index.ts';
+import type * as Mirror from '../src/app/mirror/index.ts';
 import { outstanding } from './data.ts';
 import { type Figures, median } from './harness.ts';
 import { residentPeak, theStore, watchResident } from './spaces-peer.ts';
+import { shipped } from './shipped.ts';
+
+const { mirror } = await shipped<typeof Mirror>('hearsay/mirror');
+const { collection, counter, defineCollection } = await shipped<typeof Collections>('hearsay/collections');
+const { Client } = await shipped<typeof Http>('hearsay/client');
 
 export * from './spaces-peer.ts';
 

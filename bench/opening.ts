@@ -4,10 +4,11 @@
  */
 import { statSync } from 'node:fs';
 import { openLmdb } from '../src/platform/storage/lmdb/lmdb.ts';
-import { open, type Store } from '../src/index.ts';
+import type { Store } from '../src/index.ts';
 import { USUAL } from './data.ts';
 import { type Effort, type Figures, type Group, inChild, inTurns, type Row, withDirectory } from './harness.ts';
 import { fill, fillNew, load, PEER, startHidden } from './peer.ts';
+import { open } from './shipped.ts';
 
 const ROUNDS_MIN = 9;
 const OPENING = import.meta.url;

@@ -3,10 +3,11 @@ import { EventEmitter } from 'node:events';
 import { readFileSync } from 'node:fs';
 import { setTimeout } from 'node:timers/promises';
 import { WebSocket } from 'ws';
-import { type Durability, open, type OpenOptions, type Pace, type Store } from '../src/index.ts';
+import type { Durability, OpenOptions, Pace, Store } from '../src/index.ts';
 import type { Level } from '../src/core/quorum/levels.ts';
 import { checked, timeReplacing, VALUE } from './agreement-clients.ts';
 import { outstanding, randomKeys, randomValues, type Shape } from './data.ts';
+import { open } from './shipped.ts';
 
 export const PEER = import.meta.url;
 
@@ -246,9 +247,9 @@ function memory(): Memory {
 }
 
 /** Linux reports file mappings separately. A store's pages are mapped, and may all be resident. */
-export function anonymousBytes(): number {
+export function anonymousBytes(pid = process.pid): number {
   try {
-    const kilobytes = /^RssAnon:\s+(\d+) kB$/m.exec(readFileSync('/proc/self/status', 'latin1'))?.[1];
+    const kilobytes = /^RssAnon:\s+(\d+) kB$/m.exec(readFileSync(`/proc/${pid}/status`, 'latin1'))?.[1];
     return 1024 * Number(kilobytes ?? 0);
   } catch {
     return 0;

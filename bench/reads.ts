@@ -1,7 +1,8 @@
 /** Reading many records, as an app does at every start: `scan` over keys and `toObject` of a map, beside a range read of raw LMDB. */
 import { open as openLmdb } from 'lmdb';
-import { open, type Store } from '../src/index.ts';
+import type { Store } from '../src/index.ts';
 import { type Effort, type Figures, type Group, inChild, inTurns, median, type Row, withDirectory } from './harness.ts';
+import { open } from './shipped.ts';
 
 const READS = import.meta.url;
 const BATCH = 1_000;

@@ -1,8 +1,8 @@
 /** Measures the response time of a metrics scrape on a running node, by store size. */
-import { open } from '../src/index.ts';
 import { USUAL } from './data.ts';
 import { type Effort, type Figures, type Group, inChild, inTurns, median, type Row, withDirectory } from './harness.ts';
 import { fillNew, PEER } from './peer.ts';
+import { open } from './shipped.ts';
 
 const SCRAPES = 30;
 const SCRAPE = import.meta.url;

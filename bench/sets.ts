@@ -5,9 +5,10 @@
  * store. For the same reason the store also holds as many one-element sets, and the empty sets sort among them. An
  * informational row measures the same in an empty store.
  */
-import { open, type Store } from '../src/index.ts';
+import type { Store } from '../src/index.ts';
 import { outstanding, randomKeys, USUAL } from './data.ts';
 import { type Effort, type Figures, type Group, inChild, inTurns, median, type Row, withDirectory } from './harness.ts';
+import { open } from './shipped.ts';
 
 const OUTSTANDING = 256;
 const TURNS = 10;

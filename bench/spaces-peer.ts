@@ -1,8 +1,9 @@
 /** What the bench of spaces asks of a member in a child process, in addition to peer.ts. */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { issueToken, open, type Placement } from '../src/index.ts';
+import type { Placement } from '../src/index.ts';
 import { outstanding, randomKeys, randomValues, USUAL } from './data.ts';
 import { anonymousBytes, theStore, usage, watchSockets } from './peer.ts';
+import { issueToken, open } from './shipped.ts';
 
 export * from './peer.ts';
 

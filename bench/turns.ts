@@ -8,9 +8,9 @@
  * tombstones before the next key, and the last rows measure reads that skip them.
  */
 import { createHistogram, type IntervalHistogram, monitorEventLoopDelay } from 'node:perf_hooks';
-import { open } from '../src/index.ts';
 import { Child, type Effort, type Group, type Row, withDirectory } from './harness.ts';
 import { anonymousBytes, start, stop, theStore } from './peer.ts';
+import { open } from './shipped.ts';
 
 const TURNS = import.meta.url;
 const PAUSE_MS = 50;

@@ -11,7 +11,6 @@
 import { open as openRaw } from 'lmdb';
 import { Writer as ByteWriter } from '../crdts/bytes.ts';
 import { sha256 } from '../src/platform/system/hash.ts';
-import { open } from '../src/index.ts';
 import { countOf, LARGE, nameOf, OTHERS, outstanding, randomKeys, randomValues, type Shape, USUAL } from './data.ts';
 import {
   type Effort,
@@ -23,6 +22,7 @@ import {
   type Row,
   withDirectory,
 } from './harness.ts';
+import { open } from './shipped.ts';
 
 const OUTSTANDING = 256;
 const BATCH = 1_000;

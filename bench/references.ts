@@ -1,0 +1,20 @@
+/**
+ * Finds the npm packages that only the benchmarks compare with. They are not dependencies, so `npm ci` never builds them.
+ *
+ *     npm install --prefix .hearsay-references better-sqlite3@12 dexie@4
+ *
+ * `HEARSAY_REFERENCES` may name another directory.
+ */
+import { existsSync } from 'node:fs';
+import { join, resolve } from 'node:path';
+
+const VERSIONS = { 'better-sqlite3': 12, dexie: 4 } as const;
+
+/** Returns the directory of the package. If it is not installed, says how to install it and returns undefined. */
+export function findReference(name: keyof typeof VERSIONS): string | undefined {
+  const prefix = process.env['HEARSAY_REFERENCES'] || '.hearsay-references';
+  const dir = resolve(prefix, 'node_modules', name);
+  if (existsSync(join(dir, 'package.json'))) return dir;
+  process.stderr.write(`${name}: not measured. Install it: npm install --prefix ${prefix} ${name}@${VERSIONS[name]}\n`);
+  return undefined;
+}
