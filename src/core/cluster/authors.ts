@@ -65,12 +65,19 @@ export class Authors {
   readonly #engine: Engine;
   readonly #identity: Identity;
   readonly #write: (edit: Edit) => void;
+  /** Whether any request has a note, or undefined if not known. A range read would be a tenth of a push's time. */
+  #hasRequests: boolean | undefined;
 
   /** `write` makes an event of this member. */
   constructor(engine: Engine, identity: Identity, write: (edit: Edit) => void) {
     this.#engine = engine;
     this.#identity = identity;
     this.#write = write;
+  }
+
+  /** Call after every change to a record. */
+  changed(path: Path): void {
+    if (path.startsWith(REQUEST_NOTES)) this.#hasRequests = undefined;
   }
 
   /** Call before the records of a leaf with a token are joined. */
@@ -100,7 +107,7 @@ export class Authors {
   /** Returns the paths of the notes and node records that name the users of these records' new dots. */
   sourcesOf(records: readonly SentRecord[]): Path[] {
     const engine = this.#engine;
-    const hasRequests = engine.hasRows(REQUEST_NOTES, endOfPrefix(REQUEST_NOTES));
+    const hasRequests = (this.#hasRequests ??= engine.hasRows(REQUEST_NOTES, endOfPrefix(REQUEST_NOTES)));
     const notes = new Set<Path>();
     const actors = new Set<Actor>();
     for (const { path, entries } of records) {

@@ -34,7 +34,7 @@ export interface Pace {
   readonly expiryGraceMs: number;
   /**
    * Interval in ms between pages of the scrub, which continuously rereads all records, 200 at a time, to detect data
-   * loss on disk. At the default of 1,000, it costs 2 ms per second and covers a million records in three hours.
+   * loss on disk. At the default of 1,000, it costs about 7 ms per second and covers a million records in three hours.
    */
   readonly scrubMs: number;
 }

@@ -51,6 +51,11 @@ export const ROWS_A_TICK = 1_000;
 const SCRUB_ROWS = 200;
 const SCRUB_BYTES = 256 * 1024;
 /**
+ * With the checks of a data file, a page takes 5 to 10 ms, and a write that arrives meanwhile waits. So while records
+ * change, the scrub reads each page in this many parts, at the same overall rate. An idle store wakes up only once.
+ */
+const SCRUB_PARTS = 8;
+/**
  * A scrub skips its turn if there were more changes since its last page. Sorting many new keys takes tens of
  * milliseconds.
  */
@@ -114,6 +119,8 @@ export class Guard {
   /** Changes since the scrub last read a page or skipped a turn. */
   #changeCount = 0;
   #scrubWaits = 0;
+  /** 1 or `SCRUB_PARTS`. The scrub's last turn read this fraction of a page, and waits this fraction of the interval. */
+  #scrubParts = 1;
   /** The paths of records found to be corrupt. */
   readonly #corrupt = new Set<Path>();
 
@@ -169,39 +176,41 @@ export class Guard {
   /** Advances the work in progress by one page. */
   tick({ monoMs }: Now): void {
     if (this.heal()) return;
-    const isTime = monoMs >= this.#scrubMs;
-    if (isTime) this.#scrubMs = monoMs + this.#core.pace.scrubMs;
-    const isScrubDue = isTime && !this.#putOffScrub();
+    const isScrubDue = monoMs >= this.#scrubMs && this.#planScrub(monoMs);
     if (isScrubDue) this.#pass ??= this.#newPass();
     const pass = this.#pass;
-    if (pass !== null && (isScrubDue || pass.buckets !== undefined)) this.#step(pass);
+    if (pass !== null && (isScrubDue || pass.buckets !== undefined)) this.#step(pass, this.#scrubParts);
     this.audits?.tick();
   }
 
   /** Reads the next page of a scrub that has no timer. Returns true when the pass has ended. */
   scrub(): boolean {
-    this.#step((this.#pass ??= this.#newPass()));
+    this.#step((this.#pass ??= this.#newPass()), 1);
     return this.#pass === null;
   }
 
   /** ⚑ damage-first: a pass reads what nothing else has read for a long time, so it meets a corrupt page first. */
-  #step(pass: Pass): void {
-    if (this.#file.withPageChecks === undefined) this.#readSome(pass);
-    else this.#file.withPageChecks(() => this.#readSome(pass));
+  #step(pass: Pass, scrubParts: number): void {
+    if (this.#file.withPageChecks === undefined) this.#readSome(pass, scrubParts);
+    else this.#file.withPageChecks(() => this.#readSome(pass, scrubParts));
   }
 
-  /** Returns true if the scrub should skip this turn to avoid slowing down writes. */
-  #putOffScrub(): boolean {
-    const isMuchWritten = this.#changeCount > SCRUB_CHANGES_MAX;
+  /** Sizes this turn of the scrub and schedules the next. Returns false to skip it, to avoid slowing down writes. */
+  #planScrub(monoMs: number): boolean {
+    const isMuchWritten = this.#changeCount * this.#scrubParts > SCRUB_CHANGES_MAX;
+    const isInParts = this.#changeCount > 0 && !isMuchWritten && this.#file.withPageChecks !== undefined;
+    this.#scrubParts = isInParts ? SCRUB_PARTS : 1;
+    this.#scrubMs = monoMs + this.#core.pace.scrubMs / this.#scrubParts;
     this.#changeCount = 0;
     this.#scrubWaits = isMuchWritten ? (this.#scrubWaits + 1) % SCRUB_WAITS_MAX : 0;
-    return this.#scrubWaits > 0;
+    return this.#scrubWaits === 0;
   }
 
-  #readSome(pass: Pass): void {
+  #readSome(pass: Pass, scrubParts: number): void {
     const isScrub = pass.buckets === undefined;
-    const rowsMax = isScrub ? SCRUB_ROWS : ROWS_A_TICK;
-    if (pass.at < PATHS_END) return this.#readRows(pass, rowsMax, isScrub ? SCRUB_BYTES : Number.POSITIVE_INFINITY);
+    const rowsMax = isScrub ? SCRUB_ROWS / scrubParts : ROWS_A_TICK;
+    const bytesMax = isScrub ? SCRUB_BYTES / scrubParts : Number.POSITIVE_INFINITY;
+    if (pass.at < PATHS_END) return this.#readRows(pass, rowsMax, bytesMax);
     const page = this.#core.engine.indexed(rowsMax, pass.after);
     for (const held of page) this.#checkIndexed(pass, held);
     pass.after = page.at(-1);

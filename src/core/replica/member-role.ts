@@ -204,6 +204,7 @@ export class MemberRole implements RoleHooks {
   // ---------------------------------------------------------------- local events
 
   changed(path: Path, before: Row, after: Row): void {
+    this.#authors.changed(path);
     this.#baseMaker.changed(path);
     this.rules.changed(path, before, after);
   }
