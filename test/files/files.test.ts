@@ -45,6 +45,18 @@ describe('storing and reading', () => {
     expect(fileRecordsIn(leaf)).toEqual([]);
   });
 
+  test('bytes are copied at the call, also from a view of a larger buffer', async () => {
+    const member = await openMember();
+    const files = filesOf(await openLeaf(member.address));
+    const bytes = Uint8Array.from(contentsOf(BLOCK_BYTES + 10));
+    const expected = [digestOf(bytes), ...Array<string>(2).fill(digestOf(bytes.subarray(3, -2)))];
+    const views = [new DataView(bytes.buffer, 3, bytes.length - 5), bytes.subarray(3, -2)];
+    const puts = [bytes.buffer, ...views].map((contents, i) => files.put(`f/${i}`, contents));
+    bytes.fill(0);
+    await Promise.all(puts);
+    expect(await Promise.all(puts.map((_, i) => read(member, `f/${i}`)))).toEqual(expected);
+  });
+
   test('a file keeps its name and type, and its description is an ordinary register', async () => {
     const member = await openMember();
     const files = filesOf(member);

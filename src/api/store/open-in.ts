@@ -22,6 +22,7 @@ import { loadVote } from '../../runtime/agreement/driver.ts';
 import { backupOf } from '../../runtime/backup/backup.ts';
 import { importItems } from '../../runtime/backup/import.ts';
 import { decodeSince } from '../../runtime/backup/format.ts';
+import { NATIVE_HASH } from '../../runtime/files/records.ts';
 import { asksForCarrier, CarrierServer } from '../../runtime/leaves/carrier-server.ts';
 import { ChannelServer, type ServerFor } from '../../runtime/leaves/channel-server.ts';
 import type { OidcExchange } from '../../runtime/leaves/oidc/exchange.ts';
@@ -245,7 +246,7 @@ function leafDial(environment: Environment, signIn: SignIn | undefined): LeafDia
 
 function leafFeatures(space: LocalSpace, dial: LeafDial): Omit<StoreFeatures, 'spaces'> {
   return {
-    files: leafFiles(space, dial),
+    files: { ...leafFiles(space, dial), ...NATIVE_HASH },
     agreement: leafAgreement(space, dial),
   };
 }

@@ -6,6 +6,7 @@ import { concat } from '../../../crdts/bytes.ts';
 import { HearsayError } from '../../../crdts/error.ts';
 import { CHUNK_BYTES, HASH_BYTES } from '../../core/protocol/files.ts';
 import { hex } from '../../core/protocol/terms.ts';
+import type { FilesFeature } from '../../api/store/features/feature.ts';
 
 export const BLOCK_CHUNKS = 16;
 export const BLOCK_BYTES = BLOCK_CHUNKS * CHUNK_BYTES;
@@ -17,19 +18,31 @@ export const chunksOf = (block: Uint8Array): Uint8Array[] =>
     block.subarray(i * CHUNK_BYTES, (i + 1) * CHUNK_BYTES),
   );
 
-export const blockOf = async (blob: Blob, index: number): Promise<Uint8Array> =>
-  new Uint8Array(await blob.slice(index * BLOCK_BYTES, (index + 1) * BLOCK_BYTES).arrayBuffer());
+/** The contents of a file to be stored. Bytes are not put into a Blob, because each read of one copies them twice. */
+export type Contents = Blob | Uint8Array;
+
+export const sizeOf = (contents: Contents): number =>
+  contents instanceof Uint8Array ? contents.length : contents.size;
+
+/** The result must not be changed: it may be a view of `contents`. */
+export async function blockOf(contents: Contents, index: number): Promise<Uint8Array> {
+  const [start, end] = [index * BLOCK_BYTES, (index + 1) * BLOCK_BYTES];
+  if (contents instanceof Uint8Array) return contents.subarray(start, end);
+  return new Uint8Array(await contents.slice(start, end).arrayBuffer());
+}
+
+type Hashes = Pick<FilesFeature, 'hash' | 'isHashNative'>;
 
 export class Hasher {
-  readonly #fallback: ((bytes: Uint8Array) => Uint8Array) | undefined;
+  readonly #access: Hashes;
 
-  /** `fallback` is used on pages served over plain HTTP, which have no `crypto.subtle`. */
-  constructor(fallback: ((bytes: Uint8Array) => Uint8Array) | undefined) {
-    this.#fallback = fallback;
+  constructor(access: Hashes) {
+    this.#access = access;
   }
 
   async #sha256(bytes: Uint8Array): Promise<Uint8Array> {
-    if (crypto.subtle === undefined && this.#fallback !== undefined) return this.#fallback(bytes);
+    const { hash, isHashNative } = this.#access;
+    if (hash !== undefined && (isHashNative === true || crypto.subtle === undefined)) return hash(bytes);
     return new Uint8Array(await crypto.subtle.digest('SHA-256', bytes as Uint8Array<ArrayBuffer>));
   }
 

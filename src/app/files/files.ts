@@ -7,6 +7,7 @@
  */
 import { HearsayError, overLimit } from '../../../crdts/error.ts';
 import { abortWith } from '../../platform/system/abort.ts';
+import { soon } from '../../platform/system/timers.ts';
 import { storeClosed } from '../../platform/storage/refusals.ts';
 import { type Live, reportErrors } from '../live/live.ts';
 import { hostOf, sourceOf } from '../live/source.ts';
@@ -28,7 +29,7 @@ import { type Level, requiredCount } from '../../core/quorum/levels.ts';
 import type { FilesFeature } from '../../api/store/features/feature.ts';
 import type { Space, SpaceApi } from '../../api/store/space/space-api.ts';
 import type { Store } from '../../api/store/store.ts';
-import { blockOf, Hasher } from './blocks.ts';
+import { blockOf, type Contents, Hasher, sizeOf } from './blocks.ts';
 import { blocksOf } from './download.ts';
 import { type FileInfo, infoOf, listOf, liveList } from './listing.ts';
 import { Members, type Wait } from './members.ts';
@@ -100,7 +101,7 @@ export class Files {
   constructor(store: SpaceApi, access: FilesFeature) {
     const { name } = access;
     const members = new Members(store, access);
-    const hasher = new Hasher(access.hash);
+    const hasher = new Hasher(access);
     const closed = this.#closed.signal;
     this.#store = store;
     this.#access = access;
@@ -143,22 +144,23 @@ export class Files {
   async put(key: string, contents: Blob | ArrayBuffer | ArrayBufferView, options: PutOptions = {}): Promise<FileInfo> {
     const { name: givenName, type: givenType, w, ...transfer } = options;
     if (w !== undefined) requiredCount(w, null, 'w');
-    const blob = blobOf(contents);
+    const source = contentsOf(contents, this.#page !== undefined);
+    const size = sizeOf(source);
     const storedMs = this.#nextMs(key);
-    const name = givenName ?? (blob as Partial<File>).name ?? defaultNameOf(key);
-    const type = givenType ?? blob.type;
+    const name = givenName ?? (source as Partial<File>).name ?? defaultNameOf(key);
+    const type = givenType ?? (source as Partial<Blob>).type ?? '';
     for (const [option, label] of Object.entries({ name, type }))
       check(option, label, isLabel(label) && !/\p{Cs}/u.test(label), `text of at most ${LABEL_CHARS_MAX} characters`);
-    const draft = { file: randomId(), name, type, size: blob.size, hash: '', storedMs };
+    const draft = { file: randomId(), name, type, size, hash: '', storedMs };
     const ended = this.#access.putBegan?.();
     return this.#call(transfer, async (wait, report) => {
       await this.#checkWritable(key, draft.file);
-      const progressed = (bytes: number): void => report({ bytes, size: blob.size });
+      const progressed = (bytes: number): void => report({ bytes, size });
       const page = this.#page;
       const before = this.#restorer.current(key);
       const description = await (page === undefined
-        ? this.#putOnMember(key, blob, draft, wait, progressed)
-        : page.put(key, blob, draft, wait.signal, progressed));
+        ? this.#putOnMember(key, source, draft, wait, progressed)
+        : page.put(key, source, draft, wait.signal, progressed));
       this.#changed(key, before, description);
       if (w !== undefined) {
         await this.#sent(key, wait);
@@ -201,16 +203,20 @@ export class Files {
 
   async #putOnMember(
     key: string,
-    blob: Blob,
+    contents: Contents,
     draft: FileDescription,
     wait: Wait,
     progressed: (bytes: number) => void,
   ): Promise<FileDescription> {
-    const hashes = await hashListOf(blob, this.#hasher, () => wait.signal.throwIfAborted());
+    const hashes = await hashListOf(contents, this.#hasher, async () => {
+      // In Node, reading and hashing a block never leave the current turn.
+      await new Promise<void>((resolve) => soon(resolve));
+      wait.signal.throwIfAborted();
+    });
     const description = { ...draft, hash: await this.#hasher.ofList(hashes) };
     const id = idOf(key, description);
     try {
-      const blockAt = (index: number): Promise<Uint8Array> => blockOf(blob, index);
+      const blockAt = (index: number): Promise<Uint8Array> => blockOf(contents, index);
       await upload(this.#store, this.#members, { key, description, hashes, blockAt }, wait, progressed);
     } catch (error) {
       abandon(this.#members, id, this.#closed.signal);
@@ -445,7 +451,7 @@ function checkTransfer(options: TransferOptions): void {
 }
 
 /** Bytes are copied, so the caller may reuse them at once. Throws `InvalidValue` or `FileTooLarge`. */
-function blobOf(contents: Blob | ArrayBuffer | ArrayBufferView): Blob {
+function contentsOf(contents: Blob | ArrayBuffer | ArrayBufferView, isPage: boolean): Contents {
   const isBytes = contents instanceof ArrayBuffer || ArrayBuffer.isView(contents);
   // A Blob from another frame is an instance of another class.
   if (!isBytes && typeof contents?.arrayBuffer !== 'function')
@@ -455,5 +461,9 @@ function blobOf(contents: Blob | ArrayBuffer | ArrayBufferView): Blob {
     );
   if ((isBytes ? contents.byteLength : contents.size) > FILE_BYTES_MAX)
     throw overLimit('FileTooLarge', 'File size in bytes', FILE_BYTES_MAX, 'compress or split the file');
-  return isBytes ? new Blob([contents as BlobPart]) : contents;
+  if (!isBytes) return contents;
+  // A browser keeps the bytes of a Blob outside the page's heap.
+  if (isPage) return new Blob([contents as BlobPart]);
+  if (contents instanceof ArrayBuffer) return new Uint8Array(contents.slice(0));
+  return new Uint8Array(contents.buffer, contents.byteOffset, contents.byteLength).slice();
 }

@@ -3,7 +3,7 @@ import { onRights, rightsOf } from '../live/rights.ts';
 import { live } from '../live/values.ts';
 import type { FileDescription } from '../../core/protocol/files.ts';
 import type { SpaceApi } from '../../api/store/space/space-api.ts';
-import { BLOCK_BYTES, type Hasher } from './blocks.ts';
+import { BLOCK_BYTES, type Contents, type Hasher } from './blocks.ts';
 import { Cache } from './cache.ts';
 import type { Members } from './members.ts';
 import { Outbox } from './outbox.ts';
@@ -68,7 +68,7 @@ export class PageFiles {
   /** Resolves with the description when the file is durable in this browser. */
   async put(
     key: string,
-    blob: Blob,
+    contents: Contents,
     draft: FileDescription,
     signal: AbortSignal,
     stored: (bytes: number) => void,
@@ -78,7 +78,7 @@ export class PageFiles {
     const name = await outbox.begin(key, draft);
     let description: FileDescription;
     try {
-      const hashes = await hashListOf(blob, hasher, async (block, index) => {
+      const hashes = await hashListOf(contents, hasher, async (block, index) => {
         signal.throwIfAborted();
         await outbox.add(name, index, block);
         stored(index * BLOCK_BYTES + block.length);

@@ -13,7 +13,7 @@ import {
 } from '../../core/protocol/files.ts';
 import type { Level } from '../../core/protocol/terms.ts';
 import type { SpaceApi } from '../../api/store/space/space-api.ts';
-import { BLOCK_CHUNKS, blockCountOf, blockOf, chunksOf, type Hasher } from './blocks.ts';
+import { BLOCK_CHUNKS, blockCountOf, blockOf, chunksOf, type Contents, type Hasher, sizeOf } from './blocks.ts';
 import type { Members, Wait } from './members.ts';
 
 /** The interval between polls for a pending description, and the number of polls between requests to the member. */
@@ -35,15 +35,15 @@ export interface Outgoing {
 
 export const idOf = (key: string, { file, hash }: FileDescription): ContentsId => ({ key, file, hash });
 
-/** Returns the hash list of a Blob. Passes each block to `each` before it reads the next. */
+/** Returns the hash list. Passes each block to `each` before it reads the next. */
 export async function hashListOf(
-  blob: Blob,
+  contents: Contents,
   hasher: Hasher,
   each: (block: Uint8Array, index: number) => unknown,
 ): Promise<Uint8Array> {
   const parts: Uint8Array[] = [];
-  for (let index = 0; index < blockCountOf(blob.size); index++) {
-    const block = await blockOf(blob, index);
+  for (let index = 0; index < blockCountOf(sizeOf(contents)); index++) {
+    const block = await blockOf(contents, index);
     parts.push(await hasher.ofChunks(block));
     await each(block, index);
   }

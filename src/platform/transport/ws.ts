@@ -11,6 +11,9 @@
  * upgrade and then closes in this way. An HTTP error would not tell the page why, because browsers report every such
  * error as just close code 1006.
  *
+ * A client masks every byte that it sends. Where Node cannot do that natively, ws uses the optional dependency
+ * `bufferutil`. Without it, masking in JavaScript takes a quarter of the time of an upload.
+ *
  * Known limit: this layer does not detect a peer that vanishes silently (a pulled cable). The replica's heartbeats do.
  */
 import type { IncomingMessage, Server } from 'node:http';

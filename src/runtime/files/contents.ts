@@ -63,6 +63,8 @@ export class FileContents {
   readonly #engine: Engine;
   readonly #home: FileHome;
   readonly #allowance: FileAllowance;
+  /** The hash list of the upload that last wrote a chunk. It is up to 52 kB, too much to read again for each chunk. */
+  #hashList: { readonly copy: Path; readonly hashes: Uint8Array | undefined } | undefined;
 
   constructor(home: FileHome) {
     this.#node = home.node;
@@ -142,6 +144,8 @@ export class FileContents {
       throw invalid('The size does not match the contents.');
     // Refuse an invalid key before storing anything.
     descriptionPath(key);
+    // A retry reads the stored list again, which may have been repaired.
+    this.#hashList = undefined;
     const copy = this.#ownCopy(id);
     if (this.#headerOf(copy)?.state === 'removing') await this.remove(copy);
     const known = this.#headerOf(copy);
@@ -215,7 +219,8 @@ export class FileContents {
     const copy = this.#ownCopy(id);
     const { size = Number.POSITIVE_INFINITY } = this.#uploadAt(copy);
     if (this.#has(chunkPath(copy, index))) return;
-    const expected = this.#bytesAt(hashListPath(copy))?.subarray(index * HASH_BYTES, (index + 1) * HASH_BYTES);
+    if (this.#hashList?.copy !== copy) this.#hashList = { copy, hashes: this.#bytesAt(hashListPath(copy)) };
+    const expected = this.#hashList.hashes?.subarray(index * HASH_BYTES, (index + 1) * HASH_BYTES);
     if (chunk.length > CHUNK_BYTES || !hashOf(chunk).equals(expected ?? NO_BYTES))
       throw new HearsayError('FileCorrupt', 'A chunk does not match its hash. The file changed while it was read.');
     if (index * CHUNK_BYTES + chunk.length > size) throw invalid('The size does not match the contents.');

@@ -43,6 +43,9 @@ export type Header = {
 
 export const hashOf = (bytes: Uint8Array | string): Buffer => createHash('sha256').update(bytes).digest();
 
+/** The part of a `FilesFeature` that lets `hearsay/files` hash with Node's own function. */
+export const NATIVE_HASH = { hash: hashOf, isHashNative: true } as const;
+
 /** The prefix of the headers of all copies. A copy is named by the path of its header. */
 export const copiesOf = ({ key, file, hash }: ContentsId): Path =>
   HEADERS + hashOf(`${file}${hash}${key}`).toString('hex').slice(0, PLACE_CHARS);

@@ -64,8 +64,10 @@ export interface FilesFeature extends Feature {
   readonly putCount?: () => number;
   /** The name of a page's store, if the browser keeps it. */
   readonly name?: string | false;
-  /** SHA-256, for pages without `crypto.subtle`. */
+  /** SHA-256. It is used in Node, and in pages served over plain HTTP, which have no `crypto.subtle`. */
   readonly hash?: ((bytes: Uint8Array) => Uint8Array) | undefined;
+  /** `hash` is faster than `crypto.subtle`, which copies each chunk and passes it to another thread. */
+  readonly isHashNative?: true;
 }
 
 export interface AgreementCalls {

@@ -5,6 +5,7 @@ import { FileContents } from '../../../runtime/files/contents.ts';
 import type { FileSite } from '../../../runtime/files/copy-files.ts';
 import { defaultHome, FileLimits } from '../../../runtime/files/home.ts';
 import { FilesInSpaces } from '../../../runtime/files/in-spaces.ts';
+import { NATIVE_HASH } from '../../../runtime/files/records.ts';
 import { FileServer } from '../../../runtime/files/server.ts';
 import { FileSweeper } from '../../../runtime/files/sweeper.ts';
 import type { MemberSpaces } from '../../../runtime/spaces/member-spaces.ts';
@@ -30,6 +31,7 @@ export function memberFiles({ node, config, emitter }: LocalSpace): MemberFiles 
     server.close();
   });
   return {
+    ...NATIVE_HASH,
     ask: (...values) => contents.ask(...values),
     transfer: new FileTransfer(node, (...values) => contents.ask(...values), config),
     serverFor: (url) => (asksForFiles(url) ? server : undefined),
@@ -40,6 +42,7 @@ export function memberFiles({ node, config, emitter }: LocalSpace): MemberFiles 
         const files = named.loaded(site);
         const ask: FileContents['ask'] = (...values) => files.contents.ask(...values);
         return {
+          ...NATIVE_HASH,
           ask,
           transfer: new FileTransfer(site.node, ask, config),
           close: async () => named.unloaded(files),
