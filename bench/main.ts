@@ -21,6 +21,7 @@ import { copies } from './copies.ts';
 import { counters } from './counters.ts';
 import { documents } from './documents.ts';
 import { fetch } from './fetch.ts';
+import { files } from './files.ts';
 import type { Effort, Group } from './harness.ts';
 import { growth } from './growth.ts';
 import { inspect } from './inspect.ts';
@@ -56,6 +57,7 @@ const GROUPS: readonly Group[] = [
   growth,
   fetch,
   catchup,
+  files,
   latency,
   counters,
   opening,

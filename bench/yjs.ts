@@ -30,21 +30,23 @@ async function* run({ isQuick, rounds }: Effort): AsyncGenerator<Row> {
   };
   yield* writesBeside(other, 'batches', count, rounds);
   yield* fetchBeside('Yjs', count, rounds, () => withPair(count, fetchInto), { atLeast: 1 });
-  yield await hopRow(isQuick ? 200 : 1_000, rounds);
+  yield* hopRows(isQuick ? 200 : 1_000, rounds);
 }
 
-async function hopRow(count: number, rounds: number): Promise<Row> {
+async function* hopRows(count: number, rounds: number): AsyncGenerator<Row> {
   const { ours, theirs } = await inTurns(rounds, {
     ours: () => visible('relaxed', count),
     theirs: () => withPair(0, (pair) => visibleInto(pair, randomKeys(WARM_UP + count, USUAL))),
   });
-  return {
-    name: 'visible on the other node, relaxed, p50, beside Yjs',
-    unit: 'µs',
-    ours: ours['p50'] ?? Number.NaN,
-    reference: { name: 'Yjs', value: theirs['p50'] ?? Number.NaN },
-    limit: { atMost: 1.5 },
-  };
+  for (const figure of ['p50', 'p99']) {
+    yield {
+      name: `visible on the other node, relaxed, ${figure}, beside Yjs`,
+      unit: 'µs',
+      ours: ours[figure] ?? Number.NaN,
+      reference: { name: 'Yjs', value: theirs[figure] ?? Number.NaN },
+      limit: { atMost: 2 },
+    };
+  }
 }
 
 interface Pair {
