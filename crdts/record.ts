@@ -238,9 +238,10 @@ export interface SentRecord {
 
 /**
  * Writes records in the compact wire format. Each actor appears once per message. Event numbers and timestamps are
- * deltas from the previous dot. A record with one dot takes about 10 bytes plus its path and payload.
+ * deltas from the previous dot. A record with one dot takes about 10 bytes plus its path and payload. The offset of
+ * each record is appended to `starts`.
  */
-export function writeRecords(writer: Writer, records: readonly SentRecord[]): void {
+export function writeRecords(writer: Writer, records: readonly SentRecord[], starts?: number[]): void {
   const actors = new Map<Actor, number>();
   for (const { entries } of records) {
     for (const { actor } of entries) if (!actors.has(actor)) actors.set(actor, actors.size);
@@ -250,6 +251,7 @@ export function writeRecords(writer: Writer, records: readonly SentRecord[]): vo
   const lastN = new Array<number>(actors.size).fill(0);
   let lastTime = 0;
   for (const { path, entries, causalContext, isPartial } of records) {
+    starts?.push(writer.length);
     writer.byteStringBlob(path);
     writer.varint(2 * entries.length + (causalContext === null ? 0 : 1));
     if (causalContext !== null) causalContext.write(writer);

@@ -163,7 +163,7 @@ describe('two replicas', () => {
     world.tap = ({ from, bytes, message }) => {
       if (from === 'a' && message?.type === 'records') {
         world.isDiskStalled = true;
-        flight += bytes.length;
+        flight += message.records.length;
       }
       return bytes;
     };
@@ -190,8 +190,8 @@ describe('two replicas', () => {
         if (from === 'a' && message?.type === 'records' && message.records.length > 50_000) {
           // Nothing is acknowledged from now on.
           world.isDiskStalled = true;
-          flight += bytes.length;
-          if (how === 'changed ahead of a round' && flight === bytes.length) write(10, 20, 8);
+          flight += message.records.length;
+          if (how === 'changed ahead of a round' && flight === message.records.length) write(10, 20, 8);
         }
         return message?.type === 'arrived' ? null : bytes;
       };
@@ -218,7 +218,7 @@ describe('two replicas', () => {
     const [a, b] = [world.node('a'), world.node('b')];
     const lengths = Array.from({ length: 30 }, (_, i) => FRAME_BYTES_MAX - 4_800 + 200 * i);
     for (const length of lengths) {
-      a.data.register(`large ${length}`).set(new Uint8Array(length).fill(7));
+      a.data.register(`large ${length}`).set(Uint8Array.from({ length }, () => 2 + world.random.int(254)));
       for (let i = 0; i < 100; i++) a.data.register(`small ${length} ${i}`).set(i);
     }
     world.settle();

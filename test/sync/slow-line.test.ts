@@ -1,4 +1,5 @@
 /** Whole stores with default options, in Node and as in a page, over a slow line in simulated time. */
+import { randomBytes } from 'node:crypto';
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
 import { open as openInPage } from '../../src/browser/open.ts';
 import { Presence } from '../../src/app/documents/presence.ts';
@@ -73,8 +74,9 @@ async function within(limitS: number, holds: () => boolean): Promise<void> {
   expect(holds(), `after ${limitS} simulated seconds`).toBe(true);
 }
 
+/** The values are random, so that compression does not shorten them. */
 function writeRows(store: Store, prefix: string, count: number): void {
-  for (let i = 0; i < count; i++) store.register(`${prefix}${i}`).set('x'.repeat(500));
+  for (let i = 0; i < count; i++) store.register(`${prefix}${i}`).set(randomBytes(375).toString('base64'));
 }
 
 const countOf = (store: Store, prefix: string): number => [...store.keys(prefix)].length;

@@ -104,10 +104,15 @@ export class Authors {
     }
   }
 
+  /** Whether a member has written for a user's request, as far as the notes go back. */
+  hasRequests(): boolean {
+    return (this.#hasRequests ??= this.#engine.hasRows(REQUEST_NOTES, endOfPrefix(REQUEST_NOTES)));
+  }
+
   /** Returns the paths of the notes and node records that name the users of these records' new dots. */
   sourcesOf(records: readonly SentRecord[]): Path[] {
     const engine = this.#engine;
-    const hasRequests = (this.#hasRequests ??= engine.hasRows(REQUEST_NOTES, endOfPrefix(REQUEST_NOTES)));
+    const hasRequests = this.hasRequests();
     const notes = new Set<Path>();
     const actors = new Set<Actor>();
     for (const { path, entries } of records) {

@@ -12,6 +12,7 @@
 import { Packr, Unpackr } from 'msgpackr/index-no-eval';
 import { malformed } from '../../../crdts/bytes.ts';
 import { PATH_BYTES_MAX } from '../../../crdts/path.ts';
+import { decompress } from './compression.ts';
 import { unreachable } from './unreachable.ts';
 import {
   type Hello,
@@ -44,6 +45,7 @@ const READS_UPLOADS = 4096;
 const AGREES_IN_SPACES = 2 ** 18;
 const JUDGES = 8192;
 const KEEPS_REFUSALS = 1024;
+const READS_COMPRESSED = 2048;
 const RELAYS = 16384;
 
 const CODES = {
@@ -115,6 +117,7 @@ function itemsOf(m: Message): unknown[] {
           (m.judges ? JUDGES : 0) +
           (m.relays ? RELAYS : 0) +
           (m.readsPartial ? READS_PARTIAL : 0) +
+          (m.readsCompressed ? READS_COMPRESSED : 0) +
           (m.hasKeys ? HAS_KEYS : 0) +
           (m.keepsRefusals ? KEEPS_REFUSALS : 0) +
           (m.readsSketches ? READS_SKETCHES : 0),
@@ -133,7 +136,7 @@ function itemsOf(m: Message): unknown[] {
     case 'told':
       return [m.shard, m.told];
     case 'records':
-      return [m.shard, m.told, m.records];
+      return [m.shard, m.told, m.compressed ? NO_BYTES : m.records, m.compressed];
     case 'upload':
       return [m.shard, m.told, m.acked, m.unsent, m.heads, m.records];
     case 'begin':
@@ -195,6 +198,8 @@ export interface Frame {
   readonly number: number;
   /** Null if this build does not know the message type. */
   readonly message: Message | null;
+  /** The message's records were compressed. */
+  readonly isCompressed?: true;
 }
 
 /** Throws `Malformed` if the bytes are not a valid message. */
@@ -206,7 +211,9 @@ export function decodeFrame(bytes: Uint8Array): Frame {
   const type = TYPES.get(items[0] as number);
   const rest = new Items(items);
   const number = rest.count();
-  return { number, message: type === undefined ? null : read(type, rest) };
+  const message = type === undefined ? null : read(type, rest);
+  if (message?.type !== 'records' || rest.isOver) return { number, message };
+  return { number, message: { ...message, records: decompress(rest.bytes()) }, isCompressed: true };
 }
 
 export const decodeMessage = (bytes: Uint8Array): Message | null => decodeFrame(bytes).message;
@@ -301,6 +308,7 @@ function readHello(items: Items): Hello {
     floorsHash: items.bytes(8),
     ...((flags & READS_GONE) !== 0 && { readsGone: true }),
     ...((flags & READS_PARTIAL) !== 0 && { readsPartial: true }),
+    ...((flags & READS_COMPRESSED) !== 0 && { readsCompressed: true }),
     ...((flags & RESTS) !== 0 && { rests: true }),
     ...((flags & AGREES) !== 0 && { agrees: true }),
     ...((flags & AGREES_IN_SPACES) !== 0 && { agreesInSpaces: true }),

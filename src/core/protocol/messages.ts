@@ -82,6 +82,8 @@ export interface Hello {
   readonly readsSketches?: true;
   /** The sender understands partial records (`SentRecord.isPartial`). */
   readonly readsPartial?: true;
+  /** The sender understands `Records.compressed`. */
+  readonly readsCompressed?: true;
   /** The sender understands `Beat.restMs`, and as a leaf repeats its request while it waits for a clock. */
   readonly rests?: true;
   /** The sender is a member that understands agreement's messages (src/runtime/mesh/lanes.ts). */
@@ -146,6 +148,8 @@ export interface Records {
   readonly shard: number;
   readonly told: Uint8Array;
   readonly records: Uint8Array;
+  /** From a member: sent in place of `records` (compression.ts). Decoding restores them, and sets `Frame.isCompressed`. */
+  readonly compressed?: Uint8Array | undefined;
 }
 
 /** A leaf's own writes, as whole batches in the order of writing (src/core/sync/upload/format.ts). */

@@ -53,13 +53,15 @@ function checkNumber(peer: Peer, number: number): void {
   if (!peer.link.isNext(number)) throw new HearsayError('MessageLost', 'A message was lost or repeated on this link.');
 }
 
-function takeWhole(parts: Components, peer: Peer, { number, message }: Frame, now: Now): void {
+function takeWhole(parts: Components, peer: Peer, { number, message, isCompressed }: Frame, now: Now): void {
   const { link, sender } = peer;
   checkNumber(peer, number);
   if (message?.type !== 'beat') parts.liveness.recordActivity(link, now);
   if (message === null) return parts.counts.count('ignored: unknown type of message');
   if (link.state === 'hello' && message.type !== 'hello' && message.type !== 'bye')
     throw new HearsayError('HelloExpected', 'The first message must be a hello.');
+  // A few bytes from a leaf must not cause the work of a whole frame.
+  if (isCompressed) checkIsMember(link);
   parts.links.parking?.beforeMessage(link, message, now.monoMs);
   if ('told' in message) sender.advertised(parts.comparing.addAdvertised(link, message.told), now.monoMs);
   handle(parts, peer, message, number, now);

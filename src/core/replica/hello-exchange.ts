@@ -133,6 +133,7 @@ export class HelloExchange {
       readsGone: true,
       readsSketches: true,
       readsPartial: true,
+      readsCompressed: true,
       rests: true,
       ...(role === 'member' && {
         agrees: true,
@@ -181,6 +182,7 @@ export class HelloExchange {
       readsGone: hello.readsGone === true,
       readsSketches: hello.readsSketches === true,
       readsPartial: hello.readsPartial === true,
+      readsCompressed: hello.readsCompressed === true,
       readsUploads: hello.readsUploads === true,
       appliesRules: hello.judges === true,
       keepsRefusals: hello.keepsRefusals === true,

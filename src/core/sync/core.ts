@@ -10,6 +10,7 @@ import type { Path } from '../../../crdts/path.ts';
 import type { Entry, Row, SentRecord } from '../../../crdts/record.ts';
 import type { DetectorOptions } from '../cluster/detector.ts';
 import type { Identity } from '../cluster/identity.ts';
+import type { WrittenRecords } from './compressed-rounds.ts';
 import type { Forwarding } from './forwarding.ts';
 import type { Holders, SpaceRules } from './holders.ts';
 import type { Link } from './link.ts';
@@ -72,6 +73,8 @@ export interface Core {
   packBases(link: Link, target: Clock): Uint8Array | undefined;
   /** Set by a member's role. Adds the records that say who wrote these, if the peer is a member and lacks them. */
   withAuthors?: (records: readonly SentRecord[], link: Link, outbox: Sending) => readonly SentRecord[];
+  /** Set by a member's role. Returns undefined if the records should be sent as they are (compressed-rounds.ts). */
+  compress?: (written: WrittenRecords) => Uint8Array | undefined;
   /** Increments an event counter. docs/internals/PROTOCOL.md lists the names. */
   count(name: string): void;
   log(level: (Effect & { type: 'log' })['level'], message: string, fields?: Readonly<Record<string, unknown>>): void;

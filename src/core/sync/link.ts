@@ -42,6 +42,7 @@ export interface PeerInfo {
   readonly readsSketches: boolean;
   /** See `Hello.readsPartial`. */
   readonly readsPartial: boolean;
+  readonly readsCompressed: boolean;
   /** See `Hello.readsUploads` and `Hello.judges`. */
   readonly readsUploads: boolean;
   readonly appliesRules: boolean;

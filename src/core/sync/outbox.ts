@@ -41,6 +41,9 @@ const HELD_BYTES_MAX = 2 * 2 ** 20;
 /** Shared by all peers. This is safe because each message is written and encoded in one synchronous step. */
 const writer = new Writer();
 
+/** Why records are sent, if that matters: for a push, or by a round's walk. Only the latter are compressed. */
+type Reason = 'push' | 'walk';
+
 /** A message with data that is not acknowledged yet. */
 interface InFlight {
   readonly number: number;
@@ -132,10 +135,10 @@ export class Outbox {
   }
 
   /** ⚑ one-instant: call this in the same synchronous step in which the records were read. */
-  sendRecords(records: readonly SentRecord[], nowMs: number, isPush = false): void {
+  sendRecords(records: readonly SentRecord[], nowMs: number, reason?: Reason): void {
     const all = this.#withDocuments(records);
     for (const portion of portionsOf(this.#core.withAuthors?.(all, this.#link, this) ?? all))
-      this.#sendPortion(portion, nowMs, isPush);
+      this.#sendPortion(portion, nowMs, reason);
   }
 
   /**
@@ -171,18 +174,20 @@ export class Outbox {
     return dotCountOf(this.#link.peer.behind) > sent;
   }
 
-  #sendPortion(records: readonly SentRecord[], nowMs: number, isPush: boolean): void {
-    const { shard } = this.#core.engine;
+  #sendPortion(records: readonly SentRecord[], nowMs: number, reason?: Reason): void {
+    const core = this.#core;
     // Without an addition, a partial record would read as a whole one that is empty.
-    writeRecords(
-      writer.reset(),
-      records.filter(({ isPartial, entries }) => !isPartial || entries.length > 0),
-    );
-    const advertised = this.#link.takeUnadvertised(nowMs);
+    const sent = records.filter(({ isPartial, entries }) => !isPartial || entries.length > 0);
+    const starts: number[] = [];
+    writeRecords(writer.reset(), sent, starts);
+    const bytes = writer.view();
+    const mayCompress = reason === 'walk' && this.#link.info?.readsCompressed;
+    const compressed = mayCompress ? core.compress?.({ records: sent, bytes, starts }) : undefined;
+    const told = this.#link.takeUnadvertised(nowMs);
     const dots = new Clock();
     for (const { entries } of records)
       for (const { kind, actor, n } of entries) if (kind !== 'omitted') dots.add(actor, n);
-    this.sendDots({ type: 'records', shard, told: advertised, records: writer.view() }, dots, isPush);
+    this.sendDots({ type: 'records', shard: core.engine.shard, told, records: bytes, compressed }, dots, reason === 'push');
     for (const record of records) this.#onSent(record, nowMs);
   }
 

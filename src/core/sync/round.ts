@@ -354,7 +354,7 @@ export class Round {
     }
     const isFull = bytes >= this.#link.queue.recordsBytes;
     this.#walkDots = isFull ? Math.min(visited.size + 1, WALK_DOTS) : WALK_DOTS;
-    if (records.length > 0) this.#outbox.sendRecords(records, now.monoMs);
+    if (records.length > 0) this.#outbox.sendRecords(records, now.monoMs, 'walk');
   }
 
   #takeDeferred(remaining: Clock): HeldDot[] | null {
@@ -379,7 +379,7 @@ export class Round {
     if (isOver) remaining.clear();
     // Path order leaves a gap beside each dot in the leaf's clock, so switch to the index. It skips what the leaf has.
     else if (this.#pathScanCount >= PATH_SCANS_MAX) this.#paths = null;
-    if (records.length > 0) this.#outbox.sendRecords(records, now.monoMs);
+    if (records.length > 0) this.#outbox.sendRecords(records, now.monoMs, 'walk');
   }
 
   /** ⚑ changed-ahead: sends the current state of records that lost a dot ahead of the walk, even if they are empty. */

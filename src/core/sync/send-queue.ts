@@ -58,8 +58,8 @@ interface Queued {
   /** Waits until this batch is durable. */
   readonly batch: number;
   readonly number: number;
-  /** The peer will acknowledge it. */
-  readonly isData: boolean;
+  /** Its `QueuedInfo.bytes` if the peer will acknowledge it, and otherwise 0. */
+  readonly dataBytes: number;
 }
 
 /** Consecutive acknowledgements that wait for the same batch are merged. */
@@ -73,7 +73,10 @@ interface Acknowledgement {
   readonly refused: boolean;
 }
 
-/** A message that was queued: its number on this link, and its size on the wire. */
+/**
+ * A message that was queued: its number on this link, and its size before compression. The send window counts that
+ * size, because the receiver's work and memory depend on it.
+ */
 export interface QueuedInfo {
   readonly number: number;
   readonly bytes: number;
@@ -122,8 +125,10 @@ export class SendQueue {
   add(message: Message, batch: number, isData: boolean): QueuedInfo {
     const number = ++this.#queuedCount;
     const bytes = encodeMessage(message, number);
-    this.#enqueue({ bytes, ack: null, batch, number, isData });
-    return { number, bytes: bytes.length };
+    const saved = message.type === 'records' && message.compressed ? message.records.length - message.compressed.length : 0;
+    const size = bytes.length + saved;
+    this.#enqueue({ bytes, ack: null, batch, number, dataBytes: isData ? size : 0 });
+    return { number, bytes: size };
   }
 
   /** Queues an acknowledgement, with a copy of `told`. Returns false if it was merged into the previous one. */
@@ -138,7 +143,7 @@ export class SendQueue {
     }
     const number = ++this.#queuedCount;
     const acknowledgement = { number, taken, shard, upTo, told: told.clone(), refused };
-    this.#enqueue({ bytes: null, ack: acknowledgement, batch, number, isData: false });
+    this.#enqueue({ bytes: null, ack: acknowledgement, batch, number, dataBytes: 0 });
     return true;
   }
 
@@ -266,7 +271,7 @@ export class SendQueue {
   pump(durable: number, nowMs: number): void {
     if (this.#heldPresence.size > 0) this.#pumpPresence(nowMs);
     let sent = 0;
-    for (const { bytes, ack, batch, number, isData } of this.#queue) {
+    for (const { bytes, ack, batch, number, dataBytes } of this.#queue) {
       if (batch > durable) break;
       if (bytes === null) {
         if (ack !== null) {
@@ -274,7 +279,7 @@ export class SendQueue {
           this.#send(encodeMessage({ ...ack, type: 'ack', told: encodeClock(ack.told) }, ack.number));
         }
       } else if (this.#cutBytes === 0 && bytes.length <= this.frameBytes) {
-        if (isData) this.#pacer?.sent(number, bytes.length, nowMs);
+        if (dataBytes > 0) this.#pacer?.sent(number, dataBytes, nowMs);
         this.#send(bytes);
       } else if (!this.#sendInParts(bytes, nowMs)) break;
       sent++;

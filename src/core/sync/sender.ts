@@ -177,7 +177,7 @@ export class Sender {
       this.#pending.delete(path);
     }
     if (records.length === 0) return;
-    this.#outbox.sendRecords(records, now.monoMs, true);
+    this.#outbox.sendRecords(records, now.monoMs, 'push');
     this.#isPromptDue = true;
   }
 

@@ -1,0 +1,48 @@
+/**
+ * Decides whether a member compresses a message of a round, and which of its records may be compressed together.
+ *
+ * A message holds records of one space that its one receiver may read. But several users may have written them, and the
+ * message's size must not tell one user what another wrote (src/core/protocol/compression.ts). So a section holds
+ * neighbouring records of one actor, each with a single dot. A member's actor also writes for the users of its HTTP API.
+ * Each such request ends with a note that takes a dot (src/core/cluster/authors.ts). In a space that has these notes, a
+ * section therefore also ends where the dots are not consecutive.
+ *
+ * Limitation: what an application's server writes under its own name counts as the data of one user.
+ */
+import { SYSTEM } from '../../../crdts/path.ts';
+import type { Entry, SentRecord } from '../../../crdts/record.ts';
+import { compress } from '../protocol/compression.ts';
+import { FRAME_BYTES_MAX } from '../protocol/messages.ts';
+
+/** A shorter message gains little. The frames of the slowest links hold about twice as much. */
+const COMPRESSED_BYTES_MIN = 512;
+/** A message is sent as it is unless compression leaves at most this share of it. */
+const SHARE_MAX = 7 / 8;
+
+/** Records, and what `writeRecords` made of them. */
+export interface WrittenRecords {
+  readonly records: readonly SentRecord[];
+  readonly bytes: Uint8Array;
+  /** The offset of each record in `bytes`. */
+  readonly starts: readonly number[];
+}
+
+/** Returns undefined if the records should be sent as they are. */
+export function compressRecords({ records, bytes, starts }: WrittenRecords, hasRequestNotes: () => boolean): Uint8Array | undefined {
+  if (bytes.length < COMPRESSED_BYTES_MIN || bytes.length > FRAME_BYTES_MAX) return undefined;
+  const endsAtGaps = hasRequestNotes();
+  const sections: [start: number, end: number][] = [];
+  let last: Entry | undefined;
+  for (const [i, { path, entries }] of records.entries()) {
+    const entry = entries.length === 1 && path[0] !== SYSTEM ? entries[0] : undefined;
+    if (entry !== undefined) {
+      const end = starts[i + 1] ?? bytes.length;
+      const isSameUser = entry.actor === last?.actor && (!endsAtGaps || entry.n === last.n + 1);
+      if (isSameUser) (sections.at(-1) as number[])[1] = end;
+      else sections.push([starts[i] as number, end]);
+    }
+    last = entry;
+  }
+  const compressed = compress(bytes, sections);
+  return compressed.length <= SHARE_MAX * bytes.length ? compressed : undefined;
+}

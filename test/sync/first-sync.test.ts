@@ -1,0 +1,151 @@
+/** A first sync is compressed for peers that can read it, and goes on where it was interrupted. */
+import { describe, expect, test } from 'vitest';
+import { keyPrefix, typed } from '../../crdts/path.ts';
+import { setRegister } from '../../crdts/types/register.ts';
+import { decodeFrame, encodeMessage } from '../../src/core/protocol/codec.ts';
+import { compress } from '../../src/core/protocol/compression.ts';
+import { WINDOW_BYTES_MAX } from '../../src/core/protocol/messages.ts';
+import { type Sent, type WireNode, World } from '../support/wire.ts';
+
+const ROWS = 3_000;
+
+function filled(): { world: World; member: WireNode } {
+  const world = new World();
+  const member = world.node('member');
+  for (let i = 0; i < ROWS; i++) member.data.register(`tasks/${i}`).set(`Task number ${i}`);
+  world.run(100);
+  return { world, member };
+}
+
+const recordsIn = (world: World, to: string): Sent[] =>
+  world.sent.filter((sent) => sent.to === to && sent.message?.type === 'records');
+
+const bytesOf = (sent: readonly Sent[]): number => sent.reduce((sum, { bytes }) => sum + bytes.length, 0);
+
+const inflatedBytesOf = (sent: readonly Sent[]): number =>
+  sent.reduce((sum, { message }) => sum + (message?.type === 'records' ? message.records.length : 0), 0);
+
+/** Syncs a new node, and returns the messages that brought it records. */
+function firstSync(world: World, member: WireNode, name: string, role: 'leaf' | 'member' = 'leaf'): Sent[] {
+  const node = world.node(name, { role });
+  const link = world.connect(node, member);
+  world.run(2_000);
+  expect([...node.data.keys('')]).toEqual([...member.data.keys('')]);
+  world.cut(link);
+  return recordsIn(world, name);
+}
+
+describe('compression', () => {
+  test.each(['leaf', 'member'] as const)('a new %s gets rows in a quarter of their size', (role) => {
+    const { world, member } = filled();
+    const sent = firstSync(world, member, 'new', role);
+    expect(bytesOf(sent)).toBeLessThan(inflatedBytesOf(sent) / 4);
+  });
+
+  test('a peer of an earlier release gets nothing compressed', () => {
+    const { world, member } = filled();
+    world.tap = ({ message, bytes }) => {
+      if (message?.type !== 'hello') return bytes;
+      const { readsCompressed: _, ...older } = message;
+      return encodeMessage(older, 1);
+    };
+    expect(firstSync(world, member, 'old').filter(({ bytes }) => decodeFrame(bytes).isCompressed)).toEqual([]);
+  });
+
+  const SECRET = 'The code of the safe is 4-8-15-16-23-42, says Ann.';
+  const WRONG = 'abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWX';
+
+  /** The bytes that compression saves in a first sync, after `write` has stored a secret and a guess. */
+  function savedBytes(write: (world: World, member: WireNode) => void): number {
+    const world = new World();
+    const member = world.node('member');
+    member.data.register('padding').set('x'.repeat(2_000));
+    write(world, member);
+    const sent = firstSync(world, member, 'new', 'member').filter(({ bytes }) => decodeFrame(bytes).isCompressed);
+    expect(sent).toHaveLength(1);
+    return inflatedBytesOf(sent) - bytesOf(sent);
+  }
+
+  function asLeaf(world: World, member: WireNode, values: Record<string, string>): void {
+    const leaf = world.node(Object.keys(values).join(), { role: 'leaf' });
+    for (const [key, value] of Object.entries(values)) leaf.data.register(key).set(value);
+    const link = world.connect(leaf, member);
+    world.run(2_000);
+    world.cut(link);
+  }
+
+  const gainOf = (write: (world: World, member: WireNode, guess: string) => void): number =>
+    savedBytes((world, member) => write(world, member, SECRET)) - savedBytes((world, member) => write(world, member, WRONG));
+
+  test("a guess shortens the same writer's secret, but not another writer's", () => {
+    expect(gainOf((world, member, b) => asLeaf(world, member, { a: SECRET, b }))).toBeGreaterThan(SECRET.length / 2);
+    const gain = gainOf((world, member, b) => {
+      asLeaf(world, member, { a: SECRET });
+      asLeaf(world, member, { b });
+    });
+    // Random ids and timestamps change the size a little.
+    expect(gain).toBeLessThan(SECRET.length / 4);
+  });
+
+  test("a guess in one user's request does not shorten the secret in another's", () => {
+    const gain = gainOf((world, member, guess) => {
+      member.replica.write([setRegister(typed(keyPrefix('a'), 'register'), SECRET, 0)], world.now(), undefined, 'user ann');
+      member.replica.write([setRegister(typed(keyPrefix('b'), 'register'), guess, 0)], world.now(), undefined, 'user bob');
+    });
+    expect(gain).toBeLessThan(SECRET.length / 4);
+  });
+
+  test('the send window counts the size before compression', () => {
+    const world = new World();
+    const member = world.node('member');
+    for (let i = 0; i < 200; i++) member.data.register(`key ${i}`).set('x'.repeat(10_000));
+    world.tap = ({ from, message, bytes }) => (from === 'new' && ['ack', 'arrived'].includes(message?.type ?? '') ? null : bytes);
+    world.connect(world.node('new'), member);
+    world.run(500);
+    expect(inflatedBytesOf(recordsIn(world, 'new'))).toBeGreaterThan(0);
+    expect(inflatedBytesOf(recordsIn(world, 'new'))).toBeLessThanOrEqual(WINDOW_BYTES_MAX);
+  });
+
+  test('a member closes the link of a leaf that sends compressed records', () => {
+    const world = new World();
+    const [member, leaf] = [world.node('member'), world.node('leaf', { role: 'leaf', historyBytes: 0 })];
+    world.tap = ({ from, message, bytes }) =>
+      from === 'leaf' && message?.type === 'records'
+        ? encodeMessage({ ...message, compressed: compress(message.records, []) }, decodeFrame(bytes).number)
+        : bytes;
+    leaf.data.register('a').set(1);
+    world.connect(leaf, member);
+    world.run(1_000);
+    expect([member.closed, member.data.register('a').get()]).toEqual([['NotPermitted'], undefined]);
+  });
+});
+
+describe('an interrupted first sync', () => {
+  test.each([
+    ['leaf', undefined],
+    ['leaf', ['tasks/']],
+    ['member', undefined],
+  ] as const)('of a %s with prefixes %j sends only the rest, also after a restart', (role, interests) => {
+    const { world, member } = filled();
+    const first = world.node('new', { role, interests });
+    const link = world.connect(first, member);
+    world.tap = ({ bytes }) => {
+      if ([...first.data.keys('')].length < ROWS / 3) return bytes;
+      world.cut(link);
+      return null;
+    };
+    world.run(1_000);
+    const keptCount = [...first.data.keys('')].length;
+    expect(keptCount).toBeLessThan(ROWS);
+
+    world.tap = ({ bytes }) => bytes;
+    world.sent.length = 0;
+    const second = world.node('new', { role, interests, store: first.store });
+    world.connect(second, member);
+    world.run(2_000);
+    expect([...second.data.keys('')]).toHaveLength(ROWS);
+    const resumedBytes = inflatedBytesOf(recordsIn(world, 'new'));
+    const wholeBytes = inflatedBytesOf(firstSync(world, member, 'other', role));
+    expect(resumedBytes / wholeBytes).toBeLessThan(1.05 - keptCount / ROWS);
+  });
+});
