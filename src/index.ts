@@ -166,7 +166,7 @@ export type { TargetStatus } from './runtime/mesh/target.ts';
 export type { PeersStatus } from './runtime/mesh/network.ts';
 export type { Level } from './core/quorum/levels.ts';
 export { type OpenReadOnlyOptions, openReadOnly, type ReadOnlyStore } from './api/store/read-only.ts';
-export type { MemberReport, ReplicaStatus } from './core/replica/contract.ts';
+export type { MemberReport, ReplicaStatus, SyncProgress } from './core/replica/contract.ts';
 export type { ClockTrouble } from './core/replica/wall-clock.ts';
 export type { Scope } from './runtime/node/scope.ts';
 export type { Copies } from './api/types/data.ts';

@@ -75,6 +75,9 @@ const STOP_MS = 9_000;
 /** How long to wait before warning that no member has responded. */
 const NO_PEERS_WARNING_MS = 5_000;
 
+/** How often a node that is catching up logs its progress. */
+const PROGRESS_MS = 2_000;
+
 /** The maximum number of other clusters to warn about. */
 const OTHER_CLUSTERS_MAX = 16;
 
@@ -116,6 +119,7 @@ export async function start(flags: StartOptions, version: string): Promise<void>
   if (!(await isReadyAtLast(store, logger))) return;
   credentials.keep();
   await printReady(store, options);
+  logProgress(store, logger);
 }
 
 function settingsOf(flags: StartOptions): Settings {
@@ -389,6 +393,23 @@ async function printReady(store: Store, options: Settings): Promise<void> {
   if (options.json) return printJson({ event: 'ready', node, cluster, peers });
   const peersText = peers.length === 0 ? 'not waiting for any peer' : `connected to ${peers.map(oneLine).join(', ')}`;
   await print(`  ${paint('ready'.padEnd(10), 'green')} ${peersText}`);
+}
+
+/** Logs the progress of a long sync after the start, until the node first lacks nothing. */
+function logProgress(store: Store, logger: Logger): void {
+  let hasLogged = false;
+  const timer = setInterval(() => {
+    const { progress, sync, state } = store.status();
+    if (state !== 'open') return clearInterval(timer);
+    if (progress !== undefined) {
+      hasLogged = true;
+      return logger.info({ ...progress }, 'catching up');
+    }
+    // An interrupted sync goes on with the next connection.
+    if (sync === 'cut off') return;
+    clearInterval(timer);
+    if (hasLogged) logger.info({}, 'caught up');
+  }, PROGRESS_MS).unref();
 }
 
 function warnNoPeers(store: Store, logger: Logger): void {

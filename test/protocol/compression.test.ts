@@ -9,7 +9,10 @@ import { codeThrown } from '../support/stores.ts';
 
 /** Bytes with many repetitions. */
 const repetitive = fc
-  .tuple(fc.array(fc.uint8Array({ maxLength: 12 }), { minLength: 1, maxLength: 5 }), fc.array(fc.nat(), { size: 'medium' }))
+  .tuple(
+    fc.array(fc.uint8Array({ maxLength: 12 }), { minLength: 1, maxLength: 5 }),
+    fc.array(fc.nat(), { size: 'medium' }),
+  )
   .map(([words, picks]) => Uint8Array.from(picks.flatMap((pick) => [...(words[pick % words.length] as Uint8Array)])));
 
 const whole = (bytes: Uint8Array): Uint8Array => compress(bytes, [[0, bytes.length]]);
@@ -31,13 +34,27 @@ test('any sections are restored', () => {
 });
 
 test('the format is fixed', () => {
-  const compressed = Uint8Array.of(19, 3, 6, ...Buffer.from('row 1;'), 6, 4, ...Buffer.from('2'), 2, 3, ...Buffer.from('3;.'));
+  const compressed = Uint8Array.of(
+    19,
+    3,
+    6,
+    ...Buffer.from('row 1;'),
+    6,
+    4,
+    ...Buffer.from('2'),
+    2,
+    3,
+    ...Buffer.from('3;.'),
+  );
   expect(Buffer.from(decompress(compressed)).toString()).toBe('row 1;row 2;row 3;.');
 });
 
 test('a right guess in another section is no shorter than a wrong one', () => {
   const secret = Buffer.from('password=barracuda');
-  const [right, wrong] = ['password=barracuda', '0123456789ABCDEFGH'].map((guess) => Buffer.from(guess)) as [Buffer, Buffer];
+  const [right, wrong] = ['password=barracuda', '0123456789ABCDEFGH'].map((guess) => Buffer.from(guess)) as [
+    Buffer,
+    Buffer,
+  ];
   expect(inSections([secret, right]).length).toBe(inSections([secret, wrong]).length);
   expect(whole(Buffer.concat([secret, right])).length).toBeLessThan(whole(Buffer.concat([secret, wrong])).length);
 });
@@ -51,7 +68,8 @@ test('the result is at most a frame', () => {
   };
   expect(decompress(zeros(FRAME_BYTES_MAX))).toEqual(new Uint8Array(FRAME_BYTES_MAX));
   expect(decompress(whole(new Uint8Array(FRAME_BYTES_MAX)))).toHaveLength(FRAME_BYTES_MAX);
-  for (const length of [FRAME_BYTES_MAX + 1, 2 ** 40]) expect(codeThrown(() => decompress(zeros(length)))).toBe('Malformed');
+  for (const length of [FRAME_BYTES_MAX + 1, 2 ** 40])
+    expect(codeThrown(() => decompress(zeros(length)))).toBe('Malformed');
 });
 
 test('truncated input is malformed, and changed input is malformed or within the limit', () => {

@@ -1,10 +1,14 @@
 /** A first sync is compressed for peers that can read it, and goes on where it was interrupted. */
 import { describe, expect, test } from 'vitest';
+import { Writer } from '../../crdts/bytes.ts';
+import type { Actor } from '../../crdts/dot.ts';
 import { keyPrefix, typed } from '../../crdts/path.ts';
+import { type SentRecord, writeRecords } from '../../crdts/record.ts';
 import { setRegister } from '../../crdts/types/register.ts';
 import { decodeFrame, encodeMessage } from '../../src/core/protocol/codec.ts';
 import { compress } from '../../src/core/protocol/compression.ts';
 import { WINDOW_BYTES_MAX } from '../../src/core/protocol/messages.ts';
+import { compressRecords } from '../../src/core/sync/compressed-rounds.ts';
 import { type Sent, type WireNode, World } from '../support/wire.ts';
 
 const ROWS = 3_000;
@@ -55,51 +59,56 @@ describe('compression', () => {
   const SECRET = 'The code of the safe is 4-8-15-16-23-42, says Ann.';
   const WRONG = 'abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWX';
 
-  /** The bytes that compression saves in a first sync, after `write` has stored a secret and a guess. */
-  function savedBytes(write: (world: World, member: WireNode) => void): number {
+  /** A leaf gets no system record of others, so the secret and the guess are neighbours in its message. */
+  function bytesWith(guess: string, isByOther: boolean, users: readonly string[] = []): number {
     const world = new World();
-    const member = world.node('member');
-    member.data.register('padding').set('x'.repeat(2_000));
-    write(world, member);
-    const sent = firstSync(world, member, 'new', 'member').filter(({ bytes }) => decodeFrame(bytes).isCompressed);
-    expect(sent).toHaveLength(1);
-    return inflatedBytesOf(sent) - bytesOf(sent);
-  }
-
-  function asLeaf(world: World, member: WireNode, values: Record<string, string>): void {
-    const leaf = world.node(Object.keys(values).join(), { role: 'leaf' });
-    for (const [key, value] of Object.entries(values)) leaf.data.register(key).set(value);
-    const link = world.connect(leaf, member);
+    const [member, other] = [world.node('member'), world.node('other')];
+    const link = world.connect(member, other);
+    const write = (node: WireNode, key: string, value: string, user?: string): unknown =>
+      node.replica.write([setRegister(typed(keyPrefix(key), 'register'), value, 0)], world.now(), undefined, user);
+    write(member, 'a', 'x'.repeat(2_000) + SECRET, users[0]);
+    write(isByOther ? other : member, 'b', guess, users[1]);
     world.run(2_000);
     world.cut(link);
+    const leaf = world.node('leaf', { role: 'leaf', interests: ['a', 'b'] });
+    world.connect(leaf, member);
+    world.run(2_000);
+    expect(leaf.data.register('b').get()).toBe(guess);
+    const sent = recordsIn(world, 'leaf');
+    return bytesOf(sent) - inflatedBytesOf(sent);
   }
 
-  const gainOf = (write: (world: World, member: WireNode, guess: string) => void): number =>
-    savedBytes((world, member) => write(world, member, SECRET)) - savedBytes((world, member) => write(world, member, WRONG));
+  const gainOf = (isByOther: boolean, users?: readonly string[]): number =>
+    bytesWith(WRONG, isByOther, users) - bytesWith(SECRET, isByOther, users);
 
-  test("a guess shortens the same writer's secret, but not another writer's", () => {
-    expect(gainOf((world, member, b) => asLeaf(world, member, { a: SECRET, b }))).toBeGreaterThan(SECRET.length / 2);
-    const gain = gainOf((world, member, b) => {
-      asLeaf(world, member, { a: SECRET });
-      asLeaf(world, member, { b });
-    });
-    // Random ids and timestamps change the size a little.
-    expect(gain).toBeLessThan(SECRET.length / 4);
+  test("a right guess shortens only its own user's secret", () => {
+    expect(gainOf(false)).toBeGreaterThan(SECRET.length / 2);
+    // Random ids change the size a little.
+    expect(gainOf(true)).toBeLessThan(SECRET.length / 4);
+    expect(gainOf(false, ['user ann', 'user bob'])).toBeLessThan(SECRET.length / 4);
   });
 
-  test("a guess in one user's request does not shorten the secret in another's", () => {
-    const gain = gainOf((world, member, guess) => {
-      member.replica.write([setRegister(typed(keyPrefix('a'), 'register'), SECRET, 0)], world.now(), undefined, 'user ann');
-      member.replica.write([setRegister(typed(keyPrefix('b'), 'register'), guess, 0)], world.now(), undefined, 'user bob');
-    });
-    expect(gain).toBeLessThan(SECRET.length / 4);
+  test('records of two actors share no section, even if their numbers are consecutive', () => {
+    const sizeWith = (actor: string): number | undefined => {
+      const records = ['aaaaaaaa', actor].map((each, i): SentRecord => {
+        const body = Buffer.from('x'.repeat(600) + SECRET);
+        const entry = { actor: each as Actor, n: 1 + i, time: 1, kind: 'live', expires: 0, body } as const;
+        return { path: `${i}`, entries: [entry], causalContext: null };
+      });
+      const [writer, starts] = [new Writer(), [] as number[]];
+      writeRecords(writer, records, starts);
+      return compressRecords({ records, bytes: writer.view(), starts }, () => false)?.length;
+    };
+    expect(sizeWith('aaaaaaaa')).toBeLessThan(2 * SECRET.length);
+    expect(sizeWith('bbbbbbbb')).toBeGreaterThan(2 * SECRET.length);
   });
 
   test('the send window counts the size before compression', () => {
     const world = new World();
     const member = world.node('member');
     for (let i = 0; i < 200; i++) member.data.register(`key ${i}`).set('x'.repeat(10_000));
-    world.tap = ({ from, message, bytes }) => (from === 'new' && ['ack', 'arrived'].includes(message?.type ?? '') ? null : bytes);
+    world.tap = ({ from, message, bytes }) =>
+      from === 'new' && ['ack', 'arrived'].includes(message?.type ?? '') ? null : bytes;
     world.connect(world.node('new'), member);
     world.run(500);
     expect(inflatedBytesOf(recordsIn(world, 'new'))).toBeGreaterThan(0);

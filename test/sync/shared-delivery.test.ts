@@ -55,7 +55,9 @@ test('one other member takes over when a sender fails', () => {
   expect(keysAt(newcomer)).toBe(RECORDS);
   const takers = members.slice(1).filter(({ name }) => {
     const own = world.sent.filter(({ from, to }) => from === name && to === 'new');
-    return own.some(({ message }) => message?.type === 'records' && Buffer.from(message.records).includes('key 0 1500'));
+    return own.some(
+      ({ message }) => message?.type === 'records' && Buffer.from(message.records).includes('key 0 1500'),
+    );
   });
   expect(takers).toHaveLength(1);
 });

@@ -135,9 +135,14 @@ const REASONS_MAX = 3;
  * member, such as one that has died and is not yet marked down. In that case the text names the member instead.
  */
 export function syncText(status: Status, quote: Quote = asIs): string {
-  const { sync, role, links } = status;
+  const { sync, role, links, progress } = status;
   if (sync === 'cut off') return 'cut off: no member is connected';
   if (sync !== 'catching up') return sync ?? 'unknown';
+  if (progress !== undefined) {
+    const total = progress.eventsTotal.toLocaleString('en-US');
+    return `${sync}: ${progress.percent} % (${progress.events.toLocaleString('en-US')} of ${total} events)`;
+  }
+  // An older node reports no progress.
   const connected = links.filter((link) => link.role === 'member' && ['equal', 'syncing'].includes(link.state));
   if (connected.some(({ state, eventsToReceive }) => state !== 'equal' && eventsToReceive !== 0)) return sync;
   const reasons = othersOf(status).flatMap(({ node, name, peer }) => {

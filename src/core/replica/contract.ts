@@ -105,6 +105,18 @@ export interface MemberReport extends MemberEntry {
   readonly peer: PeerReport | null;
 }
 
+/**
+ * How much of a connected member's data is here. It includes what earlier runs and connections have received. Events
+ * that were overwritten, or that a leaf does not hold, are never sent, and count only when the sync completes.
+ */
+export interface SyncProgress {
+  readonly events: number;
+  /** `events`, plus the events to receive from the member that is furthest ahead. */
+  readonly eventsTotal: number;
+  /** A whole number from 0 to 99. */
+  readonly percent: number;
+}
+
 export interface ReplicaStatus {
   readonly cluster: string | null;
   readonly node: string;
@@ -134,6 +146,8 @@ export interface ReplicaStatus {
   /** Ids of the members that block tombstone collection, as of the last sweep. */
   readonly blockedBy: readonly string[];
   readonly sync: SyncState;
+  /** Present while a connected member has events that this node lacks, as during a first sync. */
+  readonly progress?: SyncProgress;
   readonly links: readonly LinkStatus[];
   /**
    * Event counters since the start, such as refused frames and consistency guard alarms. docs/internals/PROTOCOL.md

@@ -70,9 +70,20 @@ export class Status {
       blockedBy: tombstones.blockedBy,
       members: this.#memberReports(links, now),
       sync: liveness.sync(links, now),
+      ...this.#progress(links),
       links,
       counts: counts.all,
     };
+  }
+
+  #progress(links: readonly LinkStatus[]): Pick<ReplicaStatus, 'progress'> {
+    let lacking = 0;
+    for (const { role, state, eventsToReceive } of links)
+      if (role === 'member' && state === 'syncing') lacking = Math.max(lacking, eventsToReceive);
+    if (lacking === 0) return {};
+    const events = dotCountOf(this.#core.engine.clock);
+    const eventsTotal = events + lacking;
+    return { progress: { events, eventsTotal, percent: Math.floor((100 * events) / eventsTotal) } };
   }
 
   /** All nodes that were ever members, including this one. In a space: its holders. */

@@ -28,7 +28,10 @@ export interface WrittenRecords {
 }
 
 /** Returns undefined if the records should be sent as they are. */
-export function compressRecords({ records, bytes, starts }: WrittenRecords, hasRequestNotes: () => boolean): Uint8Array | undefined {
+export function compressRecords(
+  { records, bytes, starts }: WrittenRecords,
+  hasRequestNotes: () => boolean,
+): Uint8Array | undefined {
   if (bytes.length < COMPRESSED_BYTES_MIN || bytes.length > FRAME_BYTES_MAX) return undefined;
   const endsAtGaps = hasRequestNotes();
   const sections: [start: number, end: number][] = [];

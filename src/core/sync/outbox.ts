@@ -187,7 +187,11 @@ export class Outbox {
     const dots = new Clock();
     for (const { entries } of records)
       for (const { kind, actor, n } of entries) if (kind !== 'omitted') dots.add(actor, n);
-    this.sendDots({ type: 'records', shard: core.engine.shard, told, records: bytes, compressed }, dots, reason === 'push');
+    this.sendDots(
+      { type: 'records', shard: core.engine.shard, told, records: bytes, compressed },
+      dots,
+      reason === 'push',
+    );
     for (const record of records) this.#onSent(record, nowMs);
   }
 

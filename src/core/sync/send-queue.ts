@@ -125,7 +125,8 @@ export class SendQueue {
   add(message: Message, batch: number, isData: boolean): QueuedInfo {
     const number = ++this.#queuedCount;
     const bytes = encodeMessage(message, number);
-    const saved = message.type === 'records' && message.compressed ? message.records.length - message.compressed.length : 0;
+    const saved =
+      message.type === 'records' && message.compressed ? message.records.length - message.compressed.length : 0;
     const size = bytes.length + saved;
     this.#enqueue({ bytes, ack: null, batch, number, dataBytes: isData ? size : 0 });
     return { number, bytes: size };

@@ -89,6 +89,12 @@ describe('the sync state', () => {
     }
   });
 
+  test('has the progress if the node reports it', () => {
+    const progress = { events: 2_000, eventsTotal: 5_000, percent: 40 };
+    const status = { ...withBob({ state: 'syncing', eventsToReceive: 3_000 }), sync: 'catching up', progress };
+    expect(syncText(status)).toBe('catching up: 40 % (2,000 of 5,000 events)');
+  });
+
   test('is "catching up" if the node lacks events, and not if only its peer does', () => {
     const textOf = (eventsToSend: number, eventsToReceive: number): string =>
       syncText({ ...withBob({ state: 'syncing', eventsToSend, eventsToReceive }), sync: 'catching up' });

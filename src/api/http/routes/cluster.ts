@@ -101,6 +101,10 @@ const STATUS: Schema = object(
     isRemoved: BOOLEAN,
     blockedBy: list(ID),
     sync: orNull(oneOf('in sync', 'catching up', 'cut off')),
+    'progress?': object(
+      { events: COUNT, eventsTotal: COUNT, percent: COUNT },
+      { description: 'Present while a connected member has events that this node lacks, as during a first sync.' },
+    ),
     links: list(LINK),
     counts: COUNTS,
     state: oneOf('open', 'failed', 'closing', 'closed', 'read-only'),

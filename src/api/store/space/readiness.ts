@@ -88,8 +88,8 @@ export class Readiness {
   }
 
   /**
-   * Wakes the callers whose condition is now met. If `isWatched`, also returns whether a link, a member or the overall
-   * sync state has changed.
+   * Wakes the callers whose condition is now met. If `isWatched`, also returns whether a link, a member, the overall
+   * sync state or its percentage has changed.
    */
   moved(isWatched: boolean): boolean {
     this.#hasReachedMember ||= !this.isAlone && this.#node.hasMember;
@@ -101,9 +101,10 @@ export class Readiness {
     return isWatched && this.#seen !== before;
   }
 
-  #summaryOf({ links, members, role, sync }: ReplicaStatus): string {
+  #summaryOf({ links, members, role, sync, progress }: ReplicaStatus): string {
     return [
       sync,
+      progress?.percent,
       role === 'leaf' && Object.values(this.leaf()).join(),
       ...links.map(({ link, state }) => `${link} ${state}`),
       ...members.map(({ node, status, peer }) => `${node} ${status} ${peer?.state}`),
