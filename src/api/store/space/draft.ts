@@ -4,8 +4,8 @@
  * Nothing is written until the batch is complete, so a batch that throws halfway leaves no trace. Reads inside the
  * batch must still see its writes, as in `if (!set.has(x)) set.add(x)`. Before a read, the pending edits are therefore
  * applied to an overlay, using provisional dots. At the end, the same edits are evaluated again with real dots and
- * written. Nothing can intervene, because a batch is one synchronous call. A batch that never reads, such as a bulk
- * load, builds no overlay.
+ * written. Nothing can intervene, because a batch is one synchronous call. A batch that reads no key after writing it,
+ * such as a bulk load, builds no overlay.
  */
 import { readStored } from '../../../../crdts/corruption.ts';
 import type { Dot } from '../../../../crdts/dot.ts';
@@ -13,7 +13,7 @@ import type { Edit } from '../../../../crdts/engine.ts';
 import { HearsayError } from '../../../../crdts/error.ts';
 import type { Lists } from '../../../../crdts/list-counts.ts';
 import { MemoryStore } from '../../../../crdts/memory.ts';
-import type { Path } from '../../../../crdts/path.ts';
+import { endOfName, type Path } from '../../../../crdts/path.ts';
 import { type Entry, NO_BYTES } from '../../../../crdts/record.ts';
 import { BATCH_BYTES_MAX, BATCH_OPERATIONS_MAX } from '../../../runtime/node/limits.ts';
 
@@ -40,6 +40,8 @@ export class Draft {
   readonly edits: Edit[] = [];
   /** How many edits have been applied to the overlay. */
   #triedCount = 0;
+  /** The start of the other edits' paths, up to the end of the key. */
+  #untried = new Set<Path>();
   readonly #records = new Map<Path, readonly Entry[]>();
   /** The paths of `#records`, in order. */
   readonly #paths = new MemoryStore();
@@ -52,7 +54,7 @@ export class Draft {
   }
 
   entries(path: Path): readonly Entry[] {
-    this.#tryAll();
+    if (this.#untried.has(keyOf(path))) this.#tryAll();
     return this.#entries(path);
   }
 
@@ -75,7 +77,8 @@ export class Draft {
 
   /** See `Host`. Writes made during the scan may or may not be visible. */
   *scan(start: Path, end: Path, reverse = false): Generator<readonly [Path, readonly Entry[]]> {
-    this.#tryAll();
+    const key = keyOf(start);
+    if (key === '' || !end.startsWith(key) || this.#untried.has(key)) this.#tryAll();
     const own = this.#paths.range(start, end, { reverse });
     let next = own.next();
     for (const [path, entries] of this.#base.scan(start, end, reverse)) {
@@ -92,6 +95,7 @@ export class Draft {
   add(edits: readonly Edit[]): void {
     for (const edit of edits) {
       this.edits.push(edit);
+      this.#untried.add(keyOf(edit.path));
       // Evaluate against an empty record, which gives the size without a read.
       this.#byteCount += edit.path.length + (edit.decide([], this.#dotOf(this.edits.length))?.body.length ?? 0);
       if (this.edits.length > this.#max.operations || this.#byteCount > this.#max.bytes) throw tooLarge();
@@ -108,6 +112,7 @@ export class Draft {
       const index = this.#triedCount++;
       this.#try(this.edits[index] as Edit, this.#dotOf(index));
     }
+    if (this.#untried.size > 0) this.#untried = new Set();
   }
 
   #try({ path, decide }: Edit, dot: Dot): void {
@@ -124,6 +129,8 @@ export class Draft {
     this.#paths.put(path, NO_BYTES);
   }
 }
+
+const keyOf = (path: Path): Path => path.slice(0, endOfName(path, 0));
 
 function isBefore(left: Path, right: Path, reverse: boolean): boolean {
   return reverse ? left > right : left < right;
