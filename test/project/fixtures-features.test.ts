@@ -17,6 +17,8 @@ import * as preamble from '../../src/core/protocol/space-preamble.ts';
 import { decodeSpacesMessage, encodeSpacesMessage } from '../../src/core/protocol/spaces.ts';
 import { hex, unhex } from '../../src/core/protocol/terms.ts';
 import { restore, type Store } from '../../src/index.ts';
+import { compact } from '../../src/runtime/backup/compact.ts';
+import { formatOf } from '../support/format.ts';
 import { FIXTURES, type FilesFixture, type StoreFixture, toJson } from '../support/release.ts';
 import { afterEachTidy, findingsInDir, openStore, temporaryDir, until } from '../support/stores.ts';
 
@@ -89,6 +91,17 @@ describe('files written by version 0.1.0c', () => {
     let last: unknown;
     for await (const { data } of store.inspect().verify()) last = data;
     expect(last).toMatchObject({ findings: [], spaces: 1 });
+  });
+
+  test('[STORAGE] compacting a store of format 5 migrates it, with all its data', async () => {
+    const dir = await dirOfFormat(5);
+    await compact({ dir });
+    expect(await formatOf(dir)).toBe('hearsay 8');
+    const store = await openStore({ dir, key });
+    await expectFeatureData(store);
+    await expectAgreedData(store);
+    await store.close();
+    expect(await findingsInDir(dir)).toEqual([]);
   });
 
   test('[BACKUP] a backup of format 2 restores its files, rows, spaces and agreed data', async () => {

@@ -1,6 +1,5 @@
-/** A store keeps the format that older releases read until it splits a counter. */
+/** A store has the oldest format of its layout that can hold its keys. */
 import 'fake-indexeddb/auto';
-import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { actorFrom } from '../../crdts/dot.ts';
 import { Engine } from '../../crdts/engine.ts';
@@ -10,24 +9,42 @@ import { addToCounter, counterValue, resetCounter } from '../../crdts/types/coun
 import { Mirror } from '../../src/browser/mirror.ts';
 import { openIndexedDb } from '../../src/platform/storage/indexeddb/indexeddb.ts';
 import { RollingLog } from '../../src/platform/storage/indexeddb/rolling-log.ts';
-import { CorruptStorage } from '../../src/platform/storage/integrity/corrupt-storage.ts';
 import { finishLmdb } from '../../src/platform/storage/lmdb/data-file.ts';
 import { openLmdb } from '../../src/platform/storage/lmdb/lmdb.ts';
+import { formatOf, putFormat } from '../support/format.ts';
 import { afterEachTidy, temporaryDir } from '../support/stores.ts';
 
 afterEachTidy();
 
 const [PLAIN, SPLIT] = ['r\0\0plain', 'n\0\0split'];
 
-/** Reads the format from the data file, as a release that finds the store after a crash would. */
-async function formatOf(dir: string): Promise<string> {
-  const file = new CorruptStorage(dir, join(dir, 'data.mdb'), 'records');
-  await file.close();
-  return Buffer.from(file.rootEntries.get('format') ?? []).toString('latin1');
+/** Expects the format as soon as the commit of `key` has resolved. */
+async function commitLast(dir: string, key: string, format: string): Promise<void> {
+  const storage = await openLmdb({ dir });
+  // The first commits go to LMDB, and later ones to the write-ahead log.
+  for (const each of [...Array<string>(20).fill(PLAIN), key]) {
+    storage.put(each, Uint8Array.of(1));
+    await storage.commit();
+  }
+  expect(await formatOf(dir)).toBe(format);
+  await storage.close();
 }
 
-test('a directory has format 4 from the commit that splits a counter, 5 with spaces, and 6 once copies change', async () => {
+test('a new directory has format 7, and 8 from the commit that enables spaces', async () => {
   const dir = temporaryDir();
+  for (const [key, format] of [
+    [SPLIT, 'hearsay 7'],
+    ['Pc', 'hearsay 8'],
+    ['Pv', 'hearsay 8'],
+  ] as const) {
+    await commitLast(dir, key, format);
+  }
+});
+
+test('an older directory has format 4 from the commit that splits a counter, 5 with spaces, and 6 once copies change', async () => {
+  const dir = temporaryDir();
+  await (await openLmdb({ dir })).close();
+  await putFormat(dir, 'hearsay 3');
   for (const [key, format] of [
     [PLAIN, 'hearsay 3'],
     [SPLIT, 'hearsay 4'],
@@ -37,22 +54,14 @@ test('a directory has format 4 from the commit that splits a counter, 5 with spa
     ['Pv', 'hearsay 6'],
     ['Pc', 'hearsay 6'],
   ] as const) {
-    const storage = await openLmdb({ dir });
-    // The first commits go to LMDB, and later ones to the write-ahead log.
-    for (const each of [...Array<string>(20).fill(PLAIN), key]) {
-      storage.put(each, Uint8Array.of(1));
-      await storage.commit();
-    }
-    expect(await formatOf(dir)).toBe(format);
-    await storage.close();
+    await commitLast(dir, key, format);
   }
 });
 
 test.each([
-  [PLAIN, 'hearsay 3'],
-  [SPLIT, 'hearsay 4'],
-  ['Da', 'hearsay 5'],
-  ['Pv', 'hearsay 6'],
+  [PLAIN, 'hearsay 7'],
+  [SPLIT, 'hearsay 7'],
+  ['Da', 'hearsay 8'],
 ])('a restored directory with the key %j has the format %s once it is finished', async (key, format) => {
   const dir = temporaryDir();
   const storage = await openLmdb({ dir, isUnfinished: true });

@@ -212,7 +212,7 @@ describe('lmdb: opening', () => {
   });
 
   for (const [format, code] of [
-    ['hearsay 7', 'FormatTooNew'],
+    ['hearsay 9', 'FormatTooNew'],
     ['hearsay 999999', 'FormatTooNew'],
     ['hearsay x', 'FormatForeign'],
     ['somebody 1', 'FormatForeign'],

@@ -9,8 +9,8 @@ import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import type { Key } from '../../crdts/store.ts';
 import { compactLmdb } from '../../src/platform/storage/lmdb/compact.ts';
 import type { Storage } from '../../src/platform/storage/contract.ts';
-import { CorruptStorage } from '../../src/platform/storage/integrity/corrupt-storage.ts';
 import { openLmdb } from '../../src/platform/storage/lmdb/lmdb.ts';
+import { PackedStore } from '../../src/platform/storage/packed/packed-store.ts';
 import { type LogPace, LoggedStorage } from '../../src/platform/storage/wal/logged-storage.ts';
 import { snapshotOf } from '../../src/platform/storage/wal/read-only-view.ts';
 import { recover, takeOver } from '../../src/platform/storage/wal/recovery.ts';
@@ -18,14 +18,15 @@ import type { Tree } from '../../src/platform/storage/wal/tree.ts';
 import { Random } from '../../src/testing/kit/random.ts';
 import { listed, text } from './storage.contract.ts';
 import { runs } from '../support/effort.ts';
-import { putFormat } from '../support/format.ts';
+import { formatOf, putFormat } from '../support/format.ts';
 import { afterEachTidy, codeOf, later, temporaryDir } from '../support/stores.ts';
 import { EMPTY, type End, type Platter, TornDisk } from '../support/torn-disk.ts';
 
 afterEachTidy();
 
 const ENDS: readonly End[] = ['power cut', 'kill', 'failure'];
-const KEYS = ['a', 'b', 'c', 'd', 'da', 'r', 's'];
+/** Three are fields of one map, and so share a pack. */
+const KEYS = ['a', 'b', 'd', 'da', 'r', 's', ...['x', 'y', 'z'].map((field) => `r\0\0${0}map\0m0${field}\0r`)];
 
 type Contents = readonly string[];
 
@@ -116,7 +117,9 @@ async function recovered(platter: Platter): Promise<{ contents: Contents; platte
   const disk = new TornDisk(platter, new Random(0), 'kill', -1);
   await recover('/data', disk.tree, disk.files, 2);
   return {
-    contents: [...disk.tree.range('', '\u0100')].map(([key, value]) => `${key}=${text(value)}`),
+    contents: [...new PackedStore(disk.tree.snapshot()).range('', '\u0100')].map(
+      ([key, value]) => `${key}=${text(value)}`,
+    ),
     platter: disk.platter(),
   };
 }
@@ -340,13 +343,6 @@ describe('a directory with a log', () => {
     }
     for (const name of ['data.mdb', 'log.0', 'log.1']) cpSync(join(dir, name), join(copy, name));
     return copy;
-  }
-
-  /** What other builds look at first. */
-  async function formatOf(dir: string): Promise<string> {
-    const file = new CorruptStorage(dir, join(dir, 'data.mdb'), 'records');
-    await file.close();
-    return Buffer.from(file.rootEntries.get('format') ?? []).toString('latin1');
   }
 
   async function look(dir: string): Promise<unknown> {

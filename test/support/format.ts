@@ -1,5 +1,14 @@
-/** Writes the format marker of a store's file, as another build would. */
+/** Reads and writes the format marker of a store's file, as another build would. */
+import { join } from 'node:path';
 import { open as openRaw } from 'lmdb';
+import { CorruptStorage } from '../../src/platform/storage/integrity/corrupt-storage.ts';
+
+/** Reads the data file alone, as a release that finds the store after a crash would. */
+export async function formatOf(dir: string): Promise<string> {
+  const file = new CorruptStorage(dir, join(dir, 'data.mdb'), 'records');
+  await file.close();
+  return file.format;
+}
 
 export async function putFormat(dir: string, format: string): Promise<void> {
   const keyEncoder = {

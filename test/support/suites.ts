@@ -59,7 +59,7 @@ export const SHARING: readonly string[] = files(`
   project/page-bundle project/crdts-size project/error-codes project/fixtures project/fixtures-features project/rules protocol/codec quorum/levels
   quorum/requests repair/corrupt-values repair/verify replica/feed replica/holding replica/links replica/liveness
   replica/membership replica/removals replica/replica replica/rights replica/writer-ids spaces/parts spaces/space-replica storage/file-owners
-  storage/new-rows storage/pending storage/write-ahead-log store/inspector store/leaf-status store/old-clocks
+  storage/pending storage/write-ahead-log store/inspector store/leaf-status store/old-clocks
   store/read-only store/scan store/user-tokens store/watch-index sync/clock-bases sync/gaps sync/gone sync/grants
   sync/idle-leaves sync/large-counters sync/old-stores sync/parking sync/parts sync/prompt-rounds sync/relays
   sync/shared-delivery sync/traces sync/upload sync/upload-faults sync/weight testing/convergence testing/rules testing/simulator

@@ -96,6 +96,7 @@ export class TornDisk {
   };
 
   readonly tree: Tree = {
+    isPacked: true,
     whenCorrupt: () => {},
     get: (key) => this.#tree.entries.get(key),
     range: (start, end, options) => storeOf(this.#tree).range(start, end, options),

@@ -9,10 +9,10 @@
  */
 import { Reader } from '../../../crdts/bytes.ts';
 import { isHead, SplitRow } from '../../../crdts/large-counters.ts';
-import { MemoryStore } from '../../../crdts/memory.ts';
 import { type Row, readRow } from '../../../crdts/record.ts';
 import type { Key, OrderedStore, RangeOptions } from '../../../crdts/store.ts';
 import { KEY_SPACES } from '../../core/sync/key-spaces.ts';
+import { CheckedStore } from '../kit/checked-store.ts';
 
 /** A snapshot of a disk's durable contents, for restoring or cloning. */
 export type Backup = ReadonlyMap<Key, Uint8Array>;
@@ -27,7 +27,7 @@ const splitRows = new WeakMap<Uint8Array, Row>();
 export const rowIn = (bytes: Uint8Array): Row => splitRows.get(bytes) ?? readRow(new Reader(bytes));
 
 export class SimulatedDisk implements OrderedStore {
-  readonly #store = new MemoryStore();
+  readonly #store = new CheckedStore();
   readonly #watch: DiskWatch | undefined;
   /** The undo journal: the key and the previous value of each non-durable write. */
   #keys: Key[] = [];
@@ -93,6 +93,7 @@ export class SimulatedDisk implements OrderedStore {
   }
 
   commit(): void {
+    this.#store.closeBatch();
     this.batchChanges++;
     this.#ends.push(this.#keys.length);
   }

@@ -14,6 +14,7 @@ import { CopyStore } from '../../core/spaces/copy-store.ts';
 import { LISTS, prefixOfCopy, ROWS } from '../../core/spaces/keys.ts';
 import { type Row, Rows } from '../../core/spaces/rows.ts';
 import type { Backup } from '../core/disk.ts';
+import { CheckedStore } from '../kit/checked-store.ts';
 import type { Random } from '../kit/random.ts';
 
 type Change = readonly [key: Key, value: Uint8Array | undefined];
@@ -28,7 +29,7 @@ export const clockIn = (store: OrderedStore): Clock => new StoredClock(store, 'c
 export class Disk implements OrderedStore {
   /** What a restarted process would find. */
   readonly stored = new MemoryStore();
-  readonly #current = new MemoryStore();
+  readonly #current = new CheckedStore();
   #open: Change[] = [];
   readonly #inFlight: Change[][] = [];
   /** For each stored batch that is not safe, the changes that undo it. */
@@ -58,6 +59,7 @@ export class Disk implements OrderedStore {
   }
 
   commit(): void {
+    this.#current.closeBatch();
     this.#inFlight.push(this.#open);
     this.#open = [];
   }

@@ -6,10 +6,14 @@
  * The file must not be written meanwhile.
  */
 import { storageClosed, storageReadOnly } from '../refusals.ts';
+import { toByteString } from '../../../../crdts/bytes.ts';
 import type { HearsayError } from '../../../../crdts/error.ts';
-import type { Key, RangeOptions } from '../../../../crdts/store.ts';
+import { firstIndex } from '../../../../crdts/search.ts';
+import type { Key, OrderedStore, RangeOptions } from '../../../../crdts/store.ts';
 import type { Storage } from '../contract.ts';
-import { LmdbFile, LOG_KEY, type Meta } from './lmdb-file.ts';
+import { isPackedFormat } from '../packed/keys.ts';
+import { PackedStore } from '../packed/packed-store.ts';
+import { FORMAT_KEY, LmdbFile, LOG_KEY, type Meta } from './lmdb-file.ts';
 import { rangeOver } from '../wal/layers.ts';
 import type { LogFiles } from '../wal/log-files.ts';
 import { decodeNote, type LogNote, readLogged } from '../wal/log-frames.ts';
@@ -30,6 +34,9 @@ export class CorruptStorage implements Storage {
   readonly #meta: Meta;
   readonly #leafRanges: readonly LeafRange[];
   #isClosed = false;
+  /** The format of the file, or '' if it is unreadable. */
+  readonly format: string;
+  readonly #seen: OrderedStore;
 
   /** Entries that are in the write-ahead log (WAL) but not in the data file. */
   readonly #newer: readonly Pending[];
@@ -37,7 +44,8 @@ export class CorruptStorage implements Storage {
   readonly isLogCorrupt: boolean;
 
   /**
-   * Pass the WAL files as `log`, unless the caller overlays them itself. Throws `PageDamaged` if nothing is readable.
+   * Pass the WAL files as `log`, unless the caller overlays them and unpacks the entries itself. Throws `PageDamaged` if
+   * nothing is readable.
    */
   constructor(dir: string, path: string, database: string, log?: Pick<LogFiles, 'read'>) {
     this.#dir = dir;
@@ -54,6 +62,15 @@ export class CorruptStorage implements Storage {
     const logged = note === null ? null : readLogged(note, log?.read() ?? []);
     this.#newer = logged === null ? [] : [logged.entries];
     this.isLogCorrupt = (logged?.lost ?? null) !== null;
+    this.format = toByteString(this.rootEntries.get(FORMAT_KEY) ?? new Uint8Array(0));
+    const stored: OrderedStore = {
+      get: (key) => [...stored.range(key, `${key}\0`, { limit: 1 })][0]?.[1],
+      range: (start, end, options) => this.#stored(start, end, options),
+      put: () => this.put(),
+      delete: () => this.delete(),
+    };
+    const mayBePacked = log !== undefined && (this.format === '' || isPackedFormat(this.format));
+    this.#seen = mayBePacked ? new PackedStore(stored, { mayBeOlder: this.format === '' }) : stored;
   }
 
   /** Returns the checkpoint position. */
@@ -63,11 +80,16 @@ export class CorruptStorage implements Storage {
   }
 
   get(key: Key): Uint8Array | undefined {
-    for (const [, value] of this.range(key, `${key}\0`)) return value;
-    return undefined;
+    this.#refuseClosed();
+    return this.#seen.get(key);
   }
 
   range(start: Key, end: Key, options?: RangeOptions): Iterable<Entry> {
+    this.#refuseClosed();
+    return this.#seen.range(start, end, options);
+  }
+
+  #stored(start: Key, end: Key, options?: RangeOptions): Iterable<Entry> {
     const file = { range: (...asked: Parameters<CorruptStorage['range']>) => this.#ofFile(...asked) };
     return rangeOver(file, this.#newer, start, end, options);
   }
@@ -76,12 +98,11 @@ export class CorruptStorage implements Storage {
     this.#refuseClosed();
     if (start >= end) return;
     let left = limit;
-    const within = this.#leafRanges.slice(this.#firstBehind(start));
-    const until = within.findIndex((leafRange) => leafRange.start >= end);
-    const leafRanges = until < 0 ? within : within.slice(0, until);
-    if (reverse) leafRanges.reverse();
-    for (const leafRange of leafRanges) {
-      if (left <= 0) return;
+    const { length } = this.#leafRanges;
+    const first = firstIndex(length, (i) => (this.#leafRanges[i] as LeafRange).end > start);
+    const until = firstIndex(length, (i) => (this.#leafRanges[i] as LeafRange).start >= end);
+    for (let i = first; i < until && left > 0; i++) {
+      const leafRange = this.#leafRanges[reverse ? first + until - 1 - i : i] as LeafRange;
       if (leafRange.leaf === null)
         throw corruptPageError(this.#dir, undefined, { start: leafRange.start, end: leafRange.end });
       const entries = this.#file.entries(leafRange.leaf, this.#meta);
@@ -92,17 +113,6 @@ export class CorruptStorage implements Storage {
         if (--left <= 0) return;
       }
     }
-  }
-
-  /** Returns the index of the first range that ends after `start`. */
-  #firstBehind(start: Key): number {
-    let [low, high] = [0, this.#leafRanges.length];
-    while (low < high) {
-      const middle = (low + high) >> 1;
-      if ((this.#leafRanges[middle] as LeafRange).end > start) high = middle;
-      else low = middle + 1;
-    }
-    return low;
   }
 
   #refuseClosed(): void {

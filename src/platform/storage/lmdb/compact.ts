@@ -4,6 +4,9 @@
  *
  *     data.mdb ──copy──▶ compacting/data.mdb ──fsync, rename──▶ data.mdb
  *
+ * A store of an older layout is instead copied entry by entry into a new store, which packs them. That is the migration
+ * to the current format. Until the rename the original is unchanged, so a crash at any point leaves one whole store.
+ *
  * Compaction holds the writer lock throughout, so no write can be lost. Existing readers continue to read the old file.
  *
  * ⚑ reader-seen: LMDB's table of active readers (`lock.mdb`) is deleted too, so that readers of the old file are not
@@ -12,15 +15,14 @@
 import { mkdir, rename, rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { HearsayError } from '../../../../crdts/error.ts';
-import type { Key } from '../../../../crdts/store.ts';
+import type { Key, OrderedStore } from '../../../../crdts/store.ts';
 import { noteLeft } from '../integrity/clean-shutdown.ts';
 import type { Storage } from '../contract.ts';
 import { CorruptStorage } from '../integrity/corrupt-storage.ts';
-import { copyLmdb, emptyLog, finishLmdb } from './data-file.ts';
+import { copyIfPacked, emptyLog, finishLmdb } from './data-file.ts';
 import { DATA_FILE } from './directory.ts';
 import { RECORDS, SPACES_FORMATS } from './format.ts';
 import { openLmdb } from './lmdb.ts';
-import { FORMAT_KEY } from '../integrity/lmdb-file.ts';
 import { type DirectoryLock, lockDirectory } from './lock.ts';
 import { LogFilesOfDirectory } from '../wal/log-files.ts';
 import { giveToOwner } from './owner.ts';
@@ -100,10 +102,11 @@ async function isWhole(dir: string, lock: DirectoryLock, isRefused: boolean): Pr
 }
 
 async function copyWhole(dir: string, workDir: string): Promise<void> {
-  await copyLmdb(dir, workDir);
+  const isCopied = await copyIfPacked(dir, workDir);
   const storage = await openLmdb({ dir, readOnly: true });
   let entryCount: number;
   try {
+    if (!isCopied) await migrate(storage, workDir);
     entryCount = entryCountOf(storage);
   } finally {
     await storage.close();
@@ -111,8 +114,31 @@ async function copyWhole(dir: string, workDir: string): Promise<void> {
   await refuseOtherCopy(workDir, entryCount);
 }
 
-/** Entries per commit. */
-const SALVAGED_AT_ONCE = 5_000;
+async function migrate(storage: Storage, workDir: string): Promise<void> {
+  const from = storage.snapshot();
+  const to = await openLmdb({ dir: workDir, isUnfinished: true });
+  try {
+    await copyEntries(from, to, '');
+  } finally {
+    from.close();
+    await to.close();
+  }
+  await finishLmdb(workDir);
+}
+
+/** The size of a commit. */
+const COPIED_BYTES_AT_ONCE = 2 ** 20;
+
+async function copyEntries(from: OrderedStore, to: Storage, start: Key): Promise<void> {
+  let bytes = 0;
+  for (const [key, value] of from.range(start, KEYS_END)) {
+    to.put(key, value);
+    bytes += key.length + value.length;
+    if (bytes < COPIED_BYTES_AT_ONCE) continue;
+    bytes = 0;
+    await to.commit();
+  }
+}
 
 /** Copies every readable entry. */
 async function salvage(dir: string, workDir: string, settle: Settle): Promise<void> {
@@ -127,8 +153,7 @@ async function salvage(dir: string, workDir: string, settle: Settle): Promise<vo
     }
     if (from.isLogCorrupt) gaps.push({ start: '', end: KEYS_END });
     await to.commit();
-    const format = Buffer.from(from.rootEntries.get(FORMAT_KEY) ?? []).toString('latin1');
-    const hasSpaces = SPACES_FORMATS.some((each) => each === format);
+    const hasSpaces = SPACES_FORMATS.some((each) => each === from.format);
     await settle(to, gaps, hasSpaces);
   } finally {
     await to.close();
@@ -139,12 +164,8 @@ async function salvage(dir: string, workDir: string, settle: Settle): Promise<vo
 
 /** Returns the gap that stopped the copy, or null if the copy reached the end. */
 async function copyUpToCorruption(from: Storage, to: Storage, start: Key): Promise<Gap | null> {
-  let count = 0;
   try {
-    for (const [key, value] of from.range(start, KEYS_END)) {
-      to.put(key, value);
-      if (++count % SALVAGED_AT_ONCE === 0) await to.commit();
-    }
+    await copyEntries(from, to, start);
     return null;
   } catch (error) {
     if (!(error instanceof HearsayError) || error.code !== 'PageDamaged') throw error;

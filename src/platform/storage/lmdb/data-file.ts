@@ -28,11 +28,15 @@ export async function emptyLog(dir: string, lock: DirectoryLock): Promise<void> 
   }
 }
 
-/** Copies the data file, without its free pages, into the directory `to`. Rejects with LMDB's error. */
-export async function copyLmdb(dir: string, to: string): Promise<void> {
+/**
+ * Copies the data file, without its free pages, into the directory `to`. Returns false, and copies nothing, if the file
+ * has an older layout. Rejects with LMDB's error.
+ */
+export async function copyIfPacked(dir: string, to: string): Promise<boolean> {
   const tree = (await openTree(await loadLmdb(thisMachine), { dir, readOnly: true }, thisMachine)) as LmdbTree;
   try {
-    await tree.copyTo(to);
+    if (tree.isPacked) await tree.copyTo(to);
+    return tree.isPacked;
   } finally {
     await tree.close();
   }

@@ -1,7 +1,7 @@
 /**
  * Recognises a hearsay data file and its format, and rejects the files that this build must not open.
  *
- * The records are in the named database `records`. The root database has the key `format`, with the value `hearsay 3`.
+ * The records are in the named database `records`. The root database has the key `format`, with a value such as `hearsay 7`.
  * A database with other contents is not hearsay's and is left unchanged, except for `lock.mdb`, which every LMDB reader
  * writes.
  *
@@ -13,10 +13,15 @@
  *     hearsay 4    the same, once a large counter is split (crdts/large-counters.ts)
  *     hearsay 5    the same, once spaces are enabled (src/core/spaces/keys.ts)
  *     hearsay 6    the same, once the number of copies has changed: holder lists then name it
+ *     hearsay 7    all of that in the packed layout (../packed/packed-store.ts), without spaces
+ *     hearsay 8    the same, once spaces are enabled, which a salvage must know
+ *
+ * A new store has the packed layout. An older one keeps its layout until it is compacted (compact.ts).
  */
 import { closeSync, openSync, readSync } from 'node:fs';
 import { HearsayError } from '../../../../crdts/error.ts';
 import { FORMAT_KEY } from '../integrity/lmdb-file.ts';
+import { isPackedFormat } from '../packed/keys.ts';
 import { extentOf, isKnown } from '../integrity/page-check.ts';
 import { DATA_FILE, statOf } from './directory.ts';
 import type { Records, Root } from './lmdb-tree.ts';
@@ -24,16 +29,29 @@ import type { Records, Root } from './lmdb-tree.ts';
 /** The named database that holds all data. */
 export const RECORDS = 'records';
 /** Raise it when older code could misread what newer code writes. */
-const FORMAT_VERSION = 6;
-/** A store has this format until it needs a later one, so that older releases can open it. */
-const FORMAT = 'hearsay 3';
-export const SPACES_FORMATS = ['hearsay 5', 'hearsay 6'] as const;
-/** The later formats, each with the prefixes of the keys that need it. */
-const LATER_FORMATS = [
-  { prefixes: ['n'], format: 'hearsay 4' },
-  { prefixes: ['S', 'D', 'P'], format: SPACES_FORMATS[0] },
-  { prefixes: ['Pv'], format: SPACES_FORMATS[1] },
-];
+const FORMAT_VERSION = 8;
+export const SPACES_FORMATS = ['hearsay 5', 'hearsay 6', 'hearsay 8'] as const;
+
+/**
+ * The formats of one layout. A store has the first until it needs a later one, so that older releases can open it. Each
+ * later format has the prefixes of the keys that need it.
+ */
+interface Formats {
+  readonly first: string;
+  readonly later: readonly { readonly prefixes: readonly string[]; readonly format: string }[];
+}
+
+const SPACES_PREFIXES = ['S', 'D', 'P'];
+const UNPACKED: Formats = {
+  first: 'hearsay 3',
+  later: [
+    { prefixes: ['n'], format: 'hearsay 4' },
+    { prefixes: SPACES_PREFIXES, format: SPACES_FORMATS[0] },
+    { prefixes: ['Pv'], format: SPACES_FORMATS[1] },
+  ],
+};
+const PACKED: Formats = { first: 'hearsay 7', later: [{ prefixes: SPACES_PREFIXES, format: SPACES_FORMATS[2] }] };
+
 /** Stored as the format while a store is being built. */
 const UNFINISHED = 'hearsay unfinished';
 
@@ -96,18 +114,19 @@ export function refuseFormat(dir: string, bytes: Buffer): string {
 
 /** Writes the format of a new store. */
 export function initFormat(root: Root, isUnfinished: boolean): void {
-  writeFormat(root, isUnfinished ? UNFINISHED : FORMAT);
+  writeFormat(root, isUnfinished ? UNFINISHED : PACKED.first);
 }
 
 /** Returns the formats that later writes must raise the store to. `format` is the result of `readFormat`. */
 export function upgradesFrom(
   format: string | null,
   isUnfinished: boolean,
-): { readonly newFormat: string | null; readonly laterFormats: typeof LATER_FORMATS } {
-  const laterAt = LATER_FORMATS.findIndex((later) => later.format === format);
+): { readonly newFormat: string | null; readonly laterFormats: Formats['later'] } {
+  const { first, later } = format === null || isPackedFormat(format) ? PACKED : UNPACKED;
+  const laterAt = later.findIndex((each) => each.format === format);
   return {
-    newFormat: format === null || format === FORMAT || laterAt >= 0 ? null : FORMAT,
-    laterFormats: format === null && isUnfinished ? [] : LATER_FORMATS.slice(laterAt + 1),
+    newFormat: format === null || format === first || laterAt >= 0 ? null : first,
+    laterFormats: format === null && isUnfinished ? [] : later.slice(laterAt + 1),
   };
 }
 
@@ -115,7 +134,7 @@ export function upgradesFrom(
 export function markFinished(root: Root, records: Records | undefined): void {
   const isUsed = (prefix: string): boolean =>
     [...(records?.getKeys({ start: prefix, limit: 1 }) ?? [])].some((key) => key.startsWith(prefix));
-  writeFormat(root, LATER_FORMATS.findLast(({ prefixes }) => prefixes.some(isUsed))?.format ?? FORMAT);
+  writeFormat(root, PACKED.later.findLast(({ prefixes }) => prefixes.some(isUsed))?.format ?? PACKED.first);
 }
 
 function writeFormat(root: Root, format: string): void {

@@ -49,6 +49,8 @@ export interface LmdbSettings {
    * True if this reader cannot write LMDB's reader table. A writer then does not know about it and may reuse its pages.
    */
   readonly isUnseen: boolean;
+  /** See `Tree.isPacked`. */
+  readonly isPacked: boolean;
   /** The format to store with the first write, or null if the stored format is current. */
   readonly newFormat: string | null;
   /** The formats above the stored one, in ascending order. Each is stored before the first key with one of its letters. */
@@ -81,6 +83,7 @@ export const keyEncoder = {
 };
 
 export class LmdbTree implements Tree {
+  readonly isPacked: boolean;
   readonly #root: Root;
   readonly #records: Records;
   readonly #settings: LmdbSettings;
@@ -106,6 +109,7 @@ export class LmdbTree implements Tree {
     this.#root = root;
     this.#records = records;
     this.#settings = settings;
+    this.isPacked = settings.isPacked;
     this.#ahead = settings.ahead;
     this.#isUnchecked = settings.ahead !== undefined;
     this.#newFormat = settings.newFormat;

@@ -14,6 +14,7 @@ import { isAsLeft } from '../integrity/clean-shutdown.ts';
 import { CorruptStorage } from '../integrity/corrupt-storage.ts';
 import { FORMAT_KEY } from '../integrity/lmdb-file.ts';
 import { isSound, isSoundWhileWritten } from '../integrity/soundness.ts';
+import { isPackedFormat } from '../packed/keys.ts';
 import { corruptPageError, isFull, lmdbFailure, readerUnseen, storageFull } from '../storage-errors.ts';
 import { LogFilesOfDirectory } from '../wal/log-files.ts';
 import { DATA_FILE, statOf } from './directory.ts';
@@ -95,6 +96,7 @@ export async function openTree(
       mapSizeMax,
       isUnseen,
       ahead,
+      isPacked: format === null || isPackedFormat(format),
       ...upgradesFrom(format, isUnfinished),
       afterClose: async () => leave?.(),
     });

@@ -1,5 +1,5 @@
 /**
- * A 32-bit hash of a key, for in-memory tables (pending.ts, new-rows.ts). Hashes are never stored. Each process uses a
+ * A 32-bit hash of a key, for an in-memory table (pending.ts). Hashes are never stored. Each process uses a
  * random seed, so an attacker cannot prepare colliding keys.
  */
 import type { Key } from '../../../../crdts/store.ts';
@@ -32,7 +32,7 @@ function withByte(hash: number, byte: number): number {
 }
 
 /** Mixes the bits so that each output bit depends on all input bits. */
-export function mixed(hash: number): number {
+function mixed(hash: number): number {
   const product = Math.imul(hash ^ (hash >>> 16), 0x297a2d39);
   return product ^ (product >>> 15);
 }

@@ -12,6 +12,8 @@
  * awaiting their commits or by watching `pendingBytes`. The settings `fileBytesMax` and `fileEntriesMax` limit the
  * logged writes. Beyond those limits, commits wait for the running checkpoint, so a slow disk applies backpressure.
  *
+ * The stages hold entries as the data file does. In the packed layout, callers reach them through a `PackedStore`.
+ *
  * Invariant: an entry in a stage further left, including a deletion, hides older entries for the same key.
  *
  * ⚑ log-first: a frame is on disk before it is checkpointed, and it is overwritten only after LMDB has its entries on
@@ -24,13 +26,14 @@
  *   and of the bytes written.
  */
 import { HearsayError } from '../../../../crdts/error.ts';
-import { checkKey, KEY_BYTES_MAX, type Key, type RangeOptions } from '../../../../crdts/store.ts';
+import { checkKey, KEY_BYTES_MAX, type Key, type OrderedStore, type RangeOptions } from '../../../../crdts/store.ts';
 import { idle, type Timer } from '../../system/timers.ts';
 import type { Snapshot, Storage } from '../contract.ts';
+import { packedSnapshot } from '../packed/packed-snapshot.ts';
+import { PackedStore } from '../packed/packed-store.ts';
 import type { LogFiles } from './log-files.ts';
 import { joined, newestOf, rangeOver, SnapshotWithLog } from './layers.ts';
 import { moveInto, SLICE_ENTRIES, TURN_MS } from './checkpoint.ts';
-import { NewRows } from './new-rows.ts';
 import { type Entry, TOMBSTONE } from './overlay.ts';
 import { Pending } from './pending.ts';
 import type { LeftLog } from './recovery.ts';
@@ -103,8 +106,6 @@ const DIRECT_ENTRIES_MAX = 400;
  */
 const LEFT_RATIO = 4 / 3;
 
-const KEYS_END: Key = '\u0100';
-
 /** The delay before logged data is checkpointed, however little there is. Each checkpoint delays a few writes. */
 const MOVE_MS = 10_000;
 
@@ -166,8 +167,10 @@ export class LoggedStorage implements Storage {
   readonly damage = new Promise<HearsayError>((resolve) => (this.#reportCorruption = resolve));
   readonly refuseDamaged: () => void;
 
-  /** Undefined if the store was not empty when it was opened, or if the filter is full. */
-  #new: NewRows | undefined;
+  /** Undefined for a data file of an older format. */
+  readonly #packed: PackedStore | undefined;
+  /** The entries as callers see them. */
+  readonly #seen: OrderedStore;
 
   /** Takes ownership of `tree` and `files`, which `takeOver` must have prepared. */
   constructor(tree: Tree, files: LogFiles, { left, ...settings }: LoggedSettings) {
@@ -180,8 +183,16 @@ export class LoggedStorage implements Storage {
       this.#fail(error);
       this.#reportCorruption(error);
     };
+    const stages: OrderedStore = {
+      isCopying: true,
+      get: (key) => this.#get(key),
+      range: (start, end, options) => this.#range(start, end, options),
+      put: (key, value) => this.#put(key, value),
+      delete: (key) => this.#put(key, TOMBSTONE),
+    };
+    this.#packed = tree.isPacked ? new PackedStore(stages) : undefined;
+    this.#seen = this.#packed ?? stages;
     if (left !== undefined) this.#goOnWith(left);
-    else if (isEmpty(tree)) this.#new = new NewRows();
   }
 
   /** ⚑ log-first: appends to the same file, because both files may hold frames that are not checkpointed. */
@@ -195,14 +206,17 @@ export class LoggedStorage implements Storage {
 
   /** A key that is written twice before it is durable counts twice. */
   get pendingBytes(): number {
-    return this.#openBytes + (this.#queued?.bytes ?? 0) + (this.#writing?.bytes ?? 0);
+    return (this.#packed?.heldBytes ?? 0) + this.#openBytes + (this.#queued?.bytes ?? 0) + (this.#writing?.bytes ?? 0);
   }
 
   // ---------------------------------------------------------------- reading
 
   get(key: Key): Uint8Array | undefined {
     if (this.#closing !== undefined) throw this.#closed();
-    if (this.#new?.has(key) === true) return undefined;
+    return this.#seen.get(key);
+  }
+
+  #get(key: Key): Uint8Array | undefined {
     const value =
       this.#open.get(key) ??
       this.#queued?.entries.get(key) ??
@@ -215,6 +229,10 @@ export class LoggedStorage implements Storage {
 
   range(start: Key, end: Key, options?: RangeOptions): Iterable<Entry> {
     if (this.#closing !== undefined) throw this.#closed();
+    return this.#seen.range(start, end, options);
+  }
+
+  #range(start: Key, end: Key, options?: RangeOptions): Iterable<Entry> {
     const pending = [this.#writing?.entries, this.#queued?.entries, this.#open].filter((layer) => layer !== undefined);
     return rangeOver(this.#tree, [...this.#moving, ...this.#logged, ...pending], start, end, options);
   }
@@ -228,7 +246,8 @@ export class LoggedStorage implements Storage {
     if (this.#closing !== undefined) throw this.#closed();
     const snapshot = this.#tree.snapshot();
     const layers = [...this.#moving, ...this.#freeze()];
-    return layers.length === 0 ? snapshot : new SnapshotWithLog(snapshot, layers);
+    const stored = layers.length === 0 ? snapshot : new SnapshotWithLog(snapshot, layers);
+    return this.#tree.isPacked ? packedSnapshot(stored) : stored;
   }
 
   /** Returns the logged entries as immutable layers. */
@@ -251,26 +270,29 @@ export class LoggedStorage implements Storage {
     this.#refuse();
     checkKey(key);
     if (this.#tree.raisesFormat?.(key) === true) this.#isFormatDue = true;
-    this.#note(key);
-    this.#open.put(key, value);
-    this.#openBytes += key.length + value.length;
-  }
-
-  #note(key: Key): void {
-    this.#new?.add(key);
-    if (this.#new?.isOver === true) this.#new = undefined;
+    this.#seen.put(key, value);
   }
 
   delete(key: Key): void {
     this.#refuse();
-    if (key.length === 0 || key.length > KEY_BYTES_MAX) return;
-    this.#open.put(key, TOMBSTONE);
-    this.#openBytes += key.length;
+    if (key.length > 0 && key.length <= KEY_BYTES_MAX) this.#seen.delete(key);
+  }
+
+  #put(key: Key, value: Uint8Array): void {
+    this.#open.put(key, value);
+    this.#openBytes += key.length + value.length;
   }
 
   commit(): Promise<void> {
     const refusal = this.#refusal();
     if (refusal !== undefined) return Promise.reject(refusal);
+    try {
+      this.#packed?.closeBatch();
+    } catch (error) {
+      this.#failed(error);
+    }
+    // Closing the batch reads, and may have found corruption.
+    if (this.#failure !== undefined) return Promise.reject(this.#failure);
     const group = this.#open.size > 0 ? this.#enqueue() : (this.#queued ?? this.#writing);
     return group?.promise ?? Promise.resolve();
   }
@@ -462,6 +484,7 @@ export class LoggedStorage implements Storage {
     clearTimeout(this.#syncTimer);
     this.#log?.invalidateInFlight();
     const groups = [this.#writing, this.#queued];
+    this.#packed?.forget();
     this.#open = new Pending();
     this.#openBytes = 0;
     this.#queued = undefined;
@@ -516,16 +539,6 @@ export class LoggedStorage implements Storage {
 
   #closed(): HearsayError {
     return storageClosed(this.#settings.dir);
-  }
-}
-
-function isEmpty(tree: Tree): boolean {
-  try {
-    for (const _ of tree.range('', KEYS_END, { limit: 1 })) return false;
-    return true;
-  } catch {
-    // A corrupt store is not empty. The next read reports the error.
-    return false;
   }
 }
 

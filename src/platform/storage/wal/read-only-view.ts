@@ -14,6 +14,7 @@ import type { HearsayError } from '../../../../crdts/error.ts';
 import type { Key, RangeOptions } from '../../../../crdts/store.ts';
 import { soon } from '../../system/timers.ts';
 import type { Snapshot, Storage } from '../contract.ts';
+import { packedSnapshot } from '../packed/packed-snapshot.ts';
 import { SnapshotWithLog } from './layers.ts';
 import { readLogged } from './log-frames.ts';
 import type { LogFiles } from './log-files.ts';
@@ -89,7 +90,8 @@ export class ReadOnlyView implements Storage {
 
   snapshot(): Snapshot {
     if (this.#isClosed) throw storageClosed(this.#dir);
-    return snapshotOf(this.#dir, this.#tree, this.#files);
+    const stored = snapshotOf(this.#dir, this.#tree, this.#files);
+    return this.#tree.isPacked ? packedSnapshot(stored) : stored;
   }
 
   put(): never {

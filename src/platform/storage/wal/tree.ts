@@ -9,6 +9,8 @@ import type { LogNote } from './log-frames.ts';
 import type { Entry } from './overlay.ts';
 
 export interface Tree extends Pick<OrderedStore, 'get' | 'range'> {
+  /** True if the entries have the layout of ../packed/packed-store.ts. The tree itself stores them as it gets them. */
+  readonly isPacked: boolean;
   /**
    * Writes the entries atomically, after all earlier writes, and resolves once they are on disk. A `TOMBSTONE` value
    * deletes its key. `note` is the new checkpoint position, or null if no WAL is needed any more. Rejects with the same

@@ -1,0 +1,19 @@
+/** Reads a snapshot of a data file that has the packed layout (packed-store.ts). */
+import type { Snapshot } from '../contract.ts';
+import { PackedStore } from './packed-store.ts';
+
+/** Takes ownership of `stored`. */
+export function packedSnapshot(stored: Snapshot): Snapshot {
+  const packed = new PackedStore(stored);
+  return {
+    get: (key) => packed.get(key),
+    range: (start, end, options) => packed.range(start, end, options),
+    put: (key, value) => stored.put(key, value),
+    delete: (key) => stored.delete(key),
+    ...(stored.refuseDamaged && { refuseDamaged: stored.refuseDamaged }),
+    close: () => {
+      packed.forget();
+      stored.close();
+    },
+  };
+}

@@ -1,0 +1,309 @@
+/**
+ * The layout of a data file from store format 7. It is an ordered store on top of another one. Its callers see one key
+ * per record, as before, so fields still merge one by one. Below, a row of a collection costs one entry:
+ *
+ *     seen      r "tasks/1" m "done" r → …     r "tasks/1" m "id" r → …     r "tasks/1" m "title" r → …
+ *     stored    r "tasks/1" m → a pack of all three (pack.ts)
+ *
+ * A record that does not fit in the pack is *loose*: it is stored under its own key, and the pack says that such records
+ * exist. A map with many records has only loose ones, beside an empty pack. The groups of the dot index are stored in a
+ * short form (dot-group.ts). All other keys pass through.
+ *
+ * Invariant: a map has a pack if it has any record. One lookup therefore shows that a row does not exist.
+ *
+ * The pack used last stays decoded, and is written when another one is needed or at `closeBatch`. Work on a row mostly
+ * touches its fields one after the other.
+ *
+ * A pack that cannot be decoded is never taken for an empty one. Each of its keys reads as an undecodable record, and a
+ * range yields such a record under the key of the map. Deleting that key drops the pack, which is how the engine
+ * recovers (`Engine.shrinkToHeld`).
+ */
+import { copyOf } from '../../../../crdts/bytes.ts';
+import { corruptRecordError } from '../../../../crdts/corruption.ts';
+import { HearsayError } from '../../../../crdts/error.ts';
+import { checkKey, type Key, type OrderedStore, type RangeOptions } from '../../../../crdts/store.ts';
+import { endOfKeys } from '../../../../crdts/stored-map.ts';
+import { type Entry, overlaid, visible } from '../wal/overlay.ts';
+import { longGroup, shortGroup } from './dot-group.ts';
+import { isGroupKey, mapKeyOf, pathOfKey } from './keys.ts';
+import { decodePack, encodePack, type Pack } from './pack.ts';
+
+/** Reading one record decodes its whole pack, and writing one logs it. */
+const PACK_RECORDS_MAX = 32;
+/** Of suffixes and records. LMDB gives a value of about 2,000 bytes pages of its own. */
+const PACK_BYTES_MAX = 1_600;
+/** Leaves room in the pack for the small fields of a row that has a long text. */
+const PACKED_RECORD_BYTES_MAX = 512;
+
+/** Not a valid record. */
+const UNREADABLE = Uint8Array.of(0xff);
+
+/** A decoded pack. */
+interface Held extends Pack {
+  readonly key: Key;
+  /** If true, the pack has only the record that stands for the unreadable ones. */
+  isCorrupt: boolean;
+}
+
+export interface PackedOptions {
+  /** The store may have an older format, in which maps have no packs. Only for reading. Default false. */
+  readonly mayBeOlder?: boolean;
+}
+
+export class PackedStore implements OrderedStore {
+  readonly isCopying = true;
+  readonly #below: OrderedStore;
+  readonly #mayBeOlder: boolean;
+  #held: Held | undefined;
+  #isChanged = false;
+  /**
+   * Maps for which `closeBatch` must find out whether they have loose records. Each has a key from which to search, so
+   * that deleting a large map in order does not step over all its deleted keys every time.
+   */
+  #unsettled = new Map<Key, Key>();
+
+  constructor(below: OrderedStore, { mayBeOlder = false }: PackedOptions = {}) {
+    this.#below = below;
+    this.#mayBeOlder = mayBeOlder;
+  }
+
+  /** The size of the writes that the store below has not seen yet. */
+  get heldBytes(): number {
+    return this.#isChanged && this.#held !== undefined ? this.#held.key.length + bytesOf(this.#held) : 0;
+  }
+
+  get(key: Key): Uint8Array | undefined {
+    const held = this.#heldFor(key);
+    if (held === undefined) return seen(key, this.#below.get(key));
+    const value = held.values[held.suffixes.indexOf(key.slice(held.key.length))];
+    if (value !== undefined || !held.hasLoose || key.length === held.key.length) return value;
+    return this.#below.get(key) ?? (held.isCorrupt ? UNREADABLE : undefined);
+  }
+
+  put(key: Key, value: Uint8Array): void {
+    checkKey(key);
+    const held = this.#heldFor(key);
+    if (held === undefined) return this.#putBelow(key, isGroupKey(key) ? shortGroup(value) : value);
+    const suffix = key.slice(held.key.length);
+    const wasPacked = this.#remove(held, suffix);
+    // A record whose key is that of the map has no other place. While a map has loose records, a new key may be one.
+    const isSmall = value.length <= PACKED_RECORD_BYTES_MAX;
+    if (suffix === '' || (isSmall && (wasPacked || !held.hasLoose))) return this.#add(held, suffix, copyOf(value));
+    this.#isChanged ||= !held.hasLoose;
+    held.hasLoose = true;
+    this.#putBelow(key, value);
+  }
+
+  delete(key: Key): void {
+    const held = this.#heldFor(key);
+    if (held === undefined) return this.#below.delete(key);
+    const wasPacked = this.#remove(held, key.slice(held.key.length));
+    if (!held.hasLoose) return;
+    if (!wasPacked && key.length > held.key.length) this.#below.delete(key);
+    this.#unsettled.set(held.key, `${key}\0`);
+  }
+
+  /** Passes all writes to the store below. Call it before every commit. */
+  closeBatch(): void {
+    if (this.#unsettled.size > 0) {
+      for (const [key, from] of this.#unsettled) {
+        const held = this.#hold(key);
+        if (held.isCorrupt) continue;
+        held.hasLoose = this.#hasAny(from, endOfKeys(key)) || this.#hasAny(`${key}\0`, from);
+        this.#isChanged = true;
+      }
+      this.#unsettled = new Map();
+    }
+    this.#save();
+  }
+
+  /** Drops what is held in memory. Call it when the store below has dropped writes. */
+  forget(): void {
+    this.#held = undefined;
+    this.#isChanged = false;
+    this.#unsettled = new Map();
+  }
+
+  #hasAny(start: Key, end: Key): boolean {
+    for (const _ of this.#below.range(start, end, { limit: 1 })) return true;
+    return false;
+  }
+
+  #putBelow(key: Key, value: Uint8Array): void {
+    this.#below.put(key, this.#below.isCopying === true ? value : value.slice());
+  }
+
+  // ---------------------------------------------------------------- the held pack
+
+  /** Returns undefined if the key is in no map. */
+  #heldFor(key: Key): Held | undefined {
+    if (this.#held !== undefined && key.startsWith(this.#held.key)) return this.#held;
+    const map = mapKeyOf(key);
+    return map === undefined ? undefined : this.#hold(map);
+  }
+
+  #hold(key: Key): Held {
+    if (this.#held?.key === key) return this.#held;
+    this.#save();
+    return (this.#held = this.#read(key));
+  }
+
+  #save(): void {
+    const held = this.#held;
+    if (!this.#isChanged || held === undefined) return;
+    if (held.hasLoose || held.values.length > 0) this.#putBelow(held.key, encodePack(held));
+    else this.#below.delete(held.key);
+    this.#isChanged = false;
+  }
+
+  #read(key: Key): Held {
+    try {
+      return this.#decode(key, this.#below.get(key));
+    } catch (error) {
+      return this.#withoutPage(key, error);
+    }
+  }
+
+  #decode(key: Key, bytes: Uint8Array | undefined): Held {
+    const isDoubted = this.#unsettled.size > 0 && this.#unsettled.has(key);
+    if (bytes === undefined)
+      return { key, suffixes: [], values: [], hasLoose: isDoubted || this.#mayBeOlder, isCorrupt: false };
+    const pack = decodePack(bytes);
+    if (pack === null) return { key, suffixes: [''], values: [UNREADABLE], hasLoose: true, isCorrupt: true };
+    return {
+      key,
+      suffixes: pack.suffixes,
+      values: pack.values,
+      hasLoose: isDoubted || pack.hasLoose,
+      isCorrupt: false,
+    };
+  }
+
+  /**
+   * Handles a pack on a corrupt page. If the unreadable keys end inside the map, its loose records after them stay
+   * readable. If there are none, the error must cover the whole map, or a caller that resumes after it would never get
+   * past the pack.
+   */
+  #withoutPage(key: Key, error: unknown): Held {
+    if (!(error instanceof HearsayError) || error.code !== 'PageDamaged') throw error;
+    const { end } = error.facts;
+    if (typeof end !== 'string' || !end.startsWith(key)) throw error;
+    if (this.#hasAny(end, endOfKeys(key))) return { key, suffixes: [], values: [], hasLoose: true, isCorrupt: true };
+    throw new HearsayError(error.code, error.message, { ...error.facts, end: endOfKeys(key) });
+  }
+
+  /** Returns false if the pack lacks the record. */
+  #remove(held: Held, suffix: string): boolean {
+    const at = held.suffixes.indexOf(suffix);
+    if (at < 0) return false;
+    held.suffixes.splice(at, 1);
+    held.values.splice(at, 1);
+    held.isCorrupt = false;
+    return (this.#isChanged = true);
+  }
+
+  #add(held: Held, suffix: string, value: Uint8Array): void {
+    const { key, suffixes, values } = held;
+    let at = suffixes.length;
+    for (; at > 0 && (suffixes[at - 1] as string) > suffix; at--) {
+      suffixes[at] = suffixes[at - 1] as string;
+      values[at] = values[at - 1] as Uint8Array;
+    }
+    suffixes[at] = suffix;
+    values[at] = value;
+    this.#isChanged = true;
+    const keptCount = suffixes[0] === '' ? 1 : 0;
+    if (values.length === keptCount || (values.length <= PACK_RECORDS_MAX && bytesOf(held) <= PACK_BYTES_MAX)) return;
+    held.hasLoose = true;
+    while (values.length > keptCount) this.#putBelow(key + (suffixes.pop() as string), values.pop() as Uint8Array);
+  }
+
+  // ---------------------------------------------------------------- ranges
+
+  range(start: Key, end: Key, { reverse = false, limit = Infinity }: RangeOptions = {}): Iterable<Entry> {
+    if (start >= end || limit <= 0) return [];
+    const map = mapKeyOf(start);
+    const entries =
+      map !== undefined && end.startsWith(map)
+        ? this.#within(this.#hold(map), start, end, reverse, limit)
+        : this.#across(start, end, reverse, limit);
+    return limit === Infinity || (Array.isArray(entries) && entries.length <= limit)
+      ? entries
+      : visible(entries, limit);
+  }
+
+  /** Like `#ofMap`, for a range that lies within the map. */
+  #within(held: Held, start: Key, end: Key, reverse: boolean, limit: number): Iterable<Entry> {
+    // Such a range would miss the record that stands for the unreadable ones, unless it resumes right after that.
+    if (held.isCorrupt && held.values.length > 0 && start > `${held.key}\0`)
+      throw corruptRecordError(pathOfKey(held.key));
+    return this.#ofMap(held, start, end, reverse, limit);
+  }
+
+  /** Returns the records of one map that are in the range: at least `limit`, if there are so many. */
+  #ofMap(held: Held, start: Key, end: Key, reverse: boolean, limit: number): Iterable<Entry> {
+    const packed = entriesOf(held, start, end, reverse);
+    if (!held.hasLoose) return packed;
+    // Otherwise a read of another map during the iteration would write to the store below.
+    this.#save();
+    const [first, last] = [`${held.key}\0`, endOfKeys(held.key)];
+    const loose = this.#below.range(start > first ? start : first, end < last ? end : last, { reverse, limit });
+    return packed.length === 0 ? loose : overlaid(packed, loose, reverse);
+  }
+
+  *#across(start: Key, end: Key, reverse: boolean, limit: number): Generator<Entry, void> {
+    this.#save();
+    // If the range starts inside a map, the pack of that map lies before the range.
+    const first = mapKeyOf(start);
+    const isInside = first !== undefined && first < start;
+    if (isInside && !reverse) yield* this.#ofMap(this.#hold(first), start, end, reverse, limit);
+    for (let [from, to] = [isInside ? endOfKeys(first) : start, end]; from < to; ) {
+      let map: Key | undefined;
+      let whole: Key | undefined;
+      // Each entry yields a record, except for a pack whose records all lie after the range.
+      for (const entry of this.#below.range(from, to, { reverse, limit: limit + 1 })) {
+        const [key, value] = entry;
+        map = mapKeyOf(key);
+        if (map === undefined) {
+          yield isGroupKey(key) ? [key, longGroup(value)] : entry;
+          continue;
+        }
+        const held = key === map ? this.#decode(map, value) : this.#withLoose(map, key);
+        if (held.hasLoose) break;
+        yield* entriesOf(held, start, end, reverse);
+        [whole, map] = [map, undefined];
+      }
+      if (map === undefined) break;
+      if (map !== whole) yield* this.#ofMap(this.#hold(map), start, end, reverse, limit);
+      if (reverse) to = map;
+      else from = endOfKeys(map);
+    }
+    if (isInside && reverse) yield* this.#ofMap(this.#hold(first), start, end, reverse, limit);
+  }
+
+  /** Returns the pack of a map that has the loose record `key`. If a key is corrupt, the pack may not know of it. */
+  #withLoose(map: Key, key: Key): Held {
+    const held = this.#hold(map);
+    if (!held.hasLoose) this.#unsettled.set(map, key);
+    held.hasLoose = true;
+    return held;
+  }
+}
+
+const seen = (key: Key, stored: Uint8Array | undefined): Uint8Array | undefined =>
+  stored !== undefined && isGroupKey(key) ? longGroup(stored) : stored;
+
+function bytesOf({ suffixes, values }: Pack): number {
+  let bytes = 0;
+  for (let i = 0; i < values.length; i++) bytes += (suffixes[i] as string).length + (values[i] as Uint8Array).length;
+  return bytes;
+}
+
+function entriesOf({ key, suffixes, values }: Held, start: Key, end: Key, reverse: boolean): Entry[] {
+  const entries: Entry[] = [];
+  for (let i = 0; i < values.length; i++) {
+    const whole = key + (suffixes[i] as string);
+    if (whole >= start && whole < end) entries.push([whole, values[i] as Uint8Array]);
+  }
+  return reverse ? entries.reverse() : entries;
+}
