@@ -3,7 +3,7 @@
 import { fileURLToPath } from 'node:url';
 import { defineConfig } from 'rolldown';
 import webConsole from './bundling/console.ts';
-import manifest from './package.json' with { type: 'json' };
+import node from './bundling/node.ts';
 
 /**
  * dist/browser, which the package has for web pages and a node serves to them.
@@ -36,42 +36,6 @@ const browser = defineConfig({
     chunkFileNames: '[name]-[hash].js',
     hashCharacters: 'hex',
     codeSplitting: { groups: [{ name: 'store', tags: ['$initial'] }] },
-  },
-});
-
-/** Each entry point of package.json: its file in dist, without `.js`, and its source. */
-const entryPoints = Object.values(manifest.exports).flatMap((target) =>
-  typeof target === 'string'
-    ? []
-    : [[target.default.slice('./dist/'.length, -'.js'.length), target.types.replace(/dist\/types\/(.*)\.d/, '$1')]],
-);
-
-const packages = Object.keys({
-  ...manifest.dependencies,
-  ...manifest.optionalDependencies,
-  ...manifest.peerDependencies,
-});
-
-/**
- * dist/node and dist/bin: every entry point, and the `hearsay` command. Node takes longer to find and link hundreds of modules than to
- * open a store. They are one build, so that a process has one copy of each module.
- *
- * A chunk holds the modules that the same entry points need. An entry point that also runs in a page therefore imports nothing of Node.
- */
-const node = defineConfig({
-  input: { ...Object.fromEntries(entryPoints), 'bin/hearsay': './bin/hearsay.ts' },
-  platform: 'node',
-  external: packages.map((name) => new RegExp(`^${name}(/|$)`)),
-  transform: { target: 'es2023' },
-  // An entry point keeps its 'use client'. test/project/bundlers.test.ts checks that.
-  checks: { moduleLevelDirective: false },
-  output: {
-    dir: 'dist',
-    comments: { jsdoc: false },
-    // The maps include the sources, which the package has in no other form.
-    sourcemap: true,
-    // Two levels below dist, where src/platform/builds.ts expects to be.
-    chunkFileNames: 'node/chunks/[name].js',
   },
 });
 

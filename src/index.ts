@@ -90,21 +90,19 @@ export type { SpaceReader } from './core/replica/rules/reader.ts';
 export type { AnyRule, BatchRule, ProposedWrite, ReadingRule, Rule } from './core/replica/rules/rule.ts';
 export type { AppClaims } from './core/cluster/grants.ts';
 export type { Receipt, ReplicatedOptions, Replication, Write } from './runtime/node/write.ts';
-export { type Compacted, compact, type CompactOptions } from './runtime/backup/compact.ts';
+export { backupInfo, backupSince, compact, openReadOnly, restore } from './api/store/maintenance.ts';
+export type { Compacted, CompactOptions } from './runtime/backup/compact.ts';
 export type { Lost } from './runtime/backup/salvage.ts';
 export type { ExportedItem } from './runtime/backup/export.ts';
 export type { ImportResult } from './runtime/backup/import.ts';
 export type { BackupOptions } from './runtime/backup/backup.ts';
 export type { BackupSpaces } from './runtime/backup/format.ts';
-export {
-  type BackupInfo,
-  backupInfo,
-  backupSince,
-  type Restored,
-  type RestoredSpaces,
-  restore,
-  type RestoreOptions,
-  type RestoreProgress,
+export type {
+  BackupInfo,
+  Restored,
+  RestoredSpaces,
+  RestoreOptions,
+  RestoreProgress,
 } from './runtime/backup/restore.ts';
 export type {
   JournalOptions,
@@ -165,7 +163,7 @@ export type { MeshStatus } from './runtime/mesh/mesh.ts';
 export type { TargetStatus } from './runtime/mesh/target.ts';
 export type { PeersStatus } from './runtime/mesh/network.ts';
 export type { Level } from './core/quorum/levels.ts';
-export { type OpenReadOnlyOptions, openReadOnly, type ReadOnlyStore } from './api/store/read-only.ts';
+export type { OpenReadOnlyOptions, ReadOnlyStore } from './api/store/read-only.ts';
 export type { MemberReport, ReplicaStatus, SyncProgress } from './core/replica/contract.ts';
 export type { ClockTrouble } from './core/replica/wall-clock.ts';
 export type { Scope } from './runtime/node/scope.ts';

@@ -1,8 +1,14 @@
-/** Next.js bundles the Node build, also for client components, and fails on every import that it cannot resolve. */
+/**
+ * Users' bundlers read dist/node. Next.js bundles the main entry, also for client components, and fails on every import that it cannot
+ * resolve. A page takes its other entry points from there too.
+ */
 import { readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import { gzipSync } from 'node:zlib';
+import { build } from 'esbuild';
 import { expect, test } from 'vitest';
+import { entryPoints } from '../support/public-types.ts';
 
 const ROOT = fileURLToPath(new URL('../..', import.meta.url));
 const manifest = JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8')) as Record<string, object>;
@@ -39,3 +45,31 @@ test('the main entry uses only import.meta.url, which bundlers provide', () => {
 test('hearsay/react begins with the directive of a client component', () => {
   expect(readFileSync(join(ROOT, 'dist/node/react.js'), 'utf8')).toMatch(/^"use client";/);
 });
+
+const NODE_ONLY = ['hearsay', 'hearsay/mirror', 'hearsay/testing', 'hearsay/vite'];
+/** A bundler drops an unused file whole. Of a chunk, it keeps the few statements that it cannot prove to be pure. */
+const LEFT_OVER_BYTES_MAX = 600;
+
+/** Rejects if the entry point reaches a module of Node. */
+async function gzipBytesInPage(specifier: string): Promise<number> {
+  const { outputFiles } = await build({
+    stdin: { contents: `export * from '${specifier}';`, resolveDir: ROOT },
+    bundle: true,
+    minify: true,
+    platform: 'browser',
+    format: 'esm',
+    target: 'es2022',
+    external: OPTIONAL,
+    write: false,
+    logLevel: 'silent',
+  });
+  return gzipSync(outputFiles[0]?.contents ?? '').length;
+}
+
+test.each(entryPoints().filter(([name]) => !NODE_ONLY.includes(name)))(
+  '%s costs a page about as much as its sources would, and needs nothing of Node',
+  async (name, path) => {
+    const [shipped, sources] = await Promise.all([gzipBytesInPage(name), gzipBytesInPage(`./${path}`)]);
+    expect(shipped).toBeLessThanOrEqual(sources + LEFT_OVER_BYTES_MAX);
+  },
+);

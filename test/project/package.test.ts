@@ -29,6 +29,7 @@ const papers = [
   'package.json',
   'src/browser/LICENSE',
   'bin/import/LICENSE',
+  'src/core/protocol/LICENSE',
 ];
 /** What may be in the package besides its papers: the bundles, their source maps and types, and what the documents lead to. */
 const contents =

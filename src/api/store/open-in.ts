@@ -14,15 +14,13 @@ import { eraseLmdb, finishErasure } from '../../platform/storage/lmdb/erase.ts';
 import { openLmdb } from '../../platform/storage/lmdb/lmdb.ts';
 import { memoryStorage } from '../../platform/storage/memory.ts';
 import { sha256 } from '../../platform/system/hash.ts';
-import { prometheusExporter } from '../../platform/telemetry/prometheus.ts';
 import { openSpans } from '../../platform/telemetry/spans.ts';
-import { sealedDial } from '../../platform/transport/seal.ts';
-import { dialWebSocket } from '../../platform/transport/ws.ts';
+import { dialOnDemand } from '../../platform/transport/ws-on-demand.ts';
+import type { dialWebSocket } from '../../platform/transport/ws.ts';
 import { loadVote } from '../../runtime/agreement/driver.ts';
 import { backupOf } from '../../runtime/backup/backup.ts';
 import { importItems } from '../../runtime/backup/import.ts';
 import { decodeSince } from '../../runtime/backup/format.ts';
-import { NATIVE_HASH } from '../../runtime/files/records.ts';
 import { asksForCarrier, CarrierServer } from '../../runtime/leaves/carrier-server.ts';
 import { ChannelServer, type ServerFor } from '../../runtime/leaves/channel-server.ts';
 import type { OidcExchange } from '../../runtime/leaves/oidc/exchange.ts';
@@ -34,22 +32,15 @@ import type { Config, OpenOptions } from '../../runtime/options/options.ts';
 import { CONNECTIONS_DEFAULT } from '../../runtime/spaces/leaves/server.ts';
 import { setRunningNode } from '../types/running-node.ts';
 import { destroyStore } from './destroying.ts';
-import { type LeafSpaces, leafSpaces, type SpaceStorages } from './device/leaf-spaces.ts';
-import { memorySpaces } from './device/memory-spaces.ts';
-import { shareDial } from './device/shared-dial.ts';
+import type { LeafSpaces, SpaceStorages } from './device/leaf-spaces.ts';
 import { type MemberAgreement, memberAgreement } from './features/agreement.ts';
 import { type ServerFunctions, splitFunctions } from '../../runtime/options/functions.ts';
 import { splitAuthorize } from './features/authorize-options.ts';
 import { diskSpaces } from './features/disk-spaces.ts';
-import type { LeafDial } from './features/feature.ts';
 import { type MemberFeeds, memberFeeds } from './features/feeds.ts';
 import { memberFiles } from './features/files.ts';
-import type { leafSpaceOf } from './features/in-space.ts';
 import { lastSync } from './features/last-sync.ts';
-import { leafAgreement } from './features/leaf-agreement.ts';
-import { leafFiles } from './features/leaf-files.ts';
 import { splitOidc, startExchange } from './features/oidc.ts';
-import { LEAF_SPACES } from './features/refusing.ts';
 import { splitRules } from './features/rule-options.ts';
 import {
   type MemberSpacesFeature,
@@ -58,10 +49,11 @@ import {
   type SpacesParts,
   splitSpaces,
 } from './features/spaces.ts';
+import type * as Leaf from './leaf-features.ts';
 import { openLocalStore, type StoreParts } from './local-store.ts';
 import { observe } from './observation.ts';
 import type { Issuer, Platform, Served, ServingParts } from './platform.ts';
-import { answerForwarded, serve } from './serving.ts';
+import type { serve } from './serving.ts';
 import { Inspector } from './space/inspector.ts';
 import type { LocalSpace } from './space/local-space.ts';
 import type { Store, StoreFeatures } from './store.ts';
@@ -77,18 +69,22 @@ export interface Directories {
 
 /** The parts of a store that use sockets or files, or load code on demand. `testApp` replaces them. */
 export interface Environment {
-  readonly dial: typeof dialWebSocket;
+  readonly loadDial: (config: Config) => Promise<typeof dialWebSocket>;
   readonly serve: typeof serve;
   readonly directories: Directories;
   readonly openSpans: () => Promise<Platform['spans']>;
   readonly preloadSpaces: typeof preloadSpaces;
-  readonly leafSpaceOf: typeof leafSpaceOf;
+  readonly loadLeaf: () => Promise<typeof Leaf>;
   readonly roleWith: typeof roleInNodeWith;
 }
 
 export const NODE: Environment = {
-  dial: dialWebSocket,
-  serve,
+  // A store that is told to connect must not spend its first dial's time on loading.
+  loadDial: async ({ join, listen }) =>
+    join.length === 0 && listen === null
+      ? dialOnDemand
+      : (await import('../../platform/transport/ws.ts')).dialWebSocket,
+  serve: async (...values) => (await import('./serving.ts')).serve(...values),
   directories: {
     open: async (dir, { durability }) => {
       await finishErasure(dir);
@@ -99,7 +95,7 @@ export const NODE: Environment = {
   },
   openSpans,
   preloadSpaces,
-  leafSpaceOf: async (...values) => (await import('./features/in-space.ts')).leafSpaceOf(...values),
+  loadLeaf: () => import('./leaf-features.ts'),
   roleWith: roleInNodeWith,
 };
 
@@ -123,6 +119,8 @@ export async function openIn(environment: Environment, options: OpenOptions): Pr
   // The working directory may change before `destroy`.
   const home = dir === null ? null : resolve(dir);
   const spans = await environment.openSpans();
+  const dial = await environment.loadDial(checked);
+  const leafCode = role === 'leaf' ? await environment.loadLeaf() : undefined;
   const storage = await openStorage(environment, checked);
   const [config, isBound, preloaded] = await readSaved(environment, checked, storage);
   const vote = await loadVote(role === 'member' ? home : null);
@@ -154,38 +152,32 @@ export async function openIn(environment: Environment, options: OpenOptions): Pr
   };
 
   const equip: StoreParts['equip'] = (space, signIn) => {
-    const dial = leafDial(environment, signIn);
     defaultSpace = space;
-    if (role === 'member') {
+    let features: StoreFeatures;
+    if (leafCode === undefined) {
       space.attach(lastSync(space));
       const files = memberFiles(space);
       const agreement = (voting = memberAgreement(space, vote, () => spaces.operator));
       const { callsIn } = agreement;
       const parts = { platform, limits, rights, files, preloaded, retention, callsIn, peers: () => peers.status() };
       const spaces: MemberSpacesFeature = memberSpaces(space, parts);
-      member = { files, agreement, spaces, feeds: memberFeeds(space, spaces.operator, agreement, limits.feed) };
-      answerForwarded(member.spaces.operator, () => space.context.space as Store, { logger, spans });
-    } else if (config.space === undefined) {
-      const inMemory = config.storage === 'memory' ? memorySpaces() : undefined;
-      const dialOf = shareDial(dial);
-      leaf = leafSpaces(
-        {
-          space,
-          platform,
-          signIn,
-          storeNetwork: () => peers,
-          equip: (named) => leafFeatures(named, dialOf(named.context)),
-        },
-        home === null ? inMemory : environment.directories.spaces(home, space),
-      );
+      features = member = {
+        files,
+        agreement,
+        spaces,
+        feeds: memberFeeds(space, spaces.operator, agreement, limits.feed),
+      };
+    } else {
+      const onDisk = home === null ? undefined : () => environment.directories.spaces(home, space);
+      [features, leaf] = leafCode.equipLeaf(space, { platform, signIn, dial, peers: () => peers, onDisk });
     }
     const running = member?.spaces.operator.running;
     const lanes = [member?.agreement.lanes ?? [], running?.lanes ?? []].flat();
     const channelsMax = config.listen?.connectionsMax ?? CONNECTIONS_DEFAULT;
     const channels = member && new ChannelServer(channelsMax, (url) => serverFor(space, url));
     return {
-      features: member ?? { ...leafFeatures(space, dial), spaces: leaf ?? LEAF_SPACES },
-      network: (parts) => (peers = new Peers(parts, environment.dial, { lanes, channels, spaces: running })),
+      features,
+      network: (parts) => (peers = new Peers(parts, dial, { lanes, channels, spaces: running })),
       serve: (parts) =>
         listen(environment, parts, {
           space,
@@ -197,13 +189,15 @@ export async function openIn(environment: Environment, options: OpenOptions): Pr
           oidc: oidc && startExchange(oidc, space, home),
         }),
       issuer: issuerOf(space),
-      exporter: (sample) =>
-        prometheusExporter(async () => ({
+      exporter: (sample) => async () => {
+        const { prometheusExporter } = await import('../../platform/telemetry/prometheus.ts');
+        return prometheusExporter(async () => ({
           ...(await observe(sample, dir)),
           agreement: member?.agreement.operator.status(),
           spaces: member?.spaces.observe(),
           feeds: member?.feeds.operator.list(),
-        })),
+        }))();
+      },
       destroy: (parts, how) =>
         destroyStore(
           { ...parts, spaces: leaf?.device },
@@ -219,7 +213,10 @@ export async function openIn(environment: Environment, options: OpenOptions): Pr
       storage,
       platform,
       founding: key === null ? undefined : hex(derive(key.sealPsk, 'hearsay cluster 1', 16)),
-      leafSpace: config.space !== undefined || isBound ? await environment.leafSpaceOf(config.space, storage) : null,
+      leafSpace:
+        config.space !== undefined || isBound
+          ? await (await environment.loadLeaf()).leafSpaceOf(config.space, storage)
+          : null,
       SignIn: (options.token ?? options.user) === undefined ? undefined : SignIn,
       equip,
     });
@@ -233,22 +230,6 @@ export async function openIn(environment: Environment, options: OpenOptions): Pr
     await voting.close();
     throw error;
   }
-}
-
-function leafDial(environment: Environment, signIn: SignIn | undefined): LeafDial {
-  return async (self) => {
-    const token = signIn?.token ?? null;
-    return token === null
-      ? environment.dial
-      : sealedDial(environment.dial, { credentials: { kind: 'leaf', token }, self });
-  };
-}
-
-function leafFeatures(space: LocalSpace, dial: LeafDial): Omit<StoreFeatures, 'spaces'> {
-  return {
-    files: { ...leafFiles(space, dial), ...NATIVE_HASH },
-    agreement: leafAgreement(space, dial),
-  };
 }
 
 interface Listener {

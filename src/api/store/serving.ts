@@ -9,8 +9,7 @@ import type { Server } from 'node:http';
 import { fileURLToPath } from 'node:url';
 import { BROWSER_BUILD, CONSOLE_BUILD } from '../../platform/builds.ts';
 import { isRevoked } from '../../core/cluster/revocations.ts';
-import { type Api, type ApiOptions, type ApiStore, createApi } from '../http/api.ts';
-import type { ApiSpaces } from '../types/api-spaces.ts';
+import { type Api, type ApiOptions, createApi } from '../http/api.ts';
 import { type Certificate, readCertificate } from '../http/server/certificate.ts';
 import type { ConsoleFiles } from '../http/static/console.ts';
 import type { Files } from '../http/static/files.ts';
@@ -104,12 +103,6 @@ export async function serve(
   }
   logger.info({ ...listening, consolePort }, 'listening');
   return { ...listening, consolePort, meter, sync, invitations, close };
-}
-
-/** Answers the requests that other members forward, on a member that has no server. `serve` replaces this handler. */
-export function answerForwarded(spaces: ApiSpaces, store: () => ApiStore, options: ApiOptions): void {
-  let api: Api | undefined;
-  spaces.onTunnel('http', (channel) => (api ??= createApi(store(), options)).accept(channel));
 }
 
 /** Serves the console and the API, but no app and no peers. */

@@ -4,11 +4,12 @@
  */
 import { HearsayError } from '../../../crdts/error.ts';
 import { runtimeOf } from '../../api/store/features/space-copy.ts';
-import { leafSpaceOf } from '../../api/store/features/in-space.ts';
+import * as leaf from '../../api/store/leaf-features.ts';
 import { type Environment, NODE } from '../../api/store/open-in.ts';
 import { roleInNodeWith } from '../../core/replica/roles.ts';
 import { HttpMeter } from '../../platform/telemetry/http-meter.ts';
 import type { Connection } from '../../platform/transport/contract.ts';
+import type { dialWebSocket } from '../../platform/transport/ws.ts';
 import type { Process } from './scheduler.ts';
 
 export interface Speed {
@@ -45,7 +46,7 @@ export class Line {
   /** What a store on this line needs. Nothing in it loads code, because that would take real time. */
   get environment(): Environment {
     return {
-      dial: this.#dial,
+      loadDial: async () => this.#dial,
       directories: NODE.directories,
       serve: async (_, { where: { host, port }, accept }) => {
         this.#network.set(port, { line: this, accept });
@@ -55,12 +56,12 @@ export class Line {
       },
       openSpans: async () => null,
       preloadSpaces: async () => runtimeOf,
-      leafSpaceOf,
+      loadLeaf: async () => leaf,
       roleWith: roleInNodeWith,
     };
   }
 
-  readonly #dial: Environment['dial'] = (url, opened, failed) => {
+  readonly #dial: typeof dialWebSocket = (url, opened, failed) => {
     const task = this.process.after(2 * this.speed.latencyMs, () => {
       const { port, pathname, search } = new URL(url);
       const listener = this.#network.get(Number(port));

@@ -9,6 +9,7 @@ import { decodeSince } from '../../../runtime/backup/format.ts';
 import type { Proven } from '../../../core/cluster/grants.ts';
 import type { Retention } from '../../../core/feed/retention.ts';
 import type { SpacesWait } from '../../../runtime/spaces/operator.ts';
+import { type Api, type ApiStore, createApi } from '../../http/api.ts';
 import type { ApiSpace } from '../../types/api-spaces.ts';
 import { QUORUM_TIMEOUT_MS } from '../../../runtime/node/limits.ts';
 import type { Log, Logger } from '../../../runtime/node/logger.ts';
@@ -40,6 +41,7 @@ export interface CopySetting {
   /** The configuration of the default space. */
   readonly config: Config;
   readonly host: SpaceHost;
+  readonly store: () => ApiStore;
   readonly retention: Retention;
   readonly peers: Network['status'];
   /** Returns the agreed keys, locks and queues for one handle of a space. */
@@ -51,11 +53,19 @@ export interface CopySetting {
   readonly guard: (host: StoreHost) => void;
 }
 
-export const runtimeOf = (setting: CopySetting): SpacesRuntime<ApiSpace> => {
+export interface MemberRuntime extends SpacesRuntime<ApiSpace> {
+  /** Answers an HTTP request that another member has forwarded. */
+  answer(channel: Channel): void;
+}
+
+export const runtimeOf = (setting: CopySetting): MemberRuntime => {
+  const { config, platform, store } = setting;
   const keptIds = new KeptWriterIds();
+  let api: Api | undefined;
   return {
     newDriver: (options) => new Driver(options),
     newCopy: (...parts) => new SpaceCopy(setting, keptIds, ...parts),
+    answer: (channel) => (api ??= createApi(store(), { logger: config.logger, spans: platform.spans })).accept(channel),
   };
 };
 

@@ -8,7 +8,6 @@ import { hasSpaces } from '../../../core/spaces/keys.ts';
 import { summarize } from '../../../core/spaces/summary.ts';
 import type { Storage } from '../../../platform/storage/contract.ts';
 import type { ObservedSpaces } from '../../../platform/telemetry/metrics/observed.ts';
-import { clusterBackupOf } from '../../../runtime/backup/cluster-backup.ts';
 import { check, checkNames, isCount, isText } from '../../../platform/system/checks.ts';
 import type { OpenOptions } from '../../../runtime/options/options.ts';
 import { doubtServer } from '../../../runtime/spaces/leaves/doubt-server.ts';
@@ -23,10 +22,10 @@ import { isComposing } from '../space/drafting.ts';
 import type { LocalSpace } from '../space/local-space.ts';
 import type { Space } from '../space/space-api.ts';
 import type { StoreHost } from '../space/store-host.ts';
-import type { SpacesFeature } from '../store.ts';
+import type { SpacesFeature, Store } from '../store.ts';
 import { LEAF_SPACES } from './refusing.ts';
 import type { MemberFiles } from './files.ts';
-import type { CopySetting, runtimeOf, SpaceCopy } from './space-copy.ts';
+import type { CopySetting, MemberRuntime, runtimeOf, SpaceCopy } from './space-copy.ts';
 import { leaveWhileMoving } from './watched-leave.ts';
 
 export interface MemberSpacesFeature extends SpacesFeature {
@@ -102,6 +101,7 @@ export function memberSpaces(space: LocalSpace, parts: SpacesParts): MemberSpace
     ...parts,
     config,
     guard,
+    store: () => space.context.space as Store,
     files: (site) => filesIn(site),
     isConnected: (peer) => member.running.isConnected(peer),
     host: {
@@ -112,21 +112,26 @@ export function memberSpaces(space: LocalSpace, parts: SpacesParts): MemberSpace
       isTrusted: (peer) => !member.running.isSuspected(peer),
     },
   };
+  let runtime: MemberRuntime | undefined = parts.preloaded?.(setting);
   const member: MemberSpaces<ApiSpace> = new MemberSpaces({
     node,
     storage,
     logger: config.logger,
     limits,
     rights: parts.rights,
-    backup: clusterBackupOf,
-    runtime: parts.preloaded?.(setting),
-    importRuntime: async () => (await importRuntime())(setting),
+    async *backup(...values) {
+      yield* (await import('../../../runtime/backup/cluster-backup.ts')).clusterBackupOf(...values);
+    },
+    runtime,
+    importRuntime: async () => (runtime = (await importRuntime())(setting)),
     enabled: () => {
       node.guard = () => guard(host);
       // This may run while `member` is being constructed.
       queueMicrotask(() => member.rights.start());
     },
   });
+  // Only the runtime opens tunnels. A member that listens replaces this handler (serving.ts).
+  member.onTunnel('http', (channel) => runtime?.answer(channel));
   const filesIn = parts.files.inSpaces(member);
   const leaves = new SpaceLeafServer(node, member, config);
   const lost = lostSpacesServer(node, member, config);

@@ -1,0 +1,106 @@
+/**
+ * dist/node and dist/bin: every entry point of package.json, and the `hearsay` command. They are one build, so that a process has one
+ * copy of each module.
+ *
+ * Node takes as long to load a file as to parse 15 kB of it. What `import 'hearsay'` needs is therefore in three chunks. By default, the
+ * bundler would make about a hundred, one for each set of entry points and dynamic imports that share code.
+ */
+import { fileURLToPath } from 'node:url';
+import { type ChunkingContext, defineConfig } from 'rolldown';
+import manifest from '../package.json' with { type: 'json' };
+
+const pathOf = (file: string): string => fileURLToPath(new URL(`../${file}`, import.meta.url));
+
+/** Each entry point's file in dist, without `.js`, and its source. */
+const entryPoints: Record<string, string> = Object.fromEntries(
+  Object.values(manifest.exports)
+    .filter((target) => typeof target !== 'string')
+    .map(({ default: file, types }) => [
+      file.slice('./dist/'.length, -'.js'.length),
+      pathOf(types.replace(/\.\/dist\/types\/(.*)\.d/, '$1')),
+    ]),
+);
+
+const COMMAND = pathOf('bin/hearsay.ts');
+const CLIENT = pathOf('src/api/client/index.ts');
+/** `import 'hearsay'`, and how the Vite plugin opens a store. */
+const STORE = ['src/index.ts', 'src/api/store/open.ts'].map(pathOf);
+const TESTING = pathOf('src/testing/index.ts');
+
+/**
+ * Returns the chunk of each module that `import 'hearsay'` loads. A chunk imports only those above it:
+ *
+ *     base      what the HTTP client and the subcommands need too
+ *     shared    what the other entry points need too. It has nothing of Node, and a page's bundler drops the unused parts.
+ *     store     the rest
+ */
+function chunksOfStore(graph: ChunkingContext): Map<string, string> {
+  const entries = Object.values(entryPoints);
+  const ends = new Set([...entries, ...STORE]);
+  /** Does not go on from one entry point into another. */
+  const reachedFrom = (roots: readonly string[], isFollowed: (dynamicImport: string) => boolean): Set<string> => {
+    const reached = new Set(roots);
+    for (const id of reached) {
+      const { importedIds = [], dynamicallyImportedIds = [] } = graph.getModuleInfo(id) ?? {};
+      for (const next of [...importedIds, ...dynamicallyImportedIds.filter(isFollowed)])
+        if (!ends.has(next)) reached.add(next);
+    }
+    return reached;
+  };
+  const base = reachedFrom([COMMAND, CLIENT], (id) => id.startsWith(pathOf('bin/')));
+  const shared = reachedFrom(
+    entries.filter((id) => id !== TESTING && !STORE.includes(id)),
+    () => true,
+  );
+  const chunkOf = (id: string): string => (base.has(id) ? 'base' : shared.has(id) ? 'shared' : 'store');
+  return new Map(
+    Array.from(
+      reachedFrom(STORE, () => false),
+      (id) => [id, chunkOf(id)],
+    ),
+  );
+}
+
+let chunks: Map<string, string> | undefined;
+
+/** Node would take longer to find and scan these than to parse them. They stay dependencies, so that `npm audit` knows of them. */
+const BUNDLED = ['@noble/ciphers', 'msgpackr'];
+
+const external = Object.keys({
+  ...manifest.dependencies,
+  ...manifest.optionalDependencies,
+  ...manifest.peerDependencies,
+}).filter((name) => !BUNDLED.includes(name));
+
+export default defineConfig({
+  input: { ...entryPoints, 'bin/hearsay': COMMAND },
+  platform: 'node',
+  preserveEntrySignatures: 'allow-extension',
+  external: external.map((name) => new RegExp(`^${name}(/|$)`)),
+  transform: { target: 'es2023' },
+  // An entry point keeps its 'use client'. test/project/bundlers.test.ts checks that.
+  checks: { moduleLevelDirective: false },
+  output: {
+    dir: 'dist',
+    comments: { jsdoc: false },
+    // With one character above U+00FF, V8 would keep the whole file in two bytes per character.
+    charset: 'ascii',
+    // It would put an import of node:module into code that pages use.
+    polyfillRequire: false,
+    // The maps include the sources, which the package has in no other form.
+    sourcemap: true,
+    // Two levels below dist, where src/platform/builds.ts expects to be. With the hash, a process whose package has been replaced
+    // cannot load a chunk of another version.
+    chunkFileNames: 'node/chunks/[name]-[hash].js',
+    hashCharacters: 'hex',
+    codeSplitting: {
+      groups: [
+        {
+          debugName: 'store',
+          name: (id, graph) => (chunks ??= chunksOfStore(graph)).get(id) ?? null,
+          includeDependenciesRecursively: false,
+        },
+      ],
+    },
+  },
+});

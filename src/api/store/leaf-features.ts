@@ -1,0 +1,57 @@
+/** The features of a leaf on Node. A member does not load this file. */
+import type { SignIn } from '../../runtime/leaves/sign-in.ts';
+import type { DialOnce } from '../../platform/transport/contract.ts';
+import { sealedDial } from '../../platform/transport/seal.ts';
+import type { Peers } from '../../runtime/mesh/peers.ts';
+import { type LeafSpaces, leafSpaces, type SpaceStorages } from './device/leaf-spaces.ts';
+import { memorySpaces } from './device/memory-spaces.ts';
+import { shareDial } from './device/shared-dial.ts';
+import type { LeafDial } from './features/feature.ts';
+import { leafAgreement } from './features/leaf-agreement.ts';
+import { leafFiles } from './features/leaf-files.ts';
+import { NATIVE_HASH } from '../../runtime/files/records.ts';
+import { LEAF_SPACES } from './features/refusing.ts';
+import type { Platform } from './platform.ts';
+import type { LocalSpace } from './space/local-space.ts';
+import type { StoreFeatures } from './store.ts';
+
+export { leafSpaceOf } from './features/in-space.ts';
+
+export interface LeafParts {
+  readonly platform: Platform;
+  readonly signIn: SignIn | undefined;
+  readonly dial: DialOnce;
+  readonly peers: () => Peers;
+  /** Returns the storages of the named spaces. Undefined if the store has no directory. */
+  readonly onDisk: (() => SpaceStorages) | undefined;
+}
+
+/** `space` is the default space. `spaces` is undefined with the option `space`. */
+export function equipLeaf(
+  space: LocalSpace,
+  { platform, signIn, dial: dialSocket, peers, onDisk }: LeafParts,
+): [features: StoreFeatures, spaces: LeafSpaces | undefined] {
+  const { config } = space;
+  const dial: LeafDial = async (self) => {
+    const token = signIn?.token ?? null;
+    return token === null ? dialSocket : sealedDial(dialSocket, { credentials: { kind: 'leaf', token }, self });
+  };
+  const dialOf = shareDial(dial);
+  const equip = (named: LocalSpace): SpaceFeatures => featuresOf(named, dialOf(named.context));
+  const storages = (): SpaceStorages | undefined =>
+    onDisk?.() ?? (config.storage === 'memory' ? memorySpaces() : undefined);
+  const spaces =
+    config.space === undefined
+      ? leafSpaces({ space, platform, signIn, storeNetwork: peers, equip }, storages())
+      : undefined;
+  return [{ ...featuresOf(space, dial), spaces: spaces ?? LEAF_SPACES }, spaces];
+}
+
+type SpaceFeatures = Omit<StoreFeatures, 'spaces'>;
+
+function featuresOf(space: LocalSpace, dial: LeafDial): SpaceFeatures {
+  return {
+    files: { ...leafFiles(space, dial), ...NATIVE_HASH },
+    agreement: leafAgreement(space, dial),
+  };
+}
