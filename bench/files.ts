@@ -4,17 +4,18 @@
  */
 import { createHash, randomBytes } from 'node:crypto';
 import { writeFileSync } from 'node:fs';
-import { filesOf } from '../src/app/files/index.ts';
-import { open } from '../src/index.ts';
+import type * as Files from '../src/app/files/index.ts';
 import { type Effort, type Figures, type Group, inChild, inTurns, type Row, rowOf, withDirectory } from './harness.ts';
+import { open, shipped } from './shipped.ts';
 
-const FILES = import.meta.url;
-const MIB = 2 ** 20;
+const { filesOf } = await shipped<typeof Files>('hearsay/files');
+
+export const FILES = import.meta.url;
+export const MIB = 2 ** 20;
 
 export const files: Group = { name: 'files', run };
 
 async function* run({ isQuick, rounds }: Effort): AsyncGenerator<Row> {
-  // The larger file is ten times the smaller, to show that the time grows no faster than the size.
   for (const mib of isQuick ? [5] : [5, 50]) {
     const { ours, plain } = await inTurns(rounds, {
       ours: () => withDirectory((dir) => inChild(FILES, transfer, dir, mib * MIB)),
@@ -28,7 +29,7 @@ async function* run({ isQuick, rounds }: Effort): AsyncGenerator<Row> {
 }
 
 /** In a child. */
-export async function transfer(dir: string, size: number): Promise<Figures> {
+export async function transfer(dir: string, size: number): Promise<Record<'uploadMs' | 'downloadMs', number>> {
   const member = await open({ dir: `${dir}/member`, listen: { port: 0 } });
   const leaf = await open({ dir: `${dir}/leaf`, role: 'leaf', join: [member.address as string] });
   await leaf.synced();

@@ -6,6 +6,7 @@
  */
 import { randomBytes } from 'node:crypto';
 import { LARGE, outstanding, randomKeys, USUAL } from './data.ts';
+import { FILES, MIB, transfer } from './files.ts';
 import {
   childIds,
   type Effort,
@@ -44,6 +45,8 @@ const WORKLOADS: readonly Workload[] = [
   { unit: 'rows', sizeOf: (records) => records, measure: measureRows },
   { unit: 'registers', sizeOf: (records) => records, measure: measureRegisters },
   { unit: 'values of 10 kB', sizeOf: (records) => Math.ceil(records / 20), measure: measureLargeValues },
+  // A file may have 100 MiB.
+  { unit: 'MiB', sizeOf: (records) => Math.min(10, Math.ceil(records / 10_000)), measure: measureFile },
 ];
 
 const FIGURES = [
@@ -106,6 +109,15 @@ async function measureRegisters(dir: string, count: number): Promise<Steps> {
 
 async function measureLargeValues(dir: string, count: number): Promise<Steps> {
   return { writing: await watched(() => inChild(GROWTH, writeLarge, dir, count)) };
+}
+
+/** The memory includes the file, its downloaded copy, and both nodes. */
+async function measureFile(dir: string, mib: number): Promise<Steps> {
+  const measure = async (): Promise<Figures> => {
+    const { uploadMs, downloadMs } = await inChild(FILES, transfer, dir, mib * MIB);
+    return { ms: uploadMs + downloadMs };
+  };
+  return { 'uploading and downloading': await watched(measure) };
 }
 
 /** In a child. Unlike writes.ts it repeats one value, so that its input takes no memory. */

@@ -71,9 +71,7 @@ type Measured = Readonly<Record<'connected' | 'idle' | 'write' | 'restart', Figu
 async function* run({ isQuick, sizes }: Effort): AsyncGenerator<Row> {
   const hasReference = hasYWebsocket();
   if (!hasReference)
-    process.stderr.write(
-      'leaves: no reference, y-websocket is not installed. See PEERS_DIR in bench/y-websocket.ts.\n',
-    );
+    process.stderr.write('leaves: no reference, y-websocket is not installed. See bench/y-websocket.ts.\n');
   const count = sizes.leaves ?? (isQuick ? 100 : 5_000);
   for (const isShared of [false, true]) {
     const plan = { count: isShared ? Math.min(count, SHARING_LEAVES) : count, isShared, seconds: isQuick ? 3 : 30 };

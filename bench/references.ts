@@ -8,13 +8,15 @@
 import { existsSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 
+export const REFERENCES_DIR = process.env['HEARSAY_REFERENCES'] || '.hearsay-references';
+
 const VERSIONS = { 'better-sqlite3': 12, dexie: 4 } as const;
 
 /** Returns the directory of the package. If it is not installed, says how to install it and returns undefined. */
 export function findReference(name: keyof typeof VERSIONS): string | undefined {
-  const prefix = process.env['HEARSAY_REFERENCES'] || '.hearsay-references';
-  const dir = resolve(prefix, 'node_modules', name);
+  const dir = resolve(REFERENCES_DIR, 'node_modules', name);
   if (existsSync(join(dir, 'package.json'))) return dir;
-  process.stderr.write(`${name}: not measured. Install it: npm install --prefix ${prefix} ${name}@${VERSIONS[name]}\n`);
+  const command = `npm install --prefix ${REFERENCES_DIR} ${name}@${VERSIONS[name]}`;
+  process.stderr.write(`${name}: not measured. Install it: ${command}\n`);
   return undefined;
 }

@@ -1,8 +1,8 @@
 /**
  * y-websocket's server with y-leveldb, and its clients, as the reference of leaves.ts. They are not dependencies of
- * this project. Install them in any directory, and name it in `PEERS_DIR`:
+ * this project. Install them beside the other references (references.ts):
  *
- *     npm install ws yjs y-leveldb y-websocket y-websocket-server@npm:y-websocket@2.1.0
+ *     npm install --prefix .hearsay-references ws yjs y-leveldb y-websocket y-websocket-server@npm:y-websocket@2.1.0
  */
 import { once } from 'node:events';
 import { createRequire } from 'node:module';
@@ -10,6 +10,7 @@ import type { AddressInfo } from 'node:net';
 import { resolve } from 'node:path';
 import type * as Ws from 'ws';
 import type * as Yjs from 'yjs';
+import { REFERENCES_DIR } from './references.ts';
 
 /** A server, and clients that each hold one *room*: a key prefix or a document. */
 export interface System {
@@ -44,7 +45,7 @@ const SERVER = 'y-websocket-server/bin/utils';
 /** A client reconnects after 30 s without a message, and these clients share no presence. */
 const RESYNC_MS = 20_000;
 
-const load = createRequire(resolve(process.env['PEERS_DIR'] ?? '.', 'package.json'));
+const load = createRequire(resolve(REFERENCES_DIR, 'package.json'));
 
 export function hasYWebsocket(): boolean {
   try {
