@@ -155,6 +155,10 @@ export class Following implements WritingHost, Successor {
 
   readonly revision = undefined;
 
+  get unapplied(): readonly Edit[] {
+    return this.#seen.edits;
+  }
+
   get lists(): Lists | undefined {
     return (this.#drafting.draft ?? this.#seen).lists;
   }

@@ -21,6 +21,7 @@ import {
   isCleared,
 } from '../platform/storage/indexeddb/indexeddb-frames.ts';
 import { type Frame, type Marks, RollingLog } from '../platform/storage/indexeddb/rolling-log.ts';
+import { IndexSets } from '../core/replica/index-sets.ts';
 import { RemovalNotes } from '../core/replica/removal-notes.ts';
 import { ClockBases } from '../core/sync/clock-bases.ts';
 import type { KeyHook } from '../api/store/space/context.ts';
@@ -32,6 +33,7 @@ import { pathsOf } from '../core/replica/holding.ts';
 const CHANGED_MAX = 10_000;
 
 export class Mirror {
+  readonly isMirror = true;
   readonly #database: Database;
   readonly #changed: (paths: readonly Path[] | null) => void;
   readonly lists = new Lists();
@@ -66,6 +68,11 @@ export class Mirror {
   /** For reading only. A new engine is created after each change. */
   get engine(): Engine {
     return (this.#engine ??= new Engine(this.#memory));
+  }
+
+  /** For reading only. */
+  get indexSets(): IndexSets {
+    return new IndexSets(this.engine);
   }
 
   /** See `FeedPositions`. */

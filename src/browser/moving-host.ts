@@ -57,6 +57,10 @@ export class MovingHost implements WritingHost {
     return this.current?.revision;
   }
 
+  get unapplied(): readonly Edit[] | undefined {
+    return this.current?.unapplied;
+  }
+
   get lists(): Lists | undefined {
     return this.#reading?.lists;
   }

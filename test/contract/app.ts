@@ -5,7 +5,7 @@ import { collection, counter, defineCollection, type Query } from '../../src/app
 import { document } from '../../src/app/documents/automerge.ts';
 import { presence } from '../../src/app/documents/presence.ts';
 import { HearsayProvider } from '../../src/app/documents/yjs.ts';
-import { live, undoHistory } from '../../src/app/live/index.ts';
+import { type Live, live, undoHistory } from '../../src/app/live/index.ts';
 import { eventually } from '../support/eventually.ts';
 import { awaited, type Feature, failureOf, NEEDS_REPLICA } from './feature.ts';
 import type { Local } from './places.ts';
@@ -45,7 +45,7 @@ export const APP: readonly Feature[] = [
     },
   },
   {
-    name: '[Live queries](../guides/APPS.md#query)',
+    name: '[Live queries](../guides/QUERIES.md)',
     gaps: [
       {
         where: NEEDS_REPLICA.where,
@@ -64,6 +64,25 @@ export const APP: readonly Feature[] = [
       await mine.update('tea', { done: true });
       await eventually(() => expect(open.get()).toEqual([]));
       stop();
+    },
+  },
+  {
+    name: '[Ranges, pages and counts](../guides/QUERIES.md)',
+    async check({ here, witness, p }) {
+      const tasks = defineCollection('tasks', { done: false, rank: 0 }, { indexes: [['done', 'rank']] }).under(p);
+      const [mine, theirs] = [collection(here, tasks), collection(witness, tasks)];
+      const read = async <T>(result: Live<T>): Promise<T> => (result instanceof Promise ? await result : result.get());
+      const filter = { where: { done: false }, range: { rank: { gt: 0 } } };
+      const pages = async (): Promise<unknown> => {
+        const first = await read(mine.page({ ...filter, orderBy: 'rank', limit: 2 }));
+        const second = await read(mine.page({ ...filter, orderBy: 'rank', limit: 2, after: first.next }));
+        const ids = [first, second].map(({ rows }) => rows.map(({ id }) => id).join(''));
+        return [...ids, second.next, await read(mine.count(filter))];
+      };
+      for (const [rank, id] of ['e', 'd', 'c', 'b', 'a'].entries()) await theirs.insert({ id, rank });
+      await eventually(async () => expect(await pages()).toEqual(['dc', 'ba', undefined, 4]));
+      await mine.update('c', { done: true });
+      await eventually(async () => expect(await pages()).toEqual(['db', 'a', undefined, 3]));
     },
   },
   {

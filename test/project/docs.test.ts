@@ -74,6 +74,7 @@ describe('TypeScript in the documents', () => {
     ['docs/guides/LIBRARY.md', "[ { title: 'Tea' }, 'rice', 'milk' ]"],
     ['docs/guides/LIBRARY.md', '-1 1'],
     ['docs/guides/LIBRARY.md', 'user:1'],
+    ['docs/guides/QUERIES.md', '3 Jam'],
     ['docs/guides/SPACES.md', 'Kitchen'],
     ['docs/guides/UNDO.md', 'tea'],
     ['docs/internals/TESTING.md', null],

@@ -65,6 +65,7 @@ import {
 } from './release.ts';
 import { makeSpacesFixture } from './spaces-fixture.ts';
 import { type WireNode, World } from './wire.ts';
+import { STAMP_KEY } from '../../src/core/replica/index-sets.ts';
 
 const BEGIN_MS = Date.UTC(2025, 9, 9, 8);
 const CLUSTER = '0c1d5e7a0c1d5e7a0c1d5e7a0c1d5e7a';
@@ -439,6 +440,8 @@ function makeOldMember(): WireNode {
   age(world, member, 260);
   const row = { kind: 'key', name: 'seat', version: 3, value: Uint8Array.of(1) } as const;
   writeView(member.store, 0, Uint8Array.of(2), [{ kind: 'key', name: 'seat', row }]);
+  // The stamp that remains of dropped indexes. Indexes are derived, so a release may rebuild those of another.
+  member.store.put(STAMP_KEY, new Uint8Array(24));
   return member;
 }
 

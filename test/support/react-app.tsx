@@ -3,6 +3,8 @@ import { Component, memo, type ReactNode, useEffect, useLayoutEffect, useState }
 import { counter, defineCollection } from '../../src/app/collections/index.ts';
 import {
   useCollection,
+  useCount,
+  usePagedQuery,
   usePresence,
   useQuery,
   useQueryIds,
@@ -12,7 +14,7 @@ import {
   useValue,
 } from '../../src/app/react/index.ts';
 
-export const tasks = defineCollection('tasks', { title: '', rank: 0, votes: counter() });
+export const tasks = defineCollection('tasks', { title: '', rank: 0, votes: counter() }, { indexes: ['rank'] });
 
 /** One entry for each render that was committed. */
 export const renders: string[] = [];
@@ -64,6 +66,22 @@ export function Filtered({ least }: { least: number }): ReactNode {
   }, [rows, ids, status]);
   useLog('filtered');
   return <p>{shown.text}</p>;
+}
+
+export function Paged({ least }: { least: number }): ReactNode {
+  const range = { rank: { gte: least } };
+  const { rows, hasMore, loadMore } = usePagedQuery(tasks, {
+    where: ({ votes }) => votes === 0,
+    range,
+    orderBy: 'rank',
+    limit: 2,
+  });
+  const count = useCount(tasks, { range });
+  return (
+    <button type="button" onClick={loadMore}>
+      {`${rows.map(({ id }) => id).join()} of ${count}${hasMore ? ', more' : ''}`}
+    </button>
+  );
 }
 
 export function Visitor({ room, name }: { room: string; name?: string | undefined }): ReactNode {

@@ -6,7 +6,7 @@ import { createRoot, hydrateRoot, type Root } from 'react-dom/client';
 import { collection } from '../../src/app/collections/index.ts';
 import type { Store } from '../../src/index.ts';
 import { StoreProvider, type StoreProviderProps } from '../../src/app/react/index.ts';
-import { Boundary, Filtered, renders, Summary, Sync, Tasks, tasks, Visitor, Visits } from './react-app.tsx';
+import { Boundary, Filtered, Paged, renders, Summary, Sync, Tasks, tasks, Visitor, Visits } from './react-app.tsx';
 
 const element = document.body.appendChild(document.createElement('main'));
 let root: Root | undefined;
@@ -16,6 +16,7 @@ const VIEWS = {
   summary: () => <Summary />,
   sync: () => <Sync />,
   filtered: (least: string) => <Filtered least={Number(least)} />,
+  paged: (least: string) => <Paged least={Number(least)} />,
   // The second component only listens.
   visitor: (room: string, name?: string) => (
     <>

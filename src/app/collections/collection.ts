@@ -18,11 +18,21 @@ import { liveProblems, onChange, type RowChange } from './changes.ts';
 import type { Definition } from './definition.ts';
 import { idToInsert, insertEdits, registerOf, storedIn, type Target, updateEdits } from './edits.ts';
 import type { Editable, Fields, Input, Patch, Row } from './fields.ts';
+import { Indexes } from './indexes/finder.ts';
 import { inputOf, shows } from './inputs.ts';
 import { ManualOrder, type Placement, unordered } from './order.ts';
-import { LiveQuery, type Query, Sorted } from './query.ts';
+import type { Page } from './page-cursor.ts';
+import { liveCount, LiveQuery, type Query, Sorted } from './query.ts';
 import { keyOfQuery } from './query-key.ts';
-import type { QueryOptions } from './query-plan.ts';
+import {
+  type CountOptions,
+  type PageOptions,
+  planOf,
+  planOfCount,
+  planOfPage,
+  type QueryOptions,
+  type QueryPlan,
+} from './query-plan.ts';
 import { Readings } from './readings.ts';
 import { isRemote, type Remote, RemoteCollection } from './remote-collection.ts';
 import type { Problem } from './rows.ts';
@@ -32,6 +42,7 @@ import { warnOfUndefined } from './undefined-filter.ts';
 /** What the collections of a store and of its views share. */
 interface Shared {
   readonly table: Table;
+  readonly indexes: Indexes;
   readonly order: ManualOrder;
   readonly values: WeakCache<object>;
 }
@@ -54,8 +65,8 @@ function cached<Owner extends object, Item>(
 /** Returns the collection over HTTP, for a `Client`, one of its spaces or a session. Throws `InvalidOption`. */
 export function collection<F extends Fields>(client: Remote, definition: Definition<F>): RemoteCollection<F>;
 /**
- * Returns the collection in `store`, which may be a view or a session. It reads nothing yet, and is the same object for
- * the same arguments. Throws `InvalidOption`.
+ * Returns the collection in `store`, which may be a view or a session. It reads no rows yet, and is the same object for
+ * the same arguments. From this call on, writes update its indexes. Throws `InvalidOption`.
  */
 export function collection<F extends Fields>(store: AppStore<Write>, definition: Definition<F>): Collection<F>;
 export function collection(store: AppStore<Write> | Remote, definition: Definition): object {
@@ -66,7 +77,7 @@ export function collection(store: AppStore<Write> | Remote, definition: Definiti
   const hub = hubOf(store);
   const parts = cached(shared, hub, definition, () => {
     const table = new Table(hub, definition);
-    return { table, order: new ManualOrder(table), values: new WeakCache() };
+    return { table, indexes: new Indexes(table), order: new ManualOrder(table), values: new WeakCache() };
   });
   return cached(collections, store, definition, () => new Collection(hostOf(store), definition, parts));
 }
@@ -76,14 +87,16 @@ export class Collection<F extends Fields> {
   readonly definition: Definition<F>;
   readonly #host: WritingHost;
   readonly #table: Table;
+  readonly #indexes: Indexes;
   readonly #order: ManualOrder;
   readonly #values: WeakCache<object>;
 
   /** Internal: use `collection`. */
-  constructor(host: WritingHost, definition: Definition<F>, { table, order, values }: Shared) {
+  constructor(host: WritingHost, definition: Definition<F>, { table, indexes, order, values }: Shared) {
     this.definition = definition;
     this.#host = host;
     this.#table = table;
+    this.#indexes = indexes;
     this.#order = order;
     this.#values = values;
   }
@@ -101,16 +114,38 @@ export class Collection<F extends Fields> {
     );
 
   /**
-   * Returns a live query. Equal options give the same object, where functions are compared by identity. The first
-   * query decodes all rows and keeps them in memory. Throws `InvalidOption`.
+   * Returns a live query. Equal options give the same object, where functions are compared by identity. A query
+   * that fits no index decodes all rows and keeps them in memory. Throws `InvalidOption`.
    */
   readonly query = (options: QueryOptions<F> = {}): Query<Row<F>> => {
     warnOfUndefined(this.definition, options.where);
     return this.#values.get(
       `query ${keyOfQuery(options)}`,
-      () => new LiveQuery(new Sorted(this.#table, options as QueryOptions<Fields>)),
+      () => new LiveQuery(this.#sorted(planOf(this.definition, options as QueryOptions<Fields>))),
     ) as unknown as Query<Row<F>>;
   };
+
+  /** Like `query`, but the live value also has the cursor of the next page. Throws `InvalidOption`. */
+  readonly page = (options: PageOptions<F>): Live<Page<Row<F>>> => {
+    warnOfUndefined(this.definition, options?.where);
+    return this.#values.get(`page ${keyOfQuery(options)}`, () => {
+      const sorted = this.#sorted(planOfPage(this.definition, options as PageOptions<Fields>));
+      return new LiveValue(sorted.page as () => Page<Row<F>>, sorted.cursor.follow);
+    });
+  };
+
+  /** Returns the live number of matching rows. Equal options give the same object. Throws `InvalidOption`. */
+  readonly count = (options: CountOptions<F> = {}): Live<number> => {
+    warnOfUndefined(this.definition, options.where);
+    return this.#values.get(`count ${keyOfQuery(options)}`, () => {
+      const plan = planOfCount(this.definition, options as CountOptions<Fields>);
+      return liveCount(this.#table, plan, this.#indexes.finderOf(plan, 'ids'));
+    });
+  };
+
+  #sorted(plan: QueryPlan): Sorted {
+    return new Sorted(this.#table, plan, this.#indexes.finderOf(plan, 'rows'));
+  }
 
   /**
    * Returns the live value of one field for an input control: the shown value if that is also a valid input with the

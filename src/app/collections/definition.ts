@@ -16,15 +16,26 @@ import { WeakCache } from '../live/weak-cache.ts';
 import type { Column } from './column.ts';
 import { decodeRow } from './decode-row.ts';
 import { type Field, type Fields, type Row, schemaOf } from './fields.ts';
+import { type OrderBy, type Sorts, sortsOf } from './sorting.ts';
 import { describe } from './validation.ts';
 import type { Validator } from './validator.ts';
 
-export interface DefinitionOptions {
+export interface DefinitionOptions<F extends Fields = Fields> {
   /** Keeps the rows in a manual order, which `move` changes. Default: false, which sorts them by id. */
   readonly isOrdered?: boolean | undefined;
+  /**
+   * At most 16. Each is written like an `orderBy`: the fields that a query compares for equality, then those that it
+   * sorts by, as in `[['done', 'rank'], ['owner', ['due', 'desc']]]`.
+   */
+  readonly indexes?: readonly OrderBy<F>[] | undefined;
+  /** Change it to rebuild the indexes, when a validator depends on something outside its own code that has changed. */
+  readonly indexVersion?: string | number | undefined;
 }
 
 export type { Column };
+
+/** Each index costs a stored entry per row. */
+const INDEXES_MAX = 16;
 
 export type RowOf<D> = D extends Definition<infer F> ? Row<F> : never;
 
@@ -35,10 +46,14 @@ export class Definition<F extends Fields = Fields> {
   readonly isOrdered: boolean;
   /** Internal. */
   readonly columns: ReadonlyMap<string, Column>;
+  /** Internal. */
+  readonly indexes: readonly Sorts[];
+  /** Internal. */
+  readonly indexVersion: string | number | undefined;
   readonly #prefixed = new WeakCache<Definition<F>>();
 
   /** Internal: use `defineCollection`. */
-  constructor(name: string, fields: F, { isOrdered = false }: DefinitionOptions) {
+  constructor(name: string, fields: F, { isOrdered = false, indexes = [], indexVersion }: DefinitionOptions) {
     if (typeof name !== 'string' || name === '') throw invalid('A collection needs a name.');
     if (typeof fields !== 'object' || fields === null || '~standard' in fields)
       throw invalid(`The fields of ${name} must be an object with one entry per field. With zod, pass schema.shape.`);
@@ -55,6 +70,19 @@ export class Definition<F extends Fields = Fields> {
       if (stored.has(`${type} ${storedName}`)) throw invalid(`Two fields of ${this.name} are stored as ${storedName}.`);
       stored.add(`${type} ${storedName}`);
     }
+    if (!Array.isArray(indexes) || indexes.length > INDEXES_MAX)
+      throw invalid(`The indexes of ${name} must be an array of at most ${INDEXES_MAX} indexes.`);
+    this.indexVersion = indexVersion;
+    this.indexes = indexes.map((index: OrderBy<Fields>) => this.#checkedIndex(index));
+  }
+
+  #checkedIndex(index: OrderBy<Fields>): Sorts {
+    const sorts = sortsOf(this, 'An index', index);
+    for (const [i, [name]] of sorts.entries()) {
+      if (this.columns.get(name)?.type === 'set') throw invalid(`An index cannot have the set ${name}.`);
+      if (sorts.findIndex(([other]) => other === name) < i) throw invalid(`An index names ${name} twice.`);
+    }
+    return sorts;
   }
 
   /** Returns the same collection with `prefix` before its keys, such as `user:7/`. It is safe to call in a render. */
@@ -85,8 +113,8 @@ export class Definition<F extends Fields = Fields> {
 export const defineCollection = <F extends Fields>(
   name: string,
   fields: F,
-  options: DefinitionOptions = {},
-): Definition<F> => new Definition(name, fields, options);
+  options: DefinitionOptions<NoInfer<F>> = {},
+): Definition<F> => new Definition(name, fields, options as DefinitionOptions);
 
 const invalid = (text: string): HearsayError => new HearsayError('InvalidOption', text);
 

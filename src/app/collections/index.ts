@@ -17,8 +17,9 @@ export {
   storedAs,
 } from './fields.ts';
 export type { Placement } from './order.ts';
+export type { Page } from './page-cursor.ts';
 export type { Query } from './query.ts';
-export type { QueryOptions } from './query-plan.ts';
+export type { CountOptions, PageOptions, QueryOptions, Range } from './query-plan.ts';
 export { type ReadRows, readRows, type RowFilter } from './read-rows.ts';
 export type { RemoteCollection } from './remote-collection.ts';
 export {

@@ -10,6 +10,7 @@ import { setRegister } from '../../../crdts/types/register.ts';
 import { hostOf } from '../live/source.ts';
 import type { Definition } from './definition.ts';
 import { Sorted } from './query.ts';
+import { planOf } from './query-plan.ts';
 import type { RowList } from './row-list.ts';
 import type { StoredRow } from './rows.ts';
 import type { Table } from './table.ts';
@@ -46,7 +47,7 @@ export class ManualOrder {
 
   constructor(table: Table) {
     this.#table = table;
-    this.#sorted = new Sorted(table, {});
+    this.#sorted = new Sorted(table, planOf(table.definition, {}));
   }
 
   /**

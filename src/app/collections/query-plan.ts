@@ -1,115 +1,185 @@
 /** Checks the options of a query, and turns them into a filter and an order. Stores and clients share it. */
-import { HearsayError } from '../../../crdts/error.ts';
 import { isEqual } from '../live/sharing.ts';
 import type { Definition } from './definition.ts';
 import type { Fields, Row } from './fields.ts';
-import type { ValidRow } from './row-list.ts';
+import { rowOfCursor } from './page-cursor.ts';
+import { type ValidRow, valueIn } from './row-list.ts';
 import type { AnyRow } from './rows.ts';
+import {
+  checkName,
+  type Compare,
+  compareRaw,
+  type Direction,
+  invalidOption,
+  isRaw,
+  type OrderBy,
+  orderOfValues,
+  rankOf,
+  RANKS,
+  type Sorts,
+  sortsOf,
+  withTies,
+} from './sorting.ts';
 
-type Name<F extends Fields> = (keyof F & string) | 'id';
-type Sort<F extends Fields> = Name<F> | readonly [name: Name<F>, direction: 'asc' | 'desc'];
+/** A bound that is undefined is left out. */
+export interface Range<T = unknown> {
+  readonly gt?: T | undefined;
+  readonly gte?: T | undefined;
+  readonly lt?: T | undefined;
+  readonly lte?: T | undefined;
+}
 
-export interface QueryOptions<F extends Fields> {
+export interface CountOptions<F extends Fields> {
   /**
    * The values that fields must equal, where undefined matches anything and is warned of in development. Or a function, whose result must depend only
    * on the row.
    */
   readonly where?: { readonly [N in keyof Row<F>]?: Row<F>[N] | undefined } | ((row: Row<F>) => boolean) | undefined;
+  /** The bounds of fields, as in `{ due: { gte: monday, lt: friday } }`. A value of another kind, or none, is outside them. */
+  readonly range?: { readonly [N in keyof Row<F>]?: Range<NonNullable<Row<F>[N]>> | undefined } | undefined;
+  /** How `orderBy` and `range` compare text: a language tag, or 'binary' for UTF-16 code units. Default: 'en'. */
+  readonly locale?: string | undefined;
+}
+
+export interface QueryOptions<F extends Fields> extends CountOptions<F> {
   /**
    * A field, a field with a direction, a list of those, or a comparison function. Ties, and the default, follow the
    * manual order if there is one, and otherwise the ids.
    */
-  readonly orderBy?: Sort<F> | readonly Sort<F>[] | ((a: Row<F>, b: Row<F>) => number) | undefined;
+  readonly orderBy?: OrderBy<F> | ((a: Row<F>, b: Row<F>) => number) | undefined;
   readonly limit?: number | undefined;
+  /** The `next` of a page with the same order. The result starts after that page. */
+  readonly after?: string | undefined;
 }
 
-export type Compare<T> = (a: T, b: T) => number;
+export interface PageOptions<F extends Fields> extends QueryOptions<F> {
+  readonly orderBy?: OrderBy<F> | undefined;
+  /** The rows per page, 1 or more. */
+  readonly limit: number;
+}
 
 export interface QueryPlan {
   readonly matches: (row: AnyRow) => boolean;
   readonly compare: Compare<ValidRow>;
   readonly limit: number;
+  /** Only later rows are in the result. It has only the values that `compare` reads. */
+  readonly after: ValidRow | undefined;
   /** The direction, if the ids alone decide the order. */
-  readonly byId: 'asc' | 'desc' | undefined;
+  readonly byId: Direction | undefined;
+  /** The parts of `matches` that each read one field. */
+  readonly conditions: readonly Condition[];
+  /** True if `matches` also calls a function of the app. */
+  readonly hasFunction: boolean;
+  /** What `compare` reads, up to the id. Undefined if it calls a function of the app. */
+  readonly sorts: Sorts | undefined;
+  readonly locale: string;
+}
+
+export interface Condition {
+  readonly name: string;
+  readonly operator: 'eq' | keyof Range;
+  readonly value: unknown;
+  readonly test: (value: unknown) => boolean;
 }
 
 /** Throws `InvalidOption`. */
 export function planOf(definition: Definition, options: QueryOptions<Fields>): QueryPlan {
-  const { where, orderBy, limit = Number.POSITIVE_INFINITY, ...rest } = options;
+  // A fixed default locale, so that every device and a rendering server agree.
+  const { where, range, orderBy, locale = 'en', limit = Number.POSITIVE_INFINITY, after, ...rest } = options;
   const [unknown] = Object.keys(rest);
-  if (unknown !== undefined) throw invalid(`Unknown query option ${unknown}. Use where, orderBy or limit.`);
-  if (!(limit >= 0) || Math.floor(limit) !== limit) throw invalid('limit must be an integer, 0 or more.');
-  const { isOrdered } = definition;
-  const matches = typeof where === 'function' ? where : matcherOf(definition, where ?? {});
-  const sorts = typeof orderBy === 'function' ? undefined : sortsOf(definition, orderBy ?? []);
-  const byFields = sorts === undefined ? (orderBy as Compare<AnyRow>) : comparerOf(sorts);
-  const [name, direction] = sorts?.[0] ?? (sorts === undefined || isOrdered ? [] : (['id', 'asc'] as const));
+  if (unknown !== undefined)
+    throw invalidOption(`Unknown query option ${unknown}. Use where, range, orderBy, locale, limit or after.`);
+  if (!(limit >= 0) || Math.floor(limit) !== limit) throw invalidOption('limit must be an integer, 0 or more.');
+  const compareValues = orderOfValues(locale);
+  const hasFunction = typeof where === 'function';
+  const conditions = [
+    ...equalitiesOf(definition, hasFunction ? {} : (where ?? {})),
+    ...boundsOf(definition, range ?? {}, compareValues),
+  ];
+  const meetsAll = (row: AnyRow): boolean => conditions.every(({ name, test }) => test(row[name]));
+  const isByFunction = typeof orderBy === 'function';
+  const all = withTies(isByFunction ? [] : sortsOf(definition, 'orderBy', orderBy ?? []), definition.isOrdered);
+  const bySorts = comparerOf(all, compareValues);
+  const sorts = isByFunction ? undefined : all;
+  if (after !== undefined && sorts === undefined) throw noCursor();
   return {
-    matches,
-    compare: (a, b) =>
-      byFields(a.row, b.row) || (isOrdered ? compareRaw(a.position, b.position) : 0) || compareRaw(a.id, b.id),
+    matches: hasFunction ? (row) => meetsAll(row) && where(row) : meetsAll,
+    compare: isByFunction ? (a, b) => orderBy(a.row, b.row) || bySorts(a, b) : bySorts,
     limit,
-    byId: name === 'id' ? direction : undefined,
+    after: after === undefined ? undefined : rowOfCursor(after, all, locale),
+    byId: sorts?.[0]?.[0] === 'id' ? sorts[0][1] : undefined,
+    conditions,
+    hasFunction,
+    sorts,
+    locale,
   };
 }
 
-const invalid = (text: string): HearsayError => new HearsayError('InvalidOption', text);
-
-function checkName(definition: Definition, option: string, name: unknown): void {
-  if (name !== 'id' && !definition.columns.has(name as string))
-    throw invalid(`${option} names ${String(name)}, which is not a field of ${definition.name}.`);
+/** The plan finds one row more than the page has, which tells whether another page follows. Throws `InvalidOption`. */
+export function planOfPage(definition: Definition, options: PageOptions<Fields>): QueryPlan {
+  if (!(Number.isSafeInteger(options?.limit) && options.limit > 0))
+    throw invalidOption('A page needs a limit that is an integer, 1 or more.');
+  const plan = planOf(definition, { ...options, limit: options.limit + 1 });
+  if (plan.sorts === undefined) throw noCursor();
+  return plan;
 }
 
-function matcherOf(definition: Definition, where: object): (row: AnyRow) => boolean {
-  for (const name of Object.keys(where)) checkName(definition, 'where', name);
-  const wanted = Object.entries(where).filter(([, value]) => value !== undefined);
-  return (row) => wanted.every(([name, value]) => row[name] === value || isEqual(row[name], value));
+/** Throws `InvalidOption`. */
+export function planOfCount(definition: Definition, options: CountOptions<Fields>): QueryPlan {
+  const { where, range, locale, ...rest } = options;
+  const [unknown] = Object.keys(rest);
+  if (unknown !== undefined) throw invalidOption(`Unknown count option ${unknown}. Use where, range or locale.`);
+  return planOf(definition, { where, range, locale });
 }
 
-type Sorts = readonly (readonly [name: string, direction: 'asc' | 'desc'])[];
+const noCursor = (): Error => invalidOption('Paging by cursor needs an orderBy of fields, not a function.');
 
-function sortsOf(definition: Definition, orderBy: Sort<Fields> | readonly Sort<Fields>[]): Sorts {
-  const isOne = typeof orderBy === 'string' || orderBy[1] === 'asc' || orderBy[1] === 'desc';
-  return ((isOne ? [orderBy] : orderBy) as readonly Sort<Fields>[]).map((sort) => {
-    const [name, direction] = typeof sort === 'string' ? [sort, 'asc'] : sort;
-    checkName(definition, 'orderBy', name);
-    if (direction !== 'asc' && direction !== 'desc') throw invalid("The direction of orderBy must be 'asc' or 'desc'.");
-    return [name, direction];
+function equalitiesOf(definition: Definition, where: object): Condition[] {
+  return Object.entries(where).flatMap(([name, value]: [string, unknown]): Condition[] => {
+    checkName(definition, 'where', name);
+    const test = (shown: unknown): boolean => shown === value || isEqual(shown, value);
+    return value === undefined ? [] : [{ name, operator: 'eq', value, test }];
   });
 }
 
-function comparerOf(orderBy: Sorts): Compare<AnyRow> {
+const IS_INSIDE: Readonly<Record<string, (order: number) => boolean>> = {
+  gt: (order) => order > 0,
+  gte: (order) => order >= 0,
+  lt: (order) => order < 0,
+  lte: (order) => order <= 0,
+};
+
+function boundsOf(definition: Definition, range: object, compareValues: Compare<unknown>): Condition[] {
+  if (typeof range !== 'object') throw invalidOption('range must be an object, such as { rank: { gte: 1 } }.');
+  return Object.entries(range).flatMap(([name, bounds = {}]: [string, unknown]) => {
+    checkName(definition, 'range', name);
+    const malformed = (): Error => invalidOption(`range.${name} must be an object with gt, gte, lt or lte.`);
+    if (typeof bounds !== 'object' || bounds === null || bounds instanceof Date) throw malformed();
+    const compare = isRaw(name) ? compareRaw : compareValues;
+    return Object.entries(bounds).flatMap(([operator, value]: [string, unknown]): Condition[] => {
+      if (!Object.hasOwn(IS_INSIDE, operator)) throw malformed();
+      if (value === undefined) return [];
+      const rank = rankOf(value);
+      if (rank === RANKS.absent || rank === RANKS.other || typeof value === 'function' || typeof value === 'symbol')
+        throw invalidOption(`range.${name}.${operator} must be a number, a boolean, a date or text.`);
+      const isInside = IS_INSIDE[operator]!;
+      const test = (shown: unknown): boolean => rankOf(shown) === rank && isInside(compare(shown, value));
+      return [{ name, operator: operator as keyof Range, value, test }];
+    });
+  });
+}
+
+function comparerOf(orderBy: Sorts, compareValues: Compare<unknown>): Compare<ValidRow> {
   const sorts = orderBy.map(([name, direction]) => ({
     name,
     sign: direction === 'asc' ? 1 : -1,
-    compare: name === 'id' ? compareRaw : compareValues,
+    compare: isRaw(name) ? compareRaw : compareValues,
   }));
   return (a, b) => {
     for (const { name, sign, compare } of sorts) {
-      const order = compare(a[name], b[name]);
+      const order = compare(valueIn(a, name), valueIn(b, name));
       if (order !== 0) return sign * order;
     }
     return 0;
   };
-}
-
-export const compareRaw = (a: unknown, b: unknown): number =>
-  (a as string) < (b as string) ? -1 : (a as string) > (b as string) ? 1 : 0;
-
-/** A fixed locale, so that every device and a rendering server agree. */
-const collator = new Intl.Collator('en');
-
-/** Absent values sort first, then booleans and numbers, dates, and text. Anything else is a tie. */
-function rankOf(value: unknown): number {
-  if (value === undefined || value === null || Number.isNaN(value)) return 0;
-  if (typeof value === 'object') return value instanceof Date ? 2 : 4;
-  return typeof value === 'string' ? 3 : 1;
-}
-
-function compareValues(a: unknown, b: unknown): number {
-  if (a === b) return 0;
-  const rank = rankOf(a);
-  if (rank !== rankOf(b)) return rank - rankOf(b);
-  if (rank === 3) return collator.compare(a as string, b as string);
-  return rank === 1 || rank === 2 ? compareRaw(a, b) : 0;
 }

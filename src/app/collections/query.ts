@@ -1,7 +1,12 @@
-/** Live queries on one collection. A change moves its row within the sorted result, and leaves the other rows alone. */
+/**
+ * Live queries on one collection. A change moves its row within the sorted result, and leaves the other rows alone.
+ *
+ * A query that fits no index holds all matching rows. One that fits an index holds only those up to its limit, and asks
+ * the index for more when some leave.
+ */
 import { type Live, LiveValue } from '../live/live.ts';
-import type { Fields } from './fields.ts';
-import { type Compare, planOf, type QueryOptions } from './query-plan.ts';
+import { type Page, pageOf } from './page-cursor.ts';
+import type { QueryPlan } from './query-plan.ts';
 import { RowList, type ValidRow } from './row-list.ts';
 import type { AnyRow, StoredRow } from './rows.ts';
 import type { Table, TableCursor } from './table.ts';
@@ -11,67 +16,125 @@ export interface Query<R> extends Live<readonly R[]> {
   readonly ids: Live<readonly string[]>;
 }
 
+/** With this many more changed rows than a query holds, asking the index again is cheaper than reading them. */
+const CHANGES_MAX = 200;
+
+/** Finds the rows that match a query without holding the others. */
+export interface Finder {
+  /** False if finding the first rows costs as much as finding all. */
+  readonly canStop: boolean;
+  /** Returns the first `count` matching rows after `after`, in order. */
+  rows(after: ValidRow | undefined, count: number): ValidRow[];
+  ids(): Set<string>;
+}
+
+/** True if the row matches and follows `after`. */
+export const isSelected = (
+  { matches, compare }: QueryPlan,
+  stored: StoredRow | undefined,
+  after: ValidRow | undefined,
+): stored is ValidRow =>
+  stored?.row !== undefined && matches(stored.row) && (after === undefined || compare(stored as ValidRow, after) > 0);
+
+/** Returns the function by which a query reads one row. */
+function readerOf(table: Table, finder: Finder | undefined): (id: string) => StoredRow | undefined {
+  if (finder !== undefined) return (id) => table.lend(id);
+  const all = table.all();
+  return (id) => all.get(id);
+}
+
 /** The matching rows in order, kept up to date. */
 export class Sorted {
   readonly cursor: TableCursor;
   readonly #table: Table;
-  readonly #matches: (row: AnyRow) => boolean;
-  readonly #compare: Compare<ValidRow>;
-  readonly #limit: number;
+  readonly #plan: QueryPlan;
+  readonly #finder: Finder | undefined;
+  /** The number of rows to hold. */
+  readonly #room: number;
   readonly #members = new Map<string, ValidRow>();
   #list: RowList;
+  /** The list has exactly the matching rows that do not sort after this one. Undefined if it has all. */
+  #end: ValidRow | undefined;
   #shownRows: readonly AnyRow[] = Object.freeze([]);
   #shownIds: readonly string[] = Object.freeze([]);
+  #shownPage: Page<AnyRow> | undefined;
+  #isPageChanged = true;
 
-  /** Throws `InvalidOption`. */
-  constructor(table: Table, options: QueryOptions<Fields>) {
-    const { matches, compare, limit } = planOf(table.definition, options);
+  constructor(table: Table, plan: QueryPlan, finder?: Finder) {
     this.#table = table;
     this.cursor = table.cursor();
-    this.#limit = limit;
-    this.#matches = matches;
-    this.#compare = compare;
-    this.#list = new RowList(this.#compare);
+    this.#plan = plan;
+    this.#finder = finder;
+    this.#room = finder?.canStop === true ? Math.max(1, plan.limit) : Number.POSITIVE_INFINITY;
+    this.#list = new RowList(plan.compare);
   }
 
-  /** All matching rows. The list changes in place. */
+  /** The rows that are held. The list changes in place. */
   list(): RowList {
     this.cursor.pull(this.#apply);
     return this.#list;
   }
 
-  readonly rows = (): readonly AnyRow[] => {
-    this.cursor.pull(this.#apply);
-    return (this.#shownRows = this.#list.snapshot('rows', this.#limit, this.#shownRows));
-  };
+  readonly rows = (): readonly AnyRow[] =>
+    (this.#shownRows = this.list().snapshot('rows', this.#plan.limit, this.#shownRows));
 
-  readonly ids = (): readonly string[] => {
-    this.cursor.pull(this.#apply);
-    return (this.#shownIds = this.#list.snapshot('ids', this.#limit, this.#shownIds));
-  };
+  readonly ids = (): readonly string[] =>
+    (this.#shownIds = this.list().snapshot('ids', this.#plan.limit, this.#shownIds));
 
-  #isMatch(stored: StoredRow | undefined): stored is ValidRow {
-    return stored?.row !== undefined && this.#matches(stored.row);
-  }
+  readonly page = (): Page<AnyRow> => {
+    const list = this.list();
+    if (this.#isPageChanged) {
+      const found: ValidRow[] = [];
+      for (const item of list) if (found.push(item) === this.#plan.limit) break;
+      this.#shownPage = pageOf(found, this.#plan, this.#shownPage);
+      this.#isPageChanged = false;
+    }
+    return this.#shownPage!;
+  };
 
   readonly #apply = (ids: ReadonlySet<string> | null): void => {
-    const all = this.#table.all();
-    if (ids === null) {
-      const items = [...all.values()].filter((stored) => this.#isMatch(stored));
-      this.#members.clear();
-      for (const item of items) this.#members.set(item.id, item);
-      this.#list = new RowList(this.#compare, items);
+    this.#isPageChanged = true;
+    if (ids === null || ids.size > this.#room + CHANGES_MAX) return this.#load();
+    const plan = this.#plan;
+    const read = readerOf(this.#table, this.#finder);
+    for (const id of ids) {
+      const stored = read(id);
+      const isIn =
+        isSelected(plan, stored, plan.after) && (this.#end === undefined || plan.compare(stored, this.#end) <= 0);
+      this.#replace(id, isIn ? stored : undefined);
     }
-    for (const id of ids ?? []) {
-      const stored = all.get(id);
-      const before = this.#members.get(id);
-      const after = this.#isMatch(stored) ? stored : undefined;
-      if (before === after) continue;
-      if (after === undefined) this.#members.delete(id);
-      else this.#members.set(id, after);
-      this.#list.replace(before, after);
+    while (this.#members.size > this.#room) {
+      this.#replace(this.#list.last!.id, undefined);
+      this.#end = this.#list.last;
     }
+    if (this.#end !== undefined && this.#members.size < this.#room)
+      for (const item of this.#find(this.#end, this.#room - this.#members.size)) this.#replace(item.id, item);
   };
+
+  #load(): void {
+    const plan = this.#plan;
+    const items =
+      this.#finder === undefined
+        ? [...this.#table.all().values()].filter((stored) => isSelected(plan, stored, plan.after))
+        : this.#find(plan.after, this.#room);
+    this.#members.clear();
+    for (const item of items) this.#members.set(item.id, item);
+    this.#list = new RowList(plan.compare, items);
+  }
+
+  #find(after: ValidRow | undefined, count: number): ValidRow[] {
+    const items = this.#finder!.rows(after, count);
+    this.#end = items[count - 1];
+    return items;
+  }
+
+  #replace(id: string, after: ValidRow | undefined): void {
+    const before = this.#members.get(id);
+    if (before === after) return;
+    if (after === undefined) this.#members.delete(id);
+    else this.#members.set(id, after);
+    this.#list.replace(before, after);
+  }
 }
 
 export class LiveQuery extends LiveValue<readonly AnyRow[]> implements Query<AnyRow> {
@@ -82,4 +145,22 @@ export class LiveQuery extends LiveValue<readonly AnyRow[]> implements Query<Any
     // Referring to `this` keeps the query cached while an app holds only its ids.
     this.ids = Object.assign(new LiveValue(sorted.ids, sorted.cursor.follow), { query: this });
   }
+}
+
+/** It holds the ids of the matching rows, so that a change costs one row. */
+export function liveCount(table: Table, plan: QueryPlan, finder: Finder | undefined): Live<number> {
+  const cursor = table.cursor();
+  let members = new Set<string>();
+  const apply = (ids: ReadonlySet<string> | null): void => {
+    if (ids === null) members = finder?.ids() ?? new Set();
+    const read = readerOf(table, finder);
+    for (const id of ids ?? (finder === undefined ? table.all().keys() : [])) {
+      if (isSelected(plan, read(id), undefined)) members.add(id);
+      else members.delete(id);
+    }
+  };
+  return new LiveValue(() => {
+    cursor.pull(apply);
+    return members.size;
+  }, cursor.follow);
 }

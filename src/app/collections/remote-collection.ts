@@ -18,7 +18,15 @@ import type { Definition } from './definition.ts';
 import { idToInsert, insertEdits, updateEdits } from './edits.ts';
 import type { Fields, Input, Patch, Row } from './fields.ts';
 import { followersOf, type Placed, type Placement, unknownRow, unordered } from './order.ts';
-import { planOf, type QueryOptions } from './query-plan.ts';
+import { type Page, pageOf } from './page-cursor.ts';
+import {
+  type CountOptions,
+  type PageOptions,
+  planOf,
+  planOfCount,
+  planOfPage,
+  type QueryOptions,
+} from './query-plan.ts';
 import { RemoteTable } from './remote-table.ts';
 import type { Problem } from './rows.ts';
 import { warnOfUndefined } from './undefined-filter.ts';
@@ -58,12 +66,26 @@ export class RemoteCollection<F extends Fields> {
 
   /**
    * Returns the matching rows. It reads the collection in pages and filters here, so its cost grows with the
-   * collection, unless the order is by id and there is a limit. The pages are not a snapshot.
+   * collection, unless the order is by id and there is a limit. It uses no index. The pages are not a snapshot.
    */
   readonly query = async (query: QueryOptions<F> = {}, options?: ListOptions): Promise<readonly Row<F>[]> => {
     warnOfUndefined(this.definition, query.where);
     const plan = planOf(this.definition, query as QueryOptions<Fields>);
-    return (await this.#table.query(this.#rows, plan, options)) as readonly Row<F>[];
+    const found = await this.#table.query(this.#rows, plan, options);
+    return Object.freeze(found.map(({ row }) => row as Row<F>));
+  };
+
+  /** Like `query`, with the cursor of the next page. Each page costs as much as a query. */
+  readonly page = async (query: PageOptions<F>, options?: ListOptions): Promise<Page<Row<F>>> => {
+    warnOfUndefined(this.definition, query?.where);
+    const plan = planOfPage(this.definition, query as PageOptions<Fields>);
+    return pageOf(await this.#table.query(this.#rows, plan, options), plan) as Page<Row<F>>;
+  };
+
+  /** Returns the number of matching rows. It reads the whole collection. */
+  readonly count = async (query: CountOptions<F> = {}, options?: ListOptions): Promise<number> => {
+    warnOfUndefined(this.definition, query.where);
+    return this.#table.count(this.#rows, planOfCount(this.definition, query as CountOptions<Fields>), options);
   };
 
   /** Returns the stored rows that do not fit the schema, by id. */

@@ -8,7 +8,8 @@ import { share } from '../live/sharing.ts';
 import type { Definition } from './definition.ts';
 import type { Target } from './edits.ts';
 import type { Placed } from './order.ts';
-import { compareRaw, type QueryPlan } from './query-plan.ts';
+import { isSelected } from './query.ts';
+import type { QueryPlan } from './query-plan.ts';
 import { Readings } from './readings.ts';
 import type { ValidRow } from './row-list.ts';
 import {
@@ -20,6 +21,7 @@ import {
   type StoredRow,
   warnOfProblem,
 } from './rows.ts';
+import { compareRaw } from './sorting.ts';
 
 /** The readings of the rows that were read longest ago are forgotten beyond this number. */
 const READINGS_ROWS_MAX = 10_000;
@@ -72,20 +74,27 @@ export class RemoteTable {
   }
 
   /** Memory grows with the result, not with the collection. An order by id stops reading at the limit. */
-  async query(rows: RemoteRows, plan: QueryPlan, options: ReadOptions = {}): Promise<readonly AnyRow[]> {
-    const { matches, compare, limit, byId } = plan;
+  async query(rows: RemoteRows, plan: QueryPlan, options: ReadOptions = {}): Promise<ValidRow[]> {
+    const { compare, limit, after, byId } = plan;
     let found: ValidRow[] = [];
-    const range = byId === undefined ? {} : { reverse: byId === 'desc', limit: Math.min(limit, 1_000) };
+    const range = byId === undefined ? {} : { reverse: byId === 'desc', limit: after ? 1_000 : Math.min(limit, 1_000) };
     for await (const page of limit === 0 ? [] : this.#pages(rows, { ...options, ...range, fields: this.#fields })) {
       for (const listed of page) {
         const stored = this.#shown(listed);
-        if (stored?.row !== undefined && matches(stored.row)) found.push(stored as ValidRow);
+        if (isSelected(plan, stored, after)) found.push(stored);
       }
       if (found.length < limit) continue;
       found = found.sort(compare).slice(0, limit);
       if (byId !== undefined && !found.some(({ id }) => SORTS_DIFFERENTLY.test(id))) break;
     }
-    return Object.freeze(found.sort(compare).map(({ row }) => row));
+    return found.sort(compare);
+  }
+
+  async count(rows: RemoteRows, plan: QueryPlan, options: ReadOptions = {}): Promise<number> {
+    let count = 0;
+    for await (const page of this.#pages(rows, { ...options, fields: this.#fields }))
+      for (const listed of page) if (isSelected(plan, this.#shown(listed), undefined)) count++;
+    return count;
   }
 
   async problems(rows: RemoteRows, options: ReadOptions = {}): Promise<readonly Problem[]> {

@@ -7,8 +7,20 @@
 import { firstIndex } from '../../../crdts/search.ts';
 import { isSameArray } from '../live/sharing.ts';
 import type { AnyRow, StoredRow } from './rows.ts';
+import { POSITION, type Sorts } from './sorting.ts';
 
 export type ValidRow = StoredRow & { readonly row: AnyRow };
+
+/** Returns the value of a row that a sort names. */
+export const valueIn = ({ row, position }: ValidRow, name: string): unknown =>
+  name === POSITION ? position : row[name];
+
+/** Returns a stand-in for a row, with one value for each of `sorts`. */
+export function rowOfValues(sorts: Sorts, values: readonly unknown[]): ValidRow {
+  const row: Record<string, unknown> = {};
+  for (let i = 0; i < sorts.length; i++) row[sorts[i]![0]] = values[i];
+  return { id: row['id'] as string, row: row as AnyRow, problem: undefined, position: (row[POSITION] ?? '') as string };
+}
 
 interface Block {
   readonly items: ValidRow[];

@@ -1,6 +1,9 @@
 /**
  * The decoded rows of one collection in one store. A row is decoded when it is first asked for, and again only after
  * one of its records has changed. All queries share the table, so they return the same row objects.
+ *
+ * The table keeps the rows that were asked for by id, and all rows once `all` was called. A row that an indexed query
+ * has read is only *lent*: it stays for as long as a query or the app refers to it.
  */
 import { endOfName, endOfPrefix, keyPrefix, keysPrefix, nameAt, type Path, typed } from '../../../crdts/path.ts';
 import { type Entry, liveEntries } from '../../../crdts/record.ts';
@@ -12,7 +15,7 @@ import type { Records } from '../live/tree.ts';
 import type { Definition } from './definition.ts';
 import { Leftovers } from './leftovers.ts';
 import { Readings } from './readings.ts';
-import { RowReader, type StoredRow, warnOfProblem } from './rows.ts';
+import { type AnyRow, RowReader, type StoredRow, warnOfProblem } from './rows.ts';
 
 /** One reader's progress through the changes of a table. */
 export interface TableCursor {
@@ -21,27 +24,39 @@ export interface TableCursor {
   readonly follow: Follow;
 }
 
+/** Keeps a lent row alive while the app holds its values. */
+const owners = new WeakMap<AnyRow, StoredRow>();
+
 export class Table {
   readonly hub: Hub;
   readonly definition: Definition;
   /** Set once a problem was logged, or the app has asked for the problems itself. */
   isQuiet = false;
   readonly readings = new Readings();
-  readonly #prefix: Path;
+  readonly prefix: Path;
   readonly #cursor: Cursor;
   readonly #reader: RowReader;
   readonly #leftovers: Leftovers;
   #rows = new Map<string, StoredRow>();
   /** True if `#rows` has every row. */
   #isWhole = false;
+  /** True if `#rows` has to stay whole. */
+  #isPinned = false;
+  /** None of these is in `#rows`. */
+  readonly #lent = new Map<string, WeakRef<StoredRow>>();
+  readonly #collected = new FinalizationRegistry<string>((id) => {
+    if (this.#lent.get(id)?.deref() !== undefined) return;
+    this.#lent.delete(id);
+    if (!this.#rows.has(id)) this.readings.forget(id);
+  });
   #holderCount = 0;
   #release = (): void => {};
 
   constructor(hub: Hub, definition: Definition) {
     this.hub = hub;
     this.definition = definition;
-    this.#prefix = keysPrefix(`${definition.name}/`);
-    this.#cursor = new Cursor(hub, this.#prefix);
+    this.prefix = keysPrefix(`${definition.name}/`);
+    this.#cursor = new Cursor(hub, this.prefix);
     this.#reader = new RowReader(definition, this.readings);
     this.#leftovers = new Leftovers(hub.source);
     declareCollection(hub.source, definition.name);
@@ -73,15 +88,25 @@ export class Table {
     return this.#rows.get(id) ?? (this.#isWhole || !isId(id) ? undefined : this.#refresh(id));
   }
 
+  /** Like `get`, but the table does not keep the row. */
+  lend(id: string): StoredRow | undefined {
+    this.#cursor.pull(this.#apply);
+    return this.#known(id) ?? (this.#isWhole || !isId(id) ? undefined : this.#refreshLent(id));
+  }
+
+  #known(id: string): StoredRow | undefined {
+    return this.#rows.get(id) ?? this.#lent.get(id)?.deref();
+  }
+
   /** Like `get`, but inside a batch it also sees the batch's earlier writes. */
   current(id: string): StoredRow | undefined {
     if (!isId(id)) return undefined;
-    return this.hub.source.isWriting ? this.#read(id, this.#rows.get(id)) : this.get(id);
+    return this.hub.source.isWriting ? this.#read(id, this.#known(id)) : this.get(id);
   }
 
   /** Returns true if the table holds the row, or may have shown it in the running batch. */
   hasRead(id: string): boolean {
-    return this.#rows.has(id) || this.readings.has(id);
+    return this.#known(id) !== undefined || this.readings.has(id);
   }
 
   /** Returns true if the row is stored, whether or not it is valid. */
@@ -90,14 +115,27 @@ export class Table {
   }
 
   all(): ReadonlyMap<string, StoredRow> {
+    this.#isPinned = true;
+    return this.allForNow();
+  }
+
+  /** Like `all`, but the table keeps the rows only until `shrink`. */
+  allForNow(): ReadonlyMap<string, StoredRow> {
     this.#cursor.pull(this.#apply);
     if (!this.#isWhole) this.#load();
     return this.#rows;
   }
 
+  shrink(): void {
+    if (this.#isPinned || !this.#isWhole) return;
+    this.#isWhole = false;
+    for (const row of this.#rows.values()) this.#addLent(row);
+    this.#rows = new Map();
+  }
+
   /** Returns a cursor over the changes of all rows, or of the row `id`. */
   cursor(id?: string): TableCursor {
-    const cursor = new Cursor(this.hub, id === undefined ? this.#prefix : this.pathOf(id));
+    const cursor = new Cursor(this.hub, id === undefined ? this.prefix : this.pathOf(id));
     return {
       pull: (apply) => cursor.pull((paths) => apply(paths && this.#idsOf(paths))),
       follow: (wake) => {
@@ -115,15 +153,32 @@ export class Table {
 
   readonly #apply = (paths: ReadonlySet<Path> | null): void => {
     if (paths === null && this.#isWhole) return this.#load();
-    for (const id of paths === null ? [...this.#rows.keys()] : this.#idsOf(paths))
+    for (const id of paths === null ? [...this.#rows.keys(), ...this.#lent.keys()] : this.#idsOf(paths)) {
       if (this.#isWhole || this.#rows.has(id)) this.#refresh(id);
+      else if (this.#known(id) !== undefined) this.#refreshLent(id);
+    }
   };
 
   #refresh(id: string): StoredRow | undefined {
-    const row = this.#read(id, this.#rows.get(id));
+    const row = this.#read(id, this.#known(id));
+    this.#lent.delete(id);
     if (row === undefined) this.#rows.delete(id);
     else this.#rows.set(id, row);
     return row;
+  }
+
+  #refreshLent(id: string): StoredRow | undefined {
+    const previous = this.#known(id);
+    const row = this.#read(id, previous);
+    if (row === undefined) this.#lent.delete(id);
+    else if (row !== previous) this.#addLent(row);
+    return row;
+  }
+
+  #addLent(stored: StoredRow): void {
+    this.#lent.set(stored.id, new WeakRef(stored));
+    this.#collected.register(stored, stored.id);
+    if (stored.row !== undefined) owners.set(stored.row, stored);
   }
 
   #read(id: string, previous: StoredRow | undefined): StoredRow | undefined {
@@ -137,11 +192,11 @@ export class Table {
     let records: (readonly [Path, readonly Entry[]])[] = [];
     const finish = (): void => {
       const id = records.length === 0 ? undefined : this.#idOf(map);
-      const row = id === undefined ? undefined : this.#decode(id, map, records, this.#rows.get(id));
+      const row = id === undefined ? undefined : this.#decode(id, map, records, this.#known(id));
       if (row !== undefined) rows.set(row.id, row);
       records = [];
     };
-    for (const record of this.hub.source.scan(this.#prefix, endOfPrefix(this.#prefix))) {
+    for (const record of this.hub.source.scan(this.prefix, endOfPrefix(this.prefix))) {
       const [path] = record;
       if (map === '' || !path.startsWith(map)) {
         finish();
@@ -152,6 +207,7 @@ export class Table {
     finish();
     for (const id of this.#rows.keys()) if (!rows.has(id)) this.readings.forget(id);
     this.#rows = rows;
+    this.#lent.clear();
     this.#isWhole = true;
   }
 

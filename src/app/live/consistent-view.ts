@@ -197,6 +197,10 @@ export class ConsistentView {
   get images(): Records {
     return this.#images.range('', '\u0100');
   }
+
+  imagesUnder(prefix: Path): Records {
+    return this.#images.range(prefix, endOfPrefix(prefix));
+  }
 }
 
 const bytesOf = (entries: readonly Entry[]): number =>

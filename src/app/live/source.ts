@@ -142,6 +142,13 @@ export class Source implements Observer {
     return (this.#isInRule ? this.#host : this.#view).scan(start, end, reverse);
   }
 
+  /** Yields the paths under `prefix` that the view may show differently than the engine has them, some more than once. */
+  *overlaid(prefix: Path): Generator<Path> {
+    for (const [path] of this.#view.imagesUnder(prefix)) yield path;
+    for (const path of this.#before?.keys() ?? []) if (path.startsWith(prefix)) yield path;
+    for (const { path } of this.#host.unapplied ?? []) if (path.startsWith(prefix)) yield path;
+  }
+
   get #isInRule(): boolean {
     return this.#host.context?.observed?.rules?.isJudging === true;
   }

@@ -9,8 +9,11 @@
  *     useCollection(todos).update(id, { done: true });
  */
 export {
+  type PagedQuery,
   useCollection,
+  useCount,
   useIsSaved,
+  usePagedQuery,
   useQuery,
   useQueryIds,
   useRow,

@@ -38,6 +38,7 @@ import { Heartbeats } from './heartbeats.ts';
 import { Holding } from './holding.ts';
 import { ClusterState } from './joining.ts';
 import { LinkTimers } from './link-timers.ts';
+import { IndexSets } from './index-sets.ts';
 import { Links } from './links.ts';
 import { Liveness } from './liveness.ts';
 import { HelloExchange } from './hello-exchange.ts';
@@ -109,6 +110,7 @@ export class Components extends Inputs {
   readonly links = new Links();
   readonly #store = new WatchedStore(this.options.store, this.batches);
   readonly engine = new Engine(this.#store, this.events);
+  readonly indexSets = new IndexSets(this.engine);
   readonly bases = new ClockBases(this.engine);
   readonly #identityOptions = { ...this.options, granted: prefixesOf(this.options.grant) };
   readonly identity =
@@ -185,6 +187,7 @@ export class Components extends Inputs {
       hash: this.options.hash,
       hangUp: this.hangUp,
       touched: this.touched,
+      lost: () => this.indexSets.drop(),
       file: this.options.store,
     },
     // One scrub serves all spaces of a member.

@@ -38,6 +38,8 @@ export interface ContentsParts {
   readonly hangUp: (link: Link, code: string, reason: string) => void;
   /** Signals that `save` has work although no record was written. */
   readonly touched: () => void;
+  /** Signals that records may have gone without a change being reported. */
+  readonly lost: () => void;
   readonly file: DataFile;
 }
 
@@ -174,6 +176,7 @@ export class Contents {
       (lost) => !lost.isEmpty || canCompare || sum.equals(deficit.bytes()),
     );
     identity.forget();
+    this.#parts.lost();
     deficit.subtract(sum);
     // Carry over an unfinished earlier repair, because the fingerprint has excluded its deficit since then.
     if (this.#recordRepair !== null) {

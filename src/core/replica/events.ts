@@ -1,7 +1,7 @@
 /**
  * Passes what happens inside a replica on to the components that need to know, in a fixed order.
  *
- *     a record changes → contents.ts, the journal, the membership table, links.ts, the change feed
+ *     a record changes → contents.ts, index-sets.ts, the journal, the membership table, links.ts, the change feed
  *     a dot is learned → links.ts: each link's view of the peer's clock
  *     a link advances  → met → compared → ready → caught up → closed
  *     records arrive   → forwarding, and the timestamps of later writes
@@ -41,6 +41,7 @@ export class Events implements ComponentEvents {
     if (before.entries === after.entries) return;
     const parts = this.#parts;
     parts.contents.changed(path, before, after);
+    parts.indexSets.changed(path);
     parts.space?.changed(path, before, after);
     parts.roleHooks.changed(path, before, after);
     const isSystem = path[0] === SYSTEM;

@@ -35,6 +35,7 @@ import type { ReplicaCore, ReplicaMeasures, ReplicaOptions, ReplicaStatus } from
 import { dispatch } from './dispatch.ts';
 import { Events } from './events.ts';
 import type { Expected } from './hello-exchange.ts';
+import type { IndexSets } from './index-sets.ts';
 import { NodeOperations } from './node-operations.ts';
 import { Progress } from './progress.ts';
 import type { RefusalInbox } from './refusal-inbox.ts';
@@ -51,6 +52,7 @@ export class Replica implements ReplicaCore {
   readonly engine: Engine;
   readonly holders: Holders;
   readonly identity: Identity;
+  readonly indexSets: IndexSets;
   readonly removals: Removals;
   readonly rules: Rules | undefined;
   readonly refusals: RefusalInbox | null;
@@ -72,6 +74,7 @@ export class Replica implements ReplicaCore {
     this.engine = parts.engine;
     this.holders = parts.holders;
     this.identity = parts.identity;
+    this.indexSets = parts.indexSets;
     this.removals = parts.removals;
     this.rules = parts.roleHooks.rules;
     this.refusals = parts.roleHooks.refusals;
@@ -180,6 +183,7 @@ export class Replica implements ReplicaCore {
     this.engine.closeBatch();
     this.bases.save();
     contents.save();
+    this.indexSets.save();
     this.identity.nodes().save();
     return batches.closeBatch();
   }

@@ -24,6 +24,7 @@ export const KEY_SPACES: Readonly<Record<string, string>> = {
   m: 'the node identity, and the name of a copy of a space',
   a: 'the index of the membership table, in a cluster with many nodes',
   p: 'bulk removals in progress',
+  q: 'the indexes of collections',
   v: 'the view of the agreement table',
   j: 'the journal',
   J: 'the journal, by path',

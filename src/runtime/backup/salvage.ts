@@ -22,6 +22,7 @@ import { Fingerprint } from '../../core/repair/fingerprint.ts';
 import { isLegible } from '../../core/inspect/corruption.ts';
 import { nameOfCorrupt } from '../../core/inspect/place.ts';
 import { isAnyOf } from './legible.ts';
+import { STAMP_KEY } from '../../core/replica/index-sets.ts';
 
 export interface Lost {
   /** The number of lost records. If `isAtLeast` is true, there may be more, because the dot index is corrupt too. */
@@ -61,6 +62,8 @@ export function settle(store: OrderedStore, gaps: readonly Gap[]): Lost {
     () => !isAtLeast,
   );
   engine.closeBatch();
+  // Index entries may be lost too. Without the stamp, the indexes are rebuilt.
+  store.delete(STAMP_KEY);
   // If no record is lost but the sum differs, a value has changed. Keep the stored fingerprint, which reveals that.
   if (lost.size > 0 || store.get(FINGERPRINT_KEY) === undefined) {
     store.put(FINGERPRINT_KEY, sum.bytes());

@@ -109,6 +109,23 @@ describe.skipIf(command === undefined).each([
     expect(await rendersOf(page)).toEqual(['list of 999']);
   });
 
+  test('a list in a follower tab loads more, follows a row that moves, and starts again with another filter', async () => {
+    const { node, newTab } = await start(5);
+    const [leader, page] = [await newTab(), await newTab()];
+    await leader.evaluate(() => void app.tasks());
+    const show = (least: string): Promise<string> => page.evaluate((n) => app.show(app.stores[0]!, 'paged', n), least);
+    await show('0');
+    await shows(page, 't0,t1 of 5, more');
+    await page.click('button');
+    await shows(page, 't0,t1,t2,t3 of 5, more');
+    await collection(node, tasks).update('t0', { rank: 9 });
+    await shows(page, 't1,t2,t3,t4 of 5, more');
+    await page.click('button');
+    await shows(page, 't1,t2,t3,t4,t0 of 5');
+    expect(await show('2')).toBe('t2,t3 of 4, more');
+    expect(await show('0')).toBe('t1,t2 of 5, more');
+  });
+
   test.runIf(plugins.length === 0)('spaces work side by side, in two tabs, and after switching', async () => {
     const { node } = await start(0);
     await node.spaces.enable();

@@ -5,6 +5,7 @@
 import type { Edit, Engine } from '../../../../crdts/engine.ts';
 import type { Path } from '../../../../crdts/path.ts';
 import type { Key } from '../../../../crdts/store.ts';
+import type { IndexSets } from '../../../core/replica/index-sets.ts';
 import type { StoredRefusal } from '../../../core/replica/stored-refusals.ts';
 import type { Write } from '../../../runtime/node/write.ts';
 import type { SpaceFeatures } from '../features/feature.ts';
@@ -25,6 +26,9 @@ export interface Observer {
 /** What reads come from: the replica, or the mirror in a follower tab. */
 export interface Observed {
   readonly engine: Engine;
+  readonly indexSets: IndexSets;
+  /** True for a mirror, which must not be written. */
+  readonly isMirror?: boolean;
   readonly isDoubtful?: boolean;
   /** The replica has changes that are not in a commit yet. */
   readonly isDirty?: boolean;

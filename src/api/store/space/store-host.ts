@@ -53,6 +53,8 @@ export type WritingHost = Pick<
   readonly context?: SpaceContext | undefined;
   /** True for a closed handle of a space. Other handles may still write to the space. */
   readonly isClosed?: boolean;
+  /** In a follower tab: the edits that reads show although the mirror lacks them. */
+  readonly unapplied?: readonly Edit[] | undefined;
 };
 
 /** Routes reads and writes to the node or to the current batch. */

@@ -1,0 +1,141 @@
+/**
+ * Keeps the index set of one definition up to date, in the process or tab that has the space open.
+ *
+ *     no set ──▶ building ──▶ ready ──corrupt, or dropped by the replica──▶ no set
+ *
+ * When a batch closes, the replica passes the rows that it has changed (src/core/replica/index-sets.ts). Everything else
+ * happens in bounded steps, one per commit (upkeep.ts): building, and indexing rows that were marked while no keeper ran.
+ * A step stores its progress with its entries, so a build continues after a crash.
+ */
+import type { Engine } from '../../../../crdts/engine.ts';
+import { endOfName, endOfPrefix } from '../../../../crdts/path.ts';
+import { type IndexSets, MARKS_MAX } from '../../../core/replica/index-sets.ts';
+import { newHeadKey, today } from './catalog.ts';
+import type { AcceptDefault, Layout } from './layout.ts';
+import { CorruptIndex, StoredSet } from './stored-set.ts';
+
+/** The work of one step, which takes about 10 ms. */
+const STEP_ROWS = 500;
+const STEP_RECORDS = 4_000;
+
+/** A set that goes bad more often in one run is given up. Its validators vary, or too many rows are irregular. */
+const REBUILDS_MAX = 2;
+
+export class Keeper {
+  readonly #layout: Layout;
+  readonly #engine: Engine;
+  readonly #sets: IndexSets;
+  #stored: StoredSet | undefined;
+  /** The names of all marked rows. */
+  #marked = new Set<string>();
+  /** The rows that were marked before this keeper had the set. */
+  #stale: string[] = [];
+  #rebuildCount = 0;
+
+  /** Takes over the stored set, if there is one. Writes nothing. */
+  constructor(layout: Layout, engine: Engine, sets: IndexSets) {
+    this.#layout = layout;
+    this.#engine = engine;
+    this.#sets = sets;
+    const stored = StoredSet.find(engine.store, sets, layout.prefix, layout.signature);
+    if (stored !== undefined) this.#adopt(stored);
+  }
+
+  #adopt(stored: StoredSet): void {
+    this.#stored = stored;
+    this.#stale = stored.marks();
+    this.#marked = new Set(this.#stale);
+    this.#sets.sets.get(stored.key)!.keeper = (names) => this.#index(stored, names);
+  }
+
+  /** The set, unless it has been dropped. It may be incomplete. */
+  get stored(): StoredSet | undefined {
+    if (this.#stored !== undefined && !this.#sets.sets.has(this.#stored.key)) this.#stored = undefined;
+    return this.#stored;
+  }
+
+  /** Drops the set. The next step begins another. */
+  discard(): void {
+    if (this.stored === undefined) return;
+    this.#sets.drop([this.stored.key]);
+    this.#rebuildCount++;
+  }
+
+  /** Does some background work. Returns false if there was none. */
+  step(): boolean {
+    const { stored } = this;
+    if (stored === undefined) return this.#rebuildCount <= REBUILDS_MAX && this.#begin();
+    const { head } = stored;
+    if (!hasSameDefaults(stored, this.#layout)) this.discard();
+    else if (head.buildFrom !== null) this.#build(stored, head.buildFrom);
+    else if (this.#stale.length > 0) this.#index(stored, this.#stale.splice(-STEP_ROWS));
+    else if (head.usedDay !== today()) this.#noteUse(stored);
+    else return false;
+    return true;
+  }
+
+  #begin(): boolean {
+    const { prefix, signature } = this.#layout;
+    const { store } = this.#engine;
+    const key = newHeadKey(store, this.#sets, prefix);
+    if (key === undefined) return false;
+    const stored = new StoredSet(store, key, { signature, buildFrom: prefix, usedDay: today(), defaults: [] });
+    stored.saveHead();
+    this.#sets.add(key);
+    this.#adopt(stored);
+    this.#build(stored, prefix);
+    return true;
+  }
+
+  #build(stored: StoredSet, from: string): void {
+    const { prefix } = this.#layout;
+    const names = new Set<string>();
+    let next: string | null = null;
+    let recordCount = 0;
+    // Unlike `rows`, this passes corrupt records.
+    for (const [path] of this.#engine.storedRows(from, endOfPrefix(prefix))) {
+      const key = path.slice(0, endOfName(path, 0));
+      const name = key.slice(prefix.length, -1);
+      // A key with a further slash may belong to a nested collection.
+      if (!name.includes('/')) names.add(name);
+      if (++recordCount < STEP_RECORDS && names.size < STEP_ROWS) continue;
+      next = endOfPrefix(key > from ? key : path);
+      break;
+    }
+    this.#index(stored, names);
+    stored.head.buildFrom = next;
+    stored.saveHead();
+  }
+
+  #noteUse(stored: StoredSet): void {
+    stored.head.usedDay = today();
+    stored.saveHead();
+  }
+
+  #index(stored: StoredSet, names: Iterable<string>): void {
+    const accept: AcceptDefault = (name, encoded) => {
+      const known = stored.head.defaults.find(([other]) => other === name);
+      if (known !== undefined) return known[1] === encoded;
+      stored.head.defaults.push([name, encoded]);
+      stored.saveHead();
+      return true;
+    };
+    try {
+      for (const name of names) {
+        const entries = this.#layout.entriesOf(this.#engine, name, accept);
+        stored.setEntries(name, entries ?? []);
+        const isMarked = entries === null;
+        if (isMarked === this.#marked.has(name)) continue;
+        stored.setMark(name, isMarked);
+        if (!isMarked) this.#marked.delete(name);
+        else if (this.#marked.add(name).size > MARKS_MAX) return this.discard();
+      }
+    } catch (error) {
+      if (!(error instanceof CorruptIndex)) throw error;
+      this.discard();
+    }
+  }
+}
+
+export const hasSameDefaults = ({ head }: StoredSet, layout: Layout): boolean =>
+  head.defaults.every(([name, encoded]) => layout.defaultOf(name) === encoded);

@@ -1,0 +1,142 @@
+/**
+ * What the indexes of one definition hold for a row. It reads only the fields that matter, and from the engine: an
+ * index describes the store, and a query adds what its view shows differently (finder.ts).
+ *
+ * A row is *irregular* if entries cannot describe it: a field that matters expires or is corrupt, an indexed value is an
+ * object or too long for a key, or it shows a default that varies. Such a row keeps a stale mark, so queries read it directly.
+ */
+import { readStored } from '../../../../crdts/corruption.ts';
+import type { Engine } from '../../../../crdts/engine.ts';
+import type { HearsayError } from '../../../../crdts/error.ts';
+import { keysPrefix, nameAt, type Path, TYPE_BYTES } from '../../../../crdts/path.ts';
+import { isPosition } from '../../../../crdts/positions.ts';
+import { type Entry, expiryOf } from '../../../../crdts/record.ts';
+import { ID_SUFFIX, ORDER_SUFFIX, suffixOf } from '../../../../crdts/row-layout.ts';
+import { counterValue } from '../../../../crdts/types/counter.ts';
+import { registerValue } from '../../../../crdts/types/register.ts';
+import type { Column, Definition } from '../definition.ts';
+import { POSITION, type Sorts, withTies } from '../sorting.ts';
+import { isValid, readingOf } from '../validation.ts';
+import { kindOf, partOf } from './keys.ts';
+import { signatureOf } from './signature.ts';
+
+/** The parts of one key. It leaves room below the limit of a store for the prefixes of a set and of a space. */
+export const PARTS_BYTES_MAX = 1_500;
+
+/** A row in one index: the parts of its key, and the kinds of its values (keys.ts). */
+export interface IndexEntry {
+  readonly parts: string;
+  readonly kinds: string;
+}
+
+/** Is told of each indexed field that shows its default. Returns false if the row must count as irregular. */
+export type AcceptDefault = (name: string, encoded: string) => boolean;
+
+const NO_ENTRIES: readonly IndexEntry[] = [];
+const IRREGULAR = Symbol('irregular');
+
+/** Converts between an id and the row's *name*, which is the id as it is written in a path. */
+export const nameOfId = (id: string): string => keysPrefix(id).slice(1);
+export const idOfName = (name: string): string => nameAt(`0${name}\0`, 0);
+
+export class Layout {
+  /** Each up to the id. */
+  readonly indexes: readonly Sorts[];
+  readonly prefix: Path;
+  readonly signature: string;
+  readonly #definition: Definition;
+  readonly #fields: readonly { readonly column: Column; readonly suffix: Path; readonly isIndexed: boolean }[];
+
+  constructor(definition: Definition) {
+    this.#definition = definition;
+    this.indexes = definition.indexes.map((sorts) => withTies(sorts, definition.isOrdered));
+    this.prefix = keysPrefix(`${definition.name}/`);
+    const indexed = new Set(this.indexes.flatMap((sorts) => sorts.map(([name]) => name)));
+    const columns = [...definition.columns.values()]
+      .filter((column) => indexed.has(column.name) || (column.type === 'register' && !isValid(column, undefined)))
+      .sort((a, b) => (a.name < b.name ? -1 : 1));
+    this.#fields = columns.map((column) => ({
+      column,
+      suffix: suffixOf(column.storedName, column.type),
+      isIndexed: indexed.has(column.name),
+    }));
+    this.signature = signatureOf(definition, columns);
+  }
+
+  /** Returns the default of a field now, as `AcceptDefault` gets it. */
+  defaultOf(name: string): string {
+    const column = this.#definition.columns.get(name);
+    return encoded(column && readingOf(column, undefined)?.output);
+  }
+
+  /** Returns one entry per index, none if queries show no such row, or null if the row is irregular. */
+  entriesOf(engine: Engine, name: string, accept: AcceptDefault): readonly IndexEntry[] | null {
+    try {
+      const map = `${this.prefix}${name}\0${TYPE_BYTES.map}`;
+      const values = name === '' ? undefined : readStored(map, () => this.#valuesOf(engine, map, accept));
+      if (values === undefined) return NO_ENTRIES;
+      if (values === IRREGULAR) return null;
+      values.set('id', idOfName(name));
+      const entries = this.indexes.map((sorts) => entryOf(sorts, (field) => values.get(field)));
+      return entries.includes(undefined) ? null : (entries as IndexEntry[]);
+    } catch (error) {
+      if (['RecordDamaged', 'Malformed'].includes((error as HearsayError).code)) return null;
+      throw error;
+    }
+  }
+
+  /** Follows `RowReader.decode`. */
+  #valuesOf(engine: Engine, map: Path, accept: AcceptDefault): Map<string, unknown> | undefined | typeof IRREGULAR {
+    let isExpiring = false;
+    const read = (suffix: Path): readonly Entry[] => {
+      const row = engine.read(map + suffix);
+      const entries = row.summary ?? row.entries;
+      isExpiring ||= expiryOf(entries) !== 0;
+      return entries;
+    };
+    if (!read(ID_SUFFIX).some(({ kind }) => kind === 'live')) return undefined;
+    const values = new Map<string, unknown>();
+    for (const { column, suffix, isIndexed } of this.#fields) {
+      if (column.type === 'counter') {
+        values.set(column.name, Number(counterValue(read(suffix))));
+        continue;
+      }
+      const input = registerValue(read(suffix), 0);
+      const own = input === undefined ? undefined : readingOf(column, input);
+      const reading = own ?? readingOf(column, undefined);
+      // A row that is hidden now is still hidden after any of its fields has expired.
+      if (reading === undefined) return undefined;
+      if (own === undefined && isIndexed && !accept(column.name, encoded(reading.output))) return IRREGULAR;
+      values.set(column.name, reading.output);
+    }
+    if (this.#definition.isOrdered) {
+      const position = registerValue(read(ORDER_SUFFIX), 0);
+      values.set(POSITION, typeof position === 'string' && isPosition(position) ? position : '');
+    }
+    return isExpiring ? IRREGULAR : values;
+  }
+}
+
+const encoded = (value: unknown): string => kindOf(value) + (partOf(value, 'asc') ?? '');
+
+/** Returns undefined if the values do not fit in a key. */
+export function entryOf(sorts: Sorts, valueOf: (name: string) => unknown): IndexEntry | undefined {
+  let parts = '';
+  let kinds = '';
+  for (const [name, direction] of sorts) {
+    const value = valueOf(name);
+    // The length is checked first, because encoding a text of megabytes would take long.
+    const part = typeof value === 'string' && value.length > PARTS_BYTES_MAX ? undefined : partOf(value, direction);
+    if (part === undefined) return undefined;
+    parts += part;
+    const kind = kindOf(value);
+    // Most values need no letter, and those at the end are left out.
+    if (kind !== '-')
+      kinds =
+        kinds.padEnd(
+          sorts.findIndex(([other]) => other === name),
+          '-',
+        ) + kind;
+  }
+  return parts.length > PARTS_BYTES_MAX ? undefined : { parts, kinds };
+}

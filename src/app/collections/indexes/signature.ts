@@ -1,0 +1,66 @@
+/**
+ * Decides what counts as a changed index. Stored entries are used only by a definition with the same *signature*.
+ *
+ * The signature covers the declared indexes, `isOrdered`, `indexVersion`, and the fields that decide a row's entries:
+ * those in an index, and those without a default, which hide a row when they are invalid. Of each it covers the name,
+ * the stored name, the type and the validator. Defaults are compared separately (stored-set.ts).
+ *
+ * Standard Schema does not describe a validator, so the signature takes what it can see: the validator's properties,
+ * and the source text of its functions. It cannot see what a function refers to. That is what `indexVersion` is for.
+ */
+import type { Column, Definition } from '../definition.ts';
+import { isValid } from '../validation.ts';
+
+/** Raise it when the layout or the meaning of stored entries changes. */
+const LAYOUT_VERSION = 1;
+
+/** The objects of one validator that are described. */
+const OBJECTS_MAX = 2_000;
+
+export function signatureOf({ indexes, isOrdered, indexVersion }: Definition, columns: readonly Column[]): string {
+  const fields = columns.map((column) => [column.name, column.storedName, column.type, describeValidator(column)]);
+  const text = JSON.stringify([LAYOUT_VERSION, indexes, isOrdered, String(indexVersion), fields]);
+  return [hashOf(text, 1), hashOf(text, 2)].join();
+}
+
+/** FNV-1a with a final mix. The result has 32 bits. */
+export function hashOf(text: string, seed = 0): number {
+  let hash = 0x811c9dc5 ^ seed;
+  for (let i = 0; i < text.length; i++) {
+    hash = Math.imul(hash ^ text.charCodeAt(i), 0x01000193);
+    hash ^= hash >>> 15;
+  }
+  return hash >>> 0;
+}
+
+function describeValidator(column: Column): string {
+  const { vendor, validate } = column.schema['~standard'];
+  // The built-in validators check only the type, and their source text differs from build to build.
+  if (vendor === 'hearsay') return [undefined, '', 0, false].map((value) => isValid(column, value)).join();
+  const seen = new Set<unknown>();
+  return `${vendor} ${isValid(column, undefined)} ${String(validate)} ${describe(column.schema, seen)}`;
+}
+
+/** Where zod 4, zod 3, arktype and effect keep what defines a validator. Their other properties include caches. */
+interface Defined {
+  readonly _zod?: { readonly def?: unknown };
+  readonly _def?: unknown;
+  readonly json?: unknown;
+  readonly ast?: unknown;
+}
+
+function describe(value: unknown, seen: Set<unknown>): string {
+  if (value === null || (typeof value !== 'object' && typeof value !== 'function'))
+    return `${typeof value} ${String(value as string)}`;
+  if (seen.has(value) || seen.size >= OBJECTS_MAX) return '…';
+  seen.add(value);
+  const { _zod, _def, json, ast } = value as Defined;
+  const definition = _zod?.def ?? ('~standard' in value ? (_def ?? json ?? ast) : undefined);
+  if (definition !== undefined) return describe(definition, seen);
+  if (value instanceof Date) return `date ${+value}`;
+  if (typeof value === 'function' || value instanceof RegExp) return String(value);
+  if (value instanceof Set || value instanceof Map) return describe([...(value as Set<unknown>)], seen);
+  // In zod 4, `defaultValue` is a getter that may return the current time.
+  const names = Object.keys(value).filter((name) => name !== '~standard' && name !== 'defaultValue');
+  return `{${names.map((name) => `${name}: ${describe((value as Record<string, unknown>)[name], seen)}`).join()}}`;
+}

@@ -1,0 +1,141 @@
+/**
+ * The stored keys of one index set. src/core/replica/index-sets.ts describes its head and its stale marks. The others are:
+ *
+ *     e index parts → kinds      an entry. `index` is one byte, and keys.ts describes the rest
+ *     r name → parts …           the keys of a row's entries, by which they are deleted when the row changes
+ *
+ * No peer has a copy of these values, so each starts with a checksum of itself and its key.
+ */
+import { fromByteString, toByteString } from '../../../../crdts/bytes.ts';
+import type { Path } from '../../../../crdts/path.ts';
+import { NO_BYTES } from '../../../../crdts/record.ts';
+import type { Key, OrderedStore, RangeOptions } from '../../../../crdts/store.ts';
+import { type IndexSets, keysOfSet, MARKS_MAX, PREFIX_AT } from '../../../core/replica/index-sets.ts';
+import type { IndexEntry } from './layout.ts';
+import { hashOf } from './signature.ts';
+
+export interface Head {
+  /** See signature.ts. */
+  readonly signature: string;
+  /** The path at which the build continues, or null if it is complete. */
+  buildFrom: Path | null;
+  /** The day on which a keeper last had the set, counted from 1970. */
+  usedDay: number;
+  /** The defaults that some entries were made from, by field. The set is valid only while they are the same. */
+  readonly defaults: [name: string, encoded: string][];
+}
+
+/** The stored set cannot be trusted. It never reaches the app. */
+export class CorruptIndex extends Error {}
+
+const CHECKSUM_BYTES = 3;
+
+function sealed(key: Key, content: string): Uint8Array {
+  const sum = hashOf(content, hashOf(key));
+  return fromByteString(String.fromCharCode(sum & 0xff, (sum >> 8) & 0xff, (sum >> 16) & 0xff) + content);
+}
+
+/** Throws `CorruptIndex`. */
+function opened(key: Key, value: Uint8Array): string {
+  const content = value.length === CHECKSUM_BYTES ? '' : toByteString(value).slice(CHECKSUM_BYTES);
+  const sum = value[0]! | (value[1]! << 8) | (value[2]! << 16);
+  if (value.length < CHECKSUM_BYTES || sum !== (hashOf(content, hashOf(key)) & 0xffffff)) throw new CorruptIndex();
+  return content;
+}
+
+/** Returns undefined if the head is absent or corrupt. */
+export function readHead(store: OrderedStore, key: Key): Head | undefined {
+  const value = store.get(key);
+  try {
+    return value && (JSON.parse(new TextDecoder().decode(fromByteString(opened(key, value)))) as Head);
+  } catch {
+    return undefined;
+  }
+}
+
+export class StoredSet {
+  readonly key: Key;
+  readonly head: Head;
+  readonly #store: OrderedStore;
+  readonly #keys: Key;
+
+  constructor(store: OrderedStore, key: Key, head: Head) {
+    this.key = key;
+    this.head = head;
+    this.#store = store;
+    this.#keys = keysOfSet(key);
+  }
+
+  /** Returns the valid set of a collection with this signature, if there is one. */
+  static find(store: OrderedStore, { sets }: IndexSets, prefix: Path, signature: string): StoredSet | undefined {
+    for (const key of sets.keys()) {
+      const head = key.slice(PREFIX_AT) === prefix ? readHead(store, key) : undefined;
+      if (head?.signature === signature) return new StoredSet(store, key, head);
+    }
+    return undefined;
+  }
+
+  saveHead(): void {
+    this.#store.put(this.key, sealed(this.key, toByteString(new TextEncoder().encode(JSON.stringify(this.head)))));
+  }
+
+  /** Returns the names of the marked rows. */
+  marks(): string[] {
+    const marks = this.#store.range(`${this.#keys}s`, `${this.#keys}t`, { limit: MARKS_MAX + 1 });
+    return Array.from(marks, ([key]) => key.slice(this.#keys.length + 1));
+  }
+
+  setMark(name: string, isMarked: boolean): void {
+    if (isMarked) this.#store.put(`${this.#keys}s${name}`, NO_BYTES);
+    else this.#store.delete(`${this.#keys}s${name}`);
+  }
+
+  /** Returns the prefix of the keys of one index. */
+  prefixOf(index: number): Key {
+    return `${this.#keys}e${String.fromCharCode(index)}`;
+  }
+
+  /** Returns the keys and kinds of some entries. Throws `CorruptIndex`. */
+  entries(start: Key, end: Key, options: RangeOptions): (readonly [key: Key, kinds: string])[] {
+    return Array.from(this.#store.range(start, end, options), ([key, value]) => [key, opened(key, value)]);
+  }
+
+  /** Replaces the entries of a row. There is one per index, or none. Throws `CorruptIndex`. */
+  setEntries(name: string, entries: readonly IndexEntry[]): void {
+    const store = this.#store;
+    const rowKey = `${this.#keys}r${name}`;
+    const stored = store.get(rowKey);
+    const before = stored === undefined ? '' : opened(rowKey, stored);
+    const after = packed(entries);
+    if (before === after) return;
+    const old = unpacked(before);
+    for (let i = 0; i < Math.max(old.length, entries.length); i++) {
+      const [was, entry] = [old[i], entries[i]];
+      if (was !== undefined && was.parts !== entry?.parts) store.delete(this.prefixOf(i) + was.parts);
+      if (entry === undefined || (entry.parts === was?.parts && entry.kinds === was.kinds)) continue;
+      const key = this.prefixOf(i) + entry.parts;
+      store.put(key, sealed(key, entry.kinds));
+    }
+    if (after === '') store.delete(rowKey);
+    else store.put(rowKey, sealed(rowKey, after));
+  }
+}
+
+function packed(entries: readonly IndexEntry[]): string {
+  let bytes = '';
+  for (const { parts, kinds } of entries)
+    bytes += String.fromCharCode(parts.length >> 8, parts.length & 0xff) + parts + kinds + '\0';
+  return bytes;
+}
+
+function unpacked(bytes: string): IndexEntry[] {
+  const entries: IndexEntry[] = [];
+  for (let at = 0; at < bytes.length; ) {
+    const middle = at + 2 + ((bytes.charCodeAt(at) << 8) | bytes.charCodeAt(at + 1));
+    const end = bytes.indexOf('\0', middle);
+    if (end < 0) throw new CorruptIndex();
+    entries.push({ parts: bytes.slice(at + 2, middle), kinds: bytes.slice(middle, end) });
+    at = end + 1;
+  }
+  return entries;
+}

@@ -1,0 +1,117 @@
+/**
+ * Runs the keepers of one store, and their background work. It follows the store from tab to tab: only the tab that
+ * has the store open keeps indexes, and the others read them from their mirrors.
+ *
+ * Work is done one step at a time, and the next step waits until the last one is durable. So the disk sets the pace.
+ */
+import type { Observed } from '../../../api/store/space/context.ts';
+import { soon } from '../../../platform/system/timers.ts';
+import { hostOf, type Source } from '../../live/source.ts';
+import { SETS_MAX, sweep, today } from './catalog.ts';
+import { Keeper } from './keeper.ts';
+import type { Layout } from './layout.ts';
+
+const upkeeps = new WeakMap<Source, Upkeep>();
+
+export function upkeepOf(source: Source): Upkeep {
+  if (!upkeeps.has(source)) upkeeps.set(source, new Upkeep(source));
+  return upkeeps.get(source) as Upkeep;
+}
+
+/** Definitions with the same name and signature share one set. */
+const keyOf = ({ prefix, signature }: Layout): string => `${signature} ${prefix}`;
+
+export class Upkeep {
+  readonly #source: Source;
+  readonly #layouts = new Map<string, Layout>();
+  readonly #keepers = new Map<string, Keeper>();
+  /** The replica that the keepers belong to. */
+  #replica: Observed | undefined;
+  /** Called once, when no work is left. */
+  readonly #whenIdle = new Set<() => void>();
+  #isRunning = false;
+  #isClosed = false;
+  /** What the last run left behind. If either changes, there is work again. */
+  #idleDay = 0;
+  #idleSetCount = 0;
+
+  constructor(source: Source) {
+    this.#source = source;
+    source.store.on('closing', () => (this.#isClosed = true));
+    source.onStep(() => {
+      const replica = this.#attach();
+      if (replica && (replica.indexSets.sets.size !== this.#idleSetCount || today() !== this.#idleDay)) this.wake();
+    });
+    this.wake();
+  }
+
+  get observed(): Observed | undefined {
+    return hostOf(this.#source.store).context?.observed;
+  }
+
+  /** Keeps the indexes of a definition from now on. */
+  add(layout: Layout): void {
+    if (this.#layouts.has(keyOf(layout)) || this.#layouts.size >= SETS_MAX) return;
+    this.#layouts.set(keyOf(layout), layout);
+    this.#attach();
+    this.wake();
+  }
+
+  /** Returns undefined in a follower tab. */
+  keeperOf(layout: Layout): Keeper | undefined {
+    this.#attach();
+    return this.#keepers.get(keyOf(layout));
+  }
+
+  /** Gives each layout a keeper, and returns the replica. Returns undefined if this tab cannot write to it. */
+  #attach(): Observed | undefined {
+    const { observed } = this;
+    const replica = observed?.isMirror === true ? undefined : observed;
+    if (replica !== this.#replica) {
+      this.#replica = replica;
+      this.#keepers.clear();
+      this.#idleDay = 0;
+    }
+    if (replica === undefined || this.#keepers.size === this.#layouts.size) return replica;
+    try {
+      for (const [key, layout] of this.#layouts)
+        if (!this.#keepers.has(key)) this.#keepers.set(key, new Keeper(layout, replica.engine, replica.indexSets));
+    } catch {
+      // The storage is closed or has failed. Whoever reads it next gets the error.
+    }
+    return replica;
+  }
+
+  /** Starts the background work, if it is not running. `done` is called when none is left, or the store has closed. */
+  wake(done?: () => void): void {
+    if (done !== undefined) this.#whenIdle.add(done);
+    if (this.#isRunning) return;
+    this.#isRunning = true;
+    // The caller may be a render, a batch or a write rule.
+    queueMicrotask(() => void this.#run());
+  }
+
+  async #run(): Promise<void> {
+    try {
+      while (!this.#isClosed && this.#step()) {
+        await this.#source.store.flush();
+        await new Promise<void>(soon);
+      }
+    } catch {
+      // The store has closed, failed or moved to another tab. It reports that itself.
+    }
+    this.#isRunning = false;
+    this.#idleDay = today();
+    this.#idleSetCount = this.#replica?.indexSets.sets.size ?? 0;
+    const callbacks = [...this.#whenIdle];
+    this.#whenIdle.clear();
+    for (const done of callbacks) done();
+  }
+
+  #step(): boolean {
+    const replica = this.#attach();
+    if (replica === undefined) return false;
+    for (const keeper of this.#keepers.values()) if (keeper.step()) return true;
+    return sweep(replica.engine.store, replica.indexSets);
+  }
+}

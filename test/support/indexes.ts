@@ -1,0 +1,32 @@
+/** For tests of the indexes of collections. */
+import { upkeepOf } from '../../src/app/collections/indexes/upkeep.ts';
+import { hostOf, sourceOf } from '../../src/app/live/source.ts';
+import type { Observed } from '../../src/api/store/space/context.ts';
+
+/** Resolves when the indexes of the store's collections have no background work left. */
+export async function indexed(store: { flush(): Promise<void> }): Promise<void> {
+  await store.flush();
+  await new Promise<void>((resolve) => upkeepOf(sourceOf(store)).wake(resolve));
+}
+
+export const observedOf = (store: object): Observed => hostOf(store).context?.observed as Observed;
+
+/** Returns the stored keys of all indexes. */
+export const indexKeysOf = (store: object): string[] =>
+  Array.from(observedOf(store).engine.store.range('q\0\0\0', 'r'), ([key]) => key);
+
+/** Returns the result of `read`, and how many rows it read. A scan of a whole collection counts as infinitely many. */
+export function reading<Result>(store: object, read: () => Result): { result: Result; rowCount: number } {
+  const source = sourceOf(store);
+  const scan = source.scan.bind(source);
+  let rowCount = 0;
+  source.scan = (start, end, reverse) => {
+    rowCount += start.includes('\0') ? 1 : Number.POSITIVE_INFINITY;
+    return scan(start, end, reverse);
+  };
+  try {
+    return { result: read(), rowCount };
+  } finally {
+    source.scan = scan;
+  }
+}
