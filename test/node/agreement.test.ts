@@ -8,7 +8,7 @@ import { LANE_BYTE } from '../../src/core/agreement/contract.ts';
 import { backupSince, compact, type OpenOptions, openReadOnly, restore, type Store } from '../../src/index.ts';
 import { CALLS_MAX } from '../../src/runtime/agreement/gateway.ts';
 import { Lanes } from '../../src/runtime/mesh/lanes.ts';
-import { VIEW_KEY } from '../../src/runtime/agreement/saved-view.ts';
+import { VIEW_KEY } from '../../src/runtime/agreement/view-keys.ts';
 import { VOTING_FILE, VotingFile } from '../../src/runtime/agreement/voting-file.ts';
 import { Node } from '../../src/runtime/node/node.ts';
 import { openLmdb } from '../../src/platform/storage/lmdb/lmdb.ts';

@@ -26,11 +26,13 @@ const ON_FIRST_USE = [
   'src/api/store/features/space-copy.ts',
   'src/api/store/read-only.ts',
   'src/app/',
+  'src/core/agreement/agreement.ts',
   'src/core/spaces/space-replica.ts',
   'src/platform/discovery/mdns.ts',
   'src/platform/telemetry/prometheus.ts',
   'src/platform/transport/hyperswarm.ts',
   'src/platform/transport/ws.ts',
+  'src/runtime/agreement/driver.ts',
   'src/runtime/backup/restore.ts',
   'src/runtime/spaces/driver.ts',
   'src/testing/',
@@ -42,6 +44,7 @@ test('a store that has no peers loads a few files, lmdb, and nothing that it doe
       const store = await open({ dir });
       await store.counter('runs').add(1);
       store.status();
+      store.agreement.status();
       await store.close();
     }`);
   expect(loaded).toContain('crdts/engine.ts');

@@ -15,9 +15,10 @@ import { openLmdb } from '../../platform/storage/lmdb/lmdb.ts';
 import { memoryStorage } from '../../platform/storage/memory.ts';
 import { sha256 } from '../../platform/system/hash.ts';
 import { openSpans } from '../../platform/telemetry/spans.ts';
-import { dialOnDemand } from '../../platform/transport/ws-on-demand.ts';
+import { dialOnDemand } from '../../platform/transport/dial-on-demand.ts';
 import type { dialWebSocket } from '../../platform/transport/ws.ts';
-import { loadVote } from '../../runtime/agreement/driver.ts';
+import { hasView } from '../../runtime/agreement/view-keys.ts';
+import { loadVote } from '../../runtime/agreement/voting-file.ts';
 import { backupOf } from '../../runtime/backup/backup.ts';
 import { importItems } from '../../runtime/backup/import.ts';
 import { decodeSince } from '../../runtime/backup/format.ts';
@@ -26,6 +27,7 @@ import { ChannelServer, type ServerFor } from '../../runtime/leaves/channel-serv
 import type { OidcExchange } from '../../runtime/leaves/oidc/exchange.ts';
 import { SignIn } from '../../runtime/leaves/sign-in.ts';
 import { UserTokens } from '../../runtime/leaves/user-tokens.ts';
+import type { Lanes } from '../../runtime/mesh/lanes.ts';
 import { Peers } from '../../runtime/mesh/peers.ts';
 import { checkOptions } from '../../runtime/options/config.ts';
 import type { Config, OpenOptions } from '../../runtime/options/options.ts';
@@ -41,6 +43,7 @@ import { type MemberFeeds, memberFeeds } from './features/feeds.ts';
 import { memberFiles } from './features/files.ts';
 import { lastSync } from './features/last-sync.ts';
 import { splitOidc, startExchange } from './features/oidc.ts';
+import type { runAgreement } from './features/running-agreement.ts';
 import { splitRules } from './features/rule-options.ts';
 import {
   type MemberSpacesFeature,
@@ -69,21 +72,18 @@ export interface Directories {
 
 /** The parts of a store that use sockets or files, or load code on demand. `testApp` replaces them. */
 export interface Environment {
-  readonly loadDial: (config: Config) => Promise<typeof dialWebSocket>;
+  readonly loadDial: () => Promise<typeof dialWebSocket>;
   readonly serve: typeof serve;
   readonly directories: Directories;
   readonly openSpans: () => Promise<Platform['spans']>;
   readonly preloadSpaces: typeof preloadSpaces;
+  readonly loadAgreement: () => Promise<typeof runAgreement>;
   readonly loadLeaf: () => Promise<typeof Leaf>;
   readonly roleWith: typeof roleInNodeWith;
 }
 
 export const NODE: Environment = {
-  // A store that is told to connect must not spend its first dial's time on loading.
-  loadDial: async ({ join, listen }) =>
-    join.length === 0 && listen === null
-      ? dialOnDemand
-      : (await import('../../platform/transport/ws.ts')).dialWebSocket,
+  loadDial: async () => (await import('../../platform/transport/ws.ts')).dialWebSocket,
   serve: async (...values) => (await import('./serving.ts')).serve(...values),
   directories: {
     open: async (dir, { durability }) => {
@@ -95,6 +95,7 @@ export const NODE: Environment = {
   },
   openSpans,
   preloadSpaces,
+  loadAgreement: async () => (await import('./features/running-agreement.ts')).runAgreement,
   loadLeaf: () => import('./leaf-features.ts'),
   roleWith: roleInNodeWith,
 };
@@ -119,11 +120,25 @@ export async function openIn(environment: Environment, options: OpenOptions): Pr
   // The working directory may change before `destroy`.
   const home = dir === null ? null : resolve(dir);
   const spans = await environment.openSpans();
-  const dial = await environment.loadDial(checked);
+  // A store that is opened without peers may get some later. Its first dial then loads what a connection needs.
+  const isConnecting = checked.join.length > 0 || checked.listen !== null || checked.swarm !== null;
+  const dial = isConnecting
+    ? await environment.loadDial()
+    : dialOnDemand(async () => {
+        await member?.agreement.start();
+        return environment.loadDial();
+      });
   const leafCode = role === 'leaf' ? await environment.loadLeaf() : undefined;
   const storage = await openStorage(environment, checked);
   const [config, isBound, preloaded] = await readSaved(environment, checked, storage);
   const vote = await loadVote(role === 'member' ? home : null);
+  const needsAgreement = role === 'member' && (isConnecting || vote.found.type !== 'none' || hasView(storage));
+  const agreementCode = needsAgreement
+    ? await environment.loadAgreement().catch(async (error: unknown) => {
+        await Promise.all([vote.disk.close(), storage.close()]);
+        throw error;
+      })
+    : undefined;
   /** Undefined on a leaf. */
   let member: MemberFeatures | undefined;
   /** What closes the file with this node's vote, if opening fails. */
@@ -157,7 +172,12 @@ export async function openIn(environment: Environment, options: OpenOptions): Pr
     if (leafCode === undefined) {
       space.attach(lastSync(space));
       const files = memberFiles(space);
-      const agreement = (voting = memberAgreement(space, vote, () => spaces.operator));
+      const agreement = (voting = memberAgreement(space, {
+        vote,
+        spaces: () => spaces.operator,
+        load: environment.loadAgreement,
+        preloaded: agreementCode,
+      }));
       const { callsIn } = agreement;
       const parts = { platform, limits, rights, files, preloaded, retention, callsIn, peers: () => peers.status() };
       const spaces: MemberSpacesFeature = memberSpaces(space, parts);
@@ -172,7 +192,7 @@ export async function openIn(environment: Environment, options: OpenOptions): Pr
       [features, leaf] = leafCode.equipLeaf(space, { platform, signIn, dial, peers: () => peers, onDisk });
     }
     const running = member?.spaces.operator.running;
-    const lanes = [member?.agreement.lanes ?? [], running?.lanes ?? []].flat();
+    const lanes = (): Lanes[] => [member?.agreement.running?.lanes ?? [], running?.lanes ?? []].flat();
     const channelsMax = config.listen?.connectionsMax ?? CONNECTIONS_DEFAULT;
     const channels = member && new ChannelServer(channelsMax, (url) => serverFor(space, url));
     return {
@@ -252,7 +272,7 @@ function listen(
   if (config.listen === null) throw new Error('The store was opened without the option listen.');
   setRunningNode(parts.store, {
     gateway: member?.agreement.gateway,
-    gatewayIn: member?.agreement.gatewayIn,
+    gatewayIn: member?.agreement.running?.gatewayIn,
     spaces: member?.spaces.operator,
     feeds: member?.feeds.gateway,
     spaceLeaves: () => member?.spaces.leaves.links() ?? [],

@@ -16,7 +16,7 @@ import type { Path } from '../../../crdts/path.ts';
 import type { Entry } from '../../../crdts/record.ts';
 import { type BackupOptions, backupOf } from '../../runtime/backup/backup.ts';
 import type { AgreementOperator } from '../../runtime/coordination/operator.ts';
-import { savedReportOf } from '../../runtime/agreement/report.ts';
+import { savedReportOf } from '../../runtime/agreement/saved-report.ts';
 import { checkHandleOptions } from '../../platform/system/checks.ts';
 import type { ListedToken } from '../../core/cluster/tokens.ts';
 import { type ExportedItem, exportedItems } from '../../runtime/backup/export.ts';

@@ -32,19 +32,7 @@ import { type Node, now } from '../node/node.ts';
 import { Waiters } from '../../platform/system/waiters.ts';
 import { Lanes } from '../mesh/lanes.ts';
 import { ViewSaver } from './saved-view.ts';
-import { type Found, NO_DISK, type VotingDisk, VotingFile } from './voting-file.ts';
-
-export interface LoadedVote {
-  readonly disk: VotingDisk;
-  readonly found: Found | { readonly type: 'unreadable'; readonly cause: unknown };
-}
-
-/** Reads the voting state in a store's directory, which must be locked. Never rejects. */
-export async function loadVote(dir: string | null): Promise<LoadedVote> {
-  if (dir === null) return { disk: NO_DISK, found: { type: 'none' } };
-  const disk = new VotingFile(dir);
-  return { disk, found: await disk.load().catch((cause: unknown) => ({ type: 'unreadable', cause }) as const) };
-}
+import type { LoadedVote, VotingDisk } from './voting-file.ts';
 
 export interface DriverOptions {
   readonly node: Node;

@@ -1,13 +1,8 @@
-/** Builds `store.agreement.status()`, for a running member and for a directory that is opened read-only. */
-import { randomBytes } from 'node:crypto';
+/** Builds `store.agreement.status()`. */
 import type { HearsayError } from '../../../crdts/error.ts';
-import type { OrderedStore } from '../../../crdts/store.ts';
-import { Agreement } from '../../core/agreement/agreement.ts';
 import type { AgreementMachine } from '../../core/agreement/contract.ts';
 import { type AgreementReport, type QueueDepth, REPORTED_MAX } from '../coordination/operator.ts';
 import type { JobRow, LeaseRow } from '../../core/protocol/agreement.ts';
-import { now } from '../node/node.ts';
-import { readView } from './saved-view.ts';
 
 export function reportOf(
   machine: Pick<AgreementMachine, 'rows' | 'status'>,
@@ -31,12 +26,22 @@ export function reportOf(
   };
 }
 
-/** Reports the view that is saved in `store`. There is no leader, and no voter is connected. */
-export function savedReportOf(store: OrderedStore, node: string): AgreementReport {
-  const options = { node, stored: [], isWan: false, random: Math.random, randomBytes, now: now() };
-  try {
-    return reportOf(new Agreement({ ...options, view: readView(store) }), null);
-  } catch (error) {
-    return reportOf(new Agreement({ ...options, view: null }), error as HearsayError);
-  }
-}
+/** What a machine says that has never had a vote, a view or a peer. */
+export const OFF: Pick<AgreementMachine, 'rows' | 'status'> = {
+  rows: () => [],
+  status: () => ({
+    state: 'off',
+    leader: null,
+    voters: [],
+    isChangingVoters: false,
+    trustDisks: false,
+    epoch: 0,
+    term: 0,
+    revision: 0,
+    bytes: 0,
+    keyCount: 0,
+    leaseCount: 0,
+    jobCounts: { delayed: 0, ready: 0, claimed: 0, dead: 0 },
+    counts: { elections: 0, steps: 0, leaders: 0, malformed: 0, refusals: 0 },
+  }),
+};

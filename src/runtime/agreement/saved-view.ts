@@ -17,10 +17,7 @@ import { readRow, writeRow } from '../../core/protocol/agreement-codec.ts';
 import type { AgreedRow, RowChange, RowId } from '../../core/protocol/agreement.ts';
 import { idle, type Timer } from '../../platform/system/timers.ts';
 import type { Node } from '../node/node.ts';
-
-/** The key of the head, which is also the prefix of the rows' keys, and the end of their range. */
-export const VIEW_KEY: Key = 'v\0\0';
-export const VIEW_END: Key = 'v\0\x01';
+import { VIEW_END, VIEW_KEY } from './view-keys.ts';
 
 const SAVE_DELAY_MS = 250;
 

@@ -58,6 +58,18 @@ export interface VotingDisk {
 /** For a store without a directory. The state machine itself holds the state for as long as the store is open. */
 export const NO_DISK: VotingDisk = { write: async () => {}, erase: async () => {}, close: async () => {} };
 
+export interface LoadedVote {
+  readonly disk: VotingDisk;
+  readonly found: Found | { readonly type: 'unreadable'; readonly cause: unknown };
+}
+
+/** Reads the voting state in a store's directory, which must be locked. Never rejects. */
+export async function loadVote(dir: string | null): Promise<LoadedVote> {
+  if (dir === null) return { disk: NO_DISK, found: { type: 'none' } };
+  const disk = new VotingFile(dir);
+  return { disk, found: await disk.load().catch((cause: unknown) => ({ type: 'unreadable', cause }) as const) };
+}
+
 export class VotingFile implements VotingDisk {
   readonly #dir: string;
   #handle: FileHandle | null = null;

@@ -4,7 +4,7 @@
  */
 import { Reader, refuseUnless, Writer } from '../../../crdts/bytes.ts';
 import type { OrderedStore } from '../../../crdts/store.ts';
-import { VIEW_END, VIEW_KEY } from '../agreement/saved-view.ts';
+import { VIEW_END, VIEW_KEY } from '../agreement/view-keys.ts';
 
 /** Returns the stored entries in base64url, or '' if there is no view. */
 export function packView(store: OrderedStore): string {

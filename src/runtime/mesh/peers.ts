@@ -42,7 +42,7 @@ const SOCKET_OPTIONS = { handshakeTimeoutMs: DIAL_TIMEOUT_MS.wan + LATE_DIAL_MS 
 
 /** What else runs on a member's links. */
 export interface LinkUsers {
-  readonly lanes: readonly Lanes[];
+  readonly lanes: () => readonly Lanes[];
   readonly channels?: ChannelServer | undefined;
   readonly spaces?: Pick<Network, 'membersChanged' | 'suspected' | 'stop'> | undefined;
 }
@@ -148,10 +148,10 @@ export class Peers implements Network {
       expected: link?.expected,
       identified: (node, greeting) => {
         meshLink?.identified(node, greeting.relays);
-        for (const lanes of this.#users.lanes) lanes.identified(greeting.link, greeting);
+        for (const lanes of this.#users.lanes()) lanes.identified(greeting.link, greeting);
       },
     });
-    if (id !== undefined && proven?.role !== 'leaf') for (const lanes of this.#users.lanes) lanes.add(id, connection);
+    if (id !== undefined && proven?.role !== 'leaf') for (const lanes of this.#users.lanes()) lanes.add(id, connection);
     if (id !== undefined && !isDialer && proven?.role !== 'member') this.#users.channels?.add(connection);
     if (id !== undefined) this.arrivals.add(id, connection, proven);
     meshLink ??= this.mesh.accepted(connection);
@@ -168,7 +168,7 @@ export class Peers implements Network {
   }
 
   membersChanged(): void {
-    for (const lanes of this.#users.lanes) lanes.membersChanged();
+    for (const lanes of this.#users.lanes()) lanes.membersChanged();
     this.#users.spaces?.membersChanged();
     // Every member would refuse a removed node, and it can get a new id only by restarting.
     if (this.#node.isRemoved) return this.mesh.stop();

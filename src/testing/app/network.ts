@@ -4,6 +4,7 @@
  */
 import { HearsayError } from '../../../crdts/error.ts';
 import { runtimeOf } from '../../api/store/features/space-copy.ts';
+import { runAgreement } from '../../api/store/features/running-agreement.ts';
 import * as leaf from '../../api/store/leaf-features.ts';
 import { type Environment, NODE } from '../../api/store/open-in.ts';
 import { roleInNodeWith } from '../../core/replica/roles.ts';
@@ -56,6 +57,7 @@ export class Line {
       },
       openSpans: async () => null,
       preloadSpaces: async () => runtimeOf,
+      loadAgreement: async () => runAgreement,
       loadLeaf: async () => leaf,
       roleWith: roleInNodeWith,
     };
