@@ -9,6 +9,8 @@ import { Table } from '../../src/core/agreement/table.ts';
 import { nameIn } from '../../src/core/protocol/agreement-names.ts';
 import type { Operation } from '../../src/core/protocol/agreement.ts';
 import { generateKey, type IssueOptions, issueToken, type open, type Store } from '../../src/index.ts';
+import { openLmdb } from '../../src/platform/storage/lmdb/lmdb.ts';
+import { putFormat } from '../support/format.ts';
 import { eventually } from '../support/eventually.ts';
 import { hasCommit } from '../support/released.ts';
 import { holdersOf, openCluster, openMember, PATIENT, spacesOption } from '../support/spaces.ts';
@@ -185,6 +187,9 @@ test.skipIf(!hasCommit(COMMIT))(
     symlinkSync(join(root, 'node_modules'), join(source, 'node_modules'), 'junction');
     const released = (await import(join(source, 'src/index.ts'))) as { open: typeof open };
     const dirs = [temporaryDir(), temporaryDir(), temporaryDir()];
+    // The older release opens this directory in the end, so it must have that release's layout.
+    await (await openLmdb({ dir: dirs[1] as string })).close();
+    await putFormat(dirs[1] as string, 'hearsay 3');
     const [a, b] = (await openCluster(2, { key, copies: 2, each: (i) => ({ dir: dirs[i] as string }) })) as [
       Store,
       Store,

@@ -4,10 +4,12 @@ import { join } from 'node:path';
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { fromByteString, toByteString } from '../../crdts/bytes.ts';
+import { Engine } from '../../crdts/engine.ts';
 import type { HearsayError } from '../../crdts/error.ts';
 import { MemoryStore } from '../../crdts/memory.ts';
 import type { OrderedStore, RangeOptions } from '../../crdts/store.ts';
 import { collection, defineCollection } from '../../src/app/collections/index.ts';
+import { rowsOrGaps } from '../../src/core/inspect/readable.ts';
 import { compact, openReadOnly, type Store } from '../../src/index.ts';
 import { CorruptStorage } from '../../src/platform/storage/integrity/corrupt-storage.ts';
 import { openLmdb } from '../../src/platform/storage/lmdb/lmdb.ts';
@@ -98,6 +100,34 @@ describe('the packed layout', () => {
     expect(new PackedStore(below).get(`${map}07\0r`)).toEqual(Uint8Array.of(7));
   });
 
+  test.for(['ascending', 'descending'])(
+    'deleting a large map in %s order searches it only a few times over',
+    (order) => {
+      // Like the write-ahead log, this store steps over deleted keys.
+      const deleted = new MemoryStore();
+      let stepCount = 0;
+      const below = new (class extends MemoryStore {
+        override delete(key: string): void {
+          super.delete(key);
+          deleted.put(key, Uint8Array.of(0));
+        }
+        override *range(start: string, end: string, options?: RangeOptions) {
+          const found = [...super.range(start, end, options)];
+          stepCount += [...deleted.range(start, found.at(-1)?.[0] ?? end)].length;
+          yield* found;
+        }
+      })();
+      const packed = new PackedStore(below);
+      const keys = Array.from({ length: 1_000 }, (_, i) => `${mapKey('a')}0${1_000 + i}\0r`);
+      for (const key of keys) packed.put(key, Uint8Array.of(1));
+      for (const key of order === 'ascending' ? keys : keys.toReversed()) {
+        packed.delete(key);
+        packed.closeBatch();
+      }
+      expect([below.size, stepCount < 3 * keys.length]).toEqual([0, true]);
+    },
+  );
+
   test('stores a row of four fields in one entry, and with its dots in under 200 bytes', async () => {
     const dir = temporaryDir();
     const store = await openStore({ dir });
@@ -166,6 +196,9 @@ describe('a corrupt pack', () => {
       'c false',
     ]);
     await view.close();
+    const storage = await openLmdb({ dir, readOnly: true });
+    expect([...rowsOrGaps(new Engine(storage), '0b\0m0tags', '0b\0m0tags\xff')]).toEqual([['0b\0m', null]]);
+    await storage.close();
     expect(await findingsInDir(dir)).not.toEqual([]);
     expect((await compact({ dir, salvage: true })).lost).toMatchObject({ records: 2, keys: ['b'] });
     expect(await findingsInDir(dir)).toEqual([]);
@@ -194,15 +227,21 @@ describe('a corrupt pack', () => {
     const storage = await openLmdb({ dir: home });
     for (let map = 0; map < 40; map++)
       for (let field = 0; field < (map % 4 === 0 ? 120 : 5); field++)
-        storage.put(`${mapKey(`m${map}`)}0${field}\0r`, Buffer.alloc(field === 2 && map % 3 === 0 ? 900 : 60, field));
+        storage.put(
+          `${mapKey(`m${map}`)}0${field}\0r`,
+          Buffer.alloc(field > 0 && field < 4 && map % 3 === 0 ? 1_500 : 60, field),
+        );
     await storage.commit();
     const all = listed(storage).map(([key]) => key as string);
     await storage.close();
     const whole = readFileSync(join(home, 'data.mdb'));
     let lossCount = 0;
-    for (let page = 2; page < whole.length / 4_096; page++) {
+    const pageCount = whole.length / 4_096;
+    // Pages that were written together mostly hold neighbouring keys, so two of them make one gap follow another.
+    const spans = [1, 2].flatMap((count) => Array.from({ length: pageCount - 1 - count }, (_, i) => [2 + i, count]));
+    for (const [page, count] of spans as [number, number][]) {
       const dir = temporaryDir();
-      writeFileSync(join(dir, 'data.mdb'), Buffer.from(whole).fill(0xff, page * 4_096, (page + 1) * 4_096));
+      writeFileSync(join(dir, 'data.mdb'), Buffer.from(whole).fill(0xff, page * 4_096, (page + count) * 4_096));
       const view = await openLmdb({ dir, readOnly: true });
       const read: string[] = [];
       const gaps: { start: string; end: string }[] = [];
@@ -211,19 +250,25 @@ describe('a corrupt pack', () => {
           for (const [key] of view.range(start, END)) read.push(key);
           start = undefined;
         } catch (error) {
-          expect([codeOf(error), gaps.length < 3], `page ${page}`).toEqual(['PageDamaged', true]);
-          gaps.push((error as HearsayError).facts as { start: string; end: string });
-          start = gaps.at(-1)?.end;
+          const gap = (error as HearsayError).facts as { start: string; end: string };
+          expect([codeOf(error), gap.end > (start as string)], `page ${page}`).toEqual(['PageDamaged', true]);
+          gaps.push(gap);
+          start = gap.end;
         }
       }
       const lost = all.filter((key) => !read.includes(key));
       expect(read, `page ${page}`).toEqual(all.filter((key) => !lost.includes(key)));
-      expect(lost.length, `page ${page}`).toBeLessThan(80);
+      expect(lost.length, `page ${page}`).toBeLessThan(80 * count);
       expect(lost.length > 0 && gaps.length === 0, `page ${page}`).toBe(false);
       for (const key of lost)
         expect(
           codeThrown(() => view.get(key)),
           `page ${page}`,
+        ).toBe('PageDamaged');
+      for (const key of lost)
+        expect(
+          codeThrown(() => listed(view, key, `${key}\0`)),
+          key,
         ).toBe('PageDamaged');
       lossCount += Math.sign(lost.length);
       await view.close();

@@ -74,6 +74,8 @@ function gapOf(error: unknown, from: Path, to: Path): Gap {
   const { facts } = error as HearsayError;
   if (isCorruptionError(error)) {
     const path = facts['path'] as Path;
+    // The corrupt record stands for a whole map, and the range lies within that map.
+    if (path < from) return { start: from, end: to, paths: [path] };
     return { start: path, end: `${path}\0`, paths: [path] };
   }
   const { start, end } = facts ?? {};

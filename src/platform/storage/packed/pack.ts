@@ -31,7 +31,7 @@ const NO_BYTES: Uint8Array = new Uint8Array(0);
 
 const writer = new Writer();
 
-/** Returns a view that is valid until the next call of `encodePack` or `decodePack`. */
+/** Returns a view that is valid until the next call of this function. */
 export function encodePack({ suffixes, values, hasLoose }: Pack): Uint8Array {
   writer.reset().byte(hasLoose ? WITH_LOOSE : WHOLE);
   let before = NO_BYTES;
@@ -54,13 +54,14 @@ export function encodePack({ suffixes, values, hasLoose }: Pack): Uint8Array {
 /** Returns null if the bytes are not a pack. The result shares no memory with `bytes`. */
 export function decodePack(bytes: Uint8Array): Pack | null {
   try {
-    return readPack(new Reader(bytes));
+    return readPack(bytes);
   } catch {
     return null;
   }
 }
 
-function readPack(reader: Reader): Pack {
+function readPack(bytes: Uint8Array): Pack {
+  const reader = new Reader(bytes);
   const tag = reader.byte();
   refuseUnless(tag === WHOLE || tag === WITH_LOOSE, 'a pack');
   const pack: Pack = { suffixes: [], values: [], hasLoose: tag === WITH_LOOSE };
@@ -70,13 +71,27 @@ function readPack(reader: Reader): Pack {
     refuseUnless(pack.values.length === 0 || (pack.suffixes.at(-1) as string) < suffix, 'a pack');
     const length = reader.varint();
     let mask = reader.byte() | (reader.byte() << 8) | (reader.byte() << 16);
+    refuseUnless(length <= MASKED_BYTES + reader.left, 'a pack');
     refuseUnless(mask >> Math.min(MASKED_BYTES, length, before.length) === 0, 'a pack');
-    writer.reset();
-    for (let at = 0; at < length; at++, mask >>= 1) writer.byte(mask & 1 ? (before[at] as number) : reader.byte());
-    before = writer.finish();
+    const value = allocate(length);
+    let from = reader.at;
+    for (let at = 0; at < length; at++, mask >>= 1) value[at] = (mask & 1 ? before[at] : bytes[from++]) as number;
+    refuseUnless(from <= bytes.length, 'a pack');
+    reader.at = from;
     pack.suffixes.push(suffix);
-    pack.values.push(before);
+    pack.values.push((before = value));
   }
   refuseUnless(pack.hasLoose || pack.values.length > 0, 'a pack');
   return pack;
+}
+
+/** Records are views of a shared slab, because an array with its own memory takes a microsecond to allocate. */
+const SLAB_BYTES = 8_192;
+let slab = new ArrayBuffer(0);
+let slabUsed = 0;
+
+function allocate(length: number): Uint8Array {
+  if (slabUsed + length > slab.byteLength) [slab, slabUsed] = [new ArrayBuffer(Math.max(SLAB_BYTES, length)), 0];
+  slabUsed += length;
+  return new Uint8Array(slab, slabUsed - length, length);
 }

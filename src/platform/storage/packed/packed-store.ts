@@ -20,7 +20,7 @@
  */
 import { copyOf } from '../../../../crdts/bytes.ts';
 import { corruptRecordError } from '../../../../crdts/corruption.ts';
-import { HearsayError } from '../../../../crdts/error.ts';
+import { HearsayError, hasCode } from '../../../../crdts/error.ts';
 import { checkKey, type Key, type OrderedStore, type RangeOptions } from '../../../../crdts/store.ts';
 import { endOfKeys } from '../../../../crdts/stored-map.ts';
 import { type Entry, overlaid, visible } from '../wal/overlay.ts';
@@ -35,6 +35,8 @@ const PACK_BYTES_MAX = 1_600;
 /** Leaves room in the pack for the small fields of a row that has a long text. */
 const PACKED_RECORD_BYTES_MAX = 512;
 
+const SURVIVORS_MAX = 1_000;
+
 /** Not a valid record. */
 const UNREADABLE = Uint8Array.of(0xff);
 
@@ -43,6 +45,8 @@ interface Held extends Pack {
   readonly key: Key;
   /** If true, the pack has only the record that stands for the unreadable ones. */
   isCorrupt: boolean;
+  /** Set if the pack is on a corrupt page. It then counts as corrupt, and has no records. */
+  readonly pageError?: HearsayError;
 }
 
 export interface PackedOptions {
@@ -56,11 +60,13 @@ export class PackedStore implements OrderedStore {
   readonly #mayBeOlder: boolean;
   #held: Held | undefined;
   #isChanged = false;
-  /**
-   * Maps for which `closeBatch` must find out whether they have loose records. Each has a key from which to search, so
-   * that deleting a large map in order does not step over all its deleted keys every time.
-   */
+  /** Maps for which `closeBatch` must find out whether they have loose records, each with a key to search from. */
   #unsettled = new Map<Key, Key>();
+  /**
+   * For some maps, a loose key that such a search has found. No search is needed until that key is deleted, and the next
+   * one starts there. Otherwise each commit would step over all deleted keys that are not checkpointed yet.
+   */
+  readonly #survivors = new Map<Key, Key>();
 
   constructor(below: OrderedStore, { mayBeOlder = false }: PackedOptions = {}) {
     this.#below = below;
@@ -76,8 +82,11 @@ export class PackedStore implements OrderedStore {
     const held = this.#heldFor(key);
     if (held === undefined) return seen(key, this.#below.get(key));
     const value = held.values[held.suffixes.indexOf(key.slice(held.key.length))];
-    if (value !== undefined || !held.hasLoose || key.length === held.key.length) return value;
-    return this.#below.get(key) ?? (held.isCorrupt ? UNREADABLE : undefined);
+    if (value !== undefined || !held.hasLoose) return value;
+    const loose = key.length > held.key.length ? this.#below.get(key) : undefined;
+    if (loose !== undefined || !held.isCorrupt) return loose;
+    if (held.pageError !== undefined) throw held.pageError;
+    return UNREADABLE;
   }
 
   put(key: Key, value: Uint8Array): void {
@@ -100,21 +109,33 @@ export class PackedStore implements OrderedStore {
     const wasPacked = this.#remove(held, key.slice(held.key.length));
     if (!held.hasLoose) return;
     if (!wasPacked && key.length > held.key.length) this.#below.delete(key);
+    const survivor = this.#survivors.get(held.key);
+    if (survivor !== undefined && survivor !== key) return;
+    this.#survivors.delete(held.key);
     this.#unsettled.set(held.key, `${key}\0`);
   }
 
   /** Passes all writes to the store below. Call it before every commit. */
   closeBatch(): void {
     if (this.#unsettled.size > 0) {
-      for (const [key, from] of this.#unsettled) {
-        const held = this.#hold(key);
-        if (held.isCorrupt) continue;
-        held.hasLoose = this.#hasAny(from, endOfKeys(key)) || this.#hasAny(`${key}\0`, from);
-        this.#isChanged = true;
-      }
+      for (const [key, from] of this.#unsettled) this.#settle(this.#hold(key), from);
       this.#unsettled = new Map();
     }
     this.#save();
+  }
+
+  #settle(held: Held, from: Key): void {
+    if (held.isCorrupt) return;
+    const loose = this.#firstKey(from, endOfKeys(held.key)) ?? this.#firstKey(`${held.key}\0`, from);
+    if (this.#survivors.size >= SURVIVORS_MAX) this.#survivors.clear();
+    if (loose !== undefined) this.#survivors.set(held.key, loose);
+    held.hasLoose = loose !== undefined;
+    this.#isChanged = true;
+  }
+
+  #firstKey(start: Key, end: Key): Key | undefined {
+    for (const [key] of this.#below.range(start, end, { limit: 1 })) return key;
+    return undefined;
   }
 
   /** Drops what is held in memory. Call it when the store below has dropped writes. */
@@ -122,11 +143,7 @@ export class PackedStore implements OrderedStore {
     this.#held = undefined;
     this.#isChanged = false;
     this.#unsettled = new Map();
-  }
-
-  #hasAny(start: Key, end: Key): boolean {
-    for (const _ of this.#below.range(start, end, { limit: 1 })) return true;
-    return false;
+    this.#survivors.clear();
   }
 
   #putBelow(key: Key, value: Uint8Array): void {
@@ -179,17 +196,10 @@ export class PackedStore implements OrderedStore {
     };
   }
 
-  /**
-   * Handles a pack on a corrupt page. If the unreadable keys end inside the map, its loose records after them stay
-   * readable. If there are none, the error must cover the whole map, or a caller that resumes after it would never get
-   * past the pack.
-   */
+  /** Handles a pack on a corrupt page. If the unreadable keys end inside the map, the loose records after them stay readable. */
   #withoutPage(key: Key, error: unknown): Held {
-    if (!(error instanceof HearsayError) || error.code !== 'PageDamaged') throw error;
-    const { end } = error.facts;
-    if (typeof end !== 'string' || !end.startsWith(key)) throw error;
-    if (this.#hasAny(end, endOfKeys(key))) return { key, suffixes: [], values: [], hasLoose: true, isCorrupt: true };
-    throw new HearsayError(error.code, error.message, { ...error.facts, end: endOfKeys(key) });
+    if (!hasCode(error, ['PageDamaged']) || !String(error.facts['end']).startsWith(key)) throw error;
+    return { key, suffixes: [], values: [], hasLoose: true, isCorrupt: true, pageError: error };
   }
 
   /** Returns false if the pack lacks the record. */
@@ -234,9 +244,13 @@ export class PackedStore implements OrderedStore {
 
   /** Like `#ofMap`, for a range that lies within the map. */
   #within(held: Held, start: Key, end: Key, reverse: boolean, limit: number): Iterable<Entry> {
-    // Such a range would miss the record that stands for the unreadable ones, unless it resumes right after that.
-    if (held.isCorrupt && held.values.length > 0 && start > `${held.key}\0`)
-      throw corruptRecordError(pathOfKey(held.key));
+    // Any key of the range may have been in the pack. A range that goes beyond the map has met the corruption already.
+    if (held.pageError !== undefined) {
+      const { code, message, facts } = held.pageError;
+      throw new HearsayError(code, message, { ...facts, start, end });
+    }
+    // The range would miss the record that stands for the unreadable ones, unless it resumes right after that.
+    if (held.isCorrupt && start > `${held.key}\0`) throw corruptRecordError(pathOfKey(held.key));
     return this.#ofMap(held, start, end, reverse, limit);
   }
 
