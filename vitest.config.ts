@@ -7,7 +7,7 @@ import { randomInt } from 'node:crypto';
 import { dirname, join, relative, resolve } from 'node:path';
 import { defineConfig, type Plugin } from 'vitest/config';
 import { BaseSequencer, type TestSpecification } from 'vitest/node';
-import { ALL, FULL, LONG, MOCKING, SHARING } from './test/support/suites.ts';
+import { ALL, BUNDLE, FULL, LONG, MOCKING, PUBLIC, SHARING } from './test/support/suites.ts';
 
 interface Plan {
   readonly files: readonly string[];
@@ -15,7 +15,8 @@ interface Plan {
   readonly seed: number;
 }
 
-type Project = 'isolated' | 'mocking' | 'shared';
+const PROJECTS = ['isolated', 'mocking', 'shared', 'bundle-isolated', 'bundle-shared'] as const;
+type Project = (typeof PROJECTS)[number];
 
 function planOf(mode: string): Plan {
   if (mode === 'full') return { files: FULL, effort: 2, seed: 1 };
@@ -43,17 +44,25 @@ const COMPILED = /^(crdts|src(?![\\/](browser|console)[\\/]))[\\/].*\.ts$/;
 
 /**
  * Resolves imports of the library to its compiled files, which Node then loads itself. Vite's module runner takes about three times as
- * long to load them, and reads every imported name through a getter.
+ * long to load them, and reads every imported name through a getter. With `isBundled`, entry points resolve to the bundle.
  */
-const compiled: Plugin = {
+const compiled = (isBundled: boolean): Plugin => ({
   name: 'compiled',
   enforce: 'pre',
   resolveId(source, importer) {
     if (importer === undefined || !source.startsWith('.')) return null;
     const file = relative(import.meta.dirname, resolve(dirname(importer), source));
+    const bundled = isBundled ? BUNDLE.get(file.replaceAll('\\', '/')) : undefined;
+    if (bundled !== undefined) return join(import.meta.dirname, bundled);
     return COMPILED.test(file) ? join(import.meta.dirname, 'dist', file.replace(/\.ts$/, '.js')) : null;
   },
-};
+});
+
+function projectOf(file: string): Project {
+  if (MOCKING.includes(file)) return 'mocking';
+  const kind = SHARING.includes(file) ? 'shared' : 'isolated';
+  return PUBLIC.includes(file) ? `bundle-${kind}` : kind;
+}
 
 export default defineConfig(({ mode }) => {
   const { files, effort, seed } = planOf(mode);
@@ -68,13 +77,11 @@ export default defineConfig(({ mode }) => {
     console.log(
       `To repeat this run, set HEARSAY_TEST_SEED=${env.HEARSAY_TEST_SEED} HEARSAY_TEST_EFFORT=${env.HEARSAY_TEST_EFFORT}`,
     );
-  const projectOf = (file: string): Project =>
-    MOCKING.includes(file) ? 'mocking' : SHARING.includes(file) ? 'shared' : 'isolated';
   const project = (name: Project) => ({
-    plugins: BUILDING_MODES.includes(mode) && name !== 'mocking' ? [compiled] : [],
+    plugins: BUILDING_MODES.includes(mode) && name !== 'mocking' ? [compiled(name.startsWith('bundle'))] : [],
     test: {
       name,
-      isolate: name !== 'shared',
+      isolate: !name.endsWith('shared'),
       include: files.filter((file) => projectOf(file) === name),
       env,
       setupFiles: ['test/support/setup.ts'],
@@ -90,7 +97,7 @@ export default defineConfig(({ mode }) => {
   });
   return {
     test: {
-      projects: [project('isolated'), project('mocking'), project('shared')],
+      projects: PROJECTS.map(project),
       sequence: { sequencer: LongFirst },
       // The long scenarios spend much of their time waiting, so a third worker keeps two cores busy. Many more would starve the
       // heartbeats of the nodes that tests start.

@@ -2,8 +2,9 @@
  * Which test files each command runs (docs/internals/TESTING.md). A new file needs no entry here: `npm test` runs it in a process of its
  * own, and `npm run test:full` runs it if it scales with the effort.
  */
-import { readdirSync, readFileSync } from 'node:fs';
+import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { posix } from 'node:path';
+import manifest from '../../package.json' with { type: 'json' };
 
 const root = new URL('../../', import.meta.url);
 const files = (names: string): string[] =>
@@ -71,6 +72,38 @@ export const SHARING: readonly string[] = files(`
 export const MOCKING: readonly string[] = ALL.filter((file) =>
   /\bvi\.(mock|doMock|resetModules)\(/.test(readFileSync(new URL(file, root), 'utf8')),
 );
+
+/** The source of each entry point, and its file in the bundle. */
+export const BUNDLE: ReadonlyMap<string, string> = new Map(
+  Object.values(manifest.exports)
+    .filter((target) => typeof target !== 'string')
+    .map(({ types, default: file }) => [types.replace(/\.\/dist\/types\/(.*)\.d/, '$1'), file]),
+);
+
+/** Its other imports only check a storage that no store has open, so they need not be from the same copy of the library. */
+const SELF_CONTAINED = 'test/support/stores.ts';
+
+/** The files outside test/ that `file` loads, itself or through other files of test/. */
+function libraryOf(file: string): Set<string> {
+  const reached = new Set([file]);
+  for (const each of reached) {
+    // A test may have the text of a program, with imports of its own.
+    if (!each.startsWith('test/') || !existsSync(new URL(each, root))) continue;
+    if (each === SELF_CONTAINED) reached.add('src/index.ts');
+    else
+      for (const [, from = ''] of readFileSync(new URL(each, root), 'utf8').matchAll(LOADING))
+        reached.add(posix.join(posix.dirname(each), from));
+  }
+  return new Set([...reached].filter((each) => !each.startsWith('test/')));
+}
+
+const LOADING = /(?:^(?:import|export) (?!type )[^;']*|\bimport\()'(\.[^']*\.tsx?)'/gm;
+
+/** Files that use the library as a user does, through its entry points only. They run against the bundle that is shipped. */
+export const PUBLIC: readonly string[] = ALL.filter((file) => {
+  const library = libraryOf(file);
+  return library.size > 0 && [...library].every((each) => BUNDLE.has(each)) && !MOCKING.includes(file);
+});
 
 /** Whether `file`, or a file of test/ that it imports, takes more than the seed from effort.ts. */
 function scales(file: string, seen = new Set<string>()): boolean {

@@ -13,6 +13,7 @@ import { fileURLToPath } from 'node:url';
 import { build } from 'esbuild';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { isThorough } from '../../support/effort.ts';
+import { ON_BUNDLE } from '../../support/compile-child.ts';
 import type { Memory, Order } from '../../support/http-child.ts';
 
 const MB = 2 ** 20;
@@ -26,7 +27,7 @@ beforeAll(async () => {
   const outfile = join(dir, 'http-child.mjs');
   const entryPoint = fileURLToPath(new URL('../../support/http-child.ts', import.meta.url));
   const format = { bundle: true, platform: 'node', format: 'esm', target: 'node20', packages: 'external' } as const;
-  await build({ entryPoints: [entryPoint], outfile, ...format });
+  await build({ entryPoints: [entryPoint], outfile, plugins: [ON_BUNDLE], ...format });
   symlinkSync(fileURLToPath(new URL('../../../node_modules', import.meta.url)), join(dir, 'node_modules'), 'junction');
   child = fork(outfile, { execArgv: ['--expose-gc'] });
   const [{ url: address }] = (await once(child, 'message')) as [{ url: string }];

@@ -15,6 +15,7 @@ import { build } from 'esbuild';
 import { beforeAll, describe, expect, test } from 'vitest';
 import { generateKey } from '../../../src/platform/auth/key.ts';
 import { Lan, lanProblem } from '../../support/lan.ts';
+import { ON_BUNDLE } from '../../support/compile-child.ts';
 import type { tasks } from '../../support/lan-child.ts';
 import { afterEachTidy, later, temporaryDir } from '../../support/stores.ts';
 import { hasTool, needs } from '../../support/tools.ts';
@@ -228,6 +229,7 @@ beforeAll(async () => {
   compiled = join(dir, 'lan-child.mjs');
   await build({
     entryPoints: [fileURLToPath(new URL('../../support/lan-child.ts', import.meta.url))],
+    plugins: [ON_BUNDLE],
     ...{ outfile: compiled, bundle: true, platform: 'node', format: 'esm', target: 'node20', packages: 'external' },
   });
   return () => rmSync(dir, { recursive: true, force: true });
