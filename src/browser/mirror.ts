@@ -8,7 +8,6 @@
 import type { Clock } from '../../crdts/clock.ts';
 import { decodeRow, Engine } from '../../crdts/engine.ts';
 import { Lists } from '../../crdts/list-counts.ts';
-import { MemoryStore } from '../../crdts/memory.ts';
 import type { Path } from '../../crdts/path.ts';
 import type { Entry } from '../../crdts/record.ts';
 import type { Key } from '../../crdts/store.ts';
@@ -20,6 +19,7 @@ import {
   type DatabaseOptions,
   isCleared,
 } from '../platform/storage/indexeddb/indexeddb-frames.ts';
+import { LoadedStore } from '../platform/storage/indexeddb/loaded-store.ts';
 import { type Frame, type Marks, RollingLog } from '../platform/storage/indexeddb/rolling-log.ts';
 import { IndexSets } from '../core/replica/index-sets.ts';
 import { RemovalNotes } from '../core/replica/removal-notes.ts';
@@ -139,7 +139,7 @@ export class Mirror {
 
   async #read(): Promise<void> {
     try {
-      await this.#readFrom(this.last);
+      await (this.last === 0 ? this.#reload() : this.#readNew());
     } catch (error) {
       if (isCleared(error)) throw error;
       // The log has rolled past the next frame that the mirror needs, so reload everything.
@@ -150,7 +150,6 @@ export class Mirror {
         this.#memory = before;
         throw this.#database.failureOf(error);
       }
-      this.#memory.changed = null;
     }
     this.#notify();
   }
@@ -158,11 +157,12 @@ export class Mirror {
   async #reload(): Promise<void> {
     this.#memory = new TrackingStore(this.lists);
     this.#log = new RollingLog();
-    await this.#readFrom(0);
+    await this.#log.loadAll((take) => this.#database.read(0, take), this.#memory);
+    this.#memory.changed = null;
   }
 
-  async #readFrom(last: number): Promise<void> {
-    await this.#database.read(last, (number, bytes) => this.#load(number, bytes));
+  async #readNew(): Promise<void> {
+    await this.#database.read(this.last, (number, bytes) => this.#load(number, bytes));
     this.#log.loaded();
   }
 
@@ -211,7 +211,7 @@ export const watchedIn = (mirror: Mirror): Watched => ({
 });
 
 /** Tracks which records have changed. The log also repeats unchanged entries. */
-class TrackingStore extends MemoryStore implements KeyHook {
+class TrackingStore extends LoadedStore implements KeyHook {
   declare changing: KeyHook['changing'];
   changed: Set<Path> | null = new Set();
   /** True if the notes of removals in progress have changed. */

@@ -8,6 +8,7 @@ import { afterEach, describe, expect, test, vi } from 'vitest';
 import { MemoryStore } from '../../crdts/memory.ts';
 import type { Storage } from '../../src/platform/storage/contract.ts';
 import { openIndexedDb } from '../../src/platform/storage/indexeddb/indexeddb.ts';
+import { LoadedStore } from '../../src/platform/storage/indexeddb/loaded-store.ts';
 import { RollingLog } from '../../src/platform/storage/indexeddb/rolling-log.ts';
 import { bytes, listed, storageContract, text } from './storage.contract.ts';
 import { runs } from '../support/effort.ts';
@@ -38,10 +39,10 @@ async function makeWithoutBirth(name: string): Promise<void> {
 }
 
 describe('the log of a store', () => {
-  test('rebuilds the same store after any commit, and stays below four times its size', () => {
-    fc.assert(
-      fc.property(commits, fc.nat(60), (history, reopenAt) => {
-        let [log, store] = [new RollingLog(), new MemoryStore()];
+  test('rebuilds the same store after any commit, and stays below four times its size', async () => {
+    await fc.assert(
+      fc.asyncProperty(commits, fc.nat(60), async (history, reopenAt) => {
+        let [log, store] = [new RollingLog(), new LoadedStore()];
         const frames = new Map<number, Uint8Array>();
         let largest = 0;
         for (const [i, changes] of history.entries()) {
@@ -58,9 +59,8 @@ describe('the log of a store', () => {
           const logSize = [...frames.values()].reduce((sum, each) => sum + each.length, 0);
           expect(logSize).toBeLessThan(4 * largest + 512 * 1024);
           if (i !== reopenAt && i !== history.length - 1) continue;
-          const [again, copy] = [new RollingLog(), new MemoryStore()];
-          for (const [each, content] of frames) again.load(each, content, copy);
-          again.loaded();
+          const [again, copy] = [new RollingLog(), new LoadedStore()];
+          await again.loadAll(async (take) => frames.forEach((content, each) => take(each, content)), copy);
           expect(listed(copy)).toEqual(listed(store));
           [log, store] = [again, copy];
         }

@@ -105,7 +105,8 @@ test('a follower tab sees each change to a split counter', async () => {
     values.push(counterValue(mirror.entries(path)));
   }
   expect(values).toEqual([42n, 42n, 0n, -3n]);
-  expect(changes).toEqual(values.map(() => [path]));
+  // The first read loads the whole log, and lists no paths.
+  expect(changes).toEqual([null, [path], [path], [path]]);
   mirror.close();
   await storage.close();
 });

@@ -1,7 +1,7 @@
 /**
- * Browser storage on IndexedDB. Reads must be synchronous and IndexedDB's are not, so all data is held in memory. Each
- * commit is written as one *frame* of a log (rolling-log.ts), which is replayed when the store opens. A log is used
- * because writing each record as its own IndexedDB row would cost ten times as much.
+ * Browser storage on IndexedDB. Reads must be synchronous and IndexedDB's are not, so all data is held in memory
+ * (loaded-store.ts). Each commit is written as one *frame* of a log (rolling-log.ts), which is read when the store opens.
+ * A log is used because writing each record as its own IndexedDB row would cost ten times as much.
  *
  *     put, delete ──▶ memory, with the previous values kept for rollback
  *     commit ──▶ a frame ──▶ queue ──▶ one transaction for all queued frames ──complete──▶ durable
@@ -13,10 +13,10 @@
  * everything that the previous writer wrote, and is the only writer from then on (indexeddb-frames.ts).
  */
 import { HearsayError } from '../../../../crdts/error.ts';
-import { MemoryStore } from '../../../../crdts/memory.ts';
 import type { Key, RangeOptions } from '../../../../crdts/store.ts';
 import type { Snapshot, Storage } from '../contract.ts';
 import { type StoreId, Database, type DatabaseOptions } from './indexeddb-frames.ts';
+import { LoadedStore } from './loaded-store.ts';
 import { MemorySnapshot } from '../memory.ts';
 import { type Frame, type Marks, RollingLog } from './rolling-log.ts';
 
@@ -49,9 +49,8 @@ export async function openIndexedDb(options: IndexedDbOptions): Promise<IndexedD
   try {
     await database.takeOver();
     return await database.again(async () => {
-      const [memory, log] = [new MemoryStore(), new RollingLog()];
-      await database.read(0, (number, bytes) => log.load(number, bytes, memory));
-      log.loaded();
+      const [memory, log] = [new LoadedStore(), new RollingLog()];
+      await log.loadAll((take) => database.read(0, take), memory);
       return new IndexedDbStorage(database, memory, log, corruption, options.written);
     });
   } catch (error) {
@@ -66,7 +65,7 @@ export class IndexedDbStorage implements Storage {
   /** Called before each commit, to set marks that are stored with it. */
   committing: (marks: Marks) => void = () => {};
   readonly #database: Database;
-  readonly #memory: MemoryStore;
+  readonly #memory: LoadedStore;
   readonly #log: RollingLog;
   readonly #written: IndexedDbOptions['written'];
   #open: Batch = newBatch();
@@ -80,7 +79,7 @@ export class IndexedDbStorage implements Storage {
 
   constructor(
     database: Database,
-    memory: MemoryStore,
+    memory: LoadedStore,
     log: RollingLog,
     corruption: Promise<HearsayError>,
     written?: IndexedDbOptions['written'],

@@ -14,8 +14,9 @@
  *
  * Invariant: replaying the oldest needed frame and all later ones gives the state of the store at the last commit.
  */
-import { Reader, refuseUnless, Writer } from '../../../../crdts/bytes.ts';
+import { copyOf, Reader, refuseUnless, Writer } from '../../../../crdts/bytes.ts';
 import type { Key, OrderedStore } from '../../../../crdts/store.ts';
+import { type LoadedStore, LogEntries } from './loaded-store.ts';
 
 export interface Frame {
   readonly number: number;
@@ -34,6 +35,12 @@ const LOG_BYTES_MIN = 256 * 1024;
 const LOG_RATIO = 2;
 /** Bytes that a pass copies per byte of changes. A lower ratio lets the log grow more before the pass ends. */
 const PASS_RATIO = 2;
+
+/** At most this much of a log is loaded as one buffer. Browsers may refuse a larger one. Later frames are replayed. */
+const BUFFER_BYTES_MAX = 256 * 2 ** 20;
+
+/** Calls `take` with each frame of a log, oldest first. */
+export type FrameSource = (take: (number: number, bytes: Uint8Array) => void) => Promise<void>;
 
 /** Named numbers stored with the log. Keep them few and small, because every frame contains all of them. */
 export class Marks {
@@ -142,11 +149,32 @@ export class RollingLog {
     this.#logBytes += bytes;
   }
 
+  /** Loads a whole log into an empty store. Throws `Malformed` if a frame is missing or corrupt. */
+  async loadAll(read: FrameSource, store: LoadedStore, bufferBytesMax = BUFFER_BYTES_MAX): Promise<void> {
+    let entries: LogEntries | undefined = new LogEntries();
+    const fill = (): void => {
+      if (entries) this.#storeBytes = store.fill(entries);
+      entries = undefined;
+    };
+    await read((number, bytes) => {
+      if (this.#logBytes + bytes.length > bufferBytesMax) fill();
+      if (entries) entries.add(bytes.subarray(this.#begin(number, bytes).at));
+      else this.load(number, bytes, store);
+    });
+    fill();
+    this.loaded();
+  }
+
   /**
-   * Replays one frame into `store`. Start with an empty store, call this for every frame, oldest first, and then call
-   * `loaded`. Throws `Malformed` if a frame is missing or corrupt.
+   * Replays the next frame into `store`. Call `loaded` after the last one. Throws `Malformed` if a frame is missing or
+   * corrupt.
    */
   load(number: number, bytes: Uint8Array, store: OrderedStore): void {
+    for (const reader = this.#begin(number, bytes); !reader.done; ) this.#read(reader, store);
+  }
+
+  /** Reads the head of a frame. Returns a reader at its first entry. */
+  #begin(number: number, bytes: Uint8Array): Reader {
     if (this.#sizes.length === 0) this.#from = number;
     refuseUnless(number === this.next, `frame ${this.next} of the log is missing`);
     const reader = new Reader(bytes);
@@ -156,8 +184,8 @@ export class RollingLog {
     const [since, next] = [reader.varint(), reader.byteStringBlob()];
     this.#pass = since === 0 ? null : { since, next };
     this.marks.read(reader);
-    while (!reader.done) this.#read(reader, store);
     this.#note(bytes.length);
+    return reader;
   }
 
   #read(reader: Reader, store: OrderedStore): void {
@@ -195,11 +223,3 @@ function write(writer: Writer, key: Key, value: Uint8Array | undefined): void {
   writer.varint(value === undefined ? 0 : value.length + 1);
   if (value !== undefined) writer.bytes(value);
 }
-
-const copies = new Writer();
-
-/** Small copies share a buffer. One buffer each would take a sixth of the time to load a large store. */
-const copyOf = (bytes: Uint8Array): Uint8Array => {
-  copies.reset().bytes(bytes);
-  return copies.finish();
-};
