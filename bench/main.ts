@@ -35,6 +35,7 @@ import { pages } from './pages.ts';
 import { reads } from './reads.ts';
 import { redis } from './redis.ts';
 import { rows } from './rows.ts';
+import { reload } from './reload.ts';
 import { scrape } from './scrape.ts';
 import { seal } from './seal.ts';
 import { quorum } from './quorum.ts';
@@ -80,6 +81,7 @@ const GROUPS: readonly Group[] = [
   redis,
   yjs,
   pages,
+  reload,
   simulator,
   startup,
   bundle,
