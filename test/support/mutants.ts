@@ -743,9 +743,7 @@ export const MUTANTS: readonly Mutant[] = [
     rule: 'down-grounds',
     without: 'heartbeats are heard',
     failure: 'StillSuspect',
-    patches: [
-      patch('src/core/replica/liveness.ts', '    this.#detector?.heartbeat(link.info.node, now.monoMs);\n', ''),
-    ],
+    patches: [patch('src/core/replica/monitor.ts', '    this.detector.heartbeat(node, now.monoMs);\n', '')],
     profile: 'verdicts',
   },
   {

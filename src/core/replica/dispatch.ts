@@ -118,8 +118,8 @@ function handle(parts: Components, peer: Peer, message: Message, number: number,
       return sender.answers?.add(message);
     case 'fetched':
       if (link.info?.role !== 'member') return;
-      if (message.request === TABLE_REQUEST) return parts.roster.answered(link);
       parts.roleHooks.handle(peer, message, now);
+      if (message.request === TABLE_REQUEST) return;
       return parts.requests.fetched(link, message.request, parts.batches.durable, now, message.members);
     case 'holds':
       if (link.info?.role === 'member' && parts.core.role === 'leaf')

@@ -125,9 +125,9 @@ export class Events implements ComponentEvents {
   }
 
   ready(link: Link): void {
-    const { liveness, now, roster } = this.#parts;
+    const { liveness, now, roleHooks } = this.#parts;
     liveness.ready(link, now);
-    roster.ready(link, now.monoMs);
+    roleHooks.ready?.(link, now);
   }
 
   /** This replica has everything that the peer has. */

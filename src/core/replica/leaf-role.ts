@@ -1,6 +1,5 @@
 /** The role of a leaf (role.ts). It serves nobody. It uploads its batches, keeps the refused ones, and reuses a writer id. */
 import type { SentRecord } from '../../../crdts/record.ts';
-import type { FailureDetector } from '../cluster/detector.ts';
 import type { WriterId } from '../cluster/identity.ts';
 import type { Journal } from '../inspect/journal.ts';
 import type { Answers } from '../sync/answers.ts';
@@ -9,6 +8,7 @@ import type { Link } from '../sync/link.ts';
 import { type ReceiveHooks, Receiver } from '../sync/receiver.ts';
 import { Sender } from '../sync/sender.ts';
 import type { Uploads } from '../sync/upload/upload.ts';
+import type { Monitor, MonitorParts } from './monitor.ts';
 import { OwnWriterId } from './own-writer-id.ts';
 import type { Peer } from './peer.ts';
 import { RefusalInbox } from './refusal-inbox.ts';
@@ -47,7 +47,7 @@ export class LeafRole implements RoleHooks {
     return null;
   }
 
-  newDetector(_self: string): FailureDetector | null {
+  newMonitor(_parts: MonitorParts): Monitor | null {
     return null;
   }
 

@@ -7,7 +7,7 @@
  *     a link becomes ready           → `reconnected`
  *     all dials to a member failed   → `dialFailed`
  *     the membership table changed   → `watch`, `forget`
- *     time passes                    → each change of state yields an effect and a log line; *down* closes silent links
+ *     time passes                    → `tick`; monitor.ts reports each change of state
  *
  * Members monitor each other, and leaves take no part. A leaf has few links, and nothing depends on its opinion. In a
  * large cluster, not all pairs of members are connected. There, a member monitors only those that it has been connected
@@ -16,13 +16,13 @@
  * This file also keeps statistics per member for the status: bytes transferred, and when the clocks were last equal.
  * Its memory is bounded, because it ignores nodes that are not in the membership table.
  */
-import type { Effect, LinkStatus, Now, PeerReport, SyncState } from '../protocol/terms.ts';
+import type { LinkStatus, Now, PeerReport, SyncState } from '../protocol/terms.ts';
 import type { Core } from '../sync/core.ts';
 import { dotCountOf } from '../../../crdts/clock.ts';
 import type { Link } from '../sync/link.ts';
 import type { PeerClock } from '../sync/peer-clock.ts';
-import { readIds } from '../protocol/ids.ts';
 import type { DetectorOptions, FailureDetector } from '../cluster/detector.ts';
+import type { Monitor, MonitorParts } from './monitor.ts';
 import type { RoleHooks } from './role.ts';
 
 /** The largest full mesh. In a larger cluster, this node never links to some members (src/runtime/mesh/neighbours.ts). */
@@ -31,15 +31,12 @@ const FULL_MESH_MAX = 50;
 /** After this many missed heartbeats, a link is presumed dead and a newer one may replace it. */
 const SILENT_HEARTBEATS = 2.5;
 
-export interface LivenessParts {
-  readonly core: Core;
-  readonly roleHooks: Pick<RoleHooks, 'newDetector'>;
+export interface LivenessParts extends MonitorParts {
+  readonly roleHooks: Pick<RoleHooks, 'newMonitor'>;
   readonly options: DetectorOptions;
   readonly clockOf: (node: string) => PeerClock | undefined;
   /** Returns the number of events that this replica has yet to send to the peer with that clock. */
   readonly backlogOf: (clock: PeerClock) => number;
-  readonly hangUp: (link: Link, code: string, reason: string) => void;
-  readonly effect: (effect: Effect) => void;
 }
 
 /** What is known of one member in this run. */
@@ -57,7 +54,8 @@ interface MemberState {
 export class Liveness {
   readonly #parts: LivenessParts;
   readonly #core: Core;
-  #detector: FailureDetector | null;
+  /** Null in a named space and in a web page. */
+  #monitor: Monitor | null;
   #self: string;
   #memberStates = new Map<string, MemberState>();
   /** The links that the detector was notified of. */
@@ -68,11 +66,15 @@ export class Liveness {
     this.#parts = parts;
     this.#core = parts.core;
     this.#self = parts.core.identity.node;
-    this.#detector = this.#newDetector();
+    this.#monitor = this.#newMonitor();
   }
 
-  #newDetector(): FailureDetector | null {
-    return this.#core.space ? null : this.#parts.roleHooks.newDetector(this.#self);
+  #newMonitor(): Monitor | null {
+    return this.#core.space ? null : this.#parts.roleHooks.newMonitor(this.#parts);
+  }
+
+  get #detector(): FailureDetector | undefined {
+    return this.#monitor?.detector;
   }
 
   // ---------------------------------------------------------------- inputs
@@ -89,7 +91,7 @@ export class Liveness {
     const { holders, identity, role } = this.#core;
     if (identity.node !== this.#self) {
       this.#self = identity.node;
-      this.#detector = this.#newDetector();
+      this.#monitor = this.#newMonitor();
     }
     const members = holders.listed();
     for (const node of this.#memberStates.keys()) if (!members.has(node) || node === this.#self) this.#forget(node);
@@ -134,15 +136,14 @@ export class Liveness {
 
   /** Call for each message other than a heartbeat. */
   recordActivity(link: Link, now: Now): void {
-    if (link.isReady && link.info?.role === 'member') this.#detector?.recordActivity(link.info.node, now.monoMs);
+    this.#monitor?.recordActivity(link, now);
   }
 
   /** `suspects` is a sequence of 16-byte node ids. */
   heartbeat(link: Link, suspects: Uint8Array, now: Now): void {
     if (!link.isReady || link.info?.role !== 'member') return;
-    this.#detector?.heartbeat(link.info.node, now.monoMs);
-    this.#detector?.suspectedBy(link.info.node, readIds(suspects), now.monoMs);
-    if (this.#core.role === 'member') this.#core.forwarding.secondHop?.suspected(link, suspects);
+    this.#monitor?.heartbeat(link.info.node, suspects, now);
+    this.#core.forwarding.secondHop?.suspected(link, suspects);
   }
 
   dialFailed(node: string, now: Now): void {
@@ -168,22 +169,7 @@ export class Liveness {
   // ---------------------------------------------------------------- liveness states
 
   tick(now: Now): void {
-    if (this.#detector === null) return;
-    for (const { peer: node, state, before, reason } of this.#detector.tick(now)) {
-      const name = this.#core.identity.nodes().get(node)?.entry.name;
-      this.#core.count(`verdict: ${state}`);
-      this.#core.log(state === 'down' ? 'warn' : 'info', `member is ${state}`, { node, name, before, reason });
-      this.#parts.effect({ type: 'verdict', node, state, reason });
-      if (state === 'down') this.#endLinks(node, reason, now);
-    }
-  }
-
-  /** Closes only silent links. A link that has just opened is about to show that the member is up. */
-  #endLinks(node: string, reason: string, { monoMs }: Now): void {
-    for (const link of [...this.#core.links.values()]) {
-      const isSilent = monoMs - link.lastReceivedMs >= 1_000 * this.#parts.options.downAfterS;
-      if (isSilent && link.info?.node === node) this.#parts.hangUp(link, 'Down', reason);
-    }
+    this.#monitor?.tick(now);
   }
 
   nextMs(): number {

@@ -8,7 +8,6 @@ import type { Dot } from '../../../crdts/dot.ts';
 import type { Path } from '../../../crdts/path.ts';
 import type { Row, SentRecord } from '../../../crdts/record.ts';
 import { Authors } from '../cluster/authors.ts';
-import { FailureDetector } from '../cluster/detector.ts';
 import { userNamedIn } from '../cluster/fair-share.ts';
 import type { LeafRights } from '../cluster/grants.ts';
 import { Tokens } from '../cluster/tokens.ts';
@@ -37,11 +36,14 @@ import { ExpiryTurns } from './expiry-turns.ts';
 import { LeafQuorums } from './leaf-quorums.ts';
 import { checkIsMember, Leaves } from './leaves.ts';
 import { Leaving, type LeavingParts } from './leaving.ts';
+import { Monitor, type MonitorParts } from './monitor.ts';
 import { Parking } from './parking.ts';
 import type { Peer } from './peer.ts';
 import type { RoleHooks, RoleMessage, RoleParts } from './role.ts';
+import { TABLE_REQUEST } from './roster.ts';
 import type { AnyRule } from './rules/rule.ts';
 import { Rules } from './rules/rules.ts';
+import { TableFetch } from './table-fetch.ts';
 import { Vouching } from './vouching.ts';
 import { WallClock } from './wall-clock.ts';
 import { WriterIds } from './writer-ids.ts';
@@ -62,6 +64,7 @@ export class MemberRole implements RoleHooks {
   readonly #comparison: Comparison;
   readonly #stable: StableTombstones;
   readonly #secondHop: SecondHop;
+  readonly #tableFetch: TableFetch;
   readonly #vouching: Vouching;
   readonly #leafQuorums: LeafQuorums;
   readonly #accounts: Accounts = new Map();
@@ -79,6 +82,7 @@ export class MemberRole implements RoleHooks {
     this.#authors = new Authors(core.engine, core.identity, (edit) => writing.applyWhole([edit]));
     core.withAuthors = (records, link, outbox) => this.#withAuthors(records, link, outbox);
     core.compress = (written) => compressRecords(written, () => this.#authors.hasRequests());
+    this.#tableFetch = new TableFetch(core, () => parts.replica.roster);
     this.#vouching = new Vouching(core, parts.hangUp);
     this.#leafQuorums = new LeafQuorums(parts);
     this.writerIds = new WriterIds(core);
@@ -99,8 +103,8 @@ export class MemberRole implements RoleHooks {
     return new Leaving(parts);
   }
 
-  newDetector(self: string): FailureDetector {
-    return new FailureDetector(self, this.#core.detector);
+  newMonitor(parts: MonitorParts): Monitor {
+    return new Monitor(parts);
   }
 
   newPeer(link: Link, receiveHooks: ReceiveHooks, nowMs: number): Peer {
@@ -149,6 +153,10 @@ export class MemberRole implements RoleHooks {
     this.rules.linkAccepted(link);
   }
 
+  ready(link: Link, now: Now): void {
+    this.#tableFetch.ready(link, now.monoMs);
+  }
+
   handle(peer: Peer, message: RoleMessage, now: Now): void {
     const { link, traces } = peer;
     switch (message.type) {
@@ -162,6 +170,7 @@ export class MemberRole implements RoleHooks {
         this.#leafQuorums.fetching(peer, message, now);
         return this.#vouching.polled(link, message);
       case 'fetched':
+        if (message.request === TABLE_REQUEST) return this.#tableFetch.answered(link);
         return this.#vouching.answered(link, message.request);
       case 'holds':
         return this.#leafQuorums.asked(link, message, now);
@@ -198,6 +207,7 @@ export class MemberRole implements RoleHooks {
 
   closed(link: Link): void {
     this.#stable.closed(link);
+    this.#tableFetch.closed(link);
     this.#comparison.closed(link);
     this.writerIds.closed(link);
     this.#leafQuorums.closed(link);

@@ -7,7 +7,6 @@
 import type { Dot } from '../../../crdts/dot.ts';
 import type { Path } from '../../../crdts/path.ts';
 import type { Row, SentRecord } from '../../../crdts/record.ts';
-import type { FailureDetector } from '../cluster/detector.ts';
 import type { WriterId } from '../cluster/identity.ts';
 import type { Tokens } from '../cluster/tokens.ts';
 import type { Journal, JournalBounds } from '../inspect/journal.ts';
@@ -24,8 +23,10 @@ import type { ExpiryTurns } from './expiry-turns.ts';
 import type { Leaves } from './leaves.ts';
 import type { Leaving, LeavingParts } from './leaving.ts';
 import type { Links } from './links.ts';
+import type { Monitor, MonitorParts } from './monitor.ts';
 import type { Peer } from './peer.ts';
 import type { RefusalInbox } from './refusal-inbox.ts';
+import type { Roster } from './roster.ts';
 import type { Rules, RulesParts } from './rules/rules.ts';
 import type { WallClock } from './wall-clock.ts';
 import type { WriterIds } from './writer-ids.ts';
@@ -44,6 +45,7 @@ export interface RoleParts {
   /** Components that are created after the role, so its constructor must not use them. */
   readonly replica: {
     readonly requests: Requests;
+    readonly roster: Roster;
     readonly batches: { readonly durable: number };
     readonly linkTimers: { isAdvanceDue: boolean };
   };
@@ -84,7 +86,7 @@ export interface RoleHooks extends Pick<Core, 'assign' | 'inPathOrder' | 'packBa
   readonly tokens: Tokens | null;
 
   /** Returns null in a web page. */
-  newDetector(self: string): FailureDetector | null;
+  newMonitor(parts: MonitorParts): Monitor | null;
   /** Returns null on a leaf, which leaves without handing anything over. */
   newLeaving(parts: LeavingParts): Leaving | null;
   /** Creates the state for a new link. */
@@ -94,6 +96,8 @@ export interface RoleHooks extends Pick<Core, 'assign' | 'inPathOrder' | 'packBa
 
   /** A link was accepted, after the peer's hello. */
   linkAccepted(link: Link): void;
+  /** Both sides know each other's clocks. */
+  ready?(link: Link, now: Now): void;
   handle(peer: Peer, message: RoleMessage, now: Now): void;
   /** A message from this member was handled. */
   peerAdvanced?(node: string, now: Now): void;

@@ -1,10 +1,9 @@
 /** The roles (role.ts) of a replica outside a web page. */
-import { FailureDetector } from '../cluster/detector.ts';
 import { journalOf } from '../inspect/journal.ts';
 import { Answers } from '../sync/answers.ts';
-import type { Core } from '../sync/core.ts';
 import { LeafRole } from './leaf-role.ts';
 import { MemberRole } from './member-role.ts';
+import { Monitor, type MonitorParts } from './monitor.ts';
 import type { RoleMaker, RoleParts } from './role.ts';
 import type { AnyRule } from './rules/rule.ts';
 import { WallClock } from './wall-clock.ts';
@@ -21,15 +20,13 @@ export const roleInNode: RoleMaker = roleInNodeWith([]);
 class MonitoringLeafRole extends LeafRole {
   override readonly wallClock: WallClock;
   protected override readonly answers = Answers;
-  readonly #core: Core;
 
   constructor(parts: RoleParts) {
     super(parts, journalOf(parts));
-    this.#core = parts.core;
     this.wallClock = new WallClock(parts.core);
   }
 
-  override newDetector(self: string): FailureDetector {
-    return new FailureDetector(self, this.#core.detector);
+  override newMonitor(parts: MonitorParts): Monitor {
+    return new Monitor(parts);
   }
 }

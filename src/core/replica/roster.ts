@@ -13,31 +13,17 @@
  * A peer's table is trusted if the peer is *established*, meaning that it has completed its initial sync, or if all
  * members are new.
  *
- * A member fetches the table with a request of its own, because a full sync may take minutes. A leaf cannot, since its
- * requests are answered only for its keys, so it waits for a round to complete.
+ * A member fetches the table with a request of its own (table-fetch.ts), because a full sync may take minutes. A leaf
+ * cannot, since its requests are answered only for its keys, so it waits for a round to complete.
  */
-import { endOfPrefix, type Path } from '../../../crdts/path.ts';
 import type { Core } from '../sync/core.ts';
-import { NODES, REMOVALS } from '../cluster/node-record.ts';
 import type { Link } from '../sync/link.ts';
-import { bytesOf } from '../sync/answers.ts';
 
 /** The request id for fetching the table. The ids of callers' requests begin at 1. */
 export const TABLE_REQUEST = 0;
 
-/** Two separate ranges, because the records between them are unrelated and may be many. */
-const TABLE: readonly Path[] = [REMOVALS, NODES];
-
-interface Question {
-  /** Ranges that are not answered yet. */
-  left: number;
-  /** The value of `Link.refused` when the request was sent. */
-  readonly refused: number;
-}
-
 export class Roster {
   readonly #core: Core;
-  readonly #questions = new Map<Link, Question>();
   /** Links whose peer's table is here. */
   readonly #linksWithTable = new Set<Link>();
   #isAlone = false;
@@ -52,6 +38,11 @@ export class Roster {
     return this.#hasReceivedTable || (this.#isAlone && this.#areAllKnown());
   }
 
+  /** Whether a table that can be trusted has arrived. */
+  get hasTable(): boolean {
+    return this.#hasReceivedTable;
+  }
+
   /** Treats this node as the whole cluster until it meets another member. */
   standAlone(): void {
     this.#isAlone = true;
@@ -61,34 +52,6 @@ export class Roster {
   forget(): void {
     this.#hasReceivedTable = false;
     this.#linksWithTable.clear();
-  }
-
-  /** Fetches the table from a peer once clocks have been compared. */
-  ready(link: Link, nowMs: number): void {
-    const core = this.#core;
-    // A space has a holder list instead.
-    if (core.space) return;
-    if (this.#hasReceivedTable || core.role === 'leaf' || link.info?.role !== 'member' || this.#questions.has(link))
-      return;
-    this.#questions.set(link, { left: TABLE.length, refused: link.refused });
-    for (const prefix of TABLE) {
-      const advertised = link.takeUnadvertised(nowMs);
-      const [start, end] = [bytesOf(prefix), bytesOf(endOfPrefix(prefix))];
-      link.send(
-        { type: 'fetch', shard: core.engine.shard, told: advertised, request: TABLE_REQUEST, start, end },
-        core.batch(),
-      );
-    }
-    core.count('members: table asked for');
-  }
-
-  /** Handles the answer for one range. */
-  answered(link: Link): void {
-    if (this.#core.role === 'leaf') return;
-    const question = this.#questions.get(link);
-    if (question === undefined || --question.left > 0) return;
-    // A refused record may belong to the table. In that case, wait for a round to deliver it.
-    if (question.refused === link.refused) this.tableReceived(link);
   }
 
   /** Records that the peer's whole table is here. */
@@ -105,7 +68,6 @@ export class Roster {
   }
 
   closed(link: Link): void {
-    this.#questions.delete(link);
     this.#linksWithTable.delete(link);
   }
 

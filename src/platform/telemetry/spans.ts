@@ -38,8 +38,15 @@ export interface Spans {
   request(name: string, traceparent: string | undefined, beginning: Beginning): Span;
   /** Starts a span under `traceparent`, or by default under the active span. */
   begin(name: string, traceparent: string | undefined, attributes?: Attributes): Span;
-  /** Starts a span under a trace context received from a peer. Returns null if the context is invalid. */
-  received(context: Uint8Array, beginning: Beginning): Span | null;
+  /** Calls `write` under a new span for a local batch of writes. The span ends at once if `write` throws. */
+  write<Result>(
+    node: string,
+    operations: number,
+    traceparent: string | undefined,
+    write: (span: BatchSpan) => Result,
+  ): Result;
+  /** Starts the span of a batch that `node` has received `from` a peer. Returns null if the context is invalid. */
+  received(context: Uint8Array, node: string, from: string, beginMs: number): BatchSpan | null;
 }
 
 export interface Span {
@@ -99,9 +106,26 @@ class Tracing implements Spans {
     return this.#begin(name, parent === undefined ? this.#api.context.active() : this.#under(parent), { attributes });
   }
 
-  received(context: Uint8Array, beginning: Beginning): Span | null {
+  write<Result>(
+    node: string,
+    operations: number,
+    traceparent: string | undefined,
+    write: (span: BatchSpan) => Result,
+  ): Result {
+    const span = this.begin('hearsay.write', traceparent, { 'hearsay.node': node, 'hearsay.operations': operations });
+    try {
+      return write(new BatchSpan(span));
+    } catch (error) {
+      span.end(error);
+      throw error;
+    }
+  }
+
+  received(context: Uint8Array, node: string, from: string, beginMs: number): BatchSpan | null {
     const parent = readTraceContext(context);
-    return parent === undefined ? null : this.#begin('hearsay.receive', this.#under(parent), beginning, 'CONSUMER');
+    if (parent === undefined) return null;
+    const attributes = { 'hearsay.node': node, 'hearsay.from': from };
+    return new BatchSpan(this.#begin('hearsay.receive', this.#under(parent), { attributes, beginMs }, 'CONSUMER'));
   }
 
   #under(parent: TraceContext | undefined): OpenTelemetry.Context {
@@ -172,4 +196,50 @@ class TracingSpan implements Span {
 function codeOf(error: unknown): string {
   if (typeof error === 'string') return error;
   return error instanceof HearsayError ? error.code : 'Internal';
+}
+
+/**
+ * The tracing span of a batch of writes. The batch's commit is a child span, and so is each wait added with `alsoFor`.
+ * The span ends when all of these have finished.
+ */
+export class BatchSpan {
+  readonly span: Span;
+  #commit: Span | undefined;
+  #openCount = 1;
+  #error: unknown;
+
+  constructor(span: Span) {
+    this.span = span;
+  }
+
+  /** Call this when the batch is closed and its commit starts. */
+  batchClosed(): void {
+    this.#commit = this.span.child('hearsay.commit');
+  }
+
+  /** Call this when the batch is durable or has failed. */
+  settled(error?: unknown): void {
+    this.#commit?.end(error);
+    this.#over(error);
+  }
+
+  /** Keeps the span open until `outcome` settles, and then ends `child`. */
+  alsoFor(child: Span, outcome: Promise<unknown>): void {
+    this.#openCount++;
+    outcome.then(
+      () => {
+        child.end();
+        this.#over();
+      },
+      (error: unknown) => {
+        child.end(error);
+        this.#over(error);
+      },
+    );
+  }
+
+  #over(error?: unknown): void {
+    this.#error ??= error;
+    if (--this.#openCount === 0) this.span.end(this.#error);
+  }
 }

@@ -25,8 +25,7 @@ import { Write } from './write.ts';
 import { PENDING_BYTES_MAX } from './limits.ts';
 import { type Commit, DURABLE, GroupCommit } from './group-commit.ts';
 import { Meter } from '../../platform/telemetry/meter.ts';
-import { BatchSpan } from '../../platform/telemetry/batch-span.ts';
-import type { Spans } from '../../platform/telemetry/spans.ts';
+import type { BatchSpan, Spans } from '../../platform/telemetry/spans.ts';
 import type { Storage } from '../../platform/storage/contract.ts';
 import type { Connection } from '../../platform/transport/contract.ts';
 import { soon } from '../../platform/system/timers.ts';
@@ -472,10 +471,8 @@ export class Node extends ReplicaView {
 
   /** Traces a write that arrived with a peer's trace context, until the commit that contains it is durable. */
   #followReceived(node: string, context: Uint8Array): void {
-    const attributes = { 'hearsay.node': this.id, 'hearsay.from': node };
-    const span = this.spans?.received(context, { attributes, beginMs: this.#links.arrivedMs });
-    if (span === undefined || span === null) return;
-    this.#commits.current.follow(new BatchSpan(span));
+    const span = this.spans?.received(context, this.id, node, this.#links.arrivedMs);
+    if (span) this.#commits.current.follow(span);
   }
 
   #reportMoved(): void {

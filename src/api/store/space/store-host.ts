@@ -18,7 +18,7 @@ import { userOf } from '../../../core/cluster/fair-share.ts';
 import { BATCH_OPERATIONS_MAX } from '../../../runtime/node/limits.ts';
 import { Drafting } from './drafting.ts';
 import type { Meter } from '../../../platform/telemetry/meter.ts';
-import { BatchSpan } from '../../../platform/telemetry/batch-span.ts';
+import type { BatchSpan } from '../../../platform/telemetry/spans.ts';
 import { type Node, now } from '../../../runtime/node/node.ts';
 import type { WaitOptions } from '../../../platform/system/waiters.ts';
 import type { Level } from '../../../core/quorum/levels.ts';
@@ -220,14 +220,9 @@ export class StoreHost implements Host<Write> {
   #carryOut(edits: readonly Edit[], demand: Demand, write?: Write): Write {
     const { spans } = this.#node;
     if (spans === null) return this.#carryOutUnder(undefined, edits, demand, write);
-    const attributes = { 'hearsay.node': this.#node.id, 'hearsay.operations': edits.length };
-    const span = spans.begin('hearsay.write', demand.scope?.traceparent, attributes);
-    try {
-      return this.#carryOutUnder(new BatchSpan(span), edits, demand, write);
-    } catch (error) {
-      span.end(error);
-      throw error;
-    }
+    return spans.write(this.#node.id, edits.length, demand.scope?.traceparent, (span) =>
+      this.#carryOutUnder(span, edits, demand, write),
+    );
   }
 
   /** ⚑ whole-batch: every check that can refuse the batch runs before anything is written. */
