@@ -19,7 +19,6 @@ import type { SealSelf } from '../platform/transport/seal-dialer.ts';
 import type { SignIn } from '../runtime/leaves/sign-in.ts';
 import type { Config, OpenOptions } from '../runtime/options/options.ts';
 import { checkOptions, notInBrowser } from './config.ts';
-import { loadImporter } from './importer.ts';
 import { inspectorOf } from './inspector.ts';
 import { keptToken } from './kept-token.ts';
 import type { OpenStore } from './leader-term.ts';
@@ -173,7 +172,6 @@ const PAGE: Platform = {
   makeRole: roleInPage,
   spans: null,
   inspector: inspectorOf,
-  importer: loadImporter,
   backup: () => {
     throw notInBrowser('a backup', 'Back up a node, or use export().');
   },

@@ -18,12 +18,10 @@ import type { StoreStatus } from '../api/types/status.ts';
 import type { PresenceUpdate } from '../core/protocol/terms.ts';
 import type { Level } from '../core/quorum/levels.ts';
 import type { ExportedItem } from '../runtime/backup/export.ts';
-import type { Importer } from '../runtime/backup/import.ts';
 import type { Replication } from '../runtime/node/write.ts';
 import type { Config } from '../runtime/options/options.ts';
 import { notInBrowser } from './config.ts';
 import { until } from './following.ts';
-import { loadImporter } from './importer.ts';
 import { inspectorBy } from './inspector.ts';
 import type { LedStore } from './leading.ts';
 import type { MovingHost } from './moving-host.ts';
@@ -132,10 +130,6 @@ export class TabSpace implements SpaceBackend {
   // oxlint-disable-next-line require-yield -- it throws on the first read, like other generators
   async *backup(): AsyncGenerator<Uint8Array, void> {
     throw notInBrowser('a backup', 'Back up a node, or use export().');
-  }
-
-  importer(): Importer | Promise<Importer> {
-    return loadImporter();
   }
 
   async *export(options: ExportOptions): AsyncGenerator<ExportedItem, void> {

@@ -7,7 +7,8 @@
  * the configured node, and redirects are never followed.
  */
 import { HearsayError } from '../../../crdts/error.ts';
-import { abortWith, onAbort } from '../../platform/system/abort.ts';
+import { abortWith } from '../../platform/system/abort.ts';
+import { onAbort } from '../../platform/system/on-abort.ts';
 import type { Json } from '../http/json.ts';
 import { namesIntoQuery, PLACEHOLDER } from '../http/path-names.ts';
 import { reasonOf } from '../../platform/system/network-reason.ts';

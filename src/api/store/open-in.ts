@@ -20,7 +20,6 @@ import type { dialWebSocket } from '../../platform/transport/ws.ts';
 import { hasView } from '../../runtime/agreement/view-keys.ts';
 import { loadVote } from '../../runtime/agreement/voting-file.ts';
 import { backupOf } from '../../runtime/backup/backup.ts';
-import { importItems } from '../../runtime/backup/import.ts';
 import { decodeSince } from '../../runtime/backup/format.ts';
 import { asksForCarrier, CarrierServer } from '../../runtime/leaves/carrier-server.ts';
 import { ChannelServer, type ServerFor } from '../../runtime/leaves/channel-server.ts';
@@ -156,7 +155,6 @@ export async function openIn(environment: Environment, options: OpenOptions): Pr
     randomBytes,
     makeRole: environment.roleWith(rules),
     spans,
-    importer: () => importItems,
     inspector: (host) =>
       new Inspector({ ...host, repairSpaces: async (...values) => member?.spaces.operator.repair(...values) ?? null }),
     backup: ({ since, signal }) => {

@@ -10,7 +10,6 @@ import type { Snapshot } from '../../platform/storage/contract.ts';
 import type { HttpMeter } from '../../platform/telemetry/http-meter.ts';
 import type { Spans } from '../../platform/telemetry/spans.ts';
 import type { BackupOptions } from '../../runtime/backup/backup.ts';
-import type { Importer } from '../../runtime/backup/import.ts';
 import type { Network, NetworkOptions } from '../../runtime/mesh/network.ts';
 import type { Node } from '../../runtime/node/node.ts';
 import type { WaitOptions } from '../../platform/system/waiters.ts';
@@ -28,7 +27,6 @@ export interface Platform extends Required<Pick<ReplicaOptions, 'hash' | 'random
   /** Null if tracing is off. */
   readonly spans: Spans | null;
   readonly inspector: (host: InspectorHost) => Inspector;
-  readonly importer: () => Importer | Promise<Importer>;
   /**
    * Validates the options, then returns a function that backs up a snapshot. That function does not close the snapshot.
    */

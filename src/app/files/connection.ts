@@ -5,9 +5,8 @@
  * a second. Otherwise they would fill the routers' queues, and small writes would wait behind them.
  */
 import { HearsayError } from '../../../crdts/error.ts';
+import { decodeFileMessage, encodeFileMessage } from '../../core/protocol/file-messages.ts';
 import {
-  decodeFileMessage,
-  encodeFileMessage,
   FILES_QUERY,
   type FileAnswer,
   type FileHeader,

@@ -1,5 +1,5 @@
 /**
- * The file protocol: the requests that move a file's contents to and from a member, and their encoding.
+ * The file protocol: the requests that move a file's contents to and from a member.
  *
  * A file is a *description*, which is the value of an ordinary register, and *contents*, which only members store. The
  * contents are cut into chunks. The *hash list* is the SHA-256 of each chunk in order, and the description holds the
@@ -11,10 +11,9 @@
  *
  * A connection is for the default space, unless the leaf first names another one and waits for the answer.
  *
- * Requests travel on a connection of their own, so they never queue ahead of sync messages. Each message is the byte
- * `F`, the length of a JSON header in two bytes, the header, and a payload. Every request is idempotent.
+ * Requests travel on a connection of their own, so they never queue ahead of sync messages. file-messages.ts has their
+ * encoding. Every request is idempotent.
  */
-import { concat, malformed } from '../../../crdts/bytes.ts';
 import { type HearsayError, overLimit } from '../../../crdts/error.ts';
 import type { Level } from './terms.ts';
 
@@ -185,30 +184,4 @@ function hasValidFields(request: FileRequest): boolean {
 function isDescribed({ file, hash }: ContentsId, value: unknown): boolean {
   const description = descriptionIn(value);
   return description?.file === file && description.hash === hash;
-}
-
-/** `F`. No sync message starts with it. */
-const MAGIC = 0x46;
-const HEAD_BYTES = 3;
-
-export function encodeFileMessage(header: FileHeader, bytes: Uint8Array = new Uint8Array(0)): Uint8Array {
-  const text = new TextEncoder().encode(JSON.stringify(header));
-  return concat([Uint8Array.of(MAGIC, text.length >> 8, text.length & 0xff), text, bytes]);
-}
-
-/** Throws `Malformed`. */
-export function decodeFileMessage(message: Uint8Array): { readonly header: FileHeader; readonly bytes: Uint8Array } {
-  const [magic, high = 0, low = 0] = message.subarray(0, HEAD_BYTES);
-  const end = HEAD_BYTES + 256 * high + low;
-  const header = magic === MAGIC && end <= message.length ? parse(message.subarray(HEAD_BYTES, end)) : null;
-  if (typeof header !== 'object' || header === null) throw malformed('not a file message');
-  return { header: header as FileHeader, bytes: message.subarray(end) };
-}
-
-function parse(text: Uint8Array): unknown {
-  try {
-    return JSON.parse(new TextDecoder().decode(text));
-  } catch {
-    return null;
-  }
 }

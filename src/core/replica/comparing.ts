@@ -25,8 +25,7 @@ import type { Ask, Entries, Hello } from '../protocol/messages.ts';
 import { HearsayError } from '../../../crdts/error.ts';
 import { digestOf, entriesFor, isInBuckets, SKETCH_CELLS_MAX, sketchFor } from '../repair/digest.ts';
 import type { Core, Now } from '../sync/core.ts';
-import { checkAhead, checkGaps, readClock, readWholeClock } from '../sync/leaf-clocks.ts';
-import type { Link } from '../sync/link.ts';
+import { type Link, readClock } from '../sync/link.ts';
 import { decodeClock, encodeClock } from '../sync/wire-clock.ts';
 import { isLeaf } from './leaves.ts';
 import type { Reach } from './reach.ts';
@@ -133,9 +132,11 @@ export class Comparing {
     if (clock === null || watermarks === null) return this.#retry(link);
     if (clock !== undefined) link.peer.differBy(clock);
     else if (clockBuckets !== null)
-      link.peer.replace(readWholeClock(link, entries.clock), (actor) => isInBuckets(actor, clockBuckets));
-    checkAhead(link);
-    checkGaps(link, this.#core.links.values());
+      link.peer.replace(link.clockLimits?.readWhole(link, entries.clock) ?? decodeClock(entries.clock), (actor) =>
+        isInBuckets(actor, clockBuckets),
+      );
+    link.clockLimits?.checkAhead(link);
+    link.clockLimits?.checkGaps(link, this.#core.links.values());
     // Raising GC watermarks early costs at most a full round. A leaf's must wait until its own actors are known.
     if (isLeaf(link)) link.earlyWatermarks = watermarks?.entries ?? readClock(link, entries.floors);
     else engine.raiseWatermarks(watermarks?.entries ?? decodeClock(entries.floors));
@@ -161,7 +162,7 @@ export class Comparing {
     if (this.#retries.size > 0 && link.isReady) this.#retries.delete(link.info?.node ?? '');
     const dots = readClock(link, advertised);
     link.peer.gainedAll(dots);
-    checkAhead(link);
+    link.clockLimits?.checkAhead(link);
     return dots;
   }
 

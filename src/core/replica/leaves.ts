@@ -12,6 +12,7 @@ import type { Path } from '../../../crdts/path.ts';
 import { LeafRights, notPermitted } from '../cluster/grants.ts';
 import { REVOKED } from '../cluster/revocations.ts';
 import type { Core } from '../sync/core.ts';
+import { LEAF_CLOCK_LIMITS } from '../sync/leaf-clocks.ts';
 import type { Link } from '../sync/link.ts';
 
 const OUTSIDE_GRANT = [
@@ -47,6 +48,7 @@ export class Leaves {
   admit(link: Link): readonly [code: string, reason: string] | null {
     if (link.info?.role !== 'leaf') return null;
     link.rights = new LeafRights(link.info.node, link.proven?.grant ?? null, this.#parts.core.identity);
+    link.clockLimits = LEAF_CLOCK_LIMITS;
     if (!link.rights.covers(link.info.interests)) return OUTSIDE_GRANT;
     return this.#isRevoked(link) ? REVOCATION : null;
   }

@@ -18,7 +18,7 @@ import type { Actor } from '../../../crdts/dot.ts';
 import type { Engine } from '../../../crdts/engine.ts';
 import { HearsayError } from '../../../crdts/error.ts';
 import type { SentRecord } from '../../../crdts/record.ts';
-import type { Link } from './link.ts';
+import type { ClockLimits, Link } from './link.ts';
 import { decodeClock } from './wire-clock.ts';
 
 /**
@@ -62,9 +62,9 @@ const LOCAL_INTERVALS_MAX = 5 * CAUSAL_CONTEXT_INTERVALS_MAX;
 export const leafClockBytesMax = ({ peer }: Link): number =>
   LEAF_CLOCK_BYTES_MAX + BYTES_AN_ACTOR * peer.localActorCount;
 
-/** Decodes a clock from the peer. Throws `ClockTooLarge` if it exceeds the limits for a leaf. */
-export function readClock(link: Link, bytes: Uint8Array): Clock {
-  if (link.rights === null) return decodeClock(bytes);
+export const LEAF_CLOCK_LIMITS: ClockLimits = { read, readWhole, checkAhead, checkGaps };
+
+function read(link: Link, bytes: Uint8Array): Clock {
   if (bytes.length > leafClockBytesMax(link)) throw clockTooLarge();
   const clock = decodeClock(bytes);
   let last: Actor | null = null;
@@ -77,21 +77,17 @@ export function readClock(link: Link, bytes: Uint8Array): Clock {
   return clock;
 }
 
-/** Decodes the whole clock that the peer sends when the link opens. Throws `ClockTooLarge`. */
-export function readWholeClock(link: Link, bytes: Uint8Array): Clock {
-  if (link.rights !== null && bytes.length > WHOLE_CLOCK_BYTES_MAX + BYTES_AN_ACTOR * link.peer.localActorCount)
-    throw clockTooLarge();
+function readWhole(link: Link, bytes: Uint8Array): Clock {
+  if (bytes.length > WHOLE_CLOCK_BYTES_MAX + BYTES_AN_ACTOR * link.peer.localActorCount) throw clockTooLarge();
   return decodeClock(bytes);
 }
 
-/** Call after the peer advertises dots. Throws `ClockTooLarge` if a leaf is too far ahead of this member. */
-export function checkAhead(link: Link): void {
-  if (link.rights !== null && link.peer.ahead.intervalCount > CAUSAL_CONTEXT_INTERVALS_MAX) throw clockTooLarge();
+function checkAhead(link: Link): void {
+  if (link.peer.ahead.intervalCount > CAUSAL_CONTEXT_INTERVALS_MAX) throw clockTooLarge();
 }
 
-/** Call after the peer sends its whole clock. Throws `ClockTooLarge` if all leaves together have too many gaps. */
-export function checkGaps(link: Link, links: Iterable<Link>): void {
-  if (link.rights === null || gapsOf(link) <= GAPS_FREE) return;
+function checkGaps(link: Link, links: Iterable<Link>): void {
+  if (gapsOf(link) <= GAPS_FREE) return;
   let count = 0;
   for (const each of links) if (each.rights !== null) count += gapsOf(each);
   if (count > GAPS_MAX) throw clockTooLarge();

@@ -17,7 +17,7 @@ import { HeartbeatState } from './heartbeat-state.ts';
 import { PeerClock } from './peer-clock.ts';
 import type { RewriteBudget } from './rewrite-budget.ts';
 import { type Backlog, type QueuedInfo, SendQueue } from './send-queue.ts';
-import { encodeClock } from './wire-clock.ts';
+import { decodeClock, encodeClock } from './wire-clock.ts';
 
 /**
  * Each byte received extends the time for comparing clocks by this much: 8 kbit/s is enough for a clock of any size.
@@ -82,6 +82,17 @@ export interface LinkParts {
   readonly maySend: (path: Path) => boolean;
 }
 
+/** The limits for a leaf's clocks (leaf-clocks.ts). Each function throws `ClockTooLarge`. */
+export interface ClockLimits {
+  read(link: Link, bytes: Uint8Array): Clock;
+  /** Decodes the whole clock, which the leaf sends when the link opens. */
+  readWhole(link: Link, bytes: Uint8Array): Clock;
+  /** Call after the leaf advertises dots. It must not be too far ahead of this member. */
+  checkAhead(link: Link): void;
+  /** Call after the leaf sends its whole clock. All leaves together must not have too many gaps. */
+  checkGaps(link: Link, links: Iterable<Link>): void;
+}
+
 export class Link {
   readonly id: LinkId;
   readonly openedMs: number;
@@ -100,6 +111,8 @@ export class Link {
   actor: Actor | null = null;
   /** The peer's permissions, if it is a leaf. */
   rights: LeafRights | null = null;
+  /** Set with `rights`. */
+  clockLimits: ClockLimits | undefined;
 
   // src/core/replica/comparing.ts
   state: LinkState = 'hello';
@@ -314,3 +327,7 @@ export class Link {
     return bytes;
   }
 }
+
+/** Decodes a clock from the peer. Throws `ClockTooLarge` if it exceeds the limits for a leaf. */
+export const readClock = (link: Link, bytes: Uint8Array): Clock =>
+  link.clockLimits?.read(link, bytes) ?? decodeClock(bytes);

@@ -49,8 +49,7 @@ import {
 import { unreachable } from '../protocol/unreachable.ts';
 import type { Core } from './core.ts';
 import { inActorOrder, readGone } from './gone.ts';
-import { readClock } from './leaf-clocks.ts';
-import type { Link } from './link.ts';
+import { type Link, readClock } from './link.ts';
 import { decodeClock, encodeClock } from './wire-clock.ts';
 import { MemberTrust, type Seen, type Trust } from './trust.ts';
 import type { Batch } from './upload/format.ts';

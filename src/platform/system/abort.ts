@@ -1,12 +1,6 @@
 /** Waits that an `AbortSignal` can end. None leaves a listener on the signal, which may live much longer. */
+import { onAbort } from './on-abort.ts';
 import type { Timer } from './timers.ts';
-
-/** Calls back when `signal` aborts, or at once if it already has. Returns a function that stops listening. */
-export function onAbort(signal: AbortSignal | undefined, callback: () => void): () => void {
-  if (signal?.aborted === true) callback();
-  else signal?.addEventListener('abort', callback);
-  return () => signal?.removeEventListener('abort', callback);
-}
 
 /** Aborts `controller` with the reason of the first signal that aborts. Returns a function that stops listening. */
 export function abortWith(controller: AbortController, ...signals: readonly (AbortSignal | undefined)[]): () => void {

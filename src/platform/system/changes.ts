@@ -1,6 +1,6 @@
 /** Lets async code wait until some state has changed. */
 import type { Timers } from './timers.ts';
-import { onAbort } from './abort.ts';
+import { onAbort } from './on-abort.ts';
 
 export class Changes {
   readonly #waiters = new Set<() => void>();

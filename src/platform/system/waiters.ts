@@ -8,7 +8,7 @@
  * Invariant: a finished wait leaves no entry, timer or listener behind.
  */
 import type { Timer } from './timers.ts';
-import { onAbort } from './abort.ts';
+import { onAbort } from './on-abort.ts';
 
 export interface WaitOptions {
   /** Maximum wait in milliseconds. Default: no limit. */

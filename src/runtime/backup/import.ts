@@ -29,8 +29,6 @@ export interface ImportResult {
   readonly skippedFiles?: readonly string[];
 }
 
-export type Importer = typeof importItems;
-
 /** Imports items that may include files. `write` calls `importItems` in a batch. */
 export type FileImporter = (
   items: readonly ExportedItem[],

@@ -9,9 +9,8 @@
 import { HearsayError } from '../../../crdts/error.ts';
 import { type Grant, writableOf } from '../../core/cluster/grants.ts';
 import { checkSpaceName } from '../../core/cluster/space-name.ts';
+import { decodeFileMessage, encodeFileMessage } from '../../core/protocol/file-messages.ts';
 import {
-  decodeFileMessage,
-  encodeFileMessage,
   type FileHeader,
   type FileRequest,
   REQUESTS_MAX,

@@ -4,7 +4,6 @@
  */
 import { HearsayError } from '../../../../crdts/error.ts';
 import { backupOf } from '../../../runtime/backup/backup.ts';
-import { importItems } from '../../../runtime/backup/import.ts';
 import { decodeSince } from '../../../runtime/backup/format.ts';
 import type { Proven } from '../../../core/cluster/grants.ts';
 import type { Retention } from '../../../core/feed/retention.ts';
@@ -148,7 +147,6 @@ export class SpaceCopy implements NodeCopy, SharedCopy {
     return {
       ...platform,
       isUnread: retention.in(name, () => driver.machine.slotOf(name)),
-      importer: () => importItems,
       inspector: (host) => new Inspector(host),
       backup: ({ since, signal }) => {
         const earlier = since === undefined ? null : decodeSince(since);

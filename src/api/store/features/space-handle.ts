@@ -11,7 +11,6 @@ import type { PresenceUpdate } from '../../../core/protocol/terms.ts';
 import type { Level } from '../../../core/quorum/levels.ts';
 import type { BackupOptions } from '../../../runtime/backup/backup.ts';
 import type { ExportedItem } from '../../../runtime/backup/export.ts';
-import type { Importer } from '../../../runtime/backup/import.ts';
 import type { Replication, Write } from '../../../runtime/node/write.ts';
 import { Emitter } from '../emitter.ts';
 import type { BackendEvents, CatchUpOptions, SpaceBackend } from '../space/backend.ts';
@@ -129,10 +128,6 @@ class HandleBackend implements SpaceBackend {
 
   async *backup(options: BackupOptions): AsyncGenerator<Uint8Array, void> {
     yield* this.#open.backup(options);
-  }
-
-  importer(): Importer | Promise<Importer> {
-    return this.#open.importer();
   }
 
   async *export(options: ExportOptions): AsyncGenerator<ExportedItem, void> {

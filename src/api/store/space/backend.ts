@@ -11,7 +11,6 @@ import type { PresenceUpdate } from '../../../core/protocol/terms.ts';
 import type { Level } from '../../../core/quorum/levels.ts';
 import type { BackupOptions } from '../../../runtime/backup/backup.ts';
 import type { ExportedItem } from '../../../runtime/backup/export.ts';
-import type { Importer } from '../../../runtime/backup/import.ts';
 import type { Replication } from '../../../runtime/node/write.ts';
 import type { Emitter } from '../emitter.ts';
 import type { StoreEvents } from '../events.ts';
@@ -51,8 +50,6 @@ export interface SpaceBackend {
   share(word: PresenceUpdate): void;
   backup(options: BackupOptions): AsyncGenerator<Uint8Array, void>;
   export(options: ExportOptions): AsyncGenerator<ExportedItem, void>;
-  /** The code of `import()`. A page loads it on first use. */
-  importer(): Importer | Promise<Importer>;
   synced(options: SyncedOptions): Promise<void>;
   ready(options: SyncedOptions): Promise<void>;
   status(): StoreStatus;

@@ -17,7 +17,6 @@ import type { Snapshot, Storage } from '../../../platform/storage/contract.ts';
 import { storeClosed } from '../../../platform/storage/refusals.ts';
 import type { BackupOptions } from '../../../runtime/backup/backup.ts';
 import type { ExportedItem } from '../../../runtime/backup/export.ts';
-import type { Importer } from '../../../runtime/backup/import.ts';
 import { Node, now } from '../../../runtime/node/node.ts';
 import { checkScope } from '../../../runtime/node/scope.ts';
 import type { Replication } from '../../../runtime/node/write.ts';
@@ -272,10 +271,6 @@ export class LocalSpace implements SpaceBackend {
     } finally {
       snapshot.close();
     }
-  }
-
-  importer(): Importer | Promise<Importer> {
-    return this.#platform.importer();
   }
 
   async *export(options: ExportOptions): AsyncGenerator<ExportedItem, void> {

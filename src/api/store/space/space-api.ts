@@ -7,7 +7,7 @@ import type { PresenceUpdate } from '../../../core/protocol/terms.ts';
 import type { BackupOptions } from '../../../runtime/backup/backup.ts';
 import type { ExportedItem } from '../../../runtime/backup/export.ts';
 import type { Coordinating } from '../../../runtime/coordination/coordination.ts';
-import type { ImportResult } from '../../../runtime/backup/import.ts';
+import { importItems, type ImportResult } from '../../../runtime/backup/import.ts';
 import { checkScope } from '../../../runtime/node/scope.ts';
 import type { Replication, Write } from '../../../runtime/node/write.ts';
 import { checkPresence } from '../../../platform/system/checks.ts';
@@ -228,13 +228,10 @@ export class SpaceApi extends Handles<Write> {
    * is written.
    *
    * Only a member imports files, each on its own after that batch. Pass their items in order, in any number of calls. A
-   * file without contents is skipped, and listed in `skippedFiles`. A page loads the code first, so await the
-   * call before any write that must follow it.
+   * file without contents is skipped, and listed in `skippedFiles`.
    */
   async import(items: readonly ExportedItem[]): Promise<ImportResult> {
     const { host } = this.#backend;
-    const importer = this.#backend.importer();
-    const importItems = typeof importer === 'function' ? importer : await importer;
     const files = host.context?.features.files?.transfer;
     const write = async (some: readonly ExportedItem[]): Promise<ImportResult> => {
       let result: ImportResult | undefined;

@@ -11,7 +11,7 @@ import { idleTimers, processTimers } from '../../../platform/system/timers.ts';
 import type { Timers } from '../../../platform/system/timers.ts';
 import type { DialOnce } from '../../../platform/transport/contract.ts';
 import type { SealSelf } from '../../../platform/transport/seal-dialer.ts';
-import { onAbort } from '../../../platform/system/abort.ts';
+import { onAbort } from '../../../platform/system/on-abort.ts';
 import { storeClosed } from '../../../platform/storage/refusals.ts';
 import type { Gateway } from '../gateway.ts';
 import type { AgreementConnection, Cut } from './connection.ts';
