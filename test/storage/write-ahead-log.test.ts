@@ -5,7 +5,7 @@
  */
 import { cpSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { describe, expect, onTestFinished, test, vi } from 'vitest';
+import { describe, expect, test } from 'vitest';
 import type { Key } from '../../crdts/store.ts';
 import { compactLmdb } from '../../src/platform/storage/lmdb/compact.ts';
 import type { Storage } from '../../src/platform/storage/contract.ts';
@@ -161,70 +161,6 @@ describe('[log-first] the write-ahead log', () => {
       expect(Math.min(...ENDS.map((end) => ended.get(`${end}: StorageFailed`) ?? 0))).toBeGreaterThan(runs(400) / 10);
     });
   }
-});
-
-describe('the background sync of relaxed commits', () => {
-  async function openRelaxed(): Promise<{ disk: TornDisk; storage: Storage }> {
-    vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] });
-    onTestFinished(() => void vi.useRealTimers());
-    const disk = new TornDisk(EMPTY, new Random(1), 'kill', -1);
-    const settings = { dir: '/data', isRelaxed: true, afterClose: async () => {}, pace: { directCommits: 0 } };
-    const storage = new LoggedStorage(disk.tree, disk.files, settings);
-    await commit(storage, 'begins the log');
-    return { disk, storage };
-  }
-
-  function commit(storage: Storage, key: string): Promise<void> {
-    storage.put(key, Buffer.from('value'));
-    return storage.commit();
-  }
-
-  /** What survives a power cut that keeps nothing but synced bytes. */
-  async function afterPowerCut(disk: TornDisk): Promise<Contents> {
-    const { synced = null, tree } = disk.platter();
-    return (await recovered({ files: synced, tree })).contents;
-  }
-
-  test('makes each commit survive a power cut a second later, without a checkpoint', async () => {
-    const { disk, storage } = await openRelaxed();
-    for (const key of ['a', 'b']) {
-      await commit(storage, key);
-      expect(await afterPowerCut(disk)).not.toContain(`${key}=value`);
-      await vi.advanceTimersByTimeAsync(1_000);
-      expect(await afterPowerCut(disk)).toContain(`${key}=value`);
-      expect(disk.tree.get(key)).toBeUndefined();
-    }
-    await storage.close();
-    expect(vi.getTimerCount()).toBe(0);
-  });
-
-  test('runs again for a commit that was made during a sync', async () => {
-    const { disk, storage } = await openRelaxed();
-    await commit(storage, 'a');
-    vi.advanceTimersByTime(1_000);
-    await commit(storage, 'b');
-    await vi.advanceTimersByTimeAsync(2_000);
-    expect(await afterPowerCut(disk)).toContain('b=value');
-  });
-
-  test('lets recovery report a synced frame that is corrupt', async () => {
-    const { disk, storage } = await openRelaxed();
-    await commit(storage, 'corrupted');
-    await vi.advanceTimersByTimeAsync(1_000);
-    await commit(storage, 'later');
-    const platter = disk.platter();
-    const [file] = platter.files as [Buffer, Buffer];
-    file.write('x', file.indexOf('corrupted'));
-    await expect(recovered(platter)).rejects.toMatchObject({ code: 'PageDamaged' });
-  });
-
-  test('fails the storage if the disk fails', async () => {
-    const { disk, storage } = await openRelaxed();
-    await commit(storage, 'a');
-    disk.files.sync = () => Promise.reject(Object.assign(new Error('failure'), { code: 'EIO' }));
-    await vi.advanceTimersByTimeAsync(1_000);
-    await expect(storage.commit()).rejects.toMatchObject({ code: 'StorageFailed' });
-  });
 });
 
 describe('checkpoints that fall behind', () => {

@@ -106,11 +106,11 @@ const DIRECT_ENTRIES_MAX = 400;
  */
 const LEFT_RATIO = 4 / 3;
 
-/** The delay before logged data is checkpointed, however little there is. Each checkpoint delays a few writes. */
-const MOVE_MS = 10_000;
-
-/** With `relaxed`, the delay before logged data is synced. A power cut loses about this much. */
-const SYNC_MS = 1_000;
+/**
+ * The delay before logged data is checkpointed, however little there is. With `relaxed`, the data is not synced before
+ * then.
+ */
+const MOVE_MS = { strict: 10_000, relaxed: 1_000 } as const;
 
 /** How much a checkpoint's time per turn grows, in multiples of `turnMs`, when another full checkpoint is waiting. */
 const CHECKPOINT_SPEEDUP = 2;
@@ -150,9 +150,6 @@ export class LoggedStorage implements Storage {
   /** Set while logged data is waiting for a checkpoint. */
   #timer: Timer | undefined;
   #isDue = false;
-  /** With `relaxed`: set from a commit until the end of the background sync that follows it. */
-  #syncTimer: Timer | undefined;
-  #syncing: Promise<void> | undefined;
   /** The next commit goes directly to LMDB, which stores the new format with it. */
   #isFormatDue = false;
   #log: WriteLog | undefined;
@@ -299,23 +296,10 @@ export class LoggedStorage implements Storage {
 
   async sync(): Promise<void> {
     this.#refuse();
-    // Without a WAL, every commit went to LMDB, which syncs.
+    // Without a WAL, every commit went to LMDB, which syncs. A checkpoint may still be syncing the other file.
     if (!this.#settings.isRelaxed || this.#log === undefined) return;
-    await this.#log.sync().catch(this.#failed);
+    await Promise.all([this.#files.sync(0), this.#files.sync(1)]).catch(this.#failed);
     if (this.#failure !== undefined) throw this.#failure;
-  }
-
-  #syncLater(): void {
-    const log = this.#log;
-    if (this.#syncTimer !== undefined || log?.isSynced !== false || this.#refusal() !== undefined) return;
-    const synced = (): void => {
-      this.#syncTimer = undefined;
-      this.#syncLater();
-    };
-    const sync = (): void => {
-      this.#syncing = log.sync().then(synced, this.#failed);
-    };
-    this.#syncTimer = idle(setTimeout(sync, SYNC_MS));
   }
 
   /** Adds the open batch to the queue, and starts writing if the queue is idle. */
@@ -407,8 +391,7 @@ export class LoggedStorage implements Storage {
     const newest = this.#logged.at(-1) as Pending;
     newest.putAll(entries);
     newest.prepare();
-    this.#timer ??= idle(setTimeout(() => this.#due(), MOVE_MS));
-    this.#syncLater();
+    this.#timer ??= idle(setTimeout(() => this.#due(), MOVE_MS[this.#settings.isRelaxed ? 'relaxed' : 'strict']));
     this.#turnWhenDue();
   }
 
@@ -481,7 +464,6 @@ export class LoggedStorage implements Storage {
     if (this.#failure !== undefined) return;
     this.#failure = failure;
     clearTimeout(this.#timer);
-    clearTimeout(this.#syncTimer);
     this.#log?.invalidateInFlight();
     const groups = [this.#writing, this.#queued];
     this.#packed?.forget();
@@ -502,13 +484,10 @@ export class LoggedStorage implements Storage {
     const committed = this.#failure === undefined ? this.commit() : undefined;
     try {
       await committed;
-      // The final checkpoint syncs what is left.
-      clearTimeout(this.#syncTimer);
-      await this.#syncing;
       if (this.#failure === undefined) await this.#drain();
     } finally {
       clearTimeout(this.#timer);
-      await Promise.all([this.#move, this.#syncing]);
+      await this.#move;
       for (const spares of Object.values(this.#spares)) spares.drop();
       await this.#tree.close();
       await this.#files.close();

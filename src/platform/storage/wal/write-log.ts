@@ -9,8 +9,8 @@
  * after their first cycle, and they are truncated only after a crash.
  *
  * Invariant: a frame is written only after the previous one is durable, so a power cut can leave only the last frame
- * incomplete. The exception is `relaxed` durability, which syncs about once a second and before a checkpoint. In that
- * mode, any frame written since the last sync may be incomplete.
+ * incomplete. The exception is `relaxed` durability, which syncs only before a checkpoint. In that mode, any frame
+ * written since the last sync may be incomplete.
  */
 import { randomBytes } from 'node:crypto';
 import { HEAD_BYTES, headOf, type LogNote, type Run } from './log-frames.ts';
@@ -87,18 +87,6 @@ export class WriteLog {
       this.#synced = this.#last;
     }
     this.#isInFlight = false;
-  }
-
-  /** Whether every frame is known to be on disk. */
-  get isSynced(): boolean {
-    return this.#synced === this.#last;
-  }
-
-  /** Resolves once every completed append is on disk. A checkpoint may still be syncing the other file. */
-  async sync(): Promise<void> {
-    const last = this.#isInFlight ? this.#last - 1 : this.#last;
-    await Promise.all([this.#files.sync(0), this.#files.sync(1)]);
-    this.#synced = Math.max(this.#synced, last);
   }
 
   /**
