@@ -214,8 +214,9 @@ export class Reader {
   }
 
   peek(): number {
-    refuseUnless(!this.done, 'truncated');
-    return this.#bytes[this.at] as number;
+    const value = this.#bytes[this.at];
+    if (value === undefined) throw malformed('truncated');
+    return value;
   }
 
   byte(): number {
@@ -225,13 +226,17 @@ export class Reader {
   }
 
   varint(): number {
-    let value = 0;
-    let scale = 1;
-    for (let i = 0; i < 8; i++) {
+    const first = this.byte();
+    return first < 0x80 ? first : this.#longVarint(first);
+  }
+
+  /** Kept apart, so that V8 inlines the rest of `varint`. */
+  #longVarint(first: number): number {
+    let value = first & 0x7f;
+    for (let i = 1, scale = 128; i < 8; i++, scale *= 128) {
       const byte = this.byte();
       value += (byte & 0x7f) * scale;
       if (byte < 0x80) return safeInteger(value);
-      scale *= 128;
     }
     throw malformed('an integer');
   }
@@ -260,6 +265,14 @@ export class Reader {
   byteString(count: number): string {
     refuseUnless(count <= this.left, 'truncated');
     return byteStringAt(this.#bytes, this.at, (this.at += count));
+  }
+
+  /** Like `byteString`, but returns `likely` itself if the bytes equal it. That saves creating and hashing a string. */
+  byteStringLike(likely: string): string {
+    for (let i = 0; i < likely.length; i++)
+      if (this.#bytes[this.at + i] !== likely.charCodeAt(i)) return this.byteString(likely.length);
+    this.at += likely.length;
+    return likely;
   }
 
   byteStringBlob(): string {

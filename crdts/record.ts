@@ -101,7 +101,8 @@ function finderIn(entries: readonly Entry[]): (dot: Entry) => boolean {
 }
 
 /** Returns the entries of `all` that are not in `others`, comparing by identity. */
-export function without(all: readonly Entry[], others: readonly Entry[]): Entry[] {
+export function without(all: readonly Entry[], others: readonly Entry[]): readonly Entry[] {
+  if (all.length === 0 || others.length === 0) return all;
   const set = others.length < NAMED_MIN ? null : new Set(others);
   return all.filter((entry) => !(set?.has(entry) ?? others.includes(entry)));
 }
@@ -204,6 +205,9 @@ export function writeRow(writer: Writer, row: Row): void {
   }
 }
 
+/** Rows that are read one after the other mostly have the same writer. */
+let lastActor = '\0'.repeat(8) as Actor;
+
 /** Reads a stored row. Payloads are views of the reader's bytes. Throws `Malformed`. */
 export function readRow(reader: Reader): Row {
   const tag = reader.byte();
@@ -213,7 +217,7 @@ export function readRow(reader: Reader): Row {
   while (!reader.done) {
     const flags = reader.byte();
     const kind = kindOf(flags);
-    const actor = reader.byteString(8) as Actor;
+    const actor = (lastActor = reader.byteStringLike(lastActor) as Actor);
     const n = reader.varint();
     const time = reader.varint();
     const expires = flags & HAS_EXPIRY ? reader.varint() : 0;

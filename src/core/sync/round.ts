@@ -247,7 +247,7 @@ export class Round {
    * The record's current state was sent. It arrives before `complete`, so the path can leave the list of changed paths.
    */
   sent(path: Path): void {
-    this.#changed.delete(path);
+    if (this.#changed.size > 0) this.#changed.delete(path);
   }
 
   /** Continues as far as the window allows, and returns the current phase. */
@@ -310,13 +310,15 @@ export class Round {
     if (this.#paths !== null) return this.#readSome(this.#paths, remaining, now);
     const { engine, identity, role } = this.#core;
     const records: SentRecord[] = [];
+    // The records with several dots. The walk comes to any other record only once.
     const visited = new Set<Path>();
+    let skippedCount = 0;
     let bytes = 0;
     while (!remaining.isEmpty && bytes < this.#link.queue.recordsBytes && this.#scansLeft > 0) {
       const found = this.#takeDeferred(remaining) ?? engine.walk(remaining, this.#walkDots);
       this.#scansLeft -= found.length;
       for (const { actor, n, path } of found) {
-        if (visited.has(path)) continue;
+        if (visited.size > 0 && visited.has(path)) continue;
         if (!this.#link.wants(path)) {
           if (role === 'leaf' && !path.startsWith(SYSTEM) && identity.isOwn(actor)) this.#hasWithheld = true;
           continue;
@@ -328,11 +330,10 @@ export class Round {
         }
         const whole = engine.rowOf({ actor, n, path });
         const row = this.#outbox.needed(whole);
-        // ⚑ skip-known: unless it changed ahead of the walk, the record holds at least all dots that it held when the
-        // round began.
-        if (!this.#changed.has(path) && row.entries.every((entry) => this.#outbox.willHave(entry))) {
+        if (this.#isKnown(path, row)) {
           this.#core.count('round: skipped, the peer has it');
           visited.add(path);
+          skippedCount++;
           continue;
         }
         const record = this.#outbox.recordOf(path, row);
@@ -343,18 +344,25 @@ export class Round {
           this.#deferred = { actor, n };
           continue;
         }
-        visited.add(path);
+        if (whole.liveOf !== undefined || whole.entries.length > 1) visited.add(path);
         records.push(record);
         if (remaining === this.#others) this.#core.forwarding.missed(this.#link, actor, now.monoMs);
+        // `walk` has removed the dot that led here.
         for (const entry of row.entries) {
+          if (entry.n === n && entry.actor === actor) continue;
           this.#own.remove(entry.actor, entry.n);
           this.#others.remove(entry.actor, entry.n);
         }
       }
     }
     const isFull = bytes >= this.#link.queue.recordsBytes;
-    this.#walkDots = isFull ? Math.min(visited.size + 1, WALK_DOTS) : WALK_DOTS;
+    this.#walkDots = isFull ? Math.min(records.length + skippedCount + 1, WALK_DOTS) : WALK_DOTS;
     if (records.length > 0) this.#outbox.sendRecords(records, now.monoMs, 'walk');
+  }
+
+  /** ⚑ skip-known: unless it changed ahead of the walk, a record holds at least all dots that it held when the round began. */
+  #isKnown(path: Path, { entries }: Row): boolean {
+    return entries.every((entry) => this.#outbox.willHave(entry)) && !this.#changed.has(path);
   }
 
   #takeDeferred(remaining: Clock): HeldDot[] | null {
@@ -369,11 +377,9 @@ export class Round {
   /** Like `#walkSome`, but in path order. Dots that remain after the scan are at no path that the peer may read. */
   #readSome(paths: PathOrder, remaining: Clock, now: Now): void {
     const { recordsBytes } = this.#link.queue;
-    const { records, scannedCount, isOver } = paths.frame(this.#scansLeft, recordsBytes, remaining, (path, row) => {
-      // ⚑ skip-known
-      const isKnown = !this.#changed.has(path) && row.entries.every((entry) => this.#outbox.willHave(entry));
-      return isKnown || !this.#link.wants(path) ? null : this.#outbox.recordOf(path, row);
-    });
+    const { records, scannedCount, isOver } = paths.frame(this.#scansLeft, recordsBytes, remaining, (path, row) =>
+      this.#isKnown(path, row) || !this.#link.wants(path) ? null : this.#outbox.recordOf(path, row),
+    );
     this.#scansLeft -= scannedCount;
     this.#pathScanCount += scannedCount;
     if (isOver) remaining.clear();

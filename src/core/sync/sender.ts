@@ -183,7 +183,7 @@ export class Sender {
 
   /** The record's current state was sent, so neither a push nor the round needs to send it again. */
   #sent({ path, causalContext }: SentRecord, nowMs: number): void {
-    this.#pending.delete(path);
+    if (this.#pending.size > 0) this.#pending.delete(path);
     this.#round?.sent(path);
     if (causalContext === null) return;
     if (this.#context.isEmpty) this.#contextEndMs = nowMs + CONTEXT_MS;
