@@ -8,7 +8,8 @@ import { setRegister } from '../../crdts/types/register.ts';
 import { decodeFrame, encodeMessage } from '../../src/core/protocol/codec.ts';
 import { compress } from '../../src/core/protocol/compression.ts';
 import { WINDOW_BYTES_MAX } from '../../src/core/protocol/messages.ts';
-import { compressRecords } from '../../src/core/sync/compressed-rounds.ts';
+import { RoundCompressor } from '../../src/core/sync/compressed-rounds.ts';
+import type { Link } from '../../src/core/sync/link.ts';
 import { type Sent, type WireNode, World } from '../support/wire.ts';
 
 const ROWS = 3_000;
@@ -44,6 +45,15 @@ describe('compression', () => {
     const { world, member } = filled();
     const sent = firstSync(world, member, 'new', role);
     expect(bytesOf(sent)).toBeLessThan(inflatedBytesOf(sent) / 4);
+  });
+
+  test('is taken up again after random values', () => {
+    const world = new World();
+    const member = world.node('member');
+    const random = (): Uint8Array => Uint8Array.from({ length: 40_000 }, () => world.random.int(256));
+    for (let i = 0; i < 50; i++) member.data.register(`key ${i}`).set(i < 10 ? random() : 'x'.repeat(40_000));
+    const sent = firstSync(world, member, 'new');
+    expect(sent.filter(({ bytes }) => decodeFrame(bytes).isCompressed).length).toBeGreaterThan(30);
   });
 
   test('a peer of an earlier release gets nothing compressed', () => {
@@ -97,7 +107,10 @@ describe('compression', () => {
       });
       const [writer, starts] = [new Writer(), [] as number[]];
       writeRecords(writer, records, starts);
-      return compressRecords({ records, bytes: writer.view(), starts }, () => false)?.length;
+      return new RoundCompressor(
+        () => false,
+        () => {},
+      ).compress({ records, bytes: writer.view(), starts }, {} as Link)?.length;
     };
     expect(sizeWith('aaaaaaaa')).toBeLessThan(2 * SECRET.length);
     expect(sizeWith('bbbbbbbb')).toBeGreaterThan(2 * SECRET.length);

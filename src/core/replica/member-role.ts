@@ -15,7 +15,7 @@ import { type Journal, journalOf } from '../inspect/journal.ts';
 import { unreachable } from '../protocol/unreachable.ts';
 import { ActorHearing } from '../sync/actor-hearing.ts';
 import { Answers } from '../sync/answers.ts';
-import { compressRecords } from '../sync/compressed-rounds.ts';
+import { RoundCompressor } from '../sync/compressed-rounds.ts';
 import type { Assignment, Core, Now, Sending } from '../sync/core.ts';
 import { packGone } from '../sync/gone.ts';
 import { LeafTrust } from '../sync/leaf-trust.ts';
@@ -81,7 +81,11 @@ export class MemberRole implements RoleHooks {
     this.#baseMaker = new BaseMaker(core, (edit) => writing.applyWhole([edit]), parts.baseIntervals);
     this.#authors = new Authors(core.engine, core.identity, (edit) => writing.applyWhole([edit]));
     core.withAuthors = (records, link, outbox) => this.#withAuthors(records, link, outbox);
-    core.compress = (written) => compressRecords(written, () => this.#authors.hasRequests());
+    const compressor = new RoundCompressor(
+      () => this.#authors.hasRequests(),
+      (name) => core.count(name),
+    );
+    core.compress = (written, link) => compressor.compress(written, link);
     this.#tableFetch = new TableFetch(core, () => parts.replica.roster);
     this.#vouching = new Vouching(core, parts.hangUp);
     this.#leafQuorums = new LeafQuorums(parts);

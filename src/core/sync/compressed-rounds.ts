@@ -11,13 +11,17 @@
  */
 import { SYSTEM } from '../../../crdts/path.ts';
 import type { Entry, SentRecord } from '../../../crdts/record.ts';
-import { compress } from '../protocol/compression.ts';
+import { compress, type Section } from '../protocol/compression.ts';
 import { FRAME_BYTES_MAX } from '../protocol/messages.ts';
+import type { Link } from './link.ts';
 
 /** A shorter message gains little. The frames of the slowest links hold about twice as much. */
 const COMPRESSED_BYTES_MIN = 512;
 /** A message is sent as it is unless compression leaves at most this share of it. */
 const SHARE_MAX = 7 / 8;
+/** After this many failures in a row, only one message in `ATTEMPT_INTERVAL` is tried. Trying all would slow the sender by a third. */
+const ATTEMPTS_IN_A_ROW = 4;
+const ATTEMPT_INTERVAL = 16;
 
 /** Records, and what `writeRecords` made of them. */
 export interface WrittenRecords {
@@ -27,13 +31,33 @@ export interface WrittenRecords {
   readonly starts: readonly number[];
 }
 
-/** Returns undefined if the records should be sent as they are. */
-export function compressRecords(
-  { records, bytes, starts }: WrittenRecords,
-  hasRequestNotes: () => boolean,
-): Uint8Array | undefined {
-  if (bytes.length < COMPRESSED_BYTES_MIN || bytes.length > FRAME_BYTES_MAX) return undefined;
-  const endsAtGaps = hasRequestNotes();
+export class RoundCompressor {
+  readonly #hasRequestNotes: () => boolean;
+  readonly #count: (name: string) => void;
+  /** For each link, the number of messages since compression last paid. */
+  readonly #plainCounts = new WeakMap<Link, number>();
+
+  constructor(hasRequestNotes: () => boolean, count: (name: string) => void) {
+    this.#count = count;
+    this.#hasRequestNotes = hasRequestNotes;
+  }
+
+  /** Returns undefined if the records should be sent as they are. */
+  compress(written: WrittenRecords, link: Link): Uint8Array | undefined {
+    const { bytes } = written;
+    if (bytes.length < COMPRESSED_BYTES_MIN || bytes.length > FRAME_BYTES_MAX) return undefined;
+    const plainCount = this.#plainCounts.get(link) ?? 0;
+    this.#plainCounts.set(link, plainCount + 1);
+    if (plainCount >= ATTEMPTS_IN_A_ROW && plainCount % ATTEMPT_INTERVAL !== 0) return undefined;
+    const compressed = compress(bytes, sectionsOf(written, this.#hasRequestNotes()));
+    if (compressed.length > SHARE_MAX * bytes.length) return undefined;
+    this.#plainCounts.delete(link);
+    this.#count('round: compressed');
+    return compressed;
+  }
+}
+
+function sectionsOf({ records, bytes, starts }: WrittenRecords, endsAtGaps: boolean): Section[] {
   const sections: [start: number, end: number][] = [];
   let last: Entry | undefined;
   for (const [i, { path, entries }] of records.entries()) {
@@ -46,6 +70,5 @@ export function compressRecords(
     }
     last = entry;
   }
-  const compressed = compress(bytes, sections);
-  return compressed.length <= SHARE_MAX * bytes.length ? compressed : undefined;
+  return sections;
 }

@@ -74,7 +74,7 @@ export interface Core {
   /** Set by a member's role. Adds the records that say who wrote these, if the peer is a member and lacks them. */
   withAuthors?: (records: readonly SentRecord[], link: Link, outbox: Sending) => readonly SentRecord[];
   /** Set by a member's role. Returns undefined if the records should be sent as they are (compressed-rounds.ts). */
-  compress?: (written: WrittenRecords) => Uint8Array | undefined;
+  compress?: (written: WrittenRecords, link: Link) => Uint8Array | undefined;
   /** Increments an event counter. docs/internals/PROTOCOL.md lists the names. */
   count(name: string): void;
   log(level: (Effect & { type: 'log' })['level'], message: string, fields?: Readonly<Record<string, unknown>>): void;

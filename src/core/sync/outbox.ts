@@ -182,7 +182,7 @@ export class Outbox {
     writeRecords(writer.reset(), sent, starts);
     const bytes = writer.view();
     const mayCompress = reason === 'walk' && this.#link.info?.readsCompressed;
-    const compressed = mayCompress ? core.compress?.({ records: sent, bytes, starts }) : undefined;
+    const compressed = mayCompress ? core.compress?.({ records: sent, bytes, starts }, this.#link) : undefined;
     const told = this.#link.takeUnadvertised(nowMs);
     const dots = new Clock();
     for (const { entries } of records)
