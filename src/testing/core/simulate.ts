@@ -115,6 +115,7 @@ function describe(schedule: Schedule, failure: SimulationFailure, options: Simul
 export const BRANCHES: readonly string[] = [
   'link: parked',
   'round: by paths',
+  'round: compressed',
   'round: alive by paths',
   'round: slow',
   'round: skipped, the peer has it',
