@@ -77,6 +77,8 @@ export default defineConfig({
   platform: 'node',
   preserveEntrySignatures: 'allow-extension',
   external: external.map((name) => new RegExp(`^${name}(/|$)`)),
+  // The packages may be links to a directory elsewhere. Its path would change the hashes.
+  resolve: { symlinks: false },
   transform: { target: 'es2023' },
   // An entry point keeps its 'use client'. test/project/bundlers.test.ts checks that.
   checks: { moduleLevelDirective: false },
