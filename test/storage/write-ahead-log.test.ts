@@ -51,7 +51,7 @@ class History {
         this.#contents.set(key, value);
       }
     }
-    this.states.push([...this.#contents].map(([key, value]) => `${key}=${value}`).toSorted());
+    this.states.push([...this.#contents.keys()].toSorted().map((key) => `${key}=${this.#contents.get(key)}`));
     return number;
   }
 
@@ -242,7 +242,7 @@ describe('[half-moved] an external reader of the log and LMDB', () => {
                 }) as [Buffer, Buffer]);
           let tries = 0;
           const snapshot = snapshotOf('/data', disk.tree, { read: () => (tries++ === 0 ? slow : disk.files.read()) });
-          const contents = listed(snapshot);
+          const contents = listed(new PackedStore(snapshot));
           expect(history.find(contents, since), `seed ${seed}: ${contents.join(' ')}`).toBeGreaterThanOrEqual(0);
           read++;
           if (tries > 1) again++;
