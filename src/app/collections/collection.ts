@@ -199,11 +199,14 @@ export class Collection<F extends Fields> {
       setRegister(map + ID_SUFFIX, id, 0),
       ...insertEdits(definition, map, values).map((edit) => editOf(map, edit)),
     ];
-    if (isProvided && this.#table.current(id) !== undefined)
+    // An earlier row with this id may have left fields behind.
+    const removals = isProvided ? removalsUnder(this.#host, map) : [];
+    // The view may still show a row that is deleted in the store.
+    const mayExist = removals.length > 0 || (isProvided && this.#table.exists(id));
+    if (mayExist && this.#table.current(id) !== undefined)
       throw new HearsayError('RowExists', `${definition.name} already has a row ${id}. Use update().`, { id });
     if (definition.isOrdered || after !== undefined) for (const edit of this.#place(id, after)) edits.push(edit);
-    // An earlier row with this id may have left fields behind.
-    const write = this.#host.write(isProvided ? removalsUnder(this.#host, map).concat(edits) : edits);
+    const write = this.#host.write(removals.length > 0 ? removals.concat(edits) : edits);
     // Inside a batch, all writes are one object, which cannot hold every id.
     const result = new Proxy(write, {
       get: (_, name: keyof Write | 'id') => {

@@ -53,6 +53,8 @@ export const storedIn = (records: Pick<Source, 'entries' | 'scan'>): StoredField
 });
 
 const NOTHING = storedIn({ entries: () => [], scan: () => [] });
+/** An insert reads no field, so this stays empty. */
+const NO_READINGS = new Readings();
 
 export const invalidRow = ({ name }: Definition, issues: readonly Issue[]): HearsayError =>
   new HearsayError('InvalidRow', `Invalid row for ${name}: ${describe(issues)}.`, { collection: name, issues });
@@ -67,7 +69,7 @@ export function idToInsert(definition: Definition, values: unknown): { id: strin
 
 /** Returns the edits that create the fields of a row. Throws `InvalidRow`, and the errors of a set's `add`. */
 export function insertEdits(definition: Definition, map: Path, values: object): FieldEdit[] {
-  const target = { id: '', map, stored: NOTHING, readings: new Readings() };
+  const target = { id: '', map, stored: NOTHING, readings: NO_READINGS };
   return editsOf(definition, target, checked(definition, values), 'insert');
 }
 
@@ -101,8 +103,7 @@ function editsOf(definition: Definition, target: Target, values: Parts, mode: Mo
     const isProvided = Object.hasOwn(values, column.name);
     if (!isProvided && mode !== 'insert') continue;
     const value = isProvided ? values[column.name] : undefined;
-    for (const edit of EDITORS[column.type]({ target, column, path: pathOf(target, column), value, mode, issues }))
-      edits.push(edit);
+    for (const edit of EDITORS[column.type]({ target, column, value, mode, issues })) edits.push(edit);
   }
   if (issues.length > 0) throw invalidRow(definition, issues);
   return edits;
@@ -113,7 +114,6 @@ const pathOf = ({ map }: Target, { storedName, type }: Column): Path => map + su
 interface Request {
   readonly target: Target;
   readonly column: Column;
-  readonly path: Path;
   readonly value: unknown;
   readonly mode: Mode;
   readonly issues: Issue[];
@@ -152,8 +152,10 @@ function registerEdits({ target, column, value, mode, issues }: Request): FieldE
       ? inputFor(column, unwrapped(value), value instanceof AsInput ? undefined : shown, issues)
       : inputOf(column, known);
   if (issues.length > 0 || (mode !== 'repair' && isSame(input, stored))) return [];
-  const register = { field: column.storedName, type: 'register' } as const;
-  return [input === undefined ? { ...register, op: 'delete' } : { ...register, op: 'set', value: input as Value }];
+  // List all fields. V8 builds `{ ...register, op }` through slow transitions that take a microsecond.
+  const field = column.storedName;
+  if (input === undefined) return [{ field, type: 'register', op: 'delete' }];
+  return [{ field, type: 'register', op: 'set', value: input as Value }];
 }
 
 const isChange = (value: unknown, names: readonly string[]): value is { add?: unknown; remove?: unknown } =>
@@ -162,8 +164,8 @@ const isChange = (value: unknown, names: readonly string[]): value is { add?: un
   Object.getPrototypeOf(value) === Object.prototype &&
   Object.keys(value).every((name) => names.includes(name));
 
-function counterEdits({ target, column, path, value, issues }: Request): FieldEdit[] {
-  const shown = target.stored.counter(path);
+function counterEdits({ target, column, value, issues }: Request): FieldEdit[] {
+  const shown = target.stored.counter(pathOf(target, column));
   if (value === shown) return [];
   const isAddition = isChange(value, ['add']);
   const provided = validate(column, isAddition ? value.add : unwrapped(value), issues) as number | undefined;
@@ -176,7 +178,8 @@ function counterEdits({ target, column, path, value, issues }: Request): FieldEd
  * Elements are identified by their output, which several stored inputs may share. An array replaces only the elements
  * that this version of the schema shows. Undefined removes the others too.
  */
-function setEdits({ target, column, path, value, issues }: Request): FieldEdit[] {
+function setEdits({ target, column, value, issues }: Request): FieldEdit[] {
+  const path = pathOf(target, column);
   const isWhole = !isChange(value, ['add', 'remove']);
   const { add = [], remove = [] } = isWhole ? { add: value } : value;
   if (!Array.isArray(add) || !Array.isArray(remove)) {

@@ -4,8 +4,13 @@ const DIGITS = '0123456789abcdefghijklmnopqrstuv';
 /** Counts the ids of one millisecond. */
 const COUNT_CHARS = 3;
 
-/** The time and count of the latest id. `testApp` resets it for each run, and restores it afterwards. */
-export const latest = { ms: 0, count: 0 };
+const RANDOM_CHARS = 10;
+
+/**
+ * The time and count of the latest id, and the random characters for the next ones. A call for randomness takes microseconds,
+ * so each serves `idsPerCall` ids. `testApp` resets all this for each run, and restores it afterwards.
+ */
+export const latest = { ms: 0, count: 0, random: '', idsPerCall: 64 };
 
 export function newId(): string {
   const nowMs = Date.now();
@@ -13,7 +18,11 @@ export function newId(): string {
     latest.ms = Math.max(nowMs, latest.ms + 1);
     latest.count = 0;
   }
-  let id = latest.ms.toString(32).padStart(9, '0') + latest.count.toString(32).padStart(COUNT_CHARS, '0');
-  for (const byte of crypto.getRandomValues(new Uint8Array(10))) id += DIGITS[byte % DIGITS.length];
-  return id;
+  if (latest.random === '') {
+    const bytes = crypto.getRandomValues(new Uint8Array(RANDOM_CHARS * latest.idsPerCall));
+    latest.random = String.fromCharCode(...bytes.map((byte) => DIGITS.charCodeAt(byte % DIGITS.length)));
+  }
+  const random = latest.random.slice(0, RANDOM_CHARS);
+  latest.random = latest.random.slice(RANDOM_CHARS);
+  return latest.ms.toString(32).padStart(9, '0') + latest.count.toString(32).padStart(COUNT_CHARS, '0') + random;
 }

@@ -40,6 +40,8 @@ const BYPASSED_MAX = 10_000;
 export const FIRST_DATA_MS = 3_000;
 
 const NO_PATHS: readonly Path[] = [];
+/** Stands for a record that a write has touched while no listener needed it. */
+const UNREAD: readonly Entry[] = [];
 
 export const hostOf = (owner: object): WritingHost => (owner as { host: WritingHost }).host;
 
@@ -176,6 +178,9 @@ export class Source implements Observer {
 
   /** Calls `listener` after each local write or batch of this tab, before its step. Returns a function that stops it. */
   onWrite(listener: WriteListener): () => void {
+    // The engine has none of the running batch yet.
+    for (const [path, entries] of this.#before ?? [])
+      if (entries === UNREAD) this.#before?.set(path, this.#engine.read(path).entries);
     this.#writeListeners.add(listener);
     return () => void this.#writeListeners.delete(listener);
   }
@@ -214,7 +219,12 @@ export class Source implements Observer {
     if (typeof what === 'string') {
       for (const [path, entries] of this.#host.scan(what, endOfPrefix(what)))
         if (!before.has(path)) before.set(path, entries);
-    } else for (const { path } of what) if (!before.has(path)) before.set(path, this.#host.entries(path));
+    } else if (this.#writeListeners.size > 0) {
+      for (const { path } of what) if (!before.has(path)) before.set(path, this.#host.entries(path));
+    } else {
+      // A step needs only the paths.
+      for (const { path } of what) before.set(path, UNREAD);
+    }
   }
 
   pathsChanged(paths: readonly Path[] | null): void {

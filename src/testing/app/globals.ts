@@ -93,7 +93,8 @@ export function replaceGlobals(): () => void {
     replace(Blob.prototype, name, (process, _, real) => process.adopt(outside(real)));
 
   const before = { positions, latest: { ...latest } };
-  Object.assign(latest, { ms: 0, count: 0 });
+  // Each simulated process has its own randomness, so none is drawn ahead.
+  Object.assign(latest, { ms: 0, count: 0, random: '', idsPerCall: 1 });
   syncBuiltinESMExports();
   return () => {
     for (const restore of restorers.reverse()) restore();
