@@ -73,6 +73,19 @@ describe('a query that fits an index', () => {
     expect(c.get('t2')).toBe(second);
   });
 
+  test('reads a few rows per write while a loop deletes its first row', async () => {
+    const store = await openStore();
+    await fill(store, 900);
+    const c = collection(store, tasks);
+    const { get } = c.query(FIRST).ids;
+    const deleted: string[] = [];
+    const { rowCount } = reading(store, () => {
+      for (let [id] = get(); id !== undefined; [id] = get()) void c.delete(deleted[deleted.push(id) - 1]!);
+    });
+    expect([deleted.length, deleted.at(-1)]).toEqual([600, 't899']);
+    expect(rowCount).toBeLessThan(4 * 600);
+  });
+
   test('keeps no row that has left its result, nor those of a scan while the index was built', async () => {
     setFlagsFromString('--expose-gc');
     const collect = runInNewContext('gc') as () => void;
@@ -291,6 +304,17 @@ describe('an index stays right', () => {
     collection(store, plain);
     await indexed(store);
     expect(indexKeysOf(store)).toEqual([]);
+  });
+
+  test('and few after many versions of the app', async () => {
+    const dir = await closedWith(30);
+    for (let indexVersion = 1; indexVersion <= 4; indexVersion++) {
+      const store = await openStore({ dir });
+      collection(store, defineCollection('tasks', fields, { indexes: [['done', 'rank']], indexVersion }));
+      await indexed(store);
+      expect(indexKeysOf(store)).toHaveLength(61 * Math.min(1 + indexVersion, 3));
+      await store.close();
+    }
   });
 
   test('when a default changes that some rows show', async () => {

@@ -2,7 +2,7 @@
  * Live queries on one collection. A change moves its row within the sorted result, and leaves the other rows alone.
  *
  * A query that fits no index holds all matching rows. One that fits an index holds only those up to its limit, and asks
- * the index for more when some leave.
+ * the index for more when some leave. If that happens again and again, it also reads some spare rows ahead.
  */
 import { type Live, LiveValue } from '../live/live.ts';
 import { type Page, pageOf } from './page-cursor.ts';
@@ -18,6 +18,9 @@ export interface Query<R> extends Live<readonly R[]> {
 
 /** With this many more changed rows than a query holds, asking the index again is cheaper than reading them. */
 const CHANGES_MAX = 200;
+
+/** The spare rows double with each refill, up to this number. A refill may have to sort many entries. */
+const SPARES_MAX = 127;
 
 /** Finds the rows that match a query without holding the others. */
 export interface Finder {
@@ -51,6 +54,8 @@ export class Sorted {
   readonly #finder: Finder | undefined;
   /** The number of rows to hold. */
   readonly #room: number;
+  /** The number of rows to hold besides. */
+  #spareCount = 0;
   readonly #members = new Map<string, ValidRow>();
   #list: RowList;
   /** The list has exactly the matching rows that do not sort after this one. Undefined if it has all. */
@@ -103,12 +108,14 @@ export class Sorted {
         isSelected(plan, stored, plan.after) && (this.#end === undefined || plan.compare(stored, this.#end) <= 0);
       this.#replace(id, isIn ? stored : undefined);
     }
-    while (this.#members.size > this.#room) {
+    while (this.#members.size > this.#room + this.#spareCount) {
       this.#replace(this.#list.last!.id, undefined);
       this.#end = this.#list.last;
     }
-    if (this.#end !== undefined && this.#members.size < this.#room)
-      for (const item of this.#find(this.#end, this.#room - this.#members.size)) this.#replace(item.id, item);
+    if (this.#end === undefined || this.#members.size >= this.#room) return;
+    const count = this.#room + this.#spareCount - this.#members.size;
+    for (const item of this.#find(this.#end, count)) this.#replace(item.id, item);
+    this.#spareCount = Math.min(2 * this.#spareCount + 1, SPARES_MAX);
   };
 
   #load(): void {

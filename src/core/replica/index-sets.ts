@@ -89,6 +89,13 @@ export class IndexSets {
   /** Call when a batch closes, after the fingerprint is stored. */
   save(): void {
     const { store } = this.#engine;
+    this.update();
+    for (const head of this.#dropped.splice(0)) store.delete(head);
+    if (this.sets.size > 0) store.put(STAMP_KEY, this.#stamp());
+  }
+
+  /** Indexes or marks the rows that the open batch has changed so far. */
+  update(): void {
     for (const [head, set] of this.sets) {
       const names = this.open.get(head.slice(PREFIX_AT)) as Set<string>;
       if (names.size === 0) continue;
@@ -96,8 +103,6 @@ export class IndexSets {
       else this.#mark(head, set, names);
     }
     for (const names of this.open.values()) if (names.size > 0) names.clear();
-    for (const head of this.#dropped.splice(0)) store.delete(head);
-    if (this.sets.size > 0) store.put(STAMP_KEY, this.#stamp());
   }
 
   #mark(head: Key, set: IndexSet, names: ReadonlySet<string>): void {

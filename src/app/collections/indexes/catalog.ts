@@ -2,11 +2,14 @@
 import type { Path } from '../../../../crdts/path.ts';
 import type { Key, OrderedStore } from '../../../../crdts/store.ts';
 import { endOfKeys } from '../../../../crdts/stored-map.ts';
-import { HEADS, type IndexSets, keysOfSet, STAMP_KEY } from '../../../core/replica/index-sets.ts';
+import { HEADS, type IndexSets, keysOfSet, PREFIX_AT, STAMP_KEY } from '../../../core/replica/index-sets.ts';
 import { readHead } from './stored-set.ts';
 
 /** Per space. Each batch and each open look at every set. Collections beyond this number are scanned. */
 export const SETS_MAX = 256;
+
+/** Per collection, when it gets a new set. Another program, or an older version of the app in another tab, may use them. */
+const IDLE_SETS_MAX = 2;
 
 /** A set that no keeper has had for longer is dropped. */
 const UNUSED_DAYS_MAX = 30;
@@ -30,10 +33,13 @@ const idleSets = (store: OrderedStore, { sets }: IndexSets): { key: Key; usedDay
     .map(([key]) => ({ key, usedDay: readHead(store, key)?.usedDay ?? 0 }))
     .sort((a, b) => a.usedDay - b.usedDay);
 
-/** Returns the key for the head of a new set, or undefined if there is no room. It may drop an idle set to make room. */
+/** Returns the key for the head of a new set, or undefined if there is no room. It may drop idle sets. */
 export function newHeadKey(store: OrderedStore, sets: IndexSets, prefix: Path): Key | undefined {
+  const idle = idleSets(store, sets);
+  const others = idle.map(({ key }) => key).filter((key) => key.slice(PREFIX_AT) === prefix);
+  sets.drop(others.slice(0, -IDLE_SETS_MAX));
   if (sets.sets.size >= SETS_MAX) {
-    const [oldest] = idleSets(store, sets);
+    const [oldest] = idle;
     if (oldest === undefined) return undefined;
     sets.drop([oldest.key]);
   }

@@ -33,6 +33,9 @@ import { type Upkeep, upkeepOf } from './upkeep.ts';
 const PAGE_MIN = 64;
 const PAGE_MAX = 2_048;
 
+/** More rows of the open batch are indexed before a query. A loop of writes would otherwise read them again and again. */
+const OPEN_ROWS_MAX = 32;
+
 /** An index set that one query may use, until anything is written. */
 interface Usable {
   readonly engine: Engine;
@@ -105,6 +108,7 @@ export class Indexes {
     const { observed } = this.#upkeep;
     if (observed === undefined) return undefined;
     const { engine, indexSets } = observed;
+    if ((indexSets.open.get(layout.prefix)?.size ?? 0) > OPEN_ROWS_MAX) this.#upkeep.update();
     const stored = StoredSet.find(engine.store, indexSets, layout.prefix, layout.signature);
     if (stored?.head.buildFrom !== null || !hasSameDefaults(stored, layout)) return undefined;
     const { prefix } = layout;

@@ -17,6 +17,12 @@ const LAYOUT_VERSION = 1;
 /** The objects of one validator that are described. */
 const OBJECTS_MAX = 2_000;
 
+/** Their own source text says nothing about a validator, and a minifier changes it with each release of an app. */
+const LIBRARIES = ['zod', 'valibot', 'arktype', 'effect'];
+
+/** The libraries' own functions, the texts of errors, and zod's getter for a default, which may return the current time. */
+const IGNORED = ['~run', 'reference', 'when', 'error', 'message', 'defaultValue'];
+
 export function signatureOf({ indexes, isOrdered, indexVersion }: Definition, columns: readonly Column[]): string {
   const fields = columns.map((column) => [column.name, column.storedName, column.type, describeValidator(column)]);
   const text = JSON.stringify([LAYOUT_VERSION, indexes, isOrdered, String(indexVersion), fields]);
@@ -37,8 +43,8 @@ function describeValidator(column: Column): string {
   const { vendor, validate } = column.schema['~standard'];
   // The built-in validators check only the type, and their source text differs from build to build.
   if (vendor === 'hearsay') return [undefined, '', 0, false].map((value) => isValid(column, value)).join();
-  const seen = new Set<unknown>();
-  return `${vendor} ${isValid(column, undefined)} ${String(validate)} ${describe(column.schema, seen)}`;
+  const source = LIBRARIES.includes(vendor) ? '' : String(validate);
+  return `${vendor} ${isValid(column, undefined)} ${source} ${describe(column.schema, new Set())}`;
 }
 
 /** Where zod 4, zod 3, arktype and effect keep what defines a validator. Their other properties include caches. */
@@ -60,7 +66,8 @@ function describe(value: unknown, seen: Set<unknown>): string {
   if (value instanceof Date) return `date ${+value}`;
   if (typeof value === 'function' || value instanceof RegExp) return String(value);
   if (value instanceof Set || value instanceof Map) return describe([...(value as Set<unknown>)], seen);
-  // In zod 4, `defaultValue` is a getter that may return the current time.
-  const names = Object.keys(value).filter((name) => name !== '~standard' && name !== 'defaultValue');
+  // The fields of an object's schema may have any name.
+  const isSettings = ['type', 'check', 'typeName'].some((name) => typeof Reflect.get(value, name) === 'string');
+  const names = Object.keys(value).filter((name) => name !== '~standard' && !(isSettings && IGNORED.includes(name)));
   return `{${names.map((name) => `${name}: ${describe((value as Record<string, unknown>)[name], seen)}`).join()}}`;
 }

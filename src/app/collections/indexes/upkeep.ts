@@ -63,6 +63,18 @@ export class Upkeep {
     return this.#keepers.get(keyOf(layout));
   }
 
+  /** Indexes the rows of the open batch now. The entries become part of that batch. */
+  update(): void {
+    const replica = this.#attach();
+    // A write rule runs in the middle of the replica's work.
+    if (replica?.rules?.isJudging === true || this.#isClosed) return;
+    try {
+      replica?.indexSets.update();
+    } catch {
+      // The storage has failed, and reports that itself. The rows still count as changed.
+    }
+  }
+
   /** Gives each layout a keeper, and returns the replica. Returns undefined if this tab cannot write to it. */
   #attach(): Observed | undefined {
     const { observed } = this;
