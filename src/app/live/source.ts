@@ -67,6 +67,7 @@ export class Source implements Observer {
   /** The keys that the view is hooked to. They are replaced when the store moves or a mirror is reloaded. */
   #hooked: { readonly keys: object; readonly unhook: () => void } | undefined;
   #state: 'open' | 'failed' | 'closed' = 'open';
+  #isReadOnly = false;
   #isMidEviction = false;
   /** A mirror has applied frames, and its clock does not show them yet. */
   #isMirrorBusy = false;
@@ -125,6 +126,10 @@ export class Source implements Observer {
     return isSettled;
   }
 
+  get isClosed(): boolean {
+    return this.#state === 'closed';
+  }
+
   get isDestroyed(): boolean {
     return this.#host.context?.isDestroyed === true;
   }
@@ -144,10 +149,14 @@ export class Source implements Observer {
     return (this.#isInRule ? this.#host : this.#view).scan(start, end, reverse);
   }
 
-  /** Yields the paths under `prefix` that the view may show differently than the engine has them, some more than once. */
+  /** The paths that the running write has touched, in order. It is one object for the whole write, and null outside one. */
+  get touched(): ReadonlyMap<Path, unknown> | null {
+    return this.#before;
+  }
+
+  /** Yields the paths under `prefix` that the view may show differently than the engine has them, besides `touched`. */
   *overlaid(prefix: Path): Generator<Path> {
     for (const [path] of this.#view.imagesUnder(prefix)) yield path;
-    for (const path of this.#before?.keys() ?? []) if (path.startsWith(prefix)) yield path;
     for (const { path } of this.#host.unapplied ?? []) if (path.startsWith(prefix)) yield path;
   }
 
@@ -185,9 +194,21 @@ export class Source implements Observer {
     return () => void this.#writeListeners.delete(listener);
   }
 
+  /** Runs the app's code while the store is in the middle of its own work. Writes throw meanwhile. */
+  withoutWrites(run: () => void): void {
+    const wasReadOnly = this.#isReadOnly;
+    this.#isReadOnly = true;
+    try {
+      run();
+    } finally {
+      this.#isReadOnly = wasReadOnly;
+    }
+  }
+
   // ---------------------------------------------------------------- called by the store
 
   aroundWrite(what: readonly Edit[] | Path | null, run: () => Write): Write {
+    if (this.#isReadOnly) throw new HearsayError('StorageReadOnly', 'A validator must not write to the store.');
     const isOutermost = this.#before === null;
     const before = (this.#before ??= new Map<Path, readonly Entry[]>());
     let write: Write | undefined;

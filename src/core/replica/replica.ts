@@ -296,11 +296,8 @@ export class Replica implements ReplicaCore {
     const { holding, removals } = this.#parts;
     // The deletes must exist before they can be withheld.
     while (grant !== undefined && removals.notes.all.some(({ prefix }) => !permits(grant, prefix))) removals.advance();
-    // The journal and the indexes have copies of values.
-    if (!holdsAll(prefixesOf(grant), this.identity.interests)) {
-      this.clearJournal();
-      this.indexSets.drop();
-    }
+    // The journal has copies of values.
+    if (!holdsAll(prefixesOf(grant), this.identity.interests)) this.clearJournal();
     holding.regrant(grant, interests);
   }
 

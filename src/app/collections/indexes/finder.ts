@@ -16,6 +16,7 @@ import { Reader } from '../../../../crdts/bytes.ts';
 import type { Engine } from '../../../../crdts/engine.ts';
 import type { HearsayError } from '../../../../crdts/error.ts';
 import type { Path } from '../../../../crdts/path.ts';
+import type { Observed } from '../../../api/store/space/context.ts';
 import { MARKS_MAX } from '../../../core/replica/index-sets.ts';
 import { type Finder, isSelected } from '../query.ts';
 import type { QueryPlan } from '../query-plan.ts';
@@ -40,8 +41,17 @@ const OPEN_ROWS_MAX = 32;
 interface Usable {
   readonly engine: Engine;
   readonly stored: StoredSet;
-  /** By id. */
-  readonly exceptions: ReadonlySet<string>;
+  readonly exceptions: Exceptions;
+}
+
+/** The rows by id, as the view shows them. */
+type Exceptions = Map<string, StoredRow | undefined>;
+
+/** The exceptions of a running batch, and how many of its paths they reflect. */
+interface InBatch {
+  readonly exceptions: Exceptions | undefined;
+  readonly paths: Iterator<Path>;
+  pathCount: number;
 }
 
 /** An entry that meets the conditions which it can decide. */
@@ -58,6 +68,7 @@ export class Indexes {
   readonly #table: Table;
   readonly #upkeep: Upkeep;
   readonly #layout: Layout | undefined;
+  readonly #batches = new WeakMap<object, InBatch>();
 
   constructor(table: Table) {
     this.#table = table;
@@ -111,19 +122,44 @@ export class Indexes {
     if ((indexSets.open.get(layout.prefix)?.size ?? 0) > OPEN_ROWS_MAX) this.#upkeep.update();
     const stored = StoredSet.find(engine.store, indexSets, layout.prefix, layout.signature);
     if (stored?.head.buildFrom !== null || !hasSameDefaults(stored, layout)) return undefined;
-    const { prefix } = layout;
+    const exceptions = this.#exceptions(observed, stored);
+    return exceptions && { engine, stored, exceptions };
+  }
+
+  /** Returns undefined if there are too many. */
+  #exceptions(observed: Observed, stored: StoredSet): Exceptions | undefined {
+    const { touched } = this.#table.hub.source;
+    if (touched === null) return this.#exceptionsOfStore(observed, stored);
+    // Nothing else changes during a batch, so each of its queries adds only the rows that are new.
+    let batch = this.#batches.get(touched);
+    if (batch === undefined) {
+      batch = { exceptions: this.#exceptionsOfStore(observed, stored), paths: touched.keys(), pathCount: 0 };
+      this.#batches.set(touched, batch);
+    }
+    const { prefix } = this.#layout!;
+    const { exceptions, paths } = batch;
+    for (; exceptions !== undefined && batch.pathCount < touched.size; batch.pathCount++) {
+      const path = paths.next().value as Path;
+      const id = path.startsWith(prefix) ? idOfName(nameIn(path, prefix)) : undefined;
+      if (id !== undefined) exceptions.set(id, this.#table.lend(id));
+    }
+    return exceptions;
+  }
+
+  #exceptionsOfStore({ engine, indexSets }: Observed, stored: StoredSet): Exceptions | undefined {
+    const { prefix } = this.#layout!;
     const names = new Set([...stored.marks(), ...(indexSets.open.get(prefix) ?? [])]);
-    const nameIn = (path: Path): string => path.slice(prefix.length, path.indexOf('\0'));
-    for (const path of this.#table.hub.source.overlaid(prefix)) if (names.add(nameIn(path)).size > MARKS_MAX) break;
+    for (const path of this.#table.hub.source.overlaid(prefix)) if (names.add(nameIn(path, prefix)).size > MARKS_MAX) break;
     for (const removed of removedPrefixes(engine)) {
-      if (removed.startsWith(prefix) && removed.includes('\0')) names.add(nameIn(removed));
+      if (removed.startsWith(prefix) && removed.includes('\0')) names.add(nameIn(removed, prefix));
       else if (removed.startsWith(prefix) || prefix.startsWith(removed)) return undefined;
     }
-    return names.size > MARKS_MAX ? undefined : { engine, stored, exceptions: new Set(Array.from(names, idOfName)) };
+    if (names.size > MARKS_MAX) return undefined;
+    return new Map(Array.from(names, idOfName).map((id) => [id, this.#table.lend(id)]));
   }
 
   #rows(usable: Usable, fit: Fit, plan: QueryPlan, after: ValidRow | undefined, count: number): ValidRow[] {
-    const found = Array.from(usable.exceptions, (id) => this.#table.lend(id));
+    const found = [...usable.exceptions.values()];
     const candidates = candidatesIn(usable, fit, plan, fit.coversOrder ? after : undefined);
     let left = count;
     for (const candidate of fit.coversOrder ? inOrder(candidates, plan, after) : candidates) {
@@ -135,10 +171,7 @@ export class Indexes {
   }
 
   #ids(usable: Usable, fit: Fit, plan: QueryPlan): Set<string> {
-    const ids = idsOf(
-      Array.from(usable.exceptions, (id) => this.#table.lend(id)),
-      plan,
-    );
+    const ids = idsOf(usable.exceptions.values(), plan);
     for (const { values } of candidatesIn(usable, fit, plan, undefined))
       if (fit.coversFilter || isSelected(plan, this.#table.lend(values.id), undefined)) ids.add(values.id);
     return ids;
@@ -157,6 +190,8 @@ export class Indexes {
     throw new CorruptIndex();
   }
 }
+
+const nameIn = (path: Path, prefix: Path): string => path.slice(prefix.length, path.indexOf('\0'));
 
 /** The prefixes of the large deletes in progress. See src/core/replica/removal-notes.ts. */
 const removedPrefixes = ({ store }: Engine): Path[] =>

@@ -9,6 +9,8 @@
  */
 import type { Engine } from '../../../../crdts/engine.ts';
 import { endOfName, endOfPrefix } from '../../../../crdts/path.ts';
+import type { Observed } from '../../../api/store/space/context.ts';
+import type { Source } from '../../live/source.ts';
 import { type IndexSets, MARKS_MAX } from '../../../core/replica/index-sets.ts';
 import { newHeadKey, today } from './catalog.ts';
 import type { AcceptDefault, Layout } from './layout.ts';
@@ -25,6 +27,7 @@ export class Keeper {
   readonly #layout: Layout;
   readonly #engine: Engine;
   readonly #sets: IndexSets;
+  readonly #source: Source;
   #stored: StoredSet | undefined;
   /** The names of all marked rows. */
   #marked = new Set<string>();
@@ -33,7 +36,8 @@ export class Keeper {
   #rebuildCount = 0;
 
   /** Takes over the stored set, if there is one. Writes nothing. */
-  constructor(layout: Layout, engine: Engine, sets: IndexSets) {
+  constructor(layout: Layout, { engine, indexSets: sets }: Observed, source: Source) {
+    this.#source = source;
     this.#layout = layout;
     this.#engine = engine;
     this.#sets = sets;
@@ -45,7 +49,7 @@ export class Keeper {
     this.#stored = stored;
     this.#stale = stored.marks();
     this.#marked = new Set(this.#stale);
-    this.#sets.sets.get(stored.key)!.keeper = (names) => this.#index(stored, names);
+    this.#sets.sets.get(stored.key)!.keeper = (names) => this.#source.withoutWrites(() => this.#index(stored, names));
   }
 
   /** The set, unless it has been dropped. It may be incomplete. */

@@ -14,20 +14,15 @@ import { type Entry, expiryOf } from '../../../../crdts/record.ts';
 import { ID_SUFFIX, ORDER_SUFFIX, suffixOf } from '../../../../crdts/row-layout.ts';
 import { counterValue } from '../../../../crdts/types/counter.ts';
 import { registerValue } from '../../../../crdts/types/register.ts';
+import type { IndexEntry } from '../../../core/replica/index-sets.ts';
 import type { Column, Definition } from '../definition.ts';
 import { POSITION, type Sorts, withTies } from '../sorting.ts';
-import { isValid, readingOf } from '../validation.ts';
+import { isValid, type Reading, readingOf } from '../validation.ts';
 import { kindOf, partOf } from './keys.ts';
 import { signatureOf } from './signature.ts';
 
 /** The parts of one key. It leaves room below the limit of a store for the prefixes of a set and of a space. */
 export const PARTS_BYTES_MAX = 1_500;
-
-/** A row in one index: the parts of its key, and the kinds of its values (keys.ts). */
-export interface IndexEntry {
-  readonly parts: string;
-  readonly kinds: string;
-}
 
 /** Is told of each indexed field that shows its default. Returns false if the row must count as irregular. */
 export type AcceptDefault = (name: string, encoded: string) => boolean;
@@ -85,6 +80,11 @@ export class Layout {
     }
   }
 
+  /** A validator may itself replace an invalid value with its default, as zod's `catch` does. */
+  #isFallback({ name }: Column, { input, output }: Reading): boolean {
+    return input !== output && encoded(output) !== encoded(input) && encoded(output) === this.defaultOf(name);
+  }
+
   /** Follows `RowReader.decode`. */
   #valuesOf(engine: Engine, map: Path, accept: AcceptDefault): Map<string, unknown> | undefined | typeof IRREGULAR {
     let isExpiring = false;
@@ -104,9 +104,9 @@ export class Layout {
       const input = registerValue(read(suffix), 0);
       const own = input === undefined ? undefined : readingOf(column, input);
       const reading = own ?? readingOf(column, undefined);
-      // A row that is hidden now is still hidden after any of its fields has expired.
-      if (reading === undefined) return undefined;
-      if (own === undefined && isIndexed && !accept(column.name, encoded(reading.output))) return IRREGULAR;
+      if (reading === undefined) return isExpiring ? IRREGULAR : undefined;
+      if (isIndexed && (own === undefined || this.#isFallback(column, own)) && !accept(column.name, encoded(reading.output)))
+        return IRREGULAR;
       values.set(column.name, reading.output);
     }
     if (this.#definition.isOrdered) {

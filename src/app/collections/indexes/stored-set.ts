@@ -1,8 +1,5 @@
 /**
- * The stored keys of one index set. src/core/replica/index-sets.ts describes its head and its stale marks. The others are:
- *
- *     e index parts → kinds      an entry. `index` is one byte, and keys.ts describes the rest
- *     r name → parts …           the keys of a row's entries, by which they are deleted when the row changes
+ * The stored keys of one index set. src/core/replica/index-sets.ts lists them.
  *
  * No peer has a copy of these values, so each starts with a checksum of itself and its key.
  */
@@ -10,8 +7,7 @@ import { fromByteString, toByteString } from '../../../../crdts/bytes.ts';
 import type { Path } from '../../../../crdts/path.ts';
 import { NO_BYTES } from '../../../../crdts/record.ts';
 import type { Key, OrderedStore, RangeOptions } from '../../../../crdts/store.ts';
-import { type IndexSets, keysOfSet, MARKS_MAX, PREFIX_AT } from '../../../core/replica/index-sets.ts';
-import type { IndexEntry } from './layout.ts';
+import { CHECKSUM_BYTES, type IndexEntry, type IndexSets, keysOfSet, MARKS_MAX, PREFIX_AT, unpackEntries } from '../../../core/replica/index-sets.ts';
 import { hashOf } from './signature.ts';
 
 export interface Head {
@@ -27,8 +23,6 @@ export interface Head {
 
 /** The stored set cannot be trusted. It never reaches the app. */
 export class CorruptIndex extends Error {}
-
-const CHECKSUM_BYTES = 3;
 
 function sealed(key: Key, content: string): Uint8Array {
   const sum = hashOf(content, hashOf(key));
@@ -108,7 +102,7 @@ export class StoredSet {
     const before = stored === undefined ? '' : opened(rowKey, stored);
     const after = packed(entries);
     if (before === after) return;
-    const old = unpacked(before);
+    const old = unpackEntries(before);
     for (let i = 0; i < Math.max(old.length, entries.length); i++) {
       const [was, entry] = [old[i], entries[i]];
       if (was !== undefined && was.parts !== entry?.parts) store.delete(this.prefixOf(i) + was.parts);
@@ -121,21 +115,10 @@ export class StoredSet {
   }
 }
 
+/** See `unpackEntries`. */
 function packed(entries: readonly IndexEntry[]): string {
   let bytes = '';
   for (const { parts, kinds } of entries)
     bytes += String.fromCharCode(parts.length >> 8, parts.length & 0xff) + parts + kinds + '\0';
   return bytes;
-}
-
-function unpacked(bytes: string): IndexEntry[] {
-  const entries: IndexEntry[] = [];
-  for (let at = 0; at < bytes.length; ) {
-    const middle = at + 2 + ((bytes.charCodeAt(at) << 8) | bytes.charCodeAt(at + 1));
-    const end = bytes.indexOf('\0', middle);
-    if (end < 0) throw new CorruptIndex();
-    entries.push({ parts: bytes.slice(at + 2, middle), kinds: bytes.slice(middle, end) });
-    at = end + 1;
-  }
-  return entries;
 }

@@ -30,14 +30,12 @@ export class Upkeep {
   /** Called once, when no work is left. */
   readonly #whenIdle = new Set<() => void>();
   #isRunning = false;
-  #isClosed = false;
   /** What the last run left behind. If either changes, there is work again. */
   #idleDay = 0;
   #idleSetCount = 0;
 
   constructor(source: Source) {
     this.#source = source;
-    source.store.on('closing', () => (this.#isClosed = true));
     source.onStep(() => {
       const replica = this.#attach();
       if (replica && (replica.indexSets.sets.size !== this.#idleSetCount || today() !== this.#idleDay)) this.wake();
@@ -67,7 +65,7 @@ export class Upkeep {
   update(): void {
     const replica = this.#attach();
     // A write rule runs in the middle of the replica's work.
-    if (replica?.rules?.isJudging === true || this.#isClosed) return;
+    if (replica?.rules?.isJudging === true || this.#source.isClosed) return;
     try {
       replica?.indexSets.update();
     } catch {
@@ -87,7 +85,7 @@ export class Upkeep {
     if (replica === undefined || this.#keepers.size === this.#layouts.size) return replica;
     try {
       for (const [key, layout] of this.#layouts)
-        if (!this.#keepers.has(key)) this.#keepers.set(key, new Keeper(layout, replica.engine, replica.indexSets));
+        if (!this.#keepers.has(key)) this.#keepers.set(key, new Keeper(layout, replica, this.#source));
     } catch {
       // The storage is closed or has failed. Whoever reads it next gets the error.
     }
@@ -105,7 +103,7 @@ export class Upkeep {
 
   async #run(): Promise<void> {
     try {
-      while (!this.#isClosed && this.#step()) {
+      while (!this.#source.isClosed && this.#step()) {
         await this.#source.store.flush();
         await new Promise<void>(soon);
       }
