@@ -10,7 +10,14 @@ import * as v from 'valibot';
 import { afterEach, describe, expect, test, vi } from 'vitest';
 import { WebSocket } from 'ws';
 import { z } from 'zod';
-import { collection, type Definition, defineCollection, type Fields, set } from '../../src/app/collections/index.ts';
+import {
+  collection,
+  type Definition,
+  defineCollection,
+  type DefinitionOptions,
+  type Fields,
+  set,
+} from '../../src/app/collections/index.ts';
 import { Layout } from '../../src/app/collections/indexes/layout.ts';
 import { undoHistory } from '../../src/app/live/index.ts';
 import { sourceOf } from '../../src/app/live/source.ts';
@@ -255,9 +262,16 @@ describe('an index stays right', () => {
 
   test('when the value changes with which a validator replaces an invalid one', async () => {
     const [dir, indexes] = [await closedWith(30, plain), [['done', 'rank']] as const];
-    for (const [fallback, ids] of [[99, 't1,t2,t4'], [-1, 't10,t11,t13']] as const) {
+    for (const [fallback, ids] of [
+      [99, 't1,t2,t4'],
+      [-1, 't10,t11,t13'],
+    ] as const) {
       const store = await openStore({ dir });
-      const definition = defineCollection('tasks', { ...fields, rank: z.number().max(9).catch(fallback) }, { indexes }) as never;
+      const definition = defineCollection(
+        'tasks',
+        { ...fields, rank: z.number().max(9).catch(fallback) },
+        { indexes },
+      ) as never;
       expect(first(store, definition)).toEqual([ids, SCAN]);
       await indexed(store);
       expect(first(store, definition)).toEqual([ids, 3]);
@@ -363,6 +377,7 @@ describe('an index stays right', () => {
   test('when a default changes that some rows show', async () => {
     const dir = await closedWith(30);
     let store = await openStore({ dir });
+    collection(store, tasks);
     await store.map('tasks/t20').delete('rank');
     expect(first(store)).toEqual(['t20,t1,t2', FEW]);
     await store.close();
@@ -408,6 +423,13 @@ test.each([
     signature({ title }, 2),
   ];
   expect(changed).not.toContain(original);
+});
+
+test('the types allow only fields in an index, and options that name none for any fields', () => {
+  const options: DefinitionOptions = { isOrdered: true };
+  expect(defineCollection('tasks', fields, options).isOrdered).toBe(true);
+  // @ts-expect-error -- there is no such field
+  expect(() => defineCollection('tasks', fields, { indexes: ['rnak'] })).toThrow('rnak');
 });
 
 test('bad indexes, ranges, locales and cursors are refused', async () => {

@@ -20,7 +20,7 @@ import { type OrderBy, type Sorts, sortsOf } from './sorting.ts';
 import { describe } from './validation.ts';
 import type { Validator } from './validator.ts';
 
-export interface DefinitionOptions<F extends Fields = Fields> {
+export interface DefinitionOptions<F extends Fields = Record<never, never>> {
   /** Keeps the rows in a manual order, which `move` changes. Default: false, which sorts them by id. */
   readonly isOrdered?: boolean | undefined;
   /**
@@ -53,7 +53,7 @@ export class Definition<F extends Fields = Fields> {
   readonly #prefixed = new WeakCache<Definition<F>>();
 
   /** Internal: use `defineCollection`. */
-  constructor(name: string, fields: F, { isOrdered = false, indexes = [], indexVersion }: DefinitionOptions) {
+  constructor(name: string, fields: F, { isOrdered = false, indexes = [], indexVersion }: DefinitionOptions<Fields>) {
     if (typeof name !== 'string' || name === '') throw invalid('A collection needs a name.');
     if (typeof fields !== 'object' || fields === null || '~standard' in fields)
       throw invalid(`The fields of ${name} must be an object with one entry per field. With zod, pass schema.shape.`);
@@ -114,7 +114,7 @@ export const defineCollection = <F extends Fields>(
   name: string,
   fields: F,
   options: DefinitionOptions<NoInfer<F>> = {},
-): Definition<F> => new Definition(name, fields, options as DefinitionOptions);
+): Definition<F> => new Definition(name, fields, options as DefinitionOptions<Fields>);
 
 const invalid = (text: string): HearsayError => new HearsayError('InvalidOption', text);
 

@@ -149,7 +149,8 @@ export class Indexes {
   #exceptionsOfStore({ engine, indexSets }: Observed, stored: StoredSet): Exceptions | undefined {
     const { prefix } = this.#layout!;
     const names = new Set([...stored.marks(), ...(indexSets.open.get(prefix) ?? [])]);
-    for (const path of this.#table.hub.source.overlaid(prefix)) if (names.add(nameIn(path, prefix)).size > MARKS_MAX) break;
+    for (const path of this.#table.hub.source.overlaid(prefix))
+      if (names.add(nameIn(path, prefix)).size > MARKS_MAX) break;
     for (const removed of removedPrefixes(engine)) {
       if (removed.startsWith(prefix) && removed.includes('\0')) names.add(nameIn(removed, prefix));
       else if (removed.startsWith(prefix) || prefix.startsWith(removed)) return undefined;

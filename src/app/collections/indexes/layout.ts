@@ -105,7 +105,11 @@ export class Layout {
       const own = input === undefined ? undefined : readingOf(column, input);
       const reading = own ?? readingOf(column, undefined);
       if (reading === undefined) return isExpiring ? IRREGULAR : undefined;
-      if (isIndexed && (own === undefined || this.#isFallback(column, own)) && !accept(column.name, encoded(reading.output)))
+      if (
+        isIndexed &&
+        (own === undefined || this.#isFallback(column, own)) &&
+        !accept(column.name, encoded(reading.output))
+      )
         return IRREGULAR;
       values.set(column.name, reading.output);
     }

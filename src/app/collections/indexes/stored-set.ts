@@ -7,7 +7,15 @@ import { fromByteString, toByteString } from '../../../../crdts/bytes.ts';
 import type { Path } from '../../../../crdts/path.ts';
 import { NO_BYTES } from '../../../../crdts/record.ts';
 import type { Key, OrderedStore, RangeOptions } from '../../../../crdts/store.ts';
-import { CHECKSUM_BYTES, type IndexEntry, type IndexSets, keysOfSet, MARKS_MAX, PREFIX_AT, unpackEntries } from '../../../core/replica/index-sets.ts';
+import {
+  CHECKSUM_BYTES,
+  type IndexEntry,
+  type IndexSets,
+  keysOfSet,
+  MARKS_MAX,
+  PREFIX_AT,
+  unpackEntries,
+} from '../../../core/replica/index-sets.ts';
 import { hashOf } from './signature.ts';
 
 export interface Head {
