@@ -7,7 +7,8 @@
  *     written       b        e     a range merges the two
  *
  * Invariant: a key is either written or live among the loaded entries, never both.
- * Known limit: the bytes of a replaced entry stay in memory until the store is opened again.
+ * Known limits: the bytes of a replaced entry stay in memory until the store is opened again. Finding a loaded key takes a
+ * binary search, which is slower than a Map.
  */
 import { byteStringAt, concat, copyOf, Reader, refuseUnless } from '../../../../crdts/bytes.ts';
 import { MemoryStore } from '../../../../crdts/memory.ts';
@@ -56,6 +57,8 @@ export class LoadedStore implements OrderedStore {
   #ends = this.#starts;
   /** 1 for each loaded entry that has not been replaced. */
   #isLive = new Uint8Array(0);
+  /** The result of the last search. */
+  #found = 0;
 
   /** Sets the contents of an empty store, and consumes the entries. Returns the total size of its keys and values. */
   fill({ parts, starts, ends, stops, sizes }: LogEntries): number {
@@ -131,15 +134,22 @@ export class LoadedStore implements OrderedStore {
 
   /** Returns the index of the first loaded key that is >= `key`, or their number. */
   #indexOf(key: Key): number {
-    return firstIndex(this.#starts.length, (i) => this.#compare(i, key) >= 0);
+    const { length } = this.#starts;
+    const isReached = (i: number): boolean => i >= length || (i >= 0 && this.#compare(i, key) >= 0);
+    // A write reads its key first, and the keys of a row are neighbours. So most searches end where the last did, or one
+    // further.
+    const near = isReached(this.#found) ? this.#found : this.#found + 1;
+    const isNear = near === this.#found ? !isReached(near - 1) : isReached(near);
+    return (this.#found = isNear ? near : firstIndex(length, isReached));
   }
 
   /** Positive if the loaded key at `i` sorts after `key`, and 0 if they are equal. */
   #compare(i: number, key: Key): number {
+    const bytes = this.#bytes;
     const start = this.#starts[i]!;
     const length = this.#ends[i]! - start;
-    for (let at = 0; at < length && at < key.length; at++) {
-      const sign = this.#bytes[start + at]! - key.charCodeAt(at);
+    for (let at = 0, end = Math.min(length, key.length); at < end; at++) {
+      const sign = bytes[start + at]! - key.charCodeAt(at);
       if (sign !== 0) return sign;
     }
     return length - key.length;
