@@ -142,6 +142,28 @@ describe('compression', () => {
   });
 });
 
+test('a heartbeat that has waited behind the records of a first sync is not taken for a wrong clock', () => {
+  const { world, member } = filled();
+  const leaf = world.node('leaf', { role: 'leaf' });
+  const link = world.connect(leaf, member);
+  let sent = 0;
+  const skewAfterLateBeat = (): number | null | undefined => {
+    const beat = { type: 'beat', wallMs: world.now().wallMs - 3_000, sent, suspects: new Uint8Array(0) } as const;
+    leaf.replica.receive(link, encodeMessage(beat, 0), world.now());
+    return leaf.replica.status(world.now()).links[0]?.clockSkewMs;
+  };
+  let duringSync: number | null | undefined;
+  world.tap = ({ to, message, bytes }) => {
+    if (to !== 'leaf') return bytes;
+    if (message?.type === 'records') duringSync ??= skewAfterLateBeat();
+    sent = Math.max(sent, decodeFrame(bytes).number);
+    return bytes;
+  };
+  world.run(2_000);
+  expect(duringSync).toBeGreaterThan(-100);
+  expect(skewAfterLateBeat()).toBe(-3_000);
+});
+
 describe('an interrupted first sync', () => {
   test.each([
     ['leaf', undefined],

@@ -206,7 +206,9 @@ export class Link {
 
   /** Records the wall clock that the peer reported. */
   recordPeerTime(wallMs: number, now: Now): void {
-    this.skewMs = wallMs - now.wallMs;
+    const skewMs = wallMs - now.wallMs;
+    // A heartbeat that has waited behind records makes the peer's clock look late.
+    this.skewMs = this.peer.ahead.isEmpty ? skewMs : Math.max(skewMs, this.skewMs ?? skewMs);
     this.wallAheadMs = wallMs - now.monoMs;
   }
 
