@@ -32,7 +32,8 @@ export async function restoreFiles(
   const name = oneLine(of.name) || 'the backup';
   const who =
     keepId === true ? `restored ${name} with its original id` : `restored ${name} as new node ${node.slice(0, 8)}`;
-  await print(`${dir}: ${who}, as of ${new Date(createdMs).toISOString()}, ${exactCountText(dots)} events`);
+  const events = `${exactCountText(dots)} events${restored.spaces === undefined ? '' : ' in the default space'}`;
+  await print(`${dir}: ${who}, as of ${new Date(createdMs).toISOString()}, ${events}`);
   const { start } = ownCommand();
   note(
     `Start it with: ${start} --dir ${shellQuote(dir)} --join URL`,
