@@ -432,6 +432,12 @@ test('the types allow only fields in an index, and options that name none for an
   expect(() => defineCollection('tasks', fields, { indexes: ['rnak'] })).toThrow('rnak');
 });
 
+test('a misspelt option is warned of', () => {
+  const warn = vi.spyOn(console, 'warn').mockImplementation(() => {});
+  defineCollection('tasks', fields, { index: ['rank'] } as never).under('team/');
+  expect(warn.mock.calls).toEqual([[expect.stringContaining('the option index of the collection tasks')]]);
+});
+
 test('bad indexes, ranges, locales and cursors are refused', async () => {
   for (const indexes of [
     'rank',

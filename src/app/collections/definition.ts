@@ -15,6 +15,7 @@ import type { KeySet } from '../../core/feed/change.ts';
 import { WeakCache } from '../live/weak-cache.ts';
 import type { Column } from './column.ts';
 import { decodeRow } from './decode-row.ts';
+import { isDevelopment } from './development.ts';
 import { type Field, type Fields, type Row, schemaOf } from './fields.ts';
 import { type OrderBy, type Sorts, sortsOf } from './sorting.ts';
 import { describe } from './validation.ts';
@@ -110,11 +111,21 @@ export class Definition<F extends Fields = Fields> {
  *
  *     const todos = defineCollection('todos', { title: z.string(), done: false, votes: counter(), tags: set<string>() });
  */
-export const defineCollection = <F extends Fields>(
+export function defineCollection<F extends Fields>(
   name: string,
   fields: F,
   options: DefinitionOptions<NoInfer<F>> = {},
-): Definition<F> => new Definition(name, fields, options as DefinitionOptions<Fields>);
+): Definition<F> {
+  const definition = new Definition(name, fields, options as DefinitionOptions<Fields>);
+  // Earlier releases ignored unknown options, so they are no error. Another definition may stand for its options.
+  const unknown =
+    options instanceof Definition ? undefined : Object.keys(options).find((key) => !OPTIONS.includes(key));
+  if (unknown !== undefined && isDevelopment())
+    console.warn(`hearsay: the option ${unknown} of the collection ${name} is ignored. Use ${OPTIONS.join(', ')}.`);
+  return definition;
+}
+
+const OPTIONS = ['isOrdered', 'indexes', 'indexVersion'];
 
 const invalid = (text: string): HearsayError => new HearsayError('InvalidOption', text);
 

@@ -3,6 +3,7 @@
  * but is more often a variable that is not loaded yet, and then shows other people's rows.
  */
 import type { Definition } from './definition.ts';
+import { isDevelopment } from './development.ts';
 
 /** After this many warnings there are no more. */
 const PLACES_MAX = 100;
@@ -26,15 +27,5 @@ export function warnOfUndefined({ name }: Definition, where: unknown): void {
     console.warn(
       `hearsay: where.${field} is undefined in a query of ${name}, so it matches every row. ${advice}\n  ${place}`,
     );
-  }
-}
-
-function isDevelopment(): boolean {
-  try {
-    // Bundlers replace exactly this expression.
-    return process.env.NODE_ENV !== 'production';
-  } catch {
-    // A page without a bundler has no `process`, and no production build.
-    return true;
   }
 }
