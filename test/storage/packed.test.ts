@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { fromByteString, toByteString } from '../../crdts/bytes.ts';
+import { corruptRecordError } from '../../crdts/corruption.ts';
 import { Engine } from '../../crdts/engine.ts';
 import type { HearsayError } from '../../crdts/error.ts';
 import { MemoryStore } from '../../crdts/memory.ts';
@@ -202,6 +203,22 @@ describe('a corrupt pack', () => {
     expect(await findingsInDir(dir)).not.toEqual([]);
     expect((await compact({ dir, salvage: true })).lost).toMatchObject({ records: 2, keys: ['b'] });
     expect(await findingsInDir(dir)).toEqual([]);
+  });
+
+  test('ends a large delete within its map', async () => {
+    const dir = temporaryDir();
+    const storage = await openLmdb({ dir });
+    const store = await openStore({ storage });
+    const tags = store.map('b').field('tags').set();
+    await store.batch(() => Array.from({ length: 3_000 }, (_, i) => tags.add(i)));
+    const range = storage.range.bind(storage);
+    const removal = tags.clear();
+    // What `PackedStore` throws for a range within a map whose pack is corrupt.
+    storage.range = (start, end, options) => {
+      if (start.startsWith(`${mapKey('b')}0tags`)) throw corruptRecordError('0b\0m');
+      return range(start, end, options);
+    };
+    await expect(Promise.resolve(removal)).rejects.toMatchObject({ code: 'RecordDamaged' });
   });
 
   test('is fetched again from a peer', async () => {

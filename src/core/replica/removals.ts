@@ -125,8 +125,8 @@ export class Removals {
     const progress = this.#progressOf(id);
     const edits: Edit[] = [];
     let count = 0;
+    const start = progress.at > prefix ? progress.at : prefix;
     try {
-      const start = progress.at > prefix ? progress.at : prefix;
       for (const [path, row] of engine.rows(start, endOfPrefix(prefix), false, sliceRecords)) {
         if (this.notes.of(path, row.entries) === id) edits.push(...removalsOf(path, row));
         progress.at = `${path}\0`;
@@ -136,8 +136,10 @@ export class Removals {
       if (!isCorruptionError(error)) throw error;
       // Skip the corrupt record. It is fetched from a peer, and can be removed again afterwards.
       progress.damagedCount++;
-      progress.at = `${String((error as HearsayError).facts['path'])}\0`;
-      count = sliceRecords;
+      const path = (error as HearsayError).facts['path'] as Path;
+      progress.at = `${path}\0`;
+      // A corrupt record before the range stands for the whole map that has the range.
+      if (path >= start) count = sliceRecords;
     }
     this.#carryOut(progress, edits);
     if (count === sliceRecords) return;
