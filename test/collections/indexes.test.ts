@@ -108,6 +108,24 @@ describe('a query that fits an index', () => {
     expect([c.count({ where: { done: false } }).get(), rowCount]).toEqual([130, 129]);
   });
 
+  test('finds a row that a batch has deleted and inserted again', async () => {
+    const store = await openStore({ dir: await closedWith(30) });
+    const c = collection(store, tasks);
+    const idsUpTo = (limit: number): string =>
+      c
+        .query({ ...FIRST, limit })
+        .ids.get()
+        .join();
+    const seen: string[] = [];
+    await store.batch(() => {
+      void store.map('tasks/t1').clear();
+      seen.push(idsUpTo(1));
+      void c.insert({ id: 't1', rank: 1 });
+      seen.push(idsUpTo(2));
+    });
+    expect(seen).toEqual(['t2', 't1,t2']);
+  });
+
   test('keeps no row that has left its result, nor those of a scan while the index was built', async () => {
     setFlagsFromString('--expose-gc');
     const collect = runInNewContext('gc') as () => void;
@@ -408,6 +426,7 @@ describe('an index stays right', () => {
 
 test.each([
   ['zod', (max: number) => z.object({ a: z.string().max(max) }).transform(({ a }) => a)],
+  ['a zod refinement', (max: number) => z.string().refine(() => false, { when: max > 5 ? () => true : () => false })],
   ['valibot', (max: number) => v.pipe(v.string(), v.maxLength(max))],
   ['arktype', (max: number) => type('string').atMostLength(max)],
 ])('an index changes with a validator of %s that matters to it, and only then', (_, validatorOf) => {

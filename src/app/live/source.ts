@@ -68,6 +68,7 @@ export class Source implements Observer {
   #hooked: { readonly keys: object; readonly unhook: () => void } | undefined;
   #state: 'open' | 'failed' | 'closed' = 'open';
   #isReadOnly = false;
+  #touched: Path[] | null = null;
   #isMidEviction = false;
   /** A mirror has applied frames, and its clock does not show them yet. */
   #isMirrorBusy = false;
@@ -149,9 +150,9 @@ export class Source implements Observer {
     return (this.#isInRule ? this.#host : this.#view).scan(start, end, reverse);
   }
 
-  /** The paths that the running write has touched, in order. It is one object for the whole write, and null outside one. */
-  get touched(): ReadonlyMap<Path, unknown> | null {
-    return this.#before;
+  /** The paths that the running write has touched, with repeats. It is one array for the whole write, and null outside one. */
+  get touched(): readonly Path[] | null {
+    return this.#touched;
   }
 
   /** Yields the paths under `prefix` that the view may show differently than the engine has them, besides `touched`. */
@@ -211,17 +212,18 @@ export class Source implements Observer {
     if (this.#isReadOnly) throw new HearsayError('StorageReadOnly', 'A validator must not write to the store.');
     const isOutermost = this.#before === null;
     const before = (this.#before ??= new Map<Path, readonly Entry[]>());
+    const touched = (this.#touched ??= []);
     let write: Write | undefined;
     let edited: Path[] = [];
     try {
       // The first listener may be added later in the same batch.
       const isWatched = !isOutermost || this.#stepListeners.size + this.#writeListeners.size > 0;
-      if (what !== null && isWatched) this.#note(what, before);
+      if (what !== null && isWatched) this.#note(what, before, touched);
       write = run();
       if (what !== null) this.#view.edit(what);
     } finally {
       if (isOutermost) {
-        this.#before = null;
+        this.#before = this.#touched = null;
         edited = this.#view.endWrite(write !== undefined);
         // A value that was read inside a failed batch shows edits that were never applied.
         if (write === undefined && what === null && before.size > 0)
@@ -236,15 +238,18 @@ export class Source implements Observer {
     return write;
   }
 
-  #note(what: readonly Edit[] | Path, before: Map<Path, readonly Entry[]>): void {
+  #note(what: readonly Edit[] | Path, before: Map<Path, readonly Entry[]>, touched: Path[]): void {
     if (typeof what === 'string') {
-      for (const [path, entries] of this.#host.scan(what, endOfPrefix(what)))
+      for (const [path, entries] of this.#host.scan(what, endOfPrefix(what))) {
+        touched.push(path);
         if (!before.has(path)) before.set(path, entries);
-    } else if (this.#writeListeners.size > 0) {
-      for (const { path } of what) if (!before.has(path)) before.set(path, this.#host.entries(path));
-    } else {
+      }
+      return;
+    }
+    for (const { path } of what) {
+      touched.push(path);
       // A step needs only the paths.
-      for (const { path } of what) before.set(path, UNREAD);
+      if (!before.has(path)) before.set(path, this.#writeListeners.size > 0 ? this.#host.entries(path) : UNREAD);
     }
   }
 

@@ -50,7 +50,6 @@ type Exceptions = Map<string, StoredRow | undefined>;
 /** The exceptions of a running batch, and how many of its paths they reflect. */
 interface InBatch {
   readonly exceptions: Exceptions | undefined;
-  readonly paths: Iterator<Path>;
   pathCount: number;
 }
 
@@ -130,16 +129,16 @@ export class Indexes {
   #exceptions(observed: Observed, stored: StoredSet): Exceptions | undefined {
     const { touched } = this.#table.hub.source;
     if (touched === null) return this.#exceptionsOfStore(observed, stored);
-    // Nothing else changes during a batch, so each of its queries adds only the rows that are new.
+    // Nothing else changes during a batch, so each of its queries adds only the rows written since the last.
     let batch = this.#batches.get(touched);
     if (batch === undefined) {
-      batch = { exceptions: this.#exceptionsOfStore(observed, stored), paths: touched.keys(), pathCount: 0 };
+      batch = { exceptions: this.#exceptionsOfStore(observed, stored), pathCount: 0 };
       this.#batches.set(touched, batch);
     }
     const { prefix } = this.#layout!;
-    const { exceptions, paths } = batch;
-    for (; exceptions !== undefined && batch.pathCount < touched.size; batch.pathCount++) {
-      const path = paths.next().value as Path;
+    const { exceptions } = batch;
+    for (; exceptions !== undefined && batch.pathCount < touched.length; batch.pathCount++) {
+      const path = touched[batch.pathCount] as Path;
       const id = path.startsWith(prefix) ? idOfName(nameIn(path, prefix)) : undefined;
       if (id !== undefined) exceptions.set(id, this.#table.lend(id));
     }

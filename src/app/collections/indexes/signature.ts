@@ -68,6 +68,9 @@ function describe(value: unknown, seen: Set<unknown>): string {
   if (value instanceof Set || value instanceof Map) return describe([...(value as Set<unknown>)], seen);
   // The fields of an object's schema may have any name.
   const isSettings = ['type', 'check', 'typeName'].some((name) => typeof Reflect.get(value, name) === 'string');
-  const names = Object.keys(value).filter((name) => name !== '~standard' && !(isSettings && IGNORED.includes(name)));
+  // The `when` of a refinement is the app's code.
+  const isIgnored = (name: string): boolean =>
+    isSettings && IGNORED.includes(name) && !(name === 'when' && Reflect.get(value, 'check') === 'custom');
+  const names = Object.keys(value).filter((name) => name !== '~standard' && !isIgnored(name));
   return `{${names.map((name) => `${name}: ${describe((value as Record<string, unknown>)[name], seen)}`).join()}}`;
 }
