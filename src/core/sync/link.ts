@@ -208,7 +208,7 @@ export class Link {
   recordPeerTime(wallMs: number, now: Now): void {
     const skewMs = wallMs - now.wallMs;
     // A heartbeat that has waited behind records makes the peer's clock look late.
-    this.skewMs = this.peer.ahead.isEmpty ? skewMs : Math.max(skewMs, this.skewMs ?? skewMs);
+    this.skewMs = this.toCome.isEmpty ? skewMs : Math.max(skewMs, this.skewMs ?? skewMs);
     this.wallAheadMs = wallMs - now.monoMs;
   }
 
