@@ -973,7 +973,7 @@ describe('without Node', () => {
     expect(
       inputs.filter(
         (path) =>
-          !/^(crdts\/|src\/api\/client\/|src\/(api\/http\/(json|path-names)|core\/(cluster\/backoff|protocol\/files)|platform\/auth\/jwt|platform\/system\/(abort|base64|network-reason))\.ts)/.test(
+          !/^(crdts\/|src\/api\/client\/|src\/(api\/http\/(json|path-names)|core\/(cluster\/backoff|protocol\/files)|platform\/auth\/jwt|platform\/system\/(abort|on-abort|base64|network-reason))\.ts)/.test(
             path,
           ),
       ),

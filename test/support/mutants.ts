@@ -261,7 +261,7 @@ export const MUTANTS: readonly Mutant[] = [
       patch(
         'src/core/sync/reset-tombstones.ts',
         '{ lacking: link.peer.ahead.clone(), known,',
-        '{ lacking: new Clock(), known,',
+        '{ lacking: link.peer.ahead.minus(link.peer.ahead), known,',
       ),
     ],
   },
