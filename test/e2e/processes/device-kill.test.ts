@@ -45,18 +45,21 @@ test('the unsent writes of open and closed spaces are uploaded after a kill', as
   }
 });
 
-test('an interrupted drop is completed by the next start, and the other spaces stay', {
-  timeout: 180_000,
-}, async () => {
+test('an interrupted drop leaves all of the space or nothing, and the others stay', { timeout: 180_000 }, async () => {
+  const outcomes: boolean[] = [];
   for await (const dir of kills('drop')) {
     await using leaf = await reopen(dir);
-    expect(await leaf.device.list()).toMatchObject([
-      { name: 'team:closed', unsent: 1 },
-      { name: 'team:open', unsent: 1 },
-    ]);
-    await until(() => spaceDirectories(dir).length === 2);
-    expect(await titlesIn(leaf)).toEqual(['team:closed', undefined, 'team:open']);
+    const listed = await leaf.device.list();
+    // The space closes while the drop is being committed, so a kill in its first removals may come before that commit.
+    const isKept = listed.some(({ name }) => name === 'team:dropped');
+    const names = NAMES.filter((name) => isKept || name !== 'team:dropped');
+    expect(listed).toMatchObject(names.map((name) => ({ name, unsent: 1 })));
+    await until(() => spaceDirectories(dir).length === names.length);
+    expect(await titlesIn(leaf)).toEqual(NAMES.map((name) => (names.includes(name) ? name : undefined)));
+    outcomes.push(isKept);
   }
+  // The last kills are in the removal of the directory, and after the drop.
+  expect(outcomes.slice(-2)).toEqual([false, false]);
 });
 
 test('an interrupted destroy leaves everything or nothing', { timeout: 300_000 }, async () => {
