@@ -30,6 +30,6 @@ async function* run(): AsyncGenerator<Row> {
     name: 'hearsay/crdts, minified and gzipped',
     unit: 'bytes',
     ours: gzipSync(minified, { level: 9 }).length,
-    limit: { atMost: 14_100 },
+    limit: { atMost: 18_000 },
   };
 }

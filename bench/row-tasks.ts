@@ -15,8 +15,11 @@ const SYNC_TIMEOUT_MS = 600_000;
 
 const { collection, defineCollection } = await shipped<typeof Collections>('hearsay/collections');
 
-const OPTIONS: object = { indexes: [['done', 'rank']] };
-const TASKS = defineCollection('tasks', { title: '', done: false, rank: 0, owner: '' }, OPTIONS);
+const TASKS = defineCollection(
+  'tasks',
+  { title: '', done: false, rank: 0, owner: '' },
+  { indexes: [['done', 'rank']] },
+);
 
 /** About 83 bytes as JSON. The ranks are a permutation, unless `count` is a multiple of 7,919. */
 const rowAt = (i: number, count: number) => ({
