@@ -266,6 +266,52 @@ describe.each(Object.keys(DEVICES) as Device[])('on %s', { timeout: 120_000 }, (
     expect(shown()).toEqual({ ...(empty as object), mark: 3 });
   });
 
+  test('a row that was deleted and inserted again returns with what a refused edit had removed', async () => {
+    const { store, history, settle } = await setUp(device);
+    const { shown, write } = dataOf(store, 'data');
+    const empty = shown();
+    await write('insertRow', 0, 1, false);
+    const inserted = shown();
+    void [write('editRow', 0, 2, true), write('deleteRow', 0, 3, false), write('insertRow', 0, 4, false)];
+    await settle();
+    void [history.undo(), history.undo()];
+    expect(shown()).toEqual(inserted);
+    await history.undo();
+    expect(shown()).toEqual(empty);
+  });
+
+  test('an edit can be undone although the undo that had brought its row back was refused', async () => {
+    const { store, history, settle } = await setUp(device);
+    const { shown, write } = dataOf(store, 'data');
+    const empty = shown();
+    await write('insertRow', 0, 1, false);
+    const inserted = shown();
+    void [write('nothing', 0, 2, true), write('deleteRow', 0, 3, false), history.undo(), write('editRow', 0, 4, false)];
+    await settle();
+    void [history.undo(), history.undo()];
+    expect(shown()).toEqual(inserted);
+    await history.undo();
+    expect(shown()).toEqual(empty);
+  });
+
+  // A step with "!" is refused. "nothing" writes only the mark.
+  test.each([
+    'insert delete insert! edit',
+    'insert delete insert! edit delete!',
+    'insert! edit delete! insert',
+    'insert edit! nothing delete insert undo insert!',
+  ])('after "%s" on a row, undoing everything leaves nothing', async (story) => {
+    const { store, history, settle } = await setUp(device);
+    const { shown, write } = dataOf(store, 'data');
+    const empty = shown();
+    for (const [n, step] of story.split(' ').entries())
+      void (step === 'undo' ? history.undo() : write(`${step.replace('!', '')}Row`, 0, n + 1, step.endsWith('!')));
+    await settle();
+    while (history.undo());
+    await settle();
+    expect(shown()).toEqual(empty);
+  });
+
   // The rule refuses a step with "!". One with "?" is surplus, and is refused without asking the rule.
   test.each([
     ['do! undo?', 0],
@@ -428,6 +474,25 @@ describe.each(Object.keys(DEVICES) as Device[])('on %s', { timeout: 120_000 }, (
     await settle();
     while (history.undo());
     expect(shown()).toEqual(empty);
+  });
+
+  // A step with "!" is refused, and so is an undo that restores its mark. The nth step adds 2 ** n.
+  test.each([
+    ['add reset! reset add undo', [1, 1, 0]],
+    ['add! add undo undo add', [18, 2, 0]],
+    ['add reset! undo add undo', [1, 0]],
+  ])('after "%s", undo passes through %j', async (story, expected) => {
+    const { store, history, settle } = await setUp(device);
+    const { shown, write } = dataOf(store, 'data');
+    const empty = shown();
+    for (const [n, step] of story.split(' ').entries())
+      void (step === 'undo' ? history.undo() : write(`${step.replace('!', '')}Count`, 1, 2 ** n, step.endsWith('!')));
+    await settle();
+    const count = store.counter('data:n');
+    const seen = [count.get()];
+    while (history.undo()) seen.push(count.get());
+    await settle();
+    expect([seen, shown()]).toEqual([expected, empty]);
   });
 
   test('an undo of a reset does not restore an addition that was refused', async () => {

@@ -144,8 +144,8 @@ export class Stacks {
       const reverted = turns.get(turn.reverts);
       if (reverted === undefined || turn.isRefused || turn.number > count) return [];
       if (surplus.has(turn)) turn.step.discountAdditions();
-      const counts = !surplus.has(turn) && !surplus.has(reverted);
-      return turn.step.repairs(reverted.step, counts, nowMs);
+      const role = surplus.has(turn) ? 'surplus' : surplus.has(reverted) ? 'first' : 'inverse';
+      return turn.step.repairs(reverted.step, role, nowMs);
     });
     this.#rebuild();
     return edits;

@@ -68,6 +68,12 @@ export interface Written {
   readonly after: readonly Entry[];
 }
 
+/**
+ * What an accepted undo or redo does to counters. The `inverse` of an accepted write cancels it, and a `surplus` one must
+ * change nothing. One that reverts a surplus write is the `first` in its direction, and stays as it is.
+ */
+export type Role = 'inverse' | 'surplus' | 'first';
+
 const isCounter = (path: Path): boolean => typeOf(path) === 'counter';
 
 /** Whether the record differs between the two entries of a change. */
@@ -185,27 +191,34 @@ export class Step {
 
   /**
    * This step has reverted `earlier`, perhaps before a refusal was known. Returns the edits that make up the difference
-   * to what it would do now, and takes them as written. Counters are left alone unless `withCounters` is set.
+   * to what it would do now, and takes them as written.
    */
-  repairs(earlier: Step, withCounters: boolean, nowMs: number): Edit[] {
+  repairs(earlier: Step, role: Role, nowMs: number): Edit[] {
     const host = hostOf(this.#source.store);
     const own = new Map(this.changes.map((change) => [change.trace, change]));
+    const removed = new Set([...this.#units.values()].flatMap((unit) => (unit.existedAfter ? [] : unit.changes)));
     const edits: Edit[] = [];
     for (const change of earlier.changes) {
       const { path, trace, seen, before } = change;
       const inverse = own.get(trace);
       const isIntact = (): boolean => trace.check(host.entries(path), nowMs);
       if (isCounter(path)) {
-        if (!withCounters || inverse?.after === undefined) continue;
-        const excess = inverse.amount + change.amount;
+        // A removal also takes what a refusal has brought back. That returns, unless its row or item has gone too.
+        if (role === 'first' || inverse === undefined || (inverse.after === undefined && removed.has(inverse)))
+          continue;
+        const excess = inverse.amount + (role === 'surplus' ? 0n : change.amount);
         inverse.amount -= excess;
         if (excess !== 0n && !trace.discount(inverse, excess) && isIntact()) edits.push(...additions(path, -excess));
       } else if (!isSame(before, seen) && isSame((inverse ?? change).after, seen)) {
         // The step has brought back a refused value, or has left one in place.
-        const [next] = trace.after(inverse ?? change);
+        const last = inverse ?? change;
+        const [next] = trace.after(last);
         if (inverse !== undefined) inverse.after = inverse.final = before;
-        if (next !== undefined) next.before = isSame(next.before, seen) ? before : next.before;
-        else if (isIntact() && isSame(valueIn(path, host.entries(path), nowMs), seen))
+        for (const later of trace.changes) {
+          if (later.number > last.number && isSame(later.before, seen)) later.before = before;
+          if (later === next) break;
+        }
+        if (next === undefined && isIntact() && isSame(valueIn(path, host.entries(path), nowMs), seen))
           edits.push(before === undefined ? removalOf(path) : overwrite(path, before.body, before.expires));
       }
     }
@@ -286,8 +299,14 @@ export class Step {
     const exists = this.#exists(prefix, unit.isRow, nowMs);
     // An insert is an edit if the delete before it was refused.
     unit.existedBefore ||= unit.changes.some(({ path, before }) => path === prefix + ID && before !== undefined);
-    if (unit.existedAfter)
-      return exists && (unit.existedBefore || this.#planRemoval(prefix, unit, plan, traces, nowMs));
+    if (unit.existedAfter && !exists) {
+      // This tab has deleted the row, and the write that brought it back was refused. An undo of the delete must not
+      // find this edit among the leftovers.
+      const id = traces.get(prefix + ID);
+      const last = id?.changes.findLast(({ isRefused }) => !isRefused);
+      return unit.existedBefore && id?.isBroken === false && last !== undefined && last.after === undefined;
+    }
+    if (unit.existedAfter) return unit.existedBefore || this.#planRemoval(prefix, unit, plan, traces, nowMs);
     if (!unit.isRow) return true;
     if (exists || !plan.has(prefix + ID)) return false;
     const host = hostOf(this.#source.store);
@@ -297,19 +316,22 @@ export class Step {
   }
 
   /** Plans to remove a unit that the step created. Returns false if others have changed it. */
-  #planRemoval(prefix: Path, { changes, move }: Unit, plan: Plan, traces: Traces, nowMs: number): boolean {
+  #planRemoval(prefix: Path, { isRow, changes, move }: Unit, plan: Plan, traces: Traces, nowMs: number): boolean {
     const host = hostOf(this.#source.store);
     if (changes.some((change) => isEffective(change) && !plan.has(change.path))) return false;
     if (move !== undefined && !isSame(move.value, this.#stored(move.path, nowMs))) return false;
+    const byPath = new Map(changes.map((change) => [change.path, change]));
     const removed: Path[] = [];
     for (const [path, entries] of host.scan(prefix, endOfPrefix(prefix))) {
       if (!isPresent(path, entries, nowMs)) continue;
+      const change = byPath.get(path);
       const isEmpty = isCounter(path)
-        ? counterValue(entries) === (changes.find((change) => change.path === path)?.amount ?? 0n)
+        ? counterValue(entries) === (change?.amount ?? 0n)
         : isEditedFlag(this.#source, path) || this.#planned(path, plan, nowMs) === undefined;
       // A refusal may bring back what this tab wrote to an earlier row with the same id.
       if (!isEmpty && traces.get(path)?.isAllOwn(entries, nowMs) !== true) return false;
-      removed.push(path);
+      // That stays among the leftovers, so that an undo of the earlier steps finds it.
+      if (!isRow || (isCounter(path) ? isEmpty : change?.before === undefined)) removed.push(path);
     }
     for (const path of removed) plan.set(path, { value: undefined, edits: [removalOf(path)] });
     return true;
@@ -384,10 +406,8 @@ type Plan = Map<Path, Outcome>;
 type Traces = ReadonlyMap<Path, Trace>;
 type IsOwn = (path: Path, entries: readonly Entry[]) => boolean;
 
-function reverted({ path, trace, before, after, amount }: Change, entries: readonly Entry[], nowMs: number): Outcome {
+function reverted({ path, trace, before, amount }: Change, entries: readonly Entry[], nowMs: number): Outcome {
   if (isCounter(path)) {
-    // The undo of this step was refused, and that of an earlier step has removed the counter.
-    if (after !== undefined && !isPresent(path, entries, nowMs)) return { value: undefined, edits: [] };
     // Nobody else has added to a counter that the step created, so the key can go.
     if (before === undefined && liveEntries(entries, nowMs).length === 1 && counterValue(entries) === amount)
       return { value: undefined, edits: [removalOf(path)] };

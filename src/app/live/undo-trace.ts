@@ -181,9 +181,10 @@ class ValueTrace extends Trace {
     if (live.length === 0) {
       this.#own = undefined;
       const last = this.changes.at(-1);
-      // The tombstone of a correction may be collected before this check.
-      const isCorrected = tombstones.length > 0 || (last?.isRefused === true && last.before === undefined);
-      if (own === undefined || (isCorrected && tombstones.every(isCorrection))) return true;
+      // The tombstone of a correction may be collected before this check. It removes a refused value, or a copy that an
+      // accepted delete had not seen.
+      const isDue = last?.isRefused ? last.before === undefined : last?.after === undefined && own && this.#isCopy(own);
+      if (own === undefined || ((isDue || tombstones.length > 0) && tombstones.every(isCorrection))) return true;
       const deletes = tombstones.filter((entry) => !isCorrection(entry));
       return deletes.length > 0 && deletes.every((entry) => this.#isRepair(own, entry));
     }
@@ -288,6 +289,8 @@ class CounterTrace extends Trace {
   #lastReset = 0;
   /** True until the tombstone of this tab's reset appears. A pending write or a delete in slices has none yet. */
   #isTombstoneDue = false;
+  /** The actor of this tab's last reset, if its tombstone has appeared late. */
+  #actor: Actor | undefined;
   /** The counter's value at the last check. */
   #value = 0n;
 
@@ -308,10 +311,18 @@ class CounterTrace extends Trace {
     return (a === undefined) === (b === undefined);
   }
 
+  override isAllOwn(entries: readonly Entry[], nowMs: number): boolean {
+    const own = this.changes.reduce((sum, { amount, isRefused }) => (isRefused ? sum : sum + amount), 0n);
+    return this.changes[0]?.number === 1 && own === counterValue(entries) && this.check(entries, nowMs);
+  }
+
   protected matches(entries: readonly Entry[], tombstones: readonly Entry[]): boolean {
     const added = tombstones.filter((entry) => !isCorrection(entry));
     const isCorrected = added.length < tombstones.length || this.changes.at(-1)?.isRefused === true;
-    if (this.#isTombstoneDue && added.pop() !== undefined) this.#isTombstoneDue = false;
+    if (this.#isTombstoneDue && added.length > 0) {
+      this.#actor = added.pop()?.actor;
+      this.#isTombstoneDue = false;
+    }
     if (added.length > 0 && this.#earlier !== null) return false;
     // A reset that missed this tab's additions still overrides this tab's own reset, and what came before that.
     if (added.length > 0) this.voidCount = this.#lastReset;
@@ -321,9 +332,12 @@ class CounterTrace extends Trace {
     const held = new Set(live.map((entry) => nameOfChain(chainOf(entry))));
     // The tombstone of a correction may be collected before this check. Its copies then show in the unchanged value.
     const value = counterValue(entries);
-    const isCopied = value !== 0n && value === this.#value && [...this.#chains].some((chain) => !held.has(chain));
+    const isEnded = [...this.#chains].some((chain) => !held.has(chain));
+    const isCopied = isEnded && value !== 0n && value === this.#value;
     this.#value = value;
-    if ((isCorrected || isCopied) && added.length === 0) {
+    // Otherwise a copy has no addition since this tab's last reset. The member cancels it when that reset arrives.
+    const mayBeMoved = isEnded || this.changes.findLast(({ after }) => after === undefined)?.isRefused;
+    if ((isCorrected || isCopied) && mayBeMoved && added.length === 0) {
       // A correction ends chains and starts copies of them, so this tab's additions may now be in any chain.
       this.#chains = held;
       this.#earlier = null;
@@ -332,8 +346,9 @@ class CounterTrace extends Trace {
     if (earlier !== null && !entries.some(isPlaceholder)) {
       // Others may have added at the same moment. Following their chains too errs towards leaving the counter alone.
       const grown = live.filter((entry) => !earlier.has(nameOf(entry)));
-      if (grown.length === 0) return false;
-      for (const entry of grown) this.#chains.add(nameOfChain(chainOf(entry)));
+      if (grown.length === 0 && !isCorrected) return false;
+      const own = grown.filter(({ actor }) => actor === this.#actor);
+      for (const entry of own.length > 0 ? own : grown) this.#chains.add(nameOfChain(chainOf(entry)));
       this.#earlier = null;
     }
     return [...this.#chains].every((chain) => held.has(chain));

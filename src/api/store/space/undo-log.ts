@@ -19,14 +19,14 @@
  *
  *     h n <number>    one note, as JSON
  */
-import { decodeUtf8, encodeUtf8, fromByteString } from '../../../../crdts/bytes.ts';
+import { decodeUtf8, encodeUtf8, fromByteString, toByteString } from '../../../../crdts/bytes.ts';
 import { Clock, dotsOf } from '../../../../crdts/clock.ts';
 import type { Dot } from '../../../../crdts/dot.ts';
 import type { Edit, Engine } from '../../../../crdts/engine.ts';
 import { hasCode } from '../../../../crdts/error.ts';
 import { removalOf } from '../../../../crdts/host.ts';
 import { endOfPrefix, type Path } from '../../../../crdts/path.ts';
-import { ofKind } from '../../../../crdts/record.ts';
+import { type Entry, ofKind } from '../../../../crdts/record.ts';
 import { keyOfNumber, numberOfKey } from '../../../../crdts/records.ts';
 import type { Key } from '../../../../crdts/store.ts';
 import { addToCounter, chainBegin } from '../../../../crdts/types/counter.ts';
@@ -176,7 +176,7 @@ export class UndoLog implements Undos {
           : origins[(index < 0 ? origins.length : index) - 1]?.[1];
         if (value === undefined) continue;
         corrected.set(path + runs.join(), value);
-        if (!this.#isUntouched(path, runs)) continue;
+        if (!this.#isDue(path, runs, value)) continue;
         edits.push(value === null ? removalOf(path) : overwrite(path, fromByteString(value[0]), value[1]));
       }
       this.#replace(key, bytes, edits);
@@ -184,13 +184,14 @@ export class UndoLog implements Undos {
     this.#keys.clear();
   }
 
-  /** Whether the record is as the write left it. */
-  #isUntouched(path: Path, runs: Runs): boolean {
+  /** Whether the record is as the write left it, and lacks `value`. */
+  #isDue(path: Path, runs: Runs, value: NotedValue): boolean {
     const { entries } = this.#engine.read(path);
     const own = clockIn(runs);
     // A member's correction of the refused write may have left a tombstone, which has the timestamp 0.
     const written = entries.filter(({ time }) => time !== 0);
-    return written.length > 0 && written.every(({ actor, n }) => own.has(actor, n));
+    const lacks = ({ body, expires }: Entry): boolean => toByteString(body) !== value?.[0] || expires !== value[1];
+    return written.length > 0 && written.every((entry) => own.has(entry.actor, entry.n) && lacks(entry));
   }
 
   /** Whether nobody has reset the counter since the write. A refused reset has replaced its chain with a copy. */
