@@ -266,20 +266,6 @@ describe.each(Object.keys(DEVICES) as Device[])('on %s', { timeout: 120_000 }, (
     expect(shown()).toEqual({ ...(empty as object), mark: 3 });
   });
 
-  test('a row that was deleted and inserted again returns with what a refused edit had removed', async () => {
-    const { store, history, settle } = await setUp(device);
-    const { shown, write } = dataOf(store, 'data');
-    const empty = shown();
-    await write('insertRow', 0, 1, false);
-    const inserted = shown();
-    void [write('editRow', 0, 2, true), write('deleteRow', 0, 3, false), write('insertRow', 0, 4, false)];
-    await settle();
-    void [history.undo(), history.undo()];
-    expect(shown()).toEqual(inserted);
-    await history.undo();
-    expect(shown()).toEqual(empty);
-  });
-
   test('an edit can be undone although the undo that had brought its row back was refused', async () => {
     const { store, history, settle } = await setUp(device);
     const { shown, write } = dataOf(store, 'data');
@@ -298,7 +284,6 @@ describe.each(Object.keys(DEVICES) as Device[])('on %s', { timeout: 120_000 }, (
   test.each([
     'insert delete insert! edit',
     'insert delete insert! edit delete!',
-    'insert! edit delete! insert',
     'insert edit! nothing delete insert undo insert!',
   ])('after "%s" on a row, undoing everything leaves nothing', async (story) => {
     const { store, history, settle } = await setUp(device);
@@ -542,6 +527,38 @@ test('the earlier steps can still be undone if a new leader tab corrects an undo
   const seen = [];
   while (history.undo()) seen.push(value.get());
   expect(seen).toEqual([3, undefined]);
+});
+
+test('an undo that has removed a counter does not bring back what somebody else has reset', async () => {
+  const { member, store, history, settle, offline } = await setUp('a leaf in Node');
+  const [own, other] = [store.counter('n'), member.counter('n')];
+  await own.add(10);
+  await offline(async () => {
+    await store.batch(() => [own.reset(), store.register('mark').set('bad')]);
+    await own.add(5);
+    await history.undo();
+    await other.reset();
+  });
+  await settle();
+  expect([own.get(), other.get()]).toEqual([0, 0]);
+});
+
+test('undo writes nothing into a row that somebody else has deleted or inserted again', async () => {
+  const { member, store, history, settle } = await setUp('a leaf in Node');
+  const todos = todosNamed('todos');
+  const [own, other] = [collection(store, todos), collection(member, todos)];
+  for (const id of ['1', '2']) await other.insert({ id, title: 1, tags: [7] });
+  await until(() => own.get('2') !== undefined);
+  await own.update('1', { tags: [] });
+  await own.update('2', { votes: { add: 5 } });
+  await own.delete('2');
+  await settle();
+  await other.delete('1');
+  await other.insert({ id: '2', title: 2 });
+  await until(() => own.get('2')?.title === 2);
+  await own.insert({ id: '1', title: 3 });
+  while (history.undo());
+  expect([store.has('todos/1'), own.get('2')]).toEqual([false, { id: '2', title: 2, votes: 0, tags: [] }]);
 });
 
 test("somebody else's refused write leaves this user's steps as they are", async () => {

@@ -208,7 +208,8 @@ export class Step {
           continue;
         const excess = inverse.amount + (role === 'surplus' ? 0n : change.amount);
         inverse.amount -= excess;
-        if (excess !== 0n && !trace.discount(inverse, excess) && isIntact()) edits.push(...additions(path, -excess));
+        if (excess === 0n || trace.discount(inverse, excess)) continue;
+        if (isIntact() && inverse.number > trace.voidCount) edits.push(...additions(path, -excess));
       } else if (!isSame(before, seen) && isSame((inverse ?? change).after, seen)) {
         // The step has brought back a refused value, or has left one in place.
         const last = inverse ?? change;
@@ -300,11 +301,11 @@ export class Step {
     // An insert is an edit if the delete before it was refused.
     unit.existedBefore ||= unit.changes.some(({ path, before }) => path === prefix + ID && before !== undefined);
     if (unit.existedAfter && !exists) {
-      // This tab has deleted the row, and the write that brought it back was refused. An undo of the delete must not
-      // find this edit among the leftovers.
+      // The step has edited a row whose insert was refused. An undo of this tab's earlier delete must not find the edit.
       const id = traces.get(prefix + ID);
       const last = id?.changes.findLast(({ isRefused }) => !isRefused);
-      return unit.existedBefore && id?.isBroken === false && last !== undefined && last.after === undefined;
+      const isOnRefused = unit.changes.some(({ seen, before }) => seen !== undefined && before === undefined);
+      return isOnRefused && id?.isBroken === false && last !== undefined && last.after === undefined;
     }
     if (unit.existedAfter) return unit.existedBefore || this.#planRemoval(prefix, unit, plan, traces, nowMs);
     if (!unit.isRow) return true;
@@ -316,22 +317,19 @@ export class Step {
   }
 
   /** Plans to remove a unit that the step created. Returns false if others have changed it. */
-  #planRemoval(prefix: Path, { isRow, changes, move }: Unit, plan: Plan, traces: Traces, nowMs: number): boolean {
+  #planRemoval(prefix: Path, { changes, move }: Unit, plan: Plan, traces: Traces, nowMs: number): boolean {
     const host = hostOf(this.#source.store);
     if (changes.some((change) => isEffective(change) && !plan.has(change.path))) return false;
     if (move !== undefined && !isSame(move.value, this.#stored(move.path, nowMs))) return false;
-    const byPath = new Map(changes.map((change) => [change.path, change]));
     const removed: Path[] = [];
     for (const [path, entries] of host.scan(prefix, endOfPrefix(prefix))) {
       if (!isPresent(path, entries, nowMs)) continue;
-      const change = byPath.get(path);
       const isEmpty = isCounter(path)
-        ? counterValue(entries) === (change?.amount ?? 0n)
+        ? counterValue(entries) === (changes.find((change) => change.path === path)?.amount ?? 0n)
         : isEditedFlag(this.#source, path) || this.#planned(path, plan, nowMs) === undefined;
       // A refusal may bring back what this tab wrote to an earlier row with the same id.
       if (!isEmpty && traces.get(path)?.isAllOwn(entries, nowMs) !== true) return false;
-      // That stays among the leftovers, so that an undo of the earlier steps finds it.
-      if (!isRow || (isCounter(path) ? isEmpty : change?.before === undefined)) removed.push(path);
+      removed.push(path);
     }
     for (const path of removed) plan.set(path, { value: undefined, edits: [removalOf(path)] });
     return true;
@@ -406,8 +404,10 @@ type Plan = Map<Path, Outcome>;
 type Traces = ReadonlyMap<Path, Trace>;
 type IsOwn = (path: Path, entries: readonly Entry[]) => boolean;
 
-function reverted({ path, trace, before, amount }: Change, entries: readonly Entry[], nowMs: number): Outcome {
+function reverted({ path, trace, before, after, amount }: Change, entries: readonly Entry[], nowMs: number): Outcome {
   if (isCounter(path)) {
+    // The undo of this step was refused, and that of an earlier step has removed the counter.
+    if (after !== undefined && !isPresent(path, entries, nowMs)) return { value: undefined, edits: [] };
     // Nobody else has added to a counter that the step created, so the key can go.
     if (before === undefined && liveEntries(entries, nowMs).length === 1 && counterValue(entries) === amount)
       return { value: undefined, edits: [removalOf(path)] };

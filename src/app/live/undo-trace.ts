@@ -289,7 +289,7 @@ class CounterTrace extends Trace {
   #lastReset = 0;
   /** True until the tombstone of this tab's reset appears. A pending write or a delete in slices has none yet. */
   #isTombstoneDue = false;
-  /** The actor of this tab's last reset, if its tombstone has appeared late. */
+  /** In a follower tab: the actor of its last reset, which tells its next chain from those of others. */
   #actor: Actor | undefined;
   /** The counter's value at the last check. */
   #value = 0n;
@@ -311,11 +311,6 @@ class CounterTrace extends Trace {
     return (a === undefined) === (b === undefined);
   }
 
-  override isAllOwn(entries: readonly Entry[], nowMs: number): boolean {
-    const own = this.changes.reduce((sum, { amount, isRefused }) => (isRefused ? sum : sum + amount), 0n);
-    return this.changes[0]?.number === 1 && own === counterValue(entries) && this.check(entries, nowMs);
-  }
-
   protected matches(entries: readonly Entry[], tombstones: readonly Entry[]): boolean {
     const added = tombstones.filter((entry) => !isCorrection(entry));
     const isCorrected = added.length < tombstones.length || this.changes.at(-1)?.isRefused === true;
@@ -335,7 +330,8 @@ class CounterTrace extends Trace {
     const isEnded = [...this.#chains].some((chain) => !held.has(chain));
     const isCopied = isEnded && value !== 0n && value === this.#value;
     this.#value = value;
-    // Otherwise a copy has no addition since this tab's last reset. The member cancels it when that reset arrives.
+    // Additions move to a copy when their chain ends, or when the reset after them is refused. Other copies are not
+    // followed, because the member cancels them when this tab's last reset arrives.
     const mayBeMoved = isEnded || this.changes.findLast(({ after }) => after === undefined)?.isRefused;
     if ((isCorrected || isCopied) && mayBeMoved && added.length === 0) {
       // A correction ends chains and starts copies of them, so this tab's additions may now be in any chain.

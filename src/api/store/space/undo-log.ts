@@ -176,7 +176,7 @@ export class UndoLog implements Undos {
           : origins[(index < 0 ? origins.length : index) - 1]?.[1];
         if (value === undefined) continue;
         corrected.set(path + runs.join(), value);
-        if (!this.#isDue(path, runs, value)) continue;
+        if (!this.#needs(path, runs, value)) continue;
         edits.push(value === null ? removalOf(path) : overwrite(path, fromByteString(value[0]), value[1]));
       }
       this.#replace(key, bytes, edits);
@@ -185,7 +185,7 @@ export class UndoLog implements Undos {
   }
 
   /** Whether the record is as the write left it, and lacks `value`. */
-  #isDue(path: Path, runs: Runs, value: NotedValue): boolean {
+  #needs(path: Path, runs: Runs, value: NotedValue): boolean {
     const { entries } = this.#engine.read(path);
     const own = clockIn(runs);
     // A member's correction of the refused write may have left a tombstone, which has the timestamp 0.
