@@ -231,7 +231,8 @@ test('a space that the list has lost is found again, and one that cannot be read
   const second = await openLeaf(server, { dir });
   await second.device.saved();
   expect(await read(server, 'team:1')).toBe('team:1');
-  await second.space('team:2');
+  // Until its acknowledgement is committed, a write counts as unsent after a crash.
+  for (const name of ['team:1', 'team:2']) await (await second.space(name)).flush();
 
   const broken = crashed(dir);
   writeFileSync(join(spaceDirectory(broken, 'team:2'), DATA_FILE), 'not a database'.repeat(1_000));
