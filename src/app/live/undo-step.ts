@@ -301,7 +301,7 @@ export class Step {
     // An insert is an edit if the delete before it was refused.
     unit.existedBefore ||= unit.changes.some(({ path, before }) => path === prefix + ID && before !== undefined);
     if (unit.existedAfter && !exists) {
-      // The step has edited a row whose insert was refused. An undo of this tab's earlier delete must not find the edit.
+      // A refused write had brought the row back. What the step wrote over it must not return with an undo of the delete.
       const id = traces.get(prefix + ID);
       const last = id?.changes.findLast(({ isRefused }) => !isRefused);
       const isOnRefused = unit.changes.some(({ seen, before }) => seen !== undefined && before === undefined);

@@ -289,7 +289,7 @@ class CounterTrace extends Trace {
   #lastReset = 0;
   /** True until the tombstone of this tab's reset appears. A pending write or a delete in slices has none yet. */
   #isTombstoneDue = false;
-  /** In a follower tab: the actor of its last reset, which tells its next chain from those of others. */
+  /** The actor of this tab's last reset, if its tombstone came late. It tells the next chain from those of others. */
   #actor: Actor | undefined;
   /** The counter's value at the last check. */
   #value = 0n;
