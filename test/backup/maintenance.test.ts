@@ -10,6 +10,7 @@ import type { Inspector } from '../../src/api/store/space/inspector.ts';
 import { openLmdb } from '../../src/platform/storage/lmdb/lmdb.ts';
 import { lockDirectory } from '../../src/platform/storage/lmdb/lock.ts';
 import { changeDots } from '../support/dots.ts';
+import { eventually } from '../support/eventually.ts';
 import { values as anyValue } from '../support/arbitraries.ts';
 import { afterEachTidy, codeOf, openStore, temporaryDir, until } from '../support/stores.ts';
 
@@ -275,11 +276,14 @@ describe('[EXPORT] export and import', () => {
 describe('[COMPACT] a directory', () => {
   async function bloated(): Promise<string> {
     const dir = temporaryDir();
+    const first = await openStore({ dir });
+    for (let i = 0; i < 3_000; i++) void first.register(`k${i}`).set('x'.repeat(500));
+    await first.close();
     const store = await openStore({ dir });
-    for (let i = 0; i < 3_000; i++) void store.register(`k${i}`).set('x'.repeat(500));
-    await store.flush();
     for (let i = 0; i < 2_900; i++) void store.register(`k${i}`).delete();
     await store.flush();
+    // A page is free only when its tombstones have been collected.
+    await eventually(async () => expect((await store.inspect().pending()).count).toBe(0));
     await store.close();
     return dir;
   }
