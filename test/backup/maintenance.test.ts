@@ -278,6 +278,7 @@ describe('[COMPACT] a directory', () => {
     const dir = temporaryDir();
     const first = await openStore({ dir });
     for (let i = 0; i < 3_000; i++) void first.register(`k${i}`).set('x'.repeat(500));
+    // Closing moves the values from the log into the data file.
     await first.close();
     const store = await openStore({ dir });
     for (let i = 0; i < 2_900; i++) void store.register(`k${i}`).delete();
