@@ -58,7 +58,7 @@ export const SHARING: readonly string[] = files(`
   live/consistent-view live/undo-property live/values node/cluster node/connection-limit node/mesh node/node
   node/reused-address node/space-leaves node/user-tokens node/wall-clock project/api-reference project/bundle-size project/bundlers
   project/page-bundle project/crdts-size project/error-codes project/fixtures project/fixtures-features project/rules protocol/codec quorum/levels
-  quorum/requests repair/corrupt-values repair/verify replica/feed replica/holding replica/links replica/liveness
+  quorum/requests repair/corrupt-values repair/verify replica/feed replica/founding replica/holding replica/links replica/liveness
   replica/membership replica/removals replica/replica replica/rights replica/writer-ids spaces/parts spaces/space-replica storage/file-owners
   storage/pending storage/write-ahead-log store/inspector store/leaf-status store/old-clocks
   store/read-only store/scan store/user-tokens store/watch-index sync/clock-bases sync/gaps sync/gone sync/grants

@@ -19,6 +19,7 @@ import { nextSeed } from './seeds.ts';
 export interface Sent {
   readonly from: string;
   readonly to: string;
+  readonly link: LinkId;
   readonly bytes: Uint8Array;
   readonly message: Message | null;
 }
@@ -172,7 +173,8 @@ export class World {
       return this.cut(effect.link);
     }
     if (to === undefined) return;
-    const sent = { from: node.name, to: to.name, bytes: effect.bytes, message: decodeMessage(effect.bytes) };
+    const { link } = effect;
+    const sent = { from: node.name, to: to.name, link, bytes: effect.bytes, message: decodeMessage(effect.bytes) };
     this.sent.push(sent);
     const bytes = this.tap(sent);
     if (bytes !== null) to.replica.receive(effect.link, bytes, this.now());

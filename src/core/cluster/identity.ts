@@ -103,6 +103,8 @@ export class Identity {
   reclaimed: Clock | undefined;
   /** Set by the platform once spaces are enabled. Their holder lists belong to this cluster. */
   hasSpaces = false;
+  /** Set by the platform when the user names a node to join (replica/founding.ts). */
+  isJoining?: boolean;
   readonly #engine: Engine;
   readonly #options: IdentityOptions;
   #node: string;
@@ -118,6 +120,8 @@ export class Identity {
   #isRejoining: boolean;
   /** True if a member reported that this node was removed. The node may not have the removal record. */
   #isReportedRemoved: boolean;
+  /** True if the store has taken a peer's cluster in this run. That peer may count it as a member before its own record arrives. */
+  #hasAdopted = false;
   /** The last name that the user chose. */
   readonly #chosenName: string | undefined;
 
@@ -197,11 +201,12 @@ export class Identity {
   }
 
   /**
-   * True if the cluster has no other known node and no spaces, and the user did not specify its id. Such a store may join another
-   * cluster.
+   * True if the cluster has no other known node and no spaces, and its id came from neither the user nor a peer. Such a store may
+   * join another cluster.
    */
   get isLone(): boolean {
-    return !this.hasSpaces && this.#options.cluster === undefined && this.#nodes.countUpToTwo <= (this.isKnown ? 1 : 0);
+    const isBound = this.hasSpaces || this.#hasAdopted || this.#options.cluster !== undefined;
+    return !isBound && this.#nodes.countUpToTwo <= (this.isKnown ? 1 : 0);
   }
 
   /**
@@ -237,6 +242,7 @@ export class Identity {
     if (mine !== null && isPeers) return 'agreed';
     if (mine !== null && !advertised.isLone && mine !== peerNode) return theirs === this.#node ? 'agreed' : 'other';
     this.#belongTo(theirs);
+    this.#hasAdopted = true;
     return 'agreed';
   }
 

@@ -43,6 +43,7 @@ import { Links } from './links.ts';
 import { Liveness } from './liveness.ts';
 import { HelloExchange } from './hello-exchange.ts';
 import { OwnEvents } from './own-events.ts';
+import type { Peer } from './peer.ts';
 import { Reach } from './reach.ts';
 import { Removals } from './removals.ts';
 import type { RoleHooks } from './role.ts';
@@ -67,6 +68,8 @@ export interface ComponentEvents extends Required<EngineObserver> {
   written(path: Path, dot: Dot): void;
   /** The holders or this node's id have changed. */
   tableChanged(): void;
+  /** A frame that was held back is due (founding.ts). */
+  received(peer: Peer, bytes: Uint8Array): void;
   /** The peer is identified and the link is accepted. */
   linkAccepted(link: Link, hello: Hello): void;
   /** The peer's clock is known. */

@@ -18,6 +18,8 @@ import { isJoining } from '../sync/joining-round.ts';
 import type { Link } from '../sync/link.ts';
 import type { ReceiveHooks } from '../sync/receiver.ts';
 import type { ComponentEvents, Components } from './components.ts';
+import { dispatch } from './dispatch.ts';
+import type { Peer } from './peer.ts';
 import { RECOVERING } from './contents.ts';
 
 export class Events implements ComponentEvents {
@@ -101,6 +103,10 @@ export class Events implements ComponentEvents {
   }
 
   // ---------------------------------------------------------------- link states
+
+  received(peer: Peer, bytes: Uint8Array): void {
+    dispatch(this.#parts, peer, bytes, this.#parts.now);
+  }
 
   linkAccepted(link: Link, hello: Hello): void {
     const parts = this.#parts;

@@ -9,9 +9,9 @@
  *           ─▶ comes from a process that is already linked ─▶ one link is kept; bye on the other
  *           ─▶ accepted: clocks are compared (comparing.ts)
  *
- * There is one exception to sending the `hello` at once. A node that dials the address of a known node first waits for
+ * There are two exceptions to sending the `hello` at once. A node that dials the address of a known node first waits for
  * the peer's `hello`, to see who has answered. An unrelated store may have taken over the address. If that store knows
- * no other node, it would join the cluster of whoever sends it a `hello`.
+ * no other node, it would join the cluster of whoever sends it a `hello`. A new member may wait for a cluster (founding.ts).
  *
  * The side that closes a link gives the reason in its `bye`. Unlike other messages, a `bye` does not wait for the disk,
  * because it says nothing about data.

@@ -33,6 +33,7 @@ import { decodeClock, encodeClock } from '../sync/wire-clock.ts';
 import { BaseMaker, basesOfRound } from './base-maker.ts';
 import { Comparison } from './comparison.ts';
 import { ExpiryTurns } from './expiry-turns.ts';
+import { Founding } from './founding.ts';
 import { LeafQuorums } from './leaf-quorums.ts';
 import { checkIsMember, Leaves } from './leaves.ts';
 import { Leaving, type LeavingParts } from './leaving.ts';
@@ -50,6 +51,7 @@ import { WriterIds } from './writer-ids.ts';
 
 export class MemberRole implements RoleHooks {
   readonly rules: Rules;
+  readonly founding: Founding;
   readonly refusals = null;
   readonly expiryTurns: ExpiryTurns;
   readonly wallClock: WallClock;
@@ -76,6 +78,7 @@ export class MemberRole implements RoleHooks {
     this.journal = journalOf(parts);
     const corrupt = (path: Path): void => parts.contents.guard.corrupt(path);
     this.rules = new Rules({ core, now, links, writing, corrupt, shown: parts.shown }, rules);
+    this.founding = new Founding(parts.replica);
     this.expiryTurns = new ExpiryTurns(core);
     this.wallClock = new WallClock(core);
     this.#baseMaker = new BaseMaker(core, (edit) => writing.applyWhole([edit]), parts.baseIntervals);

@@ -35,6 +35,7 @@ export class Progress {
   advance(now: Now, only?: Peer): void {
     const parts = this.#parts;
     const { cluster, core, links } = parts;
+    parts.roleHooks.founding?.advance(now);
     cluster.advance();
     parts.leaves?.advance();
     parts.liveness.advance(now);
@@ -121,6 +122,7 @@ export class Progress {
       parts.requests.nextMs(),
       parts.liveness.nextMs(),
       parts.linkTimers.nextMs(now),
+      parts.roleHooks.founding?.nextMs() ?? this.#sweepMs,
     );
   }
 }

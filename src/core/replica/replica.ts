@@ -119,8 +119,9 @@ export class Replica implements ReplicaCore {
   connect(id: LinkId, now: Now, isDialer = false, proven: Proven | null = null, expected?: Expected): void {
     const { batches, events, linkParts, links, helloExchange, roleHooks } = this.#parts.enter(now);
     const link = new Link(linkParts, id, proven, now.monoMs);
-    links.add(roleHooks.newPeer(link, events.receiveHooks, now.monoMs));
-    helloExchange.opened(link, isDialer, now, expected);
+    const peer = roleHooks.newPeer(link, events.receiveHooks, now.monoMs);
+    links.add(peer);
+    if (isDialer || !roleHooks.founding?.holds(peer, now)) helloExchange.opened(link, isDialer, now, expected);
     link.pump(batches.durable, now.monoMs);
   }
 
@@ -128,7 +129,7 @@ export class Replica implements ReplicaCore {
     const parts = this.#parts.enter(now);
     const peer = parts.links.get(id);
     if (peer === undefined) return true;
-    if (!dispatch(parts, peer, bytes, now)) return false;
+    if (!parts.roleHooks.founding?.keeps(peer, bytes, now) && !dispatch(parts, peer, bytes, now)) return false;
     // Visiting every link after each leaf's message would take quadratic time.
     this.#progress.advance(now, parts.links.usesSharedTimer && peer.link.info?.role !== 'member' ? peer : undefined);
     return true;

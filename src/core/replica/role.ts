@@ -20,6 +20,7 @@ import type { Tombstones } from '../sync/tombstones.ts';
 import type { History } from '../sync/upload/history.ts';
 import type { Contents } from './contents.ts';
 import type { ExpiryTurns } from './expiry-turns.ts';
+import type { Founding, FoundingParts } from './founding.ts';
 import type { Leaves } from './leaves.ts';
 import type { Leaving, LeavingParts } from './leaving.ts';
 import type { Links } from './links.ts';
@@ -43,7 +44,7 @@ export interface RoleParts {
   /** Null on a member. */
   readonly history: History | null;
   /** Components that are created after the role, so its constructor must not use them. */
-  readonly replica: {
+  readonly replica: FoundingParts & {
     readonly requests: Requests;
     readonly roster: Roster;
     readonly batches: { readonly durable: number };
@@ -70,6 +71,8 @@ export type RoleMessage = Extract<
 export interface RoleHooks extends Pick<Core, 'assign' | 'inPathOrder' | 'packBases' | 'packGone'> {
   /** Undefined on a leaf. */
   readonly rules: Rules | undefined;
+  /** Undefined on a leaf. */
+  readonly founding?: Founding;
   /** Null on a member. */
   readonly refusals: RefusalInbox | null;
   /** Null on a leaf. */

@@ -105,7 +105,7 @@ export class Peers implements Network {
   }
 
   start(): void {
-    for (const url of this.#config.join) this.mesh.join(url);
+    for (const url of this.#config.join) this.join(url);
     this.membersChanged();
     this.#machine = watchMachine({ changed: () => this.#addressesChanged() });
   }
@@ -161,6 +161,7 @@ export class Peers implements Network {
 
   join(url: string): void {
     this.mesh.join(url);
+    this.#node.subject().identity.isJoining = true;
   }
 
   redial(): void {
