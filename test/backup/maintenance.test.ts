@@ -10,7 +10,6 @@ import type { Inspector } from '../../src/api/store/space/inspector.ts';
 import { openLmdb } from '../../src/platform/storage/lmdb/lmdb.ts';
 import { lockDirectory } from '../../src/platform/storage/lmdb/lock.ts';
 import { changeDots } from '../support/dots.ts';
-import { eventually } from '../support/eventually.ts';
 import { values as anyValue } from '../support/arbitraries.ts';
 import { afterEachTidy, codeOf, openStore, temporaryDir, until } from '../support/stores.ts';
 
@@ -283,8 +282,6 @@ describe('[COMPACT] a directory', () => {
     const store = await openStore({ dir });
     for (let i = 0; i < 2_900; i++) void store.register(`k${i}`).delete();
     await store.flush();
-    // A page is free only when its tombstones have been collected.
-    await eventually(async () => expect((await store.inspect().pending()).count).toBe(0));
     await store.close();
     return dir;
   }
@@ -303,6 +300,23 @@ describe('[COMPACT] a directory', () => {
     expect([...store.keys()]).toHaveLength(100);
     await store.register('new').set(1);
     expect(lastReport(await eventsOf(store.inspect())).isGood).toBe(true);
+  });
+
+  test('fills the pages that deletes have left partly empty', async () => {
+    const dir = temporaryDir();
+    const keys = Array.from({ length: 6_000 }, (_, i) => `x${String(i).padStart(4, '0')}`);
+    const first = await openLmdb({ dir });
+    for (const key of keys) first.put(key, new Uint8Array(200));
+    await first.close();
+    const second = await openLmdb({ dir });
+    // LMDB merges pages only when they are less than a quarter full.
+    for (const key of keys.filter((_, i) => i % 3 !== 0)) second.delete(key);
+    await second.close();
+    const { bytesAfter } = await compact({ dir });
+    expect(bytesAfter / (2_000 * 200)).toBeLessThan(1.5);
+    const copy = await openLmdb({ dir, readOnly: true });
+    expect(Array.from(copy.range('x', 'y'), ([key]) => key)).toEqual(keys.filter((_, i) => i % 3 === 0));
+    await copy.close();
   });
 
   test('that is in use or has no store: StorageLocked or StorageMissing, and it stays unchanged', async () => {

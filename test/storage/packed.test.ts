@@ -200,7 +200,10 @@ describe('a corrupt pack', () => {
     const storage = await openLmdb({ dir, readOnly: true });
     expect([...rowsOrGaps(new Engine(storage), '0b\0m0tags', '0b\0m0tags\xff')]).toEqual([['0b\0m', null]]);
     await storage.close();
-    expect(await findingsInDir(dir)).not.toEqual([]);
+    const findings = await findingsInDir(dir);
+    expect(findings).not.toEqual([]);
+    await compact({ dir });
+    expect(await findingsInDir(dir)).toEqual(findings);
     expect((await compact({ dir, salvage: true })).lost).toMatchObject({ records: 2, keys: ['b'] });
     expect(await findingsInDir(dir)).toEqual([]);
   });

@@ -1,11 +1,11 @@
 /**
- * Compacts a data file. LMDB reuses free pages but never returns them to the file system. It can, however, copy a
- * database without its free pages, writing the rest in order. That copy replaces the original:
+ * Compacts a data file. LMDB reuses free pages but never returns them to the file system, and deletes leave others
+ * partly empty. Writing the entries to a new file in key order fills its pages. That copy replaces the original:
  *
  *     data.mdb ──copy──▶ compacting/data.mdb ──fsync, rename──▶ data.mdb
  *
- * A store of an older layout is instead copied entry by entry into a new store, which packs them. That is the migration
- * to the current format. Until the rename the original is unchanged, so a crash at any point leaves one whole store.
+ * The entries of an older layout are packed on the way. That is the migration to the current format.
+ * Until the rename the original is unchanged, so a crash at any point leaves one whole store.
  *
  * Compaction holds the writer lock throughout, so no write can be lost. Existing readers continue to read the old file.
  *
@@ -14,12 +14,12 @@
  */
 import { mkdir, rename, rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
-import { HearsayError } from '../../../../crdts/error.ts';
+import { HearsayError, hasCode } from '../../../../crdts/error.ts';
 import type { Key, OrderedStore } from '../../../../crdts/store.ts';
 import { noteLeft } from '../integrity/clean-shutdown.ts';
 import type { Storage } from '../contract.ts';
 import { CorruptStorage } from '../integrity/corrupt-storage.ts';
-import { copyIfPacked, emptyLog, finishLmdb } from './data-file.ts';
+import { COPIED_BYTES_AT_ONCE, copyIfPacked, emptyLog, finishLmdb, KEYS_END } from './data-file.ts';
 import { DATA_FILE } from './directory.ts';
 import { RECORDS, SPACES_FORMATS } from './format.ts';
 import { openLmdb } from './lmdb.ts';
@@ -77,8 +77,8 @@ export async function compactLmdb(dir: string, settle: Settle | null = null): Pr
     await noteLeft(dir, data);
     return { bytesBefore, bytesAfter };
   } catch (cause) {
-    if (cause instanceof HearsayError) throw cause;
-    throw isFull(cause) ? noRoom(dir, cause) : storageFailed(dir, cause);
+    if (isFull(cause) || hasCode(cause, ['StorageFull'])) throw noRoom(dir, cause);
+    throw cause instanceof HearsayError ? cause : storageFailed(dir, cause);
   } finally {
     await rm(workDir, { recursive: true, force: true });
     await lock.release();
@@ -91,7 +91,7 @@ export async function compactLmdb(dir: string, settle: Settle | null = null): Pr
  */
 async function isWhole(dir: string, lock: DirectoryLock, isRefused: boolean): Promise<boolean> {
   try {
-    // ⚑ damage-first: LMDB silently copies some corruption and crashes on other kinds.
+    // ⚑ damage-first: LMDB silently skips some corruption and crashes on other kinds.
     if (!isSound(join(dir, DATA_FILE), RECORDS)) throw corruptPageError(dir);
     await emptyLog(dir, lock);
     return true;
@@ -111,6 +111,7 @@ async function copyWhole(dir: string, workDir: string): Promise<void> {
   } finally {
     await storage.close();
   }
+  await finishLmdb(workDir);
   await refuseOtherCopy(workDir, entryCount);
 }
 
@@ -123,11 +124,7 @@ async function migrate(storage: Storage, workDir: string): Promise<void> {
     from.close();
     await to.close();
   }
-  await finishLmdb(workDir);
 }
-
-/** The size of a commit. */
-const COPIED_BYTES_AT_ONCE = 2 ** 20;
 
 async function copyEntries(from: OrderedStore, to: Storage, start: Key): Promise<void> {
   let bytes = 0;
@@ -180,10 +177,7 @@ function noRoom(dir: string, cause: unknown): HearsayError {
   return new HearsayError('StorageFull', text, { dir }, cause);
 }
 
-/**
- * ⚑ only-original: LMDB silently copies a corrupt page as an empty one. Reading the entries below that page fails, in
- * both the original and the copy.
- */
+/** ⚑ only-original: LMDB may mistake a corrupt page for the end of the data, so the copy is read back and counted. */
 async function refuseOtherCopy(workDir: string, entryCount: number): Promise<void> {
   const copy = await openLmdb({ dir: workDir, readOnly: true });
   try {
@@ -195,9 +189,6 @@ async function refuseOtherCopy(workDir: string, entryCount: number): Promise<voi
     await copy.close();
   }
 }
-
-/** Sorts after every key. */
-const KEYS_END = '\u0100';
 
 function entryCountOf(storage: Storage): number {
   let count = 0;

@@ -2,10 +2,11 @@
  * Operations on the data file of a store that is not open for writing. Compaction and restore use them.
  */
 import { LogFilesOfDirectory } from '../wal/log-files.ts';
+import type { Entry } from '../wal/overlay.ts';
 import { noteOf, recover } from '../wal/recovery.ts';
 import { markFinished } from './format.ts';
 import type { LmdbTree } from './lmdb-tree.ts';
-import type { DirectoryLock } from './lock.ts';
+import { type DirectoryLock, lockDirectory } from './lock.ts';
 import { lmdbOptions, openRecords, openTree } from './open-tree.ts';
 import { loadLmdb, thisMachine } from './platform.ts';
 
@@ -28,18 +29,45 @@ export async function emptyLog(dir: string, lock: DirectoryLock): Promise<void> 
   }
 }
 
+/** Sorts after every key. */
+export const KEYS_END = '\u0100';
+
+/** The size of a commit in a copy. */
+export const COPIED_BYTES_AT_ONCE = 2 ** 20;
+
 /**
- * Copies the data file, without its free pages, into the directory `to`. Returns false, and copies nothing, if the file
- * has an older layout. Rejects with LMDB's error.
+ * Copies the stored entries to an unfinished store in the directory `to`, byte for byte, so that even a corrupt pack is
+ * kept. Returns false, and copies nothing, if the file has an older layout. Throws the same errors as `openLmdb`.
  */
 export async function copyIfPacked(dir: string, to: string): Promise<boolean> {
-  const tree = (await openTree(await loadLmdb(thisMachine), { dir, readOnly: true }, thisMachine)) as LmdbTree;
+  const lmdb = await loadLmdb(thisMachine);
+  const from = (await openTree(lmdb, { dir, readOnly: true }, thisMachine)) as LmdbTree;
+  let lock: DirectoryLock | undefined;
+  let copy: LmdbTree | undefined;
   try {
-    if (tree.isPacked) await tree.copyTo(to);
-    return tree.isPacked;
+    if (!from.isPacked) return false;
+    lock = await lockDirectory(to);
+    copy = (await openTree(lmdb, { dir: to, isUnfinished: true }, thisMachine, lock)) as LmdbTree;
+    for (const entries of inCommits(from.snapshot().range('', KEYS_END))) await copy.append(entries);
+    return true;
   } finally {
-    await tree.close();
+    await copy?.close();
+    await lock?.release();
+    await from.close();
   }
+}
+
+function* inCommits(entries: Iterable<Entry>): Generator<Entry[], void> {
+  let commit: Entry[] = [];
+  let bytes = 0;
+  for (const entry of entries) {
+    commit.push(entry);
+    bytes += entry[0].length + entry[1].length;
+    if (bytes < COPIED_BYTES_AT_ONCE) continue;
+    yield commit;
+    [commit, bytes] = [[], 0];
+  }
+  if (commit.length > 0) yield commit;
 }
 
 /**

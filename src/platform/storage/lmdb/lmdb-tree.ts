@@ -12,7 +12,7 @@
  */
 import { storageClosed, storageReadOnly } from '../refusals.ts';
 import { statSync } from 'node:fs';
-import type { Database, RootDatabase, Transaction } from 'lmdb';
+import type { Database, PutOptions, RootDatabase, Transaction } from 'lmdb';
 import { copyOf } from '../../../../crdts/bytes.ts';
 import { HearsayError } from '../../../../crdts/error.ts';
 import { KEY_BYTES_MAX, type Key, type RangeOptions } from '../../../../crdts/store.ts';
@@ -237,6 +237,21 @@ export class LmdbTree implements Tree {
     );
   }
 
+  /** Adds entries that sort after all stored keys, in order, to a new file. Unlike `write`, it leaves no room in its pages. */
+  async append(entries: readonly Entry[]): Promise<void> {
+    // lmdb-js declares the option only for `putSync`. With it, each put has a promise of its own.
+    const records = this.#records as unknown as { put(key: Key, value: Uint8Array, options: PutOptions): unknown };
+    const puts: unknown[] = [];
+    let bytes = 0;
+    const written = this.#records.batch(() => {
+      for (const [key, value] of entries) {
+        bytes += key.length + value.length;
+        puts.push(records.put(key, value, { append: true }));
+      }
+    });
+    await Promise.all([written, ...puts]).catch((error: unknown) => this.#rejected(error, bytes));
+  }
+
   async #writeAfterCheck(entries: Iterable<Entry>, note: LogNote | null | undefined): Promise<void> {
     this.#isAwaited = true;
     // The check alone does not keep the process alive, but a waiting write must.
@@ -351,11 +366,6 @@ export class LmdbTree implements Tree {
     this.#corrupt = new CorruptStorage(dir, dataPath, database);
     for (const snapshot of this.#snapshots) snapshot.fail(failure);
     this.whenCorrupt(failure);
-  }
-
-  /** Copies the durable state, without free pages, to a new database in `dir`. Rejects with LMDB's error. */
-  async copyTo(dir: string): Promise<void> {
-    await this.#root.backup(dir, true);
   }
 
   async close(): Promise<void> {
