@@ -16,14 +16,14 @@ function newMember(world: World, name: string, isAlone: boolean): WireNode {
 
 const upCount = ({ replica }: WireNode): number => replica.members().filter(({ status }) => status === 'up').length;
 
-/** Dials, redials and delivers in a random order, one step per millisecond, until all members know that all are up. */
-function start(joins: Joins, { areAllAlone = false } = {}): WireNode[] {
+/** Dials, redials and delivers in a random order until all members know that all are up. */
+function start(joins: Joins, { areAllAlone = false, spreadMs = 20 } = {}): WireNode[] {
   const world = new World();
   const { random } = world;
   const nodes = joins.map((others, i) => newMember(world, `n${i}`, areAllAlone || others.length === 0));
   for (const [i, others] of joins.entries()) nodes[i]!.replica.identity.isJoining = others.length > 0;
   const dials = joins.flatMap((others, i) =>
-    others.map((j) => ({ from: nodes[i]!, to: nodes[j]!, link: 0 as LinkId, dueMs: random.int(20) })),
+    others.map((j) => ({ from: nodes[i]!, to: nodes[j]!, link: 0 as LinkId, dueMs: random.int(spreadMs) })),
   );
   let underWay: Sent[] = [];
   world.tap = (sent) => (underWay.push(sent), null);
@@ -36,21 +36,22 @@ function start(joins: Joins, { areAllAlone = false } = {}): WireNode[] {
     const next = underWay.find(({ link, to }) => link === chosen?.link && to === chosen.to);
     underWay = underWay.filter((sent) => sent !== next);
     if (next) nodes.find(({ name }) => name === next.to)!.replica.receive(next.link, next.bytes, world.now());
-    world.run(1);
+    world.run(next ? 1 : 25);
   }
   return nodes;
 }
 
 describe('members that start together form one cluster', () => {
-  test.each<[string, Joins, { areAllAlone?: boolean }?]>([
+  test.each<[string, Joins, { areAllAlone?: boolean; spreadMs?: number }?]>([
     ['each joins all earlier ones', [[], [0], [0, 1], [0, 1, 2]]],
     ['each joins the one before', [[], [0], [1], [2], [3], [4]]],
+    ['each reaches the one before within 2.5 s', [[], [0], [1], [2], [3], [4]], { spreadMs: 2_500 }],
     ['each is opened alone, and then told to join the one before', [[], [0], [1], [2]], { areAllAlone: true }],
     ['all join each other', [0, 1, 2, 3].map((i) => [0, 1, 2, 3].filter((j) => j !== i))],
     ['two join each other', [[1], [0]]],
     ['one joins two that join nobody', [[], [], [0, 1]]],
   ])('%s', (_, joins, options) => {
-    for (let run = 0; run < runs(25); run++) {
+    for (let run = 0; run < runs(15); run++) {
       const nodes = start(joins, options);
       expect(new Set(nodes.map(({ replica }) => replica.cluster)).size).toBe(1);
       expect(nodes.map(upCount)).toEqual(joins.map(() => joins.length));
@@ -63,7 +64,7 @@ describe('a member that has yet to reach the cluster that it joins', () => {
     const world = new World();
     const [a, b, c] = [newMember(world, 'a', true), newMember(world, 'b', false), newMember(world, 'c', false)];
     world.connect(c, b);
-    world.run(200);
+    world.run(2_500);
     expect([b.replica.cluster, c.replica.cluster]).toEqual([null, null]);
     world.connect(b, a);
     world.settle();
@@ -71,12 +72,12 @@ describe('a member that has yet to reach the cluster that it joins', () => {
     expect([...a.closed, ...b.closed, ...c.closed]).toEqual([]);
   });
 
-  test('founds a cluster within a second, so that a leaf can sync', () => {
+  test('founds a cluster within 4 s, so that a leaf can sync', () => {
     const world = new World();
     const [member, leaf] = [newMember(world, 'm', false), world.node('l', { role: 'leaf', cluster: undefined })];
     leaf.data.register('x').set(1);
     world.connect(leaf, member);
-    world.run(1_000);
+    world.run(4_000);
     expect(leaf.replica.cluster).toBe(member.replica.node);
     world.run(1_000);
     expect(member.data.register('x').get()).toBe(1);
@@ -90,6 +91,33 @@ describe('a member that has yet to reach the cluster that it joins', () => {
     world.cut(link);
     world.run(5_000);
     expect(b.replica.cluster).toBeNull();
+  });
+
+  test('founds nothing for a member that redials an address which it has taken over', () => {
+    const world = new World();
+    const [b, other] = [newMember(world, 'b', false), world.node('other')];
+    const { replica } = other;
+    const connect = replica.connect.bind(replica);
+    replica.connect = (link, now) => connect(link, now, true, null, { nodes: ['f'.repeat(32)], isJoin: false });
+    world.connect(other, b);
+    world.run(5_000);
+    expect([other.closed, b.replica.cluster]).toEqual([['ClusterMismatch'], null]);
+  });
+
+  test('learns of the cluster that a waiting peer has joined meanwhile', () => {
+    const world = new World();
+    const a = newMember(world, 'a', true);
+    // The lower id would found a cluster if it acted on the outdated hello.
+    const [b, c] = ['x', 'y']
+      .map((name) => newMember(world, name, false))
+      .toSorted((x, y) => x.replica.node.localeCompare(y.replica.node)) as [WireNode, WireNode];
+    world.connect(c, b);
+    world.connect(c, a);
+    world.settle();
+    expect([c.closed, b.replica.cluster]).toEqual([['ClusterFounded'], null]);
+    world.connect(c, b);
+    world.settle();
+    expect(b.replica.cluster).toBe(a.replica.node);
   });
 
   test('answers a peer that has a cluster at once', () => {

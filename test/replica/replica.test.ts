@@ -319,7 +319,7 @@ describe('two replicas', () => {
           const [one, other] = [nodes[meets[i] as number], nodes[meets[i + 1] as number]] as [WireNode, WireNode];
           if (![...one.links.values()].includes(other)) world.connect(one, other);
         }
-        world.run(500);
+        world.run(2_000);
       }
       expect(nodes.flatMap(({ closed }) => closed)).not.toContain('ClusterMismatch');
       expect(new Set(nodes.map((_, i) => status(world, i).cluster)).size).toBe(1);

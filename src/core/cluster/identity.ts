@@ -201,8 +201,8 @@ export class Identity {
   }
 
   /**
-   * True if the cluster has no other known node and no spaces, and its id came from neither the user nor a peer. Such a store may
-   * join another cluster.
+   * True if the cluster has no other known node and no spaces, and its id came from neither the user nor, in this run, a peer.
+   * Such a store may join another cluster.
    */
   get isLone(): boolean {
     const isBound = this.hasSpaces || this.#hasAdopted || this.#options.cluster !== undefined;
@@ -210,8 +210,8 @@ export class Identity {
   }
 
   /**
-   * Returns the cluster information for the hello. A node that accepts connections and has no cluster founds one, so
-   * that all nodes that join it agree.
+   * Returns the cluster information for the hello. A node without a cluster founds one if it has a key, or with
+   * `isFounder`, so that all nodes that join it agree.
    */
   introduce(isFounder: boolean): ClusterClaim {
     const { founding } = this.#options;

@@ -339,7 +339,7 @@ export interface ReplicaReports {
   readonly spaceName: string | undefined;
   /** An operator removed this node from its cluster. */
   readonly isRemoved: boolean;
-  /** Whether this node knows no other node in its cluster, and so may still join another cluster. */
+  /** Whether this node may still join another cluster. See `Identity.isLone`. */
   readonly isLone: boolean;
   /** Whether clocks have been compared with a connected member. */
   readonly hasMember: boolean;

@@ -2,98 +2,125 @@
  * Keeps new members from founding several clusters when they start together without a cluster key. Two clusters never merge.
  *
  * ⚑ one-founder: a member that has no cluster and is about to join one *holds* each connection that it accepts. It says hello once
- * it has a cluster, so the id travels back along the `join` addresses from the one member that joins nobody. A peer that already
- * has a cluster is answered at once.
+ * it has a cluster, so the id travels back along the `join` addresses from the one member that joins nobody. A hello that names a
+ * cluster is answered at once.
  *
- * There may be no such member: it is down, or all members list each other. A member therefore founds a cluster after a short wait.
- * The wait is shorter if its id is lower than that of every peer it holds.
+ * There may be no such member: it is down, or all members list each other. A member therefore founds a cluster after a wait. The
+ * wait is shorter if its id is lower than that of every peer it holds.
  *
  * Limitation: members that join each other in a ring, or cannot reach each other for longer than the wait, can still found two.
  */
 import type { Identity } from '../cluster/identity.ts';
 import { decodeFrame } from '../protocol/codec.ts';
+import type { Message } from '../protocol/messages.ts';
 import { hex, type Now } from '../protocol/terms.ts';
 import type { Link } from '../sync/link.ts';
 import type { Peer } from './peer.ts';
 
-/** Many round trips on one machine. Twice this, plus the spread by id, is far below the time that a dialler waits for a hello. */
-const WAIT_MS = 300;
+/** Covers the redials of a member that has started up to a second before the one it joins. */
+const WAIT_MS = 3_000;
+/** Added for a member that holds a peer with a lower id. */
+const YIELD_MS = 500;
+/** A peer that redials a known address reads the hello before it sends its own. It gets one after this time. */
+const SILENT_MS = 500;
 
 export interface FoundingParts {
   readonly identity: Identity;
   readonly cluster: { readonly isAlone: boolean };
-  readonly helloExchange: { opened(link: Link, isDialer: boolean, now: Now): void };
+  readonly helloExchange: { opened(link: Link, isDialer: boolean, now: Now): void; reconnect(): void };
   readonly events: { received(peer: Peer, bytes: Uint8Array): void };
 }
 
-interface HeldHello {
-  readonly bytes: Uint8Array;
-  readonly node: string;
+interface Held {
+  readonly peer: Peer;
+  /** Undefined until the peer's hello arrives. */
+  hello?: { readonly bytes: Uint8Array; readonly node: string };
 }
 
 export class Founding {
   readonly #parts: FoundingParts;
-  /** Null until the peer's hello arrives. */
-  readonly #held = new Map<Peer, HeldHello | null>();
-  /** When the first of the held connections was accepted. */
-  #sinceMs = 0;
+  readonly #held = new Map<Link, Held>();
+  /** When the first hello was held. Its sender may have reconnected since. */
+  #sinceMs = Number.POSITIVE_INFINITY;
 
   constructor(parts: FoundingParts) {
     this.#parts = parts;
   }
 
   /** Call for an accepted connection. If it returns true, this class starts the hello exchange later. */
-  holds(peer: Peer, { monoMs }: Now): boolean {
+  holds(peer: Peer): boolean {
     const { cluster, identity } = this.#parts;
     if (identity.introduce(cluster.isAlone && !identity.isJoining).cluster !== null) return false;
-    if (this.#held.size === 0) this.#sinceMs = monoMs;
-    this.#held.set(peer, null);
+    this.#held.set(peer.link, { peer });
     return true;
   }
 
-  /** Call for each frame. If it returns true, this class dispatches the frame later. */
-  keeps(peer: Peer, bytes: Uint8Array, now: Now): boolean {
-    const held = this.#held.get(peer);
+  /** Call for each frame. If it returns true, the caller must not dispatch it. */
+  keeps({ link }: Peer, bytes: Uint8Array, now: Now): boolean {
+    const held = this.#held.get(link);
     if (held === undefined) return false;
-    const node = held === null ? senderWithoutCluster(bytes) : null;
-    if (node === null) this.#release(peer, now);
-    else this.#held.set(peer, { bytes: Uint8Array.from(bytes), node });
-    return node !== null;
+    const message = messageIn(bytes);
+    if (held.hello !== undefined) {
+      // Heartbeats have no sequence number, so none is missed. Anything else closes the link, and outdates the hello.
+      if (message?.type === 'beat') return true;
+      this.#held.delete(link);
+      return false;
+    }
+    if (message?.type !== 'hello' || message.cluster.length > 0) {
+      this.#release(held, now);
+      return false;
+    }
+    held.hello = { bytes: Uint8Array.from(bytes), node: hex(message.node) };
+    this.#sinceMs = Math.min(this.#sinceMs, now.monoMs);
+    return true;
+  }
+
+  closed(link: Link): void {
+    this.#held.delete(link);
   }
 
   /** Answers the held connections once this member has a cluster, or has waited long enough to found one. */
   advance(now: Now): void {
     if (this.#held.size === 0) return;
-    for (const peer of this.#held.keys()) if (peer.link.state === 'closed') this.#held.delete(peer);
-    if (this.#parts.identity.introduce(now.monoMs >= this.nextMs()).cluster === null) return;
-    for (const peer of this.#held.keys()) this.#release(peer, now);
+    const { helloExchange, identity } = this.#parts;
+    if (identity.cluster === null && now.monoMs >= this.#foundingMs()) {
+      identity.introduce(true);
+      helloExchange.reconnect();
+    }
+    for (const held of this.#held.values())
+      if (identity.cluster !== null || now.monoMs >= silentMs(held)) this.#release(held, now);
   }
 
-  /** The monotonic time at which this member founds a cluster. */
+  /** The monotonic time at which `advance` next has work. */
   nextMs(): number {
     if (this.#held.size === 0) return Number.POSITIVE_INFINITY;
-    const { node } = this.#parts.identity;
-    const isLowest = [...this.#held.values()].every((hello) => hello === null || node < hello.node);
-    // Up to 255 ms separate members that hold no connection from each other.
-    return this.#sinceMs + (isLowest ? 1 : 2) * WAIT_MS + Number.parseInt(node.slice(0, 2), 16);
+    return [...this.#held.values()].reduce((next, held) => Math.min(next, silentMs(held)), this.#foundingMs());
   }
 
-  #release(peer: Peer, now: Now): void {
-    const hello = this.#held.get(peer);
-    this.#held.delete(peer);
-    if (peer.link.state === 'closed') return;
+  #foundingMs(): number {
+    const { node } = this.#parts.identity;
+    const others = [...this.#held.values()].flatMap(({ hello }) => hello?.node ?? []);
+    if (others.length === 0) return Number.POSITIVE_INFINITY;
+    // The id adds up to 255 ms, so that members that do not hold each other's connections found at different times.
+    const spreadMs = Number.parseInt(node.slice(0, 2), 16);
+    return this.#sinceMs + WAIT_MS + (others.some((other) => other < node) ? YIELD_MS : 0) + spreadMs;
+  }
+
+  #release({ peer, hello }: Held, now: Now): void {
+    this.#held.delete(peer.link);
     this.#parts.helloExchange.opened(peer.link, false, now);
-    if (hello) this.#parts.events.received(peer, hello.bytes);
+    if (hello !== undefined) this.#parts.events.received(peer, hello.bytes);
   }
 }
 
-/** The sender's id, if the frame is a hello that names no cluster. */
-function senderWithoutCluster(bytes: Uint8Array): string | null {
+const silentMs = ({ peer, hello }: Held): number =>
+  hello === undefined ? peer.link.openedMs + SILENT_MS : Number.POSITIVE_INFINITY;
+
+/** Returns null for a malformed frame, which is refused when it is dispatched. */
+function messageIn(bytes: Uint8Array): Message | null {
   try {
-    const { message } = decodeFrame(bytes);
-    return message?.type === 'hello' && message.cluster.length === 0 ? hex(message.node) : null;
+    return decodeFrame(bytes).message;
   } catch {
-    // The frame is refused when it is dispatched.
     return null;
   }
 }

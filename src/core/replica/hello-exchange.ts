@@ -11,7 +11,8 @@
  *
  * There are two exceptions to sending the `hello` at once. A node that dials the address of a known node first waits for
  * the peer's `hello`, to see who has answered. An unrelated store may have taken over the address. If that store knows
- * no other node, it would join the cluster of whoever sends it a `hello`. A new member may wait for a cluster (founding.ts).
+ * no other node, it would join the cluster of whoever sends it a `hello`. The other exception is a new member,
+ * which delays its `hello` until it has a cluster (founding.ts).
  *
  * The side that closes a link gives the reason in its `bye`. Unlike other messages, a `bye` does not wait for the disk,
  * because it says nothing about data.
@@ -113,7 +114,7 @@ export class HelloExchange {
   #greet(link: Link, { wallMs }: Now): void {
     const { engine, identity, role } = this.#core;
     const { cluster, comparing, name, nonce, reach } = this.#parts;
-    const introduction = identity.introduce(!this.#dialled.has(link) && cluster.isAlone);
+    const introduction = identity.introduce(!this.#dialled.has(link) && cluster.isAlone && !identity.isJoining);
     this.#introductions.set(link, introduction);
     const hello: Hello = {
       type: 'hello',
@@ -233,7 +234,7 @@ export class HelloExchange {
     const before = identity.cluster;
     const claim = { cluster: theirs, isLone: hello.isLone };
     const agreement = identity.agreeOnCluster(claim, hex(hello.node), this.#introductions.get(link) as ClusterClaim);
-    if (before !== null && before !== identity.cluster) this.#reconnectOthers(link);
+    if (before !== identity.cluster) this.reconnect(link);
     if (agreement === 'anew') return FOUNDED;
     if (agreement === 'wait') return 'wait';
     if (agreement === 'other') {
@@ -245,9 +246,10 @@ export class HelloExchange {
     return null;
   }
 
-  /** Closes the other links after this store has changed clusters, so that those peers can reconnect and follow. */
-  #reconnectOthers(except: Link): void {
-    for (const link of [...this.#core.links.values()]) if (link !== except) this.hangUp(link, ...FOUNDED);
+  /** Call when this store's cluster has changed. Closes the links on which it has said hello, so that those peers can follow. */
+  reconnect(except?: Link): void {
+    for (const link of [...this.#core.links.values()])
+      if (link !== except && this.#introductions.has(link)) this.hangUp(link, ...FOUNDED);
   }
 
   /** Returns the reason why the peer's claimed identity is impossible, or null. */

@@ -213,6 +213,7 @@ export class MemberRole implements RoleHooks {
   }
 
   closed(link: Link): void {
+    this.founding.closed(link);
     this.#stable.closed(link);
     this.#tableFetch.closed(link);
     this.#comparison.closed(link);

@@ -121,7 +121,7 @@ export class Replica implements ReplicaCore {
     const link = new Link(linkParts, id, proven, now.monoMs);
     const peer = roleHooks.newPeer(link, events.receiveHooks, now.monoMs);
     links.add(peer);
-    if (isDialer || !roleHooks.founding?.holds(peer, now)) helloExchange.opened(link, isDialer, now, expected);
+    if (isDialer || !roleHooks.founding?.holds(peer)) helloExchange.opened(link, isDialer, now, expected);
     link.pump(batches.durable, now.monoMs);
   }
 

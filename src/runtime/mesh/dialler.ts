@@ -34,8 +34,7 @@ export const DIALS_MAX = 32;
 export const DOUBTFUL_DIALS_MAX = 24;
 
 /**
- * The time allowed between connecting and the hello, which both sides send at once. It bounds how long a silent port
- * holds an attempt.
+ * The time allowed between connecting and the peer's hello. It bounds how long a silent port holds an attempt.
  */
 export const HELLO_TIMEOUT_MS = 15_000;
 
