@@ -6,7 +6,7 @@
  * cluster is answered at once.
  *
  * There may be no such member: it is down, or all members list each other. A member therefore founds a cluster after a wait. The
- * wait is shorter if its id is lower than that of every peer it holds.
+ * wait is longer once it has held a peer with a lower id.
  *
  * Limitation: members that join each other in a ring, or cannot reach each other for longer than the wait, can still found two.
  */
@@ -19,7 +19,7 @@ import type { Peer } from './peer.ts';
 
 /** Covers the redials of a member that has started up to a second before the one it joins. */
 const WAIT_MS = 3_000;
-/** Added for a member that holds a peer with a lower id. */
+/** Added for a member that has held a peer with a lower id. */
 const YIELD_MS = 500;
 /** A peer that redials a known address reads the hello before it sends its own. It gets one after this time. */
 const SILENT_MS = 500;
@@ -34,7 +34,7 @@ export interface FoundingParts {
 interface Held {
   readonly peer: Peer;
   /** Undefined until the peer's hello arrives. */
-  hello?: { readonly bytes: Uint8Array; readonly node: string };
+  hello?: Uint8Array;
 }
 
 export class Founding {
@@ -42,6 +42,8 @@ export class Founding {
   readonly #held = new Map<Link, Held>();
   /** When the first hello was held. Its sender may have reconnected since. */
   #sinceMs = Number.POSITIVE_INFINITY;
+  /** Stays true when that peer leaves, because it closes its connections when it founds a cluster. */
+  #hasHeldLowerId = false;
 
   constructor(parts: FoundingParts) {
     this.#parts = parts;
@@ -70,7 +72,8 @@ export class Founding {
       this.#release(held, now);
       return false;
     }
-    held.hello = { bytes: Uint8Array.from(bytes), node: hex(message.node) };
+    held.hello = Uint8Array.from(bytes);
+    this.#hasHeldLowerId ||= hex(message.node) < this.#parts.identity.node;
     this.#sinceMs = Math.min(this.#sinceMs, now.monoMs);
     return true;
   }
@@ -98,18 +101,16 @@ export class Founding {
   }
 
   #foundingMs(): number {
-    const { node } = this.#parts.identity;
-    const others = [...this.#held.values()].flatMap(({ hello }) => hello?.node ?? []);
-    if (others.length === 0) return Number.POSITIVE_INFINITY;
+    if (![...this.#held.values()].some(({ hello }) => hello !== undefined)) return Number.POSITIVE_INFINITY;
     // The id adds up to 255 ms, so that members that do not hold each other's connections found at different times.
-    const spreadMs = Number.parseInt(node.slice(0, 2), 16);
-    return this.#sinceMs + WAIT_MS + (others.some((other) => other < node) ? YIELD_MS : 0) + spreadMs;
+    const spreadMs = Number.parseInt(this.#parts.identity.node.slice(0, 2), 16);
+    return this.#sinceMs + WAIT_MS + (this.#hasHeldLowerId ? YIELD_MS : 0) + spreadMs;
   }
 
   #release({ peer, hello }: Held, now: Now): void {
     this.#held.delete(peer.link);
     this.#parts.helloExchange.opened(peer.link, false, now);
-    if (hello !== undefined) this.#parts.events.received(peer, hello.bytes);
+    if (hello !== undefined) this.#parts.events.received(peer, hello);
   }
 }
 
