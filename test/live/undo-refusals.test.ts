@@ -285,6 +285,12 @@ describe.each(Object.keys(DEVICES) as Device[])('on %s', { timeout: 120_000 }, (
     'insert delete insert! edit',
     'insert delete insert! edit delete!',
     'insert edit! nothing delete insert undo insert!',
+    'insert edit! delete insert',
+    'insert edit! delete insert! delete',
+    'insert! edit delete! insert',
+    'insert! edit delete! insert edit',
+    'insert delete insert! edit edit',
+    'insert delete insert! edit delete',
   ])('after "%s" on a row, undoing everything leaves nothing', async (story) => {
     const { store, history, settle } = await setUp(device);
     const { shown, write } = dataOf(store, 'data');
@@ -559,6 +565,70 @@ test('undo writes nothing into a row that somebody else has deleted or inserted 
   await own.insert({ id: '1', title: 3 });
   while (history.undo());
   expect([store.has('todos/1'), own.get('2')]).toEqual([false, { id: '2', title: 2, votes: 0, tags: [] }]);
+});
+
+test('an undo of a delete restores the tag that a refused edit had removed, and none that was added afterwards', async () => {
+  const { store, history, offline } = await setUp('a leaf in Node');
+  const rows = collection(store, todosNamed('todos'));
+  const refusedBatch = (write: () => unknown): unknown =>
+    store.batch(() => [write(), store.register('mark').set('bad')]);
+  await rows.insert({ id: '1', title: 1, tags: [1, 2] });
+  await offline(() => [
+    refusedBatch(() => rows.update('1', { tags: [2] })),
+    rows.delete('1'),
+    refusedBatch(() => rows.insert({ id: '1', title: 2, tags: [1] })),
+    rows.update('1', { tags: [3] }),
+  ]);
+  while (rows.get('1') === undefined && history.undo());
+  expect(rows.get('1')).toEqual({ id: '1', title: 1, votes: 0, tags: [1, 2] });
+});
+
+describe("undo keeps somebody else's count", () => {
+  async function twoUsers() {
+    const parts = await setUp('a leaf in Node');
+    const todos = todosNamed('todos');
+    const [own, other] = [collection(parts.store, todos), collection(parts.member, todos)];
+    const asOther = async (write: () => unknown): Promise<void> => {
+      await parts.settle();
+      await write();
+      await until(() => own.get('1')?.votes === other.get('1')?.votes);
+    };
+    return { ...parts, own, other, asOther };
+  }
+
+  test.each([false, true])(
+    'in a row that they have inserted again (the delete is part of a batch: %s)',
+    async (isBatch) => {
+      const { store, history, own, other, asOther } = await twoUsers();
+      await asOther(() => other.insert({ id: '1', title: 1 }));
+      await own.update('1', { votes: { add: 5 } });
+      await store.batch(() => [own.delete('1'), isBatch && store.register('mark').set(1)]);
+      await asOther(() => other.insert({ id: '1', title: 2, votes: 8 }));
+      while (history.undo());
+      expect(own.get('1')).toMatchObject({ title: 2, votes: 8 });
+    },
+  );
+
+  test('that an undo of a delete has written back', async () => {
+    const { history, own, other, asOther } = await twoUsers();
+    await own.insert({ id: '1', title: 1, votes: 1 });
+    await asOther(() => other.update('1', { votes: { add: 2 } }));
+    await own.delete('1');
+    while (history.undo());
+    expect(own.get('1')?.votes).toBe(3);
+  });
+
+  test('that equals the leftover which the insert has replaced', async () => {
+    const { store, history, offline, own, other, asOther } = await twoUsers();
+    await offline(() => [
+      store.batch(() => [own.insert({ id: '1', title: 1 }), store.register('mark').set('bad')]),
+      own.update('1', { votes: { add: 2 } }),
+    ]);
+    await own.insert({ id: '1', title: 2, votes: 1 });
+    await asOther(() => other.update('1', { votes: { add: 2 } }));
+    history.undo();
+    expect(own.get('1')?.title).toBe(2);
+  });
 });
 
 test("somebody else's refused write leaves this user's steps as they are", async () => {

@@ -187,6 +187,7 @@ export class Stacks {
     action.turns.push(turn);
     this.#byteCount += step.byteCount;
     for (const change of step.changes) {
+      change.turnNumber = turn.number;
       change.isInverse = reverted !== undefined;
       change.trace.add(change);
       turnOf.set(change, turn);

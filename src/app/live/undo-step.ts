@@ -133,6 +133,7 @@ export class Step {
         path,
         trace,
         number: trace.writeCount,
+        turnNumber: 0,
         atMs: nowMs,
         replaced: from ?? winnerOf(before, nowMs),
         seen: from,
@@ -267,7 +268,11 @@ export class Step {
     for (const change of this.changes.filter(isEffective)) {
       const { path, trace, number } = change;
       const entries = host.entries(path);
-      if (trace.check(entries, nowMs) && number > trace.voidCount && trace.isAt(change, nowMs))
+      if (
+        trace.check(entries, nowMs) &&
+        number > Math.max(trace.voidCount, trace.resetCount) &&
+        trace.isAt(change, nowMs)
+      )
         plan.set(path, reverted(change, entries, nowMs));
     }
     const written = new Set(this.changes.map(({ path }) => path));
@@ -283,7 +288,13 @@ export class Step {
       if (isKept(prefix) || !this.#planUnit(prefix, unit, plan, traces, nowMs))
         for (const { path } of unit.changes) plan.delete(path);
     }
+    if ([...this.#units.values()].some(({ isRow, existedAfter }) => isRow && !existedAfter))
+      this.#planMissed(plan, traces, nowMs);
     this.#planMoves(plan, nowMs);
+    // A reset that stays has taken the earlier additions with it. Subtracting them would take from other users' additions.
+    for (const { path, trace, number, after } of this.changes.filter(isEffective))
+      if (isCounter(path) && after === undefined)
+        trace.resetCount = plan.has(path) ? 0 : Math.max(trace.resetCount, number);
 
     const outcomes = [...plan.values()];
     // An item stays visible while it moves if the records of its old position are removed last.
@@ -304,8 +315,7 @@ export class Step {
       // A refused write had brought the row back. What the step wrote over it must not return with an undo of the delete.
       const id = traces.get(prefix + ID);
       const last = id?.changes.findLast(({ isRefused }) => !isRefused);
-      const isOnRefused = unit.changes.some(({ seen, before }) => seen !== undefined && before === undefined);
-      return isOnRefused && id?.isBroken === false && last !== undefined && last.after === undefined;
+      return id?.isBroken === false && last !== undefined && last.after === undefined && this.#follows(last);
     }
     if (unit.existedAfter) return unit.existedBefore || this.#planRemoval(prefix, unit, plan, traces, nowMs);
     if (!unit.isRow) return true;
@@ -314,6 +324,31 @@ export class Step {
     for (const change of unit.changes.filter(isEffective))
       plan.set(change.path, restored(change, host.entries(change.path), nowMs));
     return true;
+  }
+
+  #follows(change: Change): boolean {
+    return change.turnNumber < (this.changes[0]?.turnNumber ?? 0);
+  }
+
+  /**
+   * Completes the rows that the plan brings back. A delete has missed each value that a refused write had removed just
+   * before, although the row still had it.
+   */
+  #planMissed(plan: Plan, traces: Traces, nowMs: number): void {
+    const host = hostOf(this.#source.store);
+    for (const [path, trace] of traces) {
+      const removal = trace.changes.findLast((change) => this.#follows(change));
+      if (!removal?.isRefused || removal.after !== undefined || removal.before === undefined) continue;
+      const row = rowAt(this.#source, path);
+      if (row === undefined || isCounter(path) || plan.has(path) || this.#units.get(row)?.existedAfter !== false)
+        continue;
+      const isOfEarlierRow = traces
+        .get(row + ID)
+        ?.changes.some((id) => !id.isRefused && id.turnNumber > removal.turnNumber && this.#follows(id));
+      const entries = host.entries(path);
+      if (plan.has(row + ID) && isOfEarlierRow === false && trace.check(entries, nowMs))
+        plan.set(path, restored(removal, entries, nowMs));
+    }
   }
 
   /** Plans to remove a unit that the step created. Returns false if others have changed it. */

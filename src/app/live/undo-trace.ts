@@ -35,6 +35,8 @@ export interface Change {
   readonly trace: Trace;
   /** The number of the write within its trace, from 1. */
   readonly number: number;
+  /** The number of the write within the history. It orders the changes of different records. */
+  turnNumber: number;
   /** The wall clock time of the write. */
   readonly atMs: number;
   /** The newest entry that the write replaced, even if that was no visible value. A refusal brings a copy of it. */
@@ -63,6 +65,8 @@ export abstract class Trace {
   writeCount = 0;
   /** The first writes, up to this number, cannot be undone although the trace is intact. */
   voidCount = 0;
+  /** For a counter: likewise, because this tab's reset with this number could not be undone. An earlier row's return ends that. */
+  resetCount = 0;
   /** The tombstones that the record had at the last write or check. */
   #tombstones = new Set<string>();
 
@@ -309,6 +313,15 @@ class CounterTrace extends Trace {
 
   protected isAlike(a: Entry | undefined, b: Entry | undefined): boolean {
     return (a === undefined) === (b === undefined);
+  }
+
+  /** Others' additions leave the trace intact, so the accepted changes of this tab must add up to the value. */
+  override isAllOwn(entries: readonly Entry[], nowMs: number): boolean {
+    const { changes } = this;
+    // The amount of an insert leaves out the leftovers that it has replaced.
+    const isComplete = changes.length === this.writeCount && changes.every(({ seen, replaced }) => seen || !replaced);
+    const sum = changes.reduce((total, { amount, isRefused }) => total + (isRefused ? 0n : amount), 0n);
+    return isComplete && this.check(entries, nowMs) && counterValue(entries) === sum;
   }
 
   protected matches(entries: readonly Entry[], tombstones: readonly Entry[]): boolean {
