@@ -91,6 +91,20 @@ describe('a member that has yet to reach the cluster that it joins', () => {
     world.cut(link);
     world.run(5_000);
     expect(b.replica.cluster).toBeNull();
+    world.connect(c, b);
+    world.run(2_500);
+    expect(b.replica.cluster).toBeNull();
+  });
+
+  test('founds nothing with a peer whose hello waits for its disk', () => {
+    const world = new World();
+    const [b, c] = [newMember(world, 'b', false), newMember(world, 'c', false)];
+    world.isDiskStalled = true;
+    world.connect(c, b);
+    world.run(2_000);
+    world.isDiskStalled = false;
+    world.run(500);
+    expect([b.replica.cluster, c.replica.cluster]).toEqual([null, null]);
   });
 
   test('founds nothing for a member that redials an address which it has taken over', () => {

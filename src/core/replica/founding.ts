@@ -21,11 +21,10 @@ import type { Peer } from './peer.ts';
 const WAIT_MS = 3_000;
 /** Added for a member that has held a peer with a lower id. */
 const YIELD_MS = 500;
-/** A peer that redials a known address reads the hello before it sends its own. It gets one after this time. */
-const SILENT_MS = 500;
 
 export interface FoundingParts {
   readonly identity: Identity;
+  readonly core: { readonly pace: { readonly silenceMs: number } };
   readonly cluster: { readonly isAlone: boolean };
   readonly helloExchange: { opened(link: Link, isDialer: boolean, now: Now): void; reconnect(): void };
   readonly events: { received(peer: Peer, bytes: Uint8Array): void };
@@ -40,8 +39,10 @@ interface Held {
 export class Founding {
   readonly #parts: FoundingParts;
   readonly #held = new Map<Link, Held>();
-  /** When the first hello was held. Its sender may have reconnected since. */
-  #sinceMs = Number.POSITIVE_INFINITY;
+  /** When the wait began, with the first held hello. It goes on while that peer reconnects. */
+  #sinceMs = 0;
+  /** The last time at which a hello was held. */
+  #heldMs = Number.NEGATIVE_INFINITY;
   /** Stays true when that peer leaves, because it closes its connections when it founds a cluster. */
   #hasHeldLowerId = false;
 
@@ -74,7 +75,8 @@ export class Founding {
     }
     held.hello = Uint8Array.from(bytes);
     this.#hasHeldLowerId ||= hex(message.node) < this.#parts.identity.node;
-    this.#sinceMs = Math.min(this.#sinceMs, now.monoMs);
+    if (now.monoMs - this.#heldMs > WAIT_MS) this.#sinceMs = now.monoMs;
+    this.#heldMs = now.monoMs;
     return true;
   }
 
@@ -86,22 +88,33 @@ export class Founding {
   advance(now: Now): void {
     if (this.#held.size === 0) return;
     const { helloExchange, identity } = this.#parts;
+    if (this.#holdsHello) this.#heldMs = now.monoMs;
     if (identity.cluster === null && now.monoMs >= this.#foundingMs()) {
       identity.introduce(true);
       helloExchange.reconnect();
     }
     for (const held of this.#held.values())
-      if (identity.cluster !== null || now.monoMs >= silentMs(held)) this.#release(held, now);
+      if (identity.cluster !== null || now.monoMs >= this.#answerMs(held)) this.#release(held, now);
   }
 
   /** The monotonic time at which `advance` next has work. */
   nextMs(): number {
     if (this.#held.size === 0) return Number.POSITIVE_INFINITY;
-    return [...this.#held.values()].reduce((next, held) => Math.min(next, silentMs(held)), this.#foundingMs());
+    return [...this.#held.values()].reduce((next, held) => Math.min(next, this.#answerMs(held)), this.#foundingMs());
+  }
+
+  /** A peer that redials a known address reads the hello before it sends its own. This is when it gets one without a cluster. */
+  #answerMs({ peer, hello }: Held): number {
+    if (hello !== undefined) return Number.POSITIVE_INFINITY;
+    return peer.link.openedMs + Math.min(WAIT_MS, this.#parts.core.pace.silenceMs / 2);
+  }
+
+  get #holdsHello(): boolean {
+    return [...this.#held.values()].some(({ hello }) => hello !== undefined);
   }
 
   #foundingMs(): number {
-    if (![...this.#held.values()].some(({ hello }) => hello !== undefined)) return Number.POSITIVE_INFINITY;
+    if (!this.#holdsHello) return Number.POSITIVE_INFINITY;
     // The id adds up to 255 ms, so that members that do not hold each other's connections found at different times.
     const spreadMs = Number.parseInt(this.#parts.identity.node.slice(0, 2), 16);
     return this.#sinceMs + WAIT_MS + (this.#hasHeldLowerId ? YIELD_MS : 0) + spreadMs;
@@ -113,9 +126,6 @@ export class Founding {
     if (hello !== undefined) this.#parts.events.received(peer, hello);
   }
 }
-
-const silentMs = ({ peer, hello }: Held): number =>
-  hello === undefined ? peer.link.openedMs + SILENT_MS : Number.POSITIVE_INFINITY;
 
 /** Returns null for a malformed frame, which is refused when it is dispatched. */
 function messageIn(bytes: Uint8Array): Message | null {
