@@ -1,5 +1,5 @@
 /** Maintenance of a real store, in the library and over HTTP: verify and repair, export and import, and compaction. */
-import { existsSync, mkdirSync, readdirSync, statSync, writeFileSync } from 'node:fs';
+import { chmodSync, existsSync, mkdirSync, readdirSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
@@ -291,8 +291,10 @@ describe('[COMPACT] a directory', () => {
     mkdirSync(join(dir, 'compacting'));
     writeFileSync(join(dir, 'compacting', 'data.mdb'), 'half');
     const before = await rowsOn(dir);
+    chmodSync(join(dir, 'data.mdb'), 0o600);
+    const { mode } = statSync(join(dir, 'data.mdb'));
     const { bytesBefore, bytesAfter } = await compact({ dir });
-    expect(statSync(join(dir, 'data.mdb')).size).toBe(bytesAfter);
+    expect(statSync(join(dir, 'data.mdb'))).toMatchObject({ size: bytesAfter, mode });
     expect(bytesAfter).toBeLessThan(bytesBefore / 2);
     expect(await rowsOn(dir)).toEqual(before);
     expect(readdirSync(dir).filter((name) => name !== 'lock.mdb')).toEqual(['closed', 'data.mdb']);

@@ -12,7 +12,7 @@
  * ⚑ reader-seen: LMDB's table of active readers (`lock.mdb`) is deleted too, so that readers of the old file are not
  * mistaken for readers of the new one.
  */
-import { mkdir, rename, rm, stat } from 'node:fs/promises';
+import { chmod, mkdir, rename, rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { HearsayError, hasCode } from '../../../../crdts/error.ts';
 import type { Key, OrderedStore } from '../../../../crdts/store.ts';
@@ -65,7 +65,9 @@ export async function compactLmdb(dir: string, settle: Settle | null = null): Pr
     const [data, copy] = [join(dir, DATA_FILE), join(workDir, DATA_FILE)];
     if (await isWhole(dir, lock, settle === null)) await copyWhole(dir, workDir);
     else await salvage(dir, workDir, settle as Settle);
-    const [{ size: bytesBefore }, { size: bytesAfter }] = [await stat(data), await stat(copy)];
+    const [{ size: bytesBefore, mode }, { size: bytesAfter }] = [await stat(data), await stat(copy)];
+    // Some file systems have no modes.
+    await chmod(copy, mode).catch(() => {});
     // ⚑ only-original: the copy must be on disk before it replaces the original.
     await syncFile(copy);
     await rename(copy, data);

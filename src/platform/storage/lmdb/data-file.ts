@@ -51,9 +51,11 @@ export async function copyIfPacked(dir: string, to: string): Promise<boolean> {
     for (const entries of inCommits(from.snapshot().range('', KEYS_END))) await copy.append(entries);
     return true;
   } finally {
-    await copy?.close();
-    await lock?.release();
-    await from.close();
+    try {
+      await copy?.close();
+    } finally {
+      await Promise.all([lock?.release(), from.close()]);
+    }
   }
 }
 
