@@ -583,6 +583,37 @@ test('an undo of a delete restores the tag that a refused edit had removed, and 
   expect(rows.get('1')).toEqual({ id: '1', title: 1, votes: 0, tags: [1, 2] });
 });
 
+// An offline delete has not seen the other user's edit, so its undo wins against that edit.
+test.each([
+  ['removed the tag', 'later', [2]],
+  ['removed the tag', 'offline', [1, 2]],
+  ['replaced the row', 'later', [7]],
+  ['replaced the row', 'offline', [7]],
+])(
+  'somebody else has %s: a refused removal of a tag does not affect the undo of a delete made %s',
+  async (what, when, tags) => {
+    for (const hasRefusal of [false, true]) {
+      const { member, store, history, settle, offline } = await setUp('a leaf in Node');
+      const todos = todosNamed('todos');
+      const [own, other] = [collection(store, todos), collection(member, todos)];
+      await other.insert({ id: '1', title: 1, tags: [1, 2] });
+      await until(() => own.get('1') !== undefined);
+      await offline(async () => {
+        if (hasRefusal) await store.batch(() => [own.update('1', { tags: [2] }), store.register('mark').set('bad')]);
+        if (what === 'removed the tag') await other.update('1', { tags: [2] });
+        else await Promise.all([other.delete('1'), other.insert({ id: '1', title: 2, tags: [7] })]);
+        if (when === 'offline') await own.delete('1');
+      });
+      await member.flag('arrived').enable();
+      await until(() => store.has('arrived'));
+      await settle();
+      if (when === 'later') await own.delete('1');
+      history.undo();
+      expect([hasRefusal, own.get('1')?.tags]).toEqual([hasRefusal, tags]);
+    }
+  },
+);
+
 describe("undo keeps somebody else's count", () => {
   async function twoUsers() {
     const parts = await setUp('a leaf in Node');
@@ -608,6 +639,32 @@ describe("undo keeps somebody else's count", () => {
       expect(own.get('1')).toMatchObject({ title: 2, votes: 8 });
     },
   );
+
+  test('in a row that they have inserted again, even after a later delete of it was undone', async () => {
+    const { store, history, own, other, asOther } = await twoUsers();
+    await asOther(() => other.insert({ id: '1', title: 1 }));
+    await own.update('1', { votes: { add: 5 } });
+    await store.batch(() => [own.delete('1'), store.register('mark').set(1)]);
+    await asOther(() => other.insert({ id: '1', title: 2, votes: 8 }));
+    history.undo();
+    await own.delete('1');
+    while (history.undo());
+    expect(own.get('1')?.votes).toBe(8);
+  });
+
+  test.each(['they', 'this user'])('that cancels their count in an earlier row, which %s inserted', async (who) => {
+    const { history, own, other, asOther } = await twoUsers();
+    if (who === 'they') await asOther(() => other.insert({ id: '1', title: 1, votes: 1 }));
+    else {
+      await own.insert({ id: '1', title: 1, votes: 1 });
+      await asOther(() => other.update('1', { votes: { add: 1 } }));
+    }
+    await own.delete('1');
+    await own.insert({ id: '1', title: 2, votes: who === 'they' ? 0 : 1 });
+    await asOther(() => other.update('1', { votes: { add: -1 } }));
+    history.undo();
+    expect(own.get('1')?.title).toBe(2);
+  });
 
   test('that an undo of a delete has written back', async () => {
     const { history, own, other, asOther } = await twoUsers();

@@ -63,6 +63,8 @@ export class Stacks {
   readonly undone: Turn[] = [];
   /** The latest trace of each record that a turn has changed. */
   readonly traces = new Map<Path, Trace>();
+  /** The refused changes that removed a value, each with the number of turns when its refusal became known. */
+  readonly refusedRemovals = new Map<Change, number>();
   readonly #limits: Limits;
   readonly #spare = new Set<Turn>();
   #byteCount = 0;
@@ -122,6 +124,7 @@ export class Stacks {
       for (const change of turn.step.changes) {
         change.isRefused = true;
         change.trace.discount(change);
+        if (change.after === undefined) this.refusedRemovals.set(change, this.#turnCount);
         traces.add(change.trace);
       }
     }
@@ -230,6 +233,7 @@ export class Stacks {
     for (const change of turn.step.changes) {
       const { path, trace } = change;
       trace.remove(change);
+      this.refusedRemovals.delete(change);
       if (trace.changes.length === 0 && this.traces.get(path) === trace) this.traces.delete(path);
     }
   }

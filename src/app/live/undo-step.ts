@@ -261,9 +261,10 @@ export class Step {
     return false;
   }
 
-  /** Returns the edits and the files of what can still be reverted. `traces` and `isOwnFile` cover the whole history. */
-  reversal(traces: Traces, isOwnFile: IsOwn, nowMs: number): { edits: Edit[]; files: FileChange[] } {
+  /** Returns the edits and the files of what can still be reverted. `isOwnFile` covers the whole history. */
+  reversal(history: History, isOwnFile: IsOwn, nowMs: number): { edits: Edit[]; files: FileChange[] } {
     const host = hostOf(this.#source.store);
+    const { traces } = history;
     const plan: Plan = new Map();
     for (const change of this.changes.filter(isEffective)) {
       const { path, trace, number } = change;
@@ -288,13 +289,14 @@ export class Step {
       if (isKept(prefix) || !this.#planUnit(prefix, unit, plan, traces, nowMs))
         for (const { path } of unit.changes) plan.delete(path);
     }
-    if ([...this.#units.values()].some(({ isRow, existedAfter }) => isRow && !existedAfter))
-      this.#planMissed(plan, traces, nowMs);
+    this.#planMissed(plan, history, nowMs);
     this.#planMoves(plan, nowMs);
     // A reset that stays has taken the earlier additions with it. Subtracting them would take from other users' additions.
-    for (const { path, trace, number, after } of this.changes.filter(isEffective))
-      if (isCounter(path) && after === undefined)
-        trace.resetCount = plan.has(path) ? 0 : Math.max(trace.resetCount, number);
+    for (const { path, trace, number, after } of this.changes.filter(isEffective)) {
+      if (!isCounter(path) || after !== undefined) continue;
+      if (!plan.has(path)) trace.resetCount = Math.max(trace.resetCount, number);
+      else if (number <= trace.resetCount) trace.resetCount = 0;
+    }
 
     const outcomes = [...plan.values()];
     // An item stays visible while it moves if the records of its old position are removed last.
@@ -315,7 +317,8 @@ export class Step {
       // A refused write had brought the row back. What the step wrote over it must not return with an undo of the delete.
       const id = traces.get(prefix + ID);
       const last = id?.changes.findLast(({ isRefused }) => !isRefused);
-      return id?.isBroken === false && last !== undefined && last.after === undefined && this.#follows(last);
+      const isLeft = unit.changes.some(({ path, after }) => after !== undefined && plan.has(path));
+      return isLeft && id?.isBroken === false && last !== undefined && last.after === undefined && this.#follows(last);
     }
     if (unit.existedAfter) return unit.existedBefore || this.#planRemoval(prefix, unit, plan, traces, nowMs);
     if (!unit.isRow) return true;
@@ -326,28 +329,32 @@ export class Step {
     return true;
   }
 
+  /** Whether this step came after `change`. */
   #follows(change: Change): boolean {
-    return change.turnNumber < (this.changes[0]?.turnNumber ?? 0);
+    return change.turnNumber < this.#turnNumber;
+  }
+
+  get #turnNumber(): number {
+    return this.changes[0]?.turnNumber ?? 0;
   }
 
   /**
-   * Completes the rows that the plan brings back. A delete has missed each value that a refused write had removed just
-   * before, although the row still had it.
+   * Completes the rows that the plan brings back. Their delete has missed a value if it came between a removal of that
+   * value and the news that the removal was refused.
    */
-  #planMissed(plan: Plan, traces: Traces, nowMs: number): void {
+  #planMissed(plan: Plan, { traces, refusedRemovals }: History, nowMs: number): void {
     const host = hostOf(this.#source.store);
-    for (const [path, trace] of traces) {
-      const removal = trace.changes.findLast((change) => this.#follows(change));
-      if (!removal?.isRefused || removal.after !== undefined || removal.before === undefined) continue;
-      const row = rowAt(this.#source, path);
-      if (row === undefined || isCounter(path) || plan.has(path) || this.#units.get(row)?.existedAfter !== false)
+    for (const [removal, turnCount] of refusedRemovals) {
+      const { path, trace } = removal;
+      if (isCounter(path) || removal.before === undefined || turnCount < this.#turnNumber || !this.#follows(removal))
         continue;
-      const isOfEarlierRow = traces
-        .get(row + ID)
-        ?.changes.some((id) => !id.isRefused && id.turnNumber > removal.turnNumber && this.#follows(id));
+      const row = rowAt(this.#source, path);
+      if (row === undefined || this.#units.get(row)?.existedAfter !== false || !plan.has(row + ID)) continue;
+      const isBetween = (change: Change): boolean =>
+        !change.isRefused && change.turnNumber > removal.turnNumber && this.#follows(change);
+      if (plan.has(path) || trace.changes.some(isBetween) || traces.get(row + ID)?.changes.some(isBetween)) continue;
       const entries = host.entries(path);
-      if (plan.has(row + ID) && isOfEarlierRow === false && trace.check(entries, nowMs))
-        plan.set(path, restored(removal, entries, nowMs));
+      if (trace.check(entries, nowMs)) plan.set(path, restored(removal, entries, nowMs));
     }
   }
 
@@ -437,6 +444,11 @@ interface Outcome {
 type Plan = Map<Path, Outcome>;
 
 type Traces = ReadonlyMap<Path, Trace>;
+interface History {
+  readonly traces: Traces;
+  /** See `Stacks.refusedRemovals`. */
+  readonly refusedRemovals: ReadonlyMap<Change, number>;
+}
 type IsOwn = (path: Path, entries: readonly Entry[]) => boolean;
 
 function reverted({ path, trace, before, after, amount }: Change, entries: readonly Entry[], nowMs: number): Outcome {

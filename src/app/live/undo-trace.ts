@@ -65,7 +65,10 @@ export abstract class Trace {
   writeCount = 0;
   /** The first writes, up to this number, cannot be undone although the trace is intact. */
   voidCount = 0;
-  /** For a counter: likewise, because this tab's reset with this number could not be undone. An earlier row's return ends that. */
+  /**
+   * For a counter: the number of a reset that undo has passed over. The writes up to it cannot be undone, until the undo of
+   * a delete among them brings their row back.
+   */
   resetCount = 0;
   /** The tombstones that the record had at the last write or check. */
   #tombstones = new Set<string>();
@@ -318,10 +321,17 @@ class CounterTrace extends Trace {
   /** Others' additions leave the trace intact, so the accepted changes of this tab must add up to the value. */
   override isAllOwn(entries: readonly Entry[], nowMs: number): boolean {
     const { changes } = this;
-    // The amount of an insert leaves out the leftovers that it has replaced.
-    const isComplete = changes.length === this.writeCount && changes.every(({ seen, replaced }) => seen || !replaced);
-    const sum = changes.reduce((total, { amount, isRefused }) => total + (isRefused ? 0n : amount), 0n);
-    return isComplete && this.check(entries, nowMs) && counterValue(entries) === sum;
+    if (changes.length !== this.writeCount || changes[0]?.seen !== undefined) return false;
+    let sum = 0n;
+    for (const { seen, replaced, after, amount, isRefused } of changes) {
+      // The amount of an insert leaves out the leftovers that it has replaced.
+      if (seen === undefined && replaced !== undefined) return false;
+      if (isRefused) continue;
+      sum += amount;
+      // This reset has removed somebody else's additions too.
+      if (after === undefined && sum !== 0n) return false;
+    }
+    return this.check(entries, nowMs) && counterValue(entries) === sum;
   }
 
   protected matches(entries: readonly Entry[], tombstones: readonly Entry[]): boolean {

@@ -165,7 +165,7 @@ export class UndoHistory {
       const isIt = (change: FileChange): boolean => change.path === path && change.after?.file === file;
       return file !== undefined && [turn, ...this.#stacks.done].some(({ step }) => step.files.some(isIt));
     };
-    const reversal = turn.step.reversal(this.#stacks.traces, isOwnFile, nowMs);
+    const reversal = turn.step.reversal(this.#stacks, isOwnFile, nowMs);
     const { edits, changes, start } = this.#files.plan(reversal.files, reversal.edits);
     if (edits.length + changes.length === 0) return undefined;
     this.#reverting = { turn, files: changes };
