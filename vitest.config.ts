@@ -6,8 +6,7 @@
 import { randomInt } from 'node:crypto';
 import { dirname, join, relative, resolve } from 'node:path';
 import { defineConfig, type Plugin } from 'vitest/config';
-import { BaseSequencer, type TestSpecification } from 'vitest/node';
-import { ALL, BUNDLE, FULL, LONG, MOCKING, PUBLIC, SHARING } from './test/support/suites.ts';
+import { ALL, BUNDLE, isMocking, isPublic, isQuick, isScaling } from './test/support/suites.ts';
 
 interface Plan {
   readonly files: readonly string[];
@@ -19,22 +18,10 @@ const PROJECTS = ['isolated', 'mocking', 'shared', 'bundle-isolated', 'bundle-sh
 type Project = (typeof PROJECTS)[number];
 
 function planOf(mode: string): Plan {
-  if (mode === 'full') return { files: FULL, effort: 2, seed: 1 };
+  if (mode === 'full') return { files: ALL.filter((file) => !isQuick(file) || isScaling(file)), effort: 2, seed: 1 };
   if (mode === 'explore') return { files: ALL, effort: 20, seed: randomInt(2 ** 31) };
   if (mode !== 'quick') return { files: ALL, effort: 1, seed: 1 };
-  return { files: ALL.filter((file) => !LONG.includes(file)), effort: 1, seed: 1 };
-}
-
-/** Starts the longest files first, so that no worker is left alone with one at the end. */
-class LongFirst extends BaseSequencer {
-  override async sort(files: TestSpecification[]): Promise<TestSpecification[]> {
-    const first = ['test/testing/mutants.test.ts', 'test/testing/simulator.test.ts', ...LONG];
-    const rank = ({ moduleId }: TestSpecification): number => {
-      const index = first.findIndex((file) => moduleId.endsWith(`/${file}`));
-      return index === -1 ? first.length : index;
-    };
-    return (await super.sort(files)).toSorted((a, b) => rank(a) - rank(b));
-  }
+  return { files: ALL.filter(isQuick), effort: 1, seed: 1 };
 }
 
 /** The modes whose npm scripts build first. In any other mode, dist/ may be stale. */
@@ -59,9 +46,10 @@ const compiled = (isBundled: boolean): Plugin => ({
 });
 
 function projectOf(file: string): Project {
-  if (MOCKING.includes(file)) return 'mocking';
-  const kind = SHARING.includes(file) ? 'shared' : 'isolated';
-  return PUBLIC.includes(file) ? `bundle-${kind}` : kind;
+  if (isMocking(file)) return 'mocking';
+  // Sharing a process saves each file about a second of loading and warming up.
+  const kind = isQuick(file) ? 'shared' : 'isolated';
+  return isPublic(file) ? `bundle-${kind}` : kind;
 }
 
 export default defineConfig(({ mode }) => {
@@ -98,7 +86,6 @@ export default defineConfig(({ mode }) => {
   return {
     test: {
       projects: PROJECTS.map(project),
-      sequence: { sequencer: LongFirst },
       // The long scenarios spend much of their time waiting, so a third worker keeps two cores busy. Many more would starve the
       // heartbeats of the nodes that tests start.
       maxWorkers: 3,

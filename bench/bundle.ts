@@ -1,5 +1,5 @@
 /**
- * Measures the size of `hearsay/crdts` in a web page: bundled, minified and gzipped. test/project/crdts-size.test.ts
+ * Measures the size of `hearsay/crdts` in a web page: bundled, minified and gzipped. test/quick/project/crdts-size.test.ts
  * enforces the same limit.
  */
 import { fileURLToPath } from 'node:url';

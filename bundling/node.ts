@@ -80,7 +80,7 @@ export default defineConfig({
   // The packages may be links to a directory elsewhere. Its path would change the hashes.
   resolve: { symlinks: false },
   transform: { target: 'es2023' },
-  // An entry point keeps its 'use client'. test/project/bundlers.test.ts checks that.
+  // An entry point keeps its 'use client'. test/quick/project/bundlers.test.ts checks that.
   checks: { moduleLevelDirective: false },
   output: {
     dir: 'dist',

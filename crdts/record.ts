@@ -19,7 +19,7 @@
  * The last rule uses the clock, not the coverage. A tombstone can be in the causal context although this replica has
  * never held it. It must still be stored when it arrives, so that this replica can pass it on to others.
  *
- * On live dots the join is commutative, associative and idempotent. test/crdts/record.test.ts checks this.
+ * On live dots the join is commutative, associative and idempotent. test/quick/crdts/record.test.ts checks this.
  *
  * Sources: Almeida, Shoker, Baquero, *Delta state replicated data types* (2018), §5 (the causal CRDTs); Gonçalves et
  * al., *DottedDB* (2017), for a server-wide clock instead of a context per record.

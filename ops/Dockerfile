@@ -1,5 +1,5 @@
 # Runs a node in a container. This file has not been built with a container engine. Its steps were run individually, and
-# test/project/ops.test.ts builds and runs a node from the files that it copies.
+# test/full/project/ops.test.ts builds and runs a node from the files that it copies.
 #
 #     docker build -f ops/Dockerfile -t hearsay:local .
 #     docker run -v hearsay:/data -p 7717:7717 -e HEARSAY_KEY hearsay:local --address http://HOST:7717 --join http://OTHER:7717

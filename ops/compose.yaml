@@ -1,5 +1,5 @@
 # A trial cluster of three nodes on one machine. This file has not been run with a container engine.
-# test/project/ops.test.ts runs the same three commands as processes.
+# test/full/project/ops.test.ts runs the same three commands as processes.
 #
 #     docker build -f ops/Dockerfile -t hearsay:local .
 #     export HEARSAY_KEY=$(docker run --rm --entrypoint hearsay hearsay:local key create)

@@ -1,4 +1,4 @@
-# Three nodes in Kubernetes. This file has not been run on a Kubernetes cluster. test/project/ops.test.ts runs the same
+# Three nodes in Kubernetes. This file has not been run on a Kubernetes cluster. test/full/project/ops.test.ts runs the same
 # three commands as processes.
 #
 #     docker build -f ops/Dockerfile -t hearsay:local .

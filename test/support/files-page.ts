@@ -1,4 +1,4 @@
-/** A page with `hearsay/files`, bundled as an app's own code is (test/e2e/browser/files.test.ts). */
+/** A page with `hearsay/files`, bundled as an app's own code is (test/full/e2e/browser/files.test.ts). */
 import { open } from 'hearsay';
 import { filesOf } from 'hearsay/files';
 import { undoHistory } from 'hearsay/live';

@@ -1,4 +1,4 @@
-/** The process of test/collections/indexes.test.ts: it begins to build an index, and ends by SIGKILL after two steps. */
+/** The process of test/full/app/collections/indexes.test.ts: it begins to build an index, and ends by SIGKILL after two steps. */
 import { collection, defineCollection } from '../../src/app/collections/index.ts';
 import { open } from '../../src/index.ts';
 import { indexKeysOf } from './indexes.ts';

@@ -1,5 +1,5 @@
 /**
- * The process that test/e2e/processes/kill.test.ts kills. It opens a store and writes forever. It prints `ready`, and
+ * The process that test/full/e2e/processes/kill.test.ts kills. It opens a store and writes forever. It prints `ready`, and
  * then `KEY VALUE DOT` for each acknowledged write. Every printed write is durable, and others may be too.
  */
 import { writeSync } from 'node:fs';

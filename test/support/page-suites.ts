@@ -6,17 +6,17 @@ import fc from 'fast-check';
 import { startTests } from 'vitest/internal/browser';
 import { dialSocket } from '../../src/browser/socket.ts';
 import type { Connection } from '../../src/platform/transport/contract.ts';
-import { type OpenTransport, transportContract } from '../transport/transport.contract.ts';
+import { type OpenTransport, transportContract } from './transport.contract.ts';
 import { SEED } from './effort.ts';
 import type { Told } from './suite-server.ts';
 
 fc.configureGlobal({ seed: SEED });
 
 const suites: Readonly<Record<string, () => Promise<unknown>>> = {
-  storage: () => import('../storage/indexeddb.test.ts'),
+  storage: () => import('../full/platform/storage/indexeddb.test.ts'),
   transport: async () => transportContract('a page', overSocket),
-  record: () => import('../crdts/record.test.ts'),
-  types: () => import('../crdts/types.test.ts'),
+  record: () => import('../quick/crdts/record.test.ts'),
+  types: () => import('../quick/crdts/types.test.ts'),
 };
 
 const connect = (path: string): WebSocket => {

@@ -1,6 +1,6 @@
 /**
  * What is kept of every released version, in test/fixtures/vX.Y.Z: bytes as that version wrote them, and beside them, as
- * JSON, what they mean. make-fixtures.ts writes such a folder, once; test/project/fixtures.test.ts reads all of them for ever.
+ * JSON, what they mean. make-fixtures.ts writes such a folder, once; test/full/project/fixtures.test.ts reads all of them for ever.
  *
  *     messages.json        every message of the protocol: { name, number, bytes, message }
  *     conversations.json   all that one side of a link said, from its hello on, and what the other then has

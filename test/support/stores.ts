@@ -3,12 +3,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach } from 'vitest';
-import { Engine } from '../../crdts/engine.ts';
-import type { OrderedStore } from '../../crdts/store.ts';
-import { openLmdb } from '../../src/platform/storage/lmdb/lmdb.ts';
 import { type OpenOptions, open, type Store } from '../../src/index.ts';
-import { type Finding, verify } from '../../src/core/inspect/verify.ts';
-import { sha256 } from '../../src/platform/system/hash.ts';
 
 const undo: (() => unknown)[] = [];
 
@@ -65,21 +60,4 @@ export function codeThrown(action: () => unknown): unknown {
     return codeOf(error);
   }
   return undefined;
-}
-
-/** The findings of `verify` for a store. */
-export function findingsIn(store: OrderedStore): readonly Finding[] {
-  const verifying = verify(store, new Engine(store), sha256);
-  for (;;) {
-    const { done, value } = verifying.next();
-    if (done) return value.findings;
-  }
-}
-
-/** Like `findingsIn`, for a directory that is not open. */
-export async function findingsInDir(dir: string): Promise<readonly Finding[]> {
-  const storage = await openLmdb({ dir, readOnly: true });
-  const findings = findingsIn(storage);
-  await storage.close();
-  return findings;
 }

@@ -8,7 +8,7 @@ import {
   type SyncServer,
   type SyncServerOptions,
 } from '../../src/platform/transport/ws.ts';
-import type { OpenTransport } from '../transport/transport.contract.ts';
+import type { OpenTransport } from './transport.contract.ts';
 
 export async function listen(server: { listen(port: number, host: string, done: () => void): unknown }): Promise<void> {
   await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));

@@ -18,7 +18,7 @@
  * n zones, all owners are in different zones. With fewer, they are spread as evenly as possible. As a consequence, a
  * zone's share may differ from its weight.
  *
- * Invariants (tested in test/cluster/placement.test.ts): the order of members does not matter. Owners are distinct.
+ * Invariants (tested in test/quick/core/cluster/placement.test.ts): the order of members does not matter. Owners are distinct.
  * Adding a member replaces at most one owner per shard. Removing a member frees only its own slots. A member that owns
  * nothing has no effect.
  *

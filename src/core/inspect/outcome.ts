@@ -8,7 +8,7 @@
  * - For a counter, each entry holds how much one actor has added and subtracted so far (its *chain*). Its
  *   contribution is the value that the counter would have with that chain alone, after any resets.
  *
- * test/inspect/inspect.test.ts checks every outcome against the value read.
+ * test/full/core/inspect/inspect.test.ts checks every outcome against the value read.
  *
  * All dots of a record are concurrent, because an event replaces the events it has seen.
  */

@@ -1,8 +1,0 @@
-/** The reasons for failed connections, which become part of a one-line message. */
-import { expect, test } from 'vitest';
-import { reasonOf } from '../../src/platform/system/network-reason.ts';
-
-test('the reason for a TLS alert does not end with a line break', () => {
-  const cause = { code: 'ERR_SSL_SSLV3_ALERT_HANDSHAKE_FAILURE', message: 'SSL alert number 40\n' };
-  expect(reasonOf(new TypeError('fetch failed', { cause }))).toBe('SSL alert number 40');
-});

@@ -1,0 +1,84 @@
+/** A leaf's status: where its writes are, and since when it has been offline. */
+import { expect, test } from 'vitest';
+import { open, type Store } from '../../../../src/index.ts';
+import type { Config } from '../../../../src/runtime/options/options.ts';
+import type { Node } from '../../../../src/runtime/node/node.ts';
+import { Readiness } from '../../../../src/api/store/space/readiness.ts';
+import { eventually } from '../../../support/eventually.ts';
+import { openCluster } from '../../../support/spaces.ts';
+import { afterEachTidy, later, openStore, temporaryDir } from '../../../support/stores.ts';
+
+afterEachTidy();
+
+test('a leaf whose node was replaced is in sync with the new one, and both say so', async () => {
+  const first = await open({ storage: 'memory', alone: true, listen: { port: 0 } });
+  const port = first.port as number;
+  const leaf = await open({ storage: 'memory', role: 'leaf', join: [first.address as string] });
+  later(() => leaf.close());
+  await leaf.counter('n').add(1);
+  await leaf.synced();
+  await first.close();
+
+  const second = await open({ storage: 'memory', alone: true, listen: { port } });
+  await eventually(() => expect(second.counter('n').get()).toBe(1));
+  // The leaf has seen who the first one was, which is not its own to tell.
+  await second.synced({ timeoutMs: 20_000 });
+  await leaf.synced({ timeoutMs: 20_000 });
+  const saved = { onlyHere: 0, savedOn: 1, offlineSinceMs: null };
+  await eventually(() => expect(leaf.status().leaf).toEqual(saved));
+
+  await second.close();
+  await eventually(() => expect(leaf.status().links).toEqual([]));
+  expect(leaf.status().leaf).toEqual({ ...saved, offlineSinceMs: expect.any(Number) });
+  await leaf.counter('n').add(1);
+  expect(leaf.status().leaf).toMatchObject({ onlyHere: 1, savedOn: 0 });
+});
+
+test.each([undefined, 'team:7'])('a leaf that is reopened offline is offline since then (space %s)', async (space) => {
+  const [member] = (await openCluster(1)) as [Store];
+  const options = { dir: temporaryDir(), role: 'leaf', space } as const;
+  const fresh = await openStore(options);
+  expect(fresh.status().leaf?.offlineSinceMs).toBeNull();
+  await fresh.close();
+  const online = await openStore({ ...options, join: [member.address as string] });
+  await online.counter('n').add(1);
+  await online.synced();
+  expect(online.status().leaf?.offlineSinceMs).toBeNull();
+  await online.close();
+  await member.close();
+
+  const openedMs = Date.now();
+  const offline = await openStore(options);
+  const { sync, leaf } = offline.status();
+  expect(sync).toBe('cut off');
+  expect(leaf?.offlineSinceMs).toBeGreaterThanOrEqual(openedMs);
+  await offline.counter('n').add(1);
+  expect(offline.status().leaf?.offlineSinceMs).toBe(leaf?.offlineSinceMs);
+});
+
+test('the offline time starts when a connection is lost, even before it closes, and not in the previous run', () => {
+  const member = { link: 1, role: 'member', state: 'equal', node: 'a' };
+  let links: unknown[] = [];
+  const node = {
+    status: () => ({ links, members: [], sync: 'in sync' }),
+    members: () => [],
+    get hasMember() {
+      return links.length > 0;
+    },
+    unsentCount: () => 0,
+    cluster: 'c',
+    disconnectedMs: undefined,
+  } as unknown as Node;
+  const config = { join: ['http://127.0.0.1:1'], discovery: null, swarm: null } as unknown as Config;
+  const metMs = Date.now() - 3 * 86_400_000;
+  const readiness = new Readiness(config, node, { metMs });
+  expect(readiness.leaf().offlineSinceMs).toBe(metMs);
+  links = [member];
+  readiness.moved(false);
+  expect(readiness.leaf().offlineSinceMs).toBeNull();
+  const lostMs = Date.now();
+  links = [];
+  const since = readiness.leaf().offlineSinceMs;
+  expect(since).toBeGreaterThanOrEqual(lostMs);
+  expect(readiness.leaf().offlineSinceMs).toBe(since);
+});

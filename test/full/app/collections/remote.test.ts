@@ -1,0 +1,426 @@
+/** Collections over HTTP: the same rows, records and errors as in a store, and what only a network can do to them. */
+import { fileURLToPath } from 'node:url';
+import { gzipSync } from 'node:zlib';
+import { rolldown } from 'rolldown';
+import { beforeEach, describe, expect, expectTypeOf, test, vi } from 'vitest';
+import { z } from 'zod';
+import { Client, type ClientOptions, type Fetch } from '../../../../src/api/client/index.ts';
+import {
+  asInput,
+  collection,
+  counter,
+  defineCollection,
+  field,
+  type Problem,
+  type QueryOptions,
+  type RowOf,
+  rowRules,
+  set,
+  storedAs,
+} from '../../../../src/app/collections/index.ts';
+import { generateKey, issueToken, type OpenOptions, type Store, type Value } from '../../../../src/index.ts';
+import { eventually } from '../../../support/eventually.ts';
+import { openCluster } from '../../../support/spaces.ts';
+import { afterEachTidy, codeOf, openStore } from '../../../support/stores.ts';
+
+afterEachTidy();
+beforeEach(() => void vi.spyOn(console, 'warn').mockImplementation(() => {}));
+
+const fields = {
+  title: storedAs('name', z.string().min(1)),
+  done: false,
+  price: z
+    .number()
+    .default(5)
+    .transform((euros) => euros * 100),
+  extra: field<Value | undefined>(undefined),
+  votes: counter(),
+  tags: set(z.string().toLowerCase()),
+};
+const tasks = defineCollection('tasks', fields);
+const ordered = defineCollection('tasks', fields, { isOrdered: true });
+
+const openNode = (options: OpenOptions = {}): Promise<Store> =>
+  openStore({ storage: 'memory', listen: { port: 0 }, ...options });
+const urlOf = ({ port }: Store): string => `http://127.0.0.1:${port}`;
+const clientOf = (store: Store, options?: ClientOptions): Client => new Client(urlOf(store), options);
+
+/** A `fetch` that lets a test act around each write. */
+const aroundWrites =
+  (around: (send: () => ReturnType<Fetch>) => ReturnType<Fetch>): Fetch =>
+  (url, init) => {
+    const send = (): ReturnType<Fetch> => (fetch as unknown as Fetch)(url, init);
+    return init.method === 'POST' ? around(send) : send();
+  };
+
+/** Every record. Positions differ between writers, so only their presence counts. */
+async function recordsOf(store: Store): Promise<unknown[]> {
+  const items = [];
+  for await (const item of store.export()) items.push(item.fields?.[0] === '~order' ? { ...item, value: '' } : item);
+  return items;
+}
+
+const unplaced = (problem: Problem): Problem => ({ ...problem, stored: { ...problem.stored, '~order': '' } });
+
+async function outcomeOf(action: () => PromiseLike<{ dots: readonly string[] }>): Promise<unknown> {
+  try {
+    return (await action()).dots.length;
+  } catch (error) {
+    const { code, message, facts } = error as { code: string; message: string; facts: object };
+    return { code, message, facts };
+  }
+}
+
+test.each([1, 2])('random calls give the records, rows and errors of a store (seed %i)', async (seed) => {
+  let state = seed;
+  const pick = <T>(choices: readonly T[]): T =>
+    choices[((state = (state * 48_271) % 2_147_483_647) >> 4) % choices.length]!;
+  const definition = seed % 2 === 0 ? ordered : tasks;
+  const [store, node] = [await openStore(), await openNode()];
+  const [local, remote] = [collection(store, definition), collection(clientOf(node), definition)];
+  const ids = ['a', 'b', '..', '~%?é', '\u{1f600}', '\uff5e'];
+  const values = {
+    title: ['tea', 'Milk', 'tea', 'jam', ''],
+    done: [true, false, undefined],
+    price: [7, 500, 700, undefined],
+    extra: [new Date(0), 12n, { $date: [Uint8Array.of(1), Number.NaN] }, null, undefined],
+    votes: [3, 0, -2, 1.5],
+    tags: [['a', 'B'], ['b'], [], undefined],
+  };
+  const changes = {
+    ...values,
+    price: [...values.price, asInput(500)],
+    votes: [...values.votes, { add: 2 }],
+    tags: [...values.tags, { add: ['C'], remove: ['b'] }],
+  };
+  const some = (from: Record<string, readonly unknown[]>): object =>
+    Object.fromEntries(
+      Object.entries(from).flatMap(([name, each]) => (pick([true, false]) ? [[name, pick(each)]] : [])),
+    );
+  // What other versions of an app leave in a map.
+  const strays: readonly ((map: ReturnType<Store['map']>) => unknown)[] = [
+    (map) => map.set('votes', 9),
+    (map) => map.set('done', 'yes'),
+    (map) => map.set('name', 4),
+    (map) => map.field('tags').set().add(4),
+    (map) => map.field('notes').map().set('a', 1),
+  ];
+  const queries: readonly QueryOptions<typeof fields>[] = [
+    {},
+    { limit: 5 },
+    { where: { done: false }, limit: 2 },
+    { orderBy: ['id', 'desc'], limit: 1 },
+    { where: ({ votes }) => votes >= 0, orderBy: [['price', 'desc'], 'title'], limit: 3 },
+  ];
+  const outcomes = new Set<unknown>();
+  for (let step = 0; step < 120; step++) {
+    const [id, after] = [pick(ids), pick([...ids, null, undefined])];
+    const [row, patch, stray] = [{ id, title: 'x', ...some(values) }, some(changes), pick(strays)];
+    const kind = pick(['insert', 'insert', 'insert', 'update', 'update', 'save', 'move', 'delete', 'stray'] as const);
+    const act = async (rows: typeof local | typeof remote): Promise<{ dots: readonly string[] }> => {
+      if (kind === 'insert') return rows.insert(row);
+      if (kind === 'update') return rows.update(id, patch);
+      if (kind === 'save') return rows.update(id, { ...(await rows.get(id)), title: 'saved' });
+      if (kind === 'move' && definition.isOrdered && (!after || local.get(after))) return rows.move(id, { after });
+      return kind === 'delete' ? rows.delete(id) : { dots: [] };
+    };
+    if (kind === 'stray') for (const each of [store, node]) await stray(each.map(`tasks/${id}`));
+    const expected = await outcomeOf(() => act(local));
+    expect(await outcomeOf(() => act(remote)), `step ${step}: ${kind}`).toEqual(expected);
+    outcomes.add(codeOf(expected) ?? (expected === 0 ? 'nothing' : 'written'));
+    expect(await recordsOf(node)).toEqual(await recordsOf(store));
+    expect(await remote.get(id)).toEqual(local.get(id));
+    const query = pick(queries);
+    expect(await remote.query(query)).toEqual(local.query(query).get());
+    if (kind === 'stray') expect((await remote.problems()).map(unplaced)).toEqual(local.problems.get().map(unplaced));
+  }
+  expect(outcomes).toEqual(new Set(['InvalidRow', 'RowExists', 'nothing', 'written']));
+});
+
+test('types follow from the schema, and mistakes reject as in a store', async () => {
+  const client = clientOf(await openNode());
+  const rows = collection(client, tasks);
+  expect(collection(client, tasks)).toBe(rows);
+  const { id } = await rows.insert({ title: 'tea' });
+  expectTypeOf(await rows.get(id)).toEqualTypeOf<RowOf<typeof tasks> | undefined>();
+  const mistakes = {
+    InvalidRow: [
+      // @ts-expect-error
+      () => rows.insert({}),
+      // @ts-expect-error
+      () => rows.update(id, { colour: 1 }),
+      () => rows.insert({ id: 'a/b', title: 'x' }),
+    ],
+    InvalidOption: [
+      // @ts-expect-error
+      () => rows.query({ orderBy: 'colour' }),
+      () => rows.move(id, {}),
+      () => rows.insert({ title: 'x' }, { after: null }),
+      () => rows.insert({ title: 'x' }, { idempotencyKey: 'k' }),
+    ],
+    ItemUnknown: [() => collection(client, ordered).move(id, { after: 'none' })],
+    InvalidValue: [() => rows.update(id, { extra: new Map() as never })],
+    ValueTooLarge: [() => rows.update(id, { extra: 'x'.repeat(9 << 20) })],
+    PathTooLong: [() => rows.get('x'.repeat(2_000))],
+  };
+  for (const [code, calls] of Object.entries(mistakes))
+    for (const call of calls) await expect(call()).rejects.toMatchObject({ code });
+  expect(await rows.get(`${id}/nested`)).toBeUndefined();
+  expect(await rows.query()).toHaveLength(1);
+});
+
+test('the node refuses edits that would break a row', async () => {
+  const client = clientOf(await openNode());
+  const edit = { field: 'a', type: 'register', op: 'set', value: 1 };
+  const bodies = [
+    { edits: [{ ...edit, field: 'id' }] },
+    { edits: [{ ...edit, field: '~order' }] },
+    { edits: [{ ...edit, op: 'add' }] },
+    { edits: [{ ...edit, value: undefined }] },
+    { edits: [{ ...edit, type: 'counter', op: 'add', value: '1' }] },
+    { edits: [], positions: [{ id: 'a', position: 'first' }] },
+  ];
+  for (const body of bodies)
+    await expect(client.request('POST', '/v1/rows/t/a', { body: { op: 'insert', ...body } })).rejects.toMatchObject({
+      code: 'InvalidRequest',
+    });
+  await expect(client.rows.insert('no-slash', [])).rejects.toMatchObject({ code: 'InvalidRequest' });
+  expect(await client.rows.get('t/a')).toEqual({ key: 't/a', fields: [] });
+});
+
+describe('a change between the read and the write of an update', () => {
+  async function updateDuring(change: (store: Store) => PromiseLike<unknown>) {
+    const store = await openNode();
+    await collection(store, tasks).insert({ id: 'a', title: 'tea', tags: ['x'] });
+    const client = clientOf(store, { fetch: aroundWrites(async (send) => (await change(store), send())) });
+    const result = await collection(client, tasks).update('a', { title: 'milk', votes: { add: 1 }, tags: [] });
+    return { store, result };
+  }
+
+  test('merges with it', async () => {
+    const { store } = await updateDuring((each) =>
+      collection(each, tasks).update('a', { done: true, votes: 5, tags: { add: ['y'] } }),
+    );
+    expect(collection(store, tasks).get('a')).toMatchObject({ title: 'milk', done: true, votes: 6, tags: ['y'] });
+  });
+
+  test('wins if it is a delete', async () => {
+    const { store, result } = await updateDuring((each) => collection(each, tasks).delete('a'));
+    expect(result).toMatchObject({ dots: [], isMissing: true });
+    expect(store.has('tasks/a')).toBe(false);
+  });
+});
+
+test('what an edit of a deleted row has left is no row, and an insert replaces it', async () => {
+  const store = await openNode();
+  const map = store.map('tasks/a');
+  await store.batch(() => [
+    map.set('name', 'old'),
+    map.field('votes').counter().add(4),
+    map.field('~edited').flag().enable(),
+  ]);
+  const rows = collection(clientOf(store), tasks);
+  expect([await rows.get('a'), await rows.query(), await rows.problems()]).toEqual([undefined, [], []]);
+  expect(await rows.update('a', { done: true })).toMatchObject({ isMissing: true });
+  await rows.insert({ id: 'a', title: 'new' });
+  expect(map.toObject()).toEqual({ id: 'a', name: 'new', done: false, price: 5 });
+});
+
+test('of concurrent inserts with one id, one succeeds, and concurrent additions all count', async () => {
+  const rows = collection(clientOf(await openNode()), ordered);
+  const inserts = await Promise.allSettled(['x', 'y', 'z'].map((title) => rows.insert({ id: 'a', title })));
+  expect(inserts.filter(({ status }) => status === 'fulfilled')).toHaveLength(1);
+  await Promise.all(Array.from({ length: 10 }, () => rows.update('a', { votes: { add: 1 } })));
+  expect((await rows.get('a'))?.votes).toBe(10);
+});
+
+test('saving a row that was read earlier does not transform its values again', async () => {
+  const store = await openNode();
+  const rows = collection(clientOf(store), tasks);
+  await rows.insert({ id: 'a', title: 'tea', price: 2 });
+  const row = await rows.get('a');
+  await collection(store, tasks).update('a', { price: 3 });
+  await rows.update('a', { ...row, title: 'milk' });
+  expect((await rows.get('a'))?.price).toBe(200);
+});
+
+test('an update that names only a conflicting field resolves the conflict', async () => {
+  const [a, b] = (await openCluster(2)) as [Store, Store];
+  await collection(a.with({ w: 'all' }), tasks).insert({ id: 'a', title: 'tea' });
+  await Promise.all(
+    [a, b].map((each, i) => collection(each.with({ w: 'all' }), tasks).update('a', { title: `v${i}` })),
+  );
+  const conflicts = (): unknown[] => a.map('tasks/a').field('name').register().conflicts();
+  expect(conflicts()).toHaveLength(2);
+  const rows = collection(clientOf(a), tasks);
+  await rows.update('a', { title: (await rows.get('a'))!.title });
+  expect(conflicts()).toHaveLength(1);
+});
+
+test('placing a row gives positions to the older rows that must follow it', async () => {
+  const store = await openNode();
+  for (const id of 'abcd') await collection(store, tasks).insert({ id, title: id });
+  const rows = collection(clientOf(store), ordered);
+  await rows.insert({ id: 'x', title: 'x' }, { after: 'b' });
+  await rows.move('d', { after: null });
+  expect(collection(store, ordered).query().ids.get().join('')).toBe('dabxc');
+});
+
+test('queries cross pages, skip nested keys, and stop at the limit if the order is by id', async () => {
+  const store = await openNode();
+  const local = collection(store, tasks);
+  await store.batch(() => {
+    for (let i = 1_000; i < 2_200; i++) local.insert({ id: `${i}`, title: 't', votes: i % 7 });
+    collection(store, tasks.under('tasks/1000/')).insert({ title: 'nested' });
+    store.register('tasks/1001').set('not a map');
+  });
+  const counted = vi.fn<Fetch>(fetch as unknown as Fetch);
+  const rows = collection(clientOf(store, { fetch: counted }), tasks);
+  for (const query of [{}, { where: { votes: 3 }, limit: 170 }, { orderBy: ['votes', 'desc'], limit: 9 }] as const)
+    expect(await rows.query(query)).toEqual(local.query(query).get());
+  counted.mockClear();
+  expect((await rows.query({ orderBy: ['id', 'desc'], limit: 2 })).map(({ id }) => id)).toEqual(['2199', '2198']);
+  expect(counted).toHaveBeenCalledTimes(1);
+});
+
+test('rows that exceed a page or a response are read whole', async () => {
+  const store = await openNode();
+  const local = collection(store, tasks);
+  for (const id of 'abc') await local.insert({ id, title: id, extra: id.repeat(600_000) });
+  for (const half of 'xy')
+    await local.update('a', { tags: { add: Array.from({ length: 5_100 }, (_, i) => half + i) } });
+  const rows = collection(clientOf(store), tasks);
+  expect(await rows.query()).toEqual(local.query().get());
+  await rows.update('a', { tags: { remove: ['y99'] } });
+  expect(local.get('a')?.tags).toHaveLength(10_199);
+});
+
+describe('with a user token', () => {
+  const key = generateKey();
+
+  test('only rows under its prefixes are read and written', async () => {
+    const store = await openNode({ key });
+    await collection(store, tasks.under('all/')).insert({ id: 'a', title: 'tea' });
+    const client = clientOf(store, {
+      token: issueToken(key, { user: 'ann', write: ['ann/', 'all/tasks/x'], read: ['all/'] }),
+    });
+    const [own, shared, foreign] = [tasks.under('ann/'), ordered.under('all/'), tasks.under('bob/')].map((each) =>
+      collection(client, each),
+    );
+    await own!.insert({ id: 'a', title: 'mine' });
+    await own!.update('a', { done: true });
+    expect([await own!.query(), await shared!.query()]).toMatchObject([[{ done: true }], [{ title: 'tea' }]]);
+    const calls = [
+      () => shared!.update('a', { done: true }),
+      () => shared!.delete('a'),
+      // It would give the row `a` a position.
+      () => shared!.insert({ id: 'x', title: 'x' }, { after: null }),
+      () => foreign!.get('a'),
+      () => foreign!.query(),
+      () => foreign!.insert({ title: 'x' }),
+    ];
+    for (const call of calls) await expect(call()).rejects.toMatchObject({ code: 'NotPermitted' });
+  });
+
+  test('row rules judge each write as a whole', async () => {
+    const rule = rowRules(tasks, {
+      insert: ({ after }) => !after.done || 'A new task is open.',
+      update: ({ changed }) => !changed.includes('price') || 'The price is fixed.',
+      delete: () => 'Tasks stay.',
+    });
+    const store = await openNode({ key, validate: rule });
+    const rows = collection(clientOf(store, { token: issueToken(key, { user: 'ann', write: [''] }) }), tasks);
+    await rows.insert({ id: 'a', title: 'tea' });
+    await rows.update('a', { done: true });
+    const refused = {
+      'A new task is open.': () => rows.insert({ title: 'x', done: true }),
+      'The price is fixed.': () => rows.update('a', { title: 'cheap tea', price: 1 }),
+      'Tasks stay.': () => rows.delete('a'),
+    };
+    for (const [reason, call] of Object.entries(refused))
+      await expect(call()).rejects.toMatchObject({ code: 'WriteRefused', message: expect.stringContaining(reason) });
+    expect(await rows.query()).toMatchObject([{ title: 'tea', done: true, price: 500 }]);
+    expect(await rows.update('b', { done: true }, { idempotencyKey: 'u' })).toMatchObject({ isMissing: true });
+    await expect(rows.insert({ id: 'a', title: 'x' }, { idempotencyKey: 'i' })).rejects.toMatchObject({
+      code: 'RowExists',
+    });
+  });
+});
+
+describe('retries and failover', () => {
+  test('a write whose response was lost is applied once, if it is repeated with its key', async () => {
+    const store = await openNode();
+    let count = 0;
+    const losing = aroundWrites(async (send) => {
+      const response = await send();
+      if (count++ % 2 === 0) throw new TypeError('fetch failed');
+      return response;
+    });
+    const rows = collection(clientOf(store, { fetch: losing }), tasks);
+    const insert = () => rows.insert({ id: 'a', title: 'tea', votes: 1 }, { idempotencyKey: 'i' });
+    const update = () => rows.update('a', { votes: { add: 1 } }, { idempotencyKey: 'u' });
+    for (const write of [insert, update]) {
+      await expect(write()).rejects.toMatchObject({ code: 'Unreachable' });
+      expect((await write()).dots).not.toEqual([]);
+    }
+    expect((await rows.get('a'))?.votes).toBe(2);
+    await rows.delete('a');
+    count = 1;
+    await insert();
+    expect(store.has('tasks/a')).toBe(false);
+  });
+
+  test('a write in doubt is not sent to another member, and later calls are', async () => {
+    const [a, b] = (await openCluster(2)) as [Store, Store];
+    let isFirst = true;
+    const failing = aroundWrites(async (send) => {
+      const response = await send();
+      if (!isFirst) return response;
+      isFirst = false;
+      await a.close();
+      throw new TypeError('fetch failed');
+    });
+    await collection(a.with({ w: 'all' }), tasks).insert({ id: 'a', title: 'tea' });
+    const rows = collection(new Client([urlOf(a), urlOf(b)], { fetch: failing }), tasks);
+    await expect(rows.update('a', { votes: { add: 1 } }, { w: 'all' })).rejects.toMatchObject({
+      code: 'OutcomeUnknown',
+    });
+    await rows.update('a', { votes: { add: 10 } });
+    await eventually(async () => expect((await rows.get('a'))?.votes).toBe(11));
+  });
+
+  test('an update is not dropped by a member that has yet to receive the row', async () => {
+    const key = generateKey();
+    const [a, b] = [await openNode({ key }), await openNode({ key })];
+    await collection(a, tasks).insert({ id: 'a', title: 'tea' });
+    // A load balancer, which sends reads and writes to different members.
+    const balancing: Fetch = (url, init) =>
+      (fetch as unknown as Fetch)(init.method === 'POST' ? url.replace(urlOf(a), urlOf(b)) : url, init);
+    const rows = collection(clientOf(a, { fetch: balancing }), tasks);
+    await expect(rows.update('a', { done: true }, { timeoutMs: 50 })).rejects.toMatchObject({ code: 'Timeout' });
+  });
+});
+
+test('a bundle with a client and a collection has no replica, storage or transport', async () => {
+  const path = (name: string): string =>
+    JSON.stringify(fileURLToPath(new URL(`../../../../src/${name}/index.ts`, import.meta.url)));
+  const entry = `export { Client } from ${path('api/client')}; export { collection, defineCollection } from ${path('app/collections')};`;
+  const plugin = {
+    name: 'entry',
+    resolveId: (id: string) => (id === 'entry' ? id : null),
+    load: (id: string) => (id === 'entry' ? entry : null),
+  };
+  await using bundle = await rolldown({ input: 'entry', platform: 'browser', plugins: [plugin] });
+  const { output } = await bundle.generate({ minify: true });
+  const modules = output.flatMap((chunk) =>
+    chunk.type === 'chunk'
+      ? Object.entries(chunk.modules).flatMap(([id, { renderedLength }]) => (renderedLength > 0 ? [id] : []))
+      : [],
+  );
+  expect(modules.some((id) => id.endsWith('remote-collection.ts'))).toBe(true);
+  const heavy =
+    /crdts\/(engine|replica)\.ts|replica\/replica\.ts|src\/runtime\/(node|mesh)|platform\/(storage|transport)|node_modules|node:/;
+  expect(modules.filter((id) => heavy.test(id))).toEqual([]);
+  const bytes = output.reduce((sum, chunk) => sum + ('code' in chunk ? gzipSync(chunk.code).length : 0), 0);
+  expect(bytes).toBeLessThan(70_000);
+});

@@ -1,0 +1,214 @@
+/** A document after a member has refused one of its edits, with Yjs and Automerge. */
+import 'fake-indexeddb/auto';
+import { describe, expect, test } from 'vitest';
+import { WebSocket } from 'ws';
+import * as Y from 'yjs';
+import { refusedActions, withheldWrites } from '../../../../src/app/accounts/index.ts';
+import { issueToken } from '../../../../src/platform/auth/issuer.ts';
+import { open as openPage } from '../../../../src/browser/open.ts';
+import { generateKey, type OpenOptions, type Store } from '../../../../src/index.ts';
+import { fakeLocalStorage } from '../../../support/local-storage.ts';
+import { startDeadEnd } from '../../../support/valve.ts';
+import { openCluster } from '../../../support/spaces.ts';
+import { afterEachTidy, later, openStore, temporaryDir, until } from '../../../support/stores.ts';
+import { type Editor, LIBRARIES, type } from '../../../support/editors.ts';
+
+Object.assign(globalThis, { localStorage: fakeLocalStorage(), WebSocket });
+afterEachTidy();
+
+/** A rule that refuses the next edit of a document after `arm`, and no other. */
+function onceRule(): { validate: OpenOptions['validate']; arm: () => void } {
+  let isArmed = false;
+  const validate = (): true | string => {
+    const answer = !isArmed || 'Locked.';
+    isArmed = false;
+    return answer;
+  };
+  return { validate, arm: () => (isArmed = true) };
+}
+
+describe.each(Object.entries(LIBRARIES))('%s', (name, library) => {
+  const open = (store: Store): Editor => library.open(store);
+  const { refusedText } = library;
+  const read = (store: Store): [string, boolean] => {
+    const editor = open(store);
+    editor.close();
+    return [editor.text, editor.isStuck];
+  };
+
+  async function cluster(space?: string, quotaBytes?: number) {
+    const [key, { validate, arm }] = [generateKey(), onceRule()];
+    const [member] = (await openCluster(1, { key, validate, addresses: [await startDeadEnd()] })) as [Store];
+    const spaces = [{ prefix: 'team:', mode: 'write' }] as const;
+    const token = issueToken(key, { user: 'ann', write: [''], spaces, quotaBytes });
+    const device = async (where: OpenOptions = { storage: 'memory' }): Promise<Store> => {
+      const leaf = await openStore({ role: 'leaf', join: [member.address as string], token, space, ...where });
+      await leaf.synced();
+      return leaf;
+    };
+    return { arm, device, token };
+  }
+
+  test.each([undefined, 'team:7'])(
+    'an editor is told, later typing is handed back, and a new editor saves, in space %s',
+    async (space) => {
+      const { arm, device } = await cluster(space);
+      const ann = await device();
+      const editor = open(ann);
+      await type(editor, 'one ');
+      await ann.synced();
+      arm();
+      await type(editor, 'two ');
+      await ann.synced();
+      expect([await type(editor, 'three '), await type(editor, 'four ')]).toEqual(['WriteRefused', 'WriteRefused']);
+      await until(() => editor.told.length === 2);
+      expect(editor.told).toEqual(['Locked.', 'WriteRefused']);
+      editor.close();
+      expect(refusedText(ann)).toBe('one two three four ');
+      expect(refusedActions(ann).get()).toMatchObject([
+        { reason: 'Locked.', documents: [{ key: 'note', kind: 'edit' }], missingCount: 0 },
+      ]);
+
+      const reopened = open(ann);
+      expect([reopened.text, await reopened.splice(0, 0, 'zero ')]).toEqual(['one ', 'ok']);
+      await ann.synced();
+      expect(read(await device())).toEqual(['zero one ', false]);
+      await reopened.retry();
+      await refusedActions(ann).dismiss(refusedActions(ann).get()[0]?.id as string);
+      await ann.synced();
+      expect(read(await device())).toEqual(['zero one two three four ', false]);
+      expect([refusedText(ann), reopened.told]).toEqual([undefined, []]);
+    },
+  );
+
+  test('offline edits are handed back when the user has become read-only', async () => {
+    const key = generateKey();
+    const dir = temporaryDir();
+    const writer = await openStore({ dir, role: 'leaf', token: issueToken(key, { user: 'ann', write: [''] }) });
+    const editor = open(writer);
+    for (const word of ['one ', 'two ']) await type(editor, word);
+    await writer.close();
+    const reader = await openStore({ dir, role: 'leaf', token: issueToken(key, { user: 'ann', read: [''] }) });
+    const [member] = (await openCluster(1, { key })) as [Store];
+    reader.join(member.address as string);
+    await until(() => withheldWrites(reader).get().length > 0);
+    expect([read(reader)[0], refusedText(reader)]).toEqual(['', 'one two ']);
+    for (const { id } of withheldWrites(reader).get()) await withheldWrites(reader).dismiss(id);
+    expect(refusedText(reader)).toBeUndefined();
+  });
+
+  test('offline edits on top of a refused one, and their compactions, reach no reader and come back after a restart', async () => {
+    const { arm, device, token } = await cluster();
+    const dir = temporaryDir();
+    const online = await device({ dir });
+    await type(open(online), 'accepted ');
+    await online.synced();
+    await online.close();
+    // Two runs, each with an editor of its own. The second has a compaction.
+    for (const words of [['first '], Array<string>(40).fill('x')]) {
+      const offline = await openStore({ dir, role: 'leaf', token });
+      const editor = open(offline);
+      if (words.length === 1) await editor.splice(0, 3, '');
+      for (const word of words) await type(editor, word);
+      await offline.close();
+    }
+    const reader = open(await device());
+    arm();
+    await (await device({ dir })).close();
+    const ann = await device({ dir });
+    expect(refusedText(ann)).toBe(`epted first ${'x'.repeat(40)}`);
+    expect(refusedActions(ann).get()).toMatchObject([{ reason: 'Locked.' }]);
+    expect(read(ann)).toEqual(['accepted ', false]);
+    await type(open(ann), 'later');
+    await until(() => reader.text.includes('later'));
+    expect([reader.text, reader.isStuck, reader.told]).toEqual(['accepted later', false, []]);
+    expect(read(await device())).toEqual(['accepted later', false]);
+  });
+
+  test('a refused first edit is not restored as if the document had been deleted', async () => {
+    const { arm, device } = await cluster();
+    const ann = await device();
+    const editor = open(ann);
+    arm();
+    await Promise.all([type(editor, 'one '), type(editor, 'two')]);
+    await until(() => editor.told.length >= 2);
+    await ann.synced();
+    expect([editor.told, refusedText(ann)]).toEqual([['Locked.', 'WriteRefused'], 'one two']);
+    expect([ann.has('note'), (await device()).has('note')]).toEqual([false, false]);
+  });
+
+  test('a small edit that fits a quota does not follow a large one that did not', async () => {
+    const { device } = await cluster(undefined, 2_000);
+    const ann = await device();
+    const editor = open(ann);
+    await type(editor, 'one ');
+    await ann.synced();
+    const large = Array.from({ length: 2_000 }, (_, n) => ((n * 7_919) % 10_007).toString(36)).join('');
+    await Promise.all([type(editor, large), type(editor, '!')]);
+    await until(() => editor.told.length === 2);
+    expect([editor.told[0], refusedText(ann)]).toEqual([expect.stringContaining('quota'), `one ${large}!`]);
+    expect(read(await device())).toEqual(['one ', false]);
+  });
+
+  test.each([0, 1])('an editor in tab %i stops, and the other tab has its text and can keep editing', async (index) => {
+    const { validate, arm } = onceRule();
+    const member = await openStore({ storage: 'memory', listen: { port: 0 }, validate });
+    const options = { name: `refused ${name} ${index}`, join: [member.address as string] };
+    const tabs = [await openPage(options), await openPage(options)];
+    for (const tab of tabs) later(() => tab.close());
+    const [tab, other] = (index === 0 ? tabs : tabs.toReversed()) as [Store, Store];
+    const editor = open(tab);
+    await type(editor, 'one ');
+    await tab.synced();
+    arm();
+    await type(editor, 'two ');
+    await tab.synced();
+    expect(await type(editor, 'three')).toBe('WriteRefused');
+    await until(() => refusedText(other) === 'one two three');
+    await other.synced();
+    expect(await type(open(other), 'four')).toBe('ok');
+    await other.synced();
+    expect(read(member)).toEqual(['one four', false]);
+  });
+});
+
+test('at a full quota, deleting text from the reopened document makes room', async () => {
+  const key = generateKey();
+  const [member] = (await openCluster(1, { key })) as [Store];
+  const token = issueToken(key, { user: 'ann', write: [''], quotaBytes: 4_000 });
+  const ann = await openStore({ storage: 'memory', role: 'leaf', join: [member.address as string], token });
+  const full = LIBRARIES.yjs.open(ann);
+  await type(full, Array.from({ length: 1_000 }, (_, n) => ((n * 7_919) % 10_007).toString(36)).join(''));
+  do await ann.synced();
+  while ((await type(full, '!')) === 'ok');
+  full.close();
+  await Promise.all(
+    refusedActions(ann)
+      .get()
+      .map(({ id }) => refusedActions(ann).dismiss(id)),
+  );
+
+  const editor = LIBRARIES.yjs.open(ann);
+  const expected = `${editor.text.slice(2_000)} and more`;
+  await editor.splice(0, 2_000, '');
+  await type(editor, ' and more');
+  await ann.synced();
+  expect([LIBRARIES.yjs.open(member).text, refusedActions(ann).get()]).toEqual([expected, []]);
+});
+
+test('a new provider for the same Y.Doc submits the refused text again, in a form that readers can apply', async () => {
+  const { validate, arm } = onceRule();
+  const member = await openStore({ storage: 'memory', listen: { port: 0 }, validate });
+  const ann = await openStore({ storage: 'memory', role: 'leaf', join: [member.address as string] });
+  const doc = new Y.Doc();
+  const editor = LIBRARIES.yjs.open(ann, doc);
+  await type(editor, 'one ');
+  await ann.synced();
+  arm();
+  await type(editor, 'two ');
+  await until(() => editor.told.length > 0);
+  editor.close();
+  expect(await type(LIBRARIES.yjs.open(ann, doc), 'three')).toBe('ok');
+  await ann.synced();
+  expect(LIBRARIES.yjs.open(member).text).toBe('one two three');
+});

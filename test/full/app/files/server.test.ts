@@ -1,0 +1,138 @@
+/** The checks that a member makes on file connections, with requests that `hearsay/files` itself would not send. */
+import { expect, test } from 'vitest';
+import { FileConnection } from '../../../../src/app/files/connection.ts';
+import { generateKey, type Store, type TokenOptions } from '../../../../src/index.ts';
+import { parseToken } from '../../../../src/platform/auth/token.ts';
+import { encodeFileMessage } from '../../../../src/core/protocol/file-messages.ts';
+import { FILES_QUERY, type FileRequest, REQUESTS_MAX } from '../../../../src/core/protocol/files.ts';
+import { sealedDial } from '../../../../src/platform/transport/seal.ts';
+import { syncUrl } from '../../../../src/platform/transport/sync-url.ts';
+import { dialWebSocket } from '../../../../src/platform/transport/ws.ts';
+import { eventually } from '../../../support/eventually.ts';
+import { contentsOf, digestOf, fileRecordsIn, openMember } from '../../../support/files.ts';
+import { afterEachTidy, codeOf, later, QUICK } from '../../../support/stores.ts';
+
+afterEachTidy();
+
+const chunk = contentsOf(100);
+const hashes = Buffer.from(digestOf(chunk), 'hex');
+const id = { key: 'ann/a', file: 'a'.repeat(32), hash: digestOf(hashes) };
+const description = { file: id.file, hash: id.hash, name: 'a', type: '', size: 100, storedMs: 1 };
+const commit = { ...id, type: 'commit', description } as const;
+
+/** Returns a function that sends a request, and resolves with the error's code or 'ok'. */
+async function connect(member: Store, options?: Omit<TokenOptions, 'name'>) {
+  const token = options && parseToken(await member.createToken({ name: 'test', ...options }));
+  const self = () => ({ node: new Uint8Array(16).fill(1), cluster: new Uint8Array(0) });
+  const connection = new FileConnection({
+    node: member.status().node,
+    url: syncUrl(member.address as string),
+    dial: Promise.resolve(
+      token ? sealedDial(dialWebSocket, { credentials: { kind: 'leaf', token }, self }) : dialWebSocket,
+    ),
+    isLinked: () => true,
+    closed: () => {},
+  });
+  later(() => connection.close('The test is over.'));
+  return (request: object, bytes?: Uint8Array) =>
+    connection.ask(request as FileRequest, bytes).then(() => 'ok', codeOf);
+}
+
+test('each request is checked against the mode, prefixes and revocation of the token', async () => {
+  const member = await openMember({ key: generateKey(), pace: QUICK });
+  const writer = await connect(member, { mode: 'write', prefixes: ['ann/'] });
+  const writes = [[{ ...id, type: 'begin' }, hashes], [{ ...id, type: 'write', index: 0 }, chunk], [commit]] as const;
+  for (const [request, bytes] of writes) expect(await writer(request, bytes)).toBe('ok');
+  const reads = [
+    { ...id, type: 'hashes' },
+    { ...id, type: 'read', index: 0 },
+    { ...id, type: 'current' },
+  ];
+  const changes = [
+    ...writes.map(([request]) => request),
+    { ...id, type: 'cancel', deletes: [id.file] },
+    { ...id, type: 'keep' },
+    { ...commit, type: 'restore' },
+  ];
+  const reader = await connect(member, { mode: 'read', prefixes: ['ann/'] });
+  const other = await connect(member, { mode: 'write', prefixes: ['bob/'] });
+  for (const request of reads) expect([await reader(request), await other(request)]).toEqual(['ok', 'NotPermitted']);
+  for (const request of changes)
+    expect([await reader(request), await other(request)]).toEqual(['NotPermitted', 'NotPermitted']);
+  expect(await (await connect(member))({ ...id, type: 'hashes' })).toBe('FileUnavailable');
+
+  for (const token of member.tokens()) await member.revokeToken(token.id);
+  expect(await writer({ ...id, type: 'hashes' })).toBe('TokenRevoked');
+  expect(member.register(id.key).get()).toEqual(description);
+});
+
+test('only a complete upload with matching hashes and size is committed', async () => {
+  const member = await openMember({ pace: QUICK });
+  const ask = await connect(member);
+  const write = { ...id, type: 'write', index: 0 };
+  expect([
+    await ask(write, chunk),
+    await ask({ ...id, type: 'begin' }, contentsOf(32)),
+    await ask({ ...id, type: 'begin', key: 'k'.repeat(2_000) }, hashes),
+    await ask({ ...id, type: 'rename' }),
+    await ask({ ...write, index: -1 }, chunk),
+  ]).toEqual(['FileUnavailable', 'InvalidRequest', 'PathTooLong', 'InvalidRequest', 'InvalidRequest']);
+  expect(fileRecordsIn(member)).toEqual([]);
+  expect([
+    await ask({ ...id, type: 'begin' }, hashes),
+    await ask(commit),
+    await ask(write, contentsOf(100, 2)),
+    await ask({ ...write, index: 1 }, chunk),
+    await ask(write, chunk),
+    await ask({ ...commit, description: { ...description, size: 99 } }),
+    await ask({ ...commit, description: { ...description, name: 5 } }),
+  ]).toEqual(['ok', 'FileUnavailable', 'FileCorrupt', 'FileCorrupt', 'ok', 'InvalidRequest', 'InvalidRequest']);
+  expect([...member.keys()]).toEqual([]);
+  expect(await ask(commit)).toBe('ok');
+  expect([...member.keys()]).toEqual([id.key]);
+});
+
+test('an upload cannot exceed the size that it announced', async () => {
+  const ask = await connect(await openMember({ pace: QUICK }));
+  const begin = (size: number) => ask({ ...id, type: 'begin', description: { ...description, size } }, hashes);
+  expect([
+    await begin(0),
+    await begin(-1),
+    await begin(99),
+    await ask({ ...id, type: 'write', index: 0 }, chunk),
+  ]).toEqual(['InvalidRequest', 'InvalidRequest', 'ok', 'InvalidRequest']);
+});
+
+test('a repeated commit does not bring back a deleted file, and a cancel deletes only the named files', async () => {
+  const member = await openMember({ pace: QUICK });
+  const ask = await connect(member);
+  await ask({ ...id, type: 'begin' }, hashes);
+  await ask({ ...id, type: 'write', index: 0 }, chunk);
+  await ask(commit);
+  await ask({ ...id, type: 'cancel', deletes: ['b'.repeat(32)] });
+  expect(member.register(id.key).get()).toEqual(description);
+  await ask({ ...id, type: 'cancel', deletes: [id.file] });
+  expect([await ask(commit), member.register(id.key).get()]).toEqual(['ok', undefined]);
+});
+
+test.each([
+  ['Malformed', [Uint8Array.of(0x46, 0, 9, 1)]],
+  ['Malformed', [encodeFileMessage({ id: [] })]],
+  [
+    'TooManyRequests',
+    Array.from({ length: 4 * REQUESTS_MAX }, (_, i) => encodeFileMessage({ ...id, id: i, type: 'hashes' })),
+  ],
+])('a connection that breaks the protocol is closed with %s', async (expected, messages) => {
+  const member = await openMember();
+  let code: string | undefined;
+  dialWebSocket(
+    `${syncUrl(member.address as string)}?${FILES_QUERY}`,
+    (connection) => {
+      connection.onClose = (given) => (code = given);
+      for (const message of messages) connection.send(message);
+    },
+    (error) => (code = error.code),
+  );
+  await eventually(() => expect(code).toBe(expected));
+  expect(member.status().state).toBe('open');
+});

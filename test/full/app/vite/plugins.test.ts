@@ -1,0 +1,193 @@
+/** The plugins of `hearsay/vite` in a real Vite. test/full/e2e/browser/apps.test.ts and offline.test.ts test them with a browser. */
+import { once } from 'node:events';
+import { mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
+import type { AddressInfo } from 'node:net';
+import { dirname, join } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import { build, createLogger, createServer, type InlineConfig, type Plugin, preview } from 'vite';
+import { expect, test } from 'vitest';
+import { WebSocket } from 'ws';
+import { filesOf } from '../../../../src/app/files/index.ts';
+import { generateKey, type Store } from '../../../../src/index.ts';
+import { SUBPROTOCOL } from '../../../../src/platform/transport/contract.ts';
+import { type DevNodeOptions, hearsay, offline } from '../../../../src/app/vite/index.ts';
+import { eventually } from '../../../support/eventually.ts';
+import { ask } from '../../../support/http-fake.ts';
+import { afterEachTidy, later, openStore, temporaryDir } from '../../../support/stores.ts';
+
+afterEachTidy();
+
+function configOf(root: string, plugin: Plugin, logged: string[] = []): InlineConfig {
+  const log = (text: string): void => void logged.push(text);
+  const customLogger = { ...createLogger('silent'), warn: log, error: log };
+  const where = { host: '127.0.0.1', port: 0 };
+  return { root, configFile: false, customLogger, logLevel: 'warn', plugins: [plugin], server: where, preview: where };
+}
+
+const originOf = ({ httpServer }: { httpServer: { address(): unknown } | null }): string =>
+  `http://127.0.0.1:${(httpServer?.address() as AddressInfo | undefined)?.port}`;
+
+async function startVite(config: InlineConfig) {
+  const server = await createServer(config);
+  later(() => server.close());
+  return server.listen();
+}
+
+async function leafOf(origin: string) {
+  const leaf = await openStore({ storage: 'memory', role: 'leaf', join: [origin] });
+  await leaf.synced();
+  return leaf;
+}
+
+test("the node syncs through Vite's port, and keeps its data across a restart and for the preview", async () => {
+  const root = temporaryDir();
+  const logged: string[] = [];
+  const config = configOf(root, hearsay(), logged);
+  const server = await startVite(config);
+  const writer = await leafOf(originOf(server));
+  await writer.with({ w: 'one' }).register('drink').set('tea');
+  await writer.close();
+
+  await server.restart();
+  const reader = await leafOf(originOf(server));
+  expect(reader.register('drink').get()).toBe('tea');
+  await reader.close();
+  await server.close();
+
+  mkdirSync(join(root, 'dist'));
+  const previewing = await preview(config);
+  later(() => previewing.close());
+  expect((await leafOf(originOf(previewing))).register('drink').get()).toBe('tea');
+  expect(logged).toEqual([]);
+});
+
+test("spaces, files and locks work through Vite's port", async () => {
+  const opened: Store[] = [];
+  const plugin = hearsay({ onOpen: (store) => opened.push(store) });
+  const origin = originOf(await startVite(configOf(temporaryDir(), plugin)));
+  const home = await leafOf(origin);
+  const [node] = opened as [Store];
+  await node.spaces.enable({ copies: 3 });
+  await node.agreement.init();
+  // A leaf also dials the advertised address, which is Vite's.
+  expect(home.status().members.flatMap(({ addresses }) => addresses)).toEqual([origin]);
+
+  const team = await openStore({ storage: 'memory', role: 'leaf', space: 'team:7', join: [origin] });
+  await team.with({ w: 'one' }).register('drink').set('tea');
+  expect((await node.space('team:7')).register('drink').get()).toBe('tea');
+  await filesOf(home).put('photo', new Blob(['pixels']));
+  await home.synced();
+  expect(await (await filesOf(node).get('photo'))?.text()).toBe('pixels');
+  expect(await home.lock('report', () => 'held')).toBe('held');
+});
+
+/** The node closes an accepted connection with `BadMessage`, because of the text that is sent. */
+const ACCEPTED = 'BadMessage';
+const FORBIDDEN = 'OriginForbidden';
+
+async function outcomeOf(server: string, headers: Record<string, string>): Promise<string> {
+  const socket = new WebSocket(`${server}/v1/sync`, SUBPROTOCOL, { headers });
+  later(() => socket.terminate());
+  socket.on('open', () => socket.send('not a message'));
+  return String((await once(socket, 'close'))[1]).split(':')[0] as string;
+}
+
+const pageAt = (host: string): Record<string, string> => ({ host, origin: `http://${host}` });
+
+async function viteAllowing(allowedHosts: string[] | true, options: DevNodeOptions = {}): Promise<string> {
+  const config = configOf(temporaryDir(), hearsay({ storage: 'memory', ...options }));
+  return originOf(await startVite({ ...config, server: { ...config.server, allowedHosts } }));
+}
+
+test("only the server's own pages may sync, and the HTTP API is not forwarded", async () => {
+  const origin = await viteAllowing([]);
+  expect(await outcomeOf(origin, { origin })).toBe(ACCEPTED);
+  expect(await outcomeOf(origin, { origin: 'http://other.test' })).toBe(FORBIDDEN);
+  expect(await outcomeOf(origin, { origin: 'http://other.localhost' })).toBe(FORBIDDEN);
+  expect(await outcomeOf(origin, pageAt('other.test'))).toBe(FORBIDDEN);
+  expect((await fetch(`${origin}/v1/status`)).status).toBe(404);
+});
+
+test('a page may sync under exactly the host names that Vite serves', async () => {
+  const origin = await viteAllowing(['laptop.test', '.tunnel.test']);
+  const allowed = [
+    'app.localhost:5173',
+    '192.0.2.7:5173',
+    '[fd00::7]:5173',
+    'laptop.test',
+    'tunnel.test',
+    'a.tunnel.test',
+  ];
+  const others = ['applocalhost', 'localhost.other.test', '192.0.2.7.other.test', 'a.laptop.test', 'atunnel.test'];
+  for (const host of [...allowed, ...others]) {
+    const { status } = await ask(Number(new URL(origin).port), '/@vite/client', { headers: { host } });
+    const expected = allowed.includes(host) ? [200, ACCEPTED] : [403, FORBIDDEN];
+    expect([status, await outcomeOf(origin, pageAt(host))], host).toEqual(expected);
+  }
+  const tunnelled = (host: string) => ({ host, origin: `https://${host}`, 'x-forwarded-proto': 'https' });
+  expect(await outcomeOf(origin, tunnelled('a.tunnel.test'))).toBe(ACCEPTED);
+  expect(await outcomeOf(origin, tunnelled('other.test'))).toBe(FORBIDDEN);
+});
+
+test('`allowedHosts: true` does not open a node without a key to DNS rebinding', async () => {
+  expect(await outcomeOf(await viteAllowing(true), pageAt('other.test'))).toBe(FORBIDDEN);
+  expect(await outcomeOf(await viteAllowing(true, { key: generateKey() }), pageAt('other.test'))).toBe(ACCEPTED);
+});
+
+test("Vite serves no file of a node's directory, and still hides what it hides by default", async () => {
+  const root = temporaryDir();
+  const paths = ['.hearsay/cluster.key', 'data (1)/note.txt', '.env', 'public.txt'];
+  for (const path of paths) {
+    mkdirSync(dirname(join(root, path)), { recursive: true });
+    writeFileSync(join(root, path), 'x');
+  }
+  const origin = originOf(await startVite(configOf(root, hearsay({ dir: 'data (1)' }))));
+  const statuses = await Promise.all(paths.map(async (path) => (await fetch(`${origin}/${path}`)).status));
+  expect(statuses).toEqual([403, 403, 403, 200]);
+});
+
+test('if the node cannot start, Vite says why and still serves the app', async () => {
+  const root = temporaryDir();
+  writeFileSync(join(root, 'index.html'), '<title>app</title>');
+  await openStore({ dir: join(root, 'taken') });
+  const logged: string[] = [];
+  const origin = originOf(await startVite(configOf(root, hearsay({ dir: 'taken' }), logged)));
+  await eventually(() => expect(logged).toEqual([expect.stringMatching(/the node did not start.*taken/)]));
+  expect(await (await fetch(origin)).text()).toContain('<title>app</title>');
+  await expect(once(new WebSocket(`${origin}/v1/sync`, SUBPROTOCOL), 'open')).rejects.toThrow();
+});
+
+test('the service worker lists the files of the build, except large and hidden ones, and changes with them', async () => {
+  const root = temporaryDir();
+  mkdirSync(join(root, 'public'));
+  writeFileSync(join(root, 'index.html'), '<head></head>');
+  for (const name of ['50% #1.txt', '.hidden']) writeFileSync(join(root, 'public', name), 'x');
+  writeFileSync(join(root, 'public/film.mp4'), Buffer.alloc(10 * 2 ** 20 + 1));
+  const logged: string[] = [];
+  const built = async (base: string): Promise<string[]> => {
+    await build({ ...configOf(root, offline(), logged), base });
+    return ['hearsay-sw.js', 'index.html'].map((name) => readFileSync(join(root, 'dist', name), 'utf8'));
+  };
+  const [worker, page] = await built('/app/');
+  expect(JSON.parse(/^const FILES = (.*);$/m.exec(worker as string)?.[1] as string)).toMatchObject([
+    { url: './50%25 %231.txt', isNeeded: false },
+    { url: './hearsay-offline.js', isNeeded: true },
+    { url: './index.html', isNeeded: true },
+  ]);
+  expect(page).toContain('src="/app/hearsay-offline.js"');
+  expect(logged).toEqual([expect.stringContaining('film.mp4 is larger than 10 MiB')]);
+  writeFileSync(join(root, 'public/50% #1.txt'), 'y');
+  expect((await built('/app/'))[0]).not.toBe(worker);
+  expect((await built('./'))[1]).toContain('src="hearsay-offline.js"');
+});
+
+test("an app's source map leads to hearsay's source", async () => {
+  const root = temporaryDir();
+  mkdirSync(join(root, 'node_modules'));
+  symlinkSync(fileURLToPath(new URL('../../../..', import.meta.url)), join(root, 'node_modules/hearsay'), 'junction');
+  writeFileSync(join(root, 'index.html'), `<script type="module">import { open } from 'hearsay'; open({});</script>`);
+  const result = await build({ ...configOf(root, hearsay()), build: { sourcemap: true, write: false } });
+  const files = [result].flat().flatMap((each) => ('output' in each ? each.output : []));
+  const sources = files.flatMap((file) => (file.type === 'chunk' ? (file.map?.sources ?? []) : []));
+  expect(sources).toContainEqual(expect.stringMatching(/crdts\/types\/counter\.ts$/));
+});

@@ -1,0 +1,136 @@
+/** Large removals take effect at once for readers, run in slices, and are atomic under any fault. */
+import { createWriteStream } from 'node:fs';
+import { join } from 'node:path';
+import { pipeline } from 'node:stream/promises';
+import { describe, expect, test } from 'vitest';
+import { openReadOnly, restore, type Store } from '../../../../src/index.ts';
+import { FaultStorage } from '../../../support/fault-storage.ts';
+import { findingsInDir } from '../../../support/findings.ts';
+import { afterEachTidy, codeOf, openStore, temporaryDir, until } from '../../../support/stores.ts';
+
+afterEachTidy();
+
+const COUNT = 3_000;
+
+async function fill(store: Store): Promise<void> {
+  await store.batch(() => {
+    for (let i = 0; i < COUNT; i++) store.set('big').add(i);
+    store.register('other').set('stays');
+  });
+}
+
+/** What is still stored of a key. */
+const eventsAt = (store: Store, key: string): number => store.copies(key).events;
+
+async function exported(store: Pick<Store, 'export'>): Promise<string[]> {
+  const keys = [];
+  for await (const { key } of store.export()) keys.push(key);
+  return keys;
+}
+
+describe('[REMOVALS] clearing a large set', () => {
+  test('empties it at once, and keeps elements that are added meanwhile', async () => {
+    const store = await openStore();
+    await fill(store);
+    const cleared = store.set('big').clear();
+    expect([...store.set('big')]).toEqual([]);
+    expect(store.set('big').has(7)).toBe(false);
+    expect([...store.keys()]).toEqual(['other']);
+    expect((await store.inspect().elements('big', { type: 'set' })).items).toEqual([]);
+    expect((await store.inspect().list()).items.map(({ name }) => name)).toEqual(['other']);
+    expect(eventsAt(store, 'big')).toBeGreaterThan(COUNT / 2);
+
+    const [first, last, fresh] = [0, COUNT - 1, 'new'];
+    await store.batch(() => {
+      for (const element of [first, last, fresh]) store.set('big').add(element);
+    });
+    expect(new Set(store.set('big'))).toEqual(new Set([first, last, fresh]));
+
+    const { dots } = await cleared;
+    expect(new Set(dots).size).toBe(COUNT);
+    expect(new Set(store.set('big'))).toEqual(new Set([first, last, fresh]));
+    expect(store.register('other').get()).toBe('stays');
+  });
+
+  test('yields to other work', async () => {
+    const store = await openStore();
+    await fill(store);
+    let isOver = false;
+    const cleared = store.delete('big').then(() => (isOver = true));
+    let turns = 0;
+    while (!isOver) {
+      await new Promise((resolve) => setImmediate(resolve));
+      turns++;
+    }
+    await cleared;
+    expect(turns).toBeGreaterThan(COUNT / 500);
+  });
+
+  test('is a single batch inside a batch or with an operation id', async () => {
+    const store = await openStore();
+    await fill(store);
+    await store.batch(() => {
+      store.delete('big');
+      store.set('big').add('only');
+    });
+    expect([...store.set('big')]).toEqual(['only']);
+    await fill(store);
+    await store.with({ operationId: 'once' }).delete('big');
+    expect([...store.keys()]).toEqual(['other']);
+    await store.set('big').add('again');
+    await store.with({ operationId: 'once' }).delete('big');
+    expect([...store.set('big')]).toEqual(['again']);
+  });
+
+  test('reaches other members completely, and keeps their concurrent additions', async () => {
+    const b = await openStore({ storage: 'memory', listen: { port: 0 } });
+    const a = await openStore({ storage: 'memory', join: [b.address as string] });
+    await fill(a);
+    await until(() => b.set('big').size === COUNT);
+    const cleared = a.with({ w: 2 }).set('big').clear();
+    await b.set('big').add('of b');
+    await cleared;
+    await until(() => [a, b].every((store) => store.set('big').size === 1 && store.set('big').has('of b')));
+  });
+});
+
+describe('[REMOVALS] an interrupted removal', () => {
+  test('resumes at the next start, and read-only views, backups and exports already show none of its records', async () => {
+    const dir = join(temporaryDir(), 'store');
+    const first = await openStore({ dir });
+    await fill(first);
+    const cleared = first.set('big').clear();
+    // It is noted, and so as durable as any other write.
+    const closing = first.close();
+    expect((await cleared).durable).toBe(true);
+    await closing;
+
+    const looked = await openReadOnly({ dir });
+    expect([...looked.keys()]).toEqual(['other']);
+    expect(await exported(looked)).toEqual(['other']);
+    const file = join(temporaryDir(), 'backup');
+    await pipeline(looked.backup(), createWriteStream(file));
+    await looked.close();
+    expect(await findingsInDir(dir)).toEqual([]);
+
+    const copy = join(temporaryDir(), 'copy');
+    await restore({ dir: copy, files: [file], keepId: true });
+    for (const each of [dir, copy]) {
+      const again = await openStore({ dir: each });
+      expect([...again.keys()]).toEqual(['other']);
+      await until(() => eventsAt(again, 'big') === 0);
+      await again.close();
+      expect(await findingsInDir(each)).toEqual([]);
+    }
+  });
+
+  test('rejects its caller if the disk fails', async () => {
+    const storage = new FaultStorage();
+    const store = await openStore({ storage });
+    store.on('error', () => {});
+    await fill(store);
+    const cleared = store.set('big').clear();
+    storage.fail();
+    expect(await cleared.then(() => 'done', codeOf)).toBe('StorageFailed');
+  });
+});

@@ -1,0 +1,231 @@
+/** The app of `hearsay new --template team` under `npm run dev`, with two users in Chromium. */
+import { execFile } from 'node:child_process';
+import { readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { promisify } from 'node:util';
+import type { Locator, Page } from 'playwright-core';
+import { expect, test } from 'vitest';
+import { installApp, startDev } from '../../../support/apps.ts';
+import { findBrowser, Profile } from '../../../support/browser.ts';
+import { run } from '../../../support/cli-process.ts';
+import { eventually } from '../../../support/eventually.ts';
+import { repository } from '../../../support/package.ts';
+import { startProxy } from '../../../support/proxy.ts';
+import { afterEachTidy, later, temporaryDir } from '../../../support/stores.ts';
+
+afterEachTidy();
+
+const command = findBrowser();
+
+async function enter(page: Page, label: string, text: string): Promise<void> {
+  await page.getByLabel(label).fill(text);
+  await page.getByLabel(label).press('Enter');
+}
+
+const click = (page: Page, name: string): Promise<void> => page.getByRole('button', { name, exact: true }).click();
+const go = (page: Page, name: string | RegExp): Promise<void> => page.getByRole('link', { name, exact: true }).click();
+const has = (locator: Locator, text: string | RegExp): Promise<void> => locator.filter({ hasText: text }).waitFor();
+const hasStatus = (page: Page, text: RegExp): Promise<void> => has(page.getByRole('status'), text);
+const hasTasks = (page: Page, titles: readonly string[]): Promise<void> =>
+  eventually(async () => expect(await page.locator('.task .title span').allTextContents()).toEqual(titles));
+
+async function download(page: Page, button: string): Promise<string> {
+  const [file] = await Promise.all([page.waitForEvent('download'), click(page, button)]);
+  return readFileSync(await file.path(), 'utf8');
+}
+
+const attach = (page: Page, name: string, text: string): Promise<void> =>
+  page.getByLabel('Attach a file').setInputFiles({ name, mimeType: 'text/plain', buffer: Buffer.from(text) });
+
+test.skipIf(command === undefined)('two users work in a team, until one is demoted and removed offline', async () => {
+  const app = join(temporaryDir(), 'my team');
+  expect(await run(['new', app, '--template', 'team'])).toMatchObject({ code: 0 });
+  installApp(app);
+  // A developer adds a field.
+  const edit = (file: string, from: string, to: string): void =>
+    writeFileSync(join(app, file), readFileSync(join(app, file), 'utf8').replace(from, to));
+  edit('src/schema.ts', 'done: false,', 'done: false, priority: z.number().optional(),');
+  edit('src/Tasks.tsx', '{ done: !done }', "{ done: !done, ...(title === 'Buy cups' && { priority: 2 }) }");
+  const profile = new Profile(command as string);
+  later(() => profile.end());
+  const tsc = join(repository, 'node_modules/typescript/bin/tsc');
+  const types = promisify(execFile)(process.execPath, [tsc], { cwd: app }).catch((error: { stdout: string }) => error);
+  const [{ origin }, started] = await Promise.all([startDev(app), profile.start()]);
+  expect((await types).stdout).toBe('');
+  // Vite passes a call on as a remote one, which needs a token.
+  const post = { method: 'POST', headers: { 'content-type': 'application/json' }, body: '{"name":"createTeam"}' };
+  expect((await fetch(`${origin}/v1/call`, post)).status).toBe(401);
+  const errors: string[] = [];
+  const visit = async (url: string, width: number): Promise<Page> => {
+    const context = await started.browser()!.newContext({ viewport: { width, height: 760 } });
+    context.setDefaultTimeout(30_000);
+    context.on('weberror', (error) => errors.push(String(error.error())));
+    context.on('dialog', (dialog) => void dialog.accept());
+    const page = await context.newPage();
+    await page.goto(url);
+    return page;
+  };
+
+  const ann = await visit(origin, 1200);
+  await enter(ann, 'Your name', 'Ann');
+  await enter(ann, 'New team', 'Kitchen');
+  await enter(ann, 'New task', 'Order <b>tea</b>');
+  await go(ann, 'People');
+  await click(ann, 'Create invitation');
+  const link = await ann.getByLabel('Invitation link').inputValue();
+
+  // Bob's sync goes through a line that the test can cut. Vite's own socket does not, or the page would reload.
+  const line = await startProxy(Number(new URL(origin).port));
+  later(() => line.close());
+  const bob = await visit('about:blank', 360);
+  await bob.addInitScript((port) => {
+    globalThis.WebSocket = new Proxy(WebSocket, {
+      construct: (Socket, [url, protocols]) => new Socket(String(url).replace(/:\d+(?=\/v1\/)/, `:${port}`), protocols),
+    });
+  }, new URL(line.url).port);
+  await bob.goto(`${origin}/#/join/abc/def`);
+  await enter(bob, 'Your name', 'Bob');
+  await click(bob, 'Join team');
+  await has(bob.getByRole('alert'), /^This invitation link is not valid/);
+  await bob.goto(link);
+  await click(bob, 'Join team');
+  await hasTasks(bob, ['Order <b>tea</b>']);
+  await ann.getByRole('list', { name: 'Here now' }).getByRole('listitem', { name: 'Bob' }).waitFor();
+
+  // An attachment goes with its task, and returns with it.
+  await go(ann, 'Tasks');
+  await ann.getByLabel('Assignee: Order').selectOption({ label: 'Bob' });
+  await click(ann, 'Open: Order <b>tea</b>');
+  await attach(ann, 'list.txt', 'Assam');
+  await has(bob.locator('.task'), '1 file');
+  await hasStatus(ann, /^Saved$/);
+  await click(ann, 'Delete task');
+  await hasTasks(bob, []);
+  await click(ann, 'Undo');
+  await click(bob, 'Open: Order <b>tea</b>');
+  expect(await download(bob, 'list.txt')).toBe('Assam');
+  expect(await bob.locator('main').evaluate((main) => main.scrollWidth - main.clientWidth)).toBe(0);
+
+  // Offline, what the device lacks says so. A file stays reachable if its task is deleted meanwhile.
+  await enter(bob, 'New task', 'Descale');
+  await click(ann, 'Open: Descale');
+  await attach(ann, 'manual.txt', 'Vinegar');
+  await click(bob, 'Open: Descale');
+  await has(bob.locator('.details'), 'manual.txt');
+  await hasStatus(bob, /^Saved$/);
+  line.cut();
+  await hasStatus(bob, /^Offline$/);
+  await click(bob, 'manual.txt');
+  await has(bob.getByRole('alert'), 'needs a connection');
+  expect(await download(bob, 'list.txt')).toBe('Assam');
+  await bob.locator('.task', { hasText: 'Descale' }).getByRole('button', { name: 'Delete task' }).click();
+  await attach(ann, 'receipt.txt', 'Paid');
+  await has(ann.locator('.task'), '2 files');
+  const kitchen = bob.url();
+  await bob.goto(`${origin}/#/teams/unopened`);
+  await bob.getByText('This team is not on this device yet.').waitFor();
+  await bob.goto(kitchen);
+  line.mend();
+  const orphans = { name: 'Files of deleted tasks' };
+  for (const page of [ann, bob]) await has(page.getByRole('region', orphans), /tasksreceipt\.txt1 kB×$/);
+  expect(await download(bob, 'receipt.txt')).toBe('Paid');
+  await click(bob, 'Delete receipt.txt');
+  await ann.getByRole('region', orphans).waitFor({ state: 'detached' });
+
+  for (const page of [ann, bob]) await go(page, 'Note');
+  await ann.getByLabel('Team note').fill('Agenda');
+  await has(bob.getByLabel('Team note'), 'Agenda');
+  await go(ann, 'People');
+  await go(bob, 'Tasks');
+
+  // A viewer's offline work is judged by the new role.
+  await hasStatus(bob, /^Saved$/);
+  line.cut();
+  await enter(bob, 'New task', 'Buy cups');
+  await bob.getByLabel('Done: Buy cups').check();
+  await bob.getByLabel('Assignee: Buy cups').selectOption({ label: 'Ann' });
+  await bob.getByLabel('Done: Order').check();
+  await go(bob, 'Note');
+  await bob.getByLabel('Team note').fill('Cups first');
+  await hasStatus(bob, /^Offline, changes on this device$/);
+  await ann.getByLabel('Role: Bob').selectOption('viewer');
+  await eventually(async () => expect(await ann.getByLabel('Role: Bob').inputValue()).toBe('viewer'));
+  line.mend();
+  const notSaved = bob.getByRole('region', { name: 'Not saved' });
+  await has(notSaved, /in Kitchen were not saved.*A viewer can only.*Your version of the note/);
+  expect(await notSaved.locator('.stack > p').allTextContents()).toEqual([
+    'New task “Buy cups” (done: yes, priority: 2, assignee: Ann)',
+  ]);
+  expect(await notSaved.textContent()).not.toContain('no such row');
+  await hasStatus(bob, /^Needs attention$/);
+  await has(bob.getByLabel('Team note'), /^Agenda/);
+  expect(await notSaved.getByLabel('Your version of the note').textContent()).toBe('Cups first');
+  await go(bob, 'Tasks');
+  await hasTasks(bob, ['Order <b>tea</b>']);
+  expect(await bob.getByLabel('Done: Order').isChecked()).toBe(true);
+  await click(bob, 'Dismiss');
+  await hasStatus(bob, /^Saved$/);
+
+  // A removed user loses the team, and gets back what they wrote offline.
+  await ann.getByLabel('Role: Bob').selectOption('editor');
+  await bob.getByLabel('New task').waitFor();
+  line.cut();
+  await enter(bob, 'New task', 'Buy milk');
+  await click(bob, 'Open: Buy milk');
+  await attach(bob, 'milk.txt', 'Oat');
+  await has(bob.locator('.details'), 'Not uploaded yet');
+  await click(bob, 'Open: Buy milk');
+  await click(bob, 'Open: Order <b>tea</b>');
+  await attach(bob, 'green.txt', 'Sencha');
+  await has(bob.locator('.details'), 'green.txt');
+  await go(bob, 'Note');
+  await bob.getByLabel('Team note').fill('My last words');
+  await go(bob, 'Tasks');
+  await click(ann, 'Remove Bob');
+  await ann.getByLabel('Role: Bob').waitFor({ state: 'detached' });
+  line.mend();
+  await bob.getByText('You are not in this team.').waitFor();
+  await has(notSaved, /no longer in the team.*Buy milk/);
+  await bob.goto(origin);
+  expect(await notSaved.getByLabel('Your version of the note').textContent()).toBe('My last words');
+  expect(await download(bob, 'Download milk.txt')).toBe('Oat');
+  await notSaved.getByText('Download green.txt').waitFor();
+  await has(bob.getByRole('navigation', { name: 'My teams' }), 'Create a team');
+  await go(ann, 'Tasks');
+  await hasTasks(ann, ['Order <b>tea</b>']);
+
+  // The old link does not work, and a new one does.
+  await bob.goto(link);
+  await click(bob, 'Join team');
+  await has(bob.getByRole('alert'), 'expired or was used');
+  await go(ann, 'People');
+  await click(ann, 'Create invitation');
+  const newLink = await ann.getByLabel('Invitation link').inputValue();
+  await bob.goto(newLink);
+  await click(bob, 'Join team');
+  await hasTasks(bob, ['Order <b>tea</b>']);
+
+  // The file of a task that exists is uploaded after all, and the card says only what is still true.
+  await go(ann, 'Tasks');
+  await has(ann.locator('.task'), '2 files');
+  await notSaved.getByText('Download green.txt').waitFor({ state: 'detached' });
+  await has(notSaved, /in Kitchen.*You were out of the team.*Buy milk.*Download milk/);
+  await click(bob, 'Dismiss');
+  await hasStatus(bob, /^Saved$/);
+
+  await ann.goto(newLink);
+  await click(ann, 'Join team');
+  await ann.getByText('Your role is still owner.').waitFor();
+
+  await go(bob, /Teams and inbox/);
+  await go(bob, 'Inbox 1');
+  await has(bob.getByRole('list', { name: 'Notifications' }), /Order.*in Kitchen/);
+  await click(bob, 'Mark all as read');
+  await go(bob, /Teams and inbox/);
+  await bob.getByRole('link', { name: 'Inbox', exact: true }).waitFor();
+  await hasStatus(bob, /^Saved$/);
+  await Promise.all([bob.waitForEvent('load'), click(bob, 'Sign out')]);
+  await bob.getByLabel('Your name').waitFor();
+  expect(await bob.evaluate(async () => [await indexedDB.databases(), Object.keys(localStorage)])).toEqual([[], []]);
+  expect(errors).toEqual([]);
+});

@@ -1,0 +1,48 @@
+/** Voters and callers of a released build work beside those of this one, and each reads what the other has stored. */
+import { execFileSync } from 'node:child_process';
+import { join } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import { expect, test } from 'vitest';
+import { loadMutant } from '../../support/agreement-mutants.ts';
+import { runs, SEED } from '../../support/effort.ts';
+import { hasCommit } from '../../support/released.ts';
+import { afterEachTidy, temporaryDir } from '../../support/stores.ts';
+
+afterEachTidy();
+
+/** The first release with agreement. */
+const COMMIT = '40cd10a';
+
+test.skipIf(!hasCommit(COMMIT))(
+  'every invariant holds if each process starts with either build',
+  async () => {
+    const dir = temporaryDir();
+    const root = fileURLToPath(new URL('../../..', import.meta.url));
+    const paths = ['crdts', 'src/agreement', 'src/coordination', 'src/protocol'];
+    const archive = execFileSync('git', ['-C', root, 'archive', COMMIT, ...paths], { maxBuffer: 2 ** 26 });
+    execFileSync('tar', ['-x', '-C', dir], { input: archive });
+    const released = (name: string, file: string): string =>
+      `import { ${name} as released } from ${JSON.stringify(join(dir, 'src', file))};\n`;
+    const [member, workload] = ['testing/agreement/member', 'testing/agreement/workload'];
+    const { simulateAgreement, formatAgreementReport } = await loadMutant({
+      rule: 'none',
+      profile: 'mixed',
+      patches: [
+        [member, 'export class Member', `${released('Agreement', 'agreement/agreement.ts')}export class Member`],
+        [member, 'new Agreement(', 'new (this.#random.chance(0.5) ? released : Agreement)('],
+        [member, 'setPeerClocks(', 'setPeerClocks?.('],
+        [
+          workload,
+          'export class Workload',
+          `${released('coordinate', 'coordination/coordination.ts')}export class Workload`,
+        ],
+        [workload, 'coordinate(client,', '(this.#random.chance(0.5) ? released : coordinate)(client,'],
+      ],
+    });
+    for (const profile of ['mixed', 'leaves', 'sleeping-holders']) {
+      const report = await simulateAgreement({ seed: SEED * 1_000, runs: runs(1), profile });
+      expect(report.failures, formatAgreementReport(report)).toEqual([]);
+    }
+  },
+  600_000,
+);

@@ -1,0 +1,57 @@
+/** The laws of `testApp`, on an app that uses all of hearsay's features together. */
+import { beforeEach, expect, test, vi } from 'vitest';
+import type { HearsayError } from '../../../src/index.ts';
+import { APP_MUTANTS, type AppMutant, loadMutants, TEAMS } from '../../support/app-mutants.ts';
+import type { BoardOptions } from '../../support/board-app.ts';
+import { isThorough, runs, SEED } from '../../support/effort.ts';
+
+const timeout = 1_200_000;
+const boardWith = await loadMutants();
+
+// The previous version warns about each card whose state it does not know.
+beforeEach(() => void vi.spyOn(console, 'warn').mockImplementation(() => {}));
+
+/** Each with its number of runs in `npm test`. That leaves out the last two, because several members need seconds to enable spaces. */
+const SETTINGS: [name: string, options: BoardOptions, count: number][] = [
+  ['the default space', {}, 2],
+  ['the default space without rules', { hasRules: false }, 1],
+  ['a named space', { space: 'team:7' }, 1],
+  ['several spaces per device', { spaces: TEAMS }, 2],
+  ['the default space of three members', { members: 3 }, 1],
+  ['a named space of three members', { space: 'team:7', members: 3 }, 1],
+  ['several spaces per device, on four members', { spaces: TEAMS, members: 4 }, 1],
+];
+
+test.each(isThorough ? SETTINGS : SETTINGS.slice(0, -2))(
+  'every law holds in %s',
+  { timeout },
+  async (_, options, count) => {
+    const seed = SEED * 1_000;
+    const { counts } = await boardWith().testBoard(options, { seed, runs: isThorough ? runs(3 * count) : count });
+    const expected = ['batches accepted', 'saves of shown rows', 'times offline'];
+    if (options.hasRules !== false) expected.push('batches refused');
+    if (options.spaces) expected.push('spaces closed');
+    if (isThorough)
+      expected.push('undos of certain steps', 'crashes', 'devices lost', 'changes of rights', 'action type');
+    for (const name of expected) expect(counts[name], name).toBeGreaterThan(0);
+  },
+);
+
+const SEEDS_MAX = 30;
+/** With `replay`, a failing story is not shrunk. */
+const ALL_STEPS = Array.from({ length: 40 }, (_, i) => i + 1);
+
+test.each(APP_MUTANTS)('$law fails if $fault', { timeout }, async (mutant) => {
+  const violationAt = (seed: number, active?: AppMutant): Promise<unknown> =>
+    boardWith(active)
+      .testBoard(mutant.options, { seed, replay: ALL_STEPS })
+      .then(
+        () => undefined,
+        ({ facts }: HearsayError) => facts['violation'],
+      );
+  let { seed } = mutant;
+  let violation = await violationAt(seed, mutant);
+  while (violation === undefined && seed < mutant.seed + SEEDS_MAX) violation = await violationAt(++seed, mutant);
+  expect(violation).toBe(mutant.law);
+  if (isThorough) expect(await violationAt(seed), 'without the mutant').toBeUndefined();
+});

@@ -1,0 +1,141 @@
+/**
+ * The simulator over the real replica: kept schedules, the scripts for rare branches, and a fixed number of
+ * random schedules. In `npm run test:full` the scripts and the random schedules must reach every fault and branch.
+ */
+import { describe, expect, test } from 'vitest';
+import { SimulatedDisk } from '../../../src/testing/core/disk.ts';
+import {
+  formatFailure,
+  formatReport,
+  formatSchedule,
+  missingFrom,
+  parseSchedule,
+  PROFILE_NAMES,
+  randomSchedule,
+  runSchedule,
+  SCRIPTS,
+  shrink,
+  simulate,
+  testConvergence,
+} from '../../../src/testing/index.ts';
+import { KEPT } from '../../support/schedules.ts';
+import { isThorough, runs, SEED } from '../../support/effort.ts';
+
+/** A schedule takes about 40 ms. */
+const RANDOM_RUNS = runs(isThorough ? 400 : 60);
+/** The branches of the guard come up once in a thousand schedules, but once in thirty of the profile `rot`. */
+const ROT_RUNS = isThorough ? runs(40) : 0;
+
+describe('saved schedules', () => {
+  test.each(KEPT)('%s', (_file, schedule) => {
+    expect(runSchedule(schedule).failure?.message).toBeUndefined();
+  });
+
+  test.each(SCRIPTS)('$name', (script) => {
+    const { failure, counts } = runSchedule(script);
+    expect(failure?.message).toBeUndefined();
+    if (script.reaches !== undefined) expect(Object.fromEntries(counts)).toHaveProperty([script.reaches]);
+  });
+});
+
+describe('random schedules', () => {
+  test(`keep all invariants, in ${RANDOM_RUNS} runs`, { timeout: 500 * RANDOM_RUNS + 60_000 }, () => {
+    const rot = Array.from({ length: ROT_RUNS }, (_, i) => randomSchedule(SEED + i, 'rot'));
+    const report = simulate({ seed: SEED, runs: RANDOM_RUNS, kept: [...SCRIPTS, ...rot] });
+    console.log(formatReport(report));
+    expect(report.failures.map(formatFailure).join('\n')).toBe('');
+    if (isThorough) expect(missingFrom(report)).toEqual([]);
+  });
+
+  // aged.test.ts has the long profiles.
+  test.each(PROFILE_NAMES.filter((name) => !name.startsWith('aged')))(
+    'of profile %s are the same for the same seed',
+    (profile) => {
+      const schedule = randomSchedule(7, profile);
+      expect(randomSchedule(7, profile)).toEqual(schedule);
+      const first = runSchedule(schedule);
+      const again = runSchedule(parseSchedule(formatSchedule(schedule)));
+      expect(again).toEqual(first);
+    },
+  );
+});
+
+describe('the simulator itself', () => {
+  const text = (bytes: Uint8Array | undefined): string | undefined => bytes && new TextDecoder().decode(bytes);
+  const bytes = (value: string): Uint8Array => new TextEncoder().encode(value);
+
+  test('a crashed disk keeps all durable batches, and at most a prefix of the others', () => {
+    for (const kept of [0, 1, 2]) {
+      const disk = new SimulatedDisk();
+      disk.put('ra', bytes('1'));
+      disk.put('rb', bytes('1'));
+      disk.commit();
+      disk.sync();
+      disk.put('ra', bytes('2'));
+      disk.delete('rb');
+      disk.commit();
+      disk.put('ra', bytes('3'));
+      disk.commit();
+      disk.put('ra', bytes('never closed'));
+      const backup = disk.backup();
+      disk.crash(kept);
+      expect([text(disk.get('ra')), text(disk.get('rb'))]).toEqual(
+        [
+          ['1', '1'],
+          ['2', undefined],
+          ['3', undefined],
+        ][kept],
+      );
+      expect([text(backup.get('ra')), text(backup.get('rb'))]).toEqual(['1', '1']);
+    }
+  });
+
+  test('shrinking keeps the steps that cause the failure', () => {
+    const schedule = randomSchedule(1, 'mixed');
+    const writes = schedule.steps.filter((step) => step.do === 'write').length;
+    const shrunk = shrink(schedule, ({ steps }) => steps.filter((step) => step.do === 'write').length === writes);
+    expect(shrunk.steps).toHaveLength(writes);
+    expect(shrunk.steps.every((step) => step.do === 'write')).toBe(true);
+  });
+
+  test('an invalid schedule is refused', () => {
+    expect(() => parseSchedule('{"format":2}')).toThrow(expect.objectContaining({ code: 'InvalidSchedule' }));
+    expect(() => parseSchedule('nonsense')).toThrow(expect.objectContaining({ code: 'InvalidSchedule' }));
+  });
+});
+
+describe('testConvergence', () => {
+  test('passes an app that converges and keeps its invariant', () => {
+    const report = testConvergence({
+      seed: SEED,
+      runs: 50,
+      actions: {
+        add: (store, random) => store.set('tags').add(random.int(3)),
+        remove: (store, random) => store.set('tags').remove(random.int(3)),
+        count: (store) => store.counter('visits').add(1),
+      },
+      read: (store) => ({ tags: [...store.set('tags')], visits: store.counter('visits').get() }),
+      invariant: ({ visits }) => visits >= 0,
+    });
+    expect(report.runs).toBe(50);
+  });
+
+  test('finds an invariant that holds on every replica but breaks after a merge', () => {
+    const withdraw = (): unknown =>
+      testConvergence({
+        seed: 1,
+        actions: {
+          deposit: (store) => {
+            if (store.counter('account').get() < 3) store.counter('account').add(3);
+          },
+          withdraw: (store) => {
+            if (store.counter('account').get() >= 3) store.counter('account').subtract(3);
+          },
+        },
+        read: (store) => store.counter('account').get(),
+        invariant: (balance) => balance >= 0 || `the account is overdrawn: ${balance}`,
+      });
+    expect(withdraw).toThrow(expect.objectContaining({ code: 'NotConverged' }));
+    expect(withdraw).toThrow(/the account is overdrawn[^]*To reproduce: testConvergence\(\{ seed: /);
+  });
+});

@@ -1,0 +1,35 @@
+/** Rules per row on several members, in the simulator. */
+import { expect, test } from 'vitest';
+import { keyPrefix, typed } from '../../../../crdts/path.ts';
+import { ID_SUFFIX } from '../../../../crdts/row-layout.ts';
+import { removeRecord, setRegister } from '../../../../crdts/types/register.ts';
+import { defineCollection, rowRules } from '../../../../src/app/collections/index.ts';
+import { engineOf, RuledCluster } from '../../../support/rules/simulate.ts';
+import type { SimulatedNode } from '../../../../src/testing/core/simulated-node.ts';
+
+const ID = typed(keyPrefix('todos/a'), 'map') + ID_SUFFIX;
+
+test.each([false, true])('a delete that reaches a member before its row does is judged (allowed: %s)', (isAllowed) => {
+  const rule = rowRules(defineCollection('todos', {}), { delete: () => isAllowed });
+  const stage = new RuledCluster(1, [rule, rule]);
+  const { cluster } = stage;
+  const [a, b] = stage.members as [SimulatedNode, SimulatedNode];
+  const leaf = cluster.processes.add('leaf');
+  stage.connect(leaf, b);
+  cluster.run(2_000);
+  stage.disconnect(a);
+  stage.write(b, [setRegister(ID, 'a', 0)]);
+  cluster.run(2_000);
+  stage.disconnect(leaf);
+  stage.write(leaf, [removeRecord(ID)]);
+  stage.connect(leaf, a);
+  cluster.run(2_000);
+  stage.connectMembers();
+  cluster.run(45_000);
+  stage.checkConverged();
+  expect(
+    engineOf(b)
+      .read(ID)
+      .entries.some(({ kind }) => kind === 'live'),
+  ).toBe(!isAllowed);
+});

@@ -1,0 +1,75 @@
+/**
+ * Users' bundlers read dist/node. Next.js bundles the main entry, also for client components, and fails on every import that it cannot
+ * resolve. A page takes its other entry points from there too.
+ */
+import { readFileSync } from 'node:fs';
+import { dirname, join } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import { gzipSync } from 'node:zlib';
+import { build } from 'esbuild';
+import { expect, test } from 'vitest';
+import { entryPoints } from '../../support/public-types.ts';
+
+const ROOT = fileURLToPath(new URL('../../..', import.meta.url));
+const manifest = JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8')) as Record<string, object>;
+const OPTIONAL = Object.keys({ ...manifest['peerDependencies'], ...manifest['optionalDependencies'] });
+const IMPORT = /(?:\bfrom |^import |\bimport\(\s*(\/\* webpackIgnore: true \*\/)?\s*)"([^"]+)"/gm;
+
+/** The code of the built files that a bundler reaches from the package's main entry, without comment lines. */
+function reached(): Map<string, string> {
+  const files = new Map([[join(ROOT, 'dist/node/index.js'), '']]);
+  for (const file of files.keys()) {
+    const code = readFileSync(file, 'utf8').replace(/^\s*\/\/.*$/gm, '');
+    files.set(file, code);
+    for (const [, , name = ''] of code.matchAll(IMPORT)) {
+      const path = join(dirname(file), name);
+      if (name.startsWith('.') && !files.has(path)) files.set(path, '');
+    }
+  }
+  return files;
+}
+
+test('the main entry tells bundlers to ignore every import of an optional package', () => {
+  const imports = [...reached()]
+    .flatMap(([file, code]) => Array.from(code.matchAll(IMPORT), ([, ignore, name = '']) => ({ file, name, ignore })))
+    .filter(({ name }) => OPTIONAL.some((optional) => `${name}/`.startsWith(`${optional}/`)));
+  expect(imports.map(({ name }) => name)).toContain('hyperswarm');
+  expect(imports.filter(({ ignore }) => ignore === undefined)).toEqual([]);
+});
+
+test('the main entry uses only import.meta.url, which bundlers provide', () => {
+  const files = [...reached()].filter(([, code]) => /import\.meta(?!\.url)/.test(code));
+  expect(files.map(([file]) => file)).toEqual([]);
+});
+
+test('hearsay/react begins with the directive of a client component', () => {
+  expect(readFileSync(join(ROOT, 'dist/node/react.js'), 'utf8')).toMatch(/^"use client";/);
+});
+
+const NODE_ONLY = ['hearsay', 'hearsay/mirror', 'hearsay/testing', 'hearsay/vite'];
+/** A bundler drops an unused file whole. Of a chunk, it keeps the few statements that it cannot prove to be pure. */
+const LEFT_OVER_BYTES_MAX = 600;
+
+/** Rejects if the entry point reaches a module of Node. */
+async function gzipBytesInPage(specifier: string): Promise<number> {
+  const { outputFiles } = await build({
+    stdin: { contents: `export * from '${specifier}';`, resolveDir: ROOT },
+    bundle: true,
+    minify: true,
+    platform: 'browser',
+    format: 'esm',
+    target: 'es2022',
+    external: OPTIONAL,
+    write: false,
+    logLevel: 'silent',
+  });
+  return gzipSync(outputFiles[0]?.contents ?? '').length;
+}
+
+test.each(entryPoints().filter(([name]) => !NODE_ONLY.includes(name)))(
+  '%s costs a page about as much as its sources would, and needs nothing of Node',
+  async (name, path) => {
+    const [shipped, sources] = await Promise.all([gzipBytesInPage(name), gzipBytesInPage(`./${path}`)]);
+    expect(shipped).toBeLessThanOrEqual(sources + LEFT_OVER_BYTES_MAX);
+  },
+);
