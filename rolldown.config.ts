@@ -9,7 +9,7 @@ import node from './bundling/node.ts';
  * dist/browser, which the package has for web pages and a node serves to them.
  *
  * All that a page loads at once is one file: names need not be the same in several, and what is compressed together is smaller.
- * test/full/project/bundle-size.test.ts holds its size. What is imported dynamically has files of its own.
+ * What is imported dynamically has files of its own.
  */
 const browser = defineConfig({
   input: { index: 'src/browser/index.ts' },

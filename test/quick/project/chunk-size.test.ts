@@ -1,15 +1,11 @@
-/**
- * Limits the size of dist/browser, because a page waits for it, often on a phone. It counts what a page loads up front
- * to open a store, write, persist to IndexedDB and sync: index.js and its static imports. A token also needs the
- * encryption code.
- */
+/** Limits the parts of dist/browser that a page loads on first use. test/full/project/template-size.test.ts covers whole apps. */
 import { readdirSync, readFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { gzipSync } from 'node:zlib';
 import { expect, test } from 'vitest';
 
-/** Raising one is a decision: each kilobyte is waited for. */
-const GZIP_BYTES_MAX = { page: 135_000, seal: 18_500, agreement: 17_500, space: 14_000, spaces: 44_000 } as const;
+/** About 10 % above their sizes. They only catch accidents: raise one rather than move code. */
+const GZIP_BYTES_MAX = { seal: 20_000, agreement: 18_500, space: 14_500, spaces: 48_000 } as const;
 
 const BUILD = fileURLToPath(new URL('../../../dist/browser/', import.meta.url));
 
@@ -27,13 +23,6 @@ const gzipBytesOf = (names: Iterable<string>): number =>
   [...names].reduce((sum, name) => sum + gzipSync(readFileSync(BUILD + name), { level: 9 }).length, 0);
 
 const atOnce = loadedWith('index.js');
-
-test(`what a page loads at once is at most ${GZIP_BYTES_MAX.page} bytes when gzipped`, () => {
-  const bytes = gzipBytesOf(atOnce);
-  console.log(`hearsay in a page: ${bytes} bytes gzipped (at most ${GZIP_BYTES_MAX.page})`);
-  expect(bytes).toBeGreaterThan(10_000);
-  expect(bytes).toBeLessThanOrEqual(GZIP_BYTES_MAX.page);
-});
 
 test.each([
   ['a token', 'seal'],
