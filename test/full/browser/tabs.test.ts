@@ -20,6 +20,9 @@ import { eventually } from '../../support/eventually.ts';
 import { runs } from '../../support/effort.ts';
 import { fakeLocalStorage } from '../../support/local-storage.ts';
 import { FakeLocks } from '../../support/locks.ts';
+import { useVirtualClock } from '../../support/virtual-clock.ts';
+
+useVirtualClock();
 
 Object.assign(globalThis, { localStorage: fakeLocalStorage() });
 

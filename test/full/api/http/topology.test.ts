@@ -3,7 +3,9 @@ import { expect, test } from 'vitest';
 import { Client } from '../../../../src/api/client/index.ts';
 import { openDemo } from '../../../support/demo.ts';
 import { afterEachTidy, openStore } from '../../../support/stores.ts';
+import { useVirtualClock } from '../../../support/virtual-clock.ts';
 
+useVirtualClock();
 afterEachTidy();
 
 const PATIENT = { timeout: 20_000 };

@@ -11,7 +11,9 @@ import { eventually } from '../../../support/eventually.ts';
 import { type Proxy, startProxy } from '../../../support/proxy.ts';
 import { type ClusterOptions, holdersOf, openHiddenCluster } from '../../../support/spaces.ts';
 import { afterEachTidy, codeOf, later, openStore, temporaryDir, until } from '../../../support/stores.ts';
+import { useVirtualClock } from '../../../support/virtual-clock.ts';
 
+useVirtualClock();
 afterEachTidy();
 
 const key = generateKey();

@@ -9,7 +9,9 @@ import { collection, defineCollection, field, rowRules } from '../../../../src/a
 import { generateKey, type ReadingRule, type Store } from '../../../../src/index.ts';
 import { hostOf } from '../../../../src/app/live/source.ts';
 import { afterEachTidy, codeOf, openStore, QUICK, until } from '../../../support/stores.ts';
+import { useVirtualClock } from '../../../support/virtual-clock.ts';
 
+useVirtualClock();
 afterEachTidy();
 
 const key = generateKey();

@@ -14,6 +14,9 @@ import { openCluster } from '../../../support/spaces.ts';
 import { afterEachTidy, later, openStore, until } from '../../../support/stores.ts';
 import { startDeadEnd } from '../../../support/valve.ts';
 import { type Editor, LIBRARIES, outcomeOf, type } from '../../../support/editors.ts';
+import { useVirtualClock } from '../../../support/virtual-clock.ts';
+
+useVirtualClock();
 
 Object.assign(globalThis, { localStorage: fakeLocalStorage(), WebSocket });
 vi.stubGlobal('navigator', { locks: new FakeLocks() });

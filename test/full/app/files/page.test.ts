@@ -11,6 +11,9 @@ import { eventually } from '../../../support/eventually.ts';
 import { contentsOf, digestOf, digestOfBlob, fileRecordsIn, openProxied } from '../../../support/files.ts';
 import { fakeLocalStorage } from '../../../support/local-storage.ts';
 import { afterEachTidy, later, QUICK } from '../../../support/stores.ts';
+import { useVirtualClock } from '../../../support/virtual-clock.ts';
+
+useVirtualClock();
 
 Object.assign(globalThis, { localStorage: fakeLocalStorage(), WebSocket });
 afterEachTidy();

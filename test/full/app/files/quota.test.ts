@@ -11,6 +11,9 @@ import { eventually } from '../../../support/eventually.ts';
 import { contentsOf, digestOf, digestOfBlob, fileRecordsIn, openLeaf, openMember } from '../../../support/files.ts';
 import { fakeLocalStorage } from '../../../support/local-storage.ts';
 import { afterEachTidy, codeOf, codeThrown, later, QUICK, until } from '../../../support/stores.ts';
+import { useVirtualClock } from '../../../support/virtual-clock.ts';
+
+useVirtualClock();
 
 Object.assign(globalThis, { localStorage: fakeLocalStorage(), WebSocket });
 afterEachTidy();
@@ -112,4 +115,4 @@ test('a page keeps a refused file, shows why, and uploads it once there is room'
   await filesOf(member).delete('a/old');
   await filesOf(tab).uploaded();
   expect(await digestOfBlob(await filesOf(member).get('a/new'))).toBe(digestOf(bytes));
-}, 30_000);
+});

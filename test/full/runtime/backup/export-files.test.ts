@@ -16,7 +16,9 @@ import {
 } from '../../../support/files.ts';
 import { holdersOf, openCluster } from '../../../support/spaces.ts';
 import { afterEachTidy, temporaryDir } from '../../../support/stores.ts';
+import { useVirtualClock } from '../../../support/virtual-clock.ts';
 
+useVirtualClock();
 afterEachTidy();
 
 const BYTES = contentsOf(200_000);

@@ -10,6 +10,9 @@ import { eventually } from '../../../support/eventually.ts';
 import { openProxied } from '../../../support/files.ts';
 import { fakeLocalStorage } from '../../../support/local-storage.ts';
 import { afterEachTidy, codeOf, later, temporaryDir } from '../../../support/stores.ts';
+import { useVirtualClock } from '../../../support/virtual-clock.ts';
+
+useVirtualClock();
 
 Object.assign(globalThis, { localStorage: fakeLocalStorage(), WebSocket });
 afterEachTidy();

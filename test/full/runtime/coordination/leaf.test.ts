@@ -18,7 +18,9 @@ import { requestId } from '../../../support/agreement-arbitraries.ts';
 import { eventually } from '../../../support/eventually.ts';
 import { openLeaf, openProxied } from '../../../support/files.ts';
 import { afterEachTidy, codeOf, later, openStore, temporaryDir } from '../../../support/stores.ts';
+import { useVirtualClock } from '../../../support/virtual-clock.ts';
 
+useVirtualClock();
 afterEachTidy();
 
 const PATIENT = { timeoutMs: 20_000 };

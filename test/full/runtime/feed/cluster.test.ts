@@ -5,7 +5,9 @@ import { eventually } from '../../../support/eventually.ts';
 import { Applied, drain, linesOf, nextBatch, quickFeeds } from '../../../support/feeds.ts';
 import { type ClusterOptions, allSettled, holdersOf, openCluster, openMember } from '../../../support/spaces.ts';
 import { afterEachTidy, temporaryDir } from '../../../support/stores.ts';
+import { useVirtualClock } from '../../../support/virtual-clock.ts';
 
+useVirtualClock();
 afterEachTidy();
 
 async function cluster(count: number, options: ClusterOptions = {}): Promise<[Store, ...Store[]]> {

@@ -4,7 +4,9 @@ import { refusedWrites } from '../../../../src/app/accounts/index.ts';
 import { generateKey, issueToken, type Store } from '../../../../src/index.ts';
 import { holdersOf, openHiddenCluster } from '../../../support/spaces.ts';
 import { afterEachTidy, openStore, until } from '../../../support/stores.ts';
+import { useVirtualClock } from '../../../support/virtual-clock.ts';
 
+useVirtualClock();
 afterEachTidy();
 
 const key = generateKey();

@@ -7,7 +7,9 @@ import { openLeaf } from '../../../support/files.ts';
 import { type Proxy, startProxy } from '../../../support/proxy.ts';
 import { openMember, PATIENT } from '../../../support/spaces.ts';
 import { afterEachTidy, codeOf, later, temporaryDir } from '../../../support/stores.ts';
+import { useVirtualClock } from '../../../support/virtual-clock.ts';
 
+useVirtualClock();
 afterEachTidy();
 
 const WAIT = { timeoutMs: 20_000 };

@@ -2,10 +2,10 @@
 import { expect, test } from 'vitest';
 import type { OpenOptions, Store } from '../../../../src/index.ts';
 import { afterEachTidy, openStore, temporaryDir, until } from '../../../support/stores.ts';
+import { useVirtualClock } from '../../../support/virtual-clock.ts';
 
+useVirtualClock();
 afterEachTidy();
-
-const LONG_MS = 30_000;
 
 const urlOf = ({ port }: Store): string => `http://127.0.0.1:${port}`;
 const keysOf = (store: Store): string[] => [...store.keys()];
@@ -39,54 +39,38 @@ test.each([
   { key: null, isJoin: false, isRestarted: false },
   { key: 'other', isJoin: true, isRestarted: false },
   { key: 'other', isJoin: true, isRestarted: true },
-])(
-  'an unrelated store is not merged, and keeps its own cluster: %j',
-  async ({ key, isJoin, isRestarted }) => {
-    const { options, listen, ...first } = await survivorOfTwo(isJoin);
-    if (isRestarted) await first.survivor.close();
-    const other = await storeWith(key, { listen });
-    const survivor = isRestarted ? await openStore(options) : first.survivor;
-    await until(() => isRefusing(survivor) || keysOf(other).includes('gone'));
-    expect(keysOf(other)).toEqual(key === null ? [] : [key]);
-    expect(keysOf(survivor)).toEqual(['gone']);
-    expect(other.status().cluster).not.toBe(survivor.status().cluster);
-    expect(survivor.status().members).toHaveLength(2);
-  },
-  LONG_MS,
-);
+])('an unrelated store is not merged, and keeps its own cluster: %j', async ({ key, isJoin, isRestarted }) => {
+  const { options, listen, ...first } = await survivorOfTwo(isJoin);
+  if (isRestarted) await first.survivor.close();
+  const other = await storeWith(key, { listen });
+  const survivor = isRestarted ? await openStore(options) : first.survivor;
+  await until(() => isRefusing(survivor) || keysOf(other).includes('gone'));
+  expect(keysOf(other)).toEqual(key === null ? [] : [key]);
+  expect(keysOf(survivor)).toEqual(['gone']);
+  expect(other.status().cluster).not.toBe(survivor.status().cluster);
+  expect(survivor.status().members).toHaveLength(2);
+});
 
-test(
-  'a store that was refused at the address of a member can join by itself',
-  async () => {
-    const { survivor, listen } = await survivorOfTwo(false);
-    const other = await storeWith('other', { listen });
-    await until(() => isRefusing(survivor));
-    other.join(urlOf(survivor));
-    await until(() => keysOf(survivor).length === 2 && keysOf(other).length === 2);
-    expect(other.status().cluster).toBe(survivor.status().cluster);
-  },
-  LONG_MS,
-);
+test('a store that was refused at the address of a member can join by itself', async () => {
+  const { survivor, listen } = await survivorOfTwo(false);
+  const other = await storeWith('other', { listen });
+  await until(() => isRefusing(survivor));
+  other.join(urlOf(survivor));
+  await until(() => keysOf(survivor).length === 2 && keysOf(other).length === 2);
+  expect(other.status().cluster).toBe(survivor.status().cluster);
+});
 
-test(
-  'a member that is told to join a store with keys of its own brings it into the cluster',
-  async () => {
-    const { survivor } = await survivorOfTwo(false);
-    const other = await storeWith('other');
-    survivor.join(urlOf(other));
-    await until(() => keysOf(survivor).length === 2 && keysOf(other).length === 2);
-    expect(other.status().cluster).toBe(survivor.status().cluster);
-  },
-  LONG_MS,
-);
+test('a member that is told to join a store with keys of its own brings it into the cluster', async () => {
+  const { survivor } = await survivorOfTwo(false);
+  const other = await storeWith('other');
+  survivor.join(urlOf(other));
+  await until(() => keysOf(survivor).length === 2 && keysOf(other).length === 2);
+  expect(other.status().cluster).toBe(survivor.status().cluster);
+});
 
-test(
-  'an empty store at an address to join replaces the member that was wiped',
-  async () => {
-    const { survivor, listen } = await survivorOfTwo(true);
-    const wiped = await storeWith(null, { listen });
-    await until(() => keysOf(wiped).length === 1);
-    expect(wiped.status().cluster).toBe(survivor.status().cluster);
-  },
-  LONG_MS,
-);
+test('an empty store at an address to join replaces the member that was wiped', async () => {
+  const { survivor, listen } = await survivorOfTwo(true);
+  const wiped = await storeWith(null, { listen });
+  await until(() => keysOf(wiped).length === 1);
+  expect(wiped.status().cluster).toBe(survivor.status().cluster);
+});

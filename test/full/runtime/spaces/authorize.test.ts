@@ -24,7 +24,9 @@ import { eventually } from '../../../support/eventually.ts';
 import { startProxy } from '../../../support/proxy.ts';
 import { allSettled, type ClusterOptions, holdersOf, openCluster, openMember } from '../../../support/spaces.ts';
 import { afterEachTidy, codeOf, codeThrown, later, openStore, temporaryDir, until } from '../../../support/stores.ts';
+import { useVirtualClock } from '../../../support/virtual-clock.ts';
 
+useVirtualClock();
 afterEachTidy();
 
 const key = generateKey();
