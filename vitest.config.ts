@@ -76,7 +76,7 @@ export default defineConfig(({ mode }) => {
       // Processes, not threads: a native addon or a test that kills its process must not take its neighbours along.
       pool: 'forks',
       // Each mutant is a finished bundle. Vite would take longer to transform it than the simulator takes to catch it.
-      server: { deps: { external: [/\/hearsay-mutants-/, /\/dist\/(crdts|src|node)\//] } },
+      server: { deps: { external: [/\/hearsay-mutants-/, /\/dist\/(crdts|src|node|browser)\//] } },
       // Most tests need milliseconds, and those that start processes some seconds; on a busy machine ten times as much.
       // A higher effort gets more time.
       testTimeout: 60_000 * (3 + Number(env.HEARSAY_TEST_EFFORT)),
@@ -90,9 +90,9 @@ export default defineConfig(({ mode }) => {
       // heartbeats of the nodes that tests start.
       maxWorkers: 3,
       teardownTimeout: 10_000,
-      // Named, because vitest chooses others by itself in some environments: time per file, the slow tests, the summary last.
-      reporters: ['default'],
-      slowTestThreshold: 1_000,
+      // `npm test` prints only failures and the summary. Other runs add the time of each file, and of slow tests.
+      reporters: [mode === 'quick' ? 'minimal' : 'default'],
+      slowTestThreshold: 5_000,
     },
   };
 });

@@ -1,16 +1,9 @@
 /** The places where an app can use the data API, all in one cluster: three members, with two copies of each space. */
-import 'fake-indexeddb/auto';
-import { WebSocket } from 'ws';
 import { Client, type RemoteSpace } from '../../src/api/client/index.ts';
-import { open as openPage } from '../../src/browser/open.ts';
+import { open as openPage } from '../../src/browser/index.ts';
 import { generateKey, issueToken, type Rule, type Space, type Store } from '../../src/index.ts';
-import { fakeLocalStorage } from '../support/local-storage.ts';
-import { FakeLocks } from '../support/locks.ts';
 import { holdersOf, openCluster, PATIENT } from '../support/spaces.ts';
 import { later, openStore } from '../support/stores.ts';
-
-Object.assign(globalThis, { localStorage: fakeLocalStorage(), WebSocket });
-Object.defineProperty(globalThis, 'navigator', { value: { locks: new FakeLocks() }, configurable: true });
 
 export const SPACE = 'team/7';
 const key = generateKey();
@@ -81,6 +74,7 @@ const leaf =
 
 let pageCount = 0;
 
+/** The test file provides a page's globals. */
 const tab =
   (role: 'leader' | 'follower'): Opener =>
   async ({ guest }, token) => {
@@ -142,3 +136,6 @@ export const PLACES: readonly Place[] = [
   remote('client', 'A `Client` of `hearsay/client`.', false),
   remote("client's space", '`client.space(name)`.', true),
 ];
+
+/** The places of `npm test`. Each feature works in one of them. */
+export const QUICK_PLACES = PLACES.filter(({ name }) => ['member', "leaf's space", 'client'].includes(name));

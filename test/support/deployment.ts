@@ -8,7 +8,7 @@ import { fileURLToPath } from 'node:url';
 import { build } from 'esbuild';
 import { expect } from 'vitest';
 import { Client } from '../../src/api/client/index.ts';
-import { generateKey } from '../../src/platform/auth/key.ts';
+import { generateKey } from '../../src/index.ts';
 import { LAN_ADDRESS, pause, run, type RunningOptions, type StartedNode, startNode } from './cli-process.ts';
 import { hasChromium } from './console.ts';
 import { eventually } from './eventually.ts';

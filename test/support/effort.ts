@@ -12,7 +12,7 @@ if (!(EFFORT > 0)) throw new RangeError('HEARSAY_TEST_EFFORT must be a number ab
 export const SEED = Number(process.env['HEARSAY_TEST_SEED'] ?? 1);
 if (!Number.isSafeInteger(SEED) || SEED < 0) throw new RangeError('HEARSAY_TEST_SEED must be a whole number');
 
-/** Guards scenarios that take about ten seconds or more. `npm test` skips them. */
+/** Guards scenarios that take about ten seconds or more. A run at effort 1 skips them. */
 export const isThorough = EFFORT >= FULL_EFFORT;
 
 /** The number of runs of a property: `count` at effort 1. */

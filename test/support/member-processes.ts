@@ -5,7 +5,7 @@ import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import { buildSync } from 'esbuild';
-import { generateKey } from '../../src/platform/auth/key.ts';
+import { generateKey } from '../../src/index.ts';
 import type { Event, tasks } from './member-child.ts';
 import { type Proxy, startProxy } from './proxy.ts';
 import { buildRelease } from './released.ts';

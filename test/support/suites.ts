@@ -28,7 +28,7 @@ const importsOf = (file: string): string[] =>
   Array.from(read(file).matchAll(IMPORT), ([, from = '']) => posix.join(posix.dirname(file), from));
 
 /** `file`, and the files of test/ that it loads. */
-export function withHelpers(file: string): string[] {
+function withHelpers(file: string): string[] {
   const reached = new Set([file]);
   for (const each of reached) for (const next of importsOf(each)) if (next.startsWith('test/')) reached.add(next);
   return [...reached];
@@ -42,15 +42,20 @@ export const isScaling = (file: string): boolean =>
 export const isMocking = (file: string): boolean => /\bvi\.(mock|doMock|resetModules)\(/.test(read(file));
 
 /** The source of each entry point, and its file in the bundle. */
-export const BUNDLE: ReadonlyMap<string, string> = new Map(
-  Object.values(manifest.exports)
+export const BUNDLE: ReadonlyMap<string, string> = new Map([
+  ...Object.values(manifest.exports)
     .filter((target) => typeof target !== 'string')
-    .map(({ types, default: file }) => [types.replace(/\.\/dist\/types\/(.*)\.d/, '$1'), file]),
-);
+    .map(({ types, default: file }) => [types.replace(/\.\/dist\/types\/(.*)\.d/, '$1'), file] as const),
+  ['src/browser/index.ts', manifest.exports['.'].browser],
+]);
 
-/** The modules that `file` itself imports, and that a user of the package could not. */
-export const internalsOf = (file: string): string[] =>
-  importsOf(file).filter((each) => !each.startsWith('test/') && !BUNDLE.has(each));
+/** These patch or imitate internal modules, so they need the store's own copy of them. Other helpers work with any copy. */
+const PATCHING_HELPERS = ['agreed-http', 'http-fake', 'work'].map((name) => `test/support/${name}.ts`);
 
-/** Whether the file uses the library as a user does. It then runs against the bundle that is shipped. */
-export const isPublic = (file: string): boolean => withHelpers(file).every((each) => internalsOf(each).length === 0);
+/**
+ * Whether the file imports only entry points and helpers. It then runs against the bundle that is shipped. An internal import in a
+ * helper does not change that: the helper gets a second copy of that module.
+ */
+export const isPublic = (file: string): boolean =>
+  importsOf(file).every((each) => each.startsWith('test/') || BUNDLE.has(each)) &&
+  !withHelpers(file).some((each) => PATCHING_HELPERS.includes(each));

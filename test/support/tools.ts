@@ -1,5 +1,5 @@
 /**
- * What some tests need from the machine: a browser, a proxy, another runtime. A test skips without it, so that `npm test` passes anywhere.
+ * What some tests need from the machine: a browser, a proxy, another runtime. A test skips without it, so that `test:full` passes anywhere.
  * Under CI (`CI` is set) a skipped test would hide a gap, so the file fails instead. `.ci/run` installs everything.
  */
 import { accessSync, constants } from 'node:fs';

@@ -2,8 +2,8 @@
 import 'fake-indexeddb/auto';
 import { expect, test } from 'vitest';
 import { WebSocket } from 'ws';
-import { refusedWrites } from '../../../src/app/accounts/refused.ts';
-import { open } from '../../../src/browser/open.ts';
+import { refusedWrites } from '../../../src/app/accounts/index.ts';
+import { open } from '../../../src/browser/index.ts';
 import type { Store } from '../../../src/index.ts';
 import { fakeLocalStorage } from '../../support/local-storage.ts';
 import { afterEachTidy, later, openStore, until } from '../../support/stores.ts';

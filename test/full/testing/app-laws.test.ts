@@ -11,7 +11,7 @@ const boardWith = await loadMutants();
 // The previous version warns about each card whose state it does not know.
 beforeEach(() => void vi.spyOn(console, 'warn').mockImplementation(() => {}));
 
-/** Each with its number of runs in `npm test`. That leaves out the last two, because several members need seconds to enable spaces. */
+/** Each with its number of runs at effort 1. That leaves out the last two, because several members need seconds to enable spaces. */
 const SETTINGS: [name: string, options: BoardOptions, count: number][] = [
   ['the default space', {}, 2],
   ['the default space without rules', { hasRules: false }, 1],

@@ -1,7 +1,4 @@
-/**
- * The simulator over the real replica: kept schedules, the scripts for rare branches, and a fixed number of
- * random schedules. In `npm run test:full` the scripts and the random schedules must reach every fault and branch.
- */
+/** The simulator on random schedules. In `npm run test:full`, they and the scripts must reach every fault and branch. */
 import { describe, expect, test } from 'vitest';
 import { SimulatedDisk } from '../../../src/testing/core/disk.ts';
 import {
@@ -18,25 +15,12 @@ import {
   simulate,
   testConvergence,
 } from '../../../src/testing/index.ts';
-import { KEPT } from '../../support/schedules.ts';
 import { isThorough, runs, SEED } from '../../support/effort.ts';
 
 /** A schedule takes about 40 ms. */
 const RANDOM_RUNS = runs(isThorough ? 400 : 60);
 /** The branches of the guard come up once in a thousand schedules, but once in thirty of the profile `rot`. */
 const ROT_RUNS = isThorough ? runs(40) : 0;
-
-describe('saved schedules', () => {
-  test.each(KEPT)('%s', (_file, schedule) => {
-    expect(runSchedule(schedule).failure?.message).toBeUndefined();
-  });
-
-  test.each(SCRIPTS)('$name', (script) => {
-    const { failure, counts } = runSchedule(script);
-    expect(failure?.message).toBeUndefined();
-    if (script.reaches !== undefined) expect(Object.fromEntries(counts)).toHaveProperty([script.reaches]);
-  });
-});
 
 describe('random schedules', () => {
   test(`keep all invariants, in ${RANDOM_RUNS} runs`, { timeout: 500 * RANDOM_RUNS + 60_000 }, () => {
@@ -138,4 +122,20 @@ describe('testConvergence', () => {
     expect(withdraw).toThrow(expect.objectContaining({ code: 'NotConverged' }));
     expect(withdraw).toThrow(/the account is overdrawn[^]*To reproduce: testConvergence\(\{ seed: /);
   });
+});
+
+test('lists converge', () => {
+  const report = testConvergence({
+    actions: {
+      push: (store, random) => store.list('todo').push(random.int(100)),
+      insert: (store, random) => store.list('todo').insert(random.int(5), random.int(100)),
+      delete: (store, random) => store.list('todo').delete(random.int(5)),
+      move: (store, random) => store.list('todo').length > 0 && store.list('todo').move(0, random.int(5)),
+      rename: (store, random) => store.list('todo').at(random.int(5))?.map().set('title', random.int(9)),
+    },
+    read: (store) => [...store.list('todo')],
+    runs: runs(60),
+    seed: 1,
+  });
+  expect(report.runs).toBeGreaterThan(0);
 });

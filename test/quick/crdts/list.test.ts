@@ -6,7 +6,6 @@ import { Handles, type Host } from '../../../crdts/handles.ts';
 import type { Edit } from '../../../crdts/records.ts';
 import { Replica } from '../../../crdts/replica.ts';
 import { open } from '../../../src/index.ts';
-import { testConvergence } from '../../../src/testing/index.ts';
 import { runs } from '../../support/effort.ts';
 
 let count = 0;
@@ -276,20 +275,4 @@ test('lists in a store: in batches, in fields of a map, and after a restart', as
   expect([...store.list('x')]).toEqual(['c', 'd', 'a', 'b']);
   await store.list('x').clear();
   expect(store.has('x')).toBe(false);
-});
-
-test('lists converge in the simulator as well', () => {
-  const report = testConvergence({
-    actions: {
-      push: (store, random) => store.list('todo').push(random.int(100)),
-      insert: (store, random) => store.list('todo').insert(random.int(5), random.int(100)),
-      delete: (store, random) => store.list('todo').delete(random.int(5)),
-      move: (store, random) => store.list('todo').length > 0 && store.list('todo').move(0, random.int(5)),
-      rename: (store, random) => store.list('todo').at(random.int(5))?.map().set('title', random.int(9)),
-    },
-    read: (store) => [...store.list('todo')],
-    runs: runs(60),
-    seed: 1,
-  });
-  expect(report.runs).toBeGreaterThan(0);
 });

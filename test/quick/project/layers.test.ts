@@ -15,7 +15,7 @@ import { isBuiltin } from 'node:module';
 import { join, posix } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { parseSync } from 'vite';
-import { describe, expect, test } from 'vitest';
+import { afterAll, describe, expect, test } from 'vitest';
 
 const repository = fileURLToPath(new URL('../../..', import.meta.url));
 const manifest = JSON.parse(readFileSync(join(repository, 'package.json'), 'utf8')) as Manifest;
@@ -169,13 +169,20 @@ interface Node {
   readonly [field: string]: unknown;
 }
 
+/** By source text. Several tests read each file, and parsing takes most of their time. */
+const parsed = new Map<string, Node[]>();
+afterAll(() => parsed.clear());
+
 /** All nodes of a file that mean something, in source order; names of properties are not among them. */
 function parse(path: string, source: string): Node[] {
+  const known = parsed.get(source);
+  if (known !== undefined) return known;
   const { program, errors } = parseSync(path, source);
   const error = errors[0];
   if (error !== undefined) throw new SyntaxError(`${path} does not parse: ${error.message}`);
   const nodes: Node[] = [];
   collect(program, nodes);
+  parsed.set(source, nodes);
   return nodes;
 }
 

@@ -5,7 +5,7 @@
 import 'fake-indexeddb/auto';
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { open as openPage } from '../../../../src/browser/open.ts';
+import { open as openPage } from '../../../../src/browser/index.ts';
 import type { Store } from '../../../../src/index.ts';
 import { runs } from '../../../support/effort.ts';
 import { afterEachTidy, later, openStore } from '../../../support/stores.ts';

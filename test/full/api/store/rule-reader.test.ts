@@ -1,11 +1,10 @@
 /** What a write rule can read: the space that it judges, the store's live values, and the claims of the token. */
 import { expect, test } from 'vitest';
-import { refusedWrites } from '../../../../src/app/accounts/refused.ts';
-import { issueToken } from '../../../../src/platform/auth/issuer.ts';
+import { refusedWrites } from '../../../../src/app/accounts/index.ts';
+import { issueToken, generateKey, type OpenOptions, type ReadingRule, type Store } from '../../../../src/index.ts';
 import { Client } from '../../../../src/api/client/index.ts';
 import { collection, defineCollection } from '../../../../src/app/collections/index.ts';
 import { filesOf } from '../../../../src/app/files/index.ts';
-import { generateKey, type OpenOptions, type ReadingRule, type Store } from '../../../../src/index.ts';
 import { live } from '../../../../src/app/live/index.ts';
 import { openCluster } from '../../../support/spaces.ts';
 import { afterEachTidy, codeOf, codeThrown, openStore, temporaryDir, until } from '../../../support/stores.ts';

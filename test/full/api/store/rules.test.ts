@@ -3,12 +3,9 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import * as Y from 'yjs';
-import { refusedWrites } from '../../../../src/app/accounts/refused.ts';
-import { issueToken } from '../../../../src/platform/auth/issuer.ts';
-import { Client } from '../../../../src/api/client/index.ts';
-import { collection, counter, defineCollection, schemaRule, set } from '../../../../src/app/collections/index.ts';
-import { HearsayProvider } from '../../../../src/app/documents/yjs.ts';
+import { refusedWrites } from '../../../../src/app/accounts/index.ts';
 import {
+  issueToken,
   generateKey,
   type OpenOptions,
   open,
@@ -16,6 +13,9 @@ import {
   type Rule,
   type Store,
 } from '../../../../src/index.ts';
+import { Client } from '../../../../src/api/client/index.ts';
+import { collection, counter, defineCollection, schemaRule, set } from '../../../../src/app/collections/index.ts';
+import { HearsayProvider } from '../../../../src/app/documents/yjs.ts';
 import { live } from '../../../../src/app/live/index.ts';
 import { run, startNode } from '../../../support/cli-process.ts';
 import { afterEachTidy, codeOf, later, openStore, temporaryDir, until } from '../../../support/stores.ts';

@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest';
 import * as Y from 'yjs';
 import { z } from 'zod';
-import { refusedWrites } from '../../../../src/app/accounts/refused.ts';
+import { refusedWrites } from '../../../../src/app/accounts/index.ts';
 import { Client } from '../../../../src/api/client/index.ts';
 import {
   collection,

@@ -1,7 +1,7 @@
 import 'fake-indexeddb/auto';
 import { describe, expect, test, vi } from 'vitest';
 import * as Y from 'yjs';
-import { open as openTab } from '../../../../src/browser/open.ts';
+import { open as openTab } from '../../../../src/browser/index.ts';
 import { collection, counter, defineCollection, field, set } from '../../../../src/app/collections/index.ts';
 import { HearsayProvider } from '../../../../src/app/documents/yjs.ts';
 import type { Store } from '../../../../src/index.ts';

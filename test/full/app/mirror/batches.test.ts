@@ -4,7 +4,7 @@ import { describe, expect, test } from 'vitest';
 import { mirror, type MirrorSource } from '../../../../src/app/mirror/index.ts';
 import type { FeedChange } from '../../../../src/core/feed/change.ts';
 import type { FeedOptions } from '../../../../src/runtime/feed/contract.ts';
-import { Random } from '../../../../src/testing/kit/random.ts';
+import { Random } from '../../../../src/testing/index.ts';
 import { SEED } from '../../../support/effort.ts';
 import { eventually } from '../../../support/eventually.ts';
 import { QUIET, type Sql, startMirror, withPostgres } from '../../../support/mirror.ts';

@@ -1,8 +1,7 @@
 /** A token function and `destroy` in Chromium, with the minified page bundle and a React app in each tab. */
 import { build } from 'esbuild';
 import { expect, test } from 'vitest';
-import { issueToken } from '../../../../src/platform/auth/issuer.ts';
-import { generateKey } from '../../../../src/index.ts';
+import { issueToken, generateKey } from '../../../../src/index.ts';
 import { findBrowser, serveSite } from '../../../support/browser.ts';
 import { RawChromium, type RawTab } from '../../../support/devtools.ts';
 import { eventually } from '../../../support/eventually.ts';

@@ -13,7 +13,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { build } from 'esbuild';
 import { beforeAll, describe, expect, test } from 'vitest';
-import { generateKey } from '../../../../src/platform/auth/key.ts';
+import { generateKey } from '../../../../src/index.ts';
 import { Lan, lanProblem } from '../../../support/lan.ts';
 import { ON_BUNDLE } from '../../../support/compile-child.ts';
 import type { tasks } from '../../../support/lan-child.ts';

@@ -5,7 +5,7 @@ import { fileURLToPath } from 'node:url';
 import { describe, expect, test } from 'vitest';
 import { Client } from '../../../../src/api/client/index.ts';
 import { collection, defineCollection } from '../../../../src/app/collections/index.ts';
-import { Random } from '../../../../src/testing/kit/random.ts';
+import { Random } from '../../../../src/testing/index.ts';
 import { run, Running, type RunningOptions, type StartedNode, startNode } from '../../../support/cli-process.ts';
 import { SEED } from '../../../support/effort.ts';
 import { eventually } from '../../../support/eventually.ts';

@@ -7,7 +7,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { describe, expect, test } from 'vitest';
 import { Client } from '../../../../src/api/client/index.ts';
 import { issueToken, openReadOnly } from '../../../../src/index.ts';
-import { Random } from '../../../../src/testing/kit/random.ts';
+import { Random } from '../../../../src/testing/index.ts';
 import { eventually } from '../../../support/eventually.ts';
 import {
   KEY,

@@ -11,7 +11,7 @@ import { build } from 'esbuild';
 import { open as openRoot } from 'lmdb';
 import { beforeAll, describe, expect, test } from 'vitest';
 import { isThorough } from '../../../support/effort.ts';
-import { generateKey } from '../../../../src/platform/auth/key.ts';
+import { generateKey } from '../../../../src/index.ts';
 import { type Proxy, startProxy } from '../../../support/proxy.ts';
 import { buildRelease, hasCommit, lastRelease } from '../../../support/released.ts';
 import { findingsInDir } from '../../../support/findings.ts';
@@ -187,11 +187,12 @@ async function formatOf(dir: string): Promise<string> {
 
 const THIS_BUILD = new URL('../../../../dist/node/index.js', import.meta.url).href;
 
-/** The releases before 0.2.0 share one version number and have no tags, so they are named by their commits. */
+/** Releases without a tag. Those before 0.2.0 share one version number. */
 const UNTAGGED = [
   { version: '0.1.0a', commit: 'd9b3941' },
   { version: '0.1.0b', commit: '5fd3495' },
   { version: '0.1.0c', commit: '40cd10a' },
+  { version: '0.2.0', commit: 'fb126d83' },
 ];
 const RELEASES = typeof release === 'string' ? [] : [release, ...UNTAGGED];
 /** The builds that have no write-ahead log. */

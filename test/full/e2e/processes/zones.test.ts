@@ -7,7 +7,7 @@ import { expect, test } from 'vitest';
 import { Client } from '../../../../src/api/client/index.ts';
 import { filesOf } from '../../../../src/app/files/index.ts';
 import { issueToken, type Space, type Store } from '../../../../src/index.ts';
-import { Random } from '../../../../src/testing/kit/random.ts';
+import { Random } from '../../../../src/testing/index.ts';
 import { eventually } from '../../../support/eventually.ts';
 import { contentsOf, digestOf, digestOfBlob } from '../../../support/files.ts';
 import { KEY, type Member, THIS_BUILD, wireMembers } from '../../../support/member-processes.ts';

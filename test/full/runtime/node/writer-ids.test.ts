@@ -2,7 +2,7 @@
 import 'fake-indexeddb/auto';
 import { describe, expect, test, vi } from 'vitest';
 import { WebSocket } from 'ws';
-import { open as openPage } from '../../../../src/browser/open.ts';
+import { open as openPage } from '../../../../src/browser/index.ts';
 import { generateKey, issueToken, open, type OpenOptions, type Store } from '../../../../src/index.ts';
 import { FakeLocks } from '../../../support/locks.ts';
 import { holdersOf, openCluster, openMember } from '../../../support/spaces.ts';
