@@ -50,7 +50,7 @@ export function defineNode(program: Command): void {
     )
     .option('--tls-cert <file>', 'accept only https and wss, with this certificate (PEM)')
     .option('--tls-key <file>', "the certificate's private key (PEM)")
-    .option('--cors <origins...>', 'origins whose pages may use the HTTP API with a token, such as https://app.example')
+    .option('--cors <origins...>', 'origins whose pages may connect with a token, such as https://app.example')
     .option(
       '--serve <directory>',
       'serve the web app in this directory to the local network (see --host), with the browser library at /hearsay/index.js',

@@ -51,8 +51,8 @@ export interface ApiOptions
   readonly authority?: Authority | undefined;
   /** Origins of web pages that may call the API, such as `https://app.example`. Default: none. */
   readonly cors?: readonly string[] | undefined;
-  /** The origins of the node's advertised addresses. Default: none. */
-  readonly ownOrigins?: readonly string[] | undefined;
+  /** Whether a member may have served a page of this origin. By default, none has. */
+  readonly isOfCluster?: ((origin: string) => boolean) | undefined;
   /** Serves GET and HEAD at every path outside the API. By default, nothing is served there. */
   readonly files?: Files | undefined;
   /** Loads the files of the web console. By default, there is no console. */
@@ -127,11 +127,12 @@ const REQUEST_ID = /^[\w.:/+=-]{1,128}$/;
 /** Creates the API for an open store. It keeps only counters, so one store can have several. */
 export function createApi(store: ApiStore, options: ApiOptions = {}): Api {
   const { logger, authority = null, cors = [], files, loadConsole, meter, spans = null } = options;
+  const admission = { authority, origins: cors, isOfCluster: options.isOfCluster };
   const pipeline = new Pipeline({
     store,
     spaces: options.spaces ?? (() => spacesOfMember(store)),
     hasRules: options.hasRules === true,
-    admission: { authority, origins: cors, ownOrigins: options.ownOrigins },
+    admission,
     spans,
     isRemoved: options.isRemoved,
     functions: options.functions,
@@ -186,7 +187,7 @@ export function createApi(store: ApiStore, options: ApiOptions = {}): Api {
       upload: () => uploadOf(request, visit.signal(), () => response.writeContinue()),
       signal: () => signalOf(visit.slot as Slot, response),
       turn: turn.ready,
-      responseHeaders: { 'x-request-id': requestId, ...corsHeaders(request, cors) },
+      responseHeaders: { 'x-request-id': requestId, ...corsHeaders(request, admission) },
     };
     let code: string | null = null;
     try {
@@ -206,7 +207,7 @@ export function createApi(store: ApiStore, options: ApiOptions = {}): Api {
     visit: Visit,
     pages: Pages,
   ): Promise<void> {
-    const preflight = preflightHeaders(request, cors);
+    const preflight = preflightHeaders(request, admission);
     if (preflight !== undefined) {
       response.writeHead(204, { ...visit.responseHeaders, ...preflight });
       return ended(response);

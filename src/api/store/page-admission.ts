@@ -6,6 +6,7 @@
  */
 import type { IncomingMessage } from 'node:http';
 import { type Pages, refusalOfUpgrade } from '../http/server/browsers.ts';
+import { type AddressedMember, clusterOrigins } from '../http/server/cluster-origins.ts';
 import type { Logger } from '../../runtime/node/logger.ts';
 import type { Config } from '../../runtime/options/options.ts';
 import { RateLimit } from '../../runtime/mesh/rate-limit.ts';
@@ -22,19 +23,44 @@ const WITHOUT_KEY =
 const NO_UPGRADE =
   'a WebSocket request arrived without its upgrade; a proxy must use HTTP/1.1 and forward Upgrade and Connection';
 
-/** A proxy may rewrite `Host`. A page at one of the node's advertised addresses is still its own. */
-export const ownOriginsOf = (addresses: Config['addresses']): string[] =>
-  (addresses ?? []).map((address) => new URL(address).origin.replace(/^ws/, 'http'));
-
 export class PageAdmission {
   readonly #pages: Pages;
   readonly #logger: Logger;
   /** By message. */
   readonly #limits = new Map<string, RateLimit>();
+  readonly #members: () => readonly AddressedMember[];
+  /** A proxy may rewrite `Host`. A page at a configured address is the node's own, even if it is not a member. */
+  readonly #self: AddressedMember;
+  /** The members from which `#isOfKnown` was made. */
+  #known: readonly AddressedMember[] = [];
+  #isOfKnown: (origin: string) => boolean;
 
-  constructor({ key, addresses, logger }: Config, cors: readonly string[]) {
-    this.#pages = { origins: [...cors, ...ownOriginsOf(addresses)], hasKey: key !== null };
+  constructor({ key, addresses, logger }: Config, cors: readonly string[], members: () => readonly AddressedMember[]) {
+    this.#pages = { origins: cors, isOfCluster: this.isOfCluster, hasKey: key !== null };
     this.#logger = logger;
+    this.#members = members;
+    this.#self = { role: 'member', status: 'up', addresses: addresses ?? [] };
+    this.#isOfKnown = clusterOrigins([this.#self], key !== null);
+  }
+
+  /** Whether a member may have served a page of this origin. */
+  readonly isOfCluster = (origin: string): boolean => {
+    const members = this.#readMembers();
+    if (members.length !== this.#known.length || members.some((member, i) => member !== this.#known[i])) {
+      this.#known = members;
+      this.#isOfKnown = clusterOrigins([this.#self, ...members], this.#pages.hasKey);
+    }
+    return this.#isOfKnown(origin);
+  };
+
+  /** The port still answers when the storage has failed, and an exception in an upgrade would end the process. */
+  #readMembers(): readonly AddressedMember[] {
+    try {
+      return this.#members();
+    } catch (cause) {
+      this.#logger.debug({ cause }, 'cannot read the members; using their last known origins');
+      return this.#known;
+    }
   }
 
   /** Returns the reason to refuse an upgrade to the sync protocol, or undefined to accept it. */

@@ -22,7 +22,7 @@ import { openFilesMax } from '../../platform/system/open-files.ts';
 import { attachSyncServer } from '../../platform/transport/ws.ts';
 import type { Config, ListenConfig } from '../../runtime/options/options.ts';
 import { UserTokens } from '../../runtime/leaves/user-tokens.ts';
-import { ownOriginsOf, PageAdmission } from './page-admission.ts';
+import { PageAdmission } from './page-admission.ts';
 import type { Served, ServingParts } from './platform.ts';
 import type { Connection } from '../../platform/transport/contract.ts';
 
@@ -54,13 +54,14 @@ export async function serve(
   const invitations = dir === null || key === null ? undefined : new Invitations();
   let consolePort: number | undefined;
   let consoleFiles: Promise<ConsoleFiles> | undefined;
+  const pages = new PageAdmission(config, cors, () => node.members());
   const api: Api = createApi(store, {
     logger,
     meter,
     spans: node.spans,
     metrics,
     cors,
-    ownOrigins: ownOriginsOf(config.addresses),
+    isOfCluster: pages.isOfCluster,
     files: dir === null ? undefined : await filesIn(dir, key !== null, () => consolePort),
     loadConsole: () => (consoleFiles ??= loadConsole(key !== null)),
     authority: key === null ? undefined : { key, isRevoked: (_, token) => isRevoked(engine, token) },
@@ -76,7 +77,6 @@ export async function serve(
   const certificate = tls === null ? undefined : readCertificate(tls.cert, tls.key);
   const withConsole = { ...api, handle: api.handleWithConsole };
   const server = createHttpServer(where.console === true ? withConsole : api, certificate);
-  const pages = new PageAdmission(config, cors);
   server.on('request', (request) => pages.noticeLostUpgrade(request));
   const sync = attachSyncServer(server, {
     accept,

@@ -153,7 +153,8 @@ function checkListen(listen: ListenOptions, hasKey: boolean): ListenConfig {
     check('listen.tls', tls, isPair, 'an object with two file paths: { cert, key }');
   }
   if (cors !== undefined) {
-    const expected = 'a list of 1–100 origins, such as https://app.example';
+    const expected =
+      'a list of 1–100 origins, such as https://app.example or capacitor://localhost, in lower case and without a path';
     check('listen.cors', cors, isList(cors) && cors.every(isOrigin), expected);
     check(
       'listen.cors',
@@ -168,7 +169,7 @@ function checkListen(listen: ListenOptions, hasKey: boolean): ListenConfig {
     host,
     connectionsMax,
     tls: tls ?? null,
-    cors: cors ?? [],
+    cors: (cors ?? []).flatMap((origin) => (OPAQUE_ORIGINS.includes(origin) ? OPAQUE_ORIGINS : origin)),
     serve: serve ?? null,
     console: checkConsole(listen),
   };
@@ -190,9 +191,19 @@ function isDirectory(path: unknown): boolean {
   }
 }
 
+/** A page from a file sends either, depending on the browser and the kind of request. So each allows both. */
+const OPAQUE_ORIGINS: readonly string[] = ['null', 'file://'];
+
 /** True for an origin as browsers send it: lower case, without a path or a default port. */
-const isOrigin = (value: unknown): boolean =>
-  typeof value === 'string' && URL.canParse(value) && new URL(value).origin === value;
+function isOrigin(value: unknown): boolean {
+  if (typeof value !== 'string') return false;
+  if (OPAQUE_ORIGINS.includes(value)) return true;
+  if (!URL.canParse(value)) return false;
+  const { origin, protocol } = new URL(value);
+  // `URL` has no origin for a scheme that a packaged app registers, such as `tauri:`.
+  if (origin === 'null') return protocol !== 'file:' && /^[a-z][a-z\d+.-]*:\/\/[\w.-]+(:\d+)?$/.test(value);
+  return origin === value;
+}
 
 const isStorage = (value: unknown): boolean =>
   value === 'memory' || hasMethods(value, ['get', 'put', 'delete', 'range', 'commit', 'close']);

@@ -214,8 +214,8 @@ export interface ListenOptions {
    */
   readonly connectionsMax?: number | undefined;
   /**
-   * Web origins that may call the HTTP API with a token, such as `https://app.example`; at most 100. Requires `key`.
-   * Default: only this node's own origin.
+   * Origins whose pages may sync and call the HTTP API with a token, such as `https://app.example`, `tauri://localhost`
+   * or `file://`; at most 100. Requires `key`. Default: only the origins of the cluster's members.
    */
   readonly cors?: readonly string[] | undefined;
   /**

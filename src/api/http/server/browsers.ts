@@ -13,7 +13,7 @@
  */
 import type { IncomingMessage } from 'node:http';
 
-const LOOPBACK_NAME = /^(localhost|127(?:\.\d{1,3}){3}|\[::1\])$/i;
+export const LOOPBACK_NAME = /^(localhost|127(?:\.\d{1,3}){3}|\[::1\])$/i;
 const LOOPBACK_ADDRESS = /^(::1|127(?:\.\d{1,3}){3})$/;
 
 /** Strips the prefix from an IPv4-mapped IPv6 address. */
@@ -63,6 +63,8 @@ export function isForeignPage(request: IncomingMessage, isAnyHostSafe: boolean):
 export interface Pages {
   /** Allowed page origins, in addition to the one that matches `Host`. */
   readonly origins: readonly string[];
+  /** Whether a member may have served a page of this origin (cluster-origins.ts). */
+  readonly isOfCluster?: ((origin: string) => boolean) | undefined;
   /** True if every connection must first prove a token or the cluster key. */
   readonly hasKey: boolean;
 }
@@ -70,9 +72,13 @@ export interface Pages {
 /**
  * Returns the reason why a page may not sync with this node. Returns undefined for allowed pages and other programs.
  */
-export function refusalOfUpgrade(request: IncomingMessage, { origins, hasKey }: Pages): string | undefined {
+export function refusalOfUpgrade(
+  request: IncomingMessage,
+  { origins, isOfCluster, hasKey }: Pages,
+): string | undefined {
   const origin = originOf(request);
   if (hasKey && origins.includes(origin ?? '')) return undefined;
   if (!isForeignPage(request, hasKey)) return undefined;
+  if (origin !== undefined && (hasKey || isOwnHost(request)) && isOfCluster?.(origin)) return undefined;
   return `A web page from ${origin ?? 'another site'} may not connect to this node${hasKey ? '' : ', which has no key'}.`;
 }

@@ -33,8 +33,8 @@ export interface Admission {
   readonly authority: Authority | null;
   /** Page origins that may call the API with a token, in addition to the node's own. */
   readonly origins: readonly string[];
-  /** The origins of the node's advertised addresses. A page there that has a token counts as the node's own. */
-  readonly ownOrigins?: readonly string[] | undefined;
+  /** Whether a member may have served a page of this origin. With a token, that page counts as the node's own. */
+  readonly isOfCluster?: ((origin: string) => boolean) | undefined;
 }
 
 /** The caller with full permissions, such as the process that holds the store. */
@@ -46,14 +46,16 @@ export const OWNER: Caller = { mode: 'admin', prefixes: null, token: null };
  */
 export function callerOf(
   request: IncomingMessage,
-  { authority, origins, ownOrigins = [] }: Admission,
+  { authority, origins, isOfCluster }: Admission,
   bearer = bearerOf(request),
 ): Caller {
-  const origin = originOf(request) ?? '';
-  const isPermitted = origins.includes(origin);
+  // A file page that is exempt from CORS, as in Electron, sends no `Origin`.
+  const origin = originOf(request) ?? (request.headers['sec-fetch-site'] === 'cross-site' ? 'null' : undefined);
+  const isPermitted = origin !== undefined && origins.includes(origin);
   // A proxy may rewrite Host. The browser then says that the page is the node's own, but not in every WebSocket request.
   const isOwnPage =
-    bearer !== undefined && (request.headers['sec-fetch-site'] === 'same-origin' || ownOrigins.includes(origin));
+    bearer !== undefined &&
+    (request.headers['sec-fetch-site'] === 'same-origin' || (origin !== undefined && isOfCluster?.(origin)));
   if (!isPermitted && !isOwnPage && isForeignPage(request, bearer !== undefined)) {
     throw new HearsayError('ForeignPage', 'The API rejects web pages from other sites. Allow the origin with --cors.');
   }

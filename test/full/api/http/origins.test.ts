@@ -6,6 +6,7 @@ import { once } from 'node:events';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { WebSocket } from 'ws';
 import { generateKey, open, type Store } from '../../../../src/index.ts';
+import { eventually } from '../../../support/eventually.ts';
 import { ask } from '../../../support/http-fake.ts';
 
 const LISTED = 'https://app.example';
@@ -137,4 +138,74 @@ describe('a page that the node serves under a host name', () => {
     expect(statusCode).toBe(403);
     stranger.terminate();
   });
+});
+
+/** The status of a request, and the origin that may read the response. */
+async function called(store: Store, headers: Record<string, string>, method = 'GET'): Promise<unknown[]> {
+  const answer = await ask(portOf(store), '/v1/status', { method, headers });
+  return [answer.status, answer.headers['access-control-allow-origin']];
+}
+
+const PREFLIGHT = { 'access-control-request-method': 'GET' };
+
+describe('a page of another member', () => {
+  test.each([
+    ['with', 'leaves', HEARD],
+    ['with', 'is removed', HEARD],
+    ['without', 'is removed', FORBIDDEN],
+  ])('syncs %s a key, and after that member %s: %s', async (keying, end, outcome) => {
+    const options = {
+      storage: 'memory',
+      key: keying === 'with' ? generateKey() : undefined,
+      listen: { port: 0 },
+    } as const;
+    await using survivor = await open({ ...options, alone: true });
+    expect(await synced(survivor, { origin: 'http://127.0.0.1:1' })).toBe(FORBIDDEN);
+    await using server = await open({ ...options, join: [survivor.address as string] });
+    const [page, { node }] = [{ origin: server.address as string }, server.status()];
+    await server.synced();
+    await eventually(async () => expect(await synced(survivor, page)).toBe(HEARD));
+    if (end === 'leaves') await server.leave();
+    await server.close();
+    if (end === 'is removed') await survivor.remove(node, { isForced: true });
+    expect(await synced(survivor, page)).toBe(outcome);
+  });
+
+  test.each([true, false])('calls the API only with a token (key: %s)', async (hasKey) => {
+    const options = { storage: 'memory', key: hasKey ? generateKey() : undefined, listen: { port: 0 } } as const;
+    await using server = await open({ ...options, alone: true });
+    await using other = await open({ ...options, join: [server.address as string] });
+    await other.synced();
+    const origin = server.address as string;
+    expect(await called(other, { origin })).toEqual([403, hasKey ? origin : undefined]);
+    expect(await called(other, { origin, ...PREFLIGHT }, 'OPTIONS')).toEqual(hasKey ? [204, origin] : [405, undefined]);
+    const authorization = `Bearer ${hasKey ? await other.createToken({ name: 'page', mode: 'read' }) : 'ht1_x'}`;
+    expect(await called(other, { origin, authorization })).toEqual(hasKey ? [200, origin] : [401, undefined]);
+    expect(await called(other, { origin: LISTED, authorization })).toEqual([403, undefined]);
+    // A member's own page on its machine still needs no token.
+    expect((await called(server, { origin }))[0]).toBe(200);
+  });
+});
+
+describe('a packaged app', () => {
+  const schemes = ['capacitor://localhost', 'tauri://localhost', 'app://.', 'chrome-extension://abcdefghijklmnop'];
+
+  test.each([...schemes.map((each) => [each, each]), ['file://', 'file://'], ['file://', 'null'], ['null', 'file://']])(
+    'that is listed as %s and sends %s is accepted, but only with a token',
+    async (listed, origin) => {
+      const options = { storage: 'memory', listen: { port: 0, cors: [listed] } } as const;
+      await expect(open(options)).rejects.toMatchObject({ code: 'InvalidOption' });
+      await using store = await open({ ...options, key: generateKey() });
+      const outcomes = await Promise.all([store, keyed, keyless].map((each) => synced(each, { origin })));
+      expect(outcomes).toEqual([HEARD, FORBIDDEN, FORBIDDEN]);
+      expect(await synced(store, { origin: 'app://other' })).toBe(FORBIDDEN);
+
+      const authorization = `Bearer ${await store.createToken({ name: 'app', mode: 'read' })}`;
+      expect(await called(store, { origin, ...PREFLIGHT }, 'OPTIONS')).toEqual([204, origin]);
+      expect(await called(store, { origin, authorization })).toEqual([200, origin]);
+      expect(await called(store, { origin })).toEqual([401, origin]);
+      const watch = new WebSocket(`ws://127.0.0.1:${portOf(store)}/v1/watch`, 'hearsay.watch.1', { origin });
+      await expect(once(watch, 'open')).rejects.toThrow('401');
+    },
+  );
 });

@@ -279,13 +279,20 @@ describe('a page of another origin', () => {
     await plain.close();
   });
 
-  test.each([['*'], ['https://app.example/'], ['app.example'], ['https://APP.example'], ['file:///x'], ['null']])(
-    '%s is not a valid allowed origin',
-    async (origin) => {
-      const options: OpenOptions = { storage: 'memory', key, listen: { port: 0, cors: [origin] } };
-      await expect(open(options)).rejects.toMatchObject({ code: 'InvalidOption', facts: { option: 'listen.cors' } });
-    },
-  );
+  test.each([
+    ['*'],
+    ['https://app.example/'],
+    ['app.example'],
+    ['https://APP.example'],
+    ['file:///x'],
+    ['file://host'],
+    ['app://bundle/'],
+    ['app://'],
+    ['chrome-extension://*'],
+  ])('%s is not a valid allowed origin', async (origin) => {
+    const options: OpenOptions = { storage: 'memory', key, listen: { port: 0, cors: [origin] } };
+    await expect(open(options)).rejects.toMatchObject({ code: 'InvalidOption', facts: { option: 'listen.cors' } });
+  });
 
   test('is not served without a key', async () => {
     const options: OpenOptions = { storage: 'memory', listen: { port: 0, cors: [PAGE] } };
