@@ -31,12 +31,13 @@ import { SYNC_PATH } from '../../platform/transport/contract.ts';
 import { callListener } from '../../platform/system/listeners.ts';
 import { isAllowedHost } from './allowed-hosts.ts';
 import { forwardRequest, isForNode } from './forward-request.ts';
+import { nodeLogger } from './node-logger.ts';
 import { loadAuthorize, loadBackend, loadRules } from './rules-file.ts';
 import { sourceMaps } from './source-maps.ts';
 
 /** The options of `open`. `dir` is relative to Vite's root, and defaults to `.hearsay-dev`. */
 export interface DevNodeOptions extends Omit<OpenOptions, 'listen' | 'authorize'> {
-  /** The node's own port on 127.0.0.1, for the command line and the HTTP API. Default: a free port. */
+  /** The node's own port on 127.0.0.1, for the command line and the HTTP API. Default: a free one, kept across restarts. */
   readonly port?: number | undefined;
   /** A module with write rules, as for `hearsay start --rules`, relative to Vite's root. They are added to `validate`. */
   readonly rules?: string | undefined;
@@ -125,25 +126,24 @@ async function start(server: Server, bound: AddressInfo, provided: DevNodeOption
     await stopped;
     const { identify: identifyOfBackend, ...parts } = backend === undefined ? {} : await loadBackend(server, backend);
     const {
-      port = 0,
+      port,
       onOpen,
       rules,
       authorize: given,
       oidc,
       ...options
     }: Omit<DevNodeOptions, 'backend'> = { ...own, ...parts };
-    const { open } = await import('../../api/store/open.ts');
     const { authorize, identify = identifyOfBackend } =
       typeof given === 'string' ? await loadAuthorize(server, given, oidc !== undefined) : { authorize: given };
-    const store = await open({
-      // Pages also dial the addresses that a node advertises, and its own port would refuse their origin.
+    const store = await openListening(root, port, {
+      // Pages also dial the addresses that a node advertises. Other devices cannot reach its own port.
       addresses: [originOf(server, bound)],
       ...options,
       ...(rules !== undefined && { validate: [options.validate ?? [], await loadRules(server, rules)].flat() }),
       authorize,
       oidc: oidc && { ...oidc, identify: oidc.identify ?? identify },
       dir: options.storage === undefined ? resolve(root, options.dir ?? DIR_DEFAULT) : options.dir,
-      listen: { port },
+      logger: options.logger ?? nodeLogger(logger),
     });
     store.on('error', ({ message, code }) => logger.error(`hearsay: ${message} [${code}]`));
     // Enabling is permanent, so a node that joins a cluster leaves it to that cluster's operator.
@@ -159,6 +159,22 @@ async function start(server: Server, bound: AddressInfo, provided: DevNodeOption
     logger.error(`hearsay: the node did not start, so pages will not sync. ${(error as Error).message}`);
     return undefined;
   }
+}
+
+/** The latest port of each project's node, by Vite's root. An edit of the configuration replaces the plugin object. */
+const lastPorts = new Map<string, number>();
+
+/** Without a `port`, prefers the one from before the restart, so that an open console keeps working. */
+async function openListening(root: string, port: number | undefined, options: OpenOptions): Promise<Store> {
+  const { open } = await import('../../api/store/open.ts');
+  const openAt = (at: number): Promise<Store> => open({ ...options, listen: { port: at } });
+  if (port !== undefined && port !== 0) return openAt(port);
+  const store = await openAt(lastPorts.get(root) ?? 0).catch((error: { code?: string }) => {
+    if (error.code !== 'PortInUse') throw error;
+    return openAt(0);
+  });
+  lastPorts.set(root, store.port ?? 0);
+  return store;
 }
 
 const settingsOf = (server: Server): CommonServerOptions =>

@@ -7,13 +7,14 @@ import { fileURLToPath } from 'node:url';
 import { build, createLogger, createServer, type InlineConfig, type Plugin, preview } from 'vite';
 import { expect, test } from 'vitest';
 import { WebSocket } from 'ws';
+import { Client } from '../../../../src/api/client/index.ts';
 import { filesOf } from '../../../../src/app/files/index.ts';
-import { generateKey, type Store } from '../../../../src/index.ts';
+import { generateKey, issueToken, type Store } from '../../../../src/index.ts';
 import { SUBPROTOCOL } from '../../../../src/platform/transport/contract.ts';
 import { type DevNodeOptions, hearsay, offline } from '../../../../src/app/vite/index.ts';
 import { eventually } from '../../../support/eventually.ts';
 import { ask } from '../../../support/http-fake.ts';
-import { afterEachTidy, later, openStore, temporaryDir } from '../../../support/stores.ts';
+import { afterEachTidy, later, openStore, temporaryDir, until } from '../../../support/stores.ts';
 
 afterEachTidy();
 
@@ -79,6 +80,53 @@ test("spaces, files and locks work through Vite's port", async () => {
   await home.synced();
   expect(await (await filesOf(node).get('photo'))?.text()).toBe('pixels');
   expect(await home.lock('report', () => 'held')).toBe('held');
+});
+
+test('the error of a server function is printed with its stack, unless the app has a logger', async () => {
+  const key = generateKey();
+  const functions = {
+    slug() {
+      throw new Error('my-own-bug');
+    },
+  };
+  const printedWith = async (options: DevNodeOptions): Promise<string[]> => {
+    const logged: string[] = [];
+    const plugin = hearsay({ storage: 'memory', key, alone: true, functions, ...options });
+    const origin = originOf(await startVite(configOf(temporaryDir(), plugin, logged)));
+    const client = new Client(origin, { token: issueToken(key, { user: 'ann' }) });
+    await expect(client.call('slug')).rejects.toMatchObject({ code: 'Internal' });
+    return logged;
+  };
+  expect(await printedWith({})).toEqual([expect.stringMatching(/slug failed.*my-own-bug.*plugins\.test\.ts/s)]);
+  const own: string[] = [];
+  const logger = { debug() {}, info() {}, warn() {}, error: (_: unknown, message: string) => void own.push(message) };
+  expect([await printedWith({ logger }), own]).toEqual([[], ['request failed']]);
+});
+
+test('the console keeps its port across restarts, unless another program has taken it', async () => {
+  const root = temporaryDir();
+  const ports: number[] = [];
+  const start = async () => {
+    const { length } = ports;
+    const server = await startVite(
+      configOf(root, hearsay({ onOpen: (store) => ports.push(Number(store.consolePort)) })),
+    );
+    await until(() => ports.length > length);
+    return server;
+  };
+  const server = await start();
+  const [port] = ports as [number];
+  await server.restart();
+  await until(() => ports.length === 2);
+  await server.close();
+  // An edit of the configuration creates the plugin again.
+  await (await start()).close();
+  expect(ports).toEqual([port, port, port]);
+
+  await openStore({ storage: 'memory', listen: { port } });
+  await start();
+  expect(ports[3]).not.toBe(port);
+  expect((await fetch(`http://127.0.0.1:${ports[3]}/healthz`)).status).toBe(200);
 });
 
 /** The node closes an accepted connection with `BadMessage`, because of the text that is sent. */
