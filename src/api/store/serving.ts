@@ -6,11 +6,13 @@
  * Invariant: requests are answered from the moment `serve` resolves until `close` is called.
  */
 import type { Server } from 'node:http';
+import type { Server as TlsServer } from 'node:https';
 import { fileURLToPath } from 'node:url';
 import { BROWSER_BUILD, CONSOLE_BUILD } from '../../platform/builds.ts';
 import { isRevoked } from '../../core/cluster/revocations.ts';
 import { type Api, type ApiOptions, createApi } from '../http/api.ts';
 import { type Certificate, readCertificate } from '../http/server/certificate.ts';
+import { followRenewals } from '../http/server/certificate-renewal.ts';
 import type { ConsoleFiles } from '../http/static/console.ts';
 import type { Files } from '../http/static/files.ts';
 import { runningNodeOf } from '../types/running-node.ts';
@@ -88,7 +90,11 @@ export async function serve(
   });
   const listening = await listen(server, { host, port });
   const servers = [server];
-  const close = async (): Promise<void> => void (await Promise.all(servers.map((each) => closeHttpServer(each, api))));
+  let stopRenewals: (() => void) | undefined;
+  const close = async (): Promise<void> => {
+    stopRenewals?.();
+    await Promise.all(servers.map((each) => closeHttpServer(each, api)));
+  };
   if (where.console === true) consolePort = listening.port;
   if (typeof where.console === 'number') {
     const own = consoleServer(withConsole, certificate);
@@ -100,6 +106,12 @@ export async function serve(
       throw error;
     }
     servers.push(own);
+  }
+  if (tls !== null && certificate !== undefined) {
+    const use = (renewed: Certificate): void => {
+      for (const each of servers) (each as TlsServer).setSecureContext({ cert: renewed.cert, key: renewed.key });
+    };
+    stopRenewals = followRenewals({ files: tls, certificate, use, logger });
   }
   logger.info({ ...listening, consolePort }, 'listening');
   return { ...listening, consolePort, meter, sync, invitations, close };

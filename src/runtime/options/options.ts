@@ -228,7 +228,7 @@ export interface ListenOptions {
    * always has one, by default a free one, which `Store.consolePort` reports. Default: true.
    */
   readonly console?: boolean | { readonly port: number } | undefined;
-  /** Paths of a PEM certificate and its private key. The port then accepts only https and wss. */
+  /** Paths of a PEM certificate and its private key, reloaded when they change. The port then accepts only https and wss. */
   readonly tls?: { readonly cert: string; readonly key: string } | undefined;
 }
 

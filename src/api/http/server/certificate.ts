@@ -1,9 +1,11 @@
 /**
- * Reads and validates the certificate and key before an HTTPS server is created. TLS libraries report the same mistakes
+ * Reads and validates the certificate and key before an HTTPS server uses them. TLS libraries report the same mistakes
  * less clearly, and some only when the first client connects.
  */
 import { createPrivateKey, type KeyObject, X509Certificate } from 'node:crypto';
 import { readFileSync } from 'node:fs';
+import { readFile, stat } from 'node:fs/promises';
+import { createSecureContext } from 'node:tls';
 import { HearsayError } from '../../../../crdts/error.ts';
 import { asciiOf } from '../../../platform/system/ascii.ts';
 
@@ -13,6 +15,8 @@ export interface Certificate {
   readonly cert: string;
   /** PEM. */
   readonly key: string;
+  /** Wall-clock time from which the certificate is valid. */
+  readonly startsMs: number;
   /** Wall-clock time at which the certificate expires. */
   readonly expiresMs: number;
 }
@@ -23,13 +27,36 @@ export interface Certificate {
  * `expiresMs`.
  */
 export function readCertificate(certFile: string, keyFile: string): Certificate {
-  const cert = read(certFile);
-  const key = read(keyFile);
+  return checkPair(read(certFile), read(keyFile), certFile, keyFile);
+}
+
+/**
+ * Returns `current` if the files have not changed. Throws like `readCertificate`, and also if the new certificate is
+ * outside its validity period while `current` is not.
+ */
+export async function rereadCertificate(certFile: string, keyFile: string, current: Certificate): Promise<Certificate> {
+  const cert = await reread(certFile, current.cert);
+  const key = await reread(keyFile, current.key);
+  if (cert === current.cert && key === current.key) return current;
+  const renewed = checkPair(cert, key, certFile, keyFile);
+  if (isValidNow(renewed) || !isValidNow(current)) return renewed;
+  throw invalid(certFile, renewed.startsMs > Date.now() ? 'it is not valid yet' : 'it has expired');
+}
+
+const isValidNow = ({ startsMs, expiresMs }: Certificate): boolean => startsMs <= Date.now() && Date.now() <= expiresMs;
+
+function checkPair(cert: string, key: string, certFile: string, keyFile: string): Certificate {
   const parsed = parseCertificate(cert, certFile);
   if (!parsed.checkPrivateKey(parseKey(key, keyFile))) {
     throw invalid(keyFile, `the key does not match the certificate in ${certFile}`);
   }
-  return { cert, key, expiresMs: Date.parse(parsed.validTo) };
+  try {
+    // Only this finds a truncated chain, or a key that is too weak.
+    createSecureContext({ cert, key });
+  } catch (error) {
+    throw invalid(certFile, `the TLS library rejects it (${(error as Error).message})`, error);
+  }
+  return { cert, key, startsMs: Date.parse(parsed.validFrom), expiresMs: Date.parse(parsed.validTo) };
 }
 
 /** Reads the CA certificates for `dialWebSocket` from a PEM file. Throws `InvalidCertificate`. */
@@ -43,9 +70,22 @@ function read(file: string): string {
   try {
     return asciiOf(readFileSync(file));
   } catch (error) {
-    throw invalid(file, `it cannot be read (${(error as Error).message})`, error);
+    throw unreadable(file, error);
   }
 }
+
+/** A pipe can be read only once, and another attempt might never return. It keeps its `known` text. */
+async function reread(file: string, known: string): Promise<string> {
+  try {
+    const stats = await stat(file);
+    return stats.isFile() || stats.isDirectory() ? asciiOf(await readFile(file)) : known;
+  } catch (error) {
+    throw unreadable(file, error);
+  }
+}
+
+const unreadable = (file: string, error: unknown): HearsayError =>
+  invalid(file, `it cannot be read (${(error as Error).message})`, error);
 
 function parseCertificate(text: string, file: string): X509Certificate {
   try {
