@@ -154,6 +154,12 @@ export function createApi(store: ApiStore, options: ApiOptions = {}): Api {
 
   // ---------------------------------------------------------------- over HTTP
 
+  const appPages: Pages = ({ url }) => (files === undefined || isOfApi(segmentsOf(url)) ? undefined : files);
+  const consolePages: Pages = (visit) => (isOfConsole(visit) ? loadConsole?.() : undefined);
+  /** Beside an app, the console has a port of its own, from which the app's pages may read nothing. */
+  const corsFor = (pages: Pages): typeof admission =>
+    pages === consolePages && files !== undefined ? { ...admission, isOfCluster: undefined } : admission;
+
   const listenerOf =
     (pages: Pages): Api['handle'] =>
     (request, response) => {
@@ -187,7 +193,7 @@ export function createApi(store: ApiStore, options: ApiOptions = {}): Api {
       upload: () => uploadOf(request, visit.signal(), () => response.writeContinue()),
       signal: () => signalOf(visit.slot as Slot, response),
       turn: turn.ready,
-      responseHeaders: { 'x-request-id': requestId, ...corsHeaders(request, admission) },
+      responseHeaders: { 'x-request-id': requestId, ...corsHeaders(request, corsFor(pages)) },
     };
     let code: string | null = null;
     try {
@@ -207,7 +213,7 @@ export function createApi(store: ApiStore, options: ApiOptions = {}): Api {
     visit: Visit,
     pages: Pages,
   ): Promise<void> {
-    const preflight = preflightHeaders(request, admission);
+    const preflight = preflightHeaders(request, corsFor(pages));
     if (preflight !== undefined) {
       response.writeHead(204, { ...visit.responseHeaders, ...preflight });
       return ended(response);
@@ -363,8 +369,8 @@ export function createApi(store: ApiStore, options: ApiOptions = {}): Api {
   }
 
   return {
-    handle: listenerOf(({ url }) => (files === undefined || isOfApi(segmentsOf(url)) ? undefined : files)),
-    handleWithConsole: listenerOf((visit) => (isOfConsole(visit) ? loadConsole?.() : undefined)),
+    handle: listenerOf(appPages),
+    handleWithConsole: listenerOf(consolePages),
     ask,
     askFor,
     accept,
