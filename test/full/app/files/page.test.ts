@@ -1,6 +1,6 @@
 /** `hearsay/files` in the tabs of a page, over an IndexedDB in memory. In Chromium: test/full/e2e/browser/files.test.ts. */
 import 'fake-indexeddb/auto';
-import { afterEach, expect, test, vi } from 'vitest';
+import { expect, test, vi } from 'vitest';
 import { WebSocket } from 'ws';
 import { open } from '../../../../src/browser/open.ts';
 import { BLOCK_BYTES } from '../../../../src/app/files/blocks.ts';
@@ -17,9 +17,7 @@ useVirtualClock();
 
 Object.assign(globalThis, { localStorage: fakeLocalStorage(), WebSocket });
 afterEachTidy();
-afterEach(() => void vi.restoreAllMocks());
 
-const realNow = Date.now.bind(Date);
 let pageCount = 0;
 
 /** A member, and a page that reaches it only through a proxy. */
@@ -40,9 +38,9 @@ async function setUp(options: OpenOptions = {}) {
 const read = async (store: Store, key: string): Promise<string | undefined> =>
   digestOfBlob(await filesOf(store).get(key, { timeoutMs: 0 }));
 
-/** Sets the wall clock ahead of the real time. */
+/** Moves the wall clock forward, without firing timers. */
 function skip(ms: number): void {
-  vi.spyOn(Date, 'now').mockImplementation(() => realNow() + ms);
+  vi.setSystemTime(Date.now() + ms);
 }
 
 test('a file stored offline shows in every tab, and reaches others only once it is uploaded', async () => {

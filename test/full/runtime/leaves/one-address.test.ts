@@ -54,9 +54,10 @@ test('a node that is not a member gets no file and no request', async () => {
   const stranger = await openMember();
   await stranger.agreement.init();
   balancer.targetPort = stranger.port as number;
+  // A member would answer well within this time.
   const calls = [
-    filesOf(leaf).put('photo', new Blob(['tea']), { timeoutMs: 300 }),
-    leaf.agreed('name').set('ann', { timeoutMs: 300 }),
+    filesOf(leaf).put('photo', new Blob(['tea']), { timeoutMs: 3_000 }),
+    leaf.agreed('name').set('ann', { timeoutMs: 3_000 }),
   ];
   expect(await Promise.all(calls.map((call) => call.then(() => 'ok', codeOf)))).not.toContain('ok');
   expect([stranger.has('photo'), (await stranger.agreed('name').get()).value]).toEqual([false, undefined]);
