@@ -2,7 +2,7 @@
 import { createCipheriv, createHash } from 'node:crypto';
 import { SYSTEM } from '../../crdts/path.ts';
 import type { ExportedItem, OpenOptions, Space, Store } from '../../src/index.ts';
-import { hostOf } from '../../src/app/live/source.ts';
+import type { WritingHost } from '../../src/api/store/space/store-host.ts';
 import { type Proxy, startProxy } from './proxy.ts';
 import { later, openStore, QUICK } from './stores.ts';
 
@@ -18,7 +18,9 @@ export const digestOfBlob = async (blob: Blob | undefined): Promise<string | und
 
 /** The live records of file contents in a store: headers, hash lists and chunks. */
 export function fileRecordsIn(store: Store | Space): string[] {
-  const rows = ['f', 'F'].flatMap((kind) => [...hostOf(store).scan(SYSTEM + kind, `${SYSTEM}${kind}\xff`)]);
+  // Importing `hostOf` would take every user of this file off the bundle (suites.ts).
+  const { host } = store as unknown as { host: WritingHost };
+  const rows = ['f', 'F'].flatMap((kind) => [...host.scan(SYSTEM + kind, `${SYSTEM}${kind}\xff`)]);
   return rows.filter(([, entries]) => entries.some(({ kind }) => kind === 'live')).map(([path]) => path);
 }
 

@@ -52,10 +52,13 @@ export const BUNDLE: ReadonlyMap<string, string> = new Map([
 /** These patch or imitate internal modules, so they need the store's own copy of them. Other helpers work with any copy. */
 const PATCHING_HELPERS = ['agreed-http', 'http-fake', 'work'].map((name) => `test/support/${name}.ts`);
 
+/** It registers itself globally, so a second copy would replace the bundle's in every store. */
+const LIVE_SOURCE = 'src/app/live/source.ts';
+
 /**
  * Whether the file imports only entry points and helpers. It then runs against the bundle that is shipped. An internal import in a
  * helper does not change that: the helper gets a second copy of that module.
  */
 export const isPublic = (file: string): boolean =>
   importsOf(file).every((each) => each.startsWith('test/') || BUNDLE.has(each)) &&
-  !withHelpers(file).some((each) => PATCHING_HELPERS.includes(each));
+  !withHelpers(file).some((each) => PATCHING_HELPERS.includes(each) || importsOf(each).includes(LIVE_SOURCE));

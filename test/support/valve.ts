@@ -2,9 +2,7 @@
 import { once } from 'node:events';
 import { type AddressInfo, createServer } from 'node:net';
 import { WebSocket, WebSocketServer } from 'ws';
-import { Handles } from '../../crdts/handles.ts';
 import type { Store } from '../../src/index.ts';
-import { sourceOf } from '../../src/app/live/source.ts';
 import { decodeFrame, encodeMessage } from '../../src/core/protocol/codec.ts';
 import type { Message } from '../../src/core/protocol/messages.ts';
 import { syncUrl } from '../../src/platform/transport/sync-url.ts';
@@ -79,23 +77,4 @@ export function writeWithGap(member: Store, compose: () => unknown): PromiseLike
     member.register('gap').set(1);
     compose();
   });
-}
-
-/** Handles that read the view of a store. */
-export function viewOf(store: Store): Handles<void> {
-  const source = sourceOf(store);
-  return new Handles<void>({
-    entries: (path) => source.entries(path),
-    scan: (start, end, reverse) => source.scan(start, end, reverse),
-    nowMs: Date.now,
-    write: () => {},
-  });
-}
-
-/** Records what `read` returns after each step that has changed paths. */
-export function stepsOf<Seen>(store: Store, read: (view: Handles<void>) => Seen): Seen[] {
-  const seen: Seen[] = [];
-  const view = viewOf(store);
-  sourceOf(store).onStep((paths) => void (paths?.length !== 0 && seen.push(read(view))));
-  return seen;
 }

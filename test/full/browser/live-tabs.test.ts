@@ -7,7 +7,8 @@ import type { OpenOptions, Store } from '../../../src/index.ts';
 import { hostOf, sourceOf } from '../../../src/app/live/source.ts';
 import { fakeLocalStorage } from '../../support/local-storage.ts';
 import { afterEachTidy, later, openStore, until } from '../../support/stores.ts';
-import { startValve, stepsOf, viewOf, writeWithGap } from '../../support/valve.ts';
+import { stepsOf, viewOf } from '../../support/live-view.ts';
+import { startValve, writeWithGap } from '../../support/valve.ts';
 
 Object.assign(globalThis, { localStorage: fakeLocalStorage(), WebSocket });
 afterEachTidy();

@@ -10,7 +10,7 @@ import { sourceOf } from '../../../../src/app/live/source.ts';
 import { eventually } from '../../../support/eventually.ts';
 import { FakeLocks } from '../../../support/locks.ts';
 import { afterEachTidy, later, openStore, temporaryDir } from '../../../support/stores.ts';
-import { viewOf } from '../../../support/valve.ts';
+import { viewOf } from '../../../support/live-view.ts';
 
 vi.stubGlobal('WebSocket', WebSocket);
 vi.stubGlobal('navigator', { locks: new FakeLocks() });

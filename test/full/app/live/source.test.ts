@@ -7,7 +7,8 @@ import { FIRST_DATA_MS, hostOf, Source, sourceOf } from '../../../../src/app/liv
 import { openLmdb } from '../../../../src/platform/storage/lmdb/lmdb.ts';
 import { FaultStorage } from '../../../support/fault-storage.ts';
 import { afterEachTidy, openStore, QUICK, temporaryDir, until } from '../../../support/stores.ts';
-import { startValve, stepsOf, type Valve, viewOf, writeWithGap } from '../../../support/valve.ts';
+import { stepsOf, viewOf } from '../../../support/live-view.ts';
+import { startValve, type Valve, writeWithGap } from '../../../support/valve.ts';
 
 afterEachTidy();
 afterEach(() => void vi.restoreAllMocks());
