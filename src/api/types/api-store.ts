@@ -3,7 +3,8 @@
  * by `open()` satisfies these interfaces structurally.
  */
 import type { Place, ScanOptions } from '../../../crdts/handles.ts';
-import type { TypeName } from '../../../crdts/path.ts';
+import type { Host } from '../../../crdts/host.ts';
+import type { Path, TypeName } from '../../../crdts/path.ts';
 import type { Value } from '../../../crdts/value.ts';
 import type { Grant } from '../../core/cluster/grants.ts';
 import type {
@@ -52,6 +53,12 @@ export interface Waiting {
 export interface ApiPlaces {
   /** Returns a handle for everything under one key. Throws `PathTooLong`, `InvalidValue`. */
   key(key: string): Place<Writes>;
+}
+
+/** The host of the places that `ApiStore.with` returns. */
+export interface BatchingHost extends Host<Writes> {
+  /** Writes one batch. Its quorum also covers the stored data under `reliesOn`, which `compose` may still add to. */
+  batch(compose: () => unknown, reliesOn?: readonly Path[]): Writes;
 }
 
 export interface ApiSession {

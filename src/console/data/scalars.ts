@@ -78,6 +78,9 @@ function Editor({ place, base, record, onClose }: EditorProps): VNode {
   const count = versionsOf(base).length;
   const isChanged = versionsOf(record).join() !== versionsOf(base).join();
   const replace = async (old: Stored, entered: Entered): Promise<unknown> => {
+    const isSame = old?.value !== undefined && previewOf(old.value, Infinity) === previewOf(entered.value, Infinity);
+    // A new version of the same value could win against a concurrent edit.
+    if (isSame && !isChanged && count === 1 && entered.ttlMs === undefined) return true;
     const to = kindOf(entered.value);
     const from = old?.value === undefined ? to : kindOf(old.value);
     const question = { title: `Change the type from ${from} to ${to}?`, action: 'Change type', isDangerous: false };

@@ -30,7 +30,14 @@ export const ASKED_TYPE: Schema = { ...oneOf(...TYPES, 'list', 'document'), titl
 const TTL: Schema = { ...NUMBER, description: 'Time to live in milliseconds, greater than 0. Default: no expiry.' };
 
 /** The body for `put`. */
-export const PUT_BODY = object({ value: VALUE, 'ttlMs?': TTL });
+export const PUT_BODY = object({
+  value: VALUE,
+  'ttlMs?': {
+    ...orNull(NUMBER),
+    description:
+      'Time to live in milliseconds, greater than 0, or null for none. Default: none, but unchanged fields of a map keep theirs.',
+  },
+});
 
 const INDEX: Schema = {
   type: 'integer',
@@ -246,7 +253,7 @@ export function remove(place: Place<Writes>, type: AskedType | undefined): Write
 
 const bias = (type: TypeName): BiasOption => (type.endsWith('-wins') ? { wins: 'off' } : {});
 
-const ttlOf = (body: Body): TtlOption => ({ ttlMs: body['ttlMs'] as number | undefined });
+const ttlOf = (body: Body): TtlOption => ({ ttlMs: (body['ttlMs'] ?? undefined) as number | undefined });
 
 /** Rejects fields that belong to other operations. */
 function checkFields(body: Body, known: readonly string[]): void {

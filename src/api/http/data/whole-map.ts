@@ -1,64 +1,119 @@
 /**
- * Writes a JSON object to a map in one atomic batch. Each property becomes a register in the field of that name, so a
- * nested object is one value.
+ * PUT of a whole value, in one atomic batch. Writing back what a GET returned changes nothing. assignment.ts finds the
+ * writes for a map, and this file adds what concerns the map as a whole: its time to live, and being a row.
  *
  * Replacing deletes the other data that this node has seen in ordinary fields. It leaves the lists and documents in the
  * map, and a field that another node writes concurrently survives.
  */
-import { overLimit } from '../../../../crdts/error.ts';
 import type { Place } from '../../../../crdts/handles.ts';
-import { expiryAt, type Host, isPresent, removalOf } from '../../../../crdts/host.ts';
-import { kindOfName } from '../../../../crdts/map-kinds.ts';
-import { endOfPrefix, fieldPrefix, nameAt, type Path, typed } from '../../../../crdts/path.ts';
-import type { Edit } from '../../../../crdts/records.ts';
+import { expiryAt, groupsIn, type Host, readRecord } from '../../../../crdts/host.ts';
+import { endOfName, fieldPrefix, nameAt, type Path, typed } from '../../../../crdts/path.ts';
+import { expiryOf, liveEntries } from '../../../../crdts/record.ts';
+import { EDITED, EDITED_SUFFIX, ID, ID_SUFFIX, ORDER } from '../../../../crdts/row-layout.ts';
 import { setRegister } from '../../../../crdts/types/register.ts';
+import { turnOn } from '../../../../crdts/types/toggle.ts';
 import type { Value } from '../../../../crdts/value.ts';
-import type { Writes } from '../../types/api-store.ts';
-import { fromJson } from '../json.ts';
+import { ITEMS_MAX } from '../../../core/inspect/listing.ts';
+import type { BatchingHost, Writes } from '../../types/api-store.ts';
+import { fromAnswer } from '../json.ts';
 import { invalidRequest } from '../request.ts';
 import type { Body } from '../route.ts';
+import { Assignment, type Fields, holds, isFields, isReadable, thingsAt, tooMany, typeAt } from './assignment.ts';
+import { type AskedType, storedType } from './kinds.ts';
+import { canonicalText } from './list-matching.ts';
 
-/** The most fields to write, and the most records to replace. It is the size of the largest batch. */
-const RECORDS_MAX = 10_000;
-
-/** Throws `InvalidRequest`, `BatchTooLarge`, and as `RegisterHandle.set`. Nothing is written then. */
+/** Throws `InvalidRequest`, and as `Assignment`. Nothing is written then. */
 export function putMap(place: Place<Writes>, body: Body, isMerged: boolean): Writes {
-  const host = place['host'];
+  const host = place['host'] as BatchingHost;
   const { path: map } = place.map();
-  const expires = expiryAt(host, { ttlMs: body['ttlMs'] as number | undefined });
-  const writes = fieldsOf(body['value']).map(([name, value]) =>
-    setRegister(typed(fieldPrefix(map, name), 'register'), value, expires),
+  const given = fromAnswer(body['value']);
+  const expires = expiresOf(host, body);
+  const isRow = isFields(given) && (isMerged || ID in given) && isTypedRow(host, map);
+  const options = { isMerged, isStrict: isRow };
+  const assignment = new Assignment(host, { ...options, expires });
+  const isList = Array.isArray(given) && assignment.fits(map, given);
+  const { [EDITED]: edited, ...others } = isList ? {} : fieldsOf(given);
+  // The mark of an edited row is a flag, also in a copy of that row.
+  const isMarked = edited === true && ID in others;
+  const value = isMarked ? others : (given as Fields | readonly Value[]);
+  const spared = isRow || isMarked ? [EDITED, ORDER] : [];
+  return host.batch(() => {
+    const wasExpiring = expires === undefined && expiresWhole(host, map);
+    assignment.map(map, value, spared);
+    if (assignment.changeCount === 0) return;
+    // Otherwise the changed fields would outlive the rest of the map.
+    if (wasExpiring) new Assignment(host, { ...options, expires: 0 }).map(map, value, spared);
+    if (isRow || isMarked) host.write([turnOn(map + EDITED_SUFFIX, expires ?? 0)]);
+  }, assignment.compared);
+}
+
+/** Merges an object into a guest copy, which has nothing to compare it with. Each property becomes a register. */
+export function putMapBlindly(place: Place<Writes>, body: Body): Writes {
+  const host = place['host'];
+  const expires = expiresOf(host, body) ?? 0;
+  return host.write(
+    Object.entries(fieldsOf(fromAnswer(body['value']))).map(([name, value]) =>
+      setRegister(typed(fieldPrefix(place.map().path, name), 'register'), value, expires),
+    ),
   );
-  const removals = isMerged ? [] : removalsExcept(host, map, new Set(writes.map(({ path }) => path)));
-  if (removals.length + writes.length > RECORDS_MAX) throw tooMany();
-  return host.write([...removals, ...writes]);
 }
 
-function fieldsOf(json: unknown): [string, Value][] {
-  const value = fromJson(json);
-  if (Object.prototype.toString.call(value) !== '[object Object]')
-    throw invalidRequest('The value of a map must be a JSON object, such as {"name": "Ann"}.');
-  const fields = Object.entries(value as Readonly<Record<string, Value>>);
-  if (fields.length > RECORDS_MAX) throw tooMany();
-  return fields;
+function fieldsOf(value: Value): Fields {
+  if (!isFields(value)) throw invalidRequest('The value of a map must be a JSON object, such as {"name": "Ann"}.');
+  if (Object.keys(value).length > ITEMS_MAX) throw tooMany();
+  return value;
 }
 
-function removalsExcept(host: Host<Writes>, map: Path, kept: ReadonlySet<Path>): Edit[] {
-  const edits: Edit[] = [];
-  let count = 0;
-  for (const [path, entries] of host.scan(map, endOfPrefix(map))) {
-    // Expired records count as present, as in any removal.
-    if (!isPresent(path, entries, 0)) continue;
-    if (++count > RECORDS_MAX) throw tooMany();
-    if (!kept.has(path) && kindOfName(nameAt(path, map.length)) === 'map') edits.push(removalOf(path));
+function expiresOf(host: Host<Writes>, { ttlMs }: Body): number | undefined {
+  if (ttlMs === undefined) return undefined;
+  return ttlMs === null ? 0 : expiryAt(host, { ttlMs: ttlMs as number });
+}
+
+/** Whether everything in the map expires at one time, as after a PUT with `ttlMs`. */
+function expiresWhole(host: Host<Writes>, map: Path): boolean {
+  let common: number | undefined;
+  for (const [, entries] of groupsIn(host, map, ({ length }) => length, { limit: ITEMS_MAX })) {
+    const expires = expiryOf(entries);
+    if (expires === 0 || expires !== (common ??= expires)) return false;
   }
-  return edits;
+  return common !== undefined;
 }
 
-const tooMany = (): Error =>
-  overLimit(
-    'BatchTooLarge',
-    'The number of records to write or replace',
-    RECORDS_MAX,
-    'merge the object in smaller parts, and delete the map first to replace it',
-  );
+/**
+ * Whether the map is a row of a collection: it has its own id, and a field that is not a register. The id alone does not
+ * tell, because plain objects often have one too.
+ */
+export function isTypedRow(host: Host<unknown>, map: Path): boolean {
+  const id = /.\/([^/]+)$/s.exec(nameAt(map, 0))?.[1];
+  if (id === undefined || map.length !== endOfName(map, 0) + 1 || !holds(host, map + ID_SUFFIX, id)) return false;
+  for (const [thing] of groupsIn(host, map, (path) => endOfName(path, map.length) + 1, { limit: ITEMS_MAX }))
+    if (typeAt(thing) !== 'register') return true;
+  return false;
+}
+
+/**
+ * Accepts a PUT that repeats the value of a counter, set or list, which PUT cannot change. Without `asked`, it accepts
+ * the value of the place's only type, which would otherwise gain a register. Returns undefined for any other PUT.
+ */
+export function putUnchanged(
+  place: Place<Writes>,
+  asked: AskedType | undefined,
+  { value, ttlMs }: Body,
+): { type: AskedType; written: Writes } | undefined {
+  const host = place['host'] as BatchingHost;
+  // Only a register reads as text. This and the next test keep most PUTs from scanning.
+  if (ttlMs !== undefined || typeof value === 'string') return undefined;
+  if (
+    asked === undefined
+      ? readRecord(host, place.register().path, liveEntries).length > 0
+      : !/^(counter|set|list)/.test(asked)
+  )
+    return undefined;
+  const [thing, other] = asked ? [typed(place['prefix'], storedType(asked))] : thingsAt(host, place['prefix']);
+  if (thing === undefined || other !== undefined || !isReadable(host, thing)) return undefined;
+  const type = asked ?? typeAt(thing);
+  const stored =
+    type === 'list' ? place.list().slice() : [...place.things()].find((each) => each.type === type)?.value();
+  if (canonicalText(stored ?? (type === 'counter' ? 0 : [])) !== canonicalText(fromAnswer(value))) return undefined;
+  return { type, written: host.batch(() => {}, [thing]) };
+}

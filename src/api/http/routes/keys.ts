@@ -1,7 +1,9 @@
 /** Data routes: read, write, list, watch, and report which members hold a key. */
 import { HearsayError } from '../../../../crdts/error.ts';
 import type { Place } from '../../../../crdts/handles.ts';
+import { kindOfName } from '../../../../crdts/map-kinds.ts';
 import type { TypeName } from '../../../../crdts/path.ts';
+import { EDITED } from '../../../../crdts/row-layout.ts';
 import { Refusal } from '../../../core/quorum/operations.ts';
 import { documentsAt } from '../data/document-reader.ts';
 import type { Writes, Written } from '../../types/api-store.ts';
@@ -44,7 +46,7 @@ import {
   VALUE,
 } from '../data/values.ts';
 import { watchEvents } from '../streams/watching.ts';
-import { putMap } from '../data/whole-map.ts';
+import { putMap, putMapBlindly, putUnchanged } from '../data/whole-map.ts';
 
 /** Parameters that select a value within a key. */
 export const PLACE_PARAMETERS = {
@@ -91,6 +93,7 @@ const WRITTEN = object(
     dots: list(TEXT),
     'acknowledged?': list(ID),
     'isSloppy?': BOOLEAN,
+    'isUnfinished?': { ...BOOLEAN, description: 'A large delete is still running, and has no dots yet.' },
   },
   {
     title: 'Written',
@@ -216,7 +219,7 @@ export const KEY_ROUTES: readonly Route[] = [
     },
     rawMedia: RAW_MEDIA,
     body: PUT_BODY,
-    codes: [...WRITE_CODES, ...VALUE_CODES],
+    codes: [...WRITE_CODES, ...VALUE_CODES, 'InvalidAmount', 'TypeMismatch'],
     isBlind: isBlindPut,
     handle: (call) => change(call, (place, type) => write(place, type, call)),
   },
@@ -377,6 +380,8 @@ interface Change {
 /** Clients time out after 30 s of silence. */
 const WRITE_WAIT_MS = 20_000;
 
+const UNFINISHED: Written = { dots: [], acknowledged: [] };
+
 /**
  * Waits for the write. If a large removal takes longer than `WRITE_WAIT_MS`, resolves once it is certain to complete.
  * Reads already hide the removed data, but the removal has no dots to report yet.
@@ -388,7 +393,7 @@ async function awaitWrite(written: Writes): Promise<Written> {
     timer = setTimeout(resolve, WRITE_WAIT_MS);
   }).then(written.noted);
   try {
-    return await Promise.race([written, tooLong.then(() => ({ dots: [], acknowledged: [] }))]);
+    return await Promise.race([written, tooLong.then(() => UNFINISHED)]);
   } finally {
     clearTimeout(timer);
   }
@@ -413,6 +418,7 @@ function change(call: Call, act: Act): Promise<Answer> {
       // A guest copy does not know the counter's sum.
       ...(value !== undefined && call.isHint !== true && { value }),
       ...receiptOf(call, receipt),
+      ...(receipt === UNFINISHED && { isUnfinished: true }),
     };
   });
 }
@@ -430,8 +436,8 @@ export function receiptOf(call: Call, receipt: Written): object {
 }
 
 /**
- * An unknown list item may have been moved under this idempotency key before, and removed since. The idempotency check
- * must then run before the error is reported.
+ * An unknown list item may have been moved under this idempotency key before, and removed since. A field may have
+ * changed its type. The idempotency check must then run before the error is reported.
  */
 function changeOnce({ query, headers, body }: Call, place: Place<Writes>, act: Act): Change {
   const type = query.text<AskedType>('type');
@@ -439,25 +445,37 @@ function changeOnce({ query, headers, body }: Call, place: Place<Writes>, act: A
     return act(place, type, body);
   } catch (error) {
     const isNamed = headers[OPERATION_HEADER] !== undefined;
-    if (!isNamed || !(error instanceof HearsayError) || error.code !== 'ItemUnknown') throw error;
+    if (!isNamed || !(error instanceof HearsayError) || !['ItemUnknown', 'TypeMismatch'].includes(error.code))
+      throw error;
     // Uses private members, because no handle method queues a write that is known to fail.
     return { type, written: place['host'].write([new Refusal(place['prefix'], error)]) };
   }
 }
 
-function write(place: Place<Writes>, asked: AskedType | undefined, { query, body }: Call): Change {
+function write(place: Place<Writes>, asked: AskedType | undefined, { query, body, isHint }: Call): Change {
   const type = asked ?? 'register';
   if (query.has('merge') && type !== 'map') throw invalidRequest("'merge' needs type=map.");
   if (query.has('ttlMs') && !query.flag('raw')) throw invalidRequest("Without 'raw', put 'ttlMs' in the body.");
+  // The schema's alternatives are not validated.
+  if (typeof (body['ttlMs'] ?? 0) !== 'number') throw invalidRequest("'ttlMs' must be a number or null.");
   const withTtl = query.has('ttlMs') ? { ...body, ttlMs: query.number('ttlMs') } : body;
-  return { type, written: type === 'map' ? putMap(place, withTtl, query.flag('merge')) : put(place, type, withTtl) };
+  if (type === 'map')
+    return { type, written: isHint ? putMapBlindly(place, withTtl) : putMap(place, withTtl, query.flag('merge')) };
+  return (isHint ? undefined : putUnchanged(place, asked, withTtl)) ?? { type, written: put(place, type, withTtl) };
 }
 
-/** A flag can be set blindly only to the side that wins. Without `merge`, a map loses its other fields. */
+/**
+ * A flag can be set blindly only to the side that wins. Without `merge`, a map loses its other fields. An object with
+ * internal fields was read from a row, list or document, whose types only a holder knows.
+ */
 function isBlindPut({ query, body }: Call): boolean {
   const type = query.text<AskedType>('type') ?? 'register';
   if (type === 'flag' || type === 'flag-disable-wins') return body['value'] === (type === 'flag');
-  return type === 'register' || (type === 'map' && query.flag('merge'));
+  if (type !== 'map') return type === 'register';
+  return (
+    query.flag('merge') &&
+    Object.keys(body['value'] ?? {}).every((name) => name !== EDITED && kindOfName(name) === 'map')
+  );
 }
 
 function applyOperation(place: Place<Writes>, type: AskedType | undefined, body: Body): Change {

@@ -3,7 +3,8 @@
  * writes to the node or, inside `batch()`, to the batch being built. It also applies write options such as quorums and
  * operation ids.
  */
-import type { Actor } from '../../../../crdts/dot.ts';
+import { Clock } from '../../../../crdts/clock.ts';
+import type { Actor, Dot } from '../../../../crdts/dot.ts';
 import type { Edit, Engine } from '../../../../crdts/engine.ts';
 import { HearsayError } from '../../../../crdts/error.ts';
 import { type Host, isPresent, removalOf } from '../../../../crdts/handles.ts';
@@ -38,6 +39,11 @@ export interface Demand {
   readonly operationId?: string | undefined;
   readonly scope?: Scope | undefined;
   readonly sloppy?: boolean | undefined;
+  /**
+   * The prefixes under which the write skipped values that were already stored. The quorum must cover those too, or the
+   * retry of a write that missed its quorum would succeed at once.
+   */
+  readonly reliesOn?: readonly Path[] | undefined;
 }
 
 const NO_DEMAND: Demand = {};
@@ -228,7 +234,7 @@ export class StoreHost implements Host<Write> {
   /** ⚑ whole-batch: every check that can refuse the batch runs before anything is written. */
   #carryOutUnder(follower: BatchSpan | undefined, edits: readonly Edit[], demand: Demand, write?: Write): Write {
     if (demand === NO_DEMAND) return this.#node.write(edits, write, follower);
-    const { w, timeoutMs, signal, operationId, scope, sloppy } = demand;
+    const { w, timeoutMs, signal, operationId, scope, sloppy, reliesOn } = demand;
     signal?.throwIfAborted();
     const copies = w === undefined ? 0 : this.#node.quorum.requiredCopies(w, 'w');
     if (
@@ -241,11 +247,22 @@ export class StoreHost implements Host<Write> {
       operationId === undefined
         ? this.#node.write(edits, write, follower, user)
         : this.#writeOnce(operationId, user, edits, { timeoutMs, signal }, write, follower);
-    if (copies <= this.#node.quorum.ownCopies(w) || done.dots.length === 0) return done;
+    if (copies <= this.#node.quorum.ownCopies(w)) return done;
+    const dots = reliesOn === undefined ? done.dots : this.#withStored(done.dots, reliesOn);
+    if (dots instanceof Clock ? dots.isEmpty : dots.length === 0) return done;
     const wait = follower?.span.child('hearsay.quorum', { attributes: { 'hearsay.copies': copies } });
-    const replication = this.#node.quorum.replicate(done.dots, { copies: w, timeoutMs, signal, scope, sloppy });
+    const replication = this.#node.quorum.replicate(dots, { copies: w, timeoutMs, signal, scope, sloppy });
     if (wait !== undefined) follower?.alsoFor(wait, replication);
     return done.waitingFor(replication);
+  }
+
+  #withStored(dots: readonly Dot[], prefixes: readonly Path[]): Clock {
+    const clock = new Clock();
+    for (const { actor, n } of dots) clock.add(actor, n);
+    for (const prefix of prefixes)
+      for (const [, { entries }] of this.#engine.rows(prefix, endOfPrefix(prefix)))
+        for (const { actor, n } of entries) clock.add(actor, n);
+    return clock;
   }
 
   #writeOnce(

@@ -121,6 +121,11 @@ class DemandingHost implements Host<Write> {
     return this.#store.write(edits, this.#demand);
   }
 
+  /** See `BatchingHost`. */
+  batch(compose: () => unknown, reliesOn?: readonly Path[]): Write {
+    return this.#store.batch(compose, { ...this.#demand, reliesOn });
+  }
+
   removeUnder(prefix: Path): Write {
     return this.#store.removeUnder(prefix, this.#demand);
   }

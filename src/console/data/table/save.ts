@@ -91,6 +91,8 @@ function operationsOf({ row, column, value }: CellEdit): Operation[] {
     if (!Number.isSafeInteger(amount)) throw new Error('A counter can change by less than 2^53 at a time.');
     return amount === 0 ? [] : [{ op: 'add', value: amount }];
   }
+  // A flag that is off has no cell.
+  if (column.type.startsWith('flag') && cell === undefined && value === false) return [];
   const json = toJson(value);
   if (!isSet(column))
     return JSON.stringify(json) === textAt(row, column) && !cell?.hasConflict ? [] : [{ op: 'set', value: json }];

@@ -102,6 +102,11 @@ describe.skipIf(!hasChromium)('the Data page', { timeout: 90_000 }, () => {
     const node = await openNode();
     await node.register('n').set(1n, { ttlMs: 600_000 });
     const page = await browser.open(node, { hash: hashOf({ key: 'n' }) });
+    const { fingerprint } = node.status();
+    await press(page, 'Edit');
+    await answer(page, 'Save');
+    await field(page, 'Value').waitFor({ state: 'detached' });
+    expect(node.status().fingerprint).toBe(fingerprint);
     await press(page, 'Edit');
     await field(page, 'Value').fill('7');
     await node.register('n').set(2n, { ttlMs: 900_000 });

@@ -1,0 +1,278 @@
+/**
+ * Makes a map read as a given plain value, with as few writes as possible. It is the inverse of reading the whole map.
+ *
+ * A plain value has no types: 20 may be a register or a counter. So each field keeps the type that it has.
+ *
+ *     stored    price: register 6    stock: counter 20    tags: set {a}
+ *     given     price: 7             stock: 20            tags: [a, b]     note: "new"
+ *     written   set to 7             nothing              add b            a new register
+ *
+ * An equal value is not written, so it keeps its expiry time and its conflicts, and overrides no concurrent write.
+ * Everything here must run inside one batch, because it may throw after it has written.
+ */
+import { toByteString } from '../../../../crdts/bytes.ts';
+import { HearsayError, overLimit } from '../../../../crdts/error.ts';
+import { Place } from '../../../../crdts/handles.ts';
+import { groupsIn, type Host, isPresent, readRecord, removalOf, removalsUnder } from '../../../../crdts/host.ts';
+import { kindOfName, kindsIn } from '../../../../crdts/map-kinds.ts';
+import {
+  elementPath,
+  endOfName,
+  endOfPrefix,
+  fieldPrefix,
+  nameAt,
+  type Path,
+  type TypeName,
+  typed,
+  typeNameOf,
+} from '../../../../crdts/path.ts';
+import { expiryOf, liveEntries } from '../../../../crdts/record.ts';
+import type { Edit } from '../../../../crdts/records.ts';
+import { addToCounter, counterValue } from '../../../../crdts/types/counter.ts';
+import { byPrecedence, encodeValue, overwrite } from '../../../../crdts/types/register.ts';
+import { turnOn } from '../../../../crdts/types/toggle.ts';
+import type { Value } from '../../../../crdts/value.ts';
+import { ITEMS_MAX, WHOLE_BYTES_MAX } from '../../../core/inspect/listing.ts';
+import { additionsOf } from '../../../runtime/backup/import.ts';
+import { matchItems, steadyItems } from './list-matching.ts';
+
+export type Fields = Readonly<Record<string, Value>>;
+
+export const isFields = (value: Value): value is Fields => Object.prototype.toString.call(value) === '[object Object]';
+
+export interface AssignmentOptions {
+  /** Keeps the fields that an object does not name, also in nested maps. */
+  readonly isMerged: boolean;
+  /** Refuses a value that its field's type cannot hold. Otherwise that value becomes a register. */
+  readonly isStrict: boolean;
+  /** The expiry time of every given value, or 0 for none. If undefined, only the unchanged values keep theirs. */
+  readonly expires?: number | undefined;
+}
+
+/** A *thing* is the data of one type at one place. Its path ends with that type. */
+export const typeAt = (thing: Path): TypeName => typeNameOf(thing.charCodeAt(thing.length - 1));
+
+/** Returns the things at a key or field that hold data. */
+export const thingsAt = (host: Host<unknown>, place: Path): Path[] =>
+  Array.from(
+    groupsIn(host, place, () => place.length + 1),
+    ([thing]) => thing,
+  );
+
+/** Whether the register reads as `value`. It compares bytes, because a corrupt value may not be decodable. */
+export function holds(host: Host<unknown>, register: Path, value: Value): boolean {
+  const [winner] = readRecord(host, register, liveEntries).toSorted(byPrecedence);
+  return winner !== undefined && toByteString(winner.body) === toByteString(encodeValue(value));
+}
+
+/** Whether one response can hold everything under `prefix`. This bounds the cost of reading it. */
+export function isReadable(host: Host<unknown>, prefix: Path): boolean {
+  let [count, bytes] = [0, 0];
+  for (const [, entries] of groupsIn(host, prefix, ({ length }) => length)) {
+    for (const { body } of entries) bytes += body.length;
+    if (++count > ITEMS_MAX || bytes > WHOLE_BYTES_MAX) return false;
+  }
+  return true;
+}
+
+/** A read appends this to the name of a field's second type. */
+const TYPE_SUFFIX = / \([a-z-]+\)$/;
+
+/** Its methods throw `TypeMismatch`, `BatchTooLarge`, `InvalidTtl`, and the errors of each type's writes. */
+export class Assignment {
+  readonly #host: Host<unknown>;
+  readonly #options: AssignmentOptions;
+  /** The prefixes of the stored data that the result depends on. */
+  readonly compared: Path[] = [];
+  #comparedCount = 0;
+  /** Grows with each write. */
+  changeCount = 0;
+
+  constructor(host: Host<unknown>, options: AssignmentOptions) {
+    this.#host = host;
+    this.#options = options;
+  }
+
+  /** Assigns an object to the map at `map`, or an array to its list. Fields in `spared` are never removed. */
+  map(map: Path, value: Fields | readonly Value[], spared: readonly string[] = []): void {
+    if (isFields(value) && this.#options.isMerged)
+      for (const name of storedNamesOf(value)) this.#compare(fieldPrefix(map, name));
+    else this.#compare(map);
+    if (isFields(value)) this.#fields(map, value, this.#options.isMerged, spared);
+    else this.#list(map, value);
+  }
+
+  /** Whether the type of `thing` can hold `value`. */
+  fits(thing: Path, value: Value): boolean {
+    const type = typeAt(thing);
+    if (type === 'register') return true;
+    if (type === 'counter') return typeof value === 'bigint' || Number.isSafeInteger(value);
+    if (type.startsWith('flag')) return typeof value === 'boolean';
+    return type === 'map' && !this.#isList(thing) ? isFields(value) : Array.isArray(value);
+  }
+
+  #isList(map: Path): boolean {
+    const kinds = kindsIn(this.#host, map);
+    return kinds.size === 1 && kinds.has('list');
+  }
+
+  #compare(prefix: Path): void {
+    this.compared.push(prefix);
+    for (const _ of groupsIn(this.#host, prefix, ({ length }) => length))
+      if (++this.#comparedCount > ITEMS_MAX) throw tooMany();
+  }
+
+  #write(edits: readonly Edit[]): void {
+    if (edits.length === 0) return;
+    this.changeCount++;
+    this.#host.write(edits);
+  }
+
+  #fields(map: Path, fields: Fields, isMerged: boolean, spared: readonly string[] = []): void {
+    const prefixes = isMerged ? storedNamesOf(fields).map((name) => fieldPrefix(map, name)) : [map];
+    const stored = new Map<string, Path>();
+    for (const prefix of prefixes) {
+      for (const [thing] of groupsIn(this.#host, prefix, (path) => endOfName(path, map.length) + 1)) {
+        const name = nameAt(thing, map.length);
+        stored.set(stored.has(name) ? `${name} (${typeAt(thing)})` : name, thing);
+      }
+    }
+    // A document reuses its fields. Writing back an earlier chunk would erase the edits in a later one.
+    const isChunk = (name: string): boolean => kindOfName(name) === 'document';
+    const skipsChunks = Object.keys(fields).some(isChunk) && kindsIn(this.#host, map).has('document');
+    const targets = new Map<Path, Value>();
+    for (const [name, value] of Object.entries(fields)) {
+      if (skipsChunks && isChunk(name)) continue;
+      const thing = stored.get(name);
+      if (thing !== undefined && this.fits(thing, value)) targets.set(thing, value);
+      else if (thing !== undefined && this.#options.isStrict) throw this.#mismatch(thing, name);
+      else targets.set(typed(fieldPrefix(map, name), 'register'), value);
+    }
+    for (const [name, thing] of isMerged ? [] : stored) {
+      const isKept = targets.has(thing) || spared.includes(name) || kindOfName(nameAt(thing, map.length)) !== 'map';
+      if (!isKept) this.#write(removalsUnder(this.#host, thing));
+    }
+    for (const [thing, value] of targets) this.#thing(thing, value, isMerged);
+  }
+
+  #mismatch(thing: Path, field: string): HearsayError {
+    const key = nameAt(thing, 0);
+    const type = typeAt(thing) === 'map' && this.#isList(thing) ? 'list' : typeAt(thing);
+    const form = FORMS[type.split('-')[0] as string];
+    const text = `The field ${JSON.stringify(field)} of ${JSON.stringify(key)} is a ${type}, and takes ${form}. To change its type, delete it first.`;
+    return new HearsayError('TypeMismatch', text, { key, field });
+  }
+
+  /** `value` must fit. */
+  #thing(thing: Path, value: Value, isMerged: boolean): void {
+    const type = typeAt(thing);
+    if (type === 'register') this.#register(thing, value);
+    else if (type === 'counter') this.#counter(thing, BigInt(value as number));
+    else if (type.startsWith('flag')) this.#toggle(thing, value as boolean);
+    else if (type.startsWith('set')) this.#set(thing, value as readonly Value[]);
+    else if (isFields(value)) this.#fields(thing, value, isMerged);
+    else this.#list(thing, value as readonly Value[]);
+  }
+
+  #keepsExpiry(path: Path): boolean {
+    const { expires } = this.#options;
+    return expires === undefined || expires === expiryOf(this.#host.entries(path));
+  }
+
+  #register(path: Path, value: Value): void {
+    if (holds(this.#host, path, value) && this.#keepsExpiry(path)) return;
+    this.#write([overwrite(path, encodeValue(value), this.#options.expires ?? 0)]);
+  }
+
+  #counter(path: Path, value: bigint): void {
+    if (this.#options.expires)
+      throw new HearsayError('InvalidTtl', "The map has a counter, which cannot expire. Omit 'ttlMs' or the counter.");
+    const lacking = value - readRecord(this.#host, path, counterValue);
+    if (lacking !== 0n) this.#write(additionsOf(lacking).map((amount) => addToCounter(path, amount)));
+  }
+
+  #toggle(path: Path, isOn: boolean): void {
+    const wasOn = isPresent(path, this.#host.entries(path), this.#host.nowMs());
+    if (isOn && !(wasOn && this.#keepsExpiry(path))) this.#write([turnOn(path, this.#options.expires ?? 0)]);
+    if (wasOn && !isOn) this.#write([removalOf(path)]);
+  }
+
+  #set(set: Path, elements: readonly Value[]): void {
+    if (elements.length > ITEMS_MAX) throw tooMany();
+    const wanted = new Set(elements.map((element) => elementPath(set, element)));
+    for (const [path] of this.#host.scan(set, endOfPrefix(set))) if (!wanted.has(path)) this.#toggle(path, false);
+    for (const path of wanted) this.#toggle(path, true);
+  }
+
+  #list(map: Path, values: readonly Value[]): void {
+    if (values.length > ITEMS_MAX || !isReadable(this.#host, map)) throw tooMany();
+    const list = new Place(this.#host, map.slice(0, -1)).list();
+    const items = Array.from(list.items(), (item) => {
+      const register = item.register();
+      // This is the thing that `item.value` reads.
+      const [first = register.path] = thingsAt(this.#host, item['prefix']);
+      return {
+        id: item.id,
+        value: item.value ?? null,
+        thing: (register.get() ?? null) === null ? first : register.path,
+      };
+    });
+    const origins = matchItems(
+      items.map(({ value }) => value),
+      values,
+    ).map((origin, at) =>
+      origin !== undefined && this.fits(items[origin]?.thing as Path, values[at] as Value) ? origin : undefined,
+    );
+    const kept = new Set(origins);
+    const removed = items.filter((_, at) => !kept.has(at));
+    // A new value may be an edit of a removed item. As a register, it would lose the types of that item.
+    if (kept.has(undefined) && removed.some(({ thing }) => typeAt(thing) !== 'register')) throw ambiguous(map);
+    const steady = steadyItems(origins);
+    if (items.length + values.length - 2 * steady.size > LIST_CHANGES_MAX)
+      throw overLimit(
+        'BatchTooLarge',
+        'The number of list items to insert or remove',
+        LIST_CHANGES_MAX,
+        'use several requests',
+      );
+    if (steady.size < items.length) this.changeCount++;
+    for (const { id } of removed.toReversed()) list.remove(id);
+    let after: string | null = null;
+    for (const [at, origin] of origins.entries()) {
+      const item = origin === undefined ? undefined : items[origin];
+      const id: string = item?.id ?? list.add({ after }).id;
+      if (origin !== undefined && !steady.has(origin)) list.moveAfter(id, after);
+      this.#thing(item?.thing ?? list.item(id).register().path, values[at] as Value, false);
+      after = id;
+    }
+  }
+}
+
+/** Each change searches the list for its neighbours, and the node does nothing else meanwhile. A move counts twice. */
+const LIST_CHANGES_MAX = 1_000;
+
+const FORMS: Readonly<Record<string, string>> = {
+  counter: 'an integer',
+  flag: 'true or false',
+  set: 'an array',
+  list: 'an array',
+  map: 'an object',
+};
+
+/** Returns the fields that an object's names may refer to. A name precedes its form with a suffix, as in a read. */
+const storedNamesOf = (fields: Fields): string[] =>
+  [...new Set(Object.keys(fields).flatMap((name) => [name.replace(TYPE_SUFFIX, ''), name]))].sort();
+
+function ambiguous(list: Path): HearsayError {
+  const key = nameAt(list, 0);
+  const text = `Cannot tell which items of a list in ${JSON.stringify(key)} were edited. Edit, insert, move and remove them in separate requests.`;
+  return new HearsayError('TypeMismatch', text, { key });
+}
+
+export const tooMany = (): Error =>
+  overLimit(
+    'BatchTooLarge',
+    'The number of records to write or replace',
+    ITEMS_MAX,
+    'merge the object in smaller parts, and delete the map first to replace it',
+  );
