@@ -58,6 +58,7 @@ const TABLE_OPTIONS = [
   'encoding',
   'delimiter',
   'headerLine',
+  'lastLine',
   'allowShortRows',
   'lastRow',
   'totals',

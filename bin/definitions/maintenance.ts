@@ -103,6 +103,7 @@ export function defineMaintenance(program: Command): void {
       'CSV: the line of the header; default: detected',
       parseCount(1, Number.MAX_SAFE_INTEGER),
     )
+    .option('--last-line <line>', 'CSV: ignore everything below this line', parseCount(1, Number.MAX_SAFE_INTEGER))
     .option('--allow-short-rows', 'CSV: treat cells missing from the end of a row as empty')
     .addOption(new Option('--last-row <action>', 'CSV: what to do with a last row of totals').choices(['keep', 'skip']))
     .addOption(new Option('--totals <action>', 'CSV: what to do with all rows of totals').choices(['keep', 'skip']))

@@ -51,18 +51,20 @@ const isNumber = (cell: string, mayGroup: boolean): boolean =>
   !(mayGroup && THOUSANDS.test(cell)) &&
   String(Number(cell)) === cell;
 
+const UNIT = /\s?[\p{Sc}%]\s?/u;
+
 /** Explains a text column that mostly looks like numbers, unless its cause is an identifier such as 007. */
 export function whyText(records: readonly CsvRecord[], name: string, at: number, mayGroup: boolean): string[] {
   const filled = records.filter(({ cells }) => cells[at]);
   const numeric = filled.filter(({ cells }) =>
-    /^[-+−(]?\p{Nd}[\p{Nd}.,\s]*(?:e[+-]?\d+|[-)])?$/iu.test(cells[at] ?? ''),
+    /^[-+−(]?\p{Nd}[\p{Nd}.,\s]*(?:e[+-]?\d+|[-)])?$/iu.test((cells[at] ?? '').replace(UNIT, '')),
   );
   const cause = filled.find(({ cells }) => !isNumber(cells[at] ?? '', mayGroup));
   const cell = cause?.cells[at] ?? '';
   if (cause === undefined || numeric.length < filled.length / 2) return [];
   if (/^0\d|^\d+\.\d+\./.test(cell) || LONG_INTEGER.test(cell)) return [];
   return [
-    `Column ${quoted(name)} is text, because line ${cause.line} has ${quoted(cell)}. For numbers, use --number ${shellQuote(name)}`,
+    `Column ${quoted(name)} is text, because line ${cause.line} has ${quoted(cell)}. For numbers, ${UNIT.test(cell) ? 'remove the units and ' : ''}use --number ${shellQuote(name)}`,
   ];
 }
 

@@ -5,6 +5,7 @@ import { type Column, KEY_HEADER } from '../../src/api/text/cells.ts';
 import { columnOf, textOf, valueOf } from './cells.ts';
 import { type ColumnType, groupingIn, numberReader, typeOf, whyFraction, whyText } from './column-types.ts';
 import { type CsvRecord, type Layout, layoutOf, widthOf } from './layout.ts';
+import { checkOneTable } from './second-table.ts';
 import { headerMatcher, totalsRows } from './summary-rows.ts';
 import {
   type Cell,
@@ -23,13 +24,14 @@ import {
 
 export function csvTable(text: string, options: TableOptions): Table {
   const whole = layoutOf(text, options);
+  const doubts = checkOneTable(whole.records, options.key);
   const layout = withoutRowNumbers(whole);
   const { delimiter, header } = layout;
   const isExport = header.cells.includes(KEY_HEADER);
   const names = header.cells.slice(0, widthOf(header.cells)).map((name) => (isExport ? name : name.trim()));
   const present = names.filter((name) => name !== '');
   checkShape(layout, names, options);
-  if (isExport) return exportedTable(layout, names, options);
+  if (isExport) return { ...exportedTable(layout, names, options), warnings: doubts };
   const keyColumn = keyColumnOf(present, options.key, header.line);
   const keyAt = names.indexOf(keyColumn);
   checkOneHeader(layout, headerMatcher(names, keyColumn));
@@ -57,6 +59,7 @@ export function csvTable(text: string, options: TableOptions): Table {
   return {
     detected: { format: 'csv', delimiter, headerLine: header.line, keyColumn, columns },
     warnings: [
+      ...doubts,
       ...(layout === whole ? [] : ['The first column is left out, because it has no name and only numbers the rows.']),
       ...(totals.size > 0 ? [`Rows of totals left out: ${count(totals.size)}.`] : []),
       ...names.flatMap((name, at) => {
@@ -89,7 +92,7 @@ function withoutRowNumbers(layout: Layout): Layout {
   const first = ['0', '1'].indexOf(records[0]?.cells[0] ?? '');
   if (header.cells[0] !== '' || first < 0 || records.some(({ cells }, at) => cells[0] !== `${first + at}`))
     return layout;
-  return { ...layout, records: records.map(({ line, cells }) => ({ line, cells: cells.with(0, '') })) };
+  return { ...layout, records: records.map((record) => ({ ...record, cells: record.cells.with(0, '') })) };
 }
 
 /** Throws unless each cell belongs to exactly one named column. */

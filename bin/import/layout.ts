@@ -13,6 +13,8 @@ export interface CsvRecord {
   /** The line on which the record starts. */
   readonly line: number;
   readonly cells: readonly string[];
+  /** The number of blank lines between the previous record and this one. */
+  readonly blanksAbove: number;
 }
 
 export interface Layout {
@@ -26,7 +28,8 @@ const DELIMITERS = [',', ';', '\t', '|'];
 /** The header must be within this many lines, unless `--header-line` is given. */
 const SAMPLE_LINES = 50;
 
-export function layoutOf(text: string, options: TableOptions): Layout {
+export function layoutOf(file: string, options: TableOptions): Layout {
+  const text = options.lastLine === undefined ? file : file.slice(0, skipLines(file, 0, options.lastLine));
   const [declaration, declared] = /^"?sep=(.)"?[,;\t ]*\n/i.exec(text) ?? [];
   const explicit = delimiterOf(options.delimiter) ?? declared;
   const first = options.headerLine ?? (declaration === undefined ? 1 : 2);
@@ -160,6 +163,7 @@ function collect(
   position = { line: first },
 ): void {
   let emptyCount = 0;
+  let nextLine = first;
   parse(text, {
     delimiter,
     record_delimiter: '\n',
@@ -171,7 +175,9 @@ function collect(
       const line = position.line + empty_lines - emptyCount;
       emptyCount = empty_lines;
       position.line = first + lines;
-      if (widthOf(cells) > 0 && records.push({ line, cells }) > ROWS_MAX + 1) throw tooMany(line, 'rows');
+      if (widthOf(cells) === 0) return null;
+      if (records.push({ line, cells, blanksAbove: line - nextLine }) > ROWS_MAX + 1) throw tooMany(line, 'rows');
+      nextLine = position.line;
       return null;
     },
   });

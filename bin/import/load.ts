@@ -2,7 +2,7 @@
 import { type Json, toJson } from '../../src/api/client/index.ts';
 import type { ImportResult, Value } from '../../src/index.ts';
 import { harmless, jsonText } from '../controls.ts';
-import { usageFailure } from '../failure.ts';
+import { failureOf, usageFailure } from '../failure.ts';
 import { cutLine, note, oneLine, print, printJson } from '../output.ts';
 import { Progress } from '../progress.ts';
 import { type NodeOptions, type Source, sourceOf } from '../source.ts';
@@ -32,13 +32,14 @@ export interface CheckedTable extends Table {
 /** Decodes, parses and checks a whole file. Throws `InvalidText` or `InvalidItem`. */
 export function readTable(file: string, bytes: Buffer, options: TableOptions): CheckedTable {
   const { text, encoding, warning } = decodeFile(bytes, options.encoding);
-  const { delimiter, headerLine, allowShortRows, lastRow, totals, decimal, text: texts, number } = options;
+  const { delimiter, headerLine, lastLine, allowShortRows, lastRow, totals, decimal, text: texts, number } = options;
   const hasCsvOption =
-    (delimiter ?? headerLine ?? allowShortRows ?? lastRow ?? totals ?? decimal ?? texts ?? number) !== undefined;
+    (delimiter ?? headerLine ?? lastLine ?? allowShortRows ?? lastRow ?? totals ?? decimal ?? texts ?? number) !==
+    undefined;
   const format = options.format ?? formatOf(file, text);
   if (format !== 'csv' && hasCsvOption)
     throw usageFailure(
-      '--delimiter, --header-line, --allow-short-rows, --last-row, --totals, --decimal, --text and --number apply only to CSV.',
+      '--delimiter, --header-line, --last-line, --allow-short-rows, --last-row, --totals, --decimal, --text and --number apply only to CSV.',
       'If the file is CSV, add --format csv.',
     );
   const table = format === 'csv' ? csvTable(text, options) : jsonTable(text, options, format === 'jsonl');
@@ -88,8 +89,17 @@ async function write(
   let rowCount = 0;
   let doneCount = 0;
   using progress = new Progress('import', 'rows');
+  let keep: string | undefined = table.detected.format === 'csv export' ? 'expiry' : 'types';
+  const post = (): Promise<ImportResult> =>
+    source.ask<ImportResult>('POST', '/v1/import', {}, { items, keep }).catch((error: unknown) => {
+      const { code, message } = failureOf(error);
+      if (keep === undefined || code !== 'InvalidRequest' || !/\bkeep\b/.test(message)) throw error;
+      note(`The node is of an earlier release, so existing fields do not keep their ${keep}.`);
+      keep = undefined;
+      return post();
+    });
   const send = async (): Promise<void> => {
-    const { written, unchanged, skippedFiles } = await source.ask<ImportResult>('POST', '/v1/import', {}, { items });
+    const { written, unchanged, skippedFiles } = await post();
     skipped.add(skippedFiles);
     all.written += written;
     all.unchanged += unchanged;

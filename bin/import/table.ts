@@ -15,6 +15,7 @@ export interface TableOptions {
   readonly encoding?: string;
   readonly delimiter?: string;
   readonly headerLine?: number;
+  readonly lastLine?: number;
   readonly allowShortRows?: boolean;
   readonly lastRow?: 'keep' | 'skip';
   readonly totals?: 'keep' | 'skip';

@@ -79,6 +79,10 @@ describe('CSV', () => {
     expect(tableOf(text).warnings[0]).toMatch(/"n" is text, because line 2 has "1.234"/);
   });
 
+  test.each(['$6.5', '6.5 €', '12%'])('a column of amounts such as %s stays text, and is reported', (cell) => {
+    expect(tableOf(`id,n\na,${cell}\n`).warnings).toEqual([expect.stringMatching(/"n" is text.*remove the units/)]);
+  });
+
   test('with tabs and no other evidence, 1.234 is a fraction and is reported', () => {
     const text = 'id\tn\na\t567\nb\t1.234\n';
     expect(read(text)['b']).toEqual({ id: 'b', n: 1.234 });
@@ -144,6 +148,30 @@ describe('CSV', () => {
   ])('rows that only resemble totals or a header are data: %j', (text) => {
     expect(tableOf(text).rowCount).toBe(3);
   });
+
+  test.each([
+    ['another header', '\nsupplier,city\nacme,Rome\n', 5],
+    ['a row of empty cells', ',\nsupplier,Q1\nacme,3\n', 5],
+    ['a title', '\n\nSuppliers,\nsupplier,city\nacme,Rome\n', 7],
+    ['more columns', '\nsupplier,city,2024\nacme,Rome,1\n', 5],
+  ])('a second table with %s is refused, and the message tells how to read each', (_, second, headerLine) => {
+    const text = `id,price\ncup,6\npot,9\n${second}`;
+    expect(refusalOf(text)).toMatch(new RegExp(`second table.*--last-line 3, then --header-line ${headerLine}`));
+    expect(read(text, { lastLine: 3 })).toEqual({ cup: { id: 'cup', price: 6 }, pot: { id: 'pot', price: 9 } });
+    expect(Object.keys(read(text, { headerLine, key: 'supplier' }))).toEqual(['acme']);
+  });
+
+  test('below a table of words, a second one is refused if it has other data, and else reported', () => {
+    const first = 'id,name\nann,Ann\nbob,Bob\n\n';
+    for (const second of ['city,size\nRome,3\n', 'id,city\nx,Rome\n'])
+      expect(refusalOf(first + second)).toContain('Line 5 looks like the header');
+    expect(tableOf(`${first}city,country\nRome,Italy\n`).warnings).toEqual([expect.stringContaining('second table')]);
+  });
+
+  test.each(['id,n\na,1\nb,2\n\nc,3\n', 'id,n\na,1\nb,2\n\nc,n/a\n', 'id,n\n\na,1\n\nb,2\n\nc,many\n'])(
+    'blank lines between rows start no table: %j',
+    (text) => expect(tableOf(text).rowCount).toBe(3),
+  );
 
   test('the columns key and value give plain values', () => {
     expect(read('key,value\na,1\n')).toEqual({ a: { '': 1 } });

@@ -3,6 +3,7 @@ import { setImmediate } from 'node:timers/promises';
 import { HearsayError } from '../../../../crdts/error.ts';
 import type { Value } from '../../../../crdts/value.ts';
 import type { ExportedItem } from '../../../runtime/backup/export.ts';
+import { importKeepingExpiry, importKeepingTypes } from '../data/table-import.ts';
 import { storedFilesOf } from '../data/transfer.ts';
 import { downloadsOf } from '../downloads.ts';
 import { fromJson, type Json, toJson } from '../json.ts';
@@ -107,7 +108,13 @@ export const MAINTENANCE_ROUTES: readonly Route[] = [
     path: '/v1/import',
     summary: 'Import exported items in one batch, skipping those that already match',
     needs: 'admin',
-    body: object({ items: list(ITEM, { maxItems: ITEMS_MAX }) }),
+    body: object({
+      items: list(ITEM, { maxItems: ITEMS_MAX }),
+      'keep?': {
+        ...oneOf('types', 'expiry'),
+        description: 'What the source of the items cannot express. The stored data keeps it.',
+      },
+    }),
     answer: json(object({ written: COUNT, unchanged: COUNT, expired: COUNT, 'skippedFiles?': list(TEXT) })),
     codes: [
       'BatchTooLarge',
@@ -117,6 +124,7 @@ export const MAINTENANCE_ROUTES: readonly Route[] = [
       'InvalidValue',
       'PathTooLong',
       'StorageReadOnly',
+      'TypeMismatch',
       'ValueTooLarge',
     ],
     handle: importItems,
@@ -287,5 +295,7 @@ async function importItems({ store, body }: Call): Promise<Answer> {
   );
   // Let other requests run between parsing the items and writing them.
   await setImmediate();
+  if (body['keep'] === 'types') return { json: await importKeepingTypes(store, items) };
+  if (body['keep'] === 'expiry') return { json: await importKeepingExpiry(store, items) };
   return { json: await store.import(items) };
 }

@@ -1,0 +1,68 @@
+/**
+ * Imports items from a table, which says less than an export. What it cannot say is taken from the stored data.
+ *
+ *     a CSV export        has no expiry times     an unchanged value keeps its expiry time
+ *     other CSV or JSON   has no types            a field that is a counter, set, flag, map or list stays one
+ */
+import { groupsIn, type Host, isPresent } from '../../../../crdts/host.ts';
+import { elementPath, endOfName, keyPrefix, type TypeName, typed } from '../../../../crdts/path.ts';
+import { expiryOf } from '../../../../crdts/record.ts';
+import { ITEMS_MAX } from '../../../core/inspect/listing.ts';
+import { prefixOf } from '../../../core/inspect/names.ts';
+import { importItems } from '../../../runtime/backup/import.ts';
+import { type ExportedItem, isContents } from '../../../runtime/backup/item.ts';
+import type { ApiStore, BatchingHost } from '../../types/api-store.ts';
+import { Assignment, holds, thingsAt, typeAt } from './assignment.ts';
+import { isTypedRow } from './whole-map.ts';
+
+export function importKeepingExpiry(store: ApiStore, items: readonly ExportedItem[]): Promise<object> {
+  const host = store.key('')['host'];
+  return store.import(items.map((item) => (isContents(item) ? item : { expiresMs: expiryFor(host, item), ...item })));
+}
+
+function expiryFor(host: Host<unknown>, { key, fields = [], type, element, value = null }: ExportedItem): number {
+  const thing = typed(prefixOf(key, fields), type as TypeName);
+  const path = element === undefined ? thing : elementPath(thing, element);
+  const entries = host.entries(path);
+  const isSame = type === 'register' ? holds(host, path, value) : isPresent(path, entries, host.nowMs());
+  return isSame ? expiryOf(entries) : 0;
+}
+
+/** Throws as `Assignment` and `importItems`. Nothing is written then. */
+export async function importKeepingTypes(store: ApiStore, given: readonly ExportedItem[]): Promise<object> {
+  const host = store.with({}).key('')['host'] as BatchingHost;
+  const keys = new Set([...new Set(given.map(({ key }) => key))].filter((key) => hasOtherTypes(host, key)));
+  if (keys.size === 0) return store.import(given);
+  const typeOf = ({ key, fields = [], type, value, expiresMs }: ExportedItem): TypeName => {
+    const isPlain = type === 'register' && value !== undefined && expiresMs === undefined;
+    const [thing] = isPlain && keys.has(key) ? thingsAt(host, prefixOf(key, fields)) : [];
+    return thing === undefined ? 'register' : typeAt(thing);
+  };
+  const fields = new Set(given.filter((item) => item.fields?.length === 1 && typeOf(item) !== 'register'));
+  const others = given
+    .filter((item) => !fields.has(item))
+    .map((item) =>
+      Number.isSafeInteger(item.value) && typeOf(item) === 'counter' ? { ...item, type: 'counter' as const } : item,
+    );
+  const result = { written: 0, unchanged: 0 };
+  await host.batch(() => {
+    Object.assign(result, importItems(host, others, false));
+    for (const { key, fields: [name = ''] = [], value = null } of fields) {
+      const map = typed(keyPrefix(key), 'map');
+      const assignment = new Assignment(host, { isMerged: true, isStrict: isTypedRow(host, map) });
+      assignment.map(map, { [name]: value });
+      result[assignment.changeCount > 0 ? 'written' : 'unchanged']++;
+    }
+  });
+  return result;
+}
+
+/** Whether the key, or a field of its map, may hold anything but a register. One scan answers this for a whole row. */
+function hasOtherTypes(host: Host<unknown>, key: string): boolean {
+  const map = typed(keyPrefix(key), 'map');
+  const endOf = (path: string): number => (path.startsWith(map) ? endOfName(path, map.length) + 1 : map.length);
+  let count = 0;
+  for (const [thing] of groupsIn(host, keyPrefix(key), endOf))
+    if (typeAt(thing) !== 'register' || ++count > ITEMS_MAX) return true;
+  return false;
+}
