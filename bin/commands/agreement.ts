@@ -6,7 +6,7 @@ import { confirm } from '../confirm.ts';
 import { namesOf, secondsText } from '../format.ts';
 import { note, oneLine, paint, print, printJson, table } from '../output.ts';
 import { type NodeOptions, sourceOf } from '../source.ts';
-import { memberOf } from './cluster.ts';
+import { memberOf } from '../members.ts';
 import { DEPTH_HEAD, depthRow } from './queue.ts';
 
 export interface InitOptions extends NodeOptions {

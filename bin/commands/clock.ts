@@ -1,12 +1,13 @@
 /** `hearsay clock`: the events that a node has seen, by actor and node. `--diff URL` compares two nodes' clocks. */
 import type { ActorReport, ClockAnswer } from '../../src/api/client/index.ts';
 import { EXIT } from '../failure.ts';
+import { urlOfNode } from '../members.ts';
 import { note, print, printJson } from '../output.ts';
 import { itemsOf, type PageOptions, rowsText, writerText } from '../records.ts';
 import { checkHolder, type Source, sourceOf, type NodeOptions } from '../source.ts';
 
 export interface ClockOptions extends NodeOptions, PageOptions {
-  /** The URL of another node. */
+  /** The URL or name of another node. */
   readonly diff?: string;
 }
 
@@ -19,7 +20,7 @@ export async function clock({ json, diff, ...options }: ClockOptions): Promise<v
   await using source = await sourceOf(options);
   if (diff !== undefined) {
     const { dir: _, ...node } = options;
-    await using other = await sourceOf({ ...node, url: diff });
+    await using other = await sourceOf({ ...node, url: await urlOfNode(diff, node) });
     for (const each of [source, other]) await checkHolder(each, options.space);
     return await difference(source, other, json === true);
   }

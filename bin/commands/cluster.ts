@@ -6,6 +6,7 @@ import { confirm } from '../confirm.ts';
 import { inviteLine, keyFileOf } from '../credentials.ts';
 import { EXIT, Failure, usageFailure } from '../failure.ts';
 import { lagText, membershipText, phiText, secondsText } from '../format.ts';
+import { memberOf, PREFIX_MIN } from '../members.ts';
 import { isTerminal, note, oneLine, print, printJson, table } from '../output.ts';
 import { isLoopbackHost, ownCommand } from '../platform.ts';
 import { appUrlOf, inviteUrl, qrLines } from '../qr.ts';
@@ -168,25 +169,6 @@ export async function removeMember(argument: string, { json, force, yes, ...opti
     `Removed ${oneLine(name)} (${node}). Writes that only it had are lost to the cluster unless it starts with --rejoin.`,
   );
   if (status.spaces !== undefined) note('Other members now take over its slots. See: hearsay placement --wait');
-}
-
-/** The minimum length of an id prefix. */
-const PREFIX_MIN = 4;
-
-/** Finds a member by id, id prefix or name. Throws unless exactly one matches. */
-export function memberOf(items: readonly Member[], argument: string): Member {
-  const isMatch = ({ node, name }: Member): boolean =>
-    name === argument || node === argument || (argument.length >= PREFIX_MIN && node.startsWith(argument));
-  const matches = items.filter((item) => item.status !== 'removed' && isMatch(item));
-  const [member, ...others] = matches;
-  if (member === undefined) {
-    const isGone = items.some((item) => isMatch(item));
-    const text = isGone ? `'${oneLine(argument)}' was already removed.` : `No member matches '${oneLine(argument)}'.`;
-    throw new Failure(EXIT.failed, 'MemberUnknown', text, { hint: 'See: hearsay members' });
-  }
-  if (others.length === 0) return member;
-  const list = matches.map(({ node, name }) => `${oneLine(name)} ${node}`).join(', ');
-  throw usageFailure(`'${oneLine(argument)}' matches several members: ${list}.`, 'Use the node id.');
 }
 
 // ---------------------------------------------------------------- keys and tokens

@@ -1,5 +1,5 @@
 /**
- * `hearsay diff URL URL`: lists the records that differ between two nodes, and the events that each one lacks.
+ * `hearsay diff NODE NODE`: lists the records that differ between two nodes, and the events that each one lacks.
  *
  * Each node is asked for its events that are missing from the other's clock, and the two responses are merged by path.
  * The cost is therefore proportional to the difference. If the clocks are equal but the contents are not, one node has
@@ -14,12 +14,13 @@ import type {
   RecordDigests,
 } from '../../src/api/client/index.ts';
 import { EXIT } from '../failure.ts';
+import { isAddress, urlOfNode } from '../members.ts';
 import { note, oneLine, print, printJson } from '../output.ts';
 import { Progress } from '../progress.ts';
 import { itemsOf, placeText, rowsText, timeText, valueText, writerText } from '../records.ts';
 import { checkHolder, type Source, sourceOf, type NodeOptions } from '../source.ts';
 
-export interface DiffOptions extends Omit<NodeOptions, 'url' | 'dir'> {
+export interface DiffOptions extends Omit<NodeOptions, 'dir'> {
   readonly deep?: boolean;
   /** The maximum number of records per node. */
   readonly limit?: number;
@@ -43,12 +44,14 @@ interface Both {
 }
 
 export async function diff(
-  firstUrl: string,
-  secondUrl: string,
+  firstPlace: string,
+  secondPlace: string,
   { json, deep, ...options }: DiffOptions,
 ): Promise<void> {
-  await using firstSource = await sourceAt(firstUrl, options);
-  await using secondSource = await sourceAt(secondUrl, options);
+  // A name beside a URL means a member of that node's cluster.
+  const url = [firstPlace, secondPlace].find((place) => !isDirectory(place) && isAddress(place)) ?? options.url;
+  await using firstSource = await sourceAt(firstPlace, { ...options, url });
+  await using secondSource = await sourceAt(secondPlace, { ...options, url });
   for (const source of [firstSource, secondSource]) await checkHolder(source, options.space);
   const isJson = json === true;
   const [first, second] = await namedSides(firstSource, secondSource);
@@ -57,9 +60,10 @@ export async function diff(
     : await compareByClocks(first, second, isJson, options);
 }
 
-/** `place` is a directory if it starts with `/`, `./` or `../`, and a URL otherwise. */
-const sourceAt = (place: string, options: DiffOptions): Promise<Source> =>
-  sourceOf(/^\.{0,2}[/\\]/.test(place) ? { ...options, url: '', dir: place } : { ...options, url: place });
+const isDirectory = (place: string): boolean => /^(?:\.{0,2}|[a-z]:)[/\\]/i.test(place);
+
+const sourceAt = async (place: string, options: DiffOptions): Promise<Source> =>
+  sourceOf(isDirectory(place) ? { ...options, dir: place } : { ...options, url: await urlOfNode(place, options) });
 
 /** Labels each side with its node name, plus an id prefix if the names are the same. */
 async function namedSides(first: Source, second: Source): Promise<[Side, Side]> {
@@ -107,7 +111,9 @@ async function compareByClocks(
   for (const [path, { first: ofFirst, second: ofSecond }] of [...records].toSorted(([x], [y]) => (x < y ? -1 : 1))) {
     const { key, fields, type, element, about } = (ofFirst ?? ofSecond) as Differing;
     if (isJson) {
-      const [one, two] = [ofFirst, ofSecond].map((side) => side && { isDeleted: side.isDeleted, dots: side.dots });
+      const [one, two] = [ofFirst, ofSecond].map(
+        (side) => side && { isDeleted: side.isDeleted, total: side.total, dots: side.dots },
+      );
       await printJson({ path, key, fields, type, element, about, first: one, second: two });
     } else {
       rows.push(...rowsOf(first.name, ofFirst), ...rowsOf(second.name, ofSecond));
@@ -124,9 +130,15 @@ const HEAD = ['WHERE', 'TYPE', 'ONLY ON', 'WHAT', 'BY', 'WRITTEN'];
 function rowsOf(name: string, side: Differing | null): string[][] {
   if (side === null) return [];
   return side.dots.map((dot) => {
-    const what = dot.kind === 'ghost' ? 'delete' : dot.kind === 'mark' ? 'reset' : valueText(dot);
+    const what = side.type === 'counter' ? counterText(side, dot) : dot.kind === 'value' ? valueText(dot) : 'delete';
     return [placeText(side), side.type, name, what, writerText(dot), timeText(dot.timeMs)];
   });
+}
+
+/** A counter's dot holds only the additions of one writer. Nodes of earlier releases do not report the total. */
+function counterText({ total }: Differing, dot: Differing['dots'][number]): string {
+  const part = dot.kind === 'value' ? `this writer added ${valueText(dot)}` : 'reset';
+  return total === undefined ? part : `total ${valueText({ value: total })} (${part})`;
 }
 
 const clockOf = ({ source }: Side): Promise<ClockAnswer> => source.ask<ClockAnswer>('GET', '/v1/clock', { limit: 1 });

@@ -43,7 +43,7 @@ export function defineWhy(program: Command): void {
     nodeCommand(program, 'diff', 'List the records that differ between two nodes, and the events each one lacks.'),
   )
     .argument('<url>')
-    .argument('<other>', 'two node URLs, or data directories written as ./path or /path')
+    .argument('<other>', 'two member names, ids or URLs, or data directories written as ./path or /path')
     .option(
       '-n, --limit <records>',
       'print at most this many records per node; default: 1000',
@@ -54,6 +54,7 @@ export function defineWhy(program: Command): void {
     .addHelpText(
       'after',
       examples(
+        'hearsay diff kitchen cellar',
         'hearsay diff http://127.0.0.1:7717 http://127.0.0.1:7718',
         'hearsay diff nas.lan:7717 laptop.lan:7717 --token-file ./admin --json',
         'hearsay diff ./restored http://127.0.0.1:7717',
@@ -82,7 +83,10 @@ export function defineWhy(program: Command): void {
     withSpace(readOnlyCommand(program, 'clock', "Print the node's clock: the events it has seen, by actor and node.")),
     'actors',
   )
-    .option('--diff <url>', 'print the events that only one of the two nodes has seen; exit code 1 if there are any')
+    .option(
+      '--diff <url>',
+      'print the events that only this node or that one (a URL or member name) has seen; exit code 1 if there are any',
+    )
     .addHelpText(
       'after',
       examples('hearsay clock', 'hearsay clock --diff http://127.0.0.1:7718', 'hearsay clock --json'),

@@ -66,9 +66,10 @@ function sideOf({ data, after, setAfter }: Direction): VNode {
   const row = (record: DifferingRecord): VNode => {
     const title = html`<${RecordTitle} record=${record} />`;
     const value = record.dots[0]?.value;
+    const label = record.type === 'counter' ? 'one writer added ' : '';
     return html`<li class="row">
       <span class="grow">${record.key === null ? title : html`<a href=${hrefToWhy(record)}>${title}</a>`}</span>
-      <bdi class="muted mono">${record.key === null ? 'system' : record.isDeleted ? 'deleted' : value !== undefined && previewOf(value, 24)}</bdi>
+      <bdi class="muted mono">${record.key === null ? 'system' : record.isDeleted ? 'deleted' : value !== undefined && label + previewOf(value, 24)}</bdi>
     </li>`;
   };
   return html`<div class="stack why-side">

@@ -8,9 +8,12 @@
  * such deletes. The only way to find them is to compare the two replicas' contents (digests.ts).
  */
 import { Clock, dotCountOf } from '../../../crdts/clock.ts';
+import { readStored } from '../../../crdts/corruption.ts';
 import type { Dot } from '../../../crdts/dot.ts';
 import { type Path, parsePath, SYSTEM } from '../../../crdts/path.ts';
 import type { Entry } from '../../../crdts/record.ts';
+import { counterValue } from '../../../crdts/types/counter.ts';
+import { plainNumber } from './reading.ts';
 import type { Differences, DifferingDot, DifferingRecord, PageOptions } from './reports.ts';
 import { type ReadRecord, readRecords } from './dot-page.ts';
 import { reportedPayloadOf } from './explain.ts';
@@ -69,9 +72,11 @@ function rangesBehind(ahead: Clock, after: Dot | null): { remaining: Clock; end:
 }
 
 function differingRecord(subject: Subject, { path, row, entries }: ReadRecord, budget: ValueBudget): DifferingRecord {
+  const place = placeOf(path);
   return {
     path: pathToken(path),
-    ...placeOf(path),
+    ...place,
+    ...(place.type === 'counter' && { total: plainNumber(readStored(path, () => counterValue(row.entries))) }),
     isDeleted: !row.entries.some(({ kind }) => kind === 'live'),
     dots: entries.map((entry) => differingDot(subject, path, entry, budget)),
   };

@@ -241,6 +241,8 @@ export interface DifferingRecord extends RecordPlace {
   readonly path: string;
   /** True if the record has been deleted on this replica. */
   readonly isDeleted: boolean;
+  /** The value of a counter on this replica. Each of its dots has only one writer's part. */
+  readonly total?: number | bigint;
   /** The record's dots that the other replica has not seen. */
   readonly dots: readonly DifferingDot[];
 }

@@ -153,6 +153,7 @@ const DIFFERING = {
       path: TEXT,
       ...RECORD,
       isDeleted: BOOLEAN,
+      'total?': VALUE,
       dots: list(object({ ...NAMED_DOT, kind: KIND, ...VALUE_OR_SIZE })),
     }),
   ),

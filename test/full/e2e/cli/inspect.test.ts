@@ -178,6 +178,12 @@ describe('a cluster with one member offline', () => {
     expect((await objects('ls', '--sizes', 'tags'))[0]).toMatchObject({ key: 'tags', records: 3, isMore: false });
   });
 
+  test('diff and clock --diff take the names and ids of members', async () => {
+    expect((await hearsay(['diff', 'kitchen', 'cellar'])).err).toBe('kitchen and cellar are equal.\n');
+    expect((await hearsay(['diff', kitchen.node.slice(0, 8), cellar.url])).err).toBe('kitchen and cellar are equal.\n');
+    expect((await hearsay(['clock', '--diff', 'cellar'])).err).toMatch(/^The clocks are equal/);
+  });
+
   test('diff reports equal nodes as equal, by clock and by contents', async () => {
     for (const deep of [[], ['--deep']]) {
       const { code, out, err } = await hearsay(['diff', kitchen.url, cellar.url, ...deep]);
@@ -235,6 +241,22 @@ describe('the directory of a running node', () => {
     const { code, err } = await hearsay(['diff', join(scratch, 'kitchen'), cellar.url]);
     expect([code, err]).toEqual([0, 'kitchen and cellar are equal.\n']);
   });
+});
+
+test("diff shows a counter's value beside a writer's part, and names a member that is down", async () => {
+  const dir = join(scratch, 'office');
+  const till = await openStore({ name: 'till', storage: 'memory', listen: { port: 0 } });
+  const url = `http://127.0.0.1:${till.port}`;
+  const office = await openStore({ name: 'office', dir, join: [url] });
+  await office.ready();
+  await office.counter('stock').add(20);
+  await office.synced();
+  const { node } = office.status();
+  await office.close();
+  await till.counter('stock').add(-3);
+  expect((await hearsay(['diff', url, dir])).out).toContain('stock\tcounter\ttill\ttotal 17 (this writer added -3)\t');
+  expect((await hearsay(['diff', url, dir, '--json'])).out).toContain('"total":17');
+  expect((await hearsay(['diff', url, node])).err).toContain("Cannot reach the member 'office'");
 });
 
 test('diff --deep finds lost records that the clocks do not show', async () => {

@@ -1,0 +1,66 @@
+/** Finds the member that an argument names, and an address at which it answers. */
+import { isIP } from 'node:net';
+import type { Member } from '../src/api/client/index.ts';
+import { connect, type NodeAddress } from './client.ts';
+import { EXIT, Failure, failureOf, usageFailure } from './failure.ts';
+import { note, oneLine } from './output.ts';
+
+/** The minimum length of an id prefix. */
+export const PREFIX_MIN = 4;
+
+/** A member may advertise addresses in networks that drop this machine's packets. */
+const PROBE_MS = 10_000;
+
+const isCalled = ({ node, name }: Member, argument: string): boolean =>
+  name === argument || node === argument || (argument.length >= PREFIX_MIN && node.startsWith(argument));
+
+/** Finds a member by id, id prefix or name. Throws unless exactly one matches. */
+export function memberOf(items: readonly Member[], argument: string): Member {
+  const matches = items.filter((item) => item.status !== 'removed' && isCalled(item, argument));
+  const [member, ...others] = matches;
+  if (member === undefined) {
+    const isGone = items.some((item) => isCalled(item, argument));
+    const text = isGone ? `'${oneLine(argument)}' was already removed.` : `No member matches '${oneLine(argument)}'.`;
+    throw new Failure(EXIT.failed, 'MemberUnknown', text, { hint: 'See: hearsay members' });
+  }
+  if (others.length === 0) return member;
+  const list = matches.map(({ node, name }) => `${oneLine(name)} ${node}`).join(', ');
+  throw usageFailure(`'${oneLine(argument)}' matches several members: ${list}.`, 'Use the node id.');
+}
+
+/** Whether an argument can only be an address: it has a scheme or a port, or is an IP address. */
+export const isAddress = (argument: string): boolean =>
+  /:\/\/|:\d+\/?$|^\d{1,5}$|^\[/.test(argument) || isIP(argument) > 0;
+
+/** Returns the URL of the member that the node at `via` knows as `argument`. Any other argument is a URL or a host. */
+export async function urlOfNode(argument: string, via: NodeAddress): Promise<string> {
+  if (isAddress(argument)) return argument;
+  // Host names must also work on a machine that runs no node.
+  const members = await connect(via)
+    .members({ signal: AbortSignal.timeout(PROBE_MS) })
+    .catch(() => []);
+  if (!members.some((member) => member.status !== 'removed' && isCalled(member, argument))) {
+    if (members.length > 0 && !argument.includes('.'))
+      note(`No member is called '${oneLine(argument)}'. Trying it as a host name.`);
+    return argument;
+  }
+  const { node, name, role, isSelf, addresses } = memberOf(members, argument);
+  if (isSelf) return via.url;
+  // The token goes to these addresses, so those that a leaf claims are not used. A name is often also a host name.
+  for (const url of [...(role === 'member' ? addresses : []), ...(name === argument ? [name] : [])]) {
+    try {
+      const status = await connect({ ...via, url }).status({ signal: AbortSignal.timeout(PROBE_MS) });
+      if (status.node === node) return url;
+    } catch (error) {
+      if ([401, 403].includes((error as { status: number }).status)) throw failureOf(error);
+    }
+  }
+  throw new Failure(
+    EXIT.unreachable,
+    'Unreachable',
+    `Cannot reach the ${role} '${oneLine(name)}' at a known address.`,
+    {
+      hint: 'Pass its URL instead. See: hearsay members',
+    },
+  );
+}
