@@ -30,9 +30,8 @@ const NUMERIC = /^\s*[-+]?\.?\d[\d.]*(e[-+]?\d+)?\s*$/i;
  * that a double cannot represent is ambiguous and is rejected. Whitespace around a piped number is trimmed unless
  * `isText` is set. Other piped text is kept unchanged, including its final line ending.
  */
-export function parseValue(text: string, isText: boolean): Json {
+export function parseValue(text: string, isText: boolean, input = text === '-' ? readInput(isText) : text): Json {
   const isPiped = text === '-';
-  const input = isPiped ? readInput(isText) : text;
   if (isText) return input;
   const source = isPiped && NUMERIC.test(input) ? input.trim() : input;
   let value: Json;
@@ -89,7 +88,7 @@ function numberFailure({ facts: { number, isWhole } }: RefusedNumber): Failure {
 }
 
 /** Reads all of standard input. Rejects invalid text, because decoding it would change the bytes. */
-function readInput(isText: boolean): string {
+export function readInput(isText: boolean): string {
   refuseInputInShell();
   const bytes = readFileSync(0);
   const isMarked = /^(fffe|feff)/.test(bytes.toString('hex', 0, 2));

@@ -43,8 +43,11 @@ export async function set(name: string, text: string, options: AgreedOptions): P
 }
 
 export async function remove(name: string, options: AgreedOptions): Promise<void> {
-  const answer = await change(options, 'DELETE', pathOf(name), { query: { version: options.ifVersion } });
+  const answer = await change<{ isMissing?: true }>(options, 'DELETE', pathOf(name), {
+    query: { version: options.ifVersion },
+  });
   if (options.json) await printJson(answer);
+  else if (answer.isMissing) note(`Nothing to delete: there is no agreed key '${oneLine(name)}'.`);
 }
 
 export async function list(prefix: string, options: NodeOptions): Promise<void> {

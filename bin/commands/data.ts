@@ -144,6 +144,20 @@ export async function get(key: string, options: GetOptions): Promise<void> {
   }
 }
 
+/**
+ * Returns the stored value for which `get` writes exactly `text` to a pipe. Parsing that text would not restore the value:
+ * it has a final line ending, and does not tell the string "12" from a number or a counter.
+ */
+export async function printedAs(text: string, key: string, options: PlaceOptions): Promise<Thing | undefined> {
+  if (!text.endsWith('\n')) return undefined;
+  await using source = await sourceOf(options);
+  const { values } = await source.ask<{ values: readonly Thing[] }>('GET', pathOf(key), { field: options.field });
+  return values.find(({ type, value }) => {
+    const lines = typeof value === 'string' ? [value] : linesOf(type, value);
+    return type === (options.type ?? (values.length > 1 ? 'register' : type)) && `${lines.join('\n')}\n` === text;
+  });
+}
+
 /** Prints to standard error, so that standard output has only the value. */
 function printTtl(what: string, ttlMs: number | undefined): void {
   if (ttlMs !== undefined) note(`The ${what} expires in ${secondsText(Math.max(0.1, ttlMs / 1_000))}.`);

@@ -64,7 +64,7 @@ export async function exportValues(
     note(
       `The contents of ${counted(withoutContents, 'file')} are left out, because this node lacks them. A leaf has none: export from a member.`,
     );
-  if (lines === 1 && !json) warnOfWildcards(prefix, 'hearsay export');
+  if (lines === 1 && !json) noteNoKeys(prefix);
   if (target === undefined) return;
   const items = lines - 1 - contentLines;
   if (json)
@@ -107,10 +107,15 @@ async function exportCsv(
   reportMissing(end);
   if (end.files !== undefined)
     note(`The contents of ${counted(end.files.withoutContents, 'file')} are left out. Use JSON Lines for them.`);
-  if (itemCount === 0 && !json) warnOfWildcards(prefix, 'hearsay export');
+  if (itemCount === 0 && !json) noteNoKeys(prefix);
   if (target === undefined) return;
   if (json) await printJson({ file: out, rows: rowCount, leftOut: sheet.leftOutCount });
   else note(`${out}: ${exactCountText(rowCount)} ${rowCount === 1 ? 'row' : 'rows'}`);
+}
+
+function noteNoKeys(prefix: string): void {
+  if (prefix !== '') note(`No key starts with ${quoted(prefix)}.`);
+  warnOfWildcards(prefix, 'hearsay export');
 }
 
 /** The end line can be long, because it lists some of the keys that have corrupt records. */

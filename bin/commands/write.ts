@@ -1,14 +1,14 @@
 /** The commands that write values to a running node. Except for `incr`, they print results only with `--json`. */
 import { fstatSync } from 'node:fs';
-import { parseValue } from '../arguments.ts';
+import { parseValue, readInput } from '../arguments.ts';
 import { usageFailure } from '../failure.ts';
 import { keysFromInput } from '../keys.ts';
 import { type Json, note, print, printJson, valueText } from '../output.ts';
 import { shellSession } from '../shell/session.ts';
 import { typesAt } from '../types-at.ts';
-import { warnOfWildcards } from '../wildcards.ts';
+import { Misses, noteMissedKeys, type Removal } from './no-effect.ts';
 import { checkOtherTypes, refuseMixing } from './other-types.ts';
-import { ask, type PlaceOptions, placeQuery } from './data.ts';
+import { ask, type PlaceOptions, placeQuery, printedAs } from './data.ts';
 
 export interface WriteOptions extends PlaceOptions {
   readonly ttl?: number;
@@ -16,8 +16,8 @@ export interface WriteOptions extends PlaceOptions {
   readonly merge?: boolean;
 }
 
-interface Written {
-  readonly dots: readonly string[];
+interface Written extends Removal {
+  readonly type?: string;
   /** A counter's sum. It is unknown on a member that does not hold the space. */
   readonly value?: Json;
   readonly isSloppy?: boolean;
@@ -27,18 +27,41 @@ interface Written {
 const AT_A_TIME = 128;
 
 export async function set(key: string, text: string, options: WriteOptions): Promise<void> {
-  const value = parseValue(text, options.string === true);
   const { type = 'register', merge } = options;
   if (merge && type !== 'map') throw usageFailure('--merge needs --type map.');
-  if (type === 'map' && kindOf(value) !== 'a JSON object')
+  const input = text === '-' ? readInput(options.string === true) : text;
+  if (text === '-' && (await writeBack(key, input, options))) return;
+  const value = parseValue(text, options.string === true, input);
+  const isList =
+    type === 'map' && Array.isArray(value) && (await typesAt(key, options.field ?? [], options)).includes('list');
+  if (type === 'map' && !isList && kindOf(value) !== 'a JSON object')
     throw usageFailure(`A map needs a JSON object, but the value is ${kindOf(value)}.`, `Example: '{"name":"Ann"}'`);
-  await refuseMixing(key, type, options);
-  const warnOfOtherTypes = checkOtherTypes(key, type, options, value);
-  const query = { ...placeQuery(options, type), merge: merge ? 'true' : undefined };
-  await printWritten(options, await ask(options, 'PUT', key, query, { value, ttlMs: options.ttl }));
+  await refuseMixing(key, isList ? 'list' : type, options);
+  const warnOfOtherTypes = checkOtherTypes(key, isList ? 'list' : type, options, value);
+  const query = { ...placeQuery(options), merge: merge ? 'true' : undefined };
+  const answer = await ask<Written>(options, 'PUT', key, query, { value, ttlMs: options.ttl });
+  await printWritten(options, answer);
+  if (answer.type !== type) return noteUnchanged(options);
   // The user did not see piped input, and cannot tell how it was read.
   if (text === '-' && !options.json && !options.string) note(`Stored ${type === 'map' ? 'a map' : kindOf(value)}.`);
   await warnOfOtherTypes();
+}
+
+/** Handles `hearsay get KEY | hearsay set KEY -`. Returns false if `input` is anything else. */
+async function writeBack(key: string, input: string, options: WriteOptions): Promise<boolean> {
+  if (options.string || options.ttl !== undefined) return false;
+  // If the key is missing or cannot be read, the input is a new value.
+  const stored = await printedAs(input, key, options).catch(() => undefined);
+  if (stored === undefined) return false;
+  const { type, value, ttlMs } = stored;
+  // The request is still sent, for its quorum and its session.
+  await printWritten(options, await ask(options, 'PUT', key, placeQuery(options, type), { value, ttlMs }));
+  noteUnchanged(options);
+  return true;
+}
+
+function noteUnchanged({ json }: PlaceOptions): void {
+  if (!json) note('The value and its type are unchanged: this is what "hearsay get" prints for it.');
 }
 
 const TAGGED: Readonly<Record<string, string>> = {
@@ -77,7 +100,11 @@ export async function changeSet(
   const values = texts.map((text) => parseValue(text, options.string === true));
   if (op === 'add') await refuseMixing(key, 'set', options);
   const warnOfOtherTypes = checkOtherTypes(key, options.type ?? 'set', options);
-  await forEach(values, options, (value) => ask(options, 'POST', key, query, { op, value, ttlMs: options.ttl }));
+  const misses = new Misses<Json>();
+  await forEach(values, options, async (value) =>
+    misses.count(value, await ask(options, 'POST', key, query, { op, value, ttlMs: options.ttl })),
+  );
+  if (misses.first !== undefined && !options.json) note(`Nothing to remove: the set lacks ${misses.text}.`);
   await warnOfOtherTypes();
 }
 
@@ -87,7 +114,11 @@ export async function changeList(key: string, changes: readonly object[], option
   const query = placeQuery(options, 'map');
   await refuseMixing(key, 'list', options);
   const warnOfOtherTypes = checkOtherTypes(key, 'list', options);
-  for (const change of changes) await printWritten(options, await ask<Written>(options, 'POST', key, query, change));
+  for (const change of changes) {
+    const answer = await ask<Written>(options, 'POST', key, query, change);
+    await printWritten(options, answer);
+    if (answer.dots.length === 0 && !options.json) note('Nothing to remove: the list has no item at that index.');
+  }
   await warnOfOtherTypes();
 }
 
@@ -105,26 +136,36 @@ export async function setFlags(value: boolean, keys: readonly string[], options:
   const isPiped = await arePiped(keys, options);
   const isMany = key === undefined || keys.length > 1 || isPiped;
   const warnOfOtherTypes = isMany ? nothing : checkOtherTypes(key, options.type ?? 'flag', options);
-  for await (const some of isPiped ? keysFromInput() : [keys]) {
+  const misses = new Misses<string>();
+  for await (const some of isPiped ? pipedKeys(options) : [keys]) {
     await forEach(some, options, async (each) => {
       if (value) await refuseMixing(each, 'flag', options);
-      return ask(options, 'PUT', each, placeQuery(options, 'flag'), { value, ttlMs: options.ttl });
+      return misses.count(
+        each,
+        await ask(options, 'PUT', each, placeQuery(options, 'flag'), { value, ttlMs: options.ttl }),
+      );
     });
   }
+  await noteMissedKeys('disable', misses, options);
   await warnOfOtherTypes();
 }
 
 export async function del(keys: readonly string[], options: PlaceOptions): Promise<void> {
-  let dotCount = 0;
-  for await (const some of (await arePiped(keys, options)) ? keysFromInput() : [keys]) {
-    await forEach(some, options, async (key) => {
-      const written = await ask<Written>(options, 'DELETE', key, placeQuery(options));
-      dotCount += written.dots.length;
-      return written;
-    });
+  const misses = new Misses<string>();
+  for await (const some of (await arePiped(keys, options)) ? pipedKeys(options) : [keys])
+    await forEach(some, options, async (key) =>
+      misses.count(key, await ask(options, 'DELETE', key, placeQuery(options))),
+    );
+  await noteMissedKeys('del', misses, options);
+}
+
+async function* pipedKeys({ json }: PlaceOptions): AsyncGenerator<readonly string[], void> {
+  let count = 0;
+  for await (const keys of keysFromInput()) {
+    count += keys.length;
+    yield keys;
   }
-  const [key] = keys;
-  if (dotCount === 0 && key !== undefined && !options.json) warnOfWildcards(key, 'hearsay ls --keys --all');
+  if (count === 0 && !json) note('Nothing to do: standard input has no keys.');
 }
 
 const nothing = async (): Promise<void> => {};

@@ -111,7 +111,7 @@ export const AGREED_ROUTES: readonly Route[] = [
     path: '/v1/agreed/{key}',
     summary: 'Delete an agreed key, optionally only if it has a given version',
     query: { version: { schema: COUNT, description: VERSION.description as string }, ...CHANGE_PARAMETERS },
-    answer: json(object({ name: TEXT, version: COUNT, revision: COUNT })),
+    answer: json(object({ name: TEXT, version: COUNT, revision: COUNT, 'isMissing?': BOOLEAN })),
     codes: [...CHANGE_CODES, 'ValueChanged'],
     handle: (call) => put(call, call.query.number('version'), null),
   },
@@ -256,7 +256,8 @@ async function put(call: Call, expected: number | undefined, value: Uint8Array |
   const name = call.part;
   const { isDone, revision, row } = await decide(call, () => ({ type: 'put', name, version: expected ?? null, value }));
   // Without a version nothing is compared, and deleting an absent key succeeds.
-  if (isDone || expected === undefined) return { json: { name, version: value === null ? 0 : revision, revision } };
+  if (isDone || expected === undefined)
+    return { json: { name, version: value === null ? 0 : revision, revision, ...(!isDone && { isMissing: true }) } };
   const version = row?.version ?? 0;
   const found = row === null ? 'does not exist' : `has version ${version}`;
   const text = `The agreed key ${JSON.stringify(name)} ${found}. Expected ${expected === 0 ? 'no such key' : `version ${expected}`}.`;

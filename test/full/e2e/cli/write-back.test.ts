@@ -1,0 +1,77 @@
+/** What `get` and `export` print can be given to `set` and `import`, and changes nothing. */
+import { once } from 'node:events';
+import { createServer } from 'node:http';
+import type { AddressInfo } from 'node:net';
+import { json } from 'node:stream/consumers';
+import { expect, onTestFinished, test } from 'vitest';
+import { collection, counter, defineCollection, set } from '../../../../src/app/collections/index.ts';
+import { Random } from '../../../../src/testing/kit/random.ts';
+import { run } from '../../../support/cli-process.ts';
+import { runs } from '../../../support/effort.ts';
+import { nextSeed } from '../../../support/seeds.ts';
+import { afterEachTidy, openStore } from '../../../support/stores.ts';
+import { fill, KINDS, recordsOf } from '../../../support/typed-data.ts';
+
+afterEachTidy();
+
+async function node() {
+  const store = await openStore({ storage: 'memory', listen: { port: 0 } });
+  const env = { HEARSAY_URL: `http://127.0.0.1:${store.port}` };
+  return { store, hearsay: (line: string, input = '') => run(line.split(' '), { env, input }) };
+}
+
+test('get | set keeps the value, its type and its time to live', async () => {
+  const { store, hearsay } = await node();
+  const random = new Random(nextSeed());
+  await store.batch(() => {
+    for (const kind of KINDS) fill(store.key(kind), random, kind);
+    store.register('text').set('12', { ttlMs: 3_600_000 });
+  });
+  const records = async () => (await recordsOf(store)).map((item) => ({ ...item, expiresMs: 'expiresMs' in item }));
+  const before = await records();
+  for (const key of [...KINDS, 'text'])
+    expect((await hearsay(`set ${key} -`, (await hearsay(`get ${key}`)).out)).err).toContain('unchanged');
+  expect(await records()).toEqual(before);
+});
+
+test.each(['csv', 'jsonl'])('importing an export as %s into its own store writes nothing', async (format) => {
+  const { store, hearsay } = await node();
+  const random = new Random(nextSeed());
+  for (let i = 0; i < runs(200); i++)
+    await store.batch(() => fill(store.key(`k${random.int(runs(150))}`), random, random.pick(KINDS)));
+  const { fingerprint } = store.status();
+  const { out, err } = await hearsay('import - --json', (await hearsay(`export --format ${format}`)).out);
+  expect(err).toBe('');
+  expect(JSON.parse(out)).toMatchObject({ written: 0, unchanged: expect.toSatisfy((count: number) => count > 100) });
+  expect(store.status().fingerprint).toBe(fingerprint);
+});
+
+test('an edited row keeps its types through set, and through a table that has none', async () => {
+  const { store, hearsay } = await node();
+  const rows = collection(store, defineCollection('p', { price: 0, stock: counter(), tags: set<string>() }));
+  await rows.insert({ id: 'cup', price: 6, stock: 20, tags: ['red'] });
+  await hearsay('set p/cup - --type map', (await hearsay('get p/cup')).out.replace(':6', ':7'));
+  expect(rows.get('cup')).toEqual({ id: 'cup', price: 7, stock: 20, tags: ['red'] });
+  const load = async (text: string) => (await hearsay('import - --prefix p/', text)).err;
+  expect(await load(`[${(await hearsay('get p/cup')).out}]`)).toContain(' 0 values written');
+  expect(await load('id,price,stock\ncup,7,25\n')).toContain('1 values written, 2 unchanged');
+  expect(await load('id,price,stock\ncup,9,many\n')).toContain('"stock" of "p/cup" is a counter');
+  expect(rows.get('cup')).toEqual({ id: 'cup', price: 7, stock: 25, tags: ['red'] });
+  await store.counter('p/visits').add(3);
+  await load('key,value\nvisits,5\n');
+  expect(await recordsOf(store, 'p/visits')).toEqual([{ key: 'p/visits', type: 'counter', value: 5 }]);
+});
+
+test('a table is still imported into a node that cannot keep types, with a notice', async () => {
+  const refusal = { code: 'InvalidRequest', status: 400, detail: "Unknown field 'keep' in the body." };
+  const older = createServer(async (request, response) => {
+    const isRefused = 'keep' in ((await json(request)) as object);
+    response.writeHead(isRefused ? 400 : 200, { 'content-type': `application/${isRefused ? 'problem+' : ''}json` });
+    response.end(JSON.stringify(isRefused ? refusal : { written: 2, unchanged: 0, expired: 0 }));
+  });
+  await once(older.listen(0, '127.0.0.1'), 'listening');
+  onTestFinished(() => void older.close());
+  const url = `http://127.0.0.1:${(older.address() as AddressInfo).port}`;
+  const { err } = await run(['import', '-', '--url', url], { input: 'id,n\na,1\n' });
+  expect(err).toMatch(/earlier release.*2 values written/s);
+});
