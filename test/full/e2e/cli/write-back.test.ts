@@ -64,10 +64,12 @@ test('an edited row keeps its types through set, and through a table that has no
 
 test('a table is still imported into a node that cannot keep types, with a notice', async () => {
   const refusal = { code: 'InvalidRequest', status: 400, detail: "Unknown field 'keep' in the body." };
-  const older = createServer(async (request, response) => {
-    const isRefused = 'keep' in ((await json(request)) as object);
-    response.writeHead(isRefused ? 400 : 200, { 'content-type': `application/${isRefused ? 'problem+' : ''}json` });
-    response.end(JSON.stringify(isRefused ? refusal : { written: 2, unchanged: 0, expired: 0 }));
+  const older = createServer((request, response) => {
+    void json(request).then((body) => {
+      const isRefused = 'keep' in (body as object);
+      response.writeHead(isRefused ? 400 : 200, { 'content-type': `application/${isRefused ? 'problem+' : ''}json` });
+      response.end(JSON.stringify(isRefused ? refusal : { written: 2, unchanged: 0, expired: 0 }));
+    });
   });
   await once(older.listen(0, '127.0.0.1'), 'listening');
   onTestFinished(() => void older.close());
