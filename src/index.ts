@@ -94,7 +94,7 @@ export { backupInfo, backupSince, compact, openReadOnly, restore } from './api/s
 export type { Compacted, CompactOptions } from './runtime/backup/compact.ts';
 export type { Lost } from './runtime/backup/salvage.ts';
 export type { ExportedItem } from './runtime/backup/export.ts';
-export type { ImportResult } from './runtime/backup/import.ts';
+export type { ImportResult } from './core/replica/import-items.ts';
 export type { BackupOptions } from './runtime/backup/backup.ts';
 export type { BackupSpaces } from './runtime/backup/format.ts';
 export type {

@@ -13,7 +13,7 @@ import type { FeedStatus } from '../../runtime/feed/contract.ts';
 import type { SpacesSummary } from '../../core/spaces/summary.ts';
 import type { DiscoveryStatus, Sighting as NodeSighting } from '../../platform/discovery/contract.ts';
 import type { ExportedItem as StoreItem } from '../../runtime/backup/export.ts';
-import type { ImportResult as StoreImportResult } from '../../runtime/backup/import.ts';
+import type { ImportResult as StoreImportResult } from '../../core/replica/import-items.ts';
 import type { AgreementReport } from '../../runtime/coordination/operator.ts';
 import type { PeersStatus } from '../../runtime/mesh/network.ts';
 import type { TargetStatus } from '../../runtime/mesh/target.ts';

@@ -1,6 +1,6 @@
 /**
  * Exports values as JSON Lines (docs/reference/FORMATS.md), to move data between clusters or to other databases. Unlike a
- * backup, an export omits deletes, losing concurrent values and clocks. import.ts reads the same items.
+ * backup, an export omits deletes, losing concurrent values and clocks. import-items.ts reads the same items.
  *
  *     {"key":"user:1","fields":["name"],"type":"register","value":"Ann"}
  *     {"key":"tags","type":"set","element":"red","expiresMs":1767225600000}
@@ -24,7 +24,7 @@ import { bothOf } from '../../core/cluster/prefixes.ts';
 import { nameOfCorrupt } from '../../core/inspect/names.ts';
 import { readableRows } from '../../core/inspect/readable.ts';
 import { RemovalNotes } from '../../core/replica/removal-notes.ts';
-import { type ExportedItem, isFileItem } from './item.ts';
+import { type ExportedItem, isFileItem } from '../../core/replica/exported-item.ts';
 import { nextTurn } from '../node/turns.ts';
 
 export type { ExportedItem };

@@ -19,8 +19,8 @@ import {
 import type { FileContents } from '../files/contents.ts';
 import { descriptionAt, type RecordReader, readerOf, storedContents } from '../files/stored-contents.ts';
 import { nextTurn } from '../node/turns.ts';
-import type { ImportResult } from './import.ts';
-import { type ExportedItem, isContents, isFileItem } from './item.ts';
+import type { ImportResult } from '../../core/replica/import-items.ts';
+import { type ExportedItem, isContents, isFileItem } from '../../core/replica/exported-item.ts';
 
 /** Yields the items that precede the description `item`. Returns false if the contents are missing or corrupt. */
 export async function* contentItems(

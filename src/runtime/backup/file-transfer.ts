@@ -27,9 +27,16 @@ import type { ReplicatedOptions, Replication } from '../node/write.ts';
 import type { Config } from '../options/options.ts';
 import type { FileExporter } from './export.ts';
 import { contentItems, importWithFiles } from './file-items.ts';
-import type { FileImporter } from './import.ts';
-import { isFileItem } from './item.ts';
+import type { ExportedItem } from '../../core/replica/exported-item.ts';
+import type { ImportResult } from '../../core/replica/import-items.ts';
+import { isFileItem } from '../../core/replica/exported-item.ts';
 import { type MoveOptions, type MoveStep, moveStep } from './move.ts';
+
+/** Imports items that may include files. `write` calls `importItems` in a batch. */
+type FileImporter = (
+  items: readonly ExportedItem[],
+  write: (items: readonly ExportedItem[]) => Promise<ImportResult>,
+) => Promise<ImportResult>;
 
 interface SendOptions {
   /** The token whose rules and quota apply, or null for a client without one. Undefined for the member's own program. */

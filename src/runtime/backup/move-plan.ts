@@ -26,7 +26,7 @@ import { byPrecedence, registerConflicts, registerValue, setRegister } from '../
 import type { FileDescription } from '../../core/protocol/files.ts';
 import { MOVE_NOTES } from '../../core/replica/expiry.ts';
 import { fileIn, hashOf } from '../files/records.ts';
-import { additionsOf } from './import.ts';
+import { additionsOf } from '../../core/replica/import-items.ts';
 
 /** As long as the longest user token, so it covers most devices that were offline during the move. */
 const RECEIPT_MS = 30 * 24 * 3_600_000;

@@ -24,7 +24,7 @@ import type { WaitOptions } from '../../platform/system/waiters.ts';
 import { type Contents, type RecordReader, storedContents } from '../files/stored-contents.ts';
 import type { Node } from '../node/node.ts';
 import type { ReplicatedOptions } from '../node/write.ts';
-import { isFileItem } from './item.ts';
+import { isFileItem } from '../../core/replica/exported-item.ts';
 import { type ConflictOptions, dotsOf, type Plan, planOf, type SourceRecord } from './move-plan.ts';
 
 /** One of the two spaces. file-transfer.ts has the contracts of the methods. */

@@ -9,8 +9,8 @@ import { elementPath, endOfName, keyPrefix, type TypeName, typed } from '../../.
 import { expiryOf } from '../../../../crdts/record.ts';
 import { ITEMS_MAX } from '../../../core/inspect/listing.ts';
 import { prefixOf } from '../../../core/inspect/names.ts';
-import { importItems } from '../../../runtime/backup/import.ts';
-import { type ExportedItem, isContents } from '../../../runtime/backup/item.ts';
+import { importItems } from '../../../core/replica/import-items.ts';
+import { type ExportedItem, isContents } from '../../../core/replica/exported-item.ts';
 import type { ApiStore, BatchingHost } from '../../types/api-store.ts';
 import { Assignment, holds, thingsAt, typeAt } from './assignment.ts';
 import { isTypedRow } from './whole-map.ts';

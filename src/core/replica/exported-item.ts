@@ -1,7 +1,7 @@
-/** The items that export.ts writes and import.ts reads. */
+/** The items that src/runtime/backup/export.ts writes and import-items.ts reads. */
 import type { ParsedPath } from '../../../crdts/path.ts';
 import type { Value } from '../../../crdts/value.ts';
-import { descriptionIn } from '../../core/protocol/files.ts';
+import { descriptionIn } from '../protocol/files.ts';
 
 /** One line of an export: a register, a counter, a flag, one element of a set, or a part of a file's contents. */
 export interface ExportedItem {

@@ -1,5 +1,5 @@
 /**
- * Imports the items of an export (export.ts).
+ * Imports the items of an export (src/runtime/backup/export.ts).
  *
  * An import uses ordinary writes and skips items that already match, so an interrupted import can be run again. A
  * counter is set to the imported value, not incremented by it. A document keeps its existing content and gains the
@@ -16,8 +16,8 @@ import { replaceChunks } from '../../../crdts/types/chunks.ts';
 import { addToCounter, counterValue } from '../../../crdts/types/counter.ts';
 import { byPrecedence, encodeValue, overwrite } from '../../../crdts/types/register.ts';
 import { isOn, turnOn } from '../../../crdts/types/toggle.ts';
-import { prefixOf } from '../../core/inspect/names.ts';
-import { type ExportedItem, isContents, isFileItem } from './item.ts';
+import { prefixOf } from '../inspect/names.ts';
+import { type ExportedItem, isContents, isFileItem } from './exported-item.ts';
 
 export interface ImportResult {
   readonly written: number;
@@ -28,12 +28,6 @@ export interface ImportResult {
   /** The keys of the files that were skipped, because their contents are neither in the items nor in the store. */
   readonly skippedFiles?: readonly string[];
 }
-
-/** Imports items that may include files. `write` calls `importItems` in a batch. */
-export type FileImporter = (
-  items: readonly ExportedItem[],
-  write: (items: readonly ExportedItem[]) => Promise<ImportResult>,
-) => Promise<ImportResult>;
 
 /**
  * Writes the items that differ from the store, through `host`. Call it inside a batch of its own, so that each item
@@ -116,7 +110,7 @@ export function additionsOf(sum: bigint): number[] {
   if (count >= ADDITIONS_MAX)
     throw new HearsayError(
       'InvalidAmount',
-      'An import can change a counter by at most 2^58. The imported value is too far from the current one.',
+      'One write can change a counter by at most 2^58. The given value is too far from the current one.',
     );
   const whole = sum < 0n ? -Number.MAX_SAFE_INTEGER : Number.MAX_SAFE_INTEGER;
   const rest = Number(sum % AMOUNT_MAX);
