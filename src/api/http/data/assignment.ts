@@ -47,6 +47,8 @@ export interface AssignmentOptions {
   readonly isStrict: boolean;
   /** The expiry time of every given value, or 0 for none. If undefined, only the unchanged values keep theirs. */
   readonly expires?: number | undefined;
+  /** The type of a field that the outermost map lacks. It must fit the value. Default: a register. */
+  readonly typeOfNew?: ((field: string, value: Value) => TypeName) | undefined;
 }
 
 /** A *thing* is the data of one type at one place. Its path ends with that type. */
@@ -98,7 +100,7 @@ export class Assignment {
     if (isFields(value) && this.#options.isMerged)
       for (const name of storedNamesOf(value)) this.#compare(fieldPrefix(map, name));
     else this.#compare(map);
-    if (isFields(value)) this.#fields(map, value, this.#options.isMerged, spared);
+    if (isFields(value)) this.#fields(map, value, this.#options.isMerged, spared, this.#options.typeOfNew);
     else this.#list(map, value);
   }
 
@@ -128,7 +130,13 @@ export class Assignment {
     this.#host.write(edits);
   }
 
-  #fields(map: Path, fields: Fields, isMerged: boolean, spared: readonly string[] = []): void {
+  #fields(
+    map: Path,
+    fields: Fields,
+    isMerged: boolean,
+    spared: readonly string[] = [],
+    typeOfNew?: AssignmentOptions['typeOfNew'],
+  ): void {
     const prefixes = isMerged ? storedNamesOf(fields).map((name) => fieldPrefix(map, name)) : [map];
     const stored = new Map<string, Path>();
     for (const prefix of prefixes) {
@@ -144,8 +152,10 @@ export class Assignment {
     for (const [name, value] of Object.entries(fields)) {
       if (skipsChunks && isChunk(name)) continue;
       const thing = stored.get(name);
-      if (thing !== undefined && this.fits(thing, value)) targets.set(thing, value);
-      else if (thing !== undefined && this.#options.isStrict) throw this.#mismatch(thing, name);
+      if (thing === undefined)
+        targets.set(typed(fieldPrefix(map, name), typeOfNew?.(name, value) ?? 'register'), value);
+      else if (this.fits(thing, value)) targets.set(thing, value);
+      else if (this.#options.isStrict) throw this.#mismatch(thing, name);
       else targets.set(typed(fieldPrefix(map, name), 'register'), value);
     }
     for (const [name, thing] of isMerged ? [] : stored) {
@@ -188,7 +198,8 @@ export class Assignment {
     if (this.#options.expires)
       throw new HearsayError('InvalidTtl', "The map has a counter, which cannot expire. Omit 'ttlMs' or the counter.");
     const lacking = value - readRecord(this.#host, path, counterValue);
-    if (lacking !== 0n) this.#write(additionsOf(lacking).map((amount) => addToCounter(path, amount)));
+    if (lacking !== 0n || !isPresent(path, this.#host.entries(path), 0))
+      this.#write(additionsOf(lacking).map((amount) => addToCounter(path, amount)));
   }
 
   #toggle(path: Path, isOn: boolean): void {

@@ -7,13 +7,15 @@
 import { groupsIn, type Host, isPresent } from '../../../../crdts/host.ts';
 import { elementPath, endOfName, keyPrefix, type TypeName, typed } from '../../../../crdts/path.ts';
 import { expiryOf } from '../../../../crdts/record.ts';
+import { ID } from '../../../../crdts/row-layout.ts';
 import { ITEMS_MAX } from '../../../core/inspect/listing.ts';
 import { prefixOf } from '../../../core/inspect/names.ts';
 import { importItems } from '../../../core/replica/import-items.ts';
 import { type ExportedItem, isContents } from '../../../core/replica/exported-item.ts';
 import type { ApiStore, BatchingHost } from '../../types/api-store.ts';
 import { Assignment, holds, thingsAt, typeAt } from './assignment.ts';
-import { isTypedRow } from './whole-map.ts';
+import { ColumnTypes } from './column-types.ts';
+import { hasOwnId, isTypedRow } from './whole-map.ts';
 
 export function importKeepingExpiry(store: ApiStore, items: readonly ExportedItem[]): Promise<object> {
   const host = store.key('')['host'];
@@ -32,13 +34,16 @@ function expiryFor(host: Host<unknown>, { key, fields = [], type, element, value
 export async function importKeepingTypes(store: ApiStore, given: readonly ExportedItem[]): Promise<object> {
   const host = store.with({}).key('')['host'] as BatchingHost;
   const keys = new Set([...new Set(given.map(({ key }) => key))].filter((key) => hasOtherTypes(host, key)));
-  if (keys.size === 0) return store.import(given);
+  const newTypes = typesOfNewFields(host, given);
+  if (keys.size === 0 && newTypes.size === 0) return store.import(given);
   const typeOf = ({ key, fields = [], type, value, expiresMs }: ExportedItem): TypeName => {
     const isPlain = type === 'register' && value !== undefined && expiresMs === undefined;
     const [thing] = isPlain && keys.has(key) ? thingsAt(host, prefixOf(key, fields)) : [];
     return thing === undefined ? 'register' : typeAt(thing);
   };
-  const fields = new Set(given.filter((item) => item.fields?.length === 1 && typeOf(item) !== 'register'));
+  const fields = new Set(
+    given.filter((item) => newTypes.has(item) || (item.fields?.length === 1 && typeOf(item) !== 'register')),
+  );
   const others = given
     .filter((item) => !fields.has(item))
     .map((item) =>
@@ -47,14 +52,33 @@ export async function importKeepingTypes(store: ApiStore, given: readonly Export
   const result = { written: 0, unchanged: 0 };
   await host.batch(() => {
     Object.assign(result, importItems(host, others, false));
-    for (const { key, fields: [name = ''] = [], value = null } of fields) {
+    for (const item of fields) {
+      const { key, fields: [name = ''] = [], value = null } = item;
+      const typeOfNew = (): TypeName => newTypes.get(item) ?? 'register';
       const map = typed(keyPrefix(key), 'map');
-      const assignment = new Assignment(host, { isMerged: true, isStrict: isTypedRow(host, map) });
+      const assignment = new Assignment(host, { isMerged: true, isStrict: isTypedRow(host, map), typeOfNew });
       assignment.map(map, { [name]: value });
       result[assignment.changeCount > 0 ? 'written' : 'unchanged']++;
     }
   });
   return result;
+}
+
+/** Returns the items that give a row its first value for a counter or set of its collection. */
+function typesOfNewFields(host: Host<unknown>, items: readonly ExportedItem[]): Map<ExportedItem, TypeName> {
+  const cells = items.filter(
+    ({ fields, type, expiresMs }) => fields?.length === 1 && type === 'register' && !expiresMs,
+  );
+  const ids = new Map(cells.filter(({ fields }) => fields?.[0] === ID).map(({ key, value }) => [key, value]));
+  const columns = new ColumnTypes(host);
+  const types = new Map<ExportedItem, TypeName>();
+  for (const item of cells) {
+    const { key, fields: [name = ''] = [], value = null } = item;
+    const type = columns.typeFor(key, name, value);
+    if (type === 'register' || thingsAt(host, prefixOf(key, [name])).length > 0) continue;
+    if (hasOwnId(host, typed(keyPrefix(key), 'map'), ids.get(key))) types.set(item, type);
+  }
+  return types;
 }
 
 /** Whether the key, or a field of its map, may hold anything but a register. One scan answers this for a whole row. */

@@ -19,6 +19,7 @@ import { fromAnswer } from '../json.ts';
 import { invalidRequest } from '../request.ts';
 import type { Body } from '../route.ts';
 import { Assignment, type Fields, holds, isFields, isReadable, thingsAt, tooMany, typeAt } from './assignment.ts';
+import { ColumnTypes, idIn } from './column-types.ts';
 import { type AskedType, storedType } from './kinds.ts';
 import { canonicalText } from './list-matching.ts';
 
@@ -29,7 +30,11 @@ export function putMap(place: Place<Writes>, body: Body, isMerged: boolean): Wri
   const given = fromAnswer(body['value']);
   const expires = expiresOf(host, body);
   const isRow = isFields(given) && (isMerged || ID in given) && isTypedRow(host, map);
-  const options = { isMerged, isStrict: isRow };
+  const columns = new ColumnTypes(host);
+  // A counter cannot expire.
+  const hasColumns = !expires && isFields(given) && (isMerged || ID in given) && hasOwnId(host, map, given[ID]);
+  const typeOfNew = hasColumns ? columns.typeFor.bind(columns, nameAt(map, 0)) : undefined;
+  const options = { isMerged, isStrict: isRow, typeOfNew };
   const assignment = new Assignment(host, { ...options, expires });
   const isList = Array.isArray(given) && assignment.fits(map, given);
   const { [EDITED]: edited, ...others } = isList ? {} : fieldsOf(given);
@@ -79,13 +84,19 @@ function expiresWhole(host: Host<Writes>, map: Path): boolean {
   return common !== undefined;
 }
 
+/** Whether the map's key ends with the `given` id, or else with the stored one. */
+export function hasOwnId(host: Host<unknown>, map: Path, given?: Value): boolean {
+  const id = idIn(nameAt(map, 0));
+  if (id === undefined || map.length !== endOfName(map, 0) + 1) return false;
+  return given === undefined ? holds(host, map + ID_SUFFIX, id) : given === id;
+}
+
 /**
  * Whether the map is a row of a collection: it has its own id, and a field that is not a register. The id alone does not
  * tell, because plain objects often have one too.
  */
 export function isTypedRow(host: Host<unknown>, map: Path): boolean {
-  const id = /.\/([^/]+)$/s.exec(nameAt(map, 0))?.[1];
-  if (id === undefined || map.length !== endOfName(map, 0) + 1 || !holds(host, map + ID_SUFFIX, id)) return false;
+  if (!hasOwnId(host, map)) return false;
   for (const [thing] of groupsIn(host, map, (path) => endOfName(path, map.length) + 1, { limit: ITEMS_MAX }))
     if (typeAt(thing) !== 'register') return true;
   return false;

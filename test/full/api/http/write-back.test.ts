@@ -190,3 +190,26 @@ test('a PUT that changes nothing still needs its quorum, also in a named space a
     for (const value of [{ a: 2 }, { a: 2 }, {}, {}])
       expect(await put('m?type=map&w=all&timeoutMs=20', value)).toMatchObject({ code: 'QuorumNotReached' });
 });
+
+test('a first value becomes a counter or set if the collection has one there, through PUT and import', async () => {
+  const { store, rows, url, get, put } = await node();
+  const values = { price: 2, stock: 5, tags: ['new'] };
+  for (const id of ['a', 'b', 'c']) await rows.insert({ id });
+  await put('products/a?type=map&merge', values);
+  for (const id of ['b', 'new']) await put(`products/${id}?type=map`, { id, ...values });
+  const items = ['c', 'imported'].flatMap((id) =>
+    Object.entries({ id, ...values }).map(([name, value]) => ({
+      key: `products/${id}`,
+      fields: [name],
+      type: 'register',
+      value,
+    })),
+  );
+  const body = JSON.stringify({ items, keep: 'types' });
+  await fetch(`${url}/v1/import`, { method: 'POST', headers: { 'content-type': 'application/json' }, body });
+  for (const id of ['a', 'b', 'c', 'new', 'imported']) expect(rows.get(id)).toEqual({ id, ...values });
+  await put('products/zero?type=map', { id: 'zero', stock: 0 });
+  expect(await get('products/zero?type=map')).toEqual({ id: 'zero', stock: 0 });
+  await put('products/no-row?type=map', values);
+  expect(store.map('products/no-row').field('stock').register().get()).toBe(5);
+});

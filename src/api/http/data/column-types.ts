@@ -1,0 +1,63 @@
+/**
+ * Finds the type of a field that a row lacks. An unused counter or an empty set is not stored, and the node knows no
+ * schema. So the first row of the collection that has the field decides.
+ */
+import { groupsIn, type Host } from '../../../../crdts/host.ts';
+import { endOfName, keysPrefix, nameAt, type Path, type TypeName } from '../../../../crdts/path.ts';
+import { ID_SUFFIX, isId } from '../../../../crdts/row-layout.ts';
+import type { Value } from '../../../../crdts/value.ts';
+import { holds, typeAt } from './assignment.ts';
+
+/** The most fields that one request reads. Usually the first row answers. */
+const FIELDS_MAX = 2_000;
+
+interface Search {
+  readonly types: Map<string, TypeName>;
+  readonly unread: Iterator<readonly [Path, unknown]>;
+}
+
+/** Returns the id that a row under this key has. */
+export const idIn = (key: string): string | undefined => /.\/([^/]+)$/s.exec(key)?.[1];
+
+/** Lives for one request. */
+export class ColumnTypes {
+  readonly #host: Host<unknown>;
+  readonly #searches = new Map<string, Search>();
+  #readCount = 0;
+
+  constructor(host: Host<unknown>) {
+    this.#host = host;
+  }
+
+  /** The result applies only if `key` holds a row. */
+  typeFor(key: string, field: string, value: Value): TypeName {
+    const type = Number.isSafeInteger(value) ? 'counter' : Array.isArray(value) ? 'set' : undefined;
+    return type && this.#find(key.slice(0, key.lastIndexOf('/') + 1), field) === type ? type : 'register';
+  }
+
+  #find(prefix: string, field: string): TypeName | undefined {
+    const search: Search = this.#searches.get(prefix) ?? {
+      types: new Map(),
+      unread: groupsIn(this.#host, keysPrefix(prefix), endOfField),
+    };
+    this.#searches.set(prefix, search);
+    while (!search.types.has(field) && this.#readCount < FIELDS_MAX) {
+      const next = search.unread.next();
+      if (next.done) break;
+      this.#readCount++;
+      const [thing] = next.value;
+      const [map, id] = [outerOf(thing), nameAt(thing, 0).slice(prefix.length)];
+      if (map === thing || !isId(id)) continue;
+      const name = nameAt(thing, map.length);
+      if (!search.types.has(name) && holds(this.#host, map + ID_SUFFIX, id)) search.types.set(name, typeAt(thing));
+    }
+    return search.types.get(field);
+  }
+}
+
+const outerOf = (path: Path): Path => path.slice(0, endOfName(path, 0) + 1);
+
+function endOfField(path: Path): number {
+  const outer = outerOf(path);
+  return typeAt(outer) === 'map' ? endOfName(path, outer.length) + 1 : outer.length;
+}
