@@ -77,7 +77,10 @@ function decoderOf(definition: Schema): Decoder {
   let decoder = decoders.get(definition);
   if (decoder === undefined) {
     const slots = [slotOf(ID, 'register'), slotOf(EDITED, 'flag'), slotOf(ORDER, 'register')];
-    for (const { storedName, type } of definition.columns.values()) slots.push(slotOf(storedName, type));
+    for (const { storedName, type } of definition.columns.values()) {
+      slots.push(slotOf(storedName, type));
+      if (type !== 'register') slots.push(slotOf(storedName, 'register'));
+    }
     decoders.set(definition, (decoder = { reader: new RowReader(definition), slots }));
   }
   return decoder;

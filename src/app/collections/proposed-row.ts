@@ -11,7 +11,7 @@ import type { Change } from '../../core/replica/rules/rule.ts';
 import { except } from '../../core/replica/rules/values.ts';
 import { type Column, defineCollection, type Definition } from './definition.ts';
 import { recordsOf } from './read-rows.ts';
-import { type AnyRow, RowReader, type StoredRow } from './rows.ts';
+import { type AnyRow, RowReader, STORED_AS_REGISTER, type StoredRow } from './rows.ts';
 import type { Issue } from './validation.ts';
 
 /** A stored row. A field that is invalid has its default, or is undefined. */
@@ -41,7 +41,8 @@ export class RowDecoder {
     const read = (part: Definition): StoredRow => new RowReader(part).read(id, map, records, undefined) as StoredRow;
     const { name, fields } = this.definition;
     const { row, problem, position } = read(this.definition);
-    const issues = problem?.issues ?? [];
+    // To a rule, such a register is an unknown field, which another version of the app may write.
+    const issues = problem?.issues.filter(({ message }) => message !== STORED_AS_REGISTER) ?? [];
     const corrupt = issues.find(({ field }) => field === '');
     if (corrupt !== undefined) throw new Error(corrupt.message);
     if (row !== undefined) return { row, issues, position };

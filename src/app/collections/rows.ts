@@ -43,7 +43,7 @@ export interface StoredRow {
 
 /** The fields of a map that is not empty, by the result of `suffixOf`. */
 export interface FieldValues {
-  /** For a register or a flag. */
+  /** For a register, a counter or a flag. */
   has(suffix: Path): boolean;
   register(suffix: Path): Value | undefined;
   counter(suffix: Path): number;
@@ -60,7 +60,12 @@ export const fieldValues = (values: ReadonlyMap<Path, Value | undefined>, all: F
   all,
 });
 
+/** The issue of a counter or set field that a writer without the schema has filled. */
+export const STORED_AS_REGISTER = 'the value is stored as a register, which a counter or set does not read';
+
 export class RowReader {
+  /** For each counter and set: its suffix, that of a register with its name, and the column. */
+  readonly #twins: readonly (readonly [Path, Path, Column])[];
   readonly #columns: readonly (readonly [Path, Column])[];
   readonly #readings: Readings | undefined;
 
@@ -68,6 +73,9 @@ export class RowReader {
   constructor({ columns }: Pick<Schema, 'columns'>, readings?: Readings) {
     this.#readings = readings;
     this.#columns = Array.from(columns.values(), (column) => [suffixOf(column.storedName, column.type), column]);
+    this.#twins = this.#columns
+      .filter(([, { type }]) => type !== 'register')
+      .map(([suffix, column]) => [suffix, suffixOf(column.storedName, 'register'), column]);
   }
 
   /**
@@ -104,6 +112,11 @@ export class RowReader {
         if (isValid(column, undefined)) row[column.name] = this.#output(id, column, undefined, []);
         else isUsable = false;
       }
+    }
+    for (const [suffix, twin, { name, type }] of this.#twins) {
+      if (!fields.has(twin) || (type === 'set' ? fields.elements(suffix).length > 0 : fields.has(suffix))) continue;
+      const value = fields.register(twin);
+      if (Array.isArray(value) ? value.length > 0 : value) issues.push({ field: name, message: STORED_AS_REGISTER });
     }
     const position = fields.register(ORDER_SUFFIX);
     return {

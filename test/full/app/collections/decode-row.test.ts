@@ -51,6 +51,10 @@ test('each kind of stored map decodes as in a collection', async () => {
     badElement: 'invalid',
     unusable: 'invalid',
     noId: 'invalid',
+    plainVotes: 'invalid',
+    plainTags: 'invalid',
+    plainEmpty: 'valid',
+    recounted: 'valid',
     leftovers: 'absent',
     none: 'absent',
   };
@@ -60,6 +64,13 @@ test('each kind of stored map decodes as in a collection', async () => {
   map('repaired').set('price', 'free');
   map('badElement').field('tags').set().add(7);
   map('unusable').set('name', '');
+  for (const id of ['plainVotes', 'plainTags', 'plainEmpty', 'recounted']) rows.insert({ id, title: 'tea' });
+  map('plainVotes').set('votes', 5);
+  map('plainTags').set('tags', ['a']);
+  map('plainEmpty').set('votes', 0);
+  map('plainEmpty').set('tags', []);
+  map('recounted').set('votes', 5);
+  for (const votes of [5, 0]) rows.update('recounted', { votes });
   map('noId').set('name', 'tea');
   map('leftovers').set('name', 'tea');
   map('leftovers').field('~edited').flag().enable();
