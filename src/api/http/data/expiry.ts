@@ -1,8 +1,10 @@
 /** The remaining time to live in a read. The node computes it, so it does not depend on the client's wall clock. */
 import type { Place } from '../../../../crdts/handles.ts';
-import { readRecord } from '../../../../crdts/host.ts';
-import { elementPath, type TypeName, typed } from '../../../../crdts/path.ts';
+import { groupsIn, type Host, readRecord } from '../../../../crdts/host.ts';
+import { kindOfName } from '../../../../crdts/map-kinds.ts';
+import { elementPath, nameAt, type Path, type TypeName, typed } from '../../../../crdts/path.ts';
 import { expiryOf } from '../../../../crdts/record.ts';
+import { EDITED_SUFFIX, suffixOf } from '../../../../crdts/row-layout.ts';
 import type { Value } from '../../../../crdts/value.ts';
 import type { Writes } from '../../types/api-store.ts';
 import type { Schema } from '../schema.ts';
@@ -13,12 +15,33 @@ export const TTL_LEFT: Schema = {
   description: 'The remaining time to live in milliseconds. Absent if the value does not expire.',
 };
 
-/** Returns the `ttlMs` field of a register, a flag or a set's `element`. A container has no time to live of its own. */
+/** Returns the `ttlMs` field of a register, a flag, a set's `element`, or a map with a `sharedExpiry`. */
 export function ttlField(place: Place<Writes>, type: TypeName, element?: Value): { ttlMs: number } | undefined {
+  if (type === 'map') {
+    const ttlMs = Math.ceil(sharedExpiry(place['host'], place.map().path) - place['host'].nowMs());
+    return ttlMs > 0 ? { ttlMs } : undefined;
+  }
   if (element === undefined && type !== 'register' && !type.startsWith('flag')) return undefined;
   const path = typed(place['prefix'], type);
   return readRecord(place['host'], element === undefined ? path : elementPath(path, element), (entries, nowMs) => {
     const ttlMs = Math.ceil(expiryOf(entries) - nowMs);
     return ttlMs > 0 ? { ttlMs } : undefined;
   });
+}
+
+/**
+ * Returns the expiry time of a map's fields if they are registers that expire together, as after a PUT with `ttlMs`, and
+ * otherwise 0. `prefixes` selects some of the fields.
+ */
+export function sharedExpiry(host: Host<unknown>, map: Path, prefixes: readonly Path[] = [map]): number {
+  let shared: number | undefined;
+  for (const prefix of prefixes) {
+    for (const [path, entries] of groupsIn(host, prefix, ({ length }) => length)) {
+      if (path === map + EDITED_SUFFIX) continue;
+      const [name, expires] = [nameAt(path, map.length), expiryOf(entries)];
+      if (expires === 0 || expires !== (shared ??= expires)) return 0;
+      if (kindOfName(name) !== 'map' || path !== map + suffixOf(name, 'register')) return 0;
+    }
+  }
+  return shared ?? 0;
 }

@@ -35,7 +35,7 @@ export const PUT_BODY = object({
   'ttlMs?': {
     ...orNull(NUMBER),
     description:
-      'Time to live in milliseconds, greater than 0, or null for none. Default: none, but unchanged fields of a map keep theirs.',
+      'Time to live in milliseconds, greater than 0, or null for none. Default: none, but unchanged fields of a map keep differing ones.',
   },
 });
 

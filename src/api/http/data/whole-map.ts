@@ -20,6 +20,7 @@ import { invalidRequest } from '../request.ts';
 import type { Body } from '../route.ts';
 import { Assignment, type Fields, holds, isFields, isReadable, thingsAt, tooMany, typeAt } from './assignment.ts';
 import { ColumnTypes, idIn } from './column-types.ts';
+import { sharedExpiry } from './expiry.ts';
 import { type AskedType, storedType } from './kinds.ts';
 import { canonicalText } from './list-matching.ts';
 
@@ -28,7 +29,7 @@ export function putMap(place: Place<Writes>, body: Body, isMerged: boolean): Wri
   const host = place['host'] as BatchingHost;
   const { path: map } = place.map();
   const given = fromAnswer(body['value']);
-  const expires = expiresOf(host, body);
+  const expires = expiresOf(host, body) ?? (isFields(given) && endsExpiry(host, map, given) ? 0 : undefined);
   const isRow = isFields(given) && (isMerged || ID in given) && isTypedRow(host, map);
   const columns = new ColumnTypes(host);
   // A counter cannot expire.
@@ -72,6 +73,18 @@ function fieldsOf(value: Value): Fields {
 function expiresOf(host: Host<Writes>, { ttlMs }: Body): number | undefined {
   if (ttlMs === undefined) return undefined;
   return ttlMs === null ? 0 : expiryAt(host, { ttlMs: ttlMs as number });
+}
+
+/** Fields that expire together behave like one register: a read has their `ttlMs`, and a PUT without it ends it. */
+function endsExpiry(host: Host<Writes>, map: Path, given: Fields): boolean {
+  if (groupsIn(host, map, ({ length }) => length).next().done) return false;
+  return (
+    sharedExpiry(
+      host,
+      map,
+      Object.keys(fieldsOf(given)).map((name) => fieldPrefix(map, name)),
+    ) > 0
+  );
 }
 
 /** Whether everything in the map expires at one time, as after a PUT with `ttlMs`. */

@@ -26,10 +26,11 @@ function over({ port }: Store, { base = 'keys', headers = {} } = {}) {
       ...init,
       headers: { 'content-type': 'application/json', ...headers },
     });
-    return (await response.json()) as { value: Record<string, Json>; dots?: string[]; code?: string };
+    return (await response.json()) as { value: Record<string, Json>; dots?: string[]; code?: string; ttlMs?: number };
   };
   return {
     url,
+    ask,
     get: async (path: string) => (await ask(path)).value,
     put: (path: string, value: unknown, more = {}) =>
       ask(path, { method: 'PUT', body: JSON.stringify({ value, ...more }) }),
@@ -44,13 +45,15 @@ async function node(options: OpenOptions = {}) {
 }
 
 test('a PUT of what GET returned writes nothing, for any nesting of types', async () => {
-  const { store, get, put } = await node();
+  const { store, ask, put } = await node();
   const random = new Random(nextSeed());
   for (let run = 0; run < runs(60); run++) {
     const key = `k${run}`;
     await store.batch(() => fill(store.key(key), random, random.pick(['counter', 'set', 'list', 'map', 'map'])));
     const [{ type } = { type: '' }] = store.key(key).things();
-    const value = await get(`${key}?type=${type}`);
+    const { value, ttlMs } = await ask(`${key}?type=${type}`);
+    // Such a map is written like a register, and has its own test.
+    if (ttlMs !== undefined) continue;
     const others = type !== 'map' ? [] : Array.isArray(value) ? ['type=list'] : ['type=map&merge'];
     for (const query of ['', `type=${type}`, ...others])
       expect(await put(`${key}?${query}`, value), `${key}?${query}`).toMatchObject({ dots: [] });
@@ -158,10 +161,11 @@ test('a stale copy of a document does not replace its later edits', async () => 
   expect(chunk.get()).toEqual(Uint8Array.of(2));
 });
 
-test('a map that expires as a whole does so until a PUT changes it or removes its time to live', async () => {
-  const { store, put } = await node();
+test('a map that expires as a whole does so until a PUT omits the time to live that a read has', async () => {
+  const { store, ask, put } = await node();
   for (const [b, more, expiringCount] of [
-    [2, {}, 2],
+    [2, {}, 0],
+    [2, HOUR, 2],
     [3, {}, 0],
     [2, { ttlMs: null }, 0],
   ] as const) {
@@ -169,6 +173,13 @@ test('a map that expires as a whole does so until a PUT changes it or removes it
     await put('m?type=map', { a: 1, b }, more);
     expect((await recordsOf(store, 'm')).filter(({ expiresMs }) => expiresMs)).toHaveLength(expiringCount);
   }
+  await put('m?type=map&merge', { a: 1 }, HOUR);
+  await put('m?type=map&merge', { a: 1 });
+  expect((await ask('m?type=register&field=a')).ttlMs).toBeUndefined();
+  await put('m?type=map', { a: 1, b: 2 }, HOUR);
+  const { value, ttlMs } = await ask('m?type=map');
+  await put('m?type=map', value, { ttlMs });
+  expect((await ask('m?type=map')).ttlMs).toBeGreaterThan(0);
 });
 
 test('a PUT that changes nothing still needs its quorum, also in a named space and on a leaf', async () => {
