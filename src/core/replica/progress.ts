@@ -14,6 +14,8 @@ export class Progress {
   readonly #parts: Components;
   /** When the next sweep is due. */
   #sweepMs: number;
+  /** When the latest sweep began. It takes several ticks if there are many tombstones. */
+  #sweepStartMs = 0;
 
   constructor(parts: Components) {
     this.#parts = parts;
@@ -85,7 +87,7 @@ export class Progress {
     try {
       if (holding.isDue(batches.aheadCount)) holding.letGoSome();
       parts.contents.guard.tick(now);
-      if (now.monoMs >= this.#sweepMs) this.#sweep(now);
+      if (parts.tombstones.isSweeping || now.monoMs >= this.#sweepMs) this.#sweep(now);
     } catch (error) {
       this.#survive(error);
     }
@@ -94,9 +96,11 @@ export class Progress {
 
   #sweep(now: Now): void {
     const parts = this.#parts;
-    const { core, roleHooks } = parts;
-    this.#sweepMs = now.monoMs + core.pace.sweepMs;
-    if (parts.tombstones.sweep(now)) this.#sweepMs = now.monoMs + core.pace.sweepMs / 20;
+    const { core, roleHooks, tombstones } = parts;
+    if (!tombstones.isSweeping) this.#sweepStartMs = now.monoMs;
+    this.#sweepMs = this.#sweepStartMs + core.pace.sweepMs;
+    if (tombstones.sweep(now)) this.#sweepMs = this.#sweepStartMs + core.pace.sweepMs / 20;
+    if (tombstones.isSweeping) return;
     parts.helloExchange.detectClones(now);
     const late = parts.messageParts.late(now.monoMs);
     if (late !== null) parts.hangUp(late, 'TooSlow', 'A multi-part message blocked other peers.');
@@ -115,7 +119,8 @@ export class Progress {
     const parts = this.#parts;
     const { now } = parts;
     const { aheadCount } = parts.batches;
-    if (parts.removals.isDue(aheadCount) || parts.holding.isDue(aheadCount)) return now.monoMs;
+    if (parts.removals.isDue(aheadCount) || parts.holding.isDue(aheadCount) || parts.tombstones.isSweeping)
+      return now.monoMs;
     return Math.min(
       parts.space?.nextMs(this.#sweepMs, now) ?? this.#sweepMs,
       parts.contents.guard.nextMs(now),

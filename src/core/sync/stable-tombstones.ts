@@ -14,6 +14,7 @@ import {
   isKnownTo,
   type Other,
   type Tombstones,
+  type PartPlace,
   type TombstoneTally,
   type Wait,
 } from './tombstones.ts';
@@ -40,17 +41,19 @@ export class StableTombstones implements Collector {
     this.#tombstones = tombstones;
   }
 
-  collect(page: readonly Dot[], isFirstPage: boolean, now: Now): TombstoneTally {
+  collect(part: readonly Dot[], { isPassStart, isPageStart }: PartPlace, now: Now): TombstoneTally {
     const { engine } = this.#core;
     const tombstones = this.#tombstones;
-    this.#asked.clear();
-    if (isFirstPage) this.#swept.clear();
+    if (isPageStart) this.#beginPage();
+    if (isPassStart) this.#swept.clear();
     const others = tombstones.others();
-    const blocking = others.filter((other) => page.some((tombstone) => !isKnownTo([other], tombstone)));
+    const blocking = others.filter(
+      (other) => this.blockedBy.includes(other.node) || part.some((tombstone) => !isKnownTo([other], tombstone)),
+    );
     this.blockedBy = blocking.map(({ node }) => node).sort();
     const stable: Dot[] = [];
     let blockedCount = 0;
-    for (const tombstone of page) {
+    for (const tombstone of part) {
       if (!isKnownTo(others, tombstone)) blockedCount++;
       else stable.push(tombstone);
     }
@@ -68,7 +71,13 @@ export class StableTombstones implements Collector {
     }
     this.#askAbout(marks);
     tombstones.marks.hearing?.reportHeard(now);
-    return { kept: page.length - droppedCount, blocked: blockedCount };
+    return { kept: part.length - droppedCount, blocked: blockedCount };
+  }
+
+  #beginPage(): void {
+    this.blockedBy = [];
+    this.#asked.clear();
+    if (this.#sweeps++ % SWEEPS_BETWEEN_QUESTIONS === 0) this.#questions.clear();
   }
 
   /**
@@ -77,7 +86,6 @@ export class StableTombstones implements Collector {
    * have dropped a tombstone yet, or may not know yet that all members have it.
    */
   #askAbout(marks: readonly Dot[]): void {
-    if (this.#sweeps++ % SWEEPS_BETWEEN_QUESTIONS === 0) this.#questions.clear();
     if (marks.length === 0) return;
     for (const link of this.#core.links.values()) {
       if (!link.isReady || link.info?.role !== 'member') continue;

@@ -27,6 +27,8 @@ import type { PeerClock } from './peer-clock.ts';
 
 /** Tombstones examined per sweep. The next sweep continues from there. */
 const TOMBSTONES_A_SWEEP = 500;
+/** A member examines a page in parts of this size. Dropping a tombstone costs about as much as a write. */
+const TOMBSTONES_A_TURN = 50;
 /** Tombstones handled per `ask-stable` or `stable` message. Versions with larger sweeps ask about this many. */
 const TOMBSTONES_A_QUESTION = 1_000;
 
@@ -68,11 +70,19 @@ export interface TombstoneTally {
 
 const NO_TOMBSTONES: TombstoneTally = { kept: 0, blocked: 0 };
 
+const NEW_PAGE = { examinedCount: 0, hasDropped: false };
+
+/** A *pass* over all tombstones has one *page* per sweep, and a page has one *part* per turn. */
+export interface PartPlace {
+  readonly isPassStart: boolean;
+  readonly isPageStart: boolean;
+}
+
 /** Decides from the members' clocks which tombstones are stable (stable-tombstones.ts). */
 export interface Collector {
   readonly blockedBy: readonly string[];
-  /** Drops the tombstones of one page that may go, and counts the others. */
-  collect(page: readonly Dot[], isFirstPage: boolean, now: Now): TombstoneTally;
+  /** Drops the tombstones of one part that may go, and counts the others. */
+  collect(part: readonly Dot[], place: PartPlace, now: Now): TombstoneTally;
   /** Returns a reason for each member that is not known to have the tombstone. */
   waitsOf(tombstone: Dot, others: readonly Other[]): Wait[];
 }
@@ -85,6 +95,9 @@ export class Tombstones {
   /** The last known clock of each member that was ever connected in this run. */
   readonly #members = new Map<string, PeerClock>();
   #after: Dot | undefined;
+  #page = NEW_PAGE;
+  /** While `#dropping` runs: whether a feed has yet to deliver each tombstone, by name. */
+  #unread: ReadonlyMap<string, boolean | undefined> | null = null;
   /** The record that was read last. Loops take the dots of one record together, and so read it once. */
   #last: (HeldRecord & { readonly revision: object }) | null = null;
   /** Counts for the current pass over all tombstones, and for the last complete pass. */
@@ -101,26 +114,48 @@ export class Tombstones {
     if (link.info?.role === 'member') this.chooseClock(link.info.node);
   }
 
+  /** True if `sweep` has examined only a part of its page. It should then be called again in the next turn. */
+  get isSweeping(): boolean {
+    return this.#page.examinedCount > 0;
+  }
+
   /**
-   * Examines the next page of tombstones and drops those that may go. A leaf asks a member instead. Returns true if it
-   * dropped some and more remain, in which case the next sweep should follow soon.
+   * Examines the next part of a page of tombstones and drops those that may go. A leaf asks a member about a whole page
+   * instead. Returns true if some of the page were dropped and more remain, in which case the next page should follow soon.
    */
   sweep(now: Now): boolean {
-    const { engine } = this.#core;
-    const isFirstPage = this.#after === undefined;
+    const { collector } = this;
+    const isPassStart = this.#after === undefined;
+    const before = this.#page;
+    // A corrupt record ends the page.
+    this.#page = NEW_PAGE;
     this.#last = null;
     this.marks.listen();
-    const page = engine.tombstones(TOMBSTONES_A_SWEEP, this.#after);
-    this.#after = page.length < TOMBSTONES_A_SWEEP ? undefined : page.at(-1);
-    const { collector } = this;
+    const limit = collector === undefined ? TOMBSTONES_A_SWEEP : TOMBSTONES_A_TURN;
+    const page = this.#core.engine.tombstones(limit, this.#after);
+    this.#after = page.length < limit ? undefined : page.at(-1);
     if (collector === undefined) {
       this.#count(page.length, 0);
       this.#askStable(page);
       return false;
     }
-    const { kept, blocked } = collector.collect(page, isFirstPage, now);
+    const start = { isPassStart, isPageStart: before === NEW_PAGE };
+    const { kept, blocked } = this.#dropping(page, () => collector.collect(page, start, now));
     this.#count(kept, blocked);
-    return kept < page.length && this.#after !== undefined;
+    if (this.#after === undefined) return false;
+    const [examinedCount, hasDropped] = [before.examinedCount + limit, before.hasDropped || kept < limit];
+    if (examinedCount < TOMBSTONES_A_SWEEP) this.#page = { examinedCount, hasDropped };
+    return hasDropped;
+  }
+
+  /** Asks the feeds about all tombstones before `drop` runs. After each write, their positions would be read again. */
+  #dropping<Result>(tombstones: readonly Dot[], drop: () => Result): Result {
+    this.#unread = new Map(tombstones.map((dot) => [dot.actor + dot.n, this.#core.isUnread(dot)]));
+    try {
+      return drop();
+    } finally {
+      this.#unread = null;
+    }
   }
 
   /** Adds one page to the counts. The last page ends the pass. */
@@ -208,10 +243,8 @@ export class Tombstones {
   /** A member has dropped these reset tombstones, and the local clock contains that member's clock at the time. */
   #dropVouched(marks: readonly Dot[]): void {
     const others = this.#core.role === 'leaf' ? [] : this.others();
-    this.#dropAll(
-      marks.filter((mark) => isKnownTo(others, mark)),
-      'vouched',
-    );
+    const known = marks.filter((mark) => isKnownTo(others, mark));
+    this.#dropping(known, () => this.#dropAll(known, 'vouched'));
   }
 
   /** Yields the reasons to keep a tombstone that every member has. It may be dropped if there are none. */
@@ -219,7 +252,7 @@ export class Tombstones {
     // Whether there is causal context does not depend on the record's dots, and subtracting them is slow.
     const row = { entries: [], causalContext: whole.causalContext };
     if (this.#core.engine.causalContextOf(row, path) !== null) yield { for: 'residue' };
-    if (this.#core.isUnread(entry)) yield { for: 'feed' };
+    if (this.#unread?.get(entry.actor + entry.n) ?? this.#core.isUnread(entry)) yield { for: 'feed' };
     if (isMark(entry)) yield* this.marks.waits(whole, entry, evidence);
   }
 

@@ -2,11 +2,12 @@
 import { createWriteStream } from 'node:fs';
 import { join } from 'node:path';
 import { pipeline } from 'node:stream/promises';
-import { describe, expect, test } from 'vitest';
+import { describe, expect, test, vi } from 'vitest';
+import { Progress } from '../../../../src/core/replica/progress.ts';
 import { openReadOnly, restore, type Store } from '../../../../src/index.ts';
 import { FaultStorage } from '../../../support/fault-storage.ts';
 import { findingsInDir } from '../../../support/findings.ts';
-import { afterEachTidy, codeOf, openStore, temporaryDir, until } from '../../../support/stores.ts';
+import { afterEachTidy, codeOf, later, openStore, temporaryDir, until } from '../../../support/stores.ts';
 
 afterEachTidy();
 
@@ -64,6 +65,28 @@ describe('[REMOVALS] clearing a large set', () => {
     }
     await cleared;
     expect(turns).toBeGreaterThan(COUNT / 500);
+  });
+
+  test('does a bounded amount of work per turn, until its tombstones are dropped', async () => {
+    const storage = new FaultStorage();
+    const store = await openStore({ storage });
+    await fill(store);
+    const [deletes, ranges] = [vi.spyOn(storage, 'delete'), vi.spyOn(storage, 'range')];
+    const most = { deletes: 0, ranges: 0 };
+    const tick = Progress.prototype.tick;
+    const ticks = vi.spyOn(Progress.prototype, 'tick').mockImplementation(function (this: Progress, now) {
+      for (const spy of [deletes, ranges]) spy.mockClear();
+      tick.call(this, now);
+      most.deletes = Math.max(most.deletes, deletes.mock.calls.length);
+      most.ranges = Math.max(most.ranges, ranges.mock.calls.length);
+    });
+    later(() => ticks.mockRestore());
+    await store.set('big').clear();
+    await until(() => eventsAt(store, 'big') === 0);
+    // A tombstone takes two deletes, and no range read of its own.
+    expect(most.deletes).toBeGreaterThanOrEqual(100);
+    expect(most.deletes).toBeLessThan(300);
+    expect(most.ranges).toBeLessThan(30);
   });
 
   test('is a single batch inside a batch or with an operation id', async () => {
