@@ -8,6 +8,7 @@
 import { fileURLToPath } from 'node:url';
 import { type ChunkingContext, defineConfig } from 'rolldown';
 import manifest from '../package.json' with { type: 'json' };
+import { embeddedBuilds } from './embedded-builds.ts';
 
 const pathOf = (file: string): string => fileURLToPath(new URL(`../${file}`, import.meta.url));
 
@@ -75,6 +76,7 @@ const external = Object.keys({
 export default defineConfig({
   input: { ...entryPoints, 'bin/hearsay': COMMAND },
   platform: 'node',
+  plugins: [embeddedBuilds],
   preserveEntrySignatures: 'allow-extension',
   external: external.map((name) => new RegExp(`^${name}(/|$)`)),
   // The packages may be links to a directory elsewhere. Its path would change the hashes.
@@ -91,7 +93,7 @@ export default defineConfig({
     polyfillRequire: false,
     // The maps include the sources, which the package has in no other form.
     sourcemap: true,
-    // Two levels below dist, where src/platform/builds.ts expects to be. With the hash, a process whose package has been replaced
+    // src/platform/builds.ts recognises the package by this directory. With the hash, a process whose package has been replaced
     // cannot load a chunk of another version.
     chunkFileNames: 'node/chunks/[name]-[hash].js',
     hashCharacters: 'hex',

@@ -7,8 +7,7 @@
  */
 import type { Server } from 'node:http';
 import type { Server as TlsServer } from 'node:https';
-import { fileURLToPath } from 'node:url';
-import { BROWSER_BUILD, CONSOLE_BUILD } from '../../platform/builds.ts';
+import { loadBuild } from '../../platform/builds.ts';
 import { isRevoked } from '../../core/cluster/revocations.ts';
 import { type Api, type ApiOptions, createApi } from '../http/api.ts';
 import { type Certificate, readCertificate } from '../http/server/certificate.ts';
@@ -135,10 +134,10 @@ async function filesIn(dir: string, hasKey: boolean, consolePort: () => number |
     /^\/ui\/?$/.test(path) && consolePort() !== undefined
       ? `This port serves an app. The console is at /ui/ on port ${consolePort()}.`
       : undefined;
-  return new Files({ dir, buildDir: fileURLToPath(BROWSER_BUILD), isForAnyHost: hasKey, notFound });
+  return new Files({ dir, buildDir: await loadBuild('browser'), isForAnyHost: hasKey, notFound });
 }
 
 async function loadConsole(hasKey: boolean): Promise<ConsoleFiles> {
   const { ConsoleFiles } = await import('../http/static/console.ts');
-  return new ConsoleFiles(fileURLToPath(CONSOLE_BUILD), hasKey);
+  return new ConsoleFiles(await loadBuild('console'), hasKey);
 }

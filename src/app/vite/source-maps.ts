@@ -3,14 +3,14 @@
  * maps lead to hearsay's source.
  */
 import { readFile } from 'node:fs/promises';
-import { fileURLToPath } from 'node:url';
 import { normalizePath } from 'vite';
-import { BROWSER_BUILD } from '../../platform/builds.ts';
+import { buildDirOf } from '../../platform/builds.ts';
 
-const directory = normalizePath(fileURLToPath(BROWSER_BUILD));
+const directory = buildDirOf('browser');
 
 async function load(id: string): Promise<{ code: string; map: string } | null> {
-  if (!normalizePath(id).startsWith(directory) || !id.endsWith('.js')) return null;
+  if (directory === undefined || !normalizePath(id).startsWith(normalizePath(directory)) || !id.endsWith('.js'))
+    return null;
   // A chunk that only re-exports has no map.
   const map = await readFile(`${id}.map`, 'utf8').catch(() => null);
   return map === null ? null : { code: await readFile(id, 'utf8'), map };

@@ -32,10 +32,7 @@ interface Line {
  * `observe` takes a snapshot of the store. The exporter throws `DependencyMissing` if prom-client is not installed, and
  * passes on errors from `observe`. `load` is for tests.
  */
-export function prometheusExporter(
-  observe: () => Promise<Observed>,
-  load: () => Promise<Client> = () => import(/* webpackIgnore: true */ 'prom-client'),
-): Exporter {
+export function prometheusExporter(observe: () => Promise<Observed>, load?: () => Promise<Client>): Exporter {
   return async () => {
     const client = await loaded(load);
     const registry = registryOf(client, await observe());
@@ -44,9 +41,10 @@ export function prometheusExporter(
   };
 }
 
-async function loaded(load: () => Promise<Client>): Promise<Client> {
+async function loaded(load?: () => Promise<Client>): Promise<Client> {
   try {
-    return await load();
+    if (load !== undefined) return await load();
+    return await import(/* webpackIgnore: true */ 'prom-client');
   } catch (cause) {
     const text = 'Metrics need the optional package prom-client. Run "npm install prom-client".';
     throw new HearsayError('DependencyMissing', text, { package: 'prom-client' }, cause);

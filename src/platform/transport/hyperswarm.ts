@@ -16,6 +16,7 @@
  * peer limit, so connections beyond `connectionsMax` are closed here.
  */
 import { HearsayError } from '../../../crdts/error.ts';
+import { importUnbundled } from '../system/modules.ts';
 import { derive } from '../auth/key.ts';
 import type { Connection } from './contract.ts';
 import { type ByteStream, streamConnection } from './stream.ts';
@@ -115,8 +116,7 @@ export async function joinSwarm(options: SwarmOptions): Promise<Swarm> {
   };
 }
 
-const loadPackage = (): Promise<HyperswarmModule> =>
-  import(/* webpackIgnore: true */ 'hyperswarm') as Promise<HyperswarmModule>;
+const loadPackage = (): Promise<HyperswarmModule> => importUnbundled('hyperswarm');
 
 function missing(cause: unknown): HearsayError {
   const isAbsent = (cause as NodeJS.ErrnoException | null)?.code === 'ERR_MODULE_NOT_FOUND';

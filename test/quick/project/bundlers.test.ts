@@ -33,8 +33,15 @@ test('the main entry tells bundlers to ignore every import of an optional packag
   const imports = [...reached()]
     .flatMap(([file, code]) => Array.from(code.matchAll(IMPORT), ([, ignore, name = '']) => ({ file, name, ignore })))
     .filter(({ name }) => OPTIONAL.some((optional) => `${name}/`.startsWith(`${optional}/`)));
-  expect(imports.map(({ name }) => name)).toContain('hyperswarm');
+  expect(imports.map(({ name }) => name)).toContain('prom-client');
   expect(imports.filter(({ ignore }) => ignore === undefined)).toEqual([]);
+});
+
+test('the main entry tells bundlers to ignore every import of a computed name', () => {
+  const imports = [...reached().values()].flatMap(
+    (code) => code.match(/(?<=(=>|await|return) import\()[^")]*\)/g) ?? [],
+  );
+  expect(imports).toEqual([expect.stringContaining('/* webpackIgnore: true */')]);
 });
 
 test('the main entry uses only import.meta.url, which bundlers provide', () => {

@@ -2,9 +2,11 @@
  * Renders Yjs and Automerge documents as text or as a value. A node stores and replicates documents without their
  * library. If the library is not installed, only the size and the time of the last change are reported.
  */
+import type * as Automerge from '@automerge/automerge';
 import { documentKinds, DocumentLog } from '../../../../crdts/document-log.ts';
 import type { Place } from '../../../../crdts/handles.ts';
 import type { Value } from '../../../../crdts/value.ts';
+import { importUnbundled } from '../../../platform/system/modules.ts';
 import { applyPending } from '../../../platform/system/yjs-pending.ts';
 
 export interface LegibleDocument {
@@ -50,7 +52,9 @@ async function readAs(kind: string, chunks: readonly Uint8Array[]): Promise<Pick
 }
 
 async function readYjs(chunks: readonly Uint8Array[]): Promise<Pick<LegibleDocument, 'text' | 'value'>> {
-  const { AbstractType, Doc, applyUpdate, applyUpdateV2 } = await import(/* webpackIgnore: true */ 'yjs');
+  const yjs = await import(/* webpackIgnore: true */ 'yjs').catch(() => null);
+  if (yjs === null) return {};
+  const { AbstractType, Doc, applyUpdate, applyUpdateV2 } = yjs;
   /** A subdocument is stored separately, so only its id is shown. */
   const plain = (value: unknown): Value => {
     if (value instanceof Doc) return { subdocument: value.guid };
@@ -92,7 +96,7 @@ function itemsOf({ _start }: { readonly _start: unknown }): Item[] {
 }
 
 async function readAutomerge(chunks: readonly Uint8Array[]): Promise<Pick<LegibleDocument, 'text' | 'value'>> {
-  const { init, loadIncremental, toJS } = await import(/* webpackIgnore: true */ '@automerge/automerge');
+  const { init, loadIncremental, toJS } = await importUnbundled<typeof Automerge>('@automerge/automerge');
   let doc = init<Record<string, unknown>>();
   for (const chunk of chunks) doc = loadIncremental(doc, chunk);
   return { value: toJS(doc) as Value };

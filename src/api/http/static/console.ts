@@ -5,6 +5,7 @@
  * separate the two: a page can read its origin's storage, script its windows and put a service worker in front of it.
  */
 import type { IncomingMessage, ServerResponse } from 'node:http';
+import type { Build } from '../../../platform/builds.ts';
 import { ended } from '../streams/events.ts';
 import { Files } from './files.ts';
 
@@ -35,7 +36,7 @@ export class ConsoleFiles {
   readonly #files: Files;
 
   /** `dir` holds the console's build. */
-  constructor(dir: string, isForAnyHost: boolean) {
+  constructor(dir: Build, isForAnyHost: boolean) {
     this.#files = new Files({ dir, isForAnyHost, notFound: (path) => (path === '/' ? NOT_BUILT : undefined) });
   }
 

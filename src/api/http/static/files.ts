@@ -18,14 +18,16 @@ import { realpath, stat } from 'node:fs/promises';
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { isAbsolute, join, relative } from 'node:path';
 import send from 'send';
+import type { Build } from '../../../platform/builds.ts';
 import { isOwnHost } from '../server/browsers.ts';
 import { ended, STALL_MS } from '../streams/events.ts';
-import { Gzipped, textTypeOf, wantsGzip } from './gzipped.ts';
+import { embeddedAt, type EmbeddedFile } from './embedded.ts';
+import { Gzipped, isCached, textTypeOf, wantsGzip } from './gzipped.ts';
 
 export interface FilesOptions {
-  readonly dir: string;
+  readonly dir: Build;
   /** The directory of hearsay's browser build. It need not exist. */
-  readonly buildDir?: string;
+  readonly buildDir?: Build;
   /** Returns the text of a 404 response, or undefined for the default. */
   readonly notFound?: (path: string) => string | undefined;
   /** Accept any `Host` header. Any site can then read the files through DNS rebinding. */
@@ -117,11 +119,12 @@ export class Files {
   ): Promise<void> {
     const type = textTypeOf(found.file);
     const more = { ...responseHeaders, ...(found.caching !== undefined && { 'cache-control': found.caching }) };
-    if (type === undefined) return transfer(found, request, response, more);
     const headers = {
       ...more,
       vary: responseHeaders.vary === undefined ? 'accept-encoding' : `accept-encoding, ${responseHeaders.vary}`,
     };
+    if ('plain' in found) return sendEmbedded(found, request, response, headers);
+    if (type === undefined) return transfer(found, request, response, more);
     const etag = etagOf(found.stats);
     const bytes = wantsGzip(request, etag) ? await this.#gzipped.of(found.file, found.stats, etag) : undefined;
     if (bytes === undefined) return transfer(found, request, response, headers);
@@ -139,18 +142,20 @@ export class Files {
   }
 }
 
-interface Found {
+type Found = (DiskFile | EmbeddedFile) & { readonly caching?: string };
+
+interface DiskFile {
   /** The real path, with symbolic links resolved. */
   readonly file: string;
   readonly stats: Stats;
-  readonly caching?: string;
 }
 
 /** A directory requested without a trailing slash. It needs a redirect, or its page's relative links would break. */
 const FOLDER = Symbol('folder');
 
 /** Returns undefined if the file does not exist or must not be served. */
-async function fileAt(dir: string, path: string): Promise<Found | typeof FOLDER | undefined> {
+async function fileAt(dir: Build, path: string): Promise<Found | typeof FOLDER | undefined> {
+  if (typeof dir !== 'string') return embeddedAt(dir, path);
   if (isHidden(path) || path.includes('\0')) return undefined;
   const there = await findEntry(dir, path);
   if (there === undefined || there.stats.isFile()) return there;
@@ -163,7 +168,7 @@ async function fileAt(dir: string, path: string): Promise<Found | typeof FOLDER 
 const isHidden = (path: string): boolean => /(^|[/\\])\./.test(path);
 
 /** Returns the file or directory, or undefined if it is missing, outside `dir`, hidden or inaccessible. */
-async function findEntry(dir: string, path: string): Promise<Found | undefined> {
+async function findEntry(dir: string, path: string): Promise<DiskFile | undefined> {
   try {
     const [root, file] = await Promise.all([realpath(dir), realpath(join(dir, path))]);
     const relativePath = relative(root, file);
@@ -186,8 +191,27 @@ function withSlash({ url = '' }: IncomingMessage): string {
   return `./${path.slice(path.lastIndexOf('/') + 1)}/${url.slice(path.length)}`;
 }
 
+/** Ignores `Range`, as RFC 9110 allows. */
+async function sendEmbedded(
+  { file, plain, gzipped, etag }: EmbeddedFile,
+  request: IncomingMessage,
+  response: ServerResponse,
+  responseHeaders: ResponseHeaders,
+): Promise<void> {
+  const headers = { ...HEADERS, ...responseHeaders, etag };
+  if (isCached(request, etag)) return ended(response.writeHead(304, headers));
+  const bytes = wantsGzip(request, etag) ? gzipped : plain;
+  response.writeHead(200, {
+    ...headers,
+    'content-type': textTypeOf(file) ?? 'application/octet-stream',
+    'content-length': bytes.length,
+    ...(bytes === gzipped && { 'content-encoding': 'gzip' }),
+  });
+  await ended(response, request.method === 'HEAD' ? undefined : bytes);
+}
+
 async function transfer(
-  { file }: Found,
+  { file }: DiskFile,
   request: IncomingMessage,
   response: ServerResponse,
   responseHeaders: ResponseHeaders,

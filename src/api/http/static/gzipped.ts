@@ -56,12 +56,18 @@ interface Kept {
 export const textTypeOf = (file: string): string | undefined => TYPES[extname(file).toLowerCase()];
 
 /** Returns true if the client accepts gzip, except for range requests and revalidations, which need no compression. */
-export function wantsGzip({ headers }: IncomingMessage, etag: string): boolean {
+export function wantsGzip(request: IncomingMessage, etag: string): boolean {
+  const { headers } = request;
   if (headers.range !== undefined || headers['if-match'] !== undefined) return false;
-  const known = headers['if-none-match'] ?? '';
-  if (known === '*' || known.includes(etag)) return false;
+  if (isCached(request, etag)) return false;
   const accepted = String(headers['accept-encoding'] ?? '').split(',');
   return accepted.some((each) => ACCEPTED.test(each.trim()));
+}
+
+/** Returns true if the client already has this version of the file. */
+export function isCached({ headers }: IncomingMessage, etag: string): boolean {
+  const known = headers['if-none-match'] ?? '';
+  return known === '*' || known.includes(etag);
 }
 
 export class Gzipped {
