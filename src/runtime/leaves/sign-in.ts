@@ -117,6 +117,8 @@ export class SignIn {
   #refusal: string | null = null;
   /** `paused` lasts from a null result until `renew`. */
   #state: 'waiting' | 'calling' | 'paused' | 'stopped' = 'waiting';
+  /** The latest call began while the browser was offline. Some providers' libraries then return null for a valid session. */
+  #wasOffline = false;
   #timer: Timer | undefined;
   /** Identifies the latest call. */
   #callId = 0;
@@ -200,7 +202,7 @@ export class SignIn {
   }
 
   readonly #onOnline = (): void => {
-    if (this.#reason === 'RenewalFailed') this.renew();
+    if (this.#reason === 'RenewalFailed' || (this.#reason === 'SignedOut' && this.#wasOffline)) this.renew();
   };
 
   #save(): void {
@@ -274,6 +276,7 @@ export class SignIn {
     const { signal } = (this.#exchange = new AbortController());
     let isExchanging = false;
     this.#state = 'calling';
+    this.#wasOffline = globalThis.navigator?.onLine === false;
     this.#timer = idle(setTimeout(() => end(() => this.#failed('Timeout')), CALL_MS_MAX));
     try {
       let text = await fetchToken();

@@ -143,6 +143,20 @@ describe('calls of the function', () => {
   });
 
   test.each([
+    [false, null],
+    [true, 'SignedOut'],
+  ])('after null with navigator.onLine %s, the event online leads to the reason %s', async (onLine, reason) => {
+    const page = new EventTarget();
+    vi.stubGlobal('navigator', { onLine }).stubGlobal('addEventListener', page.addEventListener.bind(page));
+    later(() => vi.unstubAllGlobals());
+    const leaf = await openTimed(vi.fn<TokenFunction>(() => tokenOf('a')).mockReturnValueOnce(null));
+    await vi.advanceTimersByTimeAsync(MINUTE_MS);
+    page.dispatchEvent(new Event('online'));
+    await vi.advanceTimersByTimeAsync(MINUTE_MS);
+    expect(leaf.status().signIn).toMatchObject({ reason, user: onLine ? null : 'a' });
+  });
+
+  test.each([
     ['SignedOut', null],
     ['UserMismatch', tokenOf('b')],
   ])('after %s it is not called until renewToken', async (reason, result) => {
