@@ -6,10 +6,34 @@ export interface OidcFlags {
   readonly oidcIssuer?: string;
   readonly oidcAudience?: readonly string[];
   readonly oidcJwksUrl?: string;
+  readonly oidcProvider?: readonly string[];
 }
 
 /** Returns undefined if none is set. An empty value, as from an unset variable in a Compose file, counts as unset. */
-export function oidcOf({ oidcIssuer, oidcAudience = [], oidcJwksUrl }: OidcFlags): OidcOptions | undefined {
+export function oidcOf(flags: OidcFlags): OidcOptions | OidcOptions[] | undefined {
+  const listed = (flags.oidcProvider ?? []).flatMap((text) => text.match(/\S+/g) ?? []);
+  if (listed.length === 0) return onlyProviderOf(flags);
+  if (![flags.oidcIssuer, flags.oidcJwksUrl, flags.oidcAudience].flat().some(Boolean)) return listed.map(parseProvider);
+  throw usageFailure(
+    '--oidc-provider cannot be used with --oidc-issuer, --oidc-audience or --oidc-jwks-url.',
+    'Pass each provider with --oidc-provider.',
+  );
+}
+
+function parseProvider(text: string): OidcOptions {
+  const fields = text.split(',');
+  const valuesOf = (prefix: string): string[] =>
+    fields.filter((field) => field.startsWith(prefix)).map((field) => field.slice(prefix.length));
+  const [[issuer], audience, [jwksUrl]] = [valuesOf('issuer='), valuesOf('audience='), valuesOf('jwks-url=')];
+  const usedCount = 1 + audience.length + (jwksUrl === undefined ? 0 : 1);
+  if (issuer !== undefined && audience.length > 0 && usedCount === fields.length) return { issuer, audience, jwksUrl };
+  throw usageFailure(
+    `Invalid --oidc-provider ${JSON.stringify(text)}.`,
+    'Write issuer=URL,audience=AUD. You may repeat audience, and add jwks-url=URL.',
+  );
+}
+
+function onlyProviderOf({ oidcIssuer, oidcAudience = [], oidcJwksUrl }: OidcFlags): OidcOptions | undefined {
   const [issuer, jwksUrl] = [oidcIssuer || undefined, oidcJwksUrl || undefined];
   const audience = oidcAudience.filter((each) => each !== '');
   const hasProvider = (issuer ?? jwksUrl) !== undefined;

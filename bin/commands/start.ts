@@ -93,8 +93,13 @@ export async function start(flags: StartOptions, version: string): Promise<void>
   const rights = options.authorize === undefined ? {} : await authorizeIn(options.authorize, provider !== undefined);
   const { onOpen, identify, ...parts }: Backend =
     options.backend === undefined ? { validate, ...rights } : await backendIn(options.backend);
-  const oidc = provider && { ...provider, identify };
-  const credentials = await credentialsOf({ ...options, keyNeeded: keyNeed(options) ?? (oidc && '--oidc-audience') });
+  const oidc = Array.isArray(provider)
+    ? provider.map((each) => ({ ...each, identify }))
+    : provider && { ...provider, identify };
+  const credentials = await credentialsOf({
+    ...options,
+    keyNeeded: keyNeed(options) ?? (oidc && (Array.isArray(oidc) ? '--oidc-provider' : '--oidc-audience')),
+  });
   const store = await open({ ...storeOptions(options, credentials, logger), ...parts, oidc }).catch(
     (error: unknown) => {
       credentials.giveUp();

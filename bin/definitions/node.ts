@@ -109,6 +109,11 @@ export function defineNode(program: Command): void {
         'HEARSAY_OIDC_JWKS_URL',
       ),
     )
+    .addOption(
+      new Option('--oidc-provider <providers...>', 'members: several providers, each as issuer=URL,audience=AUD').env(
+        'HEARSAY_OIDC_PROVIDERS',
+      ),
+    )
     .option(
       '--journal <entries>',
       'keep this many replaced or deleted values for hearsay explain; default: none',

@@ -50,7 +50,10 @@ export function diagnose({ status, disk, openFilesMax }: NodeFacts, quote: Quote
     members: status === null ? [] : checkMemberVersions(status),
     agreement: status === null ? [] : checkAgreement(status, quote),
     spaces: status === null ? [] : checkSpaces(status, quote),
-    'sign-in': status?.oidc === undefined ? [] : [checkProvider(status.oidc, quote)],
+    'sign-in':
+      status?.oidc === undefined
+        ? []
+        : (status.oidcProviders ?? [status.oidc]).map((each) => checkProvider(each, quote)),
     LAN: status === null ? [] : checkDiscovery(status, quote),
   };
   return Object.entries(checks).flatMap(([check, all]) => all.map((found) => ({ check, ...found })));
@@ -86,12 +89,15 @@ function checkProvider({ provider, keyCount, fetchedMs, error }: NonNullable<Sta
   const keys = `${counted(keyCount, 'key')} of ${quote(provider)}`;
   if (error !== null) {
     const todo = 'Check the provider, and --oidc-issuer or --oidc-jwks-url.';
-    if (keyCount === 0) return bad(`No user can sign in. ${quote(error)}`, todo);
+    if (keyCount === 0) return bad(`No user can sign in with this provider. ${quote(error)}`, todo);
     return warning(`The node uses its saved ${keys}, and cannot learn of new or withdrawn ones. ${quote(error)}`, todo);
   }
   if (fetchedMs === null) return skipped(`The node is fetching the keys of ${quote(provider)}.`);
   if (keyCount > 0) return good(`The node has ${keys}.`);
-  return bad(`No user can sign in: ${quote(provider)} publishes no keys.`, 'Make it sign with RS256 or ES256.');
+  return bad(
+    `No user can sign in with this provider: ${quote(provider)} publishes no keys.`,
+    'Make it sign with RS256 or ES256.',
+  );
 }
 
 // ---------------------------------------------------------------- the node

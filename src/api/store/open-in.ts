@@ -114,7 +114,7 @@ export async function openIn(environment: Environment, options: OpenOptions): Pr
   const [rights, others] = splitAuthorize(withAuthorize);
   const checked = checkOptions(others);
   const { key, dir, role, logger } = checked;
-  if (oidc !== undefined && (oidc.identify ?? rights.authorize) === undefined)
+  if (oidc !== undefined && [oidc].flat().some(({ identify }) => (identify ?? rights.authorize) === undefined))
     logger.warn({}, 'users who sign in get no rights; grant them with identify or authorize');
   // The working directory may change before `destroy`.
   const home = dir === null ? null : resolve(dir);

@@ -137,8 +137,10 @@ type CommonStatus = Omit<
 export interface Status extends CommonStatus {
   /** Absent while agreement is off. */
   readonly agreement?: AgreementReport;
-  /** Absent if the node has no sign-in provider. */
+  /** Absent if the node has no sign-in provider. With a list of providers, the first. */
   readonly oidc?: ProviderStatus;
+  /** Present with a list of providers. */
+  readonly oidcProviders?: readonly ProviderStatus[];
   /** Absent on a leaf, and until spaces are enabled. */
   readonly spaces?: SpacesSummary;
   /** The change feeds visible to the caller. Omitted if the list is empty. */

@@ -25,6 +25,7 @@ import {
   type ViteDevServer,
 } from 'vite';
 import { isForeignPage } from '../../api/http/server/browsers.ts';
+import { withIdentify } from '../../runtime/leaves/oidc/options.ts';
 import type { OpenOptions } from '../../runtime/options/options.ts';
 import type { Store } from '../../api/store/store.ts';
 import { SYNC_PATH } from '../../platform/transport/contract.ts';
@@ -141,7 +142,7 @@ async function start(server: Server, bound: AddressInfo, provided: DevNodeOption
       ...options,
       ...(rules !== undefined && { validate: [options.validate ?? [], await loadRules(server, rules)].flat() }),
       authorize,
-      oidc: oidc && { ...oidc, identify: oidc.identify ?? identify },
+      oidc: oidc && withIdentify(oidc, identify),
       dir: options.storage === undefined ? resolve(root, options.dir ?? DIR_DEFAULT) : options.dir,
       logger: options.logger ?? nodeLogger(logger),
     });

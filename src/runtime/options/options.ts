@@ -177,9 +177,9 @@ export interface OpenOptions {
   readonly authorizeTimeoutMs?: number | undefined;
   /**
    * Members only: accepts the JWTs of an OpenID provider, and exchanges them for user tokens (docs/guides/SIGN-IN.md).
-   * Give it to every member that users connect to. Needs `key`.
+   * Give it to every member that users connect to. Needs `key`. With a list of providers, users are named `ISSUER#SUB`.
    */
-  readonly oidc?: OidcOptions | undefined;
+  readonly oidc?: OidcOptions | readonly OidcOptions[] | undefined;
 }
 
 /**

@@ -53,7 +53,7 @@ export function statusOf(call: Call): Status {
   const status = {
     ...own,
     ...spacesStatusOf(call, own.state),
-    ...(oidc && { oidc }),
+    ...oidc,
     ...(feeds.length > 0 && { feeds }),
   };
   const agreement = reportOf(call, status);

@@ -145,6 +145,7 @@ const STATUS: Schema = object(
     'spaces?': SPACES_SUMMARY,
     'feeds?': list(FEED_STATUS),
     'oidc?': PROVIDER_STATUS,
+    'oidcProviders?': list(PROVIDER_STATUS),
     'leafCount?': {
       ...COUNT,
       description: 'Present with `spaces`: the connected leaves. A device with several spaces is one.',

@@ -1,17 +1,13 @@
 /** Sign-in with OpenID Connect on a member: takes the option `oidc`, and starts the exchange of tokens. */
-import { join } from 'node:path';
 import type { ClusterKey } from '../../../platform/auth/key.ts';
 import { check } from '../../../platform/system/checks.ts';
 import { OidcExchange } from '../../../runtime/leaves/oidc/exchange.ts';
-import { checkOidc, type OidcOptions } from '../../../runtime/leaves/oidc/options.ts';
+import { checkOidc, type Providers } from '../../../runtime/leaves/oidc/options.ts';
 import type { OpenOptions } from '../../../runtime/options/options.ts';
 import type { LocalSpace } from '../space/local-space.ts';
 
-/** The provider's public keys. They are not in the store, so that a restored backup cannot bring a withdrawn key back. */
-const KEYS_FILE = 'oidc-keys.json';
-
 /** Returns the option, and the other options. Throws `InvalidOption`. */
-export function splitOidc(options: OpenOptions): [oidc: OidcOptions | undefined, others: OpenOptions] {
+export function splitOidc(options: OpenOptions): [oidc: Providers | undefined, others: OpenOptions] {
   if (typeof options !== 'object' || options === null || !('oidc' in options)) return [undefined, options];
   const { oidc, ...others } = options;
   if (oidc === undefined) return [undefined, others];
@@ -27,10 +23,9 @@ export function splitOidc(options: OpenOptions): [oidc: OidcOptions | undefined,
 }
 
 /** `dir` is null for a store without a directory, which saves no keys. The exchange stops when the store closes. */
-export function startExchange(options: OidcOptions, space: LocalSpace, dir: string | null): OidcExchange {
+export function startExchange(options: Providers, space: LocalSpace, dir: string | null): OidcExchange {
   const { node, config, emitter } = space;
-  const file = dir === null ? null : join(dir, KEYS_FILE);
-  const exchange = new OidcExchange(options, { node, key: config.key as ClusterKey, logger: config.logger, file });
+  const exchange = new OidcExchange(options, { node, key: config.key as ClusterKey, logger: config.logger, dir });
   emitter.on('closing', () => exchange.close());
   return exchange;
 }

@@ -10,17 +10,25 @@
  * Each exchange of that JWT then gives the same token, and the device need not reconnect.
  */
 import { createHash } from 'node:crypto';
+import { join } from 'node:path';
 import { HearsayError } from '../../../../crdts/error.ts';
 import type { AppClaims } from '../../../core/cluster/grants.ts';
 import { isRevoked, USER_TOKEN_MS_MAX } from '../../../core/cluster/revocations.ts';
-import { createToken, issueUserToken } from '../../../platform/auth/issuer.ts';
+import { createToken, issueUserToken, isUser } from '../../../platform/auth/issuer.ts';
 import type { ClusterKey } from '../../../platform/auth/key.ts';
 import type { Token } from '../../../platform/auth/token.ts';
 import { abortWith, unlessAborted } from '../../../platform/system/abort.ts';
 import { RateLimit } from '../../mesh/rate-limit.ts';
 import type { Logger } from '../../node/logger.ts';
 import type { Node } from '../../node/node.ts';
-import type { Identity, OidcOptions, ProviderClaims, ProviderStatus } from './options.ts';
+import {
+  type Identify,
+  type Identity,
+  isProviderList,
+  type ProviderClaims,
+  type Providers,
+  type ProviderStatus,
+} from './options.ts';
 import { ProviderKeys } from './provider-keys.ts';
 import type * as Verifying from './verifier.ts';
 
@@ -37,30 +45,36 @@ const CLAIM_CHARS_MAX = 256;
 export interface ExchangeParts {
   readonly node: Node;
   readonly key: ClusterKey;
-  /** Where the provider's keys are saved. */
-  readonly file: string | null;
+  /** Where the providers' keys are saved. They are not in the store, so that a restore cannot bring a withdrawn key back. */
+  readonly dir: string | null;
   readonly logger: Logger;
 }
 
 export class OidcExchange {
-  readonly #options: OidcOptions;
+  readonly #isList: boolean;
   readonly #parts: ExchangeParts;
-  readonly #keys: ProviderKeys;
+  readonly #providers: readonly ProviderKeys[];
   readonly #rates = new Map<string, RateLimit>();
   readonly #logRate = new RateLimit(5, 1 / 60, performance.now());
   readonly #calls = new Set<AbortController>();
   #verifier: Verifying.Verifier | undefined;
   #inProgress = 0;
 
-  /** Begins to fetch the provider's keys. */
-  constructor(options: OidcOptions, parts: ExchangeParts) {
-    this.#options = options;
+  /** Begins to fetch the providers' keys. */
+  constructor(oidc: Providers, parts: ExchangeParts) {
+    const { dir, logger } = parts;
+    this.#isList = isProviderList(oidc);
     this.#parts = parts;
-    this.#keys = new ProviderKeys(options, parts.file, parts.logger);
+    this.#providers = [oidc].flat().map((options) => {
+      const name = this.#isList ? `oidc-keys-${hashOf(options.issuer)}.json` : 'oidc-keys.json';
+      return new ProviderKeys(options, dir === null ? null : join(dir, name), logger);
+    });
   }
 
-  get status(): ProviderStatus {
-    return this.#keys.status;
+  /** The fields of the node's status. */
+  get status(): { readonly oidc: ProviderStatus; readonly oidcProviders?: readonly ProviderStatus[] } {
+    const all = this.#providers.map(({ status }) => status);
+    return { oidc: all[0] as ProviderStatus, ...(this.#isList && { oidcProviders: all }) };
   }
 
   /**
@@ -73,11 +87,14 @@ export class OidcExchange {
     try {
       // Loaded on first use, with jose.
       const { Verifier, refused, SKEW_MS } = await import('./verifier.ts');
-      const claims = await (this.#verifier ??= new Verifier(this.#options, this.#keys)).verify(jwt);
-      this.#countCall(claims.sub);
-      const identity = await this.#identify(claims, signal);
+      const [claims, { issuer, identify }] = await (this.#verifier ??= new Verifier(this.#providers)).verify(jwt);
+      const user = this.#isList ? `${issuer}#${claims.sub}` : claims.sub;
+      this.#countCall(user);
+      const identity = identify === undefined ? {} : await this.#identify(identify, claims, user, signal);
       if (identity === null) throw refused('identify', 'The app does not admit this user.', 'NotPermitted');
-      const token = this.#issue(claims, identity, SKEW_MS);
+      if (identity.user === undefined && !isUser(user))
+        throw refused('subject', 'Its iss and sub are too long for a user id. Return a shorter user from identify.');
+      const token = this.#issue(claims, user, identity, SKEW_MS);
       if (!isRevoked(this.#parts.node.subject().engine, token.claims)) return token;
       throw refused('revocation', 'It was issued before the user was revoked. Get a new token.', 'TokenRevoked');
     } finally {
@@ -86,7 +103,7 @@ export class OidcExchange {
   }
 
   close(): void {
-    this.#keys.close();
+    for (const keys of this.#providers) keys.close();
     for (const call of this.#calls) call.abort(new Error('the node is closing'));
   }
 
@@ -99,15 +116,18 @@ export class OidcExchange {
   }
 
   /** Returns null if the app refuses the user. */
-  async #identify(claims: ProviderClaims, signal: AbortSignal | undefined): Promise<Identity | null> {
-    const { identify } = this.#options;
-    if (identify === undefined) return {};
+  async #identify(
+    identify: Identify,
+    claims: ProviderClaims,
+    user: string,
+    signal: AbortSignal | undefined,
+  ): Promise<Identity | null> {
     const call = new AbortController();
     const stopListening = abortWith(call, signal);
     const timer = setTimeout(() => call.abort(new Error('no answer in 10 s')), IDENTIFY_MS_MAX);
     this.#calls.add(call);
     try {
-      const asked = (async () => identify({ claims: structuredClone(claims), signal: call.signal }))();
+      const asked = (async () => identify({ claims: structuredClone(claims), user, signal: call.signal }))();
       const answer = await unlessAborted(asked, call.signal);
       if (answer === undefined || answer === null || answer === false) return null;
       if (Object.getPrototypeOf(answer) === Object.prototype) return answer;
@@ -122,9 +142,9 @@ export class OidcExchange {
     }
   }
 
-  #issue(provided: Verifying.Verified, identity: Identity, skewMs: number): Token {
+  #issue(provided: Verifying.Verified, defaultUser: string, identity: Identity, skewMs: number): Token {
     const { key } = this.#parts;
-    const { user = provided.sub, claims = defaultClaimsOf(provided) } = identity;
+    const { user = defaultUser, claims = defaultClaimsOf(provided) } = identity;
     const nowMs = Date.now();
     const issuedMs = Math.floor(Math.min(provided.iat * 1_000, nowMs));
     // A JWT that is valid only within the allowed skew would otherwise give a token that has already expired.
@@ -133,10 +153,7 @@ export class OidcExchange {
       const { id: _, ...wanted } = issueUserToken(key, { ...identity, user, claims }, nowMs).claims;
       const expiresMs = Math.min(wanted.expiresMs as number, endMs, issuedMs + USER_TOKEN_MS_MAX + skewMs);
       const dated = { ...wanted, issuedMs, expiresMs };
-      const id = createHash('sha256')
-        .update(JSON.stringify([provided, dated]))
-        .digest('hex');
-      return createToken(key, dated, id.slice(0, 24));
+      return createToken(key, dated, hashOf([provided, dated]));
     } catch (error) {
       throw this.#failed(provided, error);
     }
@@ -156,5 +173,8 @@ function defaultClaimsOf({ name, email, email_verified: isVerified }: ProviderCl
   const isShort = (text: unknown): text is string => typeof text === 'string' && text.length <= CLAIM_CHARS_MAX;
   return { ...(isShort(name) && { name }), ...(isShort(email) && isVerified === true && { email }) };
 }
+
+const hashOf = (value: unknown): string =>
+  createHash('sha256').update(JSON.stringify(value)).digest('hex').slice(0, 24);
 
 const overloaded = (why: string): HearsayError => new HearsayError('Overloaded', `${why} Try again later.`);

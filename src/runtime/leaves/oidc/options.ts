@@ -6,14 +6,26 @@ export interface OidcOptions {
   /**
    * The provider's issuer, exactly as in the claim `iss` of its tokens. Its keys are found by OpenID Connect discovery.
    * It must be an https URL, except on loopback. It may be omitted only with `jwksUrl`, and `iss` is then not checked.
+   * In a list of providers it is required.
    */
   readonly issuer?: string | undefined;
-  /** A token's claim `aud` must contain this value, or one of these. */
+  /** A token's claim `aud` must contain this value, or one of these. Cognito's access tokens have it in `client_id`. */
   readonly audience: string | readonly string[];
   /** The URL of the provider's keys, in place of discovery. It must be https, except on loopback. */
   readonly jwksUrl?: string | undefined;
   /** Maps a token's claims to a user and their rights. Default: everyone signs in, with only what `authorize` grants. */
   readonly identify?: Identify | undefined;
+}
+
+/** One provider, or a list. A `sub` is unique only within its issuer, so the users of a list are named `ISSUER#SUB`. */
+export type Providers = OidcOptions | readonly OidcOptions[];
+
+export const isProviderList = (oidc: Providers): oidc is readonly OidcOptions[] => Array.isArray(oidc);
+
+/** Gives `identify` to each provider that has none. */
+export function withIdentify(oidc: Providers, identify: Identify | undefined): Providers {
+  const complete = (provider: OidcOptions): OidcOptions => ({ ...provider, identify: provider.identify ?? identify });
+  return isProviderList(oidc) ? oidc.map(complete) : complete(oidc);
 }
 
 /** The claims of a provider's token that has passed every check. */
@@ -24,13 +36,15 @@ export interface ProviderClaims {
 
 export interface IdentifyRequest {
   readonly claims: ProviderClaims;
+  /** The user's default id: `sub`, or `ISSUER#SUB` with a list of providers. */
+  readonly user: string;
   /** Aborted when the member stops waiting for the answer, after 10 s. */
   readonly signal: AbortSignal;
 }
 
 /**
- * The options of `issueToken`. `user` defaults to `sub`. `claims` defaults to the provider's `name`, and its `email` if
- * that is verified. Whatever `ttlMs` says, the user token expires with the provider's token at the latest.
+ * The options of `issueToken`. `user` defaults to that of the request. `claims` defaults to the provider's `name`, and
+ * its `email` if that is verified. Whatever `ttlMs` says, the user token expires with the provider's token at the latest.
  */
 export type Identity = Omit<IssueOptions, 'user'> & { readonly user?: string | undefined };
 
@@ -52,22 +66,37 @@ export interface ProviderStatus {
 const NAMES = ['issuer', 'audience', 'jwksUrl', 'identify'] satisfies (keyof OidcOptions)[];
 const SECURE_URL = 'an https URL without a user name, or an http URL on loopback';
 
+/** The keys of all providers are fetched at once when a member starts. */
+const PROVIDERS_MAX = 32;
+
 /** Throws `InvalidOption`. */
-export function checkOidc(oidc: OidcOptions): void {
-  check('oidc', oidc, typeof oidc === 'object' && oidc !== null, '{ issuer, audience }');
+export function checkOidc(oidc: Providers): void {
+  if (!isProviderList(oidc)) return checkProvider('oidc', oidc);
+  check('oidc.length', oidc.length, oidc.length > 0 && oidc.length <= PROVIDERS_MAX, `from 1 to ${PROVIDERS_MAX}`);
+  for (const [index, provider] of oidc.entries()) {
+    checkProvider(`oidc[${index}]`, provider);
+    const { issuer } = provider;
+    const isFirst = oidc.findIndex((other) => other.issuer === issuer) === index;
+    const isValid = issuer !== undefined && !issuer.includes('#') && isFirst;
+    check(`oidc[${index}].issuer`, issuer, isValid, 'an issuer without "#" that is listed only once');
+  }
+}
+
+function checkProvider(option: string, oidc: OidcOptions): void {
+  check(option, oidc, typeof oidc === 'object' && oidc !== null, '{ issuer, audience }');
   const unknown = Object.keys(oidc).find((name) => !(NAMES as string[]).includes(name));
-  if (unknown !== undefined) throw unknownOption(`oidc.${unknown}`, NAMES);
+  if (unknown !== undefined) throw unknownOption(`${option}.${unknown}`, NAMES);
   const { issuer, audience, jwksUrl, identify } = oidc;
   if (jwksUrl === undefined) {
-    check('oidc.issuer', issuer, isSecureUrl(issuer) && !/[?#]/.test(issuer), `${SECURE_URL}, with no query`);
+    check(`${option}.issuer`, issuer, isSecureUrl(issuer) && !/[?#]/.test(issuer), `${SECURE_URL}, with no query`);
   } else {
-    check('oidc.jwksUrl', jwksUrl, isSecureUrl(jwksUrl), SECURE_URL);
-    check('oidc.issuer', issuer, issuer === undefined || isName(issuer), "the claim iss of the provider's tokens");
+    check(`${option}.jwksUrl`, jwksUrl, isSecureUrl(jwksUrl), SECURE_URL);
+    check(`${option}.issuer`, issuer, issuer === undefined || isName(issuer), "the claim iss of the provider's tokens");
   }
   const audiences = [audience].flat();
   const expected = "the claim aud of the provider's tokens for this app, or a list of them";
-  check('oidc.audience', audience, isList(audiences) && audiences.every(isName), expected);
-  if (identify !== undefined) checkFunction('oidc.identify', identify);
+  check(`${option}.audience`, audience, isList(audiences) && audiences.every(isName), expected);
+  if (identify !== undefined) checkFunction(`${option}.identify`, identify);
 }
 
 const isName = (value: unknown): boolean => typeof value === 'string' && value !== '';

@@ -23,7 +23,7 @@ const FETCH_MS_MAX = 5_000;
 const FETCHES = { burst: 3, perSecond: 0.1 } as const;
 
 export class ProviderKeys {
-  readonly #options: OidcOptions;
+  readonly options: OidcOptions;
   readonly #file: string | null;
   readonly #logger: Logger;
   readonly #limit = new RateLimit(FETCHES.burst, FETCHES.perSecond, performance.now());
@@ -37,7 +37,7 @@ export class ProviderKeys {
   readonly started: Promise<void>;
 
   constructor(options: OidcOptions, file: string | null, logger: Logger) {
-    this.#options = options;
+    this.options = options;
     this.#file = file;
     this.#logger = logger;
     this.#keys = this.#readSaved();
@@ -50,7 +50,7 @@ export class ProviderKeys {
   }
 
   get status(): ProviderStatus {
-    const { issuer, jwksUrl = '' } = this.#options;
+    const { issuer, jwksUrl = '' } = this.options;
     return { provider: issuer ?? jwksUrl, keyCount: this.#keys.length, fetchedMs: this.#fetchedMs, error: this.#error };
   }
 
@@ -70,7 +70,7 @@ export class ProviderKeys {
     const controller = new AbortController();
     clearTimeout(this.#timer);
     this.#timer = setTimeout(() => controller.abort(new Error('no response in 5 s')), FETCH_MS_MAX);
-    const done = fetchKeys(this.#options, controller.signal)
+    const done = fetchKeys(this.options, controller.signal)
       .then(
         (keys) => this.#take(keys),
         (error: Error) => this.#failed(error),
@@ -102,7 +102,7 @@ export class ProviderKeys {
 
   /** Keys that were saved for another provider must not be trusted. */
   get #source(): string {
-    return JSON.stringify([this.#options.issuer, this.#options.jwksUrl]);
+    return JSON.stringify([this.options.issuer, this.options.jwksUrl]);
   }
 
   /** Synchronous, so that no write is left when the store closes. Keys change a few times a year. */

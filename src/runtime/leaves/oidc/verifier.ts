@@ -3,6 +3,8 @@
  * section 4), with the precautions of RFC 8725. Every refusal names its check in `facts.check`.
  *
  * Only signatures with a public key are accepted. A key or key URL in the token's own header is ignored.
+ *
+ * The token's `iss` selects the provider. Only that provider's keys and audience count, so none can sign for another.
  */
 import {
   createLocalJWKSet,
@@ -37,46 +39,49 @@ export interface Verified extends ProviderClaims {
   readonly exp: number;
 }
 
+const CHECKS: JWTVerifyOptions = {
+  algorithms: ALGORITHMS,
+  requiredClaims: ['sub', 'exp'],
+  clockTolerance: SKEW_MS / 1_000,
+  // The revocation of a user is kept only for a little longer.
+  maxTokenAge: USER_TOKEN_MS_MAX / 1_000,
+};
+
 export class Verifier {
-  readonly #keys: ProviderKeys;
-  readonly #options: JWTVerifyOptions;
+  readonly #providers: readonly ProviderKeys[];
   readonly #sets = new WeakMap<readonly JWK[], ReturnType<typeof createLocalJWKSet>>();
   /** Signatures are checked on the threads that also write the log. One at a time leaves them room during a flood. */
   #queue: Promise<unknown> = Promise.resolve();
 
-  constructor({ issuer, audience }: OidcOptions, keys: ProviderKeys) {
-    this.#keys = keys;
-    this.#options = {
-      ...(issuer !== undefined && { issuer }),
-      audience: [audience].flat(),
-      algorithms: ALGORITHMS,
-      requiredClaims: ['sub', 'exp'],
-      clockTolerance: SKEW_MS / 1_000,
-      // The revocation of a user is kept only for a little longer.
-      maxTokenAge: USER_TOKEN_MS_MAX / 1_000,
-    };
+  constructor(providers: readonly ProviderKeys[]) {
+    this.#providers = providers;
   }
 
   /** Throws `TokenRefused`, `TokenExpired`, or `SignInUnavailable` if the token's key is unknown during an outage. */
-  async verify(jwt: string): Promise<Verified> {
-    const { kid } = this.#checkUnsigned(jwt);
-    await this.#keys.started;
+  async verify(jwt: string): Promise<[claims: Verified, provider: OidcOptions]> {
+    const keys = this.#checkUnsigned(jwt);
+    return [await this.#verifyWith(jwt, keys), keys.options];
+  }
+
+  async #verifyWith(jwt: string, keys: ProviderKeys): Promise<Verified> {
+    await keys.started;
     try {
-      return await this.#verifyInTurn(jwt);
+      return await this.#verifyInTurn(jwt, keys);
     } catch (error) {
       // A provider may also replace a key and keep its id, or use no ids.
       if (!['key', 'signature'].includes((error as HearsayError).facts['check'] as string)) throw error;
     }
-    await this.#keys.refresh();
-    return this.#verifyInTurn(jwt).catch((error: HearsayError) => {
-      if (error.facts['check'] !== 'key' || this.#keys.status.error === null) throw error;
+    await keys.refresh();
+    return this.#verifyInTurn(jwt, keys).catch((error: HearsayError) => {
+      if (error.facts['check'] !== 'key' || keys.status.error === null) throw error;
+      const { kid } = decodeProtectedHeader(jwt);
       const text = `This member lacks the provider's key ${quoted(kid)}, and cannot fetch it. Retry, or run: hearsay doctor`;
       throw new HearsayError('SignInUnavailable', text);
     });
   }
 
-  /** Refuses what no key can make valid. Otherwise a token of another provider would be refused for its unknown key. */
-  #checkUnsigned(jwt: string): ProtectedHeaderParameters {
+  /** Refuses what no key can make valid, and returns the keys of the token's issuer. */
+  #checkUnsigned(jwt: string): ProviderKeys {
     let header: ProtectedHeaderParameters;
     let claims: JWTPayload;
     try {
@@ -88,7 +93,6 @@ export class Verifier {
       );
     }
     const { alg = '', typ = 'JWT' } = header;
-    const { issuer } = this.#options;
     if (!ALGORITHMS.includes(alg))
       throw refused(
         'algorithm',
@@ -96,39 +100,40 @@ export class Verifier {
       );
     if (typeof typ !== 'string' || !TYPES.test(typ))
       throw refused('type', `It has typ ${quoted(typ)}. Send an ID token or an access token.`);
-    if (issuer !== undefined && claims.iss !== issuer)
-      throw refused('issuer', `It has iss ${quoted(claims.iss)}, but this member expects ${quoted(issuer)}.`);
-    return header;
+    const keys = this.#providers.find(({ options: { issuer } }) => issuer === undefined || issuer === claims.iss);
+    if (keys !== undefined) return keys;
+    const expected = this.#providers.map(({ options }) => quoted(options.issuer)).join(' or ');
+    throw refused('issuer', `It has iss ${quoted(claims.iss)}, but this member expects ${expected}.`);
   }
 
-  #verifyInTurn(jwt: string): Promise<Verified> {
-    const result = this.#queue.then(() => this.#verifySigned(jwt));
+  #verifyInTurn(jwt: string, keys: ProviderKeys): Promise<Verified> {
+    const result = this.#queue.then(() => this.#verifySigned(jwt, keys));
     this.#queue = result.catch(() => {});
     return result;
   }
 
-  async #verifySigned(jwt: string): Promise<Verified> {
+  async #verifySigned(jwt: string, { keys, options }: ProviderKeys): Promise<Verified> {
     let claims: JWTPayload;
     try {
-      claims = await this.#claimsOf(jwt);
+      claims = await this.#claimsOf(jwt, keys);
     } catch (error) {
       throw this.#refusalOf(error, jwt);
     }
+    checkAudience(claims, [options.audience].flat());
     if (isUser(claims.sub)) return claims as Verified;
     throw refused('subject', `It has sub ${quoted(claims.sub)}, which names no user.`);
   }
 
-  async #claimsOf(jwt: string): Promise<JWTPayload> {
-    const { keys } = this.#keys;
+  async #claimsOf(jwt: string, keys: readonly JWK[]): Promise<JWTPayload> {
     const set = this.#sets.get(keys) ?? createLocalJWKSet({ keys: [...keys] });
     this.#sets.set(keys, set);
     try {
-      return (await jwtVerify(jwt, set, this.#options)).payload;
+      return (await jwtVerify(jwt, set, CHECKS)).payload;
     } catch (error) {
       if (!(error instanceof errors.JWKSMultipleMatchingKeys)) throw error;
       for await (const key of error) {
         try {
-          return (await jwtVerify(jwt, key, this.#options)).payload;
+          return (await jwtVerify(jwt, key, CHECKS)).payload;
         } catch (failure) {
           if (!(failure instanceof errors.JWSSignatureVerificationFailed)) throw failure;
         }
@@ -156,8 +161,6 @@ export class Verifier {
 
   #claimRefusalOf({ claim, reason, payload }: errors.JWTExpired | errors.JWTClaimValidationFailed): HearsayError {
     const has = `It has ${claim} ${quoted(payload[claim])}`;
-    if (claim === 'aud')
-      return refused('audience', `${has}, but this member expects one of ${quoted(this.#options.audience)}.`);
     if (claim === 'sub') return refused('subject', `${has}, which names no user.`);
     const check = claim === 'exp' ? 'expiry' : claim === 'nbf' ? 'notBefore' : 'issuedAt';
     if (reason !== 'check_failed') return refused(check, `${has}, but needs a time in seconds.`);
@@ -165,6 +168,16 @@ export class Verifier {
     if (claim === 'exp') return refused(check, `${now} Get a new token.`, 'TokenExpired');
     return refused(check, `${now} A token must be valid now, and at most 30 days old. Check the clocks.`);
   }
+}
+
+/** Cognito marks its access tokens with `token_use`, and names the app in `client_id`. An `aud` always takes precedence. */
+function checkAudience(claims: JWTPayload, expected: readonly unknown[]): void {
+  const name = claims.aud === undefined && claims['token_use'] === 'access' ? 'client_id' : 'aud';
+  if ([claims[name]].flat().some((audience) => expected.includes(audience))) return;
+  throw refused(
+    'audience',
+    `It has ${name} ${quoted(claims[name])}, but this member expects one of ${quoted(expected)}.`,
+  );
 }
 
 export const refused = (check: string, why: string, code = 'TokenRefused'): HearsayError =>

@@ -97,6 +97,17 @@ describe('the checks of a JWT', () => {
     ['no issuer', 'issuer', () => shared.sign({ iss: undefined })],
     ['another audience', 'audience', () => shared.sign({ aud: ['other'] })],
     ['no audience', 'audience', () => shared.sign({ aud: undefined })],
+    [
+      "another client's Cognito token",
+      'audience',
+      () => shared.sign({ aud: undefined, token_use: 'access', client_id: 'other' }),
+    ],
+    [
+      'a Cognito token for another resource',
+      'audience',
+      () => shared.sign({ aud: 'other', token_use: 'access', client_id: shared.audience }),
+    ],
+    ['client_id without token_use', 'audience', () => shared.sign({ aud: undefined, client_id: shared.audience })],
     ['an unknown key', 'key', () => shared.sign({}, { kid: 'other' })],
     ['changed claims', 'signature', async () => (await withPart(1, decodeJwt(await shared.token('bob')))).join('.')],
     ['an expired token', 'expiry', () => shared.sign({ exp: nowS() - 31 })],
@@ -329,6 +340,67 @@ test.each<[string, object, OpenOptions?]>([
   // Without `listen`, nothing is fetched even if the check were missing.
   const opening = openMember(shared, oidc, { ...more, listen: undefined });
   await expect(opening).rejects.toMatchObject({ code: 'InvalidOption', facts: { option } });
+});
+
+describe('a list of providers', () => {
+  const entryOf = ({ issuer, audience }: TestProvider): OidcOptions => ({ issuer, audience });
+  const userAt = async (member: Store, jwt: Promise<string>): Promise<unknown> => {
+    const { token, facts, code } = await exchange(member, await jwt);
+    return code === undefined ? parseToken(token).claims.user : `refused: ${facts?.check ?? code}`;
+  };
+
+  test('keeps their users, keys and audiences apart', async () => {
+    const other = await ownProvider();
+    const member = await openMember(shared, {}, { oidc: [entryOf(shared), { ...entryOf(other), audience: 'own' }] });
+    expect(await userAt(member, shared.sign())).toBe(`${shared.issuer}#ann`);
+    await member.revokeUser(`${shared.issuer}#ann`);
+    expect(await userAt(member, other.sign({ aud: 'own', iat: nowS() - 60 }))).toBe(`${other.issuer}#ann`);
+    expect(await userAt(member, other.sign())).toBe('refused: audience');
+    expect(await userAt(member, other.sign({ iss: shared.issuer }))).toBe('refused: key');
+    expect(await userAt(member, other.sign({ iss: 'third' }))).toBe('refused: issuer');
+    expect(await userAt(member, shared.sign({ sub: 'x'.repeat(255) }))).toBe('refused: subject');
+  });
+
+  test("calls each one's own identify, which may keep earlier ids", async () => {
+    const oidc: OidcOptions[] = [
+      { ...entryOf(shared), identify: ({ claims }) => ({ user: claims.sub }) },
+      { ...entryOf(shared), issuer: 'tenant', jwksUrl: `${shared.issuer}/jwks`, identify: ({ user }) => ({ user }) },
+    ];
+    const member = await openMember(shared, {}, { oidc });
+    expect(await userAt(member, shared.sign())).toBe('ann');
+    expect(await userAt(member, shared.sign({ iss: 'tenant' }))).toBe('tenant#ann');
+  });
+
+  test('saves the keys of each, whatever the order, and reports each', async () => {
+    const [other, dir] = [await ownProvider(), temporaryDir()];
+    const signInAll = async (providers: TestProvider[]): Promise<Store> => {
+      const member = await openMember(shared, {}, { dir, oidc: providers.map(entryOf) });
+      for (const each of providers) expect(await userAt(member, each.sign())).toBe(`${each.issuer}#ann`);
+      return member;
+    };
+    await (await signInAll([other, shared])).close();
+    other.isDown = true;
+    const client = new Client(urlOf(await signInAll([shared, other])));
+    const { json } = await client.request<{ items: { check: string }[] }>('GET', '/v1/doctor');
+    expect(json.items.filter(({ check }) => check === 'sign-in')).toMatchObject([
+      { text: expect.stringContaining(`has 1 key of ${shared.issuer}`) },
+      { text: expect.stringContaining(`saved 1 key of ${other.issuer}`) },
+    ]);
+  });
+
+  const keys = { jwksUrl: `${shared.issuer}/jwks`, audience: 'x' };
+  test.each<[string, unknown[]]>([
+    ['no entry', []],
+    ['too many entries', Array.from({ length: 33 }, (_, i) => ({ ...keys, issuer: `i${i}` }))],
+    ['null', [entryOf(shared), null]],
+    ['a repeated issuer', [entryOf(shared), entryOf(shared)]],
+    ['no issuer', [keys]],
+    ['an issuer with #', [{ ...keys, issuer: 'a#b' }]],
+  ])('is refused with %s', async (_, oidc) => {
+    await expect(openMember(shared, {}, { oidc: oidc as OidcOptions[] })).rejects.toMatchObject({
+      code: 'InvalidOption',
+    });
+  });
 });
 
 describe('a leaf', () => {

@@ -1,0 +1,24 @@
+/** The flag `--oidc-provider`. */
+import { expect, test } from 'vitest';
+import { oidcOf } from '../../../bin/oidc-flags.ts';
+
+test('repeated flags and the variable give the same list', () => {
+  const given = ['issuer=a,audience=x', 'audience=y,audience=z,issuer=b,jwks-url=keys?p=1'];
+  for (const oidcProvider of [given, [given.join(' ')]])
+    expect(oidcOf({ oidcProvider, oidcIssuer: '' })).toEqual([
+      { issuer: 'a', audience: ['x'] },
+      { issuer: 'b', audience: ['y', 'z'], jwksUrl: 'keys?p=1' },
+    ]);
+  expect(oidcOf({ oidcProvider: [''] })).toBeUndefined();
+});
+
+test.each(['a', 'issuer=a', 'audience=x,y', 'issuer=a,issuer=b,audience=x', 'issuer=a,audience=x,jwks=k'])(
+  '%s is refused',
+  (text) => {
+    expect(() => oidcOf({ oidcProvider: [text] })).toThrow('Invalid --oidc-provider');
+  },
+);
+
+test('the flags of a single provider are refused beside it', () => {
+  expect(() => oidcOf({ oidcProvider: ['issuer=a,audience=x'], oidcAudience: ['y'] })).toThrow('cannot be used with');
+});
