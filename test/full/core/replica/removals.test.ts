@@ -73,7 +73,7 @@ describe('[REMOVALS] clearing a large set', () => {
     await fill(store);
     const [deletes, ranges] = [vi.spyOn(storage, 'delete'), vi.spyOn(storage, 'range')];
     const most = { deletes: 0, ranges: 0 };
-    const tick = Progress.prototype.tick;
+    const tick = Reflect.get(Progress.prototype, 'tick');
     const ticks = vi.spyOn(Progress.prototype, 'tick').mockImplementation(function (this: Progress, now) {
       for (const spy of [deletes, ranges]) spy.mockClear();
       tick.call(this, now);
