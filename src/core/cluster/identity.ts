@@ -103,6 +103,8 @@ export class Identity {
   reclaimed: Clock | undefined;
   /** Set by the platform once spaces are enabled. Their holder lists belong to this cluster. */
   hasSpaces = false;
+  /** Set by the platform while the store has spaces from a backup, and spaces are not enabled. */
+  hasRestoredSpaces = false;
   /** Set by the platform when the user names a node to join (replica/founding.ts). */
   isJoining?: boolean;
   readonly #engine: Engine;

@@ -129,6 +129,13 @@ export function headsIn(engine: Stored): readonly (readonly [string, Head])[] {
   return heads;
 }
 
+/** Whether any feed has stored a slot's sum or the mark of a named space. Those sort before the default space's mark. */
+export const hasSeenSpaces = (engine: Stored): boolean =>
+  headsIn(engine).some(([, { generation }]) => {
+    const [first] = engine.storedRows(pathOfSum(generation, 0), pathOfMark(generation, 0, null));
+    return first !== undefined;
+  });
+
 /** Yields the paths of the marks whose generation has no head, a thousand at a time. The caller may write in between. */
 export function* orphansIn(engine: Stored): Generator<Path[]> {
   for (let start = MARKS; ; ) {

@@ -43,6 +43,7 @@ const READS_SPACES = 256;
 const HAS_SPACES = 512;
 const READS_UPLOADS = 4096;
 const AGREES_IN_SPACES = 2 ** 18;
+const HAS_RESTORED_SPACES = 2 ** 19;
 const JUDGES = 8192;
 const KEEPS_REFUSALS = 1024;
 const READS_COMPRESSED = 2048;
@@ -113,6 +114,7 @@ function itemsOf(m: Message): unknown[] {
           (m.agreesInSpaces ? AGREES_IN_SPACES : 0) +
           (m.readsSpaces ? READS_SPACES : 0) +
           (m.hasSpaces ? HAS_SPACES : 0) +
+          (m.hasRestoredSpaces ? HAS_RESTORED_SPACES : 0) +
           (m.readsUploads ? READS_UPLOADS : 0) +
           (m.judges ? JUDGES : 0) +
           (m.relays ? RELAYS : 0) +
@@ -314,6 +316,7 @@ function readHello(items: Items): Hello {
     ...((flags & AGREES_IN_SPACES) !== 0 && { agreesInSpaces: true }),
     ...((flags & READS_SPACES) !== 0 && { readsSpaces: true }),
     ...((flags & HAS_SPACES) !== 0 && { hasSpaces: true }),
+    ...((flags & HAS_RESTORED_SPACES) !== 0 && { hasRestoredSpaces: true }),
     ...((flags & READS_UPLOADS) !== 0 && { readsUploads: true }),
     ...((flags & JUDGES) !== 0 && { judges: true }),
     ...((flags & RELAYS) !== 0 && { relays: true }),

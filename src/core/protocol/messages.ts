@@ -100,6 +100,8 @@ export interface Hello {
   readonly judges?: true;
   /** The sender knows that spaces are enabled. */
   readonly hasSpaces?: true;
+  /** The sender stores spaces from a backup, which wait for spaces to be enabled. */
+  readonly hasRestoredSpaces?: true;
   /** Only with `isLone`: the sender holds keys, which would be merged into the cluster that it joins. */
   readonly hasKeys?: true;
   /** The sender is a leaf that copies notices of refused writes to its own storage, and understands `refusal`. */

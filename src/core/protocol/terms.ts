@@ -114,6 +114,7 @@ export type Effect =
       readonly agreesInSpaces?: true | undefined;
       readonly readsSpaces?: true | undefined;
       readonly hasSpaces?: true | undefined;
+      readonly hasRestoredSpaces?: true | undefined;
       readonly relays?: true | undefined;
     }
   /** A member's liveness state has changed, as seen from this node. `reason` is human-readable. */

@@ -146,6 +146,7 @@ export class HelloExchange {
       ...(this.#parts.appliesRules(link) && { judges: true }),
       ...(role === 'leaf' && { keepsRefusals: true }),
       ...(identity.hasSpaces && { hasSpaces: true }),
+      ...(identity.hasRestoredSpaces && { hasRestoredSpaces: true }),
       ...(introduction.isLone && this.#hasKeys() && { hasKeys: true }),
     };
     link.send(hello, this.#core.batch());
@@ -194,7 +195,7 @@ export class HelloExchange {
     link.recordPeerTime(hello.wallMs, now);
     // Report this even for a duplicate link. Otherwise the dialler never learns which node has the address, and keeps
     // dialling.
-    const { role, agrees, agreesInSpaces, readsSpaces, hasSpaces, relays } = hello;
+    const { role, agrees, agreesInSpaces, readsSpaces, hasSpaces, hasRestoredSpaces, relays } = hello;
     this.#parts.effect({
       type: 'identified',
       link: link.id,
@@ -204,6 +205,7 @@ export class HelloExchange {
       agreesInSpaces,
       readsSpaces,
       hasSpaces,
+      hasRestoredSpaces,
       relays,
     });
     if (!this.#isKept(link, link.info, now))

@@ -36,6 +36,9 @@ const OUTAGES = [
   'Unreachable',
 ] as const;
 
+/** For a feed that has worked, these are outages too: an operator is restoring the cluster, or adding its second member. */
+export const SETUP_ERRORS = ['AgreementOff', 'SpacesOff'] as const;
+
 const RETRY_FIRST_MS = 100;
 const RETRY_MS_MAX = 5_000;
 /** How often a standby with a stored position asks for the feed. */
@@ -113,7 +116,7 @@ class Consumer implements Feed<FeedChange | RowChange<unknown>> {
       } catch (error) {
         // Like a watch, a feed ends with its store.
         if (signal.aborted || hasCode(error, ['StorageClosed'])) break;
-        if (!hasCode(error, OUTAGES)) {
+        if (!hasCode(error, this.#batchCount > 0 ? [...OUTAGES, ...SETUP_ERRORS] : OUTAGES)) {
           await this.close();
           throw error;
         }

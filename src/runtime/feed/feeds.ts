@@ -4,7 +4,7 @@ import { hasCode, HearsayError } from '../../../crdts/error.ts';
 import { keyRange } from '../../../crdts/path.ts';
 import { removeRecord, setRegister } from '../../../crdts/types/register.ts';
 import { SPACE_NAME_BYTES_MAX } from '../../core/cluster/space-name.ts';
-import { type Head, headOf, headsIn, orphansIn, pathOfHead, type Scope, valueAt } from '../../core/feed/marks.ts';
+import { hasSeenSpaces, type Head, headOf, headsIn, orphansIn, pathOfHead, type Scope, valueAt } from '../../core/feed/marks.ts';
 import { storeClosed } from '../../platform/storage/refusals.ts';
 import { unlessAborted } from '../../platform/system/abort.ts';
 import { onAbort } from '../../platform/system/on-abort.ts';
@@ -20,6 +20,9 @@ const FEEDS_MAX = 100;
 const NAME_BYTES_MAX = 100;
 /** A session that has not reported for this many intervals has ended with its member. */
 const MISSED_REPORTS_MAX = 3;
+
+const RESTORING =
+  'The cluster was restored from a backup, and its spaces are not available yet. Finish the restore with "hearsay spaces enable".';
 
 /** Takes the right to a feed. With `ifAvailable`, resolves with null if another session has it. */
 export type TakeLease = (
@@ -69,13 +72,20 @@ export class Feeds implements FeedGateway, FeedsOperator {
     }
   }
 
-  /** A feed that includes the default space also works in a cluster without named spaces. */
+  /**
+   * A feed that includes the default space also works in a cluster without named spaces. Spaces are off in a restored
+   * cluster too, but there a consumer would take their absence for a deletion. Restored marks show that they exist, even
+   * if no member that stores one is connected.
+   */
   async #areSpacesOn({ defaultSpace }: Scope, signal: AbortSignal | undefined): Promise<boolean> {
+    const { spaces, home } = this.#member;
     try {
-      await this.#member.spaces.whenOn(signal);
+      await spaces.whenOn(signal);
       return true;
     } catch (error) {
-      if (defaultSpace && hasCode(error, ['SpacesOff'])) return false;
+      if (!hasCode(error, ['SpacesOff'])) throw error;
+      if (spaces.areRestored() || hasSeenSpaces(home.engine)) throw new HearsayError('NotReady', RESTORING);
+      if (defaultSpace) return false;
       throw error;
     }
   }

@@ -30,7 +30,9 @@ export interface FeedHome extends FeedReplica {
 }
 
 export interface FeedSpaces {
-  /** The other methods need this to have resolved. Rejects with `SpacesOff` or `NotReady`. */
+  /** While spaces are off: whether this member or a connected one stores spaces from a backup. */
+  areRestored(): boolean;
+  /** The methods below need this to have resolved. Rejects with `SpacesOff` or `NotReady`. */
   whenOn(signal: AbortSignal | undefined): Promise<unknown>;
   /** Runs an action on the member's spaces. Throws `StorageClosed`, or what the action throws. */
   call<Result>(action: (machine: Spaces, at: Now) => Result): Result;

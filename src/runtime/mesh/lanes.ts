@@ -36,6 +36,7 @@ export interface Greeting {
   readonly agreesInSpaces?: boolean | undefined;
   readonly readsSpaces?: boolean | undefined;
   readonly hasSpaces?: boolean | undefined;
+  readonly hasRestoredSpaces?: boolean | undefined;
 }
 
 interface Lane {

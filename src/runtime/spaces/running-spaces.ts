@@ -73,7 +73,9 @@ export class RunningSpaces {
         this.driver?.run((machine, at) => machine.closed(link, at));
       },
     });
-    if (runtime !== undefined) this.driver = this.#newDriver(runtime);
+    if (runtime === undefined) return;
+    this.driver = this.#newDriver(runtime);
+    node.subject().identity.hasRestoredSpaces = this.copies === null && this.driver.machine.local().stored > 0;
   }
 
   // ---------------------------------------------------------------- starting and stopping
@@ -129,6 +131,7 @@ export class RunningSpaces {
   #enabled(): void {
     const { identity } = this.#node.subject();
     identity.hasSpaces = true;
+    identity.hasRestoredSpaces = false;
     if (identity.cluster === null) this.#node.keepAll(() => identity.introduce(true));
     this.#options.enabled();
   }
@@ -195,6 +198,11 @@ export class RunningSpaces {
   /** False while a connected member has said in its hello that spaces are enabled, and the settings have not arrived. */
   get isInformed(): boolean {
     return this.copies !== null || !this.lanes.greetings().some(({ hasSpaces }) => hasSpaces);
+  }
+
+  /** While spaces are off: whether this member or a connected one stores spaces from a backup. */
+  get areRestored(): boolean {
+    return [this.#node.subject().identity, ...this.lanes.greetings()].some((each) => each.hasRestoredSpaces);
   }
 
   get copies(): CopyCount | null {

@@ -105,6 +105,7 @@ function homeOf(space: LocalSpace, limits: FeedLimits, watches: Map<() => void, 
 function spacesOf(spaces: MemberSpaces, limits: FeedLimits): FeedSpaces {
   const { running } = spaces;
   return {
+    areRestored: () => running.areRestored,
     whenOn: (signal) => running.whenOn({ signal }),
     call: (action) => running.on().call(action),
     look: (action) => action((running.driver as Driver).machine),

@@ -138,6 +138,7 @@ export class FeedHost implements Service {
     };
     const rankOf = (node: string): number => Number(member.isSuspected(node));
     return {
+      areRestored: () => false,
       whenOn: async () => {},
       call,
       look: (action) => action(this.#spaces),
