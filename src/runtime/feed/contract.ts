@@ -57,7 +57,10 @@ export type RowChange<Row> =
 export interface FeedBatch<Change = FeedChange> {
   /** In order. It is empty if the batch only says that the feed has caught up. */
   readonly changes: readonly Change[];
-  /** Whether the feed knows of no change after these. */
+  /**
+   * Whether the feed has delivered everything from before it connected, and all that it knew of when it last fell behind.
+   * Newer changes may be waiting.
+   */
   readonly isCaughtUp: boolean;
   /** The value of the option `from` that continues after this batch. Usually a few hundred characters, at most 1 MiB. */
   readonly position: string;

@@ -32,6 +32,8 @@ export interface FinderParts {
   readonly outbox: Outbox;
   /** From when changes may have been missed before this session. */
   readonly sinceMs: number;
+  /** The `sinceMs` for work that is noticed now. */
+  readonly nowMs: () => number;
   /** Whether more spaces can wait to be read. */
   readonly hasRoom: () => boolean;
   readonly found: (space: string, found: Found) => void;
@@ -73,17 +75,13 @@ export class Finder {
     return this.#unsweptMs === null ? slots : [this.#unsweptMs, ...slots];
   }
 
-  get isIdle(): boolean {
-    return this.#unsweptMs === null && this.#due.size + this.#paused.size + this.#listing.size === 0;
-  }
-
   slotOf(space: string): number {
     return this.#parts.member.spaces.look((machine) => machine.slotOf(space));
   }
 
   #changed(space: string): void {
-    const { member, hasRoom, found, wake } = this.#parts;
-    const [slot, sinceMs] = [this.slotOf(space), member.environment.now().wallMs];
+    const { nowMs, hasRoom, found, wake } = this.#parts;
+    const [slot, sinceMs] = [this.slotOf(space), nowMs()];
     if (this.#sure.has(slot) && hasRoom()) found(space, { sinceMs, isUnsure: false, agreed: null });
     else this.#doubt(slot, sinceMs);
     wake();
@@ -109,14 +107,14 @@ export class Finder {
 
   tick(): void {
     const { environment, limits } = this.#parts.member;
-    const { monoMs, wallMs } = environment.now();
+    const { monoMs } = environment.now();
     this.#unreachable = undefined;
     for (const [slot, sinceMs] of this.#paused) note(this.#due, slot, sinceMs);
     this.#paused.clear();
     if (this.#isSweeping || !(this.holders.connect() || monoMs >= this.#nextSweepMs)) return;
     this.#nextSweepMs = monoMs + limits.sweepMs;
     this.#isSweeping = true;
-    this.#run(this.#sweep((this.#unsweptMs ??= wallMs)).finally(() => (this.#isSweeping = false)));
+    this.#run(this.#sweep((this.#unsweptMs ??= this.#parts.nowMs())).finally(() => (this.#isSweeping = false)));
   }
 
   advance(): void {

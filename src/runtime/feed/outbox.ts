@@ -34,6 +34,8 @@ export class Outbox {
   taken: number;
   acknowledged: number;
   #stored: number;
+  /** How many entries were ever added. They leave in the same order. */
+  addedCount = 0;
   readonly #batchChanges: number;
   readonly #entries: Entry[] = [];
   #changeCount = 0;
@@ -51,6 +53,10 @@ export class Outbox {
     return this.#entries.length === 0;
   }
 
+  get removedCount(): number {
+    return this.addedCount - this.#entries.length;
+  }
+
   get isFull(): boolean {
     const count = Math.max(this.#changeCount, this.#entries.length);
     return count >= 2 * this.#batchChanges || this.#byteCount >= 2 * BATCH_BYTES;
@@ -63,6 +69,7 @@ export class Outbox {
   add(entry: Entry): void {
     if (entry.changes.length + entry.updates.length === 0) return;
     this.#entries.push(entry);
+    this.addedCount++;
     this.#changeCount += entry.changes.length;
     this.#byteCount += entry.bytes ?? 0;
     this.#passQuiet();

@@ -15,6 +15,7 @@ import { onAbort } from '../../platform/system/on-abort.ts';
 import { check } from '../../platform/system/checks.ts';
 import { Task } from '../../platform/system/task.ts';
 import type { ReservableLease } from '../coordination/lease.ts';
+import { Backlog } from './backlog.ts';
 import type { FeedSession, SessionBatch } from './contract.ts';
 import { Finder, type Found } from './finder.ts';
 import { LocalHolder } from './holder.ts';
@@ -55,6 +56,7 @@ export class Session implements FeedSession {
   readonly #task: Task;
   readonly #progress: Progress;
   readonly #outbox: Outbox;
+  readonly #backlog: Backlog;
   #finder: Finder | undefined;
   readonly #unwatch: () => void;
   readonly #pending = new Map<SpaceName, Found>();
@@ -84,6 +86,7 @@ export class Session implements FeedSession {
     this.#isRelisting = head.isRelisting === true;
     this.#progress = new Progress(member.home.engine, head.generation);
     this.#outbox = new Outbox(from?.sequence ?? head.sequence, member.limits.batchChanges);
+    this.#backlog = new Backlog(this.#outbox, sinceMs, () => this.#unread());
     if (this.#outbox.taken === 0) this.#outbox.add({ changes: [{ type: 'reset' }], updates: [], sinceMs });
     this.#finder = head.spaces === null || !parts.areSpacesOn ? undefined : this.#newFinder(head.spaces, sinceMs);
     this.#unwatch = head.defaultSpace ? member.home.watch(head.prefix, () => this.#defaultChanged()) : () => {};
@@ -106,6 +109,7 @@ export class Session implements FeedSession {
       sinceMs,
       progress: this.#progress,
       outbox: this.#outbox,
+      nowMs: () => this.#nowMs(),
       hasRoom: () => this.#pending.size < member.limits.pendingMax,
       found: (space, found) => this.#found(space, found),
       failed: (error) => this.#failed(error),
@@ -116,7 +120,7 @@ export class Session implements FeedSession {
   #findOnceEnabled(prefix: string): void {
     const { member } = this.#parts;
     const start = (): void => {
-      this.#finder ??= this.#newFinder(prefix, member.environment.now().wallMs);
+      this.#finder ??= this.#newFinder(prefix, this.#nowMs());
       this.#wake();
     };
     // If they are still off, the next tick asks again.
@@ -137,7 +141,7 @@ export class Session implements FeedSession {
     for (;;) {
       signal?.throwIfAborted();
       this.#checkHeld();
-      if (!outbox.isEmpty || (this.#isCaughtUp && !this.#isCaughtUpSaid)) break;
+      if (!outbox.isEmpty || (!this.#isCaughtUpSaid && this.#backlog.isDelivered())) break;
       await unlessAborted(this.#task.race(new Promise<void>((resolve) => (this.#wakeConsumer = resolve))), signal);
     }
     if (outbox.taken - outbox.acknowledged >= UNACKNOWLEDGED_MAX && !outbox.isEmpty) {
@@ -147,7 +151,7 @@ export class Session implements FeedSession {
     const changes = outbox.isEmpty ? [] : outbox.take();
     const { base, marks } = outbox.unstored();
     const position = encodePosition(this.#parts.head.generation, base, outbox.taken, marks);
-    this.#isCaughtUpSaid = this.#isCaughtUp;
+    this.#isCaughtUpSaid = this.#backlog.batchTaken();
     this.#wake();
     return { changes, isCaughtUp: this.#isCaughtUpSaid, sequence: outbox.taken, position };
   }
@@ -200,14 +204,20 @@ export class Session implements FeedSession {
     this.signal.throwIfAborted();
   }
 
-  get #isCaughtUp(): boolean {
-    return this.#outbox.isEmpty && this.#pending.size + this.#reading.size === 0 && this.#finder?.isIdle !== false;
-  }
-
   // ---------------------------------------------------------------- reading
 
+  /** The times of all work that has not reached the outbox. */
+  *#unread(): Generator<number> {
+    for (const spaces of [this.#reading, this.#pending]) for (const { sinceMs } of spaces.values()) yield sinceMs;
+    yield* this.#finder?.doubts() ?? [];
+  }
+
+  #nowMs(): number {
+    return this.#backlog.timeOf(this.#parts.member.environment.now().wallMs);
+  }
+
   #defaultChanged(): void {
-    this.#found(null, { sinceMs: this.#parts.member.environment.now().wallMs, isUnsure: false, agreed: null });
+    this.#found(null, { sinceMs: this.#nowMs(), isUnsure: false, agreed: null });
     this.#wake();
   }
 
@@ -270,9 +280,9 @@ export class Session implements FeedSession {
     } catch (error) {
       this.#failed(error);
       if (space !== null) {
+        finder.retry(slot, Math.min(sinceMs, this.#pending.get(space)?.sinceMs ?? sinceMs));
         // A report that has arrived meanwhile does not know that the space must still catch up.
-        this.#pending.delete(space);
-        return finder.retry(slot, sinceMs);
+        return void this.#pending.delete(space);
       }
       this.#isDefaultPaused = true;
       this.#found(space, found);
@@ -351,9 +361,9 @@ export class Session implements FeedSession {
     const { member, head } = this.#parts;
     const { monoMs, wallMs } = member.environment.now();
     const waiting = this.#outbox.waiting();
-    const found = [...this.#pending, ...this.#reading];
-    const times = [...waiting, ...found.map(([, each]) => each)].map(({ sinceMs }) => sinceMs);
-    const behindMs = [...times, ...(this.#finder?.doubts() ?? [])].reduce((a, b) => Math.min(a, b), Infinity);
+    const found = [...this.#pending.keys(), ...this.#reading.keys()];
+    const times = [...waiting.map(({ sinceMs }) => sinceMs), ...this.#unread()];
+    const behindMs = times.reduce((a, b) => Math.min(a, b), Infinity);
     if (behindMs === Infinity) this.#isRelisting = false;
     const isFailing = behindMs < Infinity && monoMs - (this.#error?.monoMs ?? -Infinity) < member.limits.sweepMs;
     return {
@@ -364,7 +374,7 @@ export class Session implements FeedSession {
       isRelisting: this.#isRelisting,
       updatedMs: wallMs,
       behindMs: behindMs < Infinity ? behindMs : null,
-      pendingSpaces: new Set([...waiting.flatMap(({ spaces }) => spaces), ...found.map(([space]) => space)]).size,
+      pendingSpaces: new Set([...waiting.flatMap(({ spaces }) => spaces), ...found]).size,
       error: isFailing ? (this.#error?.text ?? null) : null,
     };
   }

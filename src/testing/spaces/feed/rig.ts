@@ -46,6 +46,8 @@ export class Rig {
   readonly #spaces: readonly string[];
   /** When the call that opened the latest session began. */
   #openedMs = 0;
+  /** When the session's backlog was fixed: at its start, or at the first batch after it had caught up. */
+  #behindMs: number | undefined;
   /** For each key, the number of its latest delivery. Only those up to `#confirmedCount` are acknowledged. */
   readonly #deliveries = new Map<string, number>();
   readonly #unconfirmed = new Set<string>();
@@ -73,7 +75,7 @@ export class Rig {
     if (!feeds || !ended) throw new HearsayError('Unreachable', `${member.name} does not answer.`);
     const openedMs = timeline.nowMs;
     const session = await unlessAborted(feeds.open(FEED, options), ended.signal);
-    this.#openedMs = openedMs;
+    this.#openedMs = this.#behindMs = openedMs;
     for (const [name, count] of this.#deliveries) if (count > this.#confirmedCount) this.#unconfirmed.add(name);
     timeline.note(`the feed opens on ${member.name}`);
     timeline.count('feed: sessions');
@@ -102,15 +104,17 @@ export class Rig {
     }
     this.sink.position = position;
     this.isCaughtUp = isCaughtUp;
-    if (isCaughtUp) this.#checkCaughtUp();
+    this.#behindMs ??= timeline.nowMs;
+    if (isCaughtUp) this.#checkCaughtUp(this.#behindMs);
     return () => void (this.#confirmedCount = Math.max(this.#confirmedCount, count));
   }
 
   /** A session asks a quorum when it begins, and about the named spaces again at each sweep. */
-  #checkCaughtUp(): void {
+  #checkCaughtUp(behindMs: number): void {
     const { timeline } = this.#world;
     const { sweepMs, tickMs } = this.#options.limits;
-    const sweptMs = Math.max(this.#openedMs, timeline.nowMs - sweepMs - 4 * tickMs);
+    const sweptMs = Math.max(this.#openedMs, behindMs - sweepMs - 4 * tickMs);
+    this.#behindMs = undefined;
     timeline.note('the feed has caught up');
     timeline.count('feed: caught up');
     for (const space of this.#spaces)

@@ -213,6 +213,33 @@ async function secondListing(world: World): Promise<void> {
   scene.check();
 }
 
+/** feed-backlog: writes come faster than a quorum confirms a page, so some read is always in progress. */
+async function steadyWrites(world: World): Promise<void> {
+  const scene = new Scene(world, { copies: 3 });
+  const { rig } = scene;
+  const [a] = await scene.begin();
+  await rig.audit.insert(a, SPACE, 'all');
+  world.network.delayMs = 20;
+  let caughtUpCount = 0;
+  const write = async (): Promise<void> => {
+    for (let count = 0; count < 1_000 && caughtUpCount < 3; count++) {
+      void rig.audit.grow(a, SPACE, 'g', 'one');
+      await world.sleep(2);
+    }
+    await must('the feed catches up, again and again', caughtUpCount >= 3);
+  };
+  const read = async (): Promise<void> => {
+    const session = await scene.open(a);
+    while (caughtUpCount < 3) {
+      const batch = await session.next();
+      rig.apply(batch);
+      if (batch.isCaughtUp) caughtUpCount++;
+      await session.ack(batch.sequence);
+    }
+  };
+  await Promise.all([write(), read()]);
+}
+
 export const FEED_SCRIPTS: Readonly<Record<string, (world: World) => Promise<void>>> = {
   'feed-lone-write': loneWrite,
   'feed-lagging-holder': laggingHolder,
@@ -222,4 +249,5 @@ export const FEED_SCRIPTS: Readonly<Record<string, (world: World) => Promise<voi
   'feed-quiet-page': quietPage,
   'feed-paused-session': pausedSession,
   'feed-second-listing': secondListing,
+  'feed-steady-writes': steadyWrites,
 };
