@@ -15,13 +15,16 @@ export const openFeed = (sender: Sender, name: string, options?: FeedOptions): F
 export async function openSession(sender: Sender, name: string, options: SessionOptions): Promise<FeedSession> {
   const { spaces, defaultSpace, prefix, from, ifAvailable = false, signal } = options;
   const waitMs = ifAvailable ? 0 : Math.max(1, Math.min(WAIT_MS, sender.options.waitMaxMs ?? WAIT_MS));
-  const body = { name, spaces, defaultSpace, prefix, from, ttlMs: TTL_MS, waitMs };
+  let { changesMax } = options;
   for (;;) {
+    const body = { name, spaces, defaultSpace, prefix, from, changesMax, ttlMs: TTL_MS, waitMs };
     try {
       const { json } = await sender.ask<{ session: string }>('POST', '/v1/feed-sessions', { body, signal, waitMs });
       return await HttpFeedSession.begin(sender, json.session, signal);
     } catch (error) {
-      if (ifAvailable || !hasCode(error, ['FeedInUse'])) throw explained(sender, error);
+      // A member of an older release refuses the field.
+      if (changesMax !== undefined && hasCode(error, ['InvalidRequest'])) changesMax = undefined;
+      else if (ifAvailable || !hasCode(error, ['FeedInUse'])) throw explained(sender, error);
     }
   }
 }

@@ -52,6 +52,8 @@ export class HttpFeedSession implements FeedSession {
   /** Why the last request failed, unless one has succeeded since. */
   #failure: Error | undefined;
   #received = 0;
+  /** Null once a member of an older release has refused the field. */
+  #changesMax: number | null | undefined;
   #pending: Promise<SessionBatch> | undefined;
   #closing: Promise<void> | undefined;
 
@@ -79,7 +81,8 @@ export class HttpFeedSession implements FeedSession {
     return this.#controller.signal;
   }
 
-  async next(signal?: AbortSignal): Promise<SessionBatch> {
+  async next(signal?: AbortSignal, changesMax?: number): Promise<SessionBatch> {
+    if (this.#changesMax !== null) this.#changesMax = changesMax;
     const isEarly = this.#pending !== undefined;
     let batch: SessionBatch;
     try {
@@ -88,7 +91,7 @@ export class HttpFeedSession implements FeedSession {
       if (!hasCode(error, ['FeedUnacknowledged'])) throw error;
       this.#pending = undefined;
       // The consumer may have acknowledged since the early request.
-      if (isEarly) return this.next(signal);
+      if (isEarly) return this.next(signal, changesMax);
       throw error;
     }
     this.#throwIfEnded();
@@ -110,11 +113,16 @@ export class HttpFeedSession implements FeedSession {
 
   async #poll(): Promise<SessionBatch> {
     const waitMs = Math.min(POLL_MS, this.#sender.options.waitMaxMs ?? POLL_MS);
-    const body = { after: this.#received, waitMs };
     for (;;) {
+      const body = { after: this.#received, waitMs, changesMax: this.#changesMax ?? undefined };
       const options = { body, silenceMs: waitMs + TTL_MS, answerBytesMax: BATCH_BYTES_MAX };
-      const { batch } = await this.#ask<{ batch: SessionBatch | null }>('next', options);
-      if (batch !== null) return { ...batch, changes: batch.changes.map(changeOf) };
+      try {
+        const { batch } = await this.#ask<{ batch: SessionBatch | null }>('next', options);
+        if (batch !== null) return { ...batch, changes: batch.changes.map(changeOf) };
+      } catch (error) {
+        if (body.changesMax === undefined || !hasCode(error, ['InvalidRequest'])) throw error;
+        this.#changesMax = null;
+      }
     }
   }
 
@@ -137,7 +145,7 @@ export class HttpFeedSession implements FeedSession {
         this.#failure = undefined;
         return json;
       } catch (error) {
-        if (hasCode(error, ['FeedUnacknowledged'])) throw error;
+        if (action === 'next' && hasCode(error, ['FeedUnacknowledged', 'InvalidRequest'])) throw error;
         if (isTemporary(error)) this.#failure = error as Error;
         else this.#end(error);
         await this.#backOff(error, failures, signal);

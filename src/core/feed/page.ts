@@ -32,6 +32,8 @@ export interface PageRequest {
   readonly mark: Mark | undefined;
   /** How many records or dots to examine. A key is never split. */
   readonly recordsMax: number;
+  /** How many keys to deliver, at least 1. A session of an older release does not say. */
+  readonly changesMax?: number | undefined;
 }
 
 export interface Page {
@@ -87,7 +89,9 @@ class PageBuilder {
   }
 
   get #isFull(): boolean {
-    return this.#bytes > PAGE_BYTES || this.#recordCount >= this.#request.recordsMax;
+    const { recordsMax, changesMax = Infinity } = this.#request;
+    const keyCount = this.changes.length - Number(this.changes[0]?.type === 'listing-begins');
+    return this.#bytes > PAGE_BYTES || this.#recordCount >= recordsMax || keyCount >= changesMax;
   }
 
   list(start: Path, position: Clock): Page {

@@ -28,6 +28,8 @@ export interface Gateway {
 
 export interface Environment extends TaskEnvironment {
   now(): Now;
+  /** Like `after`, but the timer does not keep the process running. */
+  afterIdle?(ms: number, callback: () => void): () => void;
   /** 32 random hexadecimal digits. */
   id(): string;
   /** Reports an error of a worker that has no `onError`. */

@@ -1,10 +1,15 @@
 /** The real clock, timers and randomness, in Node and in a browser. The simulator and tests supply their own. */
+import { idle } from '../../platform/system/timers.ts';
 import type { Environment } from './gateway.ts';
 
 export const systemEnvironment: Environment = {
   now: () => ({ monoMs: performance.now(), wallMs: Date.now() }),
   after(ms, callback) {
     const timer = setTimeout(callback, ms);
+    return () => clearTimeout(timer);
+  },
+  afterIdle(ms, callback) {
+    const timer = idle(setTimeout(callback, ms));
     return () => clearTimeout(timer);
   },
   random: Math.random,

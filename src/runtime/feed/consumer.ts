@@ -4,7 +4,7 @@
  */
 import { hasCode, HearsayError } from '../../../crdts/error.ts';
 import type { FeedChange } from '../../core/feed/change.ts';
-import { check, checkFunction, checkOptions, checkSignal, hasMethods } from '../../platform/system/checks.ts';
+import { check, checkFunction, checkInteger, checkOptions, checkSignal, hasMethods } from '../../platform/system/checks.ts';
 import { Task } from '../../platform/system/task.ts';
 import type { Environment } from '../coordination/gateway.ts';
 import { systemEnvironment } from '../coordination/system.ts';
@@ -20,6 +20,7 @@ import type {
   SessionBatch,
   SessionOptions,
 } from './contract.ts';
+import { Pace } from './pace.ts';
 
 /** The errors that a later session may not meet. Any other one ends the iteration. */
 const OUTAGES = [
@@ -59,6 +60,7 @@ class Consumer implements Feed<FeedChange | RowChange<unknown>> {
   readonly #onError: (error: Error) => void;
   readonly #collection: Options['collection'];
   readonly #task: Task;
+  readonly #pace: Pace;
   /** What the next session starts with. `from` follows the acknowledgements. */
   #options: FeedOptions;
   #session: FeedSession | undefined;
@@ -76,19 +78,22 @@ class Consumer implements Feed<FeedChange | RowChange<unknown>> {
       'prefix',
       'collection',
       'from',
+      'changesMax',
       'ifAvailable',
       'signal',
       'onError',
     ]);
     const warn = (error: Error): void => environment.warn?.(`the feed ${name} is interrupted, and will retry`, error);
-    const { collection, onError = warn, signal, ...others } = options;
+    const { collection, onError = warn, signal, changesMax, ...others } = options;
     checkFunction('onError', onError);
     checkSignal(signal);
+    if (changesMax !== undefined) checkInteger('changesMax', changesMax, 1);
     if (collection !== undefined) {
       check('collection', collection, hasMethods(collection, ['fromFeed']), 'the result of defineCollection()');
       check('prefix', others.prefix, others.prefix === undefined, 'omitted with a collection');
     }
-    this.#open = (each) => gateway.open(name, each);
+    this.#pace = new Pace(environment, changesMax);
+    this.#open = (each) => gateway.open(name, { ...each, changesMax: this.#pace.changesMax });
     this.#onError = onError;
     this.#collection = collection;
     this.#options = collection === undefined ? others : { ...others, prefix: `${collection.name}/` };
@@ -112,7 +117,7 @@ class Consumer implements Feed<FeedChange | RowChange<unknown>> {
     for (let failures = 1; !signal.aborted; failures++) {
       try {
         const session = this.#session ?? (await this.#connect());
-        return { done: false, value: this.#batchOf(session, await session.next(signal)) };
+        return { done: false, value: this.#batchOf(session, await session.next(signal, this.#pace.changesMax)) };
       } catch (error) {
         // Like a watch, a feed ends with its store.
         if (signal.aborted || hasCode(error, ['StorageClosed'])) break;
@@ -120,11 +125,17 @@ class Consumer implements Feed<FeedChange | RowChange<unknown>> {
           await this.close();
           throw error;
         }
+        const cause = this.#pace.interrupted(error) ?? error;
+        // A consumer with its own position advances without an acknowledgement.
+        if (this.#pace.isStuck && this.#options.from === undefined) {
+          await this.close();
+          throw cause;
+        }
         void this.#session?.close();
         this.#session = undefined;
-        if (causes.size < CAUSES_MAX && !causes.has(error.message)) {
-          causes.add(error.message);
-          this.#onError(error);
+        if (causes.size < CAUSES_MAX && !causes.has(cause.message)) {
+          causes.add(cause.message);
+          this.#onError(cause);
         }
         await this.#task.backOff(failures, RETRY_FIRST_MS, RETRY_MS_MAX).catch(() => {});
       }
@@ -154,15 +165,19 @@ class Consumer implements Feed<FeedChange | RowChange<unknown>> {
 
   #batchOf(session: FeedSession, { changes, isCaughtUp, position, sequence }: SessionBatch): AnyBatch {
     const count = ++this.#batchCount;
+    this.#pace.delivered(changes.length);
     const ack = async (): Promise<boolean> => {
+      if (count === this.#batchCount) this.#pace.stopMeasuring();
       const { from } = this.#options;
       if ((from === null || typeof from === 'string') && count > this.#acknowledgedCount)
         this.#options = { ...this.#options, from: position };
       this.#acknowledgedCount = Math.max(this.#acknowledgedCount, count);
-      return session.ack(sequence).then(
+      const isStored = await session.ack(sequence).then(
         () => true,
         () => false,
       );
+      if (isStored) this.#pace.confirmed(changes.length);
+      return isStored;
     };
     const collection = this.#collection;
     const shown = collection === undefined ? changes : changes.flatMap((change) => rowChangeOf(collection, change));
@@ -175,6 +190,7 @@ class Consumer implements Feed<FeedChange | RowChange<unknown>> {
   }
 
   close(): Promise<void> {
+    this.#pace.stopMeasuring();
     this.#closing ??= this.#session?.close() ?? Promise.resolve();
     this.#task.abort(new HearsayError('Cancelled', 'The feed was closed.'));
     return this.#closing;

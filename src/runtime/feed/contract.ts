@@ -17,6 +17,8 @@ export interface FeedScope {
 export interface SessionOptions extends FeedScope {
   /** See `FeedOptions`. */
   readonly from?: string | null | undefined;
+  /** The most keys in one batch. Default: a few thousand, and fewer after a batch has blocked the process for too long. */
+  readonly changesMax?: number | undefined;
   /** Throws `FeedInUse` instead of waiting while another process has the feed. Default: false. */
   readonly ifAvailable?: boolean | undefined;
   /** Ends the wait for the feed, and the iteration. */
@@ -120,8 +122,11 @@ export interface SessionBatch extends Pick<FeedBatch, 'changes' | 'isCaughtUp' |
 export interface FeedSession {
   /** Aborts with the reason when the session ends. All calls then reject with that reason. */
   readonly signal: AbortSignal;
-  /** Waits for the next batch. Make one call at a time. Throws `FeedUnacknowledged`. Aborting `signal` loses no batch. */
-  next(signal?: AbortSignal): Promise<SessionBatch>;
+  /**
+   * Waits for the next batch. Make one call at a time. Throws `FeedUnacknowledged`. Aborting `signal` loses no batch.
+   * `changesMax` replaces the session's limit, for the pages that are not read yet.
+   */
+  next(signal?: AbortSignal, changesMax?: number): Promise<SessionBatch>;
   /** Idempotent. If it fails, the session ends. */
   ack(sequence: number): Promise<void>;
   /**

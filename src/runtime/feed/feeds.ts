@@ -45,7 +45,7 @@ export class Feeds implements FeedGateway, FeedsOperator {
   async open(name: string, options: SessionOptions): Promise<FeedSession> {
     checkName(name);
     const scope = scopeOf(options);
-    const { from, signal } = options;
+    const { from, changesMax, signal } = options;
     const position = typeof from === 'string' ? decodePosition(from) : from;
     const areSpacesOn = scope.spaces !== null && (await this.#areSpacesOn(scope, signal));
     const lease = await this.#lease(name, options);
@@ -61,6 +61,7 @@ export class Feeds implements FeedGateway, FeedsOperator {
         head,
         lease,
         areSpacesOn,
+        changesMax,
         from: stored && (position ?? undefined),
       });
       this.#sessions.add(session);
@@ -185,7 +186,7 @@ function checkName(name: unknown): void {
 
 /** Throws `InvalidOption`, `PathTooLong`. */
 function scopeOf(options: SessionOptions): Scope {
-  checkOptions(options, ['spaces', 'defaultSpace', 'prefix', 'from', 'ifAvailable', 'signal']);
+  checkOptions(options, ['spaces', 'defaultSpace', 'prefix', 'from', 'changesMax', 'ifAvailable', 'signal']);
   const { spaces, defaultSpace = spaces === undefined, prefix = '', from, ifAvailable = false, signal } = options;
   const isPrefix = spaces === undefined || isShort(spaces, SPACE_NAME_BYTES_MAX);
   check('spaces', spaces, isPrefix, "the start of the spaces' names, or '' for all");

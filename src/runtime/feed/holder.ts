@@ -12,16 +12,16 @@ import type { Clock } from '../../../crdts/clock.ts';
 import { Engine } from '../../../crdts/engine.ts';
 import { hasCode, HearsayError } from '../../../crdts/error.ts';
 import type { Mark } from '../../core/feed/marks.ts';
-import { type Page, readPage } from '../../core/feed/page.ts';
+import { type Page, type PageRequest, readPage } from '../../core/feed/page.ts';
 import type { BorrowedCopy } from '../../core/spaces/quorum-reads.ts';
 import type { Row } from '../../core/spaces/rows.ts';
 import { ClockBases } from '../../core/sync/clock-bases.ts';
 import { ask, type FeedMember, type FeedReplica, sleep } from './member.ts';
 
-export interface ReadRequest {
+type Wanted = Omit<PageRequest, 'recordsMax'>;
+
+export interface ReadRequest extends Wanted {
   readonly space: string;
-  readonly prefix: string;
-  readonly mark: Mark | undefined;
   /** Whether a quorum may have more than the holder. An earlier session may even have delivered that. */
   readonly isUnsure: boolean;
   /** The digest that a quorum has reported in this session, or null. */
@@ -80,15 +80,16 @@ export class LocalHolder implements Holder {
   }
 
   /** Returns undefined if the session has delivered a later state since the quorum reported this one. */
-  #readStored({ space, prefix, mark }: ReadRequest, row: Row): Page | undefined {
+  #readStored(request: ReadRequest, row: Row): Page | undefined {
     const { spaces, environment, limits } = this.#member;
     const engine = new Engine(spaces.look((machine) => machine.storeOf(row)));
-    if (engine.hasCausalContext || !hasDelivered(engine, mark)) return undefined;
+    if (engine.hasCausalContext || !hasDelivered(engine, request.mark)) return undefined;
     const source = { engine, bases: new ClockBases(engine), digest: row.digest };
-    return readPage(source, { space, prefix, mark, recordsMax: limits.pageRecords }, environment.now().wallMs);
+    return readPage(source, { ...request, recordsMax: limits.pageRecords }, environment.now().wallMs);
   }
 
-  async #readLoaded({ space, prefix, mark, isUnsure }: ReadRequest): Promise<ReadResult> {
+  async #readLoaded(request: ReadRequest): Promise<ReadResult> {
+    const { space, mark, isUnsure } = request;
     const { spaces, limits } = this.#member;
     const pin = spaces.call((machine, at) => machine.pin(space, at));
     const release = (held: BorrowedCopy): void => spaces.call((machine, at) => (machine.setNow(at), held.release()));
@@ -99,29 +100,27 @@ export class LocalHolder implements Holder {
       if (mark === undefined && replica.engine.clock.isEmpty) return null;
       // ⚑ feed-lost: a read quorum lacks what a write quorum had, as after a restore. A walk would not undo it.
       const from = hasDelivered(replica.engine, mark) ? mark : undefined;
-      return await this.#readReplica(replica, space, prefix, from, () => this.#servedRow(space)?.digest ?? 0n);
+      return await this.#readReplica(replica, { ...request, mark: from }, () => this.#servedRow(space)?.digest ?? 0n);
     } finally {
       release(pin);
     }
   }
 
   /** Reads the default space. The session has read it from a quorum when it began. */
-  async readDefault(prefix: string, mark: Mark | undefined): Promise<Page> {
+  async readDefault({ mark, ...rest }: Omit<Wanted, 'space'>): Promise<Page> {
     const { home } = this.#member;
     const isKept = mark === undefined || hasDelivered(home.engine, mark) || (await home.awaitClock(mark.witness));
-    return this.#readReplica(home, null, prefix, isKept ? mark : undefined, () => 1n);
+    return this.#readReplica(home, { ...rest, space: null, mark: isKept ? mark : undefined }, () => 1n);
   }
 
   async #readReplica(
     replica: FeedReplica,
-    space: string | null,
-    prefix: string,
-    mark: Mark | undefined,
+    wanted: Wanted,
     digest: () => bigint,
   ): Promise<Page> {
     const { environment, limits } = this.#member;
     const { engine, bases } = replica;
-    const request = { space, prefix, mark, recordsMax: limits.pageRecords };
+    const request = { ...wanted, recordsMax: limits.pageRecords };
     if (engine.hasCausalContext) await this.#awaitWholeBatches(engine);
     const page = await replica.batchClosed(() =>
       readPage({ engine, bases, digest: digest() }, request, environment.now().wallMs),

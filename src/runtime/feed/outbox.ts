@@ -36,6 +36,8 @@ export class Outbox {
   #stored: number;
   /** How many entries were ever added. They leave in the same order. */
   addedCount = 0;
+  /** The consumer's limit for a batch. An entry is never split, so pages are read with it too. */
+  changesMax: number;
   readonly #batchChanges: number;
   readonly #entries: Entry[] = [];
   #changeCount = 0;
@@ -44,7 +46,8 @@ export class Outbox {
   #batches: Batch[] = [];
   #storable = new Map<Path, Update>();
 
-  constructor(sequence: number, batchChanges: number) {
+  constructor(sequence: number, batchChanges: number, changesMax = Number.MAX_SAFE_INTEGER) {
+    this.changesMax = changesMax;
     this.taken = this.acknowledged = this.#stored = sequence;
     this.#batchChanges = batchChanges;
   }
@@ -59,7 +62,7 @@ export class Outbox {
 
   get isFull(): boolean {
     const count = Math.max(this.#changeCount, this.#entries.length);
-    return count >= 2 * this.#batchChanges || this.#byteCount >= 2 * BATCH_BYTES;
+    return count >= 2 * Math.min(this.#batchChanges, this.changesMax) || this.#byteCount >= 2 * BATCH_BYTES;
   }
 
   get storableCount(): number {
@@ -86,6 +89,7 @@ export class Outbox {
     let [count, bytes] = [0, 0];
     for (const entry of this.#entries) {
       if (count >= this.#batchChanges || bytes >= BATCH_BYTES) break;
+      if (count > 0 && count + entry.changes.length > this.changesMax) break;
       entries.push(entry);
       count += entry.changes.length;
       bytes += entry.bytes ?? 0;

@@ -36,6 +36,7 @@ export interface SessionParts {
   readonly from: Position | undefined;
   /** If not, the session covers its named spaces from the time that they are enabled. */
   readonly areSpacesOn: boolean;
+  readonly changesMax: number | undefined;
 }
 
 /** The spaces that are read at once. Each read may hold a page. */
@@ -85,7 +86,7 @@ export class Session implements FeedSession {
     this.#parts = parts;
     this.#isRelisting = head.isRelisting === true;
     this.#progress = new Progress(member.home.engine, head.generation);
-    this.#outbox = new Outbox(from?.sequence ?? head.sequence, member.limits.batchChanges);
+    this.#outbox = new Outbox(from?.sequence ?? head.sequence, member.limits.batchChanges, parts.changesMax);
     this.#backlog = new Backlog(this.#outbox, sinceMs, () => this.#unread());
     if (this.#outbox.taken === 0) this.#outbox.add({ changes: [{ type: 'reset' }], updates: [], sinceMs });
     this.#finder = head.spaces === null || !parts.areSpacesOn ? undefined : this.#newFinder(head.spaces, sinceMs);
@@ -136,8 +137,9 @@ export class Session implements FeedSession {
 
   // ---------------------------------------------------------------- the consumer's calls
 
-  async next(signal?: AbortSignal): Promise<SessionBatch> {
+  async next(signal?: AbortSignal, changesMax?: number): Promise<SessionBatch> {
     const outbox = this.#outbox;
+    outbox.changesMax = changesMax ?? outbox.changesMax;
     for (;;) {
       signal?.throwIfAborted();
       this.#checkHeld();
@@ -265,15 +267,16 @@ export class Session implements FeedSession {
   async #read(space: SpaceName, slot: number, found: Found): Promise<void> {
     const { member, head } = this.#parts;
     const { prefix } = head;
+    const { changesMax } = this.#outbox;
     const { sinceMs, isUnsure, agreed } = found;
     const finder = this.#finder as Finder;
     try {
       const mark = this.#markOf(slot, space);
       if (space === null)
-        return await this.#take(space, slot, found, await new LocalHolder(member).readDefault(prefix, mark));
+        return await this.#take(space, slot, found, await new LocalHolder(member).readDefault({ prefix, mark, changesMax }));
       if (mark?.isDeleted === true) return;
       finder.checkReachable(slot);
-      const page = await finder.holders.read({ space, prefix, mark, isUnsure, agreed });
+      const page = await finder.holders.read({ space, prefix, mark, changesMax, isUnsure, agreed });
       // The listing finds out whether a quorum has the deletion.
       if (page === 'deleted') finder.retry(slot, sinceMs);
       else if (page !== null) await this.#take(space, slot, found, page);

@@ -91,7 +91,7 @@ export class RemoteSession {
   }
 
   /** Returns the batch after `after`, or null if none comes in `waitMs`. A later call ends this one's wait. */
-  async next(after: number, waitMs: number, signal: AbortSignal): Promise<SessionBatch | null> {
+  async next(after: number, waitMs: number, signal: AbortSignal, changesMax?: number): Promise<SessionBatch | null> {
     if (after !== this.#received) {
       if (after !== this.#sent?.sequence)
         throw invalidRequest(`'after' must be the sequence of the last batch that was received in this session.`);
@@ -100,7 +100,7 @@ export class RemoteSession {
     }
     const [earlier, refusal, stop] = [this.#poll, this.#refusal, new AbortController()];
     earlier?.stop.abort();
-    const done = this.#fetch(earlier?.done, stop.signal);
+    const done = this.#fetch(earlier?.done, stop.signal, changesMax);
     this.#poll = { stop, done: done.catch(() => {}) };
     const stopListening = abortWith(stop, signal, this.#ended.signal);
     const timer = setTimeout(() => stop.abort(), waitMs);
@@ -115,11 +115,11 @@ export class RemoteSession {
     return after === this.#received ? (this.#sent ?? null) : null;
   }
 
-  async #fetch(earlier: Promise<unknown> | undefined, signal: AbortSignal): Promise<void> {
+  async #fetch(earlier: Promise<unknown> | undefined, signal: AbortSignal, changesMax?: number): Promise<void> {
     await earlier;
     if (this.#sent !== undefined) return;
     try {
-      const batch = await this.#session.next(signal);
+      const batch = await this.#session.next(signal, changesMax);
       this.#sequences.push(batch.sequence);
       this.#sent = { ...batch, sequence: this.#received + 1 };
     } catch (error) {

@@ -13,6 +13,7 @@ import { BOOLEAN, COUNT, integer, list, object, orNull, TEXT } from '../schema.t
 const TTL_MS = 30_000;
 /** Below the 60 s after which nginx and most load balancers give up on a response. */
 const WAIT_MS = integer(0, 50_000);
+const CHANGES_MAX = integer(1, Number.MAX_SAFE_INTEGER);
 
 const SESSION_ID = /^([0-9a-f]{32})[0-9a-f]{32}$/;
 
@@ -57,6 +58,7 @@ export const FEED_ROUTES: readonly Route[] = [
         description:
           'The `position` that the consumer has stored, or null if it has none. Default: after the last ack.',
       },
+      'changesMax?': { ...CHANGES_MAX, description: 'The most keys in one batch. Default: a few thousand.' },
       'ttlMs?': {
         ...integer(1_000, 600_000),
         default: TTL_MS,
@@ -76,13 +78,14 @@ export const FEED_ROUTES: readonly Route[] = [
       body: object({
         'after?': { ...COUNT, default: 0, description: 'The sequence of the last batch received.' },
         'waitMs?': { ...WAIT_MS, description: 'How long to wait for a batch. Default: half of `ttlMs`, at most 15 s.' },
+        'changesMax?': { ...CHANGES_MAX, description: 'A new limit, for the batches that are not read yet.' },
       }),
       answer: json(object({ batch: orNull(BATCH) })),
       codes: ['FeedUnacknowledged'],
     },
     async (session, { body, signal }) => {
       const { after = 0, waitMs = Math.min(session.ttlMs, TTL_MS) / 2 } = body as { after?: number; waitMs?: number };
-      const batch = await session.next(after, waitMs, signal());
+      const batch = await session.next(after, waitMs, signal(), body['changesMax'] as number | undefined);
       return { batch: batch && batchJson(batch) };
     },
   ),
@@ -160,12 +163,12 @@ function inSession(
 type OpenBody = SessionOptions & { readonly name: string; readonly ttlMs?: number; readonly waitMs?: number };
 
 async function openSession(call: Call): Promise<Answer> {
-  const { name, ttlMs = TTL_MS, waitMs = 0, from, ...scope } = call.body as unknown as OpenBody;
+  const { name, ttlMs = TTL_MS, waitMs = 0, from, changesMax, ...scope } = call.body as unknown as OpenBody;
   const feeds = feedsOf(call);
   checkScope(call.caller, scope);
   checkExisting(call, name);
   const signal = call.signal();
-  const session = await acquire(feeds, name, { ...scope, from, signal }, waitMs);
+  const session = await acquire(feeds, name, { ...scope, from, changesMax, signal }, waitMs);
   const refusal = tokenRefusalOf(call);
   const failure: unknown = signal.aborted ? signal.reason : refusal();
   if (failure === undefined) return { json: { session: sessionsOf(call).add(session, scope, ttlMs, refusal), ttlMs } };

@@ -58,7 +58,7 @@ export class Consumers {
     const open = feedOpener({ open: (_, options) => rig.open(random.pick(world.members), options) }, environment);
     const from = { ack: undefined, position: rig.sink.position, function: () => rig.sink.position }[this.#resuming];
     const onError: FeedOptions['onError'] = ({ message }) => timeline.note(`the feed is interrupted: ${message}`);
-    const feed = open(FEED, { ...rig.scope, from, onError });
+    const feed = open(FEED, { ...rig.scope, from, onError, changesMax: random.pick([undefined, undefined, 1, 3]) });
     let skippedCount = 0;
     this.#running.add(feed);
     for await (const batch of feed) {

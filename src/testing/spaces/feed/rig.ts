@@ -83,7 +83,7 @@ export class Rig {
     abortWith(over, session.signal, ended.signal);
     return {
       signal: over.signal,
-      next: (signal) => unlessAborted(session.next(signal), ended.signal),
+      next: (signal, changesMax) => unlessAborted(session.next(signal, changesMax), ended.signal),
       ack: (sequence) => unlessAborted(session.ack(sequence), ended.signal),
       close: () => unlessAborted(session.close(), ended.signal).catch(() => {}),
     };
