@@ -41,6 +41,12 @@ export const FEED_MUTANTS: readonly SpacesMutant[] = [
     '!this.#parts.lease.isHeld()',
     'false',
   ]),
+  mutant('feed-backlog', 'feed-steady-writes', 'Stuck', ['runtime/feed/backlog', 'sinceMs <= this.#untilMs', 'true']),
+  mutant('feed-backlog', 'feed-steady-writes', 'NotCaughtUp', [
+    'runtime/feed/backlog',
+    'sinceMs <= this.#untilMs',
+    'false',
+  ]),
   mutant('feed-relisted', 'feed-second-listing', 'WentBack', [
     'runtime/feed/session',
     'this.#parts.head.isRelisting === true',

@@ -4,7 +4,14 @@
  */
 import { hasCode, HearsayError } from '../../../crdts/error.ts';
 import type { FeedChange } from '../../core/feed/change.ts';
-import { check, checkFunction, checkInteger, checkOptions, checkSignal, hasMethods } from '../../platform/system/checks.ts';
+import {
+  check,
+  checkFunction,
+  checkInteger,
+  checkOptions,
+  checkSignal,
+  hasMethods,
+} from '../../platform/system/checks.ts';
 import { Task } from '../../platform/system/task.ts';
 import type { Environment } from '../coordination/gateway.ts';
 import { systemEnvironment } from '../coordination/system.ts';

@@ -4,7 +4,16 @@ import { hasCode, HearsayError } from '../../../crdts/error.ts';
 import { keyRange } from '../../../crdts/path.ts';
 import { removeRecord, setRegister } from '../../../crdts/types/register.ts';
 import { SPACE_NAME_BYTES_MAX } from '../../core/cluster/space-name.ts';
-import { hasSeenSpaces, type Head, headOf, headsIn, orphansIn, pathOfHead, type Scope, valueAt } from '../../core/feed/marks.ts';
+import {
+  hasSeenSpaces,
+  type Head,
+  headOf,
+  headsIn,
+  orphansIn,
+  pathOfHead,
+  type Scope,
+  valueAt,
+} from '../../core/feed/marks.ts';
 import { storeClosed } from '../../platform/storage/refusals.ts';
 import { unlessAborted } from '../../platform/system/abort.ts';
 import { onAbort } from '../../platform/system/on-abort.ts';

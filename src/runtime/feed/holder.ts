@@ -113,11 +113,7 @@ export class LocalHolder implements Holder {
     return this.#readReplica(home, { ...rest, space: null, mark: isKept ? mark : undefined }, () => 1n);
   }
 
-  async #readReplica(
-    replica: FeedReplica,
-    wanted: Wanted,
-    digest: () => bigint,
-  ): Promise<Page> {
+  async #readReplica(replica: FeedReplica, wanted: Wanted, digest: () => bigint): Promise<Page> {
     const { environment, limits } = this.#member;
     const { engine, bases } = replica;
     const request = { ...wanted, recordsMax: limits.pageRecords };

@@ -273,7 +273,12 @@ export class Session implements FeedSession {
     try {
       const mark = this.#markOf(slot, space);
       if (space === null)
-        return await this.#take(space, slot, found, await new LocalHolder(member).readDefault({ prefix, mark, changesMax }));
+        return await this.#take(
+          space,
+          slot,
+          found,
+          await new LocalHolder(member).readDefault({ prefix, mark, changesMax }),
+        );
       if (mark?.isDeleted === true) return;
       finder.checkReachable(slot);
       const page = await finder.holders.read({ space, prefix, mark, changesMax, isUnsure, agreed });

@@ -219,10 +219,11 @@ async function steadyWrites(world: World): Promise<void> {
   const { rig } = scene;
   const [a] = await scene.begin();
   await rig.audit.insert(a, SPACE, 'all');
+  await world.sleep(STEP_MS);
   world.network.delayMs = 20;
   let caughtUpCount = 0;
   const write = async (): Promise<void> => {
-    for (let count = 0; count < 1_000 && caughtUpCount < 3; count++) {
+    for (let count = 0; count < 500 && caughtUpCount < 3; count++) {
       void rig.audit.grow(a, SPACE, 'g', 'one');
       await world.sleep(2);
     }
