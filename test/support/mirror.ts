@@ -1,6 +1,7 @@
 /** Runs mirrors against one real Postgres for a test file. Call `withPostgres` and `afterEachTidy` once in the file. */
 import { afterAll, beforeAll } from 'vitest';
 import { mirror, type MirrorOptions, type MirrorSource } from '../../src/app/mirror/index.ts';
+import type { MirrorLimits } from '../../src/app/mirror/limits.ts';
 import { type Postgres, startPostgres } from './postgres.ts';
 import { later } from './stores.ts';
 
@@ -23,13 +24,16 @@ export function withPostgres(): () => Promise<Target> {
   };
 }
 
+const QUICK: Partial<MirrorLimits> = { standbyMs: 100, checkMs: 100, settleMs: 50 };
+
 /** Starts a mirror, which stops after the test at the latest. `log` has its lines, with their fields as JSON. */
-export function startMirror(source: MirrorSource, options: MirrorOptions) {
+export function startMirror(source: MirrorSource, options: MirrorOptions, limits: Partial<MirrorLimits> = {}) {
   const log: string[] = [];
   const write = (fields: object, message: string): void => void log.push(`${message} ${JSON.stringify(fields)}`);
   const stopping = new AbortController();
   const logger = { debug() {}, info: write, warn: write, error: write };
-  const done = mirror(source, { ...options, logger, signal: stopping.signal });
+  const internal = { [Symbol.for('hearsay.mirror.limits')]: { ...QUICK, ...limits } };
+  const done = mirror(source, { ...options, ...internal, logger, signal: stopping.signal });
   done.catch(() => {});
   const stop = (): Promise<void> => (stopping.abort(), done);
   later(() => stop().catch(() => {}));

@@ -31,7 +31,8 @@ const program = findTool(
   'postgres',
   ...(existsSync(DEBIAN) ? readdirSync(DEBIAN) : []).map((version) => join(DEBIAN, version, 'bin/postgres')),
 );
-const user = process.getuid?.() === 0 ? { uid: NOBODY, gid: NOBODY } : undefined;
+/** The options of `spawn` for a server that refuses to run as root. */
+export const user = process.getuid?.() === 0 ? { uid: NOBODY, gid: NOBODY } : undefined;
 
 /** For `describe.skipIf(!hasPostgres)`. Under CI, importing this file fails without Postgres. */
 export const hasPostgres = program !== undefined;
@@ -75,7 +76,7 @@ export class Postgres {
   async create(): Promise<void> {
     if (user !== undefined) chownSync(this.#dir, user.uid, user.gid);
     const args = ['-D', 'data', '-U', 'postgres', '-A', 'trust', '-E', 'UTF8', '--no-locale', '--no-sync'];
-    await promisify(execFile)(join(this.#bin, 'initdb'), args, this.#options);
+    await this.run('initdb', ...args);
     await this.start();
   }
 
@@ -97,6 +98,11 @@ export class Postgres {
     } finally {
       await client.end();
     }
+  }
+
+  /** Runs a program such as `pg_dump` in the server's directory. Rejects if it fails. */
+  async run(name: string, ...args: string[]): Promise<void> {
+    await promisify(execFile)(findTool(join(this.#bin, name), name) ?? name, args, this.#options);
   }
 
   /** Starts the server again after `kill`, on the same port. Resolves when it has recovered and accepts connections. */

@@ -1,59 +1,78 @@
-/** One connection to Postgres, and what its errors mean for the mirror. No error or log line quotes the URL. */
+/**
+ * One connection to Postgres. No error or log line quotes the URL.
+ *
+ * After a failover, a proxy may keep a connection open that leads nowhere, so every statement has a deadline. But a sweep
+ * of a large table may rightly take minutes. When a statement is overdue, a second connection therefore asks whether it is
+ * still running. It finds the statement by a comment in its text, because a pooler hides the backend's process id.
+ */
+import { randomUUID } from 'node:crypto';
 import type { Client } from 'pg';
 import { HearsayError } from '../../../crdts/error.ts';
+import { unlessAborted } from '../../platform/system/abort.ts';
+import { explained, unavailable } from './errors.ts';
 import { invalidOption } from './options.ts';
 
 const CONNECT_MS = 10_000;
 const KEEP_ALIVE_MS = 10_000;
+/** The deadline of a statement that Postgres is still running. */
+const STATEMENT_MS_MAX = 3_600_000;
+/** The wait for a lock inside a transaction. locks.ts has shorter ones for tables. */
+export const LOCK_MS = 10_000;
 
 /**
- * These apply to one transaction, so that they also work through a pooler. The timeouts free the locks of a paused mirror, and
- * keep reports from queueing behind a waiting `ALTER TABLE`. Every statement of a batch should use the primary key, but the
+ * These apply to one transaction, so that they also work through a pooler. The first timeout frees the locks of a paused
+ * mirror. Every statement of a batch should use the primary key, but the
  * planner has no statistics for a table that is being loaded, and would scan it once per batch.
  */
 const BEGIN = [
   'BEGIN ISOLATION LEVEL READ COMMITTED',
   "SET LOCAL idle_in_transaction_session_timeout = '30s'",
-  "SET LOCAL lock_timeout = '10s'",
+  `SET LOCAL lock_timeout = ${LOCK_MS}`,
   ...['enable_seqscan', 'enable_hashjoin', 'enable_mergejoin', 'jit'].map((setting) => `SET LOCAL ${setting} = off`),
 ].join('; ');
 
-/**
- * SQLSTATEs that may pass: connections, a read-only standby, deadlocks, a full disk, locks, shutdowns and I/O. The last
- * three mean that a schema, table or column was dropped, which the next connection repairs.
- */
-const PASSING = /^(08|25006|25P03|40|53|55P03|57|58|3F000|42P01|42703)/;
-/** SQLSTATEs that one row can cause: its data, a user's constraint, index or trigger. */
-const CAUSED_BY_ROW = /^(22|23|54|P0)/;
+const RUNNING = `
+  SELECT FROM pg_catalog.pg_stat_activity
+  WHERE starts_with(query, $1) AND state = 'active' AND wait_event_type IS DISTINCT FROM 'Client'`;
 
-const ADVICE: readonly (readonly [RegExp, string])[] = [
-  [/^28/, 'Check the user and the password, in the URL or in PGPASSWORD.'],
-  [/^3D000/, 'Create the database.'],
-  [/^42501/, "The user needs CREATE on the database, or must own the mirror's schema and tables."],
-  [/^0A000/, 'Drop the views that use the column, start the mirror, and create them again.'],
-];
+export interface DatabaseOptions {
+  readonly url: string;
+  /** See `MirrorLimits`. */
+  readonly silenceMs: number;
+  readonly onLost: (error: unknown) => void;
+  /** Called, maybe repeatedly, while something takes unusually long. */
+  readonly onWait: (reason: string) => void;
+}
 
 export class Database {
   /** The host, the port and the name of the database. */
   readonly place: string;
+  readonly onWait: DatabaseOptions['onWait'];
+  /** Whether a statement has missed its deadline. */
+  hasTimedOut = false;
   readonly #client: Client;
+  readonly #newClient: () => Client;
+  readonly #silenceMs: number;
+  readonly #tag = `/* ${randomUUID()} */ `;
+  readonly #ended = new AbortController();
   #isConnected = false;
 
   /** Does not connect yet. Throws `DependencyMissing`, `InvalidOption`. */
-  static async create(url: string, onLost: (error: unknown) => void): Promise<Database> {
+  static async create(options: DatabaseOptions): Promise<Database> {
     const pg = await import(/* webpackIgnore: true */ 'pg').catch((cause: unknown) => {
       const text = 'The mirror needs the package pg. Run "npm install pg".';
       throw new HearsayError('DependencyMissing', text, { package: 'pg' }, cause);
     });
     try {
-      const client = new pg.default.Client({
-        connectionString: url,
-        fallback_application_name: 'hearsay mirror',
-        connectionTimeoutMillis: CONNECT_MS,
-        keepAlive: true,
-        keepAliveInitialDelayMillis: KEEP_ALIVE_MS,
-      });
-      return new Database(client, onLost);
+      const newClient = (): Client =>
+        new pg.default.Client({
+          connectionString: options.url,
+          fallback_application_name: 'hearsay mirror',
+          connectionTimeoutMillis: CONNECT_MS,
+          keepAlive: true,
+          keepAliveInitialDelayMillis: KEEP_ALIVE_MS,
+        });
+      return new Database(newClient, options);
     } catch (error) {
       const { syscall, message } = error as NodeJS.ErrnoException;
       // The URL can name certificate files.
@@ -62,8 +81,11 @@ export class Database {
     }
   }
 
-  private constructor(client: Client, onLost: (error: unknown) => void) {
-    this.#client = client;
+  private constructor(newClient: () => Client, { silenceMs, onLost, onWait }: DatabaseOptions) {
+    const client = (this.#client = newClient());
+    this.#newClient = newClient;
+    this.#silenceMs = silenceMs;
+    this.onWait = onWait;
     this.place = `${client.host}:${client.port}/${client.database ?? ''}`;
     client.on('error', (error) => onLost(this.#explained(error)));
   }
@@ -73,18 +95,24 @@ export class Database {
     this.#isConnected = true;
   }
 
-  /** Throws `MirrorUnavailable` if a later attempt may succeed, and otherwise `MirrorRefused`. */
+  /** Make one call at a time. Throws `MirrorUnavailable` if a later attempt may succeed, and otherwise `MirrorRefused`. */
   async query<Row>(text: string, values?: unknown[]): Promise<Row[]> {
+    const { signal } = this.#ended;
+    signal.throwIfAborted();
+    const stopWatching = this.#watch();
     try {
-      return (await this.#client.query(text, values)).rows as Row[];
+      return (await unlessAborted(this.#client.query(this.#tag + text, values), signal)).rows as Row[];
     } catch (error) {
       throw this.#explained(error);
+    } finally {
+      stopWatching();
     }
   }
 
-  async transaction<Result>(work: () => Promise<Result>): Promise<Result> {
-    await this.query(BEGIN);
+  /** `first` are statements to send together with the `BEGIN`. */
+  async transaction<Result>(work: () => Promise<Result>, first: readonly string[] = []): Promise<Result> {
     try {
+      await this.query([BEGIN, ...first].join('; '));
       const result = await work();
       await this.query('COMMIT');
       return result;
@@ -96,33 +124,50 @@ export class Database {
   }
 
   /** Does not wait for a server that may not answer. Postgres rolls back an open transaction. */
-  close(): void {
-    void this.#client.end().catch(() => {});
-    this.#client.connection.stream.destroy();
+  close(reason = 'the connection was closed'): void {
+    this.#ended.abort(unavailable(this.place, reason));
+    destroy(this.#client);
+  }
+
+  /** Closes the connection if the present statement is lost. Returns a function to call when it has ended. */
+  #watch(): () => void {
+    const startMs = performance.now();
+    let isOver = false;
+    const overdue = async (): Promise<void> => {
+      const waitedMs = performance.now() - startMs;
+      const isRunning = waitedMs < STATEMENT_MS_MAX && (await this.#isRunning().catch(() => false));
+      if (isOver) return;
+      this.hasTimedOut = !isRunning;
+      if (!isRunning) return this.close(`no answer for ${Math.round(waitedMs / 1_000)} s`);
+      this.onWait('A statement is taking long.');
+      timer.refresh();
+    };
+    const timer = setTimeout(() => void overdue(), this.#silenceMs);
+    return () => {
+      isOver = true;
+      clearTimeout(timer);
+    };
+  }
+
+  async #isRunning(): Promise<boolean> {
+    // A lost connection also rejects the query.
+    const client = this.#newClient().on('error', () => {});
+    const timer = setTimeout(() => client.connection.stream.destroy(), CONNECT_MS);
+    try {
+      const answer = client.connect().then(() => client.query(RUNNING, [this.#tag]));
+      return (await unlessAborted(answer, this.#ended.signal)).rows.length > 0;
+    } finally {
+      clearTimeout(timer);
+      destroy(client);
+    }
   }
 
   #explained(error: unknown): HearsayError {
-    const { code = '', message, severity } = error as NodeJS.ErrnoException & { severity?: string };
-    const what = message || code;
-    const sqlState = severity === undefined ? undefined : code;
-    const facts = { database: this.place, sqlState, reason: what };
-    const isNetwork = /^E(?!RR_)[A-Z_]+$/.test(code) || /terminated|timeout|socket disconnected/i.test(message);
-    if (sqlState === undefined ? this.#isConnected || isNetwork : PASSING.test(sqlState))
-      return new HearsayError('MirrorUnavailable', `Postgres at ${this.place} is unavailable: ${what}.`, facts);
-    // `pg` itself reports a missing password.
-    const state = sqlState ?? (/password/.test(message) ? '28P01' : '');
-    const advice = ADVICE.find(([states]) => states.test(state))?.[1] ?? '';
-    return new HearsayError(
-      'MirrorRefused',
-      `Postgres at ${this.place} refused the mirror: ${what}. ${advice}`.trim(),
-      facts,
-    );
+    return explained(error, this.place, this.#isConnected);
   }
 }
 
-/** Returns Postgres's message if the content of a row may have caused the error. */
-export function rowFaultOf(error: unknown): string | undefined {
-  if (!(error instanceof HearsayError)) return undefined;
-  const { sqlState = '', reason } = error.facts as { sqlState?: string; reason?: string };
-  return CAUSED_BY_ROW.test(sqlState) ? reason : undefined;
+function destroy(client: Client): void {
+  void client.end().catch(() => {});
+  client.connection.stream.destroy();
 }

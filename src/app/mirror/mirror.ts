@@ -8,19 +8,21 @@
 import { hasCode, HearsayError } from '../../../crdts/error.ts';
 import { backoffMs } from '../../core/cluster/backoff.ts';
 import { abortWith, pause, unlessAborted } from '../../platform/system/abort.ts';
+import { SETUP_ERRORS } from '../../runtime/feed/consumer.ts';
 import type { FeedBatch } from '../../runtime/feed/contract.ts';
 import { guarded, type Logger, silent } from '../../runtime/node/logger.ts';
 import { Collections } from './collections.ts';
 import { Database } from './database.ts';
+import { NO_DATABASE, sqlStateOf } from './errors.ts';
+import { limitsOf, type MirrorLimits } from './limits.ts';
 import { type MirrorOptions, type MirrorSource, type Settings, settingsOf } from './options.ts';
 import { type Plan, planOf } from './plan.ts';
+import { RestoreWatch } from './restores.ts';
 import { readState } from './state.ts';
 import { Tables } from './tables.ts';
 import { Writer } from './writer.ts';
 
-const STANDBY_MS = 1_000;
-/** How often an idle mirror checks that Postgres still has what it wrote. */
-const CHECK_MS = 2_000;
+const SILENCE_MS_MAX = 600_000;
 const RETRY_FIRST_MS = 100;
 const RETRY_MAX_MS = 5_000;
 /** The problems of one batch that are logged. `mirror_problems` has all. */
@@ -49,12 +51,21 @@ class Mirror {
   readonly #collections: Collections;
   readonly #signature: string;
   readonly #log: Logger;
+  readonly #limits: MirrorLimits;
+  readonly #restores: RestoreWatch;
   #mustReload: boolean;
+  /** Whether it has written or stood by: ever, and on its latest connection. */
+  #hasWorked = false;
+  #isWorking = false;
+  /** Each doubles the next deadline, for a slow link, or a server that cannot be asked whether a statement is running. */
+  #timeoutCount = 0;
   #retryCount = 0;
   /** What was last logged about the state, so that nothing is logged twice in a row. */
   #status = '';
 
   constructor(source: MirrorSource, options: MirrorOptions) {
+    this.#limits = limitsOf(options);
+    this.#restores = new RestoreWatch(this.#limits.settleMs);
     this.#source = source;
     this.#options = options;
     this.#settings = settingsOf(options);
@@ -65,25 +76,40 @@ class Mirror {
   }
 
   async run(): Promise<void> {
-    const { signal, once = false } = this.#options;
+    const { signal } = this.#options;
     const isStopped = (): boolean => signal?.aborted === true;
     while (!isStopped()) {
       try {
         return await this.#connect();
       } catch (error) {
         if (isStopped()) return;
-        // The writer ends the connection with `FeedInUse`. The next one reads what the other process has written.
-        if (!hasCode(error, once ? ['FeedInUse'] : ['FeedInUse', 'MirrorUnavailable'])) throw error;
-        this.#say('warn', 'cannot write to Postgres; retrying', { reason: error.message });
+        if (!this.#mayPass(error)) throw error;
+        this.#isWorking = false;
+        const what = hasCode(error, SETUP_ERRORS) ? 'read the feed' : 'write to Postgres';
+        this.#say('warn', `cannot ${what}; retrying`, { reason: (error as Error).message });
       }
       await pause(backoffMs(this.#retryCount++, RETRY_FIRST_MS, RETRY_MAX_MS), signal).catch(() => {});
     }
   }
 
+  #mayPass(error: unknown): boolean {
+    // The writer ends the connection with `FeedInUse`. The next one reads what the other process has written.
+    if (hasCode(error, ['FeedInUse'])) return true;
+    if (this.#options.once === true) return false;
+    if (hasCode(error, SETUP_ERRORS) || sqlStateOf(error) === NO_DATABASE) return this.#hasWorked;
+    // A restore can make a statement fail in many ways. The next connection finds out whether one is running.
+    return hasCode(error, this.#isWorking ? ['MirrorUnavailable', 'MirrorRefused'] : ['MirrorUnavailable']);
+  }
+
   /** Runs for as long as one connection to Postgres lasts. */
   async #connect(): Promise<void> {
     const ending = new AbortController();
-    const database = await Database.create(this.#settings.to, (error) => ending.abort(error));
+    const database = await Database.create({
+      url: this.#settings.to,
+      silenceMs: backoffMs(this.#timeoutCount, this.#limits.silenceMs, SILENCE_MS_MAX),
+      onLost: (error) => ending.abort(error),
+      onWait: (reason) => this.#say('warn', 'waiting for Postgres', { reason }),
+    });
     const stopListening = abortWith(ending, this.#options.signal);
     try {
       await unlessAborted(database.connect(), ending.signal);
@@ -92,23 +118,30 @@ class Mirror {
           return await this.#follow(database, ending);
         } catch (error) {
           if (ending.signal.aborted || !hasCode(error, ['FeedInUse'])) throw error;
+          this.#hasWorked = this.#isWorking = true;
           this.#say('info', 'another process has the feed; waiting as a standby');
-          await pause(STANDBY_MS, ending.signal);
+          await pause(this.#limits.standbyMs, ending.signal);
         }
       }
     } finally {
       stopListening();
       ending.abort();
       database.close();
+      if (database.hasTimedOut) this.#timeoutCount++;
     }
   }
 
   async #follow(database: Database, ending: AbortController): Promise<void> {
     const { signal } = ending;
     const { schema, name, scope } = this.#settings;
-    const { state, catalog } = await unlessAborted(readState(database, this.#settings), signal);
+    const wanted = this.#collections.all.map(({ table }) => table);
+    const { state, catalog } = await unlessAborted(readState(database, this.#settings, wanted, this.#restores), signal);
     const tables = new Tables(schema, state.tables, catalog, this.#collections.all);
-    const writer = new Writer(database, this.#settings, this.#signature, state.revision);
+    const writer = new Writer(database, this.#settings, this.#signature, {
+      revision: state.revision,
+      tables: tables.all,
+      catalog,
+    });
     const canResume = !this.#mustReload && tables.isIntact && state.signature === this.#signature;
     let position = canResume ? state.position : null;
     let { progress } = state;
@@ -145,14 +178,22 @@ class Mirror {
     // A standby has nothing to check.
     let checking: NodeJS.Timeout | undefined;
     const check = (): void => {
-      writer.checkUnchanged().then(
-        () => checking?.refresh(),
-        (error: unknown) => ending.abort(error),
-      );
+      writer
+        .checkUnchanged()
+        .then(() => writer.retryParked())
+        .then(
+          () => checking?.refresh(),
+          (error: unknown) => ending.abort(error),
+        );
     };
     try {
       for await (const batch of feed) {
-        checking ??= setTimeout(check, CHECK_MS);
+        checking ??= setTimeout(check, this.#limits.checkMs);
+        // A reset deletes by generation, and the rows may be newer than a state that was dropped or restored.
+        if (isReset(batch)) {
+          const generation = Math.max(progress.generation, await unlessAborted(writer.lastGeneration(), signal));
+          progress = { ...progress, generation };
+        }
         const plan = planOf(batch, progress, this.#collections, tables);
         ({ progress, position } = plan);
         await unlessAborted(writing, signal);
@@ -168,11 +209,12 @@ class Mirror {
   }
 
   async #write(writer: Writer, batch: FeedBatch, plan: Plan): Promise<void> {
-    const isReset = batch.changes.some(({ type }) => type === 'reset');
-    if (isReset) this.#say('info', 'copying all data');
-    const problems = await writer.write(plan);
+    if (isReset(batch)) this.#say('info', 'copying all data');
+    const problems = await writer.write(plan, batch.isCaughtUp && !this.hasCaughtUp);
     this.#mustReload = false;
-    this.#retryCount = 0;
+    this.#retryCount = this.#timeoutCount = 0;
+    this.#hasWorked = this.#isWorking = true;
+    this.#restores.sawComplete();
     for (const { change, reason } of problems.slice(0, LOGGED_MAX)) {
       const fields = { space: change.space, key: change.key, reason: reason.slice(0, 200), inBatch: problems.length };
       this.#log.warn(fields, 'a value does not fit; see the table mirror_problems');
@@ -188,3 +230,5 @@ class Mirror {
     this.#status = status;
   }
 }
+
+const isReset = ({ changes }: FeedBatch): boolean => changes.some(({ type }) => type === 'reset');

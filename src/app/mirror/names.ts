@@ -13,6 +13,8 @@ export const GENERATION = '_generation';
 /** The fields that have no column. */
 export const MORE = '_more';
 export const POSITION = '_position';
+/** In `mirror_problems`. See collisions.ts. */
+export const PARKED = '_parked';
 
 /** Postgres silently cuts a longer name. */
 const NAME_BYTES_MAX = 63;
@@ -21,6 +23,9 @@ const SYSTEM_COLUMNS = ['tableoid', 'xmin', 'cmin', 'xmax', 'cmax', 'ctid'];
 const UNUSABLE = /[\p{Cc}\p{Cs}]/gu;
 
 export const quoted = (name: string): string => `"${name.replaceAll('"', '""')}"`;
+
+/** For the statements that take no parameters. */
+export const literal = (text: string): string => `E'${text.replaceAll(/['\\]/g, '$&$&')}'`;
 
 export const qualified = (schema: string, table: string): string => `${quoted(schema)}.${quoted(table)}`;
 

@@ -8,10 +8,11 @@
  * sweeps last. The generations of unfinished listings are stored with the position, and so survive a crash.
  */
 import type { FeedBatch } from '../../runtime/feed/contract.ts';
+import type { Table } from './catalog.ts';
 import { escaped } from './cells.ts';
 import type { Collections } from './collections.ts';
 import { type Cells, type KeyChange, rowsOf } from './rows.ts';
-import type { Table, Tables } from './tables.ts';
+import type { Tables } from './tables.ts';
 
 export interface Progress {
   readonly generation: number;
@@ -37,6 +38,8 @@ export interface TableWork {
 
 export interface Problem extends Pick<Put, 'change' | 'generation'> {
   readonly reason: string;
+  /** See collisions.ts. */
+  readonly parked?: string | undefined;
 }
 
 export interface Plan {

@@ -4,10 +4,11 @@ import type { KeyDeleted, KeySet, KeyUnreadable } from '../../core/feed/change.t
 import { decodeRow } from '../collections/decode-row.ts';
 import { isPlain } from '../collections/equality.ts';
 import { describe } from '../collections/validation.ts';
+import type { Table } from './catalog.ts';
 import { type Cell, cellOf, type ColumnType, escaped, jsonText, typeOfValue } from './cells.ts';
 import type { Collections, Mirrored } from './collections.ts';
 import { MORE, POSITION } from './names.ts';
-import { indexOf, type Table, type Tables } from './tables.ts';
+import { indexOf, type Tables } from './tables.ts';
 
 export type KeyChange = KeySet | KeyDeleted | KeyUnreadable;
 

@@ -6,11 +6,13 @@
  */
 import { randomUUID } from 'node:crypto';
 import { HearsayError } from '../../../crdts/error.ts';
+import { type Catalog, labelOf, readCatalog, type Table } from './catalog.ts';
 import type { Database } from './database.ts';
-import { primaryKeyName, qualified, quoted, STATE } from './names.ts';
+import { conflict } from './errors.ts';
+import { GENERATION, OTHER_KEYS, primaryKeyName, PROBLEMS, qualified, quoted, STATE } from './names.ts';
 import type { Settings } from './options.ts';
 import type { Progress } from './plan.ts';
-import { type Catalog, conflict, type Table } from './tables.ts';
+import { checkHasKey, type RestoreWatch } from './restores.ts';
 
 const FORMAT = 1;
 
@@ -26,7 +28,13 @@ export interface State extends Details {
   readonly position: string | null;
 }
 
-const EMPTY: Details = { signature: '', progress: { generation: 0, reset: null, listings: [] }, tables: [] };
+const EMPTY: State = {
+  revision: '',
+  position: null,
+  signature: '',
+  progress: { generation: 0, reset: null, listings: [] },
+  tables: [],
+};
 
 const COLUMNS = {
   only_row: 'boolean DEFAULT true CHECK (only_row)',
@@ -38,17 +46,19 @@ const COLUMNS = {
   details: 'text',
 };
 
-const CATALOG = `
-  SELECT c.relname AS relation, a.attname AS name,
-    CASE t.typname WHEN 'int8' THEN 'bigint' WHEN 'bool' THEN 'boolean' ELSE t.typname END AS type
-  FROM pg_catalog.pg_namespace n JOIN pg_catalog.pg_class c ON c.relnamespace = n.oid
-    LEFT JOIN pg_catalog.pg_attribute a ON a.attrelid = c.oid AND a.attnum > 0 AND NOT a.attisdropped
-    LEFT JOIN pg_catalog.pg_type t ON t.oid = a.atttypid
-  WHERE n.nspname = $1`;
+type StateRow = Pick<State, 'revision' | 'position'> & { feed: string | null; details: string | null };
 
-/** Creates the schema and the row if they are missing. Throws `MirrorConflict`, and the errors of `query`. */
-export function readState(database: Database, { schema, name }: Settings): Promise<{ state: State; catalog: Catalog }> {
-  const path = qualified(schema, STATE);
+/**
+ * Creates the schema and the row if they are missing. `wanted` names the tables of the collections. Throws `MirrorConflict`,
+ * `MirrorUnavailable` during a restore, and the errors of `query`.
+ */
+export function readState(
+  database: Database,
+  settings: Settings,
+  wanted: readonly string[],
+  restores: RestoreWatch,
+): Promise<{ state: State; catalog: Catalog }> {
+  const { schema } = settings;
   return database.transaction(async () => {
     const [found] = await database.query<{ encoding: string }>(
       "SELECT current_setting('server_encoding') AS encoding, pg_advisory_xact_lock(hashtext('hearsay mirror'), hashtext($1))",
@@ -56,27 +66,52 @@ export function readState(database: Database, { schema, name }: Settings): Promi
     );
     if (found?.encoding !== 'UTF8')
       throw conflict(`The database has the encoding ${found?.encoding}. The mirror needs one with ENCODING 'UTF8'.`);
-    // `IF NOT EXISTS` would need the right to create schemas, even if this one exists.
-    const schemas = await database.query('SELECT FROM pg_catalog.pg_namespace WHERE nspname = $1', [schema]);
-    if (schemas.length === 0) await database.query(`CREATE SCHEMA ${quoted(schema)}`);
-    const columns = (await readCatalog(database, schema)).get(STATE);
-    if (columns === undefined) {
-      const list = Object.entries(COLUMNS).map(([column, type]) => `${column} ${type}`);
-      const primaryKey = `CONSTRAINT ${quoted(primaryKeyName(STATE))} PRIMARY KEY (only_row)`;
-      await database.query(`CREATE TABLE ${path} (${list.join(', ')}, ${primaryKey})`);
-    } else if (!Object.keys(COLUMNS).every((column) => columns.has(column)))
-      throw conflict(`${path} exists, and the mirror did not make it. Rename it, or give the mirror another schema.`);
-    await database.query(`INSERT INTO ${path} DEFAULT VALUES ON CONFLICT DO NOTHING`);
-    type Row = Pick<State, 'revision' | 'position'> & { feed: string | null; details: string | null };
-    // The lock keeps a running mirror from adding a table between this and the catalog.
-    const [row] = await database.query<Row>(`SELECT feed, position, revision, details FROM ${path} FOR SHARE`);
-    const { feed, details, ...rest } = row as Row;
-    if (feed !== null && feed !== name)
-      throw conflict(`The schema ${quoted(schema)} mirrors the feed "${feed}". Use that name, or another schema.`);
-    const { format = FORMAT, ...stored } = JSON.parse(details ?? '{}') as Partial<Details> & { format?: number };
-    if (format !== FORMAT) throw conflict(`A newer version of hearsay wrote ${path}. Upgrade this one.`);
-    return { state: { ...EMPTY, ...stored, ...rest }, catalog: await readCatalog(database, schema) };
+    const stored = await readRow(database, settings);
+    const state = stored ?? EMPTY;
+    const catalog = await readCatalog(database, schema);
+    const names = state.tables.map(({ name }) => name);
+    for (const name of [...names, ...wanted, OTHER_KEYS, PROBLEMS]) {
+      const relation = catalog.get(name);
+      if (relation?.columns.has(GENERATION)) checkHasKey(database, relation);
+    }
+    if (stored !== undefined && names.every((name) => catalog.has(name))) restores.sawComplete();
+    else await restores.checkSettled(database, catalog);
+    if (stored === undefined) await createRow(database, schema, catalog);
+    const unlisted = [...catalog.values()].flatMap((each) => (names.includes(each.name) ? [] : (labelOf(each) ?? [])));
+    const position = unlisted.length === 0 ? state.position : null;
+    return { state: { ...state, position, tables: [...state.tables, ...unlisted] }, catalog };
   });
+}
+
+async function readRow(database: Database, { schema, name }: Settings): Promise<State | undefined> {
+  const path = qualified(schema, STATE);
+  const relation = (await readCatalog(database, schema)).get(STATE);
+  if (relation === undefined) return undefined;
+  if (!Object.keys(COLUMNS).every((column) => relation.columns.has(column)))
+    throw conflict(`${path} exists, and the mirror did not make it. Rename it, or give the mirror another schema.`);
+  checkHasKey(database, relation);
+  // The lock keeps a running mirror from adding a table before the caller has read the catalog.
+  const [row] = await database.query<StateRow>(`SELECT feed, position, revision, details FROM ${path} FOR SHARE`);
+  if (row === undefined) return undefined;
+  const { feed, details, ...rest } = row;
+  if (feed !== null && feed !== name)
+    throw conflict(`The schema ${quoted(schema)} mirrors the feed "${feed}". Use that name, or another schema.`);
+  const { format = FORMAT, ...stored } = JSON.parse(details ?? '{}') as Partial<Details> & { format?: number };
+  if (format !== FORMAT) throw conflict(`A newer version of hearsay wrote ${path}. Upgrade this one.`);
+  return { ...EMPTY, ...stored, ...rest };
+}
+
+async function createRow(database: Database, schema: string, catalog: Catalog): Promise<void> {
+  const path = qualified(schema, STATE);
+  // `IF NOT EXISTS` would need the right to create schemas, even if this one exists.
+  const schemas = await database.query('SELECT FROM pg_catalog.pg_namespace WHERE nspname = $1', [schema]);
+  if (schemas.length === 0) await database.query(`CREATE SCHEMA ${quoted(schema)}`);
+  if (!catalog.has(STATE)) {
+    const list = Object.entries(COLUMNS).map(([column, type]) => `${column} ${type}`);
+    const primaryKey = `CONSTRAINT ${quoted(primaryKeyName(STATE))} PRIMARY KEY (only_row)`;
+    await database.query(`CREATE TABLE ${path} (${list.join(', ')}, ${primaryKey})`);
+  }
+  await database.query(`INSERT INTO ${path} DEFAULT VALUES ON CONFLICT DO NOTHING`);
 }
 
 /** Call it first in a transaction. Returns the new revision. Throws `FeedInUse` if another process has written. */
@@ -98,14 +133,5 @@ export async function checkRevision(database: Database, { schema }: Settings, re
   if (rows.length === 0) throw overtaken();
 }
 
-const overtaken = (): HearsayError =>
-  new HearsayError('FeedInUse', "The mirror's tables were restored, or another process has written them.");
-
-async function readCatalog(database: Database, schema: string): Promise<Catalog> {
-  const catalog = new Map<string, Map<string, string>>();
-  for (const { relation, name, type } of await database.query<Record<'relation' | 'name' | 'type', string>>(CATALOG, [
-    schema,
-  ]))
-    catalog.set(relation, (catalog.get(relation) ?? new Map<string, string>()).set(name, type));
-  return catalog;
-}
+export const overtaken = (): HearsayError =>
+  new HearsayError('FeedInUse', "The mirror's tables were restored or dropped, or another process has written them.");

@@ -4,14 +4,16 @@
  * The mirror changes only what its state lists as its own, and drops nothing: a table may have a user's grants, indexes and
  * views. The table of a removed collection becomes empty, and the column of a removed field becomes NULL.
  */
-import { HearsayError } from '../../../crdts/error.ts';
+import { type Catalog, labelOf, type Table } from './catalog.ts';
 import type { ColumnType } from './cells.ts';
 import type { Mirrored } from './collections.ts';
+import { conflict } from './errors.ts';
 import {
   columnName,
   GENERATION,
   MORE,
   OTHER_KEYS,
+  PARKED,
   POSITION,
   primaryKeyName,
   PROBLEMS,
@@ -22,22 +24,8 @@ import {
 /** A row must fit a page of 8 KiB, and Postgres keeps up to 24 bytes of each value there. Further fields go to `_more`. */
 export const COLUMNS_MAX = 300;
 
-export interface Table {
-  readonly name: string;
-  /** The columns of the primary key. The first is `space`. */
-  readonly keys: readonly string[];
-  /** The other columns but `_generation`. A column keeps its index. */
-  readonly columns: { readonly name: string; type: ColumnType }[];
-}
-
-/** What the Postgres schema holds: the type of each column, by relation. */
-export type Catalog = ReadonlyMap<string, ReadonlyMap<string, string>>;
-
-export const conflict = (text: string, cause?: unknown): HearsayError =>
-  new HearsayError('MirrorConflict', text, {}, cause);
-
 export class Tables {
-  /** False if someone has dropped a table or a column, so that data is missing. */
+  /** False if someone has dropped a table or a column, or has restored a table, so that data may be missing. */
   readonly isIntact: boolean;
   readonly otherKeys: Table;
   readonly problems: Table;
@@ -53,18 +41,22 @@ export class Tables {
     this.#schema = schema;
     this.#catalog = catalog;
     for (const table of recorded) {
-      const found = catalog.get(table.name);
+      const found = catalog.get(table.name)?.columns;
       if (found === undefined || ![...table.keys, GENERATION].every((name) => found.has(name))) continue;
       const columns = table.columns.filter(({ name, type }) => found.get(name) === type);
-      this.#own.set(table.name, { ...table, columns });
+      this.#own.set(table.name, { name: table.name, keys: table.keys, columns });
     }
-    this.isIntact = recorded.every(({ name, columns }) => this.#own.get(name)?.columns.length === columns.length);
+    const isRestored = [...catalog.values()].some(
+      (found) => this.#own.has(found.name) && (labelOf(found) ?? found).oid !== found.oid,
+    );
+    this.isIntact =
+      !isRestored && recorded.every(({ name, columns }) => this.#own.get(name)?.columns.length === columns.length);
     this.otherKeys = this.#ensure(OTHER_KEYS, ['space', 'key'], {
       type: 'text',
       value: 'jsonb',
       other_values: 'jsonb',
     });
-    this.problems = this.#ensure(PROBLEMS, ['space', 'key'], { reason: 'text' });
+    this.problems = this.#ensure(PROBLEMS, ['space', 'key'], { reason: 'text', [PARKED]: 'jsonb' });
     for (const { table: name, keys, types, definition } of collections) {
       const table = this.#ensure(name, keys, {});
       for (const [field, type] of types) {
@@ -92,7 +84,7 @@ export class Tables {
     const name = columnName(field, table.keys);
     index = indexOf(table, name);
     if (index < 0) {
-      if (table.columns.length >= COLUMNS_MAX || this.#catalog.get(table.name)?.has(name)) return -1;
+      if (table.columns.length >= COLUMNS_MAX || this.#catalog.get(table.name)?.columns.has(name)) return -1;
       index = table.columns.length;
       this.#ensureColumn(table, name, type);
     }
@@ -125,7 +117,7 @@ export class Tables {
     const path = qualified(this.#schema, table.name);
     const column = table.columns[indexOf(table, name)];
     if (column === undefined) {
-      if (this.#catalog.get(table.name)?.has(name))
+      if (this.#catalog.get(table.name)?.columns.has(name))
         throw conflict(`${path} has a column ${quoted(name)} that the mirror did not make. Rename it or drop it.`);
       // Positions sort by code unit.
       const collation = name === POSITION ? ' COLLATE "C"' : '';

@@ -1,134 +1,144 @@
 /**
- * Writes a plan and its position in one transaction. Each statement takes one array per column, so a batch costs a few
- * statements per table, and values are always parameters.
- *
- * Postgres may refuse a row, for instance because of an index or a constraint that a user has added. The transaction then
- * runs again with savepoints, and halves the rows until it has found those. They are deleted and reported.
+ * Writes each plan and its position in one transaction, and checks that nobody else has replaced what it wrote. If Postgres
+ * refuses a row, the transaction runs again, carefully (row-writer.ts). Calls run one after another.
  */
-import { escaped } from './cells.ts';
-import { type Database, rowFaultOf } from './database.ts';
-import { GENERATION, PROBLEMS, qualified, quoted } from './names.ts';
+import { type Catalog, isUnchanged, readCatalog, type Table, writeLabels } from './catalog.ts';
+import { Collisions } from './collisions.ts';
+import type { Database } from './database.ts';
+import { rowFaultOf } from './errors.ts';
+import { type Locks, withLocks } from './locks.ts';
+import { GENERATION, PROBLEMS, qualified, STATE } from './names.ts';
 import type { Settings } from './options.ts';
-import { type Plan, type Problem, type Put, spaceCell } from './plan.ts';
-import { checkRevision, writeState } from './state.ts';
-import type { Table } from './tables.ts';
+import type { Plan, Problem } from './plan.ts';
+import { checkNotDropping } from './restores.ts';
+import { RowWriter } from './row-writer.ts';
+import { checkRevision, overtaken, writeState } from './state.ts';
 
-const REASON_CHARS_MAX = 1_000;
+/** What Postgres had when this process last read or wrote it. */
+export interface Known {
+  readonly revision: string;
+  /** Before the first write, some may not exist. */
+  readonly tables: readonly Table[];
+  readonly catalog: Catalog;
+}
 
 export class Writer {
   readonly #database: Database;
   readonly #settings: Settings;
   readonly #signature: string;
-  #revision: string;
-  #isWriting = false;
+  readonly #rows: RowWriter;
+  readonly #collisions: Collisions;
+  #known: Known;
+  /** Of the last plan that was written. */
+  #last: Pick<Plan, 'position' | 'progress'> | undefined;
+  #queue: Promise<unknown> = Promise.resolve();
 
-  constructor(database: Database, settings: Settings, signature: string, revision: string) {
+  constructor(database: Database, settings: Settings, signature: string, known: Known) {
     this.#database = database;
     this.#settings = settings;
     this.#signature = signature;
-    this.#revision = revision;
+    this.#rows = new RowWriter(database, settings.schema);
+    this.#collisions = new Collisions(database, settings.schema);
+    this.#known = known;
   }
 
-  /** Returns the problems that it has recorded. Make one call at a time. */
-  async write(plan: Plan): Promise<Problem[]> {
-    this.#isWriting = true;
-    try {
-      return await this.#commit(plan, false);
-    } catch (error) {
-      if (rowFaultOf(error) === undefined) throw error;
-      return await this.#commit(plan, true);
-    } finally {
-      this.#isWriting = false;
-    }
+  /** Returns the problems that it has recorded. With `mustUnpark`, it leaves no row parked that would fit. */
+  write(plan: Plan, mustUnpark: boolean): Promise<Problem[]> {
+    return this.#inTurn(() =>
+      this.#commit(plan, false, mustUnpark).catch((error: unknown) => {
+        if (rowFaultOf(error) === undefined) throw error;
+        return this.#commit(plan, true, mustUnpark);
+      }),
+    );
   }
 
-  /** Throws `FeedInUse` if another process has written since this one has. A write in progress checks that itself. */
-  async checkUnchanged(): Promise<void> {
-    if (!this.#isWriting) await checkRevision(this.#database, this.#settings, this.#revision);
-  }
-
-  async #commit(plan: Plan, isCareful: boolean): Promise<Problem[]> {
-    const { position, progress, work } = plan;
-    const tables = [...work.keys()];
-    const problems = new Map(plan.problems.map((problem) => [problem.change, problem]));
-    const state = { revision: this.#revision, position, signature: this.#signature, progress, tables };
-    this.#revision = await this.#database.transaction(async () => {
-      const revision = await writeState(this.#database, this.#settings, state);
-      if (plan.statements.length > 0) await this.#database.query(plan.statements.join('; '));
-      if (isCareful) await this.#database.query('SET CONSTRAINTS ALL IMMEDIATE');
-      for (const [table, { deletes, puts }] of work) {
-        await this.#delete(table, deletes);
-        if (isCareful) await this.#putCarefully(table, puts, problems);
-        else await this.#put(table, puts);
-      }
-      await this.#put(tables.find(({ name }) => name === PROBLEMS) as Table, Array.from(problems.values(), putOf));
-      for (const table of tables) await this.#sweep(table, plan);
-      return revision;
+  /** Tries the parked rows, if the last write has left that for later. */
+  retryParked(): Promise<void> {
+    return this.#inTurn(async () => {
+      if (this.#last === undefined || !this.#collisions.isDue) return;
+      const work = new Map(this.#known.tables.map((table) => [table, { puts: [], deletes: [] }]));
+      const plan = { ...this.#last, work, statements: [], problems: [], sweeps: new Map(), sweepAll: null };
+      await this.#commit(plan, false, true);
     });
-    return [...problems.values()];
   }
 
-  async #put({ name, keys, columns }: Table, puts: readonly Put[]): Promise<void> {
-    if (puts.length === 0) return;
-    const others = [{ name: GENERATION, type: 'bigint' }, ...columns];
-    const all = [...keys.map((key) => ({ name: key, type: 'text' })), ...others];
-    await this.#database.query(
-      `INSERT INTO ${this.#path(name)} AS t (${all.map((column) => quoted(column.name)).join(', ')})
-        SELECT * FROM unnest(${all.map(({ type }, i) => `$${i + 1}::${type}[]`).join(', ')})
-        ON CONFLICT (${keys.map(quoted).join(', ')})
-        DO UPDATE SET ${others.map((column) => `${quoted(column.name)} = excluded.${quoted(column.name)}`).join(', ')}`,
-      [
-        ...keys.map((_, i) => puts.map(({ keyCells }) => keyCells[i])),
-        puts.map(({ generation }) => generation),
-        ...columns.map((_, i) => puts.map(({ cells }) => cells[i] ?? null)),
-      ],
+  /** Throws `FeedInUse` if another process has written since this one has, or has dropped or restored a table. */
+  checkUnchanged(): Promise<void> {
+    return this.#inTurn(async () => {
+      await checkNotDropping(this.#database);
+      await checkRevision(this.#database, this.#settings, this.#known.revision);
+      await this.#checkTables();
+    });
+  }
+
+  /** Returns the highest generation of any row. It scans all tables. */
+  lastGeneration(): Promise<number> {
+    return this.#inTurn(async () => {
+      let last = 0;
+      for (const path of this.#pathsOf(this.#known.tables)) {
+        const [row] = await this.#database.query<{ max: string | null }>(`SELECT max(${GENERATION}) FROM ${path}`);
+        last = Math.max(last, Number(row?.max));
+      }
+      return last;
+    });
+  }
+
+  /** After one call has failed, all later ones fail with its error. */
+  #inTurn<Result>(call: () => Promise<Result>): Promise<Result> {
+    const result = this.#queue.then(call);
+    this.#queue = result;
+    return result;
+  }
+
+  async #checkTables(): Promise<void> {
+    const { tables, catalog } = this.#known;
+    const present = await readCatalog(this.#database, this.#settings.schema);
+    if (!tables.every((table) => isUnchanged(table, catalog, present))) throw overtaken();
+  }
+
+  async #commit(plan: Plan, isCareful: boolean, mustUnpark: boolean): Promise<Problem[]> {
+    const { position, progress, statements } = plan;
+    const tables = [...plan.work.keys()];
+    const state = { revision: this.#known.revision, position, signature: this.#signature, progress, tables };
+    const { problems, ...known } = await withLocks(this.#database, this.#locksOf(plan), async () => {
+      const revision = await writeState(this.#database, this.#settings, state);
+      const isDefined = statements.length === 0 && this.#last !== undefined;
+      const catalog = isDefined ? this.#known.catalog : await this.#define(tables, statements);
+      const recorded = await this.#rows.write(plan, isCareful);
+      if (isCareful) this.#collisions.expectRows();
+      await this.#collisions.retry(mustUnpark);
+      return { revision, tables, catalog, problems: isCareful ? await this.#rows.remaining(recorded) : recorded };
+    });
+    this.#known = known;
+    this.#last = { position, progress };
+    return problems;
+  }
+
+  async #define(tables: readonly Table[], statements: readonly string[]): Promise<Catalog> {
+    // A new label would hide that a table was restored.
+    await this.#checkTables();
+    if (statements.length > 0) await this.#database.query(statements.join('; '));
+    return writeLabels(this.#database, this.#settings.schema, tables);
+  }
+
+  #locksOf({ work, sweeps, sweepAll }: Plan): Locks {
+    const isSweeping = sweeps.size > 0 || sweepAll !== null;
+    const written = [...work].flatMap(([table, { puts, deletes }]) =>
+      isSweeping || puts.length + deletes.length > 0 || table.name === PROBLEMS ? [table] : [],
     );
-  }
-
-  async #putCarefully(table: Table, puts: readonly Put[], problems: Map<unknown, Problem>): Promise<void> {
-    const [first] = puts;
-    if (first === undefined) return;
-    await this.#database.query('SAVEPOINT part');
-    const fault = await this.#put(table, puts).catch((error: unknown) => rowFaultOf(error) ?? Promise.reject(error));
-    await this.#database.query(fault === undefined ? 'RELEASE part' : 'ROLLBACK TO part; RELEASE part');
-    if (fault === undefined) return;
-    if (puts.length > 1) {
-      await this.#putCarefully(table, puts.slice(0, puts.length >> 1), problems);
-      return this.#putCarefully(table, puts.slice(puts.length >> 1), problems);
-    }
-    await this.#delete(table, [first.keyCells]);
-    const { change, generation } = first;
-    problems.set(change, { change, generation, reason: `Postgres refused the row: ${fault}` });
-  }
-
-  async #delete({ name, keys }: Table, rows: readonly (readonly string[])[]): Promise<void> {
-    if (rows.length === 0) return;
-    const columns = keys.map(quoted).join(', ');
-    await this.#database.query(
-      `DELETE FROM ${this.#path(name)} AS t USING unnest(${keys.map((_, i) => `$${i + 1}::text[]`).join(', ')}) AS d (${columns})
-        WHERE ${keys.map((key) => `t.${quoted(key)} = d.${quoted(key)}`).join(' AND ')}`,
-      keys.map((_, i) => rows.map((keyCells) => keyCells[i])),
+    const altered = [...work.keys()].filter((table) =>
+      table.columns.some(({ name, type }) => this.#known.catalog.get(table.name)?.columns.get(name) !== type),
     );
+    return {
+      written: [qualified(this.#settings.schema, STATE), ...this.#pathsOf(written)],
+      altered: this.#pathsOf(altered),
+    };
   }
 
-  async #sweep({ name }: Table, { sweeps, sweepAll }: Plan): Promise<void> {
-    const from = `DELETE FROM ${this.#path(name)} AS t`;
-    if (sweepAll !== null) await this.#database.query(`${from} WHERE ${GENERATION} < $1`, [sweepAll]);
-    if (sweeps.size === 0) return;
-    await this.#database.query(
-      `${from} USING unnest($1::text[], $2::bigint[]) AS s (space, since) WHERE t.space = s.space AND t.${GENERATION} < s.since`,
-      [[...sweeps.keys()], [...sweeps.values()]],
+  /** Leaves out the tables that do not exist yet. */
+  #pathsOf(tables: readonly Table[]): string[] {
+    return tables.flatMap(({ name }) =>
+      this.#known.catalog.has(name) ? [qualified(this.#settings.schema, name)] : [],
     );
-  }
-
-  #path(table: string): string {
-    return qualified(this.#settings.schema, table);
   }
 }
-
-const putOf = ({ change, generation, reason }: Problem): Put => ({
-  change,
-  generation,
-  keyCells: [spaceCell(change.space), escaped(change.key)],
-  cells: [escaped(reason.slice(0, REASON_CHARS_MAX))],
-});

@@ -1,0 +1,150 @@
+/**
+ * Writes the rows of a plan, inside a transaction. Each statement takes one array per column, so a batch costs a few
+ * statements per table, and values are always parameters.
+ *
+ * Postgres may refuse a row, for instance because of an index or a constraint that a user has added. A *careful* write uses
+ * savepoints, and halves the rows until it has found those. They are deleted and reported, and may be parked (collisions.ts).
+ */
+import type { Table } from './catalog.ts';
+import { escaped } from './cells.ts';
+import { parkedCell } from './collisions.ts';
+import type { Database } from './database.ts';
+import { rowFaultOf } from './errors.ts';
+import { GENERATION, PARKED, PROBLEMS, qualified, quoted } from './names.ts';
+import { type Plan, type Problem, type Put, spaceCell } from './plan.ts';
+
+const REASON_CHARS_MAX = 1_000;
+
+export class RowWriter {
+  readonly #database: Database;
+  readonly #schema: string;
+
+  constructor(database: Database, schema: string) {
+    this.#database = database;
+    this.#schema = schema;
+  }
+
+  /** Returns the problems that it has recorded. */
+  async write(plan: Plan, isCareful: boolean): Promise<Problem[]> {
+    const tables = [...plan.work.keys()];
+    const problems = new Map(plan.problems.map((problem) => [problem.change, problem]));
+    if (isCareful) await this.#database.query('SET CONSTRAINTS ALL IMMEDIATE');
+    for (const [table, { deletes, puts }] of plan.work) {
+      await this.#delete(table, deletes);
+      if (isCareful) await this.#putCarefully(table, puts, problems);
+      else await this.#put(table, puts);
+    }
+    const list = tables.find(({ name }) => name === PROBLEMS) as Table;
+    await this.#put(
+      list,
+      Array.from(problems.values(), (problem) => putOf(list, problem)),
+    );
+    for (const table of tables) await this.#sweep(table, plan);
+    return [...problems.values()];
+  }
+
+  /** Returns those of the problems that `mirror_problems` still has, with their present reasons. */
+  async remaining(problems: readonly Problem[]): Promise<Problem[]> {
+    const rows = await this.#database.query<{ index: number; reason: string }>(
+      `SELECT d.n::int - 1 AS index, reason FROM unnest($1::text[], $2::text[]) WITH ORDINALITY AS d (space, key, n)
+        JOIN ${this.#path(PROBLEMS)} USING (space, key)`,
+      [0, 1].map((i) => problems.map((problem) => keyCellsOf(problem)[i])),
+    );
+    return rows.map(({ index, reason }) => ({ ...(problems[index] as Problem), reason }));
+  }
+
+  async #put(table: Table, puts: readonly Put[]): Promise<void> {
+    if (puts.length === 0) return;
+    const { names, rows, values } = sourceOf(table, puts);
+    const updates = names.slice(table.keys.length).map((name) => `${name} = excluded.${name}`);
+    await this.#database.query(
+      `INSERT INTO ${this.#path(table.name)} AS t (${names.join(', ')}) SELECT * FROM ${rows}
+        ON CONFLICT (${table.keys.map(quoted).join(', ')}) DO UPDATE SET ${updates.join(', ')}`,
+      values,
+    );
+  }
+
+  async #putCarefully(table: Table, puts: readonly Put[], problems: Map<unknown, Problem>): Promise<void> {
+    const [first] = puts;
+    if (first === undefined) return;
+    await this.#database.query('SAVEPOINT part');
+    const fault = await this.#put(table, puts).catch((error: unknown) => rowFaultOf(error) ?? Promise.reject(error));
+    await this.#database.query(fault === undefined ? 'RELEASE part' : 'ROLLBACK TO part; RELEASE part');
+    if (fault === undefined) return;
+    if (puts.length > 1) {
+      await this.#putCarefully(table, puts.slice(0, puts.length >> 1), problems);
+      return this.#putCarefully(table, puts.slice(puts.length >> 1), problems);
+    }
+    const { change, generation } = first;
+    const earlier = problems.get(change);
+    const parked = fault.isCollision
+      ? parkedCell(table.name, await this.#jsonOf(table, first), earlier ? reasonCellOf(earlier) : null)
+      : undefined;
+    await this.#delete(table, [first.keyCells]);
+    problems.set(change, { change, generation, reason: `Postgres refused the row: ${fault.reason}`, parked });
+  }
+
+  /** Returns the row as it would be after the put. */
+  async #jsonOf(table: Table, put: Put): Promise<string> {
+    const { names, rows, values } = sourceOf(table, [put]);
+    const [row] = await this.#database.query<{ json: string }>(
+      `SELECT (coalesce(to_jsonb(t.*), '{}') || to_jsonb(n.*))::text AS json FROM ${rows} AS n (${names.join(', ')})
+        LEFT JOIN ${this.#path(table.name)} AS t USING (${table.keys.map(quoted).join(', ')})`,
+      values,
+    );
+    return row?.json as string;
+  }
+
+  async #delete({ name, keys }: Table, rows: readonly (readonly string[])[]): Promise<void> {
+    if (rows.length === 0) return;
+    const columns = keys.map(quoted).join(', ');
+    await this.#database.query(
+      `DELETE FROM ${this.#path(name)} AS t USING unnest(${keys.map((_, i) => `$${i + 1}::text[]`).join(', ')}) AS d (${columns})
+        WHERE ${keys.map((key) => `t.${quoted(key)} = d.${quoted(key)}`).join(' AND ')}`,
+      keys.map((_, i) => rows.map((keyCells) => keyCells[i])),
+    );
+  }
+
+  async #sweep({ name }: Table, { sweeps, sweepAll }: Plan): Promise<void> {
+    const from = `DELETE FROM ${this.#path(name)} AS t`;
+    if (sweepAll !== null) await this.#database.query(`${from} WHERE ${GENERATION} < $1`, [sweepAll]);
+    if (sweeps.size === 0) return;
+    await this.#database.query(
+      `${from} USING unnest($1::text[], $2::bigint[]) AS s (space, since) WHERE t.space = s.space AND t.${GENERATION} < s.since`,
+      [[...sweeps.keys()], [...sweeps.values()]],
+    );
+  }
+
+  #path(table: string): string {
+    return qualified(this.#schema, table);
+  }
+}
+
+/** Returns the quoted columns, an SQL expression for the rows, and its parameters. */
+function sourceOf(
+  { keys, columns }: Table,
+  puts: readonly Put[],
+): { names: string[]; rows: string; values: unknown[] } {
+  const all = [...keys.map((name) => ({ name, type: 'text' })), { name: GENERATION, type: 'bigint' }, ...columns];
+  return {
+    names: all.map(({ name }) => quoted(name)),
+    rows: `unnest(${all.map(({ type }, i) => `$${i + 1}::${type}[]`).join(', ')})`,
+    values: [
+      ...keys.map((_, i) => puts.map(({ keyCells }) => keyCells[i])),
+      puts.map(({ generation }) => generation),
+      ...columns.map((_, i) => puts.map(({ cells }) => cells[i] ?? null)),
+    ],
+  };
+}
+
+const keyCellsOf = ({ change }: Problem): string[] => [spaceCell(change.space), escaped(change.key)];
+
+/** The cut may split a surrogate pair, which `jsonb` would refuse. */
+const reasonCellOf = ({ reason }: Problem): string =>
+  escaped(reason.slice(0, REASON_CHARS_MAX)).replaceAll(/\p{Surrogate}/gu, '\ufffd');
+
+const putOf = ({ columns }: Table, problem: Problem): Put => ({
+  ...problem,
+  keyCells: keyCellsOf(problem),
+  cells: columns.map(({ name }) => (name === PARKED ? problem.parked : reasonCellOf(problem))),
+});
