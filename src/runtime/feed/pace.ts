@@ -81,7 +81,9 @@ export class Pace {
 
   #measure(): void {
     this.stopMeasuring();
-    const { afterIdle, after, now } = this.#environment;
-    this.#sample = { startMs: now().monoMs, cancel: (afterIdle ?? after)(SAMPLE_MS, () => this.#measure()) };
+    const environment = this.#environment;
+    const again = (): void => this.#measure();
+    const cancel = environment.afterIdle?.(SAMPLE_MS, again) ?? environment.after(SAMPLE_MS, again);
+    this.#sample = { startMs: environment.now().monoMs, cancel };
   }
 }
