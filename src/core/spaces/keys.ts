@@ -14,6 +14,7 @@
  *     Pc              the number of copies, and the participants
  *     Pv              present once the number of copies has changed; it raises the store's format
  *     Pt              the number of slots, if a test has lowered it
+ *     Pr              present if the store was restored from a backup with spaces, even if its part has none
  *     Pu user 0 name  this member has created the space for the user
  *     Pb              the name of a leaf's space; a leaf has none of the other keys
  */
@@ -32,6 +33,7 @@ export const LISTS = 'Pl';
 export const SETTINGS = 'Pc';
 export const CHANGED = 'Pv';
 export const SLOT_COUNT = 'Pt';
+export const WAS_RESTORED = 'Pr';
 export const CREATED = 'Pu';
 
 /** The width of a copy number or a time. */

@@ -4,7 +4,9 @@
  */
 import { HearsayError } from '../../../crdts/error.ts';
 import type { OrderedStore } from '../../../crdts/store.ts';
+import { withChecksum } from '../../core/spaces/checked.ts';
 import type { Directory } from '../../core/spaces/directory.ts';
+import { WAS_RESTORED } from '../../core/spaces/keys.ts';
 import { type Hash, StoredSpaces } from '../../core/spaces/stored.ts';
 import { rowOfStored } from '../../core/spaces/stored-row.ts';
 import type { BackupClocks, BackupHeader, BackupPiece } from './format.ts';
@@ -36,6 +38,7 @@ export class SpacesBuilding {
     this.#directory = this.#spaces.directory();
     this.#part = part;
     this.#sums = new SpaceSums(hash);
+    store.put(WAS_RESTORED, withChecksum(WAS_RESTORED, new Uint8Array()));
   }
 
   /** Begins a file: removes the spaces that it replaces. Yields whenever the store may be committed. */

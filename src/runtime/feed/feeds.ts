@@ -56,11 +56,13 @@ export class Feeds implements FeedGateway, FeedsOperator {
     const scope = scopeOf(options);
     const { from, changesMax, signal } = options;
     const position = typeof from === 'string' ? decodePosition(from) : from;
-    const areSpacesOn = scope.spaces !== null && (await this.#areSpacesOn(scope, signal));
+    if (scope.spaces !== null) await this.#areSpacesOn(scope, signal);
     const lease = await this.#lease(name, options);
     try {
       await unlessAborted(this.#member.home.refresh(), signal);
       if (this.#headOf(name)?.isReserved === true) await this.#outwaitEarlierRun(signal);
+      // A standby may have waited for days.
+      const areSpacesOn = scope.spaces !== null && (await this.#areSpacesOn(scope, signal));
       const stored = this.#continued(name, scope, position);
       const head = stored ?? (await this.#begin(name, scope, lease));
       signal?.throwIfAborted();

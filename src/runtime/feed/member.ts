@@ -30,7 +30,7 @@ export interface FeedHome extends FeedReplica {
 }
 
 export interface FeedSpaces {
-  /** While spaces are off: whether this member or a connected one stores spaces from a backup. */
+  /** While spaces are off: whether this member or one that it has met was restored from a backup with spaces. */
   areRestored(): boolean;
   /** The methods below need this to have resolved. Rejects with `SpacesOff` or `NotReady`. */
   whenOn(signal: AbortSignal | undefined): Promise<unknown>;

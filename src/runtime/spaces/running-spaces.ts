@@ -12,6 +12,7 @@ import type { SpacesWait } from './operator.ts';
 import { type CopyCount, SPACES_BYTE } from '../../core/protocol/spaces.ts';
 import type { LinkId, Now } from '../../core/protocol/terms.ts';
 import type { Done } from '../../core/spaces/contract.ts';
+import { WAS_RESTORED } from '../../core/spaces/keys.ts';
 import type { Spaces } from '../../core/spaces/spaces.ts';
 import { backoffMs } from '../../core/cluster/backoff.ts';
 import { Lanes } from '../mesh/lanes.ts';
@@ -48,6 +49,7 @@ export class RunningSpaces {
   #earlyBytes = 0;
   /** A member has said that spaces are enabled. Its link may close before the settings arrive. */
   #wasAnnounced = false;
+  #hasMetRestored = false;
   #starting: Promise<Driver> | undefined;
   readonly watches = new Set<Pick<NameWatch, 'changed' | 'end'>>();
   readonly #calls = new Waiters<symbol, readonly [HearsayError | null, unknown]>();
@@ -62,6 +64,7 @@ export class RunningSpaces {
       opened: (link, peer) => {
         this.#peers.set(link, peer);
         this.#wasAnnounced ||= !this.isInformed;
+        this.#hasMetRestored ||= this.lanes.greetings().some((each) => each.hasRestoredSpaces);
         this.driver?.run((machine, at) => machine.opened(link, peer, at));
       },
       received: (link, bytes) => {
@@ -75,7 +78,10 @@ export class RunningSpaces {
     });
     if (runtime === undefined) return;
     this.driver = this.#newDriver(runtime);
-    node.subject().identity.hasRestoredSpaces = this.copies === null && this.driver.machine.local().stored > 0;
+    const { identity, engine } = node.subject();
+    // An earlier release's restore does not write the key.
+    identity.hasRestoredSpaces =
+      this.copies === null && (engine.store.get(WAS_RESTORED) !== undefined || this.driver.machine.local().stored > 0);
   }
 
   // ---------------------------------------------------------------- starting and stopping
@@ -200,9 +206,9 @@ export class RunningSpaces {
     return this.copies !== null || !this.lanes.greetings().some(({ hasSpaces }) => hasSpaces);
   }
 
-  /** While spaces are off: whether this member or a connected one stores spaces from a backup. */
+  /** While spaces are off: whether this member or one that it has met was restored from a backup with spaces. */
   get areRestored(): boolean {
-    return [this.#node.subject().identity, ...this.lanes.greetings()].some((each) => each.hasRestoredSpaces);
+    return this.#hasMetRestored || this.#node.subject().identity.hasRestoredSpaces;
   }
 
   get copies(): CopyCount | null {
