@@ -5,7 +5,11 @@
  *
  * All work carries the time from which its changes may date (`sinceMs`), and passes it on to the work that it leads to.
  * The backlog is the work up to one such time. Newer work gets a later time, whatever the wall clock does.
+ *
+ * A walk must reach the end of its space, because a newer write may have replaced an older one. At the pace of a consumer
+ * that is slower than the writers, it never would. So the busy spaces of the first backlog are *read ahead*.
  */
+import type { Found } from './finder.ts';
 import type { Outbox } from './outbox.ts';
 
 export class Backlog {
@@ -15,6 +19,7 @@ export class Backlog {
   #untilMs: number | null;
   /** The outbox's `addedCount` once the whole backlog was read. */
   #entryCount: number | undefined;
+  #isFirst = true;
 
   /** `unread` yields the time of all work that has not reached the outbox. The session's first work has `sinceMs`. */
   constructor(outbox: Outbox, sinceMs: number, unread: () => Iterable<number>) {
@@ -26,6 +31,14 @@ export class Backlog {
   /** Returns the time for work that is noticed now. */
   timeOf(wallMs: number): number {
     return this.#untilMs === null ? wallMs : Math.max(wallMs, this.#untilMs + 1);
+  }
+
+  get canReadAhead(): boolean {
+    return this.#isFirst && this.#outbox.canReadAhead;
+  }
+
+  isGrowing({ sinceMs, isBusy }: Found): boolean {
+    return isBusy === true && sinceMs === this.#untilMs;
   }
 
   isDelivered(): boolean {
@@ -40,6 +53,7 @@ export class Backlog {
   /** Call after each batch is taken. Returns its `isCaughtUp`. */
   batchTaken(): boolean {
     if (this.isDelivered()) {
+      this.#isFirst = false;
       this.#untilMs = null;
       this.#entryCount = undefined;
       return true;

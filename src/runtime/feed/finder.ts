@@ -23,6 +23,10 @@ import type { Progress } from './progress.ts';
 export interface Found extends Pick<ReadRequest, 'isUnsure' | 'agreed'> {
   /** The wall-clock time from which it may have had unacknowledged changes. */
   readonly sinceMs: number;
+  /** The same for the changes that its unfinished listing may miss. Default: `sinceMs`. */
+  readonly unlistedMs?: number | undefined;
+  /** Whether a write was reported while it waited. */
+  readonly isBusy?: boolean | undefined;
 }
 
 export interface FinderParts {
@@ -82,7 +86,7 @@ export class Finder {
   #changed(space: string): void {
     const { nowMs, hasRoom, found, wake } = this.#parts;
     const [slot, sinceMs] = [this.slotOf(space), nowMs()];
-    if (this.#sure.has(slot) && hasRoom()) found(space, { sinceMs, isUnsure: false, agreed: null });
+    if (this.#sure.has(slot) && hasRoom()) found(space, { sinceMs, isUnsure: false, agreed: null, isBusy: true });
     else this.#doubt(slot, sinceMs);
     wake();
   }

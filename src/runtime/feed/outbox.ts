@@ -28,6 +28,8 @@ interface Batch {
 
 /** A batch takes no further entry beyond this size. Reading pauses when two batches wait. */
 const BATCH_BYTES = 2 ** 20;
+/** The limits for reading ahead (backlog.ts). */
+const AHEAD_MAX = { entries: 10_000, changes: 100_000, bytes: 16 * 2 ** 20 };
 
 export class Outbox {
   /** The numbers of the last batch that was taken, that was acknowledged, and that a quorum has stored. */
@@ -63,6 +65,11 @@ export class Outbox {
   get isFull(): boolean {
     const count = Math.max(this.#changeCount, this.#entries.length);
     return count >= 2 * Math.min(this.#batchChanges, this.changesMax) || this.#byteCount >= 2 * BATCH_BYTES;
+  }
+
+  get canReadAhead(): boolean {
+    const { entries, changes, bytes } = AHEAD_MAX;
+    return this.#entries.length < entries && this.#changeCount < changes && this.#byteCount < bytes;
   }
 
   get storableCount(): number {

@@ -4,7 +4,7 @@
  *     finder.ts ──▶ pending spaces ──holder.ts reads a page──▶ outbox.ts ──next──▶ the consumer ──ack──▶ stored marks
  *
  * Several spaces are read at once, and one space never twice at once. Reading pauses while the outbox is full, so a slow
- * consumer costs no memory, and gets only the latest state of each key.
+ * consumer costs little memory, and gets only the latest state of each key. backlog.ts has the exception.
  */
 import { HearsayError } from '../../../crdts/error.ts';
 import { setRegister } from '../../../crdts/types/register.ts';
@@ -90,7 +90,7 @@ export class Session implements FeedSession {
     this.#backlog = new Backlog(this.#outbox, sinceMs, () => this.#unread());
     if (this.#outbox.taken === 0) this.#outbox.add({ changes: [{ type: 'reset' }], updates: [], sinceMs });
     this.#finder = head.spaces === null || !parts.areSpacesOn ? undefined : this.#newFinder(head.spaces, sinceMs);
-    this.#unwatch = head.defaultSpace ? member.home.watch(head.prefix, () => this.#defaultChanged()) : () => {};
+    this.#unwatch = head.defaultSpace ? member.home.watch(head.prefix, () => this.#defaultChanged(true)) : () => {};
     if (head.defaultSpace) this.#found(null, { sinceMs, isUnsure: false, agreed: null });
     this.#task = new Task(member.environment, new Set(), lease.signal);
     this.signal = this.#task.signal;
@@ -218,15 +218,17 @@ export class Session implements FeedSession {
     return this.#backlog.timeOf(this.#parts.member.environment.now().wallMs);
   }
 
-  #defaultChanged(): void {
-    this.#found(null, { sinceMs: this.#nowMs(), isUnsure: false, agreed: null });
+  #defaultChanged(isBusy: boolean): void {
+    this.#found(null, { sinceMs: this.#nowMs(), isUnsure: false, agreed: null, isBusy });
     this.#wake();
   }
 
   #found(space: SpaceName, found: Found): void {
     const earlier = this.#pending.get(space) ?? found;
     const sinceMs = Math.min(earlier.sinceMs, found.sinceMs);
-    this.#pending.set(space, { sinceMs, isUnsure: earlier.isUnsure || found.isUnsure, agreed: found.agreed });
+    const unlistedMs = Math.min(earlier.unlistedMs ?? earlier.sinceMs, found.unlistedMs ?? found.sinceMs);
+    const [isUnsure, isBusy] = [earlier.isUnsure || found.isUnsure, earlier.isBusy || found.isBusy];
+    this.#pending.set(space, { sinceMs, unlistedMs, isUnsure, isBusy, agreed: found.agreed });
   }
 
   /** Callers may be inside a replica. A timer also lets other work run between the pages of a long listing. */
@@ -249,7 +251,9 @@ export class Session implements FeedSession {
 
   #advance(): void {
     for (const [space, found] of this.#pending) {
-      if (this.#reading.size >= READS_MAX || this.#outbox.isFull) break;
+      const { isFull } = this.#outbox;
+      if (this.#reading.size >= READS_MAX || (isFull && !this.#backlog.canReadAhead)) break;
+      if (isFull && !this.#backlog.isGrowing(found)) continue;
       if (this.#reading.has(space) || (space === null && this.#isDefaultPaused)) continue;
       this.#pending.delete(space);
       this.#reading.set(space, found);
@@ -317,7 +321,11 @@ export class Session implements FeedSession {
     this.#outbox.add({ changes, bytes, updates: this.#progress.setMark(slot, space, mark), sinceMs: found.sinceMs });
     if (mark.cursor === '') this.#listings.delete(space);
     else this.#listings.add(space);
-    if (!isDone) this.#found(space, { ...found, isUnsure: false });
+    if (isDone) return;
+    // A listing delivers all that was found before it began. The walk after it is newer work.
+    const unlistedMs = changes[0]?.type === 'listing-begins' ? this.#nowMs() : (found.unlistedMs ?? found.sinceMs);
+    const sinceMs = changes.at(-1)?.type === 'listing-ends' ? unlistedMs : found.sinceMs;
+    this.#found(space, { ...found, sinceMs, unlistedMs, isUnsure: false });
   }
 
   #failed(error: unknown): void {
@@ -342,7 +350,7 @@ export class Session implements FeedSession {
     if (isReportDue) {
       this.#nextReportMs = monoMs + member.limits.sweepMs;
       // Its mark must keep up with the system records, or their tombstones would be kept for it.
-      if (head.defaultSpace) this.#defaultChanged();
+      if (head.defaultSpace) this.#defaultChanged(false);
     }
     this.#advance();
   }

@@ -39,6 +39,34 @@ test('a feed catches up with what came before it, although writes never pause', 
   expect(keys.size).toBe(24);
 });
 
+test.each([
+  ['a listing', false],
+  ['a walk', true],
+])('a consumer that is slower than the writers catches up in %s', async (_, isResumed) => {
+  const store = await openMember({ limits });
+  await store.spaces.enable();
+  const spaces = [store, await store.space('team:1')];
+  const write = (count: number, prefix: string) => Promise.all(spaces.map((each, i) => fill(each, count, i + prefix)));
+  await write(1, 'old');
+  if (isResumed) {
+    await using feed = store.feed('job', ALL);
+    await drain(feed);
+  }
+  await write(20, 'old');
+  const keys = new Set<string>();
+  let count = 0;
+  for await (const batch of store.feed('job', { ...ALL, changesMax: 4 })) {
+    for (const key of keysOf(batch)) if (key.includes('old')) keys.add(key);
+    if (batch.isCaughtUp) break;
+    expect(++count).toBeLessThan(200);
+    // One old key stays ahead of a walk, and the new ones stay ahead of a listing.
+    await write(1, 'old1');
+    for (let i = 0; i < 5; i++) await write(1, `young${1_000 + count}/${i}`);
+    await batch.ack();
+  }
+  expect(keys.size).toBe(40);
+});
+
 describe('a handler that blocks its process', () => {
   /** `vi.advanceTimersByTime` then stands for synchronous work: time passes, and no response arrives. */
   async function clientWith(keyCount: number): Promise<Client> {
@@ -126,12 +154,34 @@ describe('in a cluster that is restored in parts', () => {
     for (const { changes } of feeds) expect(linesOf(await changes)).toContain('set team:1 k0');
   });
 
-  test('its marks make it wait before the member with the spaces has started', async () => {
-    const { empty, old } = await restoreParts(true);
+  test.each([true, false])('it waits before the member with the spaces has started (marks: %s)', async (hasFeed) => {
+    const { empty, old } = await restoreParts(hasFeed);
     const a = await openMember({ dir: empty, alone: true, limits });
     await a.remove(old);
     await waiting(a, 'copy');
   });
+
+  test('it waits at a new member while the restored one is down', async () => {
+    const { full, old } = await restoreParts(false);
+    const a = await openMember({ dir: full, alone: true, limits });
+    await a.remove(old);
+    const b = await openMember({ limits }, [a]);
+    await waiting(b, 'first');
+    await a.close();
+    await waiting(b, 'copy');
+  });
+});
+
+test('a standby catches up with the spaces that were enabled while it waited', async () => {
+  const store = await openMember({ limits });
+  const first = store.feed('copy', ALL);
+  await drain(first);
+  const standby = drain(store.feed('copy', ALL));
+  await fill(store, 1);
+  await store.spaces.enable();
+  await fill(await store.space('team:1'), 1);
+  await first.close();
+  expect(linesOf(await standby)).toContain('set team:1 k0');
 });
 
 test('a running feed waits for agreement when its member is no longer alone', async () => {
