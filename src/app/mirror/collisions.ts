@@ -4,7 +4,7 @@
  * first one again.
  *
  * So the row is *parked* in its entry of `mirror_problems`, together with the user's own columns. Whatever removes that
- * entry, such as a later change of the key or the deletion of the space, removes the parked row too.
+ * entry, such as the deletion of the key or of the space, removes the parked row too. A new value updates it.
  */
 import type { Database } from './database.ts';
 import { literal, PARKED, PROBLEMS, qualified } from './names.ts';
@@ -27,6 +27,10 @@ export class Collisions {
   constructor(database: Database, schema: string) {
     this.#database = database;
     this.#schema = schema;
+  }
+
+  get mayHaveRows(): boolean {
+    return this.#hasParked;
   }
 
   get isDue(): boolean {

@@ -25,11 +25,15 @@ export class RowWriter {
   }
 
   /** Returns the problems that it has recorded. */
-  async write(plan: Plan, isCareful: boolean): Promise<Problem[]> {
+  async write(plan: Plan, isCareful: boolean, mayHaveParked: boolean): Promise<Problem[]> {
     const tables = [...plan.work.keys()];
     const problems = new Map(plan.problems.map((problem) => [problem.change, problem]));
     if (isCareful) await this.#database.query('SET CONSTRAINTS ALL IMMEDIATE');
-    for (const [table, { deletes, puts }] of plan.work) {
+    const parked = new Set<Put>();
+    for (const [table, { puts }] of mayHaveParked ? plan.work : [])
+      for (const put of await this.#updateParked(table, puts, problems)) parked.add(put);
+    for (const [table, { deletes, puts: all }] of plan.work) {
+      const puts = all.filter((put) => !parked.has(put));
       await this.#delete(table, deletes);
       if (isCareful) await this.#putCarefully(table, puts, problems);
       else await this.#put(table, puts);
@@ -75,22 +79,47 @@ export class RowWriter {
       await this.#putCarefully(table, puts.slice(0, puts.length >> 1), problems);
       return this.#putCarefully(table, puts.slice(puts.length >> 1), problems);
     }
-    const { change, generation } = first;
-    const earlier = problems.get(change);
-    const parked = fault.isCollision
-      ? parkedCell(table.name, await this.#jsonOf(table, first), earlier ? reasonCellOf(earlier) : null)
-      : undefined;
-    await this.#delete(table, [first.keyCells]);
-    problems.set(change, { change, generation, reason: `Postgres refused the row: ${fault.reason}`, parked });
+    const row = fault.isCollision ? await this.#jsonOf(table, first, '{}') : undefined;
+    await this.#takeOut(table, first, `Postgres refused the row: ${fault.reason}`, row, problems);
   }
 
-  /** Returns the row as it would be after the put. */
-  async #jsonOf(table: Table, put: Put): Promise<string> {
+  /** Applies the puts whose rows are parked, and returns them. An insert would lose the user's own columns. */
+  async #updateParked(table: Table, puts: readonly Put[], problems: Map<unknown, Problem>): Promise<Put[]> {
+    if (puts.length === 0) return [];
+    const rows = await this.#database.query<{ index: number; reason: string; json: string }>(
+      `SELECT d.n::int - 1 AS index, reason, ${PARKED}->>'row' AS json
+        FROM unnest($1::text[], $2::text[]) WITH ORDINALITY AS d (space, key, n)
+        JOIN ${this.#path(PROBLEMS)} USING (space, key) WHERE ${PARKED}->>'table' = $3`,
+      [...[0, 1].map((i) => puts.map((put) => keyCellsOf(put)[i])), table.name],
+    );
+    for (const { index, reason, json } of rows) {
+      const put = puts[index] as Put;
+      await this.#takeOut(table, put, reason, await this.#jsonOf(table, put, json), problems);
+    }
+    return rows.map(({ index }) => puts[index] as Put);
+  }
+
+  /** Replaces a row with a problem, and parks `row` there. */
+  async #takeOut(
+    table: Table,
+    { change, generation, keyCells }: Put,
+    reason: string,
+    row: string | undefined,
+    problems: Map<unknown, Problem>,
+  ): Promise<void> {
+    const earlier = problems.get(change);
+    const parked = row && parkedCell(table.name, row, earlier ? reasonCellOf(earlier) : null);
+    await this.#delete(table, [keyCells]);
+    problems.set(change, { change, generation, reason, parked });
+  }
+
+  /** Returns the row as it would be after the put. `before` stands in for a row that the table lacks. */
+  async #jsonOf(table: Table, put: Put, before: string): Promise<string> {
     const { names, rows, values } = sourceOf(table, [put]);
     const [row] = await this.#database.query<{ json: string }>(
-      `SELECT (coalesce(to_jsonb(t.*), '{}') || to_jsonb(n.*))::text AS json FROM ${rows} AS n (${names.join(', ')})
+      `SELECT (coalesce(to_jsonb(t.*), $${values.length + 1}::jsonb) || to_jsonb(n.*))::text AS json FROM ${rows} AS n (${names.join(', ')})
         LEFT JOIN ${this.#path(table.name)} AS t USING (${table.keys.map(quoted).join(', ')})`,
-      values,
+      [...values, before],
     );
     return row?.json as string;
   }
@@ -137,7 +166,7 @@ function sourceOf(
   };
 }
 
-const keyCellsOf = ({ change }: Problem): string[] => [spaceCell(change.space), escaped(change.key)];
+const keyCellsOf = ({ change }: Pick<Put, 'change'>): string[] => [spaceCell(change.space), escaped(change.key)];
 
 /** The cut may split a surrogate pair, which `jsonb` would refuse. */
 const reasonCellOf = ({ reason }: Problem): string =>

@@ -104,10 +104,11 @@ export class Writer {
       const revision = await writeState(this.#database, this.#settings, state);
       const isDefined = statements.length === 0 && this.#last !== undefined;
       const catalog = isDefined ? this.#known.catalog : await this.#define(tables, statements);
-      const recorded = await this.#rows.write(plan, isCareful);
-      if (isCareful) this.#collisions.expectRows();
+      const recorded = await this.#rows.write(plan, isCareful, isCareful || this.#collisions.mayHaveRows);
+      const hasParked = recorded.some(({ parked }) => parked !== undefined);
+      if (isCareful || hasParked) this.#collisions.expectRows();
       await this.#collisions.retry(mustUnpark);
-      return { revision, tables, catalog, problems: isCareful ? await this.#rows.remaining(recorded) : recorded };
+      return { revision, tables, catalog, problems: hasParked ? await this.#rows.remaining(recorded) : recorded };
     });
     this.#known = known;
     this.#last = { position, progress };

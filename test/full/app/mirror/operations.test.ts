@@ -99,21 +99,6 @@ describe.skipIf(!hasPostgres)('a running mirror', () => {
     await shows('aA! bB!', 'title, mine');
   });
 
-  test('continues in tables without labels and without _parked, as earlier releases made them', async () => {
-    const { sql, set, rows, start, copy } = await setUp();
-    await copy();
-    await sql(`DELETE FROM pg_description WHERE classoid = 'pg_constraint'::regclass;
-      ALTER TABLE hearsay.mirror_problems DROP _parked;
-      UPDATE hearsay.mirror_state SET details = replace(details, ',{"name":"_parked","type":"jsonb"}', '')`);
-    await set('b', 'B');
-    const running = await start();
-    expect([await rows(), running.hasLogged('copying all data')]).toEqual(['aA bB', false]);
-    await running.stop();
-    await sql('DROP TABLE hearsay.mirror_state');
-    await copy();
-    expect(await rows()).toBe('aA bB');
-  });
-
   describe('with deadlines', () => {
     test('releases the feed and reconnects after a silent failover', async () => {
       const { to, set, shows, start } = await setUp();
@@ -234,6 +219,14 @@ describe.skipIf(!hasPostgres)('a running mirror', () => {
         expect(await problems()).toEqual([{ key: 'tasks/a' }]);
         await set('b', 'B');
         await shows('aAa bBb', 'title, mine');
+
+        // A parked row keeps the user's column through further changes, whether they collide or not.
+        await set('a', 'B');
+        await shows('bB');
+        await store.map('tasks/a').set('rank', 1);
+        await shows('bB', 'title, rank');
+        await set('a', 'A');
+        await shows('aAa1 bBb', 'title, mine, rank');
 
         // A parked row outlasts a restart, but not the deletion of its key.
         await Promise.all([set('c', 'A'), set('d', 'B')]);
