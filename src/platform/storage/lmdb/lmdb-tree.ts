@@ -57,8 +57,6 @@ export interface LmdbSettings {
   readonly laterFormats: readonly { readonly prefixes: readonly string[]; readonly format: string }[];
   /** Set if the file has not been checked for corruption yet. It checks pages on demand until the full check ends. */
   readonly ahead?: PageLookahead | undefined;
-  /** Runs once, after LMDB is closed. */
-  readonly afterClose: () => Promise<void>;
 }
 
 /** No key is longer than KEY_BYTES_MAX, so a bound truncated to this length still falls between the same two keys. */
@@ -376,7 +374,6 @@ export class LmdbTree implements Tree {
     await this.#corrupt?.close();
     await this.#root.close();
     this.#file?.close();
-    await this.#settings.afterClose();
   }
 
   #closed(): HearsayError {

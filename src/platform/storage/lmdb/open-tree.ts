@@ -5,7 +5,6 @@
  * since a clean shutdown, reads can start while that check runs (checked-reads.ts). A file larger than
  * `checkedFirstBytes` is checked while it is read and written, unless its last writer crashed.
  */
-import { access, constants, open } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { RootDatabaseOptionsWithPath } from 'lmdb';
 import { HearsayError } from '../../../../crdts/error.ts';
@@ -18,13 +17,13 @@ import { isPackedFormat } from '../packed/keys.ts';
 import { corruptPageError, isFull, lmdbFailure, readerUnseen, storageFull } from '../storage-errors.ts';
 import { LogFilesOfDirectory } from '../wal/log-files.ts';
 import { DATA_FILE, statOf } from './directory.ts';
-import { enter, isOpenHere } from './environments.ts';
+import { openEnvironment } from './environment.ts';
 import { foreign, initFormat, readFormat, RECORDS, refuseFormat, refuseOtherFile, upgradesFrom } from './format.ts';
 import { keyEncoder, LmdbTree, type Records, type Root } from './lmdb-tree.ts';
 import { type DirectoryLock, isLocked } from './lock.ts';
 import { makeOwned } from './owner.ts';
 import type { Lmdb, LmdbPlatform } from './platform.ts';
-import { LOCK_FILE, READERS_MAX, refuseSamePid } from './reader-table.ts';
+import { canRegister, LOCK_FILE, READERS_MAX } from './reader-table.ts';
 import { checkRelaxedMarker, endRelaxed } from './relaxed-marker.ts';
 
 export interface TreeOptions {
@@ -56,17 +55,15 @@ export async function openTree(
 ): Promise<LmdbTree | CorruptStorage> {
   const { dir, mapSizeMax = Infinity, isUnfinished = false } = options;
   let root: Root | undefined;
-  let leave: (() => void) | undefined;
   let ahead: PageLookahead | undefined;
   try {
     const dataPath = join(dir, DATA_FILE);
     refuseOtherFile(dir, dataPath);
     const isUnsynced = await checkRelaxedMarker(dir, platform.bootId);
-    const isUnseen = lock === undefined && !(await isSeen(dir));
+    const isUnseen = lock === undefined && !canRegister(dir);
     // ⚑ reader-seen: if the writer reuses pages under an unregistered reader, LMDB may return garbage or crash this
     // process.
     if (isUnseen && (await isLocked(dir))) throw readerUnseen(dir);
-    if (!isOpenHere(dataPath)) refuseSamePid(dir);
     if (lock?.isAfterCrash === false && isAsLeft(dir, dataPath, platform.checkedFirstBytes)) {
       ahead = new PageLookahead(dataPath, RECORDS);
       if (ahead.isDamaged) throw corruptPageError(dir);
@@ -77,9 +74,9 @@ export async function openTree(
       if (corrupt.rootEntries.size > 0) refuseFormat(dir, Buffer.from(corrupt.rootEntries.get(FORMAT_KEY) ?? []));
       return corrupt;
     }
-    const way = { isReadOnly: lock === undefined };
     await makeOwned(dir, LOCK_FILE);
-    ({ opened: root, leave } = enter(dir, dataPath, way, () => lmdb.open(lmdbOptions(options, platform))));
+    const rootOptions = lmdbOptions(options, platform);
+    root = isUnseen ? lmdb.open(rootOptions) : openEnvironment(lmdb, rootOptions);
     const format = readFormat(dir, root);
     if (lock !== undefined) {
       if (isUnsynced) await endRelaxed(dir, root);
@@ -98,12 +95,10 @@ export async function openTree(
       ahead,
       isPacked: format === null || isPackedFormat(format),
       ...upgradesFrom(format, isUnfinished),
-      afterClose: async () => leave?.(),
     });
   } catch (cause) {
     ahead?.close();
     await root?.close();
-    leave?.();
     if (cause instanceof HearsayError) throw cause;
     throw isFull(cause) ? storageFull(dir, cause) : lmdbFailure(dir, cause);
   }
@@ -126,28 +121,14 @@ async function isCorrupt(
   if (size === 0) return false;
   if (lock !== undefined)
     return (lock.isAfterCrash || size <= platform.checkedFirstBytes) && !isSound(dataPath, RECORDS);
-  return size <= CHECKED_BYTES_MAX && !((await isLocked(dir)) ? isSoundWhileWritten : isSound)(dataPath, RECORDS);
-}
-
-/** Whether LMDB can register this reader. If not, LMDB still reads, but the writer does not know. */
-async function isSeen(dir: string): Promise<boolean> {
-  try {
-    await (await open(join(dir, LOCK_FILE), 'r+')).close();
-    return true;
-  } catch (error) {
-    // LMDB creates the file if it is missing.
-    return (error as NodeJS.ErrnoException).code === 'ENOENT' && isWritable(dir);
-  }
-}
-
-const isWritable = (path: string): Promise<boolean> =>
-  access(path, constants.W_OK).then(
-    () => true,
-    () => false,
+  return (
+    size <= CHECKED_BYTES_MAX &&
+    !((await isLocked(dir, platform.os)) ? isSoundWhileWritten : isSound)(dataPath, RECORDS)
   );
+}
 
 /** Adds options that lmdb supports but does not declare. */
-type RootOptions = RootDatabaseOptionsWithPath & { readonly batchStartThreshold: number; readonly maxReaders: number };
+type RootOptions = RootDatabaseOptionsWithPath & { readonly path: string; readonly batchStartThreshold: number; readonly maxReaders: number };
 
 export function lmdbOptions(options: TreeOptions, platform: LmdbPlatform): RootOptions {
   const readOnly = options.readOnly ?? false;
@@ -157,6 +138,8 @@ export function lmdbOptions(options: TreeOptions, platform: LmdbPlatform): RootO
     encoding: 'binary',
     keyEncoder,
     maxDbs: 2,
+    // The initial size, as in lmdb-js. The map grows with the file.
+    mapSize: 128 * 1024,
     maxReaders: READERS_MAX,
     readOnly,
     overlappingSync: false,

@@ -2,8 +2,9 @@
  * Sets the owner of a store's files. Root may compact or inspect the store of a node that runs as another user. Any
  * file created then must belong to that user, or the node could not open it.
  */
-import { constants, type Stats, statSync } from 'node:fs';
-import { open } from 'node:fs/promises';
+import { randomUUID } from 'node:crypto';
+import { constants, existsSync, type Stats, statSync } from 'node:fs';
+import { link, open, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 
 /** Returns the owner that files in `dir` should get, or null if they can stay with the current user. */
@@ -26,13 +27,21 @@ export async function giveToOwner(dir: string, names: readonly string[]): Promis
 }
 
 /**
- * Creates an empty file for the directory's owner, unless it exists. LMDB's reader table cannot be given away later,
- * because closing a second descriptor would release LMDB's locks on it.
+ * Creates an empty file for the directory's owner, unless it exists. ⚑ reader-seen: the file gets its name only after
+ * it is closed, because a concurrent open may lock it as soon as it has that name.
  */
 export async function makeOwned(dir: string, name: string): Promise<void> {
   const owner = ownerOf(dir);
-  if (owner === null) return;
-  const file = await open(join(dir, name), 'wx', 0o664).catch(() => null);
-  await file?.chown(owner.uid, owner.gid);
-  await file?.close();
+  const path = join(dir, name);
+  if (owner === null || existsSync(path)) return;
+  const draft = `${path}.${randomUUID()}`;
+  const file = await open(draft, 'wx', 0o664).catch(() => null);
+  if (file === null) return;
+  try {
+    await file.chown(owner.uid, owner.gid).finally(() => file.close());
+    // It fails if the file exists by now, or if the file system has no links. LMDB then creates the file.
+    await link(draft, path).catch(() => {});
+  } finally {
+    await rm(draft, { force: true });
+  }
 }

@@ -31,10 +31,24 @@ export interface Lmdb {
   open(options: RootDatabaseOptionsWithPath): Root;
   /** lmdb lists every database here, by its directory's name, and never removes one. It does not read the list. */
   readonly allDbs?: Map<string, unknown>;
+  readonly nativeAddon: {
+    readonly Env: new () => Environment;
+    readonly Txn: new (environment: Environment, flags: number) => { abort(): void };
+    getEnvFlags(address: number): number;
+  };
+}
+
+/** One reference to an LMDB environment. Closing the last reference in the process closes the files. */
+export interface Environment {
+  readonly address: number;
+  open(options: RootDatabaseOptionsWithPath & { readonly keyBytes: Buffer }, flags: number, jsFlags: number): void;
+  /** A heading, then a line for each entry of the reader table, which begins with the pid. */
+  readerList(): string[];
+  close(): void;
 }
 
 export const thisMachine: LmdbPlatform = {
-  load: () => import('lmdb'),
+  load: () => import('lmdb') as Promise<unknown> as Promise<Lmdb>,
   bootId: readBootId,
   os: process.platform,
   // Checking a file of this size takes about 0.25 s.
