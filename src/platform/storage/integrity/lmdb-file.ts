@@ -5,18 +5,31 @@
  *     branch           child pages, each with its first key
  *     leaf             keys and values; a long value has its own (overflow) pages, and a named database its own tree
  *
- * Only the layout of 64-bit little-endian machines is supported. Files on other machines are not checked.
+ * Page numbers, transaction ids and sizes have the machine's word size, so the offsets differ between 32 and 64 bits.
+ * Files on big-endian machines are not checked.
  */
 import { closeSync, fstatSync, openSync, readSync } from 'node:fs';
 import { endianness } from 'node:os';
 import type { Key } from '../../../../crdts/store.ts';
 
-export const HEAD_BYTES = 24;
+/** The word size of this process, which is 4 for a 32-bit Node on any kernel. */
+export const WORD_BYTES = /64|s390x/.test(process.arch) ? 8 : 4;
+
+/** The size of a page header. */
+export const headBytesOf = (wordBytes: number): number => 2 * wordBytes + 8;
+export const HEAD_BYTES = headBytesOf(WORD_BYTES);
 /**
  * Offsets in the header of a non-meta page: page number, transaction, type, end of the node list and start of the
  * nodes.
  */
-export const HEAD = { number: 0, transaction: 8, kind: 18, listEnd: 20, nodesBegin: 22, pageCount: 20 } as const;
+export const HEAD = {
+  number: 0,
+  transaction: WORD_BYTES,
+  kind: HEAD_BYTES - 6,
+  listEnd: HEAD_BYTES - 4,
+  nodesBegin: HEAD_BYTES - 2,
+  pageCount: HEAD_BYTES - 4,
+} as const;
 export const PAGE = { branch: 1, leaf: 2, longValue: 4 } as const;
 /** Keys in the root database: the file format, and the checkpoint position of the write-ahead log (log-frames.ts). */
 export const FORMAT_KEY = 'format';
@@ -28,16 +41,12 @@ export const LOG_KEY = 'log';
 export const KINDS = 0x6f;
 
 /** Offsets in a meta page. */
-const META = {
-  magic: 24,
-  pageBytes: 48,
-  freeRoot: 88,
-  mainRoot: 136,
-  lastPage: 144,
-  transaction: 152,
-  end: 160,
-} as const;
-const MAGIC = 0xbeefc0de;
+const META =
+  WORD_BYTES === 8
+    ? { magic: 24, pageBytes: 48, freeRoot: 88, mainRoot: 136, lastPage: 144, transaction: 152, end: 160 }
+    : { magic: 16, pageBytes: 32, freeRoot: 56, mainRoot: 84, lastPage: 88, transaction: 92, end: 96 };
+/** It follows the header of a meta page, in native byte order. */
+export const MAGIC = 0xbeefc0de;
 /** How often a meta page is read again while it keeps changing. */
 const META_TRIES = 3;
 
@@ -45,14 +54,14 @@ const META_TRIES = 3;
 export const NODE_HEAD_BYTES = 8;
 export const NODE = { kind: 4, keyBytes: 6, hasLongValue: 1, isTree: 2 } as const;
 /** The offset of the root page in the record that describes a named database. */
-const ROOT_AT = 40;
-const NO_PAGE = 0xffff_ffff_ffff_ffffn;
+const ROOT_AT = 8 + 4 * WORD_BYTES;
+const NO_PAGE = BigInt.asUintN(8 * WORD_BYTES, -1n);
 
 /** The page sizes that LMDB supports. */
 const PAGE_BYTES = [256, 512, 1_024, 2_048, 4_096, 8_192, 16_384, 32_768, 65_536];
 
 /** Whether this machine's file layout is supported. */
-export const isKnownHere = process.arch.includes('64') && endianness() === 'LE';
+export const isKnownHere = endianness() === 'LE';
 const isLittle = true;
 
 export interface Meta {
@@ -124,8 +133,8 @@ export class LmdbFile {
       pageBytes,
       freeRoot: pageAt(view, META.freeRoot),
       mainRoot: pageAt(view, META.mainRoot),
-      lastPage: view.getBigUint64(META.lastPage, isLittle),
-      transaction: view.getBigUint64(META.transaction, isLittle),
+      lastPage: wordAt(view, META.lastPage),
+      transaction: wordAt(view, META.transaction),
     };
   }
 
@@ -156,7 +165,7 @@ export class LmdbFile {
    */
   nodes(page: bigint, { pageBytes }: Meta): PageNode[] | null {
     const view = this.#read(Number(page) * pageBytes, pageBytes);
-    if (view === null || view.getBigUint64(HEAD.number, isLittle) !== page) return null;
+    if (view === null || wordAt(view, HEAD.number) !== page) return null;
     const kind = view.getUint16(HEAD.kind, isLittle) & KINDS;
     const [listEnd, nodesBegin] = [HEAD.listEnd, HEAD.nodesBegin].map((at) => view.getUint16(at, isLittle)) as [
       number,
@@ -194,7 +203,7 @@ export class LmdbFile {
   /** Returns the transaction that wrote the page, or 0 if the page is missing or has the wrong number. */
   transactionOf(page: bigint, { pageBytes }: Meta): bigint {
     const view = this.#read(Number(page) * pageBytes, HEAD_BYTES);
-    return view?.getBigUint64(HEAD.number, isLittle) === page ? view.getBigUint64(HEAD.transaction, isLittle) : 0n;
+    return view !== null && wordAt(view, HEAD.number) === page ? wordAt(view, HEAD.transaction) : 0n;
   }
 
   /** Returns the first and last key of a leaf, or null if the page is empty or not a leaf. */
@@ -216,7 +225,7 @@ export class LmdbFile {
     const view = this.#read(Number(page) * pageBytes, HEAD_BYTES);
     const isIt =
       view !== null &&
-      view.getBigUint64(HEAD.number, isLittle) === page &&
+      wordAt(view, HEAD.number) === page &&
       (view.getUint16(HEAD.kind, isLittle) & KINDS) === PAGE.longValue;
     return isIt ? view.getUint32(HEAD.pageCount, isLittle) : 0;
   }
@@ -231,8 +240,11 @@ const bytesOf = (view: DataView): Buffer => Buffer.from(view.buffer, view.byteOf
 
 const isLater = (a: Meta, b: Meta): number => Number(b.transaction - a.transaction);
 
+export const wordAt = (view: DataView, at: number): bigint =>
+  WORD_BYTES === 8 ? view.getBigUint64(at, isLittle) : BigInt(view.getUint32(at, isLittle));
+
 function pageAt(view: DataView, at: number): bigint | null {
-  const page = view.getBigUint64(at, isLittle);
+  const page = wordAt(view, at);
   return page === NO_PAGE ? null : page;
 }
 
@@ -241,7 +253,7 @@ function isWithin(view: DataView, at: number, isBranch: boolean, pageBytes: numb
   const value = at + NODE_HEAD_BYTES + view.getUint16(at + NODE.keyBytes, isLittle);
   if (isBranch) return value <= pageBytes;
   const isLong = (view.getUint16(at + NODE.kind, isLittle) & NODE.hasLongValue) !== 0;
-  return value + (isLong ? 8 : valueBytesAt(view, at)) <= pageBytes;
+  return value + (isLong ? WORD_BYTES : valueBytesAt(view, at)) <= pageBytes;
 }
 
 const valueBytesAt = (view: DataView, at: number): number =>
@@ -253,11 +265,11 @@ function nodeAt(view: DataView, at: number, isBranch: boolean, pageBytes: number
   const value = at + NODE_HEAD_BYTES + keyBytes;
   const key = Buffer.from(view.buffer, view.byteOffset + at + NODE_HEAD_BYTES, keyBytes).toString('latin1');
   if (isBranch) {
-    const child = BigInt(valueBytesAt(view, at)) + (BigInt(kind) << 32n);
+    const child = BigInt(valueBytesAt(view, at)) + (WORD_BYTES === 8 ? BigInt(kind) << 32n : 0n);
     return { key, child, tree: null, longValue: null };
   }
   const tree = (kind & NODE.isTree) !== 0 ? pageAt(view, value + ROOT_AT) : null;
   const pageCount = Math.ceil((HEAD_BYTES + valueBytesAt(view, at)) / pageBytes);
-  const longValue = (kind & NODE.hasLongValue) !== 0 ? { page: view.getBigUint64(value, isLittle), pageCount } : null;
+  const longValue = (kind & NODE.hasLongValue) !== 0 ? { page: wordAt(view, value), pageCount } : null;
   return { key, child: null, tree, longValue };
 }

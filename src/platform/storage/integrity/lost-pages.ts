@@ -11,7 +11,7 @@
  * current one.
  */
 import type { Key } from '../../../../crdts/store.ts';
-import type { LmdbFile, Meta } from './lmdb-file.ts';
+import { type LmdbFile, type Meta, WORD_BYTES, wordAt } from './lmdb-file.ts';
 import { isTreeSound } from './soundness.ts';
 
 /** An orphaned leaf: no readable page refers to it. */
@@ -91,11 +91,12 @@ function addFree(file: LmdbFile, meta: Meta, known: KnownPages): boolean {
  */
 function addList(list: Uint8Array, known: KnownPages): void {
   const view = new DataView(list.buffer, list.byteOffset, list.length);
-  const end = Math.min(Number(view.getBigInt64(0, true)) + 1, list.length >> 3);
+  const numberAt = (i: number): number => Number(BigInt.asIntN(8 * WORD_BYTES, wordAt(view, WORD_BYTES * i)));
+  const end = Math.min(numberAt(0) + 1, Math.floor(list.length / WORD_BYTES));
   for (let i = 1; i < end; i++) {
-    const number = Number(view.getBigInt64(8 * i, true));
+    const number = numberAt(i);
     if (number > 0) known.add(number);
-    else if (number < 0 && ++i < end) known.add(Number(view.getBigInt64(8 * i, true)), -number);
+    else if (number < 0 && ++i < end) known.add(numberAt(i), -number);
   }
 }
 

@@ -16,7 +16,19 @@
  */
 import type { Key } from '../../../../crdts/store.ts';
 import { idle, soon } from '../../system/timers.ts';
-import { HEAD, HEAD_BYTES, isKnownHere, KINDS, LmdbFile, type Meta, NODE, NODE_HEAD_BYTES, PAGE } from './lmdb-file.ts';
+import {
+  HEAD,
+  HEAD_BYTES,
+  isKnownHere,
+  KINDS,
+  LmdbFile,
+  type Meta,
+  NODE,
+  NODE_HEAD_BYTES,
+  PAGE,
+  WORD_BYTES,
+  wordAt,
+} from './lmdb-file.ts';
 
 /** Bytes per read. A read takes about 0.1 ms. */
 const RUN_BYTES = 256 * 1024;
@@ -27,6 +39,9 @@ const GAP_PAGES = 16;
  * sequential.
  */
 const STEPS_MAX = 2 ** 17;
+
+/** The size of a child's page number in a branch. */
+const CHILD_BYTES = Math.min(6, WORD_BYTES);
 
 /** A page and the bounds of its keys. `high` is '' if there is no known upper bound. */
 export interface Step {
@@ -138,8 +153,8 @@ export class Walk {
   readonly #file: LmdbFile;
   readonly #pageBytes: number;
   readonly #bytes = Buffer.allocUnsafeSlow(RUN_BYTES);
-  readonly #words = new Uint16Array(this.#bytes.buffer);
-  readonly #longWords = new Uint32Array(this.#bytes.buffer);
+  readonly #shorts = new Uint16Array(this.#bytes.buffer);
+  readonly #view = new DataView(this.#bytes.buffer);
   /** The remaining page budget. Pages of a corrupt file may form a cycle. */
   #left: number;
   #next: Step[] = [];
@@ -210,46 +225,44 @@ export class Walk {
 
   /** Returns the page's type, or 0 if its header has the wrong page number. */
   #kindOf(page: number, at: number): number {
-    const [low, high] = [this.#longWords[at >> 2], this.#longWords[(at >> 2) + 1]] as [number, number];
-    const isIt = low + high * 2 ** 32 === page || high + low * 2 ** 32 === page;
-    return isIt ? this.#wordAt(at + HEAD.kind) & KINDS : 0;
+    const isIt = Number(wordAt(this.#view, at + HEAD.number)) === page;
+    return isIt ? this.#shortAt(at + HEAD.kind) & KINDS : 0;
   }
 
-  #wordAt(at: number): number {
-    return this.#words[at >> 1] as number;
+  #shortAt(at: number): number {
+    return this.#shorts[at >> 1] as number;
   }
 
   #isGood({ page, low, high }: Step, at: number, isOrdered: boolean): boolean {
     const kind = this.#kindOf(page, at);
-    const listEnd = this.#wordAt(at + HEAD.listEnd);
-    const nodesBegin = this.#wordAt(at + HEAD.nodesBegin);
+    const listEnd = this.#shortAt(at + HEAD.listEnd);
+    const nodesBegin = this.#shortAt(at + HEAD.nodesBegin);
     if (kind !== PAGE.branch && kind !== PAGE.leaf) return false;
     if (listEnd === 0 || listEnd > nodesBegin || nodesBegin + HEAD_BYTES > this.#pageBytes) return false;
     const list = at + HEAD_BYTES;
     const isBranch = kind === PAGE.branch;
     for (let entry = list; entry < list + listEnd; entry += 2) {
-      const offset = this.#wordAt(entry);
+      const offset = this.#shortAt(entry);
       // Nodes start at even offsets.
       if (offset < nodesBegin || (offset & 1) !== 0 || offset + HEAD_BYTES + NODE_HEAD_BYTES > this.#pageBytes)
         return false;
       if (!this.#isWithin(list + offset, at + this.#pageBytes, isBranch)) return false;
     }
     // The first key of a branch is unused.
-    if (isOrdered && !isBranch && this.#isBefore(list + this.#wordAt(list), low)) return false;
-    if (isOrdered && high !== '' && !this.#isBefore(list + this.#wordAt(list + listEnd - 2), high)) return false;
+    if (isOrdered && !isBranch && this.#isBefore(list + this.#shortAt(list), low)) return false;
+    if (isOrdered && high !== '' && !this.#isBefore(list + this.#shortAt(list + listEnd - 2), high)) return false;
     return true;
   }
 
   /** Whether the node ends within the page. If it has a long value, queues that value's first page. */
   #isWithin(node: number, end: number, isBranch: boolean): boolean {
-    const value = node + NODE_HEAD_BYTES + this.#wordAt(node + NODE.keyBytes);
+    const value = node + NODE_HEAD_BYTES + this.#shortAt(node + NODE.keyBytes);
     if (isBranch) return value <= end;
-    if ((this.#wordAt(node + NODE.kind) & NODE.hasLongValue) === 0) {
-      return value + this.#wordAt(node) + this.#wordAt(node + 2) * 0x1_0000 <= end;
+    if ((this.#shortAt(node + NODE.kind) & NODE.hasLongValue) === 0) {
+      return value + this.#shortAt(node) + this.#shortAt(node + 2) * 0x1_0000 <= end;
     }
-    if (value + 8 > end) return false;
-    // A key may end at an odd offset.
-    this.#longValues.push({ page: Number(this.#bytes.readBigUInt64LE(value)), low: '', high: '' });
+    if (value + WORD_BYTES > end) return false;
+    this.#longValues.push({ page: Number(wordAt(this.#view, value)), low: '', high: '' });
     return true;
   }
 
@@ -267,7 +280,7 @@ export class Walk {
    */
   #isBefore(node: number, other: Key): boolean {
     const start = node + NODE_HEAD_BYTES;
-    const length = this.#wordAt(node + NODE.keyBytes);
+    const length = this.#shortAt(node + NODE.keyBytes);
     const shared = Math.min(length, other.length);
     for (let i = 0; i < shared; i++) {
       const difference = (this.#bytes[start + i] as number) - other.charCodeAt(i);
@@ -300,7 +313,7 @@ export class Branch {
   }
 
   child(i: number, low = this.low(i)): Step {
-    return { page: this.#bytes.readUIntLE(this.#node(i), 6), low, high: this.low(i + 1) };
+    return { page: this.#bytes.readUIntLE(this.#node(i), CHILD_BYTES), low, high: this.low(i + 1) };
   }
 
   #node(i: number): number {

@@ -20,7 +20,7 @@
  */
 import { closeSync, openSync, readSync } from 'node:fs';
 import { HearsayError } from '../../../../crdts/error.ts';
-import { FORMAT_KEY } from '../integrity/lmdb-file.ts';
+import { FORMAT_KEY, headBytesOf, MAGIC, WORD_BYTES } from '../integrity/lmdb-file.ts';
 import { isPackedFormat } from '../packed/keys.ts';
 import { extentOf, isKnown } from '../integrity/page-check.ts';
 import { DATA_FILE, statOf } from './directory.ts';
@@ -55,26 +55,38 @@ const PACKED: Formats = { first: 'hearsay 7', later: [{ prefixes: SPACES_PREFIXE
 /** Stored as the format while a store is being built. */
 const UNFINISHED = 'hearsay unfinished';
 
-/** LMDB's first page has a 24-byte header, followed by this number in native byte order. */
-const LMDB_MAGIC = 0xbeefc0de;
-const LMDB_MAGIC_OFFSET = 24;
-
 /** Rejects a foreign or truncated file before LMDB opens it. */
 export function refuseOtherFile(dir: string, dataPath: string): void {
   const found = statOf(dataPath);
   if (found === undefined) return;
   if (found.size === 0) throw truncated(dir, 'it is empty');
-  const magic = new Uint32Array(1);
+  const wordBytes = wordBytesOf(dataPath);
+  if (wordBytes !== WORD_BYTES && !isKnown(dataPath)) {
+    if (wordBytes !== undefined) throw otherWordSize(dir, wordBytes);
+    throw foreign(dir, `${DATA_FILE} is not an LMDB file, or comes from a machine with a different byte order`);
+  }
+  const { bytes, isWhole } = extentOf(dataPath);
+  if (!isWhole) throw truncated(dir, `it has ${bytes} bytes, and some records lie beyond its end`);
+}
+
+/** The word size of the process that created the file. Undefined if the first page is not LMDB's. */
+function wordBytesOf(dataPath: string): number | undefined {
+  const start = new Uint32Array(8);
   const file = openSync(dataPath, 'r');
   try {
-    readSync(file, magic, 0, magic.byteLength, LMDB_MAGIC_OFFSET);
+    readSync(file, start, 0, start.byteLength, 0);
   } finally {
     closeSync(file);
   }
-  if (magic[0] !== LMDB_MAGIC && !isKnown(dataPath))
-    throw foreign(dir, `${DATA_FILE} is not an LMDB file, or comes from a machine with a different byte order`);
-  const { bytes, isWhole } = extentOf(dataPath);
-  if (!isWhole) throw truncated(dir, `it has ${bytes} bytes, and some records lie beyond its end`);
+  return [8, 4].find((wordBytes) => start[headBytesOf(wordBytes) / start.BYTES_PER_ELEMENT] === MAGIC);
+}
+
+function otherWordSize(dir: string, wordBytes: number): HearsayError {
+  const [theirs, ours] = [`${8 * wordBytes}-bit`, `${8 * WORD_BYTES}-bit`];
+  const text =
+    `The data file in ${dir} was written by a ${theirs} program, and this ${ours} Node cannot read its layout. Nothing was changed. ` +
+    `Run "hearsay backup" with a ${theirs} Node and "hearsay restore" here, or join the cluster with an empty directory.`;
+  return new HearsayError('FormatForeign', text, { dir });
 }
 
 function truncated(dir: string, why: string): HearsayError {
