@@ -107,12 +107,18 @@ export function corruptPageError(
 }
 
 /** Classifies an error from opening or writing LMDB. */
-export function lmdbFailure(dir: string, cause: unknown): unknown {
+export function lmdbFailure(dir: string, cause: unknown, os: NodeJS.Platform = process.platform): unknown {
   const failure = readFailure(dir, cause);
   if (failure !== cause) return failure;
   if (codeOf(cause) === OTHER_VERSION) {
     const text = `The store in ${dir} is in use by a program with a different LMDB version. Stop that program first.`;
     return new HearsayError('StorageLocked', text, { dir }, cause);
+  }
+  if (os === 'darwin' && codeOf(cause) === constants.errno.EPERM) {
+    const text =
+      `macOS does not let this program open the store in ${dir} (${messageOf(cause)}). Check that it may access the directory. ` +
+      'If it runs in a sandbox, run it outside: the prebuilt lmdb needs System V semaphores, which the App Sandbox forbids.';
+    return new HearsayError('StorageFailed', text, { dir }, cause);
   }
   if (codeOf(cause) === 'EACCES' || codeOf(cause) === constants.errno.EACCES) return notOurs(dir, cause);
   return storageFailed(dir, cause);

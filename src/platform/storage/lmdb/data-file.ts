@@ -1,9 +1,13 @@
 /**
  * Operations on the data file of a store that is not open for writing. Compaction and restore use them.
  */
+import { join } from 'node:path';
+import { syncFile } from '../fsync.ts';
+import { commitFailure } from '../storage-errors.ts';
 import { LogFilesOfDirectory } from '../wal/log-files.ts';
 import type { Entry } from '../wal/overlay.ts';
 import { noteOf, recover } from '../wal/recovery.ts';
+import { DATA_FILE } from './directory.ts';
 import { markFinished } from './format.ts';
 import type { LmdbTree } from './lmdb-tree.ts';
 import { type DirectoryLock, lockDirectory } from './lock.ts';
@@ -83,4 +87,6 @@ export async function finishLmdb(dir: string): Promise<void> {
   } finally {
     await root.close();
   }
+  // See `LmdbSettings.needsFullSync`.
+  await syncFile(join(dir, DATA_FILE)).catch((cause: unknown) => Promise.reject(commitFailure(dir, cause, 0)));
 }

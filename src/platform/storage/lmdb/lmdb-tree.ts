@@ -49,6 +49,11 @@ export interface LmdbSettings {
    * True if this reader cannot write LMDB's reader table. A writer then does not know about it and may reuse its pages.
    */
   readonly isUnseen: boolean;
+  /**
+   * ⚑ log-first: true on macOS. LMDB ends a transaction by writing its root with O_DSYNC, which there reaches only the
+   * drive's cache. A power cut could undo a commit, or a checkpoint whose log is gone. Node's fsync uses F_FULLFSYNC.
+   */
+  readonly needsFullSync: boolean;
   /** See `Tree.isPacked`. */
   readonly isPacked: boolean;
   /** The format to store with the first write, or null if the stored format is current. */
@@ -229,7 +234,8 @@ export class LmdbTree implements Tree {
       if (this.#newFormat !== null) void this.#root.put(FORMAT_KEY, Buffer.from(this.#newFormat, 'latin1'));
     });
     this.#newFormat = null;
-    return written.then(
+    const durable: Promise<unknown> = this.#settings.needsFullSync ? written.then(() => this.#kept.sync()) : written;
+    return durable.then(
       () => this.#written(note !== undefined),
       (error: unknown) => this.#rejected(error, bytes),
     );
@@ -258,12 +264,17 @@ export class LmdbTree implements Tree {
     return this.write(entries, note);
   }
 
+  get #kept(): KeptFile {
+    return (this.#file ??= new KeptFile(this.#settings.dataPath));
+  }
+
   #note(note: LogNote | null): void {
     if (note === null) void this.#root.remove(LOG_KEY);
     else void this.#root.put(LOG_KEY, encodeNote(note));
   }
 
   #written(isMoved: boolean): void {
+    if (this.#isClosed) return;
     // Otherwise a read in this turn could still see the previous state.
     this.#records.resetReadTxn();
     if (isMoved || ++this.#writeCount % WRITES_A_READER_CHECK === 0) this.#root.readerCheck();
@@ -286,7 +297,7 @@ export class LmdbTree implements Tree {
    */
   refuseFull(bytes: number): void {
     const { dir, mapSizeMax, dataPath } = this.#settings;
-    if ((this.#file ??= new KeptFile(dataPath)).isRemoved) throw storageRemoved(dir);
+    if (this.#kept.isRemoved) throw storageRemoved(dir);
     if (mapSizeMax === Infinity) return;
     const fileBytes = statSync(dataPath).size;
     if (fileBytes + bytes <= mapSizeMax) return;
@@ -373,7 +384,7 @@ export class LmdbTree implements Tree {
     for (const snapshot of [...this.#snapshots]) snapshot.close();
     await this.#corrupt?.close();
     await this.#root.close();
-    this.#file?.close();
+    await this.#file?.close();
   }
 
   #closed(): HearsayError {

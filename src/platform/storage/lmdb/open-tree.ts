@@ -92,6 +92,7 @@ export async function openTree(
       database: RECORDS,
       mapSizeMax,
       isUnseen,
+      needsFullSync: platform.os === 'darwin',
       ahead,
       isPacked: format === null || isPackedFormat(format),
       ...upgradesFrom(format, isUnfinished),
@@ -100,7 +101,7 @@ export async function openTree(
     ahead?.close();
     await root?.close();
     if (cause instanceof HearsayError) throw cause;
-    throw isFull(cause) ? storageFull(dir, cause) : lmdbFailure(dir, cause);
+    throw isFull(cause) ? storageFull(dir, cause) : lmdbFailure(dir, cause, platform.os);
   }
 }
 
