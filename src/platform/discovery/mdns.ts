@@ -17,6 +17,7 @@
 import { networkInterfaces } from 'node:os';
 import { HearsayError } from '../../../crdts/error.ts';
 import { processTimers, type Timers } from '../system/timers.ts';
+import { permissionHint } from '../system/network-reason.ts';
 import { fingerprintOf, type Interfaces } from './addresses.ts';
 import type { Announcement, Discovery, DiscoveryOptions, DiscoveryStatus, Sighting } from './contract.ts';
 import { readPacket } from './dns-sd.ts';
@@ -283,7 +284,7 @@ const problemOf = ({ error, previousError }: InterfaceSocket): Error | null => e
 
 function reasonOf(entry: InterfaceSocket): string {
   const { code, message = '' } = (problemOf(entry) ?? {}) as Partial<NodeJS.ErrnoException>;
-  return `${entry.address}: ${REASONS[code ?? ''] ?? message}`;
+  return `${entry.address}: ${REASONS[code ?? ''] ?? message}${permissionHint(code)}`;
 }
 
 const REASONS: Readonly<Record<string, string>> = {

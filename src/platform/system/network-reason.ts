@@ -3,6 +3,9 @@
  * platform's network library.
  */
 
+/** A page has no `process`. */
+const runtime = globalThis as { readonly process?: { readonly platform?: string } };
+
 const NO_TLS = 'the server does not use HTTPS';
 
 /** Replacements for unhelpful messages from Node and its libraries, by error code. */
@@ -12,11 +15,18 @@ const REASONS: Readonly<Record<string, string>> = {
   ENOTFOUND: 'host name not found',
 };
 
+/** macOS reports a denied permission as `EHOSTUNREACH`. Returns a clause to append to the reason, or ''. */
+export function permissionHint(code: unknown, os: string | undefined = runtime.process?.platform): string {
+  return code === 'EHOSTUNREACH' && os === 'darwin'
+    ? '; check that this app or terminal is allowed in System Settings > Privacy & Security > Local Network'
+    : '';
+}
+
 /**
  * Returns why a connection failed, as a sentence fragment. Some platforms put the reason in `cause`. Returns undefined
  * if the connection was refused or the error gives no reason.
  */
-export function reasonOf(error: unknown): string | undefined {
+export function reasonOf(error: unknown, os?: string): string | undefined {
   const { message, cause } = error as { message?: unknown; cause?: { message?: unknown; code?: unknown } };
   const text = cause?.message ?? message;
   const code = cause?.code ?? (error as { code?: unknown }).code;
@@ -24,5 +34,6 @@ export function reasonOf(error: unknown): string | undefined {
   if (code === 'EPROTO') return /wrong version|packet length/.test(String(text)) ? NO_TLS : 'TLS failed';
   if (typeof code === 'string' && Object.hasOwn(REASONS, code)) return REASONS[code];
   // OpenSSL ends its messages with a line break.
-  return typeof text === 'string' && text !== '' ? text.trim() : typeof code === 'string' ? code : undefined;
+  const reason = typeof text === 'string' && text !== '' ? text.trim() : typeof code === 'string' ? code : undefined;
+  return reason === undefined ? undefined : reason + permissionHint(code, os);
 }
