@@ -1,6 +1,7 @@
 /** Writes a command's output file, so that a failure never leaves a partial file in place of an older one. */
 import { open, realpath, rename, rm, stat } from 'node:fs/promises';
 import { dirname } from 'node:path';
+import { setTimeout as pause } from 'node:timers/promises';
 import { EXIT, Failure } from './failure.ts';
 import { syncDirectory } from './sync-directory.ts';
 
@@ -15,11 +16,24 @@ export async function replaceFile(file: string, write: (part: string) => Promise
     } finally {
       await handle.close();
     }
-    await rename(part, file);
+    await renameWhenFree(part, file);
     syncDirectory(dirname(file));
   } catch (error) {
     await rm(part, { force: true });
     throw systemFailure(file, error);
+  }
+}
+
+/** On Windows, a virus scanner may hold a new file. This waits about 5 s, as the storage does for its own files. */
+async function renameWhenFree(from: string, to: string): Promise<void> {
+  for (let pauseMs = 10; ; pauseMs *= 2) {
+    try {
+      return await rename(from, to);
+    } catch (error) {
+      const isHeld = ['EACCES', 'EBUSY', 'EPERM'].includes((error as NodeJS.ErrnoException).code ?? '');
+      if (process.platform !== 'win32' || !isHeld || pauseMs > 3_000) throw error;
+      await pause(pauseMs);
+    }
   }
 }
 

@@ -5,20 +5,10 @@
  * Known limit: file permissions are not checked on Windows, where the mode is meaningless.
  */
 import { randomBytes } from 'node:crypto';
-import {
-  closeSync,
-  constants,
-  fstatSync,
-  fsyncSync,
-  linkSync,
-  openSync,
-  readSync,
-  renameSync,
-  unlinkSync,
-  writeFileSync,
-} from 'node:fs';
+import { closeSync, constants, fstatSync, fsyncSync, linkSync, openSync, readSync, unlinkSync, writeFileSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { syncDirectoryNow } from '../storage/fsync.ts';
+import { renamePathNow } from '../storage/held-files.ts';
 import { HearsayError } from '../../../crdts/error.ts';
 import { asciiOf } from '../system/ascii.ts';
 import { type ClusterKey, parseKey } from './key.ts';
@@ -80,7 +70,7 @@ export function saveKey(file: string, key: ClusterKey, { replace = false }: { re
   const draft = `${file}.${randomBytes(6).toString('hex')}.tmp`;
   try {
     writeDurably(draft, `${key.text()}\n`);
-    if (replace) renameSync(draft, file);
+    if (replace) renamePathNow(draft, file);
     else publish(draft, file);
     syncDirectoryNow(dirname(file));
   } catch (error) {

@@ -18,12 +18,13 @@
  */
 import { randomBytes } from 'node:crypto';
 import { writeSync } from 'node:fs';
-import { type FileHandle, open, readFile, rename, rm } from 'node:fs/promises';
+import { type FileHandle, open, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { crc32 } from 'node:zlib';
 import { Reader, Writer } from '../../../crdts/bytes.ts';
 import { HearsayError } from '../../../crdts/error.ts';
 import { syncDirectory } from '../../platform/storage/fsync.ts';
+import { removePath, renamePath } from '../../platform/storage/held-files.ts';
 
 export const VOTING_FILE = 'agreement.vote';
 const NEW_FILE = `${VOTING_FILE}.new`;
@@ -143,14 +144,14 @@ export class VotingFile implements VotingDisk {
     this.#handle = await open(path, 'w', 0o600);
     await this.#handle.writeFile(bytes);
     await this.#handle.sync();
-    await rename(path, join(this.#dir, VOTING_FILE));
+    await renamePath(path, join(this.#dir, VOTING_FILE));
     await syncDirectory(this.#dir);
     this.#size = this.#end = bytes.length;
   }
 
   async erase(): Promise<void> {
     await this.close();
-    for (const name of [VOTING_FILE, NEW_FILE]) await rm(join(this.#dir, name), { force: true });
+    for (const name of [VOTING_FILE, NEW_FILE]) await removePath(join(this.#dir, name));
     await syncDirectory(this.#dir);
   }
 

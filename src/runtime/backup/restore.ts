@@ -16,10 +16,11 @@
  */
 import { messageOf } from '../../platform/storage/refusals.ts';
 import { syncDirectory } from '../../platform/storage/fsync.ts';
+import { removePath, renamePath } from '../../platform/storage/held-files.ts';
 import { hex } from '../../core/protocol/terms.ts';
 import { randomBytes } from 'node:crypto';
 import { createReadStream } from 'node:fs';
-import { mkdir, open, readdir, rename, rm, rmdir, stat } from 'node:fs/promises';
+import { mkdir, open, readdir, rmdir, stat } from 'node:fs/promises';
 import { basename, dirname, join, resolve } from 'node:path';
 import { HearsayError } from '../../../crdts/error.ts';
 import type { OrderedStore } from '../../../crdts/store.ts';
@@ -142,13 +143,13 @@ export async function restore(options: RestoreOptions): Promise<Restored> {
     const restored = await build(workDir, options);
     await finishLmdb(workDir);
     // The next open recreates LMDB's reader table.
-    await rm(join(workDir, 'lock.mdb'), { force: true });
+    await removePath(join(workDir, 'lock.mdb'));
     await rmdir(home).catch(() => {});
-    await attempt(home, () => rename(workDir, home));
+    await attempt(home, () => renamePath(workDir, home));
     await syncParent(home);
     return restored;
   } catch (error) {
-    await rm(workDir, { recursive: true, force: true });
+    await removePath(workDir);
     throw aboutHome(error, workDir, home);
   }
 }
@@ -240,7 +241,7 @@ async function syncParent(home: string): Promise<void> {
   try {
     await syncDirectory(dirname(home));
   } catch (cause) {
-    await rm(home, { recursive: true, force: true });
+    await removePath(home);
     const text = `${home} could not be synced to the disk (${messageOf(cause)}). Check the disk, then restore again.`;
     throw new HearsayError('StorageFailed', text, { dir: home }, cause);
   }

@@ -8,11 +8,12 @@
  * Until the rename the original is unchanged, so a crash at any point leaves one whole store.
  *
  * Compaction holds the writer lock throughout, so no write can be lost. Existing readers continue to read the old file.
+ * Windows cannot replace a file that has readers.
  *
  * ⚑ reader-seen: LMDB's table of active readers (`lock.mdb`) is deleted too, so that readers of the old file are not
  * mistaken for readers of the new one.
  */
-import { chmod, mkdir, rename, rm, stat } from 'node:fs/promises';
+import { chmod, mkdir, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { HearsayError, hasCode } from '../../../../crdts/error.ts';
 import type { Key, OrderedStore } from '../../../../crdts/store.ts';
@@ -30,6 +31,7 @@ import { LOCK_FILE } from './reader-table.ts';
 import { isSound } from '../integrity/soundness.ts';
 import { isFull, corruptPageError, storageFailed } from '../storage-errors.ts';
 import { syncDirectory, syncFile } from '../fsync.ts';
+import { isHeld, removePath, renamePath } from '../held-files.ts';
 
 export const WORK_DIR = 'compacting';
 
@@ -60,7 +62,7 @@ export async function compactLmdb(dir: string, settle: Settle | null = null): Pr
   const workDir = join(dir, WORK_DIR);
   try {
     // A killed compaction may have left this directory behind.
-    await rm(workDir, { recursive: true, force: true });
+    await removePath(workDir);
     await mkdir(workDir);
     const [data, copy] = [join(dir, DATA_FILE), join(workDir, DATA_FILE)];
     if (await isWhole(dir, lock, settle === null)) await copyWhole(dir, workDir);
@@ -70,9 +72,9 @@ export async function compactLmdb(dir: string, settle: Settle | null = null): Pr
     await chmod(copy, mode).catch(() => {});
     // ⚑ only-original: the copy must be on disk before it replaces the original.
     await syncFile(copy);
-    await rename(copy, data);
+    await renamePath(copy, data).catch((cause: unknown) => Promise.reject(isHeld(cause) ? stillOpen(dir, cause) : cause));
     await giveToOwner(dir, [DATA_FILE]);
-    await rm(join(dir, LOCK_FILE), { force: true });
+    await removePath(join(dir, LOCK_FILE));
     await syncDirectory(dir);
     // Everything readable in the write-ahead log is in the copy.
     await new LogFilesOfDirectory(dir).remove();
@@ -82,7 +84,7 @@ export async function compactLmdb(dir: string, settle: Settle | null = null): Pr
     if (isFull(cause) || hasCode(cause, ['StorageFull'])) throw noRoom(dir, cause);
     throw cause instanceof HearsayError ? cause : storageFailed(dir, cause);
   } finally {
-    await rm(workDir, { recursive: true, force: true });
+    await removePath(workDir);
     await lock.release();
   }
 }
@@ -170,6 +172,13 @@ async function copyUpToCorruption(from: Storage, to: Storage, start: Key): Promi
     if (!(error instanceof HearsayError) || error.code !== 'PageDamaged') throw error;
     return { start: String(error.facts['start']), end: String(error.facts['end']) };
   }
+}
+
+function stillOpen(dir: string, cause: unknown): HearsayError {
+  const text =
+    `Windows cannot replace the data file in ${dir}: it is open in a program, or protected. Nothing was changed. ` +
+    'Close everything that reads the store, then compact again.';
+  return new HearsayError('StorageLocked', text, { dir }, cause);
 }
 
 function noRoom(dir: string, cause: unknown): HearsayError {

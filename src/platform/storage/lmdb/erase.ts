@@ -1,8 +1,9 @@
 /** Removes a store's files, and those of its spaces. The directory stays, and so does everything else in it. */
-import { rm, rmdir, writeFile } from 'node:fs/promises';
+import { rmdir, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { HearsayError } from '../../../../crdts/error.ts';
 import { syncDirectory } from '../fsync.ts';
+import { removePath } from '../held-files.ts';
 import { forgetLeft } from '../integrity/clean-shutdown.ts';
 import { storageFailed } from '../storage-errors.ts';
 import { LogFilesOfDirectory } from '../wal/log-files.ts';
@@ -27,7 +28,7 @@ export async function finishErasure(dir: string): Promise<void> {
 export async function eraseSpaceDirectory(dir: string): Promise<void> {
   if (statOf(dir) === undefined) return;
   await whileLocked(dir, async () => {
-    await rm(dir, { recursive: true, force: true });
+    await removePath(dir);
     await syncDirectory(dirname(dir));
   });
 }
@@ -40,14 +41,14 @@ async function eraseAll(dir: string): Promise<void> {
     await syncDirectory(parent);
   }
   // The data file goes first: without it, the directory opens as a new store.
-  for (const name of [DATA_FILE, LOCK_FILE, join(WORK_DIR, DATA_FILE)]) await rm(join(dir, name), { force: true });
+  for (const name of [DATA_FILE, LOCK_FILE, join(WORK_DIR, DATA_FILE)]) await removePath(join(dir, name));
   await new LogFilesOfDirectory(dir).remove();
   await forgetLeft(dir);
   await syncDirectory(dir);
   if (isMarked) {
-    for (const space of spaces) await rm(space, { recursive: true, force: true });
+    for (const space of spaces) await removePath(space);
     await syncDirectory(parent);
-    await rm(marker);
+    await removePath(marker);
     // A marker that came back after a power cut would erase the next user's store.
     await syncDirectory(parent);
   }

@@ -23,7 +23,7 @@ import { FORMAT_KEY, LOG_KEY } from '../integrity/lmdb-file.ts';
 import { type Entry, TOMBSTONE } from '../wal/overlay.ts';
 import { type NodeBuffer, writeKey } from '../wal/packed-entries.ts';
 import { type Keys, PageLookahead } from '../integrity/checked-reads.ts';
-import { inSlices, isSound, checkInSteps } from '../integrity/soundness.ts';
+import { inSlices, isSound, checkInSteps, type SteppedCheck } from '../integrity/soundness.ts';
 import {
   commitFailure,
   corruptPageError,
@@ -100,6 +100,8 @@ export class LmdbTree implements Tree {
   /** True until the file has been checked. Writes wait for the check. */
   #isUnchecked: boolean;
   readonly #checked: Promise<void>;
+  /** The check of the whole file, which has the file open until it ends. */
+  #check: SteppedCheck | undefined;
   #isAwaited = false;
   /** The data file, opened at the first write. */
   #file: KeptFile | undefined;
@@ -350,15 +352,21 @@ export class LmdbTree implements Tree {
   async #checkFile(): Promise<void> {
     const { dir, dataPath, database } = this.#settings;
     try {
-      const isGood = await inSlices(checkInSteps(dataPath, database), () =>
+      this.#check = checkInSteps(dataPath, database);
+      const isGood = await inSlices(this.#check, () =>
         this.#isClosed || this.#corrupt !== undefined ? 'not at all' : this.#isAwaited ? 'soon' : 'at leisure',
       );
       if (!isGood) this.#giveUp(corruptPageError(dir));
     } finally {
-      this.#ahead?.close();
-      this.#ahead = undefined;
+      this.#endCheck();
       this.#isUnchecked = false;
     }
+  }
+
+  #endCheck(): void {
+    this.#check?.return(true);
+    this.#ahead?.close();
+    this.#ahead = undefined;
   }
 
   /** Converts a read error to a hearsay error, and fails the store if it indicates corruption. */
@@ -380,6 +388,8 @@ export class LmdbTree implements Tree {
   async close(): Promise<void> {
     if (this.#isClosed) return;
     this.#isClosed = true;
+    // Windows cannot remove a directory while a file in it is open.
+    this.#endCheck();
     // LMDB must not be closed while it has readers.
     for (const snapshot of [...this.#snapshots]) snapshot.close();
     await this.#corrupt?.close();

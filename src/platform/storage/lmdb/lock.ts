@@ -16,18 +16,20 @@
  *     refused connection means that its holder is gone.
  *   - Two processes that start at the same moment may both be rejected.
  *
- * On Windows the lock is a named pipe, which is unique and disappears with its process.
+ * On Windows the lock is a named pipe, which is unique and disappears with its process. The holder also keeps an empty
+ * file under the socket's name, so that the next one can tell whether it crashed.
  *
  * Limitation: a store needs a file system that supports socket files. On a file system shared by several machines, the
  * lock works only within each machine. LMDB maps its file into memory and does not support those file systems either.
  */
 import { createHash, randomBytes } from 'node:crypto';
 import { readdirSync, realpathSync, renameSync } from 'node:fs';
-import { mkdtemp, rm, rmdir, symlink } from 'node:fs/promises';
+import { mkdtemp, rm, rmdir, symlink, writeFile } from 'node:fs/promises';
 import { connect, createServer, type Server } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { HearsayError } from '../../../../crdts/error.ts';
+import { removePath } from '../held-files.ts';
 
 export interface DirectoryLock {
   /** True if the previous holder was killed or its machine stopped. */
@@ -49,14 +51,18 @@ export async function lockDirectory(dir: string, platform: NodeJS.Platform = pro
 }
 
 /** Whether a process is writing the store in `dir`, as far as this user can tell. */
-export async function isLocked(dir: string): Promise<boolean> {
+export async function isLocked(dir: string, platform: NodeJS.Platform = process.platform): Promise<boolean> {
   const home = realpathSync.native(dir);
-  const names = readdirSync(home).filter((name) => LASTING_NAME.test(name));
+  if (platform === 'win32') return isAnswered(pipeOf(home));
+  const names = lockNamesIn(home);
   return inReach(home, async (near) => {
     for (const name of names) if (await isAnswered(join(near, name))) return true;
     return false;
   });
 }
+
+const newLockName = (): string => `writer-${process.pid}-${randomBytes(8).toString('hex')}.lock`;
+const lockNamesIn = (home: string): string[] => readdirSync(home).filter((name) => LASTING_NAME.test(name));
 
 const SOCKET_PATH_BYTES_MAX = 103;
 /** The longest socket name, with a leading separator and the largest possible pid. */
@@ -80,7 +86,7 @@ async function inReach<T>(home: string, act: (near: string) => Promise<T>): Prom
 }
 
 async function lockBySocket(home: string): Promise<DirectoryLock> {
-  const name = `writer-${process.pid}-${randomBytes(8).toString('hex')}.lock`;
+  const name = newLockName();
   let server: Server | undefined;
   const release = async (): Promise<void> => {
     await rm(join(home, name), { force: true });
@@ -119,15 +125,26 @@ async function refuseOthers(home: string, near: string, own: string): Promise<bo
 }
 
 async function lockByPipe(home: string): Promise<DirectoryLock> {
-  const id = createHash('sha256').update(home.toLowerCase()).digest('hex').slice(0, 32);
+  const server = await listen(pipeOf(home)).catch((error: NodeJS.ErrnoException) => {
+    if (error.code !== 'EADDRINUSE') throw error;
+    const holder = LASTING_NAME.exec(lockNamesIn(home)[0] ?? '')?.[1];
+    throw locked(home, holder === undefined ? undefined : Number(holder));
+  });
+  const marker = join(home, newLockName());
+  const release = (): Promise<void> => removePath(marker).finally(() => stop(server));
   try {
-    const server = await listen(`\\\\.\\pipe\\hearsay-${id}`);
-    return { release: () => stop(server), isAfterCrash: false };
+    const dead = lockNamesIn(home);
+    await writeFile(marker, '');
+    for (const name of dead) await removePath(join(home, name));
+    return { release, isAfterCrash: dead.length > 0 };
   } catch (error) {
-    if ((error as NodeJS.ErrnoException).code === 'EADDRINUSE') throw locked(home);
+    await release();
     throw error;
   }
 }
+
+const pipeOf = (home: string): string =>
+  `\\\\.\\pipe\\hearsay-${createHash('sha256').update(home.toLowerCase()).digest('hex').slice(0, 32)}`;
 
 function listen(path: string): Promise<Server> {
   return new Promise((resolve, reject) => {
@@ -154,8 +171,8 @@ function stop(server: Server): Promise<void> {
 }
 
 /**
- * Whether a process is listening at `path`. Only a refused connection or a missing file counts as no, so the holder
- * keeps the lock in case of doubt.
+ * Whether a process is listening at `path`. Only a refused connection, a missing file or a plain file (from Windows)
+ * counts as no, so the holder keeps the lock in case of doubt.
  */
 function isAnswered(path: string): Promise<boolean> {
   return new Promise((resolve) => {
@@ -165,7 +182,7 @@ function isAnswered(path: string): Promise<boolean> {
       resolve(true);
     });
     socket.once('error', (error: NodeJS.ErrnoException) => {
-      resolve(error.code !== 'ECONNREFUSED' && error.code !== 'ENOENT');
+      resolve(!['ECONNREFUSED', 'ENOENT', 'ENOTSOCK'].includes(error.code ?? ''));
     });
   });
 }

@@ -63,7 +63,7 @@ export async function openTree(
     const isUnseen = lock === undefined && !canRegister(dir);
     // ⚑ reader-seen: if the writer reuses pages under an unregistered reader, LMDB may return garbage or crash this
     // process.
-    if (isUnseen && (await isLocked(dir))) throw readerUnseen(dir);
+    if (isUnseen && (await isLocked(dir, platform.os))) throw readerUnseen(dir);
     if (lock?.isAfterCrash === false && isAsLeft(dir, dataPath, platform.checkedFirstBytes)) {
       ahead = new PageLookahead(dataPath, RECORDS);
       if (ahead.isDamaged) throw corruptPageError(dir);
@@ -122,10 +122,7 @@ async function isCorrupt(
   if (size === 0) return false;
   if (lock !== undefined)
     return (lock.isAfterCrash || size <= platform.checkedFirstBytes) && !isSound(dataPath, RECORDS);
-  return (
-    size <= CHECKED_BYTES_MAX &&
-    !((await isLocked(dir, platform.os)) ? isSoundWhileWritten : isSound)(dataPath, RECORDS)
-  );
+  return size <= CHECKED_BYTES_MAX && !((await isLocked(dir, platform.os)) ? isSoundWhileWritten : isSound)(dataPath, RECORDS);
 }
 
 /** Adds options that lmdb supports but does not declare. */

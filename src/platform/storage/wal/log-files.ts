@@ -3,11 +3,12 @@
  * that tests can substitute a disk that loses power between any two calls.
  */
 import { constants, fdatasync, readFileSync, writeSync, writevSync } from 'node:fs';
-import { type FileHandle, open, rm } from 'node:fs/promises';
+import { type FileHandle, open } from 'node:fs/promises';
 import { join } from 'node:path';
 import { giveToOwner } from '../lmdb/owner.ts';
 import { unreadable } from '../storage-errors.ts';
 import { syncStoreDirectory } from '../fsync.ts';
+import { removePath } from '../held-files.ts';
 
 /** The index of a WAL file. */
 export type Turn = 0 | 1;
@@ -131,7 +132,7 @@ export class LogFilesOfDirectory implements LogFiles {
   }
 
   async remove(): Promise<void> {
-    for (const path of this.#paths) await rm(path, { force: true });
+    for (const path of this.#paths) await removePath(path);
   }
 }
 
