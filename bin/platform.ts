@@ -24,14 +24,25 @@ export function ownCommand(
   env: NodeJS.ProcessEnv = process.env,
   script: string = process.argv[1] ?? 'hearsay',
   directory: string = process.cwd(),
+  platform: NodeJS.Platform = process.platform,
 ): OwnCommand {
   const near = relative(directory, script);
   const file = `node ${near.startsWith('..') ? script : near}`;
-  if (env['npm_lifecycle_event'] === 'start') return { start: 'npm start --', client: file };
+  // In PowerShell, `npm` is a script, and some versions of it lose the `--`.
+  const npm = platform === 'win32' ? 'npm.cmd' : 'npm';
+  if (env['npm_lifecycle_event'] === 'start') return { start: `${npm} start --`, client: file };
   if (env['npm_command'] === 'exec') return { start: 'npx hearsay start', client: 'npx hearsay' };
   return /\.[jt]s$/.test(script)
     ? { start: `${file} start`, client: file }
     : { start: 'hearsay start', client: 'hearsay' };
+}
+
+/** Returns the flags of `npm start` that npm took for its own settings, because no `--` reached it. */
+export function flagsKeptByNpm(env: NodeJS.ProcessEnv = process.env): string[] {
+  if (env['npm_lifecycle_event'] !== 'start') return [];
+  return ['lan', 'new', 'join', 'dir', 'host', 'port', 'serve', 'alone']
+    .filter((name) => env[`npm_config_${name}`] !== undefined)
+    .map((name) => `--${name}`);
 }
 
 /**

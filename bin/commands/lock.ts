@@ -6,7 +6,7 @@
  *
  * Known limit: if this process is killed with SIGKILL, the command keeps running and the lease expires.
  */
-import { spawn } from 'node:child_process';
+import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { constants, hostname } from 'node:os';
 import { isatty } from 'node:tty';
@@ -16,6 +16,7 @@ import { dataOf } from '../source.ts';
 import { EXIT, Failure } from '../failure.ts';
 import { oneLine } from '../output.ts';
 import { stopSignals } from '../platform.ts';
+import { killTree, type Launch, windowsLaunch } from '../windows-command.ts';
 
 /** Durations are in ms. */
 export interface LockOptions extends NodeAddress {
@@ -82,12 +83,13 @@ interface Running {
 function run([program = '', ...args]: readonly string[], held: HeldLock, killAfterMs: number): Running {
   const hasTerminal = [0, 1, 2].some((fd) => isatty(fd));
   const hasGroup = !hasTerminal && !isWindows;
-  const env = { ...process.env, HEARSAY_LOCK_TOKEN: String(held.token) };
-  const child = spawn(program, args, { stdio: 'inherit', env, detached: hasGroup });
+  const child = launch({ program, args }, held, hasGroup);
   let hasEnded = false;
   const send = (signal: NodeJS.Signals): void => {
     if (child.pid === undefined || hasEnded) return;
     try {
+      // The pid of a process that has exited may belong to another one.
+      if (isWindows && child.exitCode === null && child.signalCode === null) killTree(child.pid);
       if (hasGroup) process.kill(-child.pid, signal);
       else child.kill(signal);
     } catch {
@@ -108,10 +110,7 @@ function run([program = '', ...args]: readonly string[], held: HeldLock, killAft
       if (held.signal.aborted) send('SIGKILL');
       return code ?? codeOf(signal);
     } catch (error) {
-      const isMissing = (error as NodeJS.ErrnoException).code === 'ENOENT';
-      const why = isMissing ? 'no such program' : (error as Error).message;
-      const hint = `The command runs without a shell. To use one: hearsay lock NAME -- sh -c '…'`;
-      throw new Failure(isMissing ? 127 : 126, 'CommandFailed', `Cannot run '${oneLine(program)}': ${why}.`, { hint });
+      throw cannotRun(program, error);
     } finally {
       hasEnded = true;
       clearTimeout(killing);
@@ -123,4 +122,21 @@ function run([program = '', ...args]: readonly string[], held: HeldLock, killAft
     if (!hasTerminal || !FROM_TERMINAL.has(signal)) send(signal);
   };
   return { exitCode: exitCode(), pass };
+}
+
+function launch(command: Launch, { token }: HeldLock, hasGroup: boolean): ChildProcess {
+  try {
+    const { program, args, isVerbatim } = isWindows ? windowsLaunch(command) : command;
+    const env = { ...process.env, HEARSAY_LOCK_TOKEN: String(token) };
+    return spawn(program, args, { stdio: 'inherit', env, detached: hasGroup, windowsVerbatimArguments: isVerbatim });
+  } catch (error) {
+    throw cannotRun(command.program, error);
+  }
+}
+
+function cannotRun(program: string, error: unknown): Failure {
+  const isMissing = (error as NodeJS.ErrnoException).code === 'ENOENT';
+  const why = isMissing ? 'no such program' : (error as Error).message;
+  const hint = `The command runs without a shell. To use one: hearsay lock NAME -- ${isWindows ? 'cmd /c "…"' : "sh -c '…'"}`;
+  return new Failure(isMissing ? 127 : 126, 'CommandFailed', `Cannot run '${oneLine(program)}': ${why}.`, { hint });
 }

@@ -20,7 +20,7 @@ import { shellQuote } from '../format.ts';
 import { createLogger, type LogLevel, type Logger } from '../logging.ts';
 import { type OidcFlags, oidcOf } from '../oidc-flags.ts';
 import { isTerminal, note, oneLine, paint, print, printJson } from '../output.ts';
-import { isLoopbackHost, ownCommand, reachableHosts, stopSignals, urlOf } from '../platform.ts';
+import { flagsKeptByNpm, isLoopbackHost, ownCommand, reachableHosts, stopSignals, urlOf } from '../platform.ts';
 import { appUrlOf, inviteUrl, qrLines } from '../qr.ts';
 import { authorizeIn, backendIn, rulesIn } from '../rules-file.ts';
 import { wildcardHint } from '../wildcards.ts';
@@ -84,6 +84,9 @@ const OTHER_CLUSTERS_MAX = 16;
 export async function start(flags: StartOptions, version: string): Promise<void> {
   const options = settingsOf(flags);
   const logger = createLogger(options.logLevel);
+  const kept = flagsKeptByNpm().join(' ');
+  if (kept !== '')
+    logger.warn({ flags: kept }, `npm did not pass these flags on; put them after "${ownCommand().start}"`);
   for (const prefix of options.prefix ?? []) {
     const hint = wildcardHint(prefix, '--prefix');
     if (hint !== undefined) logger.warn({ prefix }, hint);
