@@ -3,6 +3,7 @@ import { compact, type Lost } from '../../src/index.ts';
 import { jsonText } from '../controls.ts';
 import { EXIT, Failure } from '../failure.ts';
 import { bytesText, exactCountText } from '../format.ts';
+import { interruptible } from '../interruptible.ts';
 import { print, printJson } from '../output.ts';
 
 export interface CompactOptions {
@@ -12,7 +13,8 @@ export interface CompactOptions {
 }
 
 export async function compactStore({ dir, salvage, json }: CompactOptions): Promise<void> {
-  const { bytesBefore, bytesAfter, lost } = await compact({ dir, salvage }).catch((error: unknown) => {
+  const compacting = interruptible((signal) => compact({ dir, salvage, signal }));
+  const { bytesBefore, bytesAfter, lost } = await compacting.catch((error: unknown) => {
     const { code, message } = error as { code?: unknown; message: string };
     if (code !== 'StorageLocked') throw error;
     throw new Failure(EXIT.failed, code, message, {

@@ -1,6 +1,7 @@
 /** `hearsay restore`: builds a data directory from backup files, and says how to start the node. */
 import { restore, type RestoredSpaces } from '../../src/index.ts';
 import { bytesText, exactCountText, shellQuote } from '../format.ts';
+import { interruptible } from '../interruptible.ts';
 import { note, oneLine, print, printJson } from '../output.ts';
 import { ownCommand } from '../platform.ts';
 import { Progress } from '../progress.ts';
@@ -18,13 +19,16 @@ export async function restoreFiles(
   { dir, keepId, part, json }: RestoreOptions,
 ): Promise<void> {
   using progress = new Progress('restore', '', { textOf: bytesText });
-  const restored = await restore({
-    dir,
-    files,
-    keepId,
-    part,
-    onProgress: ({ bytes, bytesTotal }) => progress.show(bytes, bytesTotal),
-  });
+  const restored = await interruptible((signal) =>
+    restore({
+      dir,
+      files,
+      keepId,
+      part,
+      signal,
+      onProgress: ({ bytes, bytesTotal }) => progress.show(bytes, bytesTotal),
+    }),
+  );
   progress.end();
   if (json) return await printJson({ dir, ...restored });
   const { of, node, createdMs, dots } = restored;

@@ -5,7 +5,17 @@
  * Known limit: file permissions are not checked on Windows, where the mode is meaningless.
  */
 import { randomBytes } from 'node:crypto';
-import { closeSync, constants, fstatSync, fsyncSync, linkSync, openSync, readSync, unlinkSync, writeFileSync } from 'node:fs';
+import {
+  closeSync,
+  constants,
+  fstatSync,
+  fsyncSync,
+  linkSync,
+  openSync,
+  readSync,
+  unlinkSync,
+  writeFileSync,
+} from 'node:fs';
 import { dirname } from 'node:path';
 import { syncDirectoryNow } from '../storage/fsync.ts';
 import { renamePathNow } from '../storage/held-files.ts';

@@ -18,6 +18,8 @@ export interface CompactOptions {
    * rejects a file with corrupt pages and keeps corrupt records as they are.
    */
   readonly salvage?: boolean | undefined;
+  /** Stops the compaction and removes its copy. `compact` then rejects with the signal's reason. */
+  readonly signal?: AbortSignal | undefined;
 }
 
 export interface Compacted {
@@ -36,10 +38,10 @@ export interface Compacted {
  * Throws `StorageLocked` if a node has the store open. Also throws `StorageMissing`, `FormatForeign`, `FormatTooNew`,
  * `StorageTorn`, `StorageFull` or `PageDamaged`.
  */
-export async function compact({ dir, salvage = false }: CompactOptions): Promise<Compacted> {
-  let { bytesBefore, bytesAfter, lost } = await compactOne(dir, salvage);
+export async function compact({ dir, salvage = false, signal }: CompactOptions): Promise<Compacted> {
+  let { bytesBefore, bytesAfter, lost } = await compactOne(dir, salvage, signal);
   for (const [below, name] of await spacesBelow(dir)) {
-    const space = await compactOne(below, salvage).catch((error: unknown) => {
+    const space = await compactOne(below, salvage, signal).catch((error: unknown) => {
       // The leaf was killed while it was creating or removing this space.
       if (!hasCode(error, ['StorageMissing'])) throw error;
     });
@@ -63,13 +65,13 @@ async function spacesBelow(dir: string): Promise<[dir: string, name: string][]> 
   }
 }
 
-async function compactOne(dir: string, salvage: boolean): Promise<Compacted> {
+async function compactOne(dir: string, salvage: boolean, signal?: AbortSignal): Promise<Compacted> {
   let lost: Lost | undefined;
   const settleAll: Settle = async (store, gaps, hadSpaces) => {
     if (hadSpaces) keepBound(store);
     lost = await withSpaces(store, gaps, settle(store, gaps));
   };
-  const compacted = await compactLmdb(dir, salvage ? settleAll : null);
+  const compacted = await compactLmdb(dir, salvage ? settleAll : null, signal);
   if (salvage) lost ??= await leaveOutCorrupt(dir);
   return { ...compacted, ...(lost !== undefined && { lost }) };
 }

@@ -17,11 +17,12 @@
 import { messageOf } from '../../platform/storage/refusals.ts';
 import { syncDirectory } from '../../platform/storage/fsync.ts';
 import { removePath, renamePath } from '../../platform/storage/held-files.ts';
+import { removeRestores, restorePrefixOf } from '../../platform/storage/lmdb/abandoned-copies.ts';
 import { hex } from '../../core/protocol/terms.ts';
 import { randomBytes } from 'node:crypto';
 import { createReadStream } from 'node:fs';
 import { mkdir, open, readdir, rmdir, stat } from 'node:fs/promises';
-import { basename, dirname, join, resolve } from 'node:path';
+import { dirname, join, resolve } from 'node:path';
 import { HearsayError } from '../../../crdts/error.ts';
 import type { OrderedStore } from '../../../crdts/store.ts';
 import { callListener } from '../../platform/system/listeners.ts';
@@ -137,7 +138,8 @@ export async function restore(options: RestoreOptions): Promise<Restored> {
   checkPart(options);
   const home = resolve(dir);
   await refuseInUse(home);
-  const workDir = join(dirname(home), `.${basename(home)}.restoring-${hex(randomBytes(4))}`);
+  await removeRestores(home);
+  const workDir = restorePrefixOf(home) + hex(randomBytes(4));
   try {
     await attempt(home, () => mkdir(dirname(home), { recursive: true }));
     const restored = await build(workDir, options);

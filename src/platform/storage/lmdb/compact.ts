@@ -5,7 +5,8 @@
  *     data.mdb ──copy──▶ compacting/data.mdb ──fsync, rename──▶ data.mdb
  *
  * The entries of an older layout are packed on the way. That is the migration to the current format.
- * Until the rename the original is unchanged, so a crash at any point leaves one whole store.
+ * Until the rename the original is unchanged, so a crash at any point leaves one whole store. The next writer removes
+ * the copy (abandoned-copies.ts).
  *
  * Compaction holds the writer lock throughout, so no write can be lost. Existing readers continue to read the old file.
  * Windows cannot replace a file that has readers.
@@ -20,6 +21,7 @@ import type { Key, OrderedStore } from '../../../../crdts/store.ts';
 import { noteLeft } from '../integrity/clean-shutdown.ts';
 import type { Storage } from '../contract.ts';
 import { CorruptStorage } from '../integrity/corrupt-storage.ts';
+import { WORK_DIR } from './abandoned-copies.ts';
 import { COPIED_BYTES_AT_ONCE, copyIfPacked, emptyLog, finishLmdb, KEYS_END } from './data-file.ts';
 import { DATA_FILE } from './directory.ts';
 import { RECORDS, SPACES_FORMATS } from './format.ts';
@@ -32,8 +34,6 @@ import { isSound } from '../integrity/soundness.ts';
 import { isFull, corruptPageError, storageFailed } from '../storage-errors.ts';
 import { syncDirectory, syncFile } from '../fsync.ts';
 import { isHeld, removePath, renamePath } from '../held-files.ts';
-
-export const WORK_DIR = 'compacting';
 
 export interface CompactResult {
   /** The size of the data file. */
@@ -53,9 +53,13 @@ export type Settle = (store: Storage, gaps: readonly Gap[], hadSpaces: boolean) 
 /**
  * Compacts the store in `dir`. If `settle` is null, a corrupt file is rejected. Otherwise the readable data is
  * salvaged, and `settle` is called with that data and the gaps before the new file replaces the old one. Throws the
- * same errors as `openLmdb`.
+ * same errors as `openLmdb`, or the reason of `signal`.
  */
-export async function compactLmdb(dir: string, settle: Settle | null = null): Promise<CompactResult> {
+export async function compactLmdb(
+  dir: string,
+  settle: Settle | null = null,
+  signal?: AbortSignal,
+): Promise<CompactResult> {
   // Check that this is a store before creating a lock file in it.
   await (await openLmdb({ dir, readOnly: true })).close();
   const lock = await lockDirectory(dir);
@@ -64,15 +68,20 @@ export async function compactLmdb(dir: string, settle: Settle | null = null): Pr
     // A killed compaction may have left this directory behind.
     await removePath(workDir);
     await mkdir(workDir);
+    // The node's user must be able to remove it if this process is killed.
+    await giveToOwner(dir, [WORK_DIR]);
     const [data, copy] = [join(dir, DATA_FILE), join(workDir, DATA_FILE)];
-    if (await isWhole(dir, lock, settle === null)) await copyWhole(dir, workDir);
-    else await salvage(dir, workDir, settle as Settle);
+    if (await isWhole(dir, lock, settle === null)) await copyWhole(dir, workDir, signal);
+    else await salvage(dir, workDir, settle as Settle, signal);
     const [{ size: bytesBefore, mode }, { size: bytesAfter }] = [await stat(data), await stat(copy)];
     // Some file systems have no modes.
     await chmod(copy, mode).catch(() => {});
     // ⚑ only-original: the copy must be on disk before it replaces the original.
     await syncFile(copy);
-    await renamePath(copy, data).catch((cause: unknown) => Promise.reject(isHeld(cause) ? stillOpen(dir, cause) : cause));
+    signal?.throwIfAborted();
+    await renamePath(copy, data).catch((cause: unknown) =>
+      Promise.reject(isHeld(cause) ? stillOpen(dir, cause) : cause),
+    );
     await giveToOwner(dir, [DATA_FILE]);
     await removePath(join(dir, LOCK_FILE));
     await syncDirectory(dir);
@@ -81,6 +90,7 @@ export async function compactLmdb(dir: string, settle: Settle | null = null): Pr
     await noteLeft(dir, data);
     return { bytesBefore, bytesAfter };
   } catch (cause) {
+    if (cause === signal?.reason) throw cause;
     if (isFull(cause) || hasCode(cause, ['StorageFull'])) throw noRoom(dir, cause);
     throw cause instanceof HearsayError ? cause : storageFailed(dir, cause);
   } finally {
@@ -105,12 +115,12 @@ async function isWhole(dir: string, lock: DirectoryLock, isRefused: boolean): Pr
   }
 }
 
-async function copyWhole(dir: string, workDir: string): Promise<void> {
-  const isCopied = await copyIfPacked(dir, workDir);
+async function copyWhole(dir: string, workDir: string, signal?: AbortSignal): Promise<void> {
+  const isCopied = await copyIfPacked(dir, workDir, signal);
   const storage = await openLmdb({ dir, readOnly: true });
   let entryCount: number;
   try {
-    if (!isCopied) await migrate(storage, workDir);
+    if (!isCopied) await migrate(storage, workDir, signal);
     entryCount = entryCountOf(storage);
   } finally {
     await storage.close();
@@ -119,18 +129,18 @@ async function copyWhole(dir: string, workDir: string): Promise<void> {
   await refuseOtherCopy(workDir, entryCount);
 }
 
-async function migrate(storage: Storage, workDir: string): Promise<void> {
+async function migrate(storage: Storage, workDir: string, signal?: AbortSignal): Promise<void> {
   const from = storage.snapshot();
   const to = await openLmdb({ dir: workDir, isUnfinished: true });
   try {
-    await copyEntries(from, to, '');
+    await copyEntries(from, to, '', signal);
   } finally {
     from.close();
     await to.close();
   }
 }
 
-async function copyEntries(from: OrderedStore, to: Storage, start: Key): Promise<void> {
+async function copyEntries(from: OrderedStore, to: Storage, start: Key, signal?: AbortSignal): Promise<void> {
   let bytes = 0;
   for (const [key, value] of from.range(start, KEYS_END)) {
     to.put(key, value);
@@ -138,17 +148,18 @@ async function copyEntries(from: OrderedStore, to: Storage, start: Key): Promise
     if (bytes < COPIED_BYTES_AT_ONCE) continue;
     bytes = 0;
     await to.commit();
+    signal?.throwIfAborted();
   }
 }
 
 /** Copies every readable entry. */
-async function salvage(dir: string, workDir: string, settle: Settle): Promise<void> {
+async function salvage(dir: string, workDir: string, settle: Settle, signal?: AbortSignal): Promise<void> {
   const from = new CorruptStorage(dir, join(dir, DATA_FILE), RECORDS, new LogFilesOfDirectory(dir));
   const to = await openLmdb({ dir: workDir, isUnfinished: true });
   try {
     const gaps: Gap[] = [];
     for (let start: Key | undefined = ''; start !== undefined; start = gaps.at(-1)?.end) {
-      const gap = await copyUpToCorruption(from, to, start);
+      const gap = await copyUpToCorruption(from, to, start, signal);
       if (gap === null) break;
       gaps.push(gap);
     }
@@ -164,9 +175,9 @@ async function salvage(dir: string, workDir: string, settle: Settle): Promise<vo
 }
 
 /** Returns the gap that stopped the copy, or null if the copy reached the end. */
-async function copyUpToCorruption(from: Storage, to: Storage, start: Key): Promise<Gap | null> {
+async function copyUpToCorruption(from: Storage, to: Storage, start: Key, signal?: AbortSignal): Promise<Gap | null> {
   try {
-    await copyEntries(from, to, start);
+    await copyEntries(from, to, start, signal);
     return null;
   } catch (error) {
     if (!(error instanceof HearsayError) || error.code !== 'PageDamaged') throw error;

@@ -43,7 +43,7 @@ export const COPIED_BYTES_AT_ONCE = 2 ** 20;
  * Copies the stored entries to an unfinished store in the directory `to`, byte for byte, so that even a corrupt pack is
  * kept. Returns false, and copies nothing, if the file has an older layout. Throws the same errors as `openLmdb`.
  */
-export async function copyIfPacked(dir: string, to: string): Promise<boolean> {
+export async function copyIfPacked(dir: string, to: string, signal?: AbortSignal): Promise<boolean> {
   const lmdb = await loadLmdb(thisMachine);
   const from = (await openTree(lmdb, { dir, readOnly: true }, thisMachine)) as LmdbTree;
   let lock: DirectoryLock | undefined;
@@ -52,7 +52,10 @@ export async function copyIfPacked(dir: string, to: string): Promise<boolean> {
     if (!from.isPacked) return false;
     lock = await lockDirectory(to);
     copy = (await openTree(lmdb, { dir: to, isUnfinished: true }, thisMachine, lock)) as LmdbTree;
-    for (const entries of inCommits(from.snapshot().range('', KEYS_END))) await copy.append(entries);
+    for (const entries of inCommits(from.snapshot().range('', KEYS_END))) {
+      signal?.throwIfAborted();
+      await copy.append(entries);
+    }
     return true;
   } finally {
     try {

@@ -32,6 +32,7 @@ import { LogFilesOfDirectory } from '../wal/log-files.ts';
 import { LoggedStorage } from '../wal/logged-storage.ts';
 import { ReadOnlyView } from '../wal/read-only-view.ts';
 import { type LeftLog, takeOver } from '../wal/recovery.ts';
+import { removeCompactions } from './abandoned-copies.ts';
 import { DATA_FILE, prepareDirectory, refuseMissing, statOf } from './directory.ts';
 import type { LmdbTree } from './lmdb-tree.ts';
 import type { DirectoryLock } from './lock.ts';
@@ -59,7 +60,10 @@ export async function openLmdb(options: LmdbOptions, machine: Partial<LmdbPlatfo
       ? tree
       : new ReadOnlyView(options.dir, tree, new LogFilesOfDirectory(options.dir));
   }
-  const lock = await prepareDirectory(options.dir, platform.os);
+  // This comes first, because a copy may have filled the disk.
+  const wasKilled = await removeCompactions(options.dir);
+  const taken = await prepareDirectory(options.dir, platform.os);
+  const lock = { ...taken, isAfterCrash: taken.isAfterCrash || wasKilled };
   try {
     return await openLogged(lmdb, options, platform, lock);
   } catch (error) {

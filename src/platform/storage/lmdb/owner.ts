@@ -14,14 +14,15 @@ function ownerOf(dir: string): Stats | null {
   return found.uid === 0 ? null : found;
 }
 
-/** Gives the named files to the owner of the directory, if they exist and belong to root. */
+/** Gives the named files or directories to the owner of the directory, if they exist and belong to root. */
 export async function giveToOwner(dir: string, names: readonly string[]): Promise<void> {
   const owner = ownerOf(dir);
   for (const name of owner === null ? [] : names) {
     // Do not follow links: the directory's owner could point one at a file that they must not own.
     const file = await open(join(dir, name), constants.O_RDONLY | constants.O_NOFOLLOW).catch(() => null);
     const found = await file?.stat();
-    if (found?.isFile() && found.nlink === 1 && found.uid === 0) await file?.chown(owner!.uid, owner!.gid);
+    const hasOneName = found?.isDirectory() || (found?.isFile() && found.nlink === 1);
+    if (hasOneName && found?.uid === 0) await file?.chown(owner!.uid, owner!.gid);
     await file?.close();
   }
 }
