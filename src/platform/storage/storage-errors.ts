@@ -54,10 +54,18 @@ function freeBytesOf(dir: string): number {
   }
 }
 
+/**
+ * The most data that a 32-bit process may store. lmdb-js doubles its map as the file grows and keeps the old maps, so it
+ * needs up to four times the file's size in address space. If it gets none, it crashes, at the latest at 1 GiB.
+ */
+export const MAPPED_BYTES_MAX = 400 * 2 ** 20;
+
 export function storageFull(dir: string, cause: unknown, facts: Readonly<Record<string, unknown>> = {}): HearsayError {
-  const text =
-    `The store in ${dir} is out of space. Earlier commits are kept. ` +
-    'Free up disk space or raise the size limit, then reopen the store.';
+  const remedy =
+    facts['mapSizeMax'] === MAPPED_BYTES_MAX
+      ? `A 32-bit Node holds at most ${MAPPED_BYTES_MAX / 2 ** 20} MiB. Back the store up, and restore it with a 64-bit Node.`
+      : 'Free up disk space or raise the size limit, then reopen the store.';
+  const text = `The store in ${dir} is out of space. Earlier commits are kept. ${remedy}`;
   return new HearsayError('StorageFull', text, { dir, ...facts }, cause);
 }
 
