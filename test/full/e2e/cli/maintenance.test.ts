@@ -19,13 +19,12 @@ import { openLmdb } from '../../../../src/platform/storage/lmdb/lmdb.ts';
 import { run, Running, startNode } from '../../../support/cli-process.ts';
 import { formatOf, putFormat } from '../../../support/format.ts';
 import { findingsInDir } from '../../../support/findings.ts';
+import { PAGE_BYTES, withKnownPages } from '../../../support/pages.ts';
 import { afterEachTidy, codeOf, later, openStore, temporaryDir, until } from '../../../support/stores.ts';
 
 afterEachTidy();
 
 const LONG_MS = 120_000;
-/** Of LMDB, on most machines. */
-const PAGE_BYTES = 4_096;
 
 async function node(dir: string) {
   const started = await startNode(['--dir', dir, '--name', 'ann']);
@@ -97,7 +96,7 @@ test(
   'compact leaves a corrupt file unchanged',
   async () => {
     const dir = join(temporaryDir(), 'data');
-    const store = await open({ dir });
+    const store = await open({ dir: await withKnownPages(dir) });
     await store.batch(() => {
       for (let i = 0; i < 5_000; i++) store.register(`k${i}`).set('v'.repeat(100));
     });
@@ -187,7 +186,7 @@ test(
     const dir = join(home, 'a');
     const other = await openStore({ dir: join(home, 'b'), listen: { port: 0 } });
     const toOther = { join: [other.address as string] };
-    const store = await openStore({ dir, ...toOther });
+    const store = await openStore({ dir: await withKnownPages(dir), ...toOther });
     await store.batch(() => {
       for (let i = 0; i < 5_000; i++) store.register(`key ${i}`).set(`value ${i}`);
     });

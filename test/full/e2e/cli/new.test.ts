@@ -10,14 +10,17 @@ import { afterEachTidy, temporaryDir } from '../../../support/stores.ts';
 
 afterEachTidy();
 
+const isWindows = process.platform === 'win32';
+
 test('an app gets a safe name and a hearsay of its own, which can create the next app', async () => {
   const cwd = temporaryDir();
-  const odd = "-Ann's Café $& <Plan>";
+  const odd = `-Ann's Café $& ${isWindows ? '(Plan)' : '<Plan>'}`;
   const { code, out } = await run(['new', '--', odd], { cwd });
   expect(code).toBe(0);
   const app = join(cwd, odd);
   const cd = /^ {2}(cd .*)$/m.exec(out)?.[1];
-  expect(execFileSync('sh', ['-c', `${cd} && ls`], { cwd, encoding: 'utf8' })).toContain('vite.config.ts');
+  const shell = isWindows ? 'powershell' : 'sh';
+  expect(execFileSync(shell, ['-c', `${cd}; ls`], { cwd, encoding: 'utf8' })).toContain('vite.config.ts');
   expect(manifestOf(app).name).toBe('ann-s-cafe-plan');
   expect(readFileSync(join(app, 'src/main.tsx'), 'utf8')).toContain("name: 'ann-s-cafe-plan'");
   expect(readFileSync(join(app, '.gitignore'), 'utf8')).toContain('.hearsay');
@@ -45,7 +48,7 @@ test('a directory that is not empty, a file and an empty name are refused, and n
   expect(readFileSync(join(cwd, '.mine'), 'utf8')).toBe('kept');
 });
 
-test('a write that fails leaves no part of the app', async () => {
+test.skipIf(isWindows)('a write that fails leaves no part of the app', async () => {
   const cwd = temporaryDir();
   // Only the tarball, which is written last, is above the limit.
   const { code, err } = await run(['new', 'my/app'], { cwd, first: 'ulimit -f 100' });

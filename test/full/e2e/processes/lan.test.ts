@@ -22,7 +22,7 @@ import { hasTool, needs } from '../../../support/tools.ts';
 
 afterEachTidy();
 
-const isSoak = process.env['HEARSAY_SOAK'] !== undefined;
+const isSoak = process.env['npm_lifecycle_event'] === 'soak';
 const PRESET = isSoak ? 'lan' : 'fast';
 /** Beyond what either detector needs for *down*: 6.6 s and 14.4 s. */
 const LONG_MS = isSoak ? 30_000 : 9_000;

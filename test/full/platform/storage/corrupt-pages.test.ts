@@ -13,11 +13,11 @@ import { openLmdb } from '../../../../src/platform/storage/lmdb/lmdb.ts';
 import { Random } from '../../../../src/testing/kit/random.ts';
 import { compact, openReadOnly, type ReadOnlyStore } from '../../../../src/index.ts';
 import { findingsInDir } from '../../../support/findings.ts';
+import { PAGE_BYTES, withKnownPages } from '../../../support/pages.ts';
 import { afterEachTidy, codeOf, codeThrown, openStore, QUICK, temporaryDir, until } from '../../../support/stores.ts';
 
 afterEachTidy();
 
-const PAGE_BYTES = 4_096;
 const KEYS_END = '\u0100';
 
 type Entries = ReadonlyMap<string, string>;
@@ -65,7 +65,7 @@ function attempted<T>(act: () => T): T | null {
 
 /** Leaves and two levels of branches, long values, and pages that are free again. */
 async function fill(dir: string): Promise<void> {
-  const storage = await openLmdb({ dir, durability: 'relaxed' });
+  const storage = await openLmdb({ dir: await withKnownPages(dir), durability: 'relaxed' });
   const keyOf = (i: number): string => `key ${String(i).padStart(4, '0')} ${'x'.repeat(300)}`;
   for (let i = 0; i < 500; i++) storage.put(keyOf(i), Buffer.from(`value ${i}`));
   for (let i = 0; i < 5; i++) storage.put(`long ${i}`, Buffer.alloc(10_000, i));
@@ -259,7 +259,7 @@ async function keysOf(store: Pick<ReadOnlyStore, 'inspect'>): Promise<{ good: Se
 }
 
 async function fillStore(dir: string): Promise<void> {
-  const store = await openStore({ dir });
+  const store = await openStore({ dir: await withKnownPages(dir) });
   for (let from = 0; from < 1_500; from += 500)
     await store.batch(() => {
       for (let i = from; i < from + 500; i++) store.register(`key ${i}`).set(`value ${i}`);

@@ -20,6 +20,7 @@ import { PackedStore } from '../../../../src/platform/storage/packed/packed-stor
 import { Random } from '../../../../src/testing/kit/random.ts';
 import { runs, SEED } from '../../../support/effort.ts';
 import { findingsInDir } from '../../../support/findings.ts';
+import { PAGE_BYTES, withKnownPages } from '../../../support/pages.ts';
 import { afterEachTidy, codeOf, codeThrown, openStore, temporaryDir, until } from '../../../support/stores.ts';
 
 afterEachTidy();
@@ -244,7 +245,7 @@ describe('a corrupt pack', () => {
   });
 
   test('on a corrupt page loses only what is reported, and a reader gets past it', async () => {
-    const home = temporaryDir();
+    const home = await withKnownPages(temporaryDir());
     const storage = await openLmdb({ dir: home });
     for (let map = 0; map < 40; map++)
       for (let field = 0; field < (map % 4 === 0 ? 120 : 5); field++)
@@ -257,12 +258,15 @@ describe('a corrupt pack', () => {
     await storage.close();
     const whole = readFileSync(join(home, 'data.mdb'));
     let lossCount = 0;
-    const pageCount = whole.length / 4_096;
+    const pageCount = whole.length / PAGE_BYTES;
     // Pages that were written together mostly hold neighbouring keys, so two of them make one gap follow another.
     const spans = [1, 2].flatMap((count) => Array.from({ length: pageCount - 1 - count }, (_, i) => [2 + i, count]));
     for (const [page, count] of spans as [number, number][]) {
       const dir = temporaryDir();
-      writeFileSync(join(dir, 'data.mdb'), Buffer.from(whole).fill(0xff, page * 4_096, (page + count) * 4_096));
+      writeFileSync(
+        join(dir, 'data.mdb'),
+        Buffer.from(whole).fill(0xff, page * PAGE_BYTES, (page + count) * PAGE_BYTES),
+      );
       const view = await openLmdb({ dir, readOnly: true });
       const read: string[] = [];
       const gaps: { start: string; end: string }[] = [];

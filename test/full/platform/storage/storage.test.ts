@@ -25,13 +25,14 @@ import { MemoryStore } from '../../../../crdts/memory.ts';
 import { compactLmdb } from '../../../../src/platform/storage/lmdb/compact.ts';
 import type { Storage } from '../../../../src/platform/storage/contract.ts';
 import { type LmdbOptions, openLmdb } from '../../../../src/platform/storage/lmdb/lmdb.ts';
-import type { LmdbPlatform } from '../../../../src/platform/storage/lmdb/platform.ts';
+import { type LmdbPlatform, thisMachine } from '../../../../src/platform/storage/lmdb/platform.ts';
 import { lockDirectory } from '../../../../src/platform/storage/lmdb/lock.ts';
 import { memoryStorage } from '../../../../src/platform/storage/memory.ts';
 import { lmdbFailure, readFailure } from '../../../../src/platform/storage/storage-errors.ts';
 import { open, restore } from '../../../../src/index.ts';
 import { bytes, listed, storageContract, text } from '../../../support/storage.contract.ts';
 import { putFormat } from '../../../support/format.ts';
+import { PAGE_BYTES, withKnownPages } from '../../../support/pages.ts';
 import { codeOf, codeThrown } from '../../../support/stores.ts';
 
 const temporary: string[] = [];
@@ -211,6 +212,16 @@ describe('lmdb: opening', () => {
     }
   });
 
+  test('a file of the other word size: FormatForeign says so, byte for byte untouched', async () => {
+    const dir = temporaryDir();
+    const [bits, magicAt] = process.arch.includes('64') ? [32, 16] : [64, 24];
+    const file = Buffer.alloc(2 * PAGE_BYTES);
+    for (const page of [0, 1]) file.writeUInt32LE(0xbeefc0de, page * PAGE_BYTES + magicAt);
+    writeFileSync(join(dir, 'data.mdb'), file);
+    await expectUntouched(dir, 'FormatForeign');
+    await expect(openStore({ dir })).rejects.toThrow(new RegExp(`written by a ${bits}-bit program.*hearsay backup`));
+  });
+
   for (const [format, code] of [
     ['hearsay 9', 'FormatTooNew'],
     ['hearsay 999999', 'FormatTooNew'],
@@ -263,7 +274,7 @@ describe('lmdb: a truncated file', () => {
     await storage.close();
     const whole = readFileSync(join(dir, 'data.mdb'));
     const codes = new Map<string, number>();
-    for (let left = whole.length; left >= 0; left -= 4_096 * 7 + 1) {
+    for (let left = whole.length; left >= 0; left -= PAGE_BYTES * 7 + 1) {
       const copy = temporaryDir();
       writeFileSync(join(copy, 'data.mdb'), whole.subarray(0, left));
       for (const readOnly of [true, false]) {
@@ -286,14 +297,14 @@ describe('lmdb: a truncated file', () => {
 
 describe('lmdb: a corrupt page', () => {
   test('is checked for after a writer has crashed: PageDamaged, byte for byte untouched, and the rest can be read', async () => {
-    const dir = temporaryDir();
+    const dir = await withKnownPages(temporaryDir());
     const storage = await openStore({ dir, durability: 'relaxed' });
     for (let i = 0; i < 3_000; i++) storage.put(`key ${String(i).padStart(4, '0')}`, bytes(`value ${i}`));
     await storage.close();
     const file = join(dir, 'data.mdb');
     const whole = readFileSync(file);
-    const page = Math.floor(whole.indexOf('value 1500') / 4_096);
-    const damaged = Buffer.from(whole).fill(0, page * 4_096, (page + 1) * 4_096);
+    const page = Math.floor(whole.indexOf('value 1500') / PAGE_BYTES);
+    const damaged = Buffer.from(whole).fill(0, page * PAGE_BYTES, (page + 1) * PAGE_BYTES);
     writeFileSync(file, damaged);
     // As a writer leaves it that was killed.
     writeFileSync(join(dir, `writer-1-${'0'.repeat(16)}.lock`), '');
@@ -411,22 +422,25 @@ describe('lmdb: one writer', () => {
     }
   });
 
-  test('lock files of dead holders are removed, one that is being acquired is kept, and a live holder refuses the open', async () => {
-    const dir = temporaryDir();
-    const dead = ['writer-1-00112233445566ff.lock', 'writer-1-00112233445566ff.lock.new'];
-    const die = `require('node:net').createServer().listen(process.argv[1], () => process.kill(process.pid, 'SIGKILL'))`;
-    for (const name of dead) spawnSync(process.execPath, ['-e', die, join(dir, name)]);
-    writeFileSync(join(dir, 'mine'), '');
-    expect(readdirSync(dir).sort()).toEqual(['mine', ...dead]);
-    const passing = 'writer-2-00112233445566ff.lock.new';
-    await listenAt(join(dir, passing));
-    const lock = await lockDirectory(dir);
-    const left = readdirSync(dir).filter((name) => !name.startsWith(`writer-${process.pid}-`));
-    expect(left.sort()).toEqual(['mine', passing]);
-    await lock.release();
-    await listenAt(join(dir, 'writer-3-00112233445566ff.lock'));
-    await expect(lockDirectory(dir)).rejects.toMatchObject({ code: 'StorageLocked', facts: { pid: 3 } });
-  });
+  test.skipIf(process.platform === 'win32')(
+    'lock files of dead holders are removed, one that is being acquired is kept, and a live holder refuses the open',
+    async () => {
+      const dir = temporaryDir();
+      const dead = ['writer-1-00112233445566ff.lock', 'writer-1-00112233445566ff.lock.new'];
+      const die = `require('node:net').createServer().listen(process.argv[1], () => process.kill(process.pid, 'SIGKILL'))`;
+      for (const name of dead) spawnSync(process.execPath, ['-e', die, join(dir, name)]);
+      writeFileSync(join(dir, 'mine'), '');
+      expect(readdirSync(dir).sort()).toEqual(['mine', ...dead]);
+      const passing = 'writer-2-00112233445566ff.lock.new';
+      await listenAt(join(dir, passing));
+      const lock = await lockDirectory(dir);
+      const left = readdirSync(dir).filter((name) => !name.startsWith(`writer-${process.pid}-`));
+      expect(left.sort()).toEqual(['mine', passing]);
+      await lock.release();
+      await listenAt(join(dir, 'writer-3-00112233445566ff.lock'));
+      await expect(lockDirectory(dir)).rejects.toMatchObject({ code: 'StorageLocked', facts: { pid: 3 } });
+    },
+  );
 
   test('the lock works in a directory whose path is too long for a socket', async () => {
     const dir = join(temporaryDir(), 'd'.repeat(100), 'e'.repeat(100));
@@ -576,6 +590,18 @@ describe('lmdb: failure', () => {
     await reader.close();
   });
 
+  test('a store opens on a disk that the copy of a killed compaction has filled', async () => {
+    const dir = temporaryDir();
+    if (!mount(['-t', 'tmpfs', '-o', 'size=2m', 'tmpfs', dir], dir)) {
+      return leftOut('only root on Linux can mount a small file system');
+    }
+    await (await openStore({ dir })).close();
+    mkdirSync(join(dir, 'compacting'));
+    expect(() => writeFileSync(join(dir, 'compacting', 'data.mdb'), new Uint8Array(2 ** 21))).toThrow(/ENOSPC/);
+    await openStore({ dir });
+    expect(existsSync(join(dir, 'compacting'))).toBe(false);
+  });
+
   test('no room to compact or to restore: StorageFull names the given directory, and nothing is left behind', async () => {
     const dir = temporaryDir();
     if (!mount(['-t', 'tmpfs', '-o', 'size=2500k', 'tmpfs', dir], dir)) {
@@ -610,6 +636,7 @@ function failingLmdb(cause: Error) {
   const faulty = {
     fail: false,
     load: async () => ({
+      nativeAddon: (await thisMachine.load()).nativeAddon,
       open(options: Parameters<typeof openRaw>[0]) {
         const root = openRaw<Uint8Array, string>(options as never);
         const openDB = root.openDB.bind(root);
