@@ -129,7 +129,10 @@ async function isCorrupt(
   if (size === 0) return false;
   if (lock !== undefined)
     return (lock.isAfterCrash || size <= platform.checkedFirstBytes) && !isSound(dataPath, RECORDS);
-  return size <= CHECKED_BYTES_MAX && !((await isLocked(dir, platform.os)) ? isSoundWhileWritten : isSound)(dataPath, RECORDS);
+  return (
+    size <= CHECKED_BYTES_MAX &&
+    !((await isLocked(dir, platform.os)) ? isSoundWhileWritten : isSound)(dataPath, RECORDS)
+  );
 }
 
 /** Adds options that lmdb supports but does not declare. */
