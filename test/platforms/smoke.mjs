@@ -25,7 +25,7 @@ export async function smoke(there) {
   };
   const step = async (place, ...args) => {
     const { code, output } = await run(place, 'test/platforms/steps.mjs', args);
-    assert.match(output, /^passed$/m);
+    assert.match(output, /^passed$/m, `${args[0]} exited with ${code}: ${output}`);
     if (args[0] !== 'writeAndDie') assert.equal(code, 0, output);
   };
   const cli = async (place, exitCode, ...args) => {

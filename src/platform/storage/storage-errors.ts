@@ -78,7 +78,7 @@ export function storageRemoved(dir: string): HearsayError {
 
 export function storageFailed(dir: string, cause: unknown): HearsayError {
   const text =
-    `The store in ${dir} failed (${messageOf(cause)}). Earlier commits are kept, and pending writes were dropped. ` +
+    `The store in ${dir} failed (${detailOf(cause)}). Earlier commits are kept, and pending writes were dropped. ` +
     'Check the disk, then reopen the store.';
   return new HearsayError('StorageFailed', text, { dir }, cause);
 }
@@ -88,6 +88,9 @@ const DAMAGES: ReadonlySet<unknown> = new Set([-30_797, -30_796, -30_787]);
 /** Other LMDB codes that need their own advice. */
 const READERS_FULL = -30_790;
 const OTHER_VERSION = -30_794;
+
+/** After a reader has shared an open file, lmdb-js appends this text to the next error, whatever its cause. */
+const detailOf = (cause: unknown): string => messageOf(cause).replace(': Attempting to setup locks after open', '');
 
 const codeOf = (cause: unknown): unknown => (cause as { code?: unknown } | undefined)?.code;
 
@@ -107,7 +110,7 @@ export function corruptPageError(
   cause?: unknown,
   facts: Readonly<Record<string, unknown>> = {},
 ): HearsayError {
-  const why = cause === undefined ? '' : ` (${messageOf(cause)})`;
+  const why = cause === undefined ? '' : ` (${detailOf(cause)})`;
   const text =
     `The data file of the store in ${dir} has corrupt pages${why}, so some records cannot be read. Check the disk, stop the node, and ` +
     'run "hearsay compact --salvage" to copy the readable records to a new file. Other members then resend the rest.';
@@ -124,7 +127,7 @@ export function lmdbFailure(dir: string, cause: unknown, os: NodeJS.Platform = p
   }
   if (os === 'darwin' && codeOf(cause) === constants.errno.EPERM) {
     const text =
-      `macOS does not let this program open the store in ${dir} (${messageOf(cause)}). Check that it may access the directory. ` +
+      `macOS does not let this program open the store in ${dir} (${detailOf(cause)}). Check that it may access the directory. ` +
       'If it runs in a sandbox, run it outside: the prebuilt lmdb needs System V semaphores, which the App Sandbox forbids.';
     return new HearsayError('StorageFailed', text, { dir }, cause);
   }

@@ -45,7 +45,9 @@ export async function removeRestores(home: string): Promise<void> {
   }
 }
 
-const ifUnlocked = (dir: string, act: (lock: DirectoryLock) => Promise<void>): Promise<void> =>
-  lockDirectory(dir)
-    .then((lock) => act(lock).finally(() => lock.release()))
-    .catch(() => {});
+async function ifUnlocked(dir: string, act: (lock: DirectoryLock) => Promise<void>): Promise<void> {
+  const lock = await lockDirectory(dir).catch(() => undefined);
+  if (lock === undefined) return;
+  await act(lock).catch(() => {});
+  await lock.release();
+}

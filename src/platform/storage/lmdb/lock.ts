@@ -131,11 +131,16 @@ async function lockByPipe(home: string): Promise<DirectoryLock> {
     throw locked(home, holder === undefined ? undefined : Number(holder));
   });
   const marker = join(home, newLockName());
-  const release = (): Promise<void> => removePath(marker).finally(() => stop(server));
+  const release = async (): Promise<void> => {
+    // A marker that stays only makes the next open check the file first.
+    await removePath(marker).catch(() => {});
+    await stop(server);
+  };
   try {
     const dead = lockNamesIn(home);
     await writeFile(marker, '');
-    for (const name of dead) await removePath(join(home, name));
+    // Windows may be unable to remove a socket that Linux left. That only makes each open check the file first.
+    for (const name of dead) await rm(join(home, name)).catch(() => {});
     return { release, isAfterCrash: dead.length > 0 };
   } catch (error) {
     await release();

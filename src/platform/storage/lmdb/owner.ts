@@ -39,10 +39,12 @@ export async function makeOwned(dir: string, name: string): Promise<void> {
   const file = await open(draft, 'wx', 0o664).catch(() => null);
   if (file === null) return;
   try {
-    await file.chown(owner.uid, owner.gid).finally(() => file.close());
+    await file.chown(owner.uid, owner.gid);
+    await file.close();
     // It fails if the file exists by now, or if the file system has no links. LMDB then creates the file.
     await link(draft, path).catch(() => {});
   } finally {
+    await file.close();
     await rm(draft, { force: true });
   }
 }

@@ -129,7 +129,8 @@ describe('a key file', () => {
     expect(error.message).toContain('chmod 600');
   });
 
-  test('may be a symlink, lack a newline, and have mode 400', () => {
+  // Windows lets only privileged users create one.
+  test.runIf(isPosix)('may be a symlink, lack a newline, and have mode 400', () => {
     const [file, key] = [newFile(), generateKey()];
     writeFileSync(file, key.text(), { mode: 0o400 });
     symlinkSync(file, `${file}-link`);
