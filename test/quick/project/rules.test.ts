@@ -42,8 +42,8 @@ test('each rule is marked in the source, or has a mutant', () => {
 });
 
 test('each file that a comment in the source names exists', () => {
-  const files = [...readdirSync(repository), ...filesIn('crdts', 'src', 'bin', 'test', 'docs')].map((file) =>
-    join('/', file),
+  const files = [...readdirSync(repository), ...filesIn('crdts', 'src', 'bin', 'bundling', 'test', 'docs')].map(
+    (file) => join('/', file),
   );
   const named = sources.flatMap((file) =>
     Array.from(read(file).matchAll(/^ *(?:\/?\*|\/\/).*/gm), ([comment]) => comment)
