@@ -60,7 +60,7 @@ const SCRUB_PARTS = 8;
  * milliseconds.
  */
 const SCRUB_CHANGES_MAX = 1_000;
-/** A scrub still reads a page once in this many turns. */
+/** A scrub still reads once in this many turns. */
 const SCRUB_WAITS_MAX = 10;
 /** The maximum number of corrupt records that are tracked and logged individually. */
 const CORRUPT_MAX = 1_000;
@@ -198,7 +198,7 @@ export class Guard {
   /** Sizes this turn of the scrub and schedules the next. Returns false to skip it, to avoid slowing down writes. */
   #planScrub(monoMs: number): boolean {
     const isMuchWritten = this.#changeCount * this.#scrubParts > SCRUB_CHANGES_MAX;
-    const isInParts = this.#changeCount > 0 && !isMuchWritten && this.#file.withPageChecks !== undefined;
+    const isInParts = this.#changeCount > 0 && this.#file.withPageChecks !== undefined;
     this.#scrubParts = isInParts ? SCRUB_PARTS : 1;
     this.#scrubMs = monoMs + this.#core.pace.scrubMs / this.#scrubParts;
     this.#changeCount = 0;

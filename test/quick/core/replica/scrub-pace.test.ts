@@ -44,6 +44,6 @@ test('while records change, it reads as many in short steps', () => {
   expect(stepsWith(200)).toEqual(Array(24).fill(25));
 });
 
-test('while very many change, it waits', () => {
-  expect(stepsWith(2_000)).toEqual([25]);
+test('while very many change, it takes only every tenth of those steps', () => {
+  expect(stepsWith(2_000)).toEqual([25, 25, 25]);
 });
