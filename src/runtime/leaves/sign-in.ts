@@ -37,6 +37,8 @@ const TIMER_MS_MAX = 2 ** 31 - 1;
 
 const REFUSALS: readonly unknown[] = ['TokenExpired', 'TokenRevoked', 'InvalidToken', 'WrongKey'];
 
+const isOffline = (): boolean => globalThis.navigator?.onLine === false;
+
 export interface SignInStatus {
   /** True if the store cannot get a working token until the user signs in. Reads and writes still work locally. */
   readonly isNeeded: boolean;
@@ -117,7 +119,7 @@ export class SignIn {
   #refusal: string | null = null;
   /** `paused` lasts from a null result until `renew`. */
   #state: 'waiting' | 'calling' | 'paused' | 'stopped' = 'waiting';
-  /** The latest call began while the browser was offline. Some providers' libraries then return null for a valid session. */
+  /** The browser was offline during the latest call. Some providers' libraries then return null for a valid session. */
   #wasOffline = false;
   #timer: Timer | undefined;
   /** Identifies the latest call. */
@@ -202,6 +204,7 @@ export class SignIn {
   }
 
   readonly #onOnline = (): void => {
+    if (this.#state === 'calling') this.#wasOffline = true;
     if (this.#reason === 'RenewalFailed' || (this.#reason === 'SignedOut' && this.#wasOffline)) this.renew();
   };
 
@@ -276,7 +279,7 @@ export class SignIn {
     const { signal } = (this.#exchange = new AbortController());
     let isExchanging = false;
     this.#state = 'calling';
-    this.#wasOffline = globalThis.navigator?.onLine === false;
+    this.#wasOffline = isOffline();
     this.#timer = idle(setTimeout(() => end(() => this.#failed('Timeout')), CALL_MS_MAX));
     try {
       let text = await fetchToken();
@@ -299,6 +302,9 @@ export class SignIn {
   }
 
   #take(token: Token | null): void {
+    // The event `online` has already passed.
+    if (token === null && this.#wasOffline && !isOffline()) return this.#callIn(0);
+    this.#wasOffline ||= isOffline();
     const user = token?.claims.user ?? this.#user;
     if (token === null || user !== (this.#user ?? user)) {
       this.#state = 'paused';

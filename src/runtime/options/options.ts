@@ -185,7 +185,7 @@ export interface OpenOptions {
 /**
  * Returns a new token or a provider's JWT, or null if the user must sign in. It is called after `open`, before the token expires, and when
  * a member refuses the token. If it throws or takes over 30 s, it is called again with backoff. After null, it is not
- * called until `store.renewToken()`.
+ * called until `store.renewToken()`, or until a browser that was offline during the call is online.
  */
 export type TokenFunction = () => string | null | PromiseLike<string | null>;
 

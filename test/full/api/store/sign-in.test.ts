@@ -156,6 +156,27 @@ describe('calls of the function', () => {
     expect(leaf.status().signIn).toMatchObject({ reason, user: onLine ? null : 'a' });
   });
 
+  test.each(['offline call online null', 'call offline null online', 'call offline online null'])(
+    'it is called again after: %s',
+    async (steps) => {
+      const [page, navigator] = [new EventTarget(), { onLine: steps.startsWith('call') }];
+      vi.stubGlobal('navigator', navigator).stubGlobal('addEventListener', page.addEventListener.bind(page));
+      later(() => vi.unstubAllGlobals());
+      let answer: (token: null) => void;
+      const result = new Promise<null>((resolve) => (answer = resolve));
+      const leaf = await openTimed(vi.fn<TokenFunction>(() => tokenOf('a')).mockReturnValueOnce(result));
+      for (const step of steps.split(' ')) {
+        if (step === 'null') answer!(null);
+        else if (step !== 'call') {
+          navigator.onLine = step === 'online';
+          page.dispatchEvent(new Event(step));
+        }
+        await vi.advanceTimersByTimeAsync(2_000);
+      }
+      expect(leaf.status().signIn).toMatchObject({ reason: null, user: 'a' });
+    },
+  );
+
   test.each([
     ['SignedOut', null],
     ['UserMismatch', tokenOf('b')],
