@@ -12,12 +12,11 @@ export interface OidcFlags {
 /** Returns undefined if none is set. An empty value, as from an unset variable in a Compose file, counts as unset. */
 export function oidcOf(flags: OidcFlags): OidcOptions | OidcOptions[] | undefined {
   const listed = (flags.oidcProvider ?? []).flatMap((text) => text.match(/\S+/g) ?? []);
-  if (listed.length === 0) return onlyProviderOf(flags);
-  if (![flags.oidcIssuer, flags.oidcJwksUrl, flags.oidcAudience].flat().some(Boolean)) return listed.map(parseProvider);
-  throw usageFailure(
-    '--oidc-provider cannot be used with --oidc-issuer, --oidc-audience or --oidc-jwks-url.',
-    'Pass each provider with --oidc-provider.',
-  );
+  const first = onlyProviderOf(flags);
+  if (listed.length === 0) return first;
+  if (first === undefined) return listed.map(parseProvider);
+  if (first.issuer !== undefined) return [{ ...first, keepUserIds: true }, ...listed.map(parseProvider)];
+  throw usageFailure('With --oidc-provider, --oidc-jwks-url needs --oidc-issuer.', 'Pass the claim iss of its tokens.');
 }
 
 function parseProvider(text: string): OidcOptions {

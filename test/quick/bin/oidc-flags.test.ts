@@ -19,6 +19,11 @@ test.each(['a', 'issuer=a', 'audience=x,y', 'issuer=a,issuer=b,audience=x', 'iss
   },
 );
 
-test('the flags of a single provider are refused beside it', () => {
-  expect(() => oidcOf({ oidcProvider: ['issuer=a,audience=x'], oidcAudience: ['y'] })).toThrow('cannot be used with');
+test('beside it, the provider of --oidc-issuer keeps the ids of its users', () => {
+  const flags = { oidcProvider: ['issuer=b,audience=x'], oidcAudience: ['y'] };
+  expect(oidcOf({ ...flags, oidcIssuer: 'a' })).toEqual([
+    { issuer: 'a', audience: ['y'], keepUserIds: true },
+    { issuer: 'b', audience: ['x'] },
+  ]);
+  expect(() => oidcOf({ ...flags, oidcJwksUrl: 'keys' })).toThrow('needs --oidc-issuer');
 });

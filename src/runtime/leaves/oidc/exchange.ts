@@ -10,6 +10,7 @@
  * Each exchange of that JWT then gives the same token, and the device need not reconnect.
  */
 import { createHash } from 'node:crypto';
+import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { HearsayError } from '../../../../crdts/error.ts';
 import type { AppClaims } from '../../../core/cluster/grants.ts';
@@ -25,6 +26,7 @@ import {
   type Identify,
   type Identity,
   isProviderList,
+  type OidcOptions,
   type ProviderClaims,
   type Providers,
   type ProviderStatus,
@@ -41,6 +43,8 @@ const PER_USER = { burst: 60, perSecond: 2 } as const;
 const USERS_MAX = 10_000;
 /** A longer name or address is left out of the default claims, so that it cannot make the token too large. */
 const CLAIM_CHARS_MAX = 256;
+/** The keys of the provider whose users are named by `sub` alone. */
+const KEYS_FILE = 'oidc-keys.json';
 
 export interface ExchangeParts {
   readonly node: Node;
@@ -66,8 +70,26 @@ export class OidcExchange {
     this.#isList = isProviderList(oidc);
     this.#parts = parts;
     this.#providers = [oidc].flat().map((options) => {
-      const name = this.#isList ? `oidc-keys-${hashOf(options.issuer)}.json` : 'oidc-keys.json';
+      const name = this.#prefixOf(options) === '' ? KEYS_FILE : `oidc-keys-${hashOf(options.issuer)}.json`;
       return new ProviderKeys(options, dir === null ? null : join(dir, name), logger);
+    });
+    const areAllPrefixed = this.#providers.every(({ options }) => this.#prefixOf(options) !== '');
+    if (areAllPrefixed && dir !== null && existsSync(join(dir, KEYS_FILE)))
+      logger.warn(
+        {},
+        `the earlier provider's users get new ids; pass it with keepUserIds or --oidc-issuer, or remove ${KEYS_FILE} if that is intended`,
+      );
+  }
+
+  /** What precedes `sub` in the ids of a provider's users. */
+  #prefixOf({ issuer, keepUserIds }: OidcOptions): string {
+    return this.#isList && keepUserIds !== true ? `${issuer}#` : '';
+  }
+
+  #belongsToOther(user: string, provider: OidcOptions): boolean {
+    return this.#providers.some(({ options }) => {
+      const prefix = this.#prefixOf(options);
+      return options !== provider && prefix !== '' && user.startsWith(prefix);
     });
   }
 
@@ -87,8 +109,10 @@ export class OidcExchange {
     try {
       // Loaded on first use, with jose.
       const { Verifier, refused, SKEW_MS } = await import('./verifier.ts');
-      const [claims, { issuer, identify }] = await (this.#verifier ??= new Verifier(this.#providers)).verify(jwt);
-      const user = this.#isList ? `${issuer}#${claims.sub}` : claims.sub;
+      const [claims, provider] = await (this.#verifier ??= new Verifier(this.#providers)).verify(jwt);
+      const { identify } = provider;
+      const user = this.#prefixOf(provider) + claims.sub;
+      if (this.#belongsToOther(user, provider)) throw refused('subject', 'Its sub names a user of another provider.');
       this.#countCall(user);
       const identity = identify === undefined ? {} : await this.#identify(identify, claims, user, signal);
       if (identity === null) throw refused('identify', 'The app does not admit this user.', 'NotPermitted');

@@ -15,6 +15,8 @@ export interface OidcOptions {
   readonly jwksUrl?: string | undefined;
   /** Maps a token's claims to a user and their rights. Default: everyone signs in, with only what `authorize` grants. */
   readonly identify?: Identify | undefined;
+  /** In a list, this provider's users keep their `sub` as id. Set it for the provider that was the only one before. */
+  readonly keepUserIds?: boolean | undefined;
 }
 
 /** One provider, or a list. A `sub` is unique only within its issuer, so the users of a list are named `ISSUER#SUB`. */
@@ -36,8 +38,8 @@ export interface ProviderClaims {
 
 export interface IdentifyRequest {
   readonly claims: ProviderClaims;
-  /** The user's default id: `sub`, or `ISSUER#SUB` with a list of providers. */
-  readonly user: string;
+  /** The user's default id: `sub`, or `ISSUER#SUB` with a list of providers. A member always passes it. */
+  readonly user?: string;
   /** Aborted when the member stops waiting for the answer, after 10 s. */
   readonly signal: AbortSignal;
 }
@@ -63,7 +65,7 @@ export interface ProviderStatus {
   readonly error: string | null;
 }
 
-const NAMES = ['issuer', 'audience', 'jwksUrl', 'identify'] satisfies (keyof OidcOptions)[];
+const NAMES = ['issuer', 'audience', 'jwksUrl', 'identify', 'keepUserIds'] satisfies (keyof OidcOptions)[];
 const SECURE_URL = 'an https URL without a user name, or an http URL on loopback';
 
 /** The keys of all providers are fetched at once when a member starts. */
@@ -80,13 +82,17 @@ export function checkOidc(oidc: Providers): void {
     const isValid = issuer !== undefined && !issuer.includes('#') && isFirst;
     check(`oidc[${index}].issuer`, issuer, isValid, 'an issuer without "#" that is listed only once');
   }
+  const [, second] = oidc.filter(({ keepUserIds }) => keepUserIds);
+  if (second !== undefined)
+    check(`oidc[${oidc.indexOf(second)}].keepUserIds`, true, false, 'true for only one provider');
 }
 
 function checkProvider(option: string, oidc: OidcOptions): void {
   check(option, oidc, typeof oidc === 'object' && oidc !== null, '{ issuer, audience }');
   const unknown = Object.keys(oidc).find((name) => !(NAMES as string[]).includes(name));
   if (unknown !== undefined) throw unknownOption(`${option}.${unknown}`, NAMES);
-  const { issuer, audience, jwksUrl, identify } = oidc;
+  const { issuer, audience, jwksUrl, identify, keepUserIds = false } = oidc;
+  check(`${option}.keepUserIds`, keepUserIds, typeof keepUserIds === 'boolean', 'true or false');
   if (jwksUrl === undefined) {
     check(`${option}.issuer`, issuer, isSecureUrl(issuer) && !/[?#]/.test(issuer), `${SECURE_URL}, with no query`);
   } else {

@@ -371,6 +371,27 @@ describe('a list of providers', () => {
     expect(await userAt(member, shared.sign({ iss: 'tenant' }))).toBe('tenant#ann');
   });
 
+  test('with keepUserIds, the earlier provider keeps its users, revocations and saved keys', async () => {
+    const [first, dir, warn] = [await ownProvider(), temporaryDir(), vi.fn()];
+    const logger = { debug() {}, info() {}, warn, error() {} };
+    const hasWarned = (): boolean => warn.mock.calls.some(([, text]) => String(text).includes('new ids'));
+    const before = await openMember(first, {}, { dir });
+    expect(await userAt(before, first.sign())).toBe('ann');
+    await before.revokeUser('bob');
+    await before.close();
+    first.isDown = true;
+    const oidc = [entryOf(shared), { ...entryOf(first), keepUserIds: true }];
+    const member = await openMember(first, {}, { dir, logger, oidc });
+    expect(await userAt(member, first.sign())).toBe('ann');
+    expect(await userAt(member, first.sign({ sub: 'bob', iat: nowS() - 600 }))).toBe('refused: revocation');
+    expect(await userAt(member, shared.sign())).toBe(`${shared.issuer}#ann`);
+    expect(await userAt(member, first.sign({ sub: `${shared.issuer}#ann` }))).toBe('refused: subject');
+    await member.close();
+    expect(hasWarned()).toBe(false);
+    await openMember(first, {}, { dir, logger, oidc: [first, shared].map(entryOf) });
+    expect(hasWarned()).toBe(true);
+  });
+
   test('saves the keys of each, whatever the order, and reports each', async () => {
     const [other, dir] = [await ownProvider(), temporaryDir()];
     const signInAll = async (providers: TestProvider[]): Promise<Store> => {
@@ -395,6 +416,7 @@ describe('a list of providers', () => {
     ['null', [entryOf(shared), null]],
     ['a repeated issuer', [entryOf(shared), entryOf(shared)]],
     ['no issuer', [keys]],
+    ['keepUserIds twice', ['a', 'b'].map((issuer) => ({ ...keys, issuer, keepUserIds: true }))],
     ['an issuer with #', [{ ...keys, issuer: 'a#b' }]],
   ])('is refused with %s', async (_, oidc) => {
     await expect(openMember(shared, {}, { oidc: oidc as OidcOptions[] })).rejects.toMatchObject({
