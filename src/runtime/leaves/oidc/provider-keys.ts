@@ -9,8 +9,9 @@
  * during one keeps a user out. jose's `createRemoteJWKSet` does not fit: it drops keys at their maximum age, and its
  * pause between fetches applies only after a success.
  */
-import { existsSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
+import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import type { JWK } from 'jose';
+import { renamePathNow } from '../../../platform/storage/held-files.ts';
 import type { Logger } from '../../node/logger.ts';
 import { RateLimit } from '../../mesh/rate-limit.ts';
 import { fetchKeys } from './fetch-keys.ts';
@@ -110,7 +111,7 @@ export class ProviderKeys {
     if (this.#file === null) return;
     try {
       writeFileSync(`${this.#file}.new`, JSON.stringify({ source: this.#source, keys }), { mode: 0o600, flush: true });
-      renameSync(`${this.#file}.new`, this.#file);
+      renamePathNow(`${this.#file}.new`, this.#file);
     } catch (error) {
       this.#logger.warn({ error }, "cannot save the sign-in provider's keys");
     }
