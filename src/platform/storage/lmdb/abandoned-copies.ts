@@ -5,7 +5,7 @@
  * A copy that cannot be removed does not stop a store from opening.
  */
 import { existsSync } from 'node:fs';
-import { readdir } from 'node:fs/promises';
+import { lstat, readdir } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
 import { removePath } from '../held-files.ts';
 import { type DirectoryLock, lockDirectory } from './lock.ts';
@@ -13,6 +13,22 @@ import { spaceDirectories } from './space-directories.ts';
 
 /** The directory of a compaction's copy, inside the store's directory. */
 export const WORK_DIR = 'compacting';
+
+/** The files that a store has while it is being built. */
+const COPY_FILE = /^(data\.mdb|lock\.mdb(\.[0-9a-f-]{36})?|log\.[01]|closed|writer-\d+-[0-9a-f]{16}\.lock(\.new)?)$/;
+
+/**
+ * Removes the copy of a compaction of `dir`, whose lock the caller holds. A user may have something else under that
+ * name, so other files stay, and a link is not followed.
+ */
+export async function removeCompaction(dir: string): Promise<void> {
+  const workDir = join(dir, WORK_DIR);
+  if ((await lstat(workDir).catch(() => undefined))?.isDirectory() !== true) return;
+  const entries = await readdir(workDir, { withFileTypes: true });
+  const own = entries.filter((entry) => !entry.isDirectory() && COPY_FILE.test(entry.name));
+  if (own.length === entries.length) return removePath(workDir);
+  for (const { name } of own) await removePath(join(workDir, name));
+}
 
 /** The directory of a restore into `home` has this path, followed by eight hexadecimal digits. */
 export const restorePrefixOf = (home: string): string => join(dirname(home), `.${basename(home)}.restoring-`);
@@ -23,7 +39,7 @@ export const restorePrefixOf = (home: string): string => join(dirname(home), `.$
  */
 export async function removeCompactions(dir: string): Promise<boolean> {
   const stores = [dir, ...readableSpaces(dir)].filter((store) => existsSync(join(store, WORK_DIR)));
-  for (const store of stores) await ifUnlocked(store, () => removePath(join(store, WORK_DIR)));
+  for (const store of stores) await ifUnlocked(store, () => removeCompaction(store));
   return stores.includes(dir);
 }
 

@@ -21,7 +21,7 @@ import type { Key, OrderedStore } from '../../../../crdts/store.ts';
 import { noteLeft } from '../integrity/clean-shutdown.ts';
 import type { Storage } from '../contract.ts';
 import { CorruptStorage } from '../integrity/corrupt-storage.ts';
-import { WORK_DIR } from './abandoned-copies.ts';
+import { removeCompaction, WORK_DIR } from './abandoned-copies.ts';
 import { COPIED_BYTES_AT_ONCE, copyIfPacked, emptyLog, finishLmdb, KEYS_END } from './data-file.ts';
 import { DATA_FILE } from './directory.ts';
 import { RECORDS, SPACES_FORMATS } from './format.ts';
@@ -66,8 +66,10 @@ export async function compactLmdb(
   const workDir = join(dir, WORK_DIR);
   try {
     // A killed compaction may have left this directory behind.
-    await removePath(workDir);
-    await mkdir(workDir);
+    await removeCompaction(dir);
+    await mkdir(workDir).catch((cause: NodeJS.ErrnoException) =>
+      Promise.reject(cause.code === 'EEXIST' ? nameTaken(dir, cause) : cause),
+    );
     // The node's user must be able to remove it if this process is killed.
     await giveToOwner(dir, [WORK_DIR]);
     const [data, copy] = [join(dir, DATA_FILE), join(workDir, DATA_FILE)];
@@ -94,8 +96,7 @@ export async function compactLmdb(
     if (isFull(cause) || hasCode(cause, ['StorageFull'])) throw noRoom(dir, cause);
     throw cause instanceof HearsayError ? cause : storageFailed(dir, cause);
   } finally {
-    await removePath(workDir);
-    await lock.release();
+    await removeCompaction(dir).finally(() => lock.release());
   }
 }
 
@@ -183,6 +184,11 @@ async function copyUpToCorruption(from: Storage, to: Storage, start: Key, signal
     if (!(error instanceof HearsayError) || error.code !== 'PageDamaged') throw error;
     return { start: String(error.facts['start']), end: String(error.facts['end']) };
   }
+}
+
+function nameTaken(dir: string, cause: unknown): HearsayError {
+  const text = `Compaction needs the path ${join(dir, WORK_DIR)}, which holds other data. Move that away, then compact again.`;
+  return new HearsayError('FormatForeign', text, { dir }, cause);
 }
 
 function stillOpen(dir: string, cause: unknown): HearsayError {

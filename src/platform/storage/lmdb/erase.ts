@@ -7,7 +7,7 @@ import { removePath } from '../held-files.ts';
 import { forgetLeft } from '../integrity/clean-shutdown.ts';
 import { storageFailed } from '../storage-errors.ts';
 import { LogFilesOfDirectory } from '../wal/log-files.ts';
-import { WORK_DIR } from './abandoned-copies.ts';
+import { removeCompaction } from './abandoned-copies.ts';
 import { DATA_FILE, statOf } from './directory.ts';
 import { lockDirectory } from './lock.ts';
 import { LOCK_FILE } from './reader-table.ts';
@@ -40,8 +40,9 @@ async function eraseAll(dir: string): Promise<void> {
     await writeFile(marker, '');
     await syncDirectory(parent);
   }
-  // The data file goes first: without it, the directory opens as a new store.
-  for (const name of [DATA_FILE, LOCK_FILE, WORK_DIR]) await removePath(join(dir, name));
+  await removeCompaction(dir);
+  // The data file goes before its log: without it, the directory opens as a new store.
+  for (const name of [DATA_FILE, LOCK_FILE]) await removePath(join(dir, name));
   await new LogFilesOfDirectory(dir).remove();
   await forgetLeft(dir);
   await syncDirectory(dir);

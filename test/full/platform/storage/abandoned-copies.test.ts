@@ -1,9 +1,10 @@
 /** An interrupted compaction or restore leaves no copy of the data behind. */
 import { createWriteStream, existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import { pipeline } from 'node:stream/promises';
 import { beforeEach, expect, test } from 'vitest';
 import { compact, openReadOnly, restore } from '../../../../src/index.ts';
+import { eraseLmdb } from '../../../../src/platform/storage/lmdb/erase.ts';
 import { lockDirectory } from '../../../../src/platform/storage/lmdb/lock.ts';
 import { spaceDirectory } from '../../../../src/platform/storage/lmdb/space-directories.ts';
 import { type Outcome, run } from '../../../support/cli-process.ts';
@@ -53,6 +54,16 @@ test('copies in unopened spaces are removed too, unless their compaction is runn
   later(() => lock.release());
   await openStore({ dir });
   expect([hasCopy(killed), hasCopy(running)]).toEqual([false, true]);
+});
+
+test.each(['compacting', 'compacting/notes.txt'])("a user's file %s is never removed", async (name) => {
+  const file = join(dir, name);
+  mkdirSync(dirname(file), { recursive: true });
+  writeFileSync(file, 'mine');
+  await expect(compact({ dir })).rejects.toMatchObject({ code: 'FormatForeign' });
+  await (await openStore({ dir })).close();
+  await eraseLmdb(dir);
+  expect(readFileSync(file, 'utf8')).toBe('mine');
 });
 
 test('the next restore removes the copy of a killed one', async () => {
