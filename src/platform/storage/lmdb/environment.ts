@@ -32,6 +32,7 @@ export function openEnvironment(lmdb: Lmdb, options: Options): Root {
 
 function holding<T>(lmdb: Lmdb, options: Options, act: (held: Environment) => T): T {
   const held = new lmdb.nativeAddon.Env();
+  // The first open fixes the flags. An option that lmdb-js turns into a flag, such as `noSync`, must be added here.
   // The buffer for keys is required, but nothing is looked up.
   held.open({ ...options, keyBytes: Buffer.alloc(8) }, options.readOnly === true ? MDB_RDONLY : 0, 0);
   try {
