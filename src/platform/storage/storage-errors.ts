@@ -63,7 +63,7 @@ export const MAPPED_BYTES_MAX = 400 * 2 ** 20;
 export function storageFull(dir: string, cause: unknown, facts: Readonly<Record<string, unknown>> = {}): HearsayError {
   const remedy =
     facts['mapSizeMax'] === MAPPED_BYTES_MAX
-      ? `A 32-bit Node holds at most ${MAPPED_BYTES_MAX / 2 ** 20} MiB. Back the store up, and restore it with a 64-bit Node.`
+      ? `A 32-bit Node holds at most ${MAPPED_BYTES_MAX / 2 ** 20} MiB. Reopen the store and delete data, or restore a backup of it with a 64-bit Node.`
       : 'Free up disk space or raise the size limit, then reopen the store.';
   const text = `The store in ${dir} is out of space. Earlier commits are kept. ${remedy}`;
   return new HearsayError('StorageFull', text, { dir, ...facts }, cause);

@@ -11,17 +11,10 @@ import { HearsayError } from '../../../../crdts/error.ts';
 import { PageLookahead } from '../integrity/checked-reads.ts';
 import { isAsLeft } from '../integrity/clean-shutdown.ts';
 import { CorruptStorage } from '../integrity/corrupt-storage.ts';
-import { FORMAT_KEY, WORD_BYTES } from '../integrity/lmdb-file.ts';
+import { FORMAT_KEY } from '../integrity/lmdb-file.ts';
 import { isSound, isSoundWhileWritten } from '../integrity/soundness.ts';
 import { isPackedFormat } from '../packed/keys.ts';
-import {
-  corruptPageError,
-  isFull,
-  lmdbFailure,
-  MAPPED_BYTES_MAX,
-  readerUnseen,
-  storageFull,
-} from '../storage-errors.ts';
+import { corruptPageError, isFull, lmdbFailure, readerUnseen, storageFull } from '../storage-errors.ts';
 import { LogFilesOfDirectory } from '../wal/log-files.ts';
 import { DATA_FILE, statOf } from './directory.ts';
 import { openEnvironment } from './environment.ts';
@@ -44,7 +37,7 @@ export interface TreeOptions {
   /**
    * The maximum size of the data on disk, in bytes. A commit that would exceed it fails with `StorageFull`. The file
    * may overshoot by the pages that one transaction rewrites. Deletes free space for reuse, but the file never shrinks.
-   * Default: no limit, or `MAPPED_BYTES_MAX` in a 32-bit process.
+   * Default: the platform's limit.
    */
   readonly mapSizeMax?: number;
   /** Marks a new store as incomplete, so that it cannot be opened again before `finishLmdb`. Default false. */
@@ -60,7 +53,7 @@ export async function openTree(
   platform: LmdbPlatform,
   lock?: DirectoryLock,
 ): Promise<LmdbTree | CorruptStorage> {
-  const { dir, mapSizeMax = WORD_BYTES === 8 ? Infinity : MAPPED_BYTES_MAX, isUnfinished = false } = options;
+  const { dir, mapSizeMax = platform.mapSizeMax, isUnfinished = false } = options;
   let root: Root | undefined;
   let ahead: PageLookahead | undefined;
   try {

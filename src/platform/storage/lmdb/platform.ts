@@ -3,6 +3,8 @@
  */
 import type { RootDatabaseOptionsWithPath } from 'lmdb';
 import { HearsayError } from '../../../../crdts/error.ts';
+import { WORD_BYTES } from '../integrity/lmdb-file.ts';
+import { MAPPED_BYTES_MAX } from '../storage-errors.ts';
 import type { LogPace } from '../wal/logged-storage.ts';
 import type { Root } from './lmdb-tree.ts';
 import { readBootId } from './relaxed-marker.ts';
@@ -24,6 +26,8 @@ export interface LmdbPlatform {
    * Default 512 MiB.
    */
   readonly checkedFirstBytes: number;
+  /** The default of `TreeOptions.mapSizeMax`. */
+  readonly mapSizeMax: number;
   readonly logPace?: Partial<LogPace>;
 }
 
@@ -53,6 +57,7 @@ export const thisMachine: LmdbPlatform = {
   os: process.platform,
   // Checking a file of this size takes about 0.25 s.
   checkedFirstBytes: 512 * 2 ** 20,
+  mapSizeMax: WORD_BYTES === 8 ? Infinity : MAPPED_BYTES_MAX,
 };
 
 /** Throws `StorageUnavailable` if lmdb has no binary for this platform. */

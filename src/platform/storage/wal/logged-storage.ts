@@ -25,7 +25,7 @@
  *   For 5 MB batches of 10 kB values that are inserted and then overwritten, this saves about a third of the CPU time
  *   and of the bytes written.
  */
-import { HearsayError } from '../../../../crdts/error.ts';
+import { HearsayError, hasCode } from '../../../../crdts/error.ts';
 import { checkKey, KEY_BYTES_MAX, type Key, type OrderedStore, type RangeOptions } from '../../../../crdts/store.ts';
 import { idle, type Timer } from '../../system/timers.ts';
 import type { Snapshot, Storage } from '../contract.ts';
@@ -118,6 +118,9 @@ const CHECKPOINT_SPEEDUP = 2;
 /** Estimated LMDB space per byte of entries. */
 const TREE_RATIO = 1.5;
 
+/** How much a store at its size limit may still grow in one run. Even a run that only deletes must record its writer. */
+const EXCESS_BYTES_MAX = 1_024;
+
 /** Batches that become durable together. All their commits return `promise`. */
 interface Group {
   readonly entries: Pending;
@@ -158,6 +161,8 @@ export class LoggedStorage implements Storage {
   /** The last frame that the previous writer left. */
   #leftLast = 0;
   #commitCount = 0;
+  /** The net growth since the store reached its size limit. */
+  #excessBytes = 0;
   #failure: HearsayError | undefined;
   #closing: Promise<void> | undefined;
   #reportCorruption!: (error: HearsayError) => void;
@@ -355,8 +360,8 @@ export class LoggedStorage implements Storage {
   }
 
   #write(group: Group): Promise<void> | undefined {
-    const { entries, bytes } = group;
-    this.#tree.refuseFull(TREE_RATIO * (this.#loggedBytes + bytes));
+    const { entries } = group;
+    this.#refuseFull(group);
     if (this.#isFormatDue || this.#isLarge(group)) {
       this.#isFormatDue = false;
       return this.#tree.write(entries.entryViews());
@@ -364,6 +369,22 @@ export class LoggedStorage implements Storage {
     if (this.#log !== undefined) return this.#log.append(entries.pack());
     const isFew = this.#commitCount++ < this.#pace.directCommits && entries.size <= DIRECT_ENTRIES_MAX;
     return isFew ? this.#tree.write(entries.entryViews()) : this.#begin(entries);
+  }
+
+  /** At the size limit, only growth is refused. Otherwise a full store could never be emptied. */
+  #refuseFull({ entries, bytes }: Group): void {
+    try {
+      this.#tree.refuseFull(TREE_RATIO * (this.#loggedBytes + bytes));
+      this.#excessBytes = 0;
+    } catch (error) {
+      if (!hasCode(error, ['StorageFull'])) throw error;
+      for (const [key, value] of entries.entryViews()) {
+        const old = newestOf(this.#logged, key) ?? newestOf(this.#moving, key) ?? this.#tree.get(key);
+        this.#excessBytes += storedBytesOf(key, value) - storedBytesOf(key, old);
+      }
+      // The reads may have found corruption.
+      if (this.#failure !== undefined || this.#excessBytes > EXCESS_BYTES_MAX) throw error;
+    }
   }
 
   /** Starts the WAL. This commit still goes to LMDB, together with the note that says a WAL exists. */
@@ -520,6 +541,9 @@ export class LoggedStorage implements Storage {
     return storageClosed(this.#settings.dir);
   }
 }
+
+const storedBytesOf = (key: Key, value: Uint8Array | undefined): number =>
+  value === undefined || value === TOMBSTONE ? 0 : key.length + value.length;
 
 function newGroup(entries: Pending): Group {
   let resolve!: () => void;
