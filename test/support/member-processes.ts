@@ -3,7 +3,7 @@ import { type ChildProcess, fork } from 'node:child_process';
 import { once } from 'node:events';
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
-import { fileURLToPath, pathToFileURL } from 'node:url';
+import { fileURLToPath } from 'node:url';
 import { buildSync } from 'esbuild';
 import { generateKey } from '../../src/index.ts';
 import type { Event, tasks } from './member-child.ts';
@@ -19,11 +19,7 @@ export const KEY = generateKey().text();
 type Tasks = typeof tasks;
 
 /** Builds `OLDER_COMMIT`, and returns the URL of its library. */
-export function olderBuild(): string {
-  const dir = temporaryDir();
-  buildRelease({ commit: OLDER_COMMIT }, dir);
-  return pathToFileURL(join(dir, 'dist', 'src', 'index.js')).href;
-}
+export const olderBuild = (): string => buildRelease({ commit: OLDER_COMMIT }, temporaryDir());
 
 /** A member that reaches the others only through proxies, one for each pair. */
 export class Member {

@@ -4,8 +4,9 @@
  */
 import { execFileSync } from 'node:child_process';
 import { existsSync, readFileSync, symlinkSync } from 'node:fs';
+import { createRequire } from 'node:module';
 import { join } from 'node:path';
-import { fileURLToPath } from 'node:url';
+import { fileURLToPath, pathToFileURL } from 'node:url';
 import { FIXTURES } from './release.ts';
 
 const ROOT = fileURLToPath(new URL('../..', import.meta.url));
@@ -66,14 +67,17 @@ function built(release: Released): Released | string {
 
 /**
  * Compiles the release into the empty `dir`, which takes some seconds. It skips the type check, which ran at the
- * release.
+ * release. Returns the URL of its main entry point.
  */
-export function buildRelease({ commit }: Pick<Released, 'commit'>, dir: string): void {
+export function buildRelease({ commit }: Pick<Released, 'commit'>, dir: string): string {
   const archive = execFileSync('git', ['-C', ROOT, 'archive', '--format=tar', commit], {
     maxBuffer: 256 * 1024 * 1024,
   });
   execFileSync('tar', ['-x', '-C', dir], { input: archive });
   symlinkSync(join(ROOT, 'node_modules'), join(dir, 'node_modules'), 'junction');
-  const compiler = join(ROOT, 'node_modules', 'typescript', 'bin', 'tsc');
-  execFileSync(process.execPath, [compiler, '-p', 'tsconfig.build.json', '--noCheck'], { cwd: dir, stdio: 'pipe' });
+  const command = existsSync(join(dir, 'bundling/node.ts'))
+    ? 'node_modules/rolldown/bin/cli.mjs -c bundling/node.ts'
+    : 'node_modules/typescript/bin/tsc -p tsconfig.build.json --noCheck --declaration false --declarationMap false';
+  execFileSync(process.execPath, command.split(' '), { cwd: dir, stdio: 'pipe' });
+  return pathToFileURL(createRequire(join(dir, 'package.json')).resolve('hearsay')).href;
 }

@@ -3,7 +3,6 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { pathToFileURL } from 'node:url';
 import { beforeAll, describe, expect, test } from 'vitest';
 import type { mirror } from '../../../../src/app/mirror/index.ts';
 import { open, restore } from '../../../../src/index.ts';
@@ -22,9 +21,9 @@ describe.skipIf(!hasPostgres || !hasCommit(commit))(`with ${commit}`, () => {
   let released: { open: typeof open; mirror: typeof mirror };
   beforeAll(async () => {
     const dir = mkdtempSync(join(tmpdir(), 'hearsay-release-'));
-    buildRelease({ commit }, dir);
-    const load = (path: string) => import(/* @vite-ignore */ pathToFileURL(join(dir, 'dist/src', path)).href);
-    released = { ...(await load('index.js')), ...(await load('app/mirror/index.js')) };
+    const library = buildRelease({ commit }, dir);
+    const load = (path: string) => import(/* @vite-ignore */ new URL(path, library).href);
+    released = { ...(await load('index.js')), ...(await load('mirror.js')) };
     return () => rmSync(dir, { recursive: true });
   }, 180_000);
 

@@ -6,7 +6,7 @@
 import { type ChildProcess, fork } from 'node:child_process';
 import { mkdirSync, rmSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { fileURLToPath, pathToFileURL } from 'node:url';
+import { fileURLToPath } from 'node:url';
 import { build } from 'esbuild';
 import { open as openRoot } from 'lmdb';
 import { beforeAll, describe, expect, test } from 'vitest';
@@ -219,9 +219,7 @@ describe.skipIf(typeof release === 'string')('a cluster of an earlier release', 
     '[UPGRADE] $version is upgraded node by node and rolled back under writes: nothing is lost, and nothing deleted returns',
     async ({ version, commit }, { skip }) => {
       skip(!hasCommit(commit), `the commit of version ${version} is not in this clone`);
-      const released = temporaryDir();
-      buildRelease({ commit }, released);
-      const thatBuild = pathToFileURL(join(released, 'dist', 'src', 'index.js')).href;
+      const thatBuild = buildRelease({ commit }, temporaryDir());
       const nodes = ['a', 'b', 'c'].map((name) => new Node(name, temporaryDir()));
       const [a, b, c] = nodes as [Node, Node, Node];
       const looks = (): Promise<Look[]> => Promise.all(nodes.map((node) => node.ask('look')));
