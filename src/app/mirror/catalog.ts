@@ -3,7 +3,7 @@
  *
  * The mirror *labels* each of its tables, in a comment on the primary key, with its own columns and the table's OID. So it
  * knows its tables after `mirror_state` was dropped. It also knows a table that was restored from a dump, which keeps its
- * label but gets a new OID.
+ * label but gets a new OID. The label also has the number of the table's file, which `TRUNCATE` changes.
  */
 import { COLUMN_TYPES, type ColumnType } from './cells.ts';
 import type { Database } from './database.ts';
@@ -20,6 +20,8 @@ export interface Table {
 export interface Relation {
   readonly name: string;
   readonly oid: number;
+  /** Changes with `TRUNCATE`, and with a rewrite such as `VACUUM FULL`. */
+  readonly file: number;
   /** The type of each column. */
   readonly columns: ReadonlyMap<string, string>;
   /** Whether it has a primary key, or a unique index in its place. */
@@ -32,10 +34,11 @@ export interface Relation {
 /** By name. */
 export type Catalog = ReadonlyMap<string, Relation>;
 
-type Label = Table & Pick<Relation, 'oid'>;
+type Label = Table & Pick<Relation, 'oid' | 'file'>;
 
 const RELATIONS = `
-  SELECT c.relname AS name, c.oid, k.conname AS "keyName", obj_description(k.oid, 'pg_constraint') AS comment,
+  SELECT c.relname AS name, c.oid, c.relfilenode AS file, k.conname AS "keyName",
+    obj_description(k.oid, 'pg_constraint') AS comment,
     EXISTS (SELECT FROM pg_catalog.pg_index i WHERE i.indrelid = c.oid AND i.indisunique AND i.indisvalid) AS "hasKey",
     ARRAY(
       SELECT ARRAY[a.attname, CASE t.typname WHEN 'int8' THEN 'bigint' WHEN 'bool' THEN 'boolean' ELSE t.typname END]::text[]
@@ -51,12 +54,12 @@ export async function readCatalog(database: Database, schema: string): Promise<C
   return new Map(rows.map((row) => [row.name, { ...row, columns: new Map(row.columns) }]));
 }
 
-/** Whether the table, its key and the mirror's columns are the same in both catalogs. */
+/** Whether the table, its file, its key and the mirror's columns are the same in both catalogs. */
 export function isUnchanged({ name, columns }: Table, earlier: Catalog, later: Catalog): boolean {
   const [a, b] = [earlier.get(name), later.get(name)];
   const isSame = (column: { readonly name: string }): boolean =>
     a?.columns.get(column.name) === b?.columns.get(column.name);
-  return a?.oid === b?.oid && a?.hasKey === b?.hasKey && columns.every(isSame);
+  return a?.oid === b?.oid && a?.file === b?.file && a?.hasKey === b?.hasKey && columns.every(isSame);
 }
 
 /** Returns undefined for a user's table, a renamed one, and one that only an older release has written. */
@@ -72,12 +75,22 @@ export function labelOf({ name, keyName, comment }: Relation): Label | undefined
   }
 }
 
+/** Whether the table was restored, truncated or rewritten since it was labelled. */
+export function isReplaced(relation: Relation): boolean {
+  const { oid, file } = labelOf(relation) ?? relation;
+  return oid !== relation.oid || file !== relation.file;
+}
+
+/** Whether it is still the table that was labelled, but with another file. */
+export const mayBeTruncated = (relation: Relation): boolean =>
+  labelOf(relation)?.oid === relation.oid && isReplaced(relation);
+
 /** Brings the labels up to date. Returns the catalog that it has read for that. */
 export async function writeLabels(database: Database, schema: string, tables: readonly Table[]): Promise<Catalog> {
   const catalog = await readCatalog(database, schema);
   for (const { name, keys, columns } of tables) {
-    const { oid, keyName, comment } = catalog.get(name) ?? {};
-    const label = JSON.stringify({ oid, name, keys, columns });
+    const { oid, file, keyName, comment } = catalog.get(name) ?? {};
+    const label = JSON.stringify({ oid, file, name, keys, columns });
     if (keyName === primaryKeyName(name) && comment !== label)
       await database.query(
         `COMMENT ON CONSTRAINT ${quoted(keyName)} ON ${qualified(schema, name)} IS ${literal(label)}`,

@@ -1,4 +1,5 @@
 /** The collections that a mirror has tables for, and which of them a key belongs to. */
+import type { TypeName } from '../../../crdts/path.ts';
 import { ID } from '../../../crdts/row-layout.ts';
 import { defineCollection, type Definition } from '../collections/definition.ts';
 import { COLUMN_TYPES, type ColumnType } from './cells.ts';
@@ -17,8 +18,8 @@ export interface Mirrored {
   readonly pattern: RegExp | undefined;
   /** The fields whose types are known in advance. */
   readonly types: ReadonlyMap<string, ColumnType>;
-  /** The stored fields that the definition reads. */
-  readonly storedNames: ReadonlySet<string>;
+  /** The stored fields that the definition reads, and the types that it reads of each. */
+  readonly storedTypes: ReadonlyMap<string, readonly TypeName[]>;
 }
 
 export class Collections {
@@ -81,6 +82,8 @@ function mirrored(given: Definition | string, table: string, overrides: Map<stri
   const parts = name.split('*').map((part) => part.replaceAll(/[$()+.?[\\\]^{|}]/g, '\\$&'));
   const pattern = parts.length > 1 ? new RegExp(`^${parts.join('[^/]*')}$`) : undefined;
   const keys = pattern === undefined ? ['space', ID] : ['space', 'collection', ID];
-  const storedNames = new Set(Array.from(columns.values(), ({ storedName }) => storedName));
-  return { definition, hasSchema, table, keys, pattern, types, storedNames };
+  const storedTypes = new Map<string, TypeName[]>();
+  for (const { storedName, type } of columns.values())
+    storedTypes.set(storedName, [...(storedTypes.get(storedName) ?? []), type]);
+  return { definition, hasSchema, table, keys, pattern, types, storedTypes };
 }

@@ -5,7 +5,8 @@
  *     keys dropped ──▶ tables dropped ──▶ tables created ──▶ rows copied ──▶ keys added
  *
  * So the mirror waits while one of its tables has no key. A missing table may also be gone for good. The mirror replaces it
- * once no `pg_restore` is connected and the schema has stopped changing. Each check throws `MirrorUnavailable`.
+ * once no `pg_restore` is connected and the schema has stopped changing. It waits likewise before it fills a truncated table.
+ * Each check throws `MirrorUnavailable`.
  */
 import type { Catalog, Relation } from './catalog.ts';
 import type { Database } from './database.ts';
@@ -38,12 +39,15 @@ export class RestoreWatch {
   /** Call before creating what is missing. */
   async checkSettled(database: Database, catalog: Catalog): Promise<void> {
     if ((await database.query(RESTORERS)).length > 0) throw unavailable(database.place, 'pg_restore is running');
-    const relations = Array.from(catalog.values(), ({ oid }) => oid)
-      .sort((a, b) => a - b)
+    const relations = Array.from(catalog.values(), ({ oid, file }) => `${oid}:${file}`)
+      .sort()
       .join();
     if (relations !== this.#incomplete?.relations) this.#incomplete = { relations, sinceMs: performance.now() };
     if (this.#wasComplete && performance.now() - this.#incomplete.sinceMs < this.#settleMs)
-      throw unavailable(database.place, 'a table was dropped. Unless a restore follows, the mirror will make it again');
+      throw unavailable(
+        database.place,
+        'a table was dropped, truncated or rewritten. Unless a restore follows, the mirror will copy it again',
+      );
   }
 }
 

@@ -1,8 +1,9 @@
 /** Converts the state of one key to rows: at most one each in its collection's table, `other_keys` and `mirror_problems`. */
+import type { TypeName } from '../../../crdts/path.ts';
 import { EDITED, ID, ORDER } from '../../../crdts/row-layout.ts';
 import type { KeyDeleted, KeySet, KeyUnreadable } from '../../core/feed/change.ts';
 import { decodeRow } from '../collections/decode-row.ts';
-import { isPlain } from '../collections/equality.ts';
+import { isPlain, own } from '../collections/equality.ts';
 import { describe } from '../collections/validation.ts';
 import type { Table } from './catalog.ts';
 import { type Cell, cellOf, type ColumnType, escaped, jsonText, typeOfValue } from './cells.ts';
@@ -58,7 +59,7 @@ function cellsOfMap(
   tables: Tables,
   reasons: string[],
 ): Cells | undefined {
-  const { definition, hasSchema, storedNames } = collection;
+  const { definition, hasSchema } = collection;
   const decoded = decodeRow(definition, `${definition.name}/${id}`, map, fieldTypes);
   if (decoded.status === 'foreign' || decoded.status === 'absent') return undefined;
   if (hasSchema && decoded.status === 'invalid') reasons.push(describe(decoded.issues));
@@ -77,9 +78,8 @@ function cellsOfMap(
     if (cells[index] === null && jsonText(value) !== undefined) more.push([field, value]);
   };
   for (const field of definition.columns.keys()) put(field, decoded.row?.[field]);
-  // A map that holds only a list has an array as its value.
-  for (const [field, value] of isPlain(map) ? Object.entries(map) : [['items', map] as const]) {
-    if (storedNames.has(field) || field === EDITED || field === ORDER || (field === ID && value === id)) continue;
+  for (const [field, value] of unreadFields(collection, map, fieldTypes)) {
+    if (field === EDITED || field === ORDER || (field === ID && value === id)) continue;
     if (!hasSchema) put(field, value);
     else if (!more.some(([name]) => name === field)) more.push([field, value]);
   }
@@ -87,6 +87,20 @@ function cellsOfMap(
   if (more.length > 0)
     cells[indexOf(table, MORE)] = jsonText(Object.fromEntries(more)) ?? misfit(MORE, 'jsonb', reasons);
   return cells;
+}
+
+/** Returns what the definition does not read. Another type under the name of one of its fields becomes `name (type)`. */
+function unreadFields({ storedTypes }: Mirrored, map: unknown, fieldTypes: KeySet['fieldTypes']): Map<string, unknown> {
+  // A map that holds only a list has an array as its value.
+  const fields = new Map<string, unknown>(Object.entries(isPlain(map) ? map : { items: map }));
+  for (const [name, read] of storedTypes) {
+    if (!fields.has(name)) continue;
+    const [first = 'register', ...others] = (own(fieldTypes, name) ?? []) as readonly TypeName[];
+    if (!read.includes(first)) fields.set(`${name} (${first})`, fields.get(name));
+    fields.delete(name);
+    for (const type of others) if (read.includes(type)) fields.delete(`${name} (${type})`);
+  }
+  return fields;
 }
 
 function misfit(field: string, type: ColumnType, reasons: string[]): null {

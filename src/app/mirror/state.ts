@@ -6,7 +6,7 @@
  */
 import { randomUUID } from 'node:crypto';
 import { HearsayError } from '../../../crdts/error.ts';
-import { type Catalog, labelOf, readCatalog, type Table } from './catalog.ts';
+import { type Catalog, labelOf, mayBeTruncated, readCatalog, type Table } from './catalog.ts';
 import type { Database } from './database.ts';
 import { conflict } from './errors.ts';
 import { GENERATION, OTHER_KEYS, primaryKeyName, PROBLEMS, qualified, quoted, STATE } from './names.ts';
@@ -74,7 +74,8 @@ export function readState(
       const relation = catalog.get(name);
       if (relation?.columns.has(GENERATION)) checkHasKey(database, relation);
     }
-    if (stored !== undefined && names.every((name) => catalog.has(name))) restores.sawComplete();
+    const isComplete = names.map((name) => catalog.get(name)).every((each) => each && !mayBeTruncated(each));
+    if (stored !== undefined && isComplete) restores.sawComplete();
     else await restores.checkSettled(database, catalog);
     if (stored === undefined) await createRow(database, schema, catalog);
     const unlisted = [...catalog.values()].flatMap((each) => (names.includes(each.name) ? [] : (labelOf(each) ?? [])));

@@ -4,7 +4,7 @@
  * The mirror changes only what its state lists as its own, and drops nothing: a table may have a user's grants, indexes and
  * views. The table of a removed collection becomes empty, and the column of a removed field becomes NULL.
  */
-import { type Catalog, labelOf, type Table } from './catalog.ts';
+import { type Catalog, isReplaced, type Table } from './catalog.ts';
 import type { ColumnType } from './cells.ts';
 import type { Mirrored } from './collections.ts';
 import { conflict } from './errors.ts';
@@ -25,7 +25,7 @@ import {
 export const COLUMNS_MAX = 300;
 
 export class Tables {
-  /** False if someone has dropped a table or a column, or has restored a table, so that data may be missing. */
+  /** False if someone has dropped a table or a column, or has restored or truncated a table, so that data may be missing. */
   readonly isIntact: boolean;
   readonly otherKeys: Table;
   readonly problems: Table;
@@ -46,9 +46,7 @@ export class Tables {
       const columns = table.columns.filter(({ name, type }) => found.get(name) === type);
       this.#own.set(table.name, { name: table.name, keys: table.keys, columns });
     }
-    const isRestored = [...catalog.values()].some(
-      (found) => this.#own.has(found.name) && (labelOf(found) ?? found).oid !== found.oid,
-    );
+    const isRestored = [...catalog.values()].some((found) => this.#own.has(found.name) && isReplaced(found));
     this.isIntact =
       !isRestored && recorded.every(({ name, columns }) => this.#own.get(name)?.columns.length === columns.length);
     this.otherKeys = this.#ensure(OTHER_KEYS, ['space', 'key'], {

@@ -62,7 +62,7 @@ export class Writer {
     });
   }
 
-  /** Throws `FeedInUse` if another process has written since this one has, or has dropped or restored a table. */
+  /** Throws `FeedInUse` if another process has written since this one has, or has dropped, truncated or restored a table. */
   checkUnchanged(): Promise<void> {
     return this.#inTurn(async () => {
       await checkNotDropping(this.#database);

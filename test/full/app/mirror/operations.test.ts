@@ -99,6 +99,16 @@ describe.skipIf(!hasPostgres)('a running mirror', () => {
     await shows('aA! bB!', 'title, mine');
   });
 
+  test('makes a run with once wait as a standby, which logs that', async () => {
+    const { to, store, start } = await setUp();
+    const first = await start();
+    const second = startMirror(store, { to, collections, once: true });
+    await eventually(() => expect(second.hasLogged('waiting as a standby')).toBe(true));
+    await first.stop();
+    await second.done;
+    expect(second.hasLogged('caught up')).toBe(true);
+  });
+
   describe('with deadlines', () => {
     test('releases the feed and reconnects after a silent failover', async () => {
       const { to, set, shows, start } = await setUp();
@@ -173,6 +183,26 @@ describe.skipIf(!hasPostgres)('a running mirror', () => {
       await postgres.run('pg_restore', '--clean', '-d', to, 'dump');
       await copy();
       expect(await rows()).toBe('aB');
+    });
+
+    test('leaves a truncated table to pg_restore --data-only, and then copies it again, once', async () => {
+      const { sql, rows, start, running, pgRestore } = await dumped();
+      await sql('TRUNCATE hearsay.tasks');
+      await logs(running, 'truncated');
+      await pgRestore('-a', '-t', 'tasks');
+      await running.stop();
+      expect(await rows()).toBe('aA');
+      await (await start()).stop();
+      expect(await rows()).toBe('aA bB');
+      expect((await start()).hasLogged('copying all data')).toBe(false);
+    });
+
+    test('corrects a table that is truncated and filled while it runs', async () => {
+      const { sql, shows, start } = await setUp();
+      await start();
+      await sql(`TRUNCATE hearsay.tasks;
+        INSERT INTO hearsay.tasks (space, id, _generation, title) VALUES ('', 'a', 1, 'Old'), ('', 'b', 9, 'Gone')`);
+      await shows('aA');
     });
 
     test('replaces what is dropped while the cluster is idle', async () => {

@@ -264,6 +264,21 @@ describe.skipIf(!hasPostgres)('the tables of a mirror', () => {
     ]);
   });
 
+  test('_more has the types of a field that the definition does not read', async () => {
+    const products = defineCollection('products', { tags: set(z.string()), stock: counter(), price: 0 });
+    const { sql, store, copy } = await setUp({ collections: [products] });
+    await collection(store, products).insert({ id: 'a', tags: ['z'], stock: 2, price: 3 });
+    await writeMap(store, 'products/a', { tags: ['x', 'y'], stock: 'lots' });
+    await store.map('products/a').field('price').counter().add(7);
+    await writeMap(store, 'products/b', { id: 'b', tags: ['x'] });
+    await copy();
+    const _more = { 'tags (register)': ['x', 'y'], 'stock (register)': 'lots', 'price (counter)': 7 };
+    expect(await sql('SELECT tags, stock::int, price, _more FROM hearsay.products ORDER BY id')).toEqual([
+      { tags: ['z'], stock: 2, price: 3, _more },
+      { tags: [], stock: 0, price: 0, _more: { 'tags (register)': ['x'] } },
+    ]);
+  });
+
   test('a prefix with * puts the collections of all users in one table', async () => {
     const { sql, store, copy } = await setUp({ collections: [tasks.under('user:*/'), tasks.under('shared/')] });
     for (const prefix of ['user:1/', 'user:2/', 'shared/', 'user:1/deep/'])
