@@ -11,6 +11,9 @@ export const PREFIX_MIN = 4;
 /** A member may advertise addresses in networks that drop this machine's packets. */
 const PROBE_MS = 10_000;
 
+/** The most members that an error lists. */
+const NAMES_MAX = 20;
+
 const isCalled = ({ node, name }: Member, argument: string): boolean =>
   name === argument || node === argument || (argument.length >= PREFIX_MIN && node.startsWith(argument));
 
@@ -40,6 +43,7 @@ export async function urlOfNode(argument: string, via: NodeAddress): Promise<str
     .members({ signal: AbortSignal.timeout(PROBE_MS) })
     .catch(() => []);
   if (!members.some((member) => member.status !== 'removed' && isCalled(member, argument))) {
+    if (members.length > 0) await checkHost(argument, via, members);
     if (members.length > 0 && !argument.includes('.'))
       note(`No member is called '${oneLine(argument)}'. Trying it as a host name.`);
     return argument;
@@ -63,4 +67,22 @@ export async function urlOfNode(argument: string, via: NodeAddress): Promise<str
       hint: 'Pass its URL instead. See: hearsay members',
     },
   );
+}
+
+/** Throws if nothing answers at `host`, which may be a mistyped name. The command itself reports any other error. */
+async function checkHost(host: string, via: NodeAddress, members: readonly Member[]): Promise<void> {
+  const signal = AbortSignal.timeout(PROBE_MS);
+  try {
+    await connect({ ...via, url: host }).status({ signal });
+  } catch (cause) {
+    const { code, message } = failureOf(cause);
+    if (code !== 'Unreachable' && !signal.aborted) return;
+    const names = members
+      .filter(({ role, status }) => role === 'member' && status !== 'removed')
+      .map(({ name }) => oneLine(name));
+    const more = names.length > NAMES_MAX ? ` and ${names.length - NAMES_MAX} more` : '';
+    const text = `No member is called '${oneLine(host)}', and no node answers at that host name. ${message}`;
+    const hint = `Members: ${names.slice(0, NAMES_MAX).join(', ')}${more}. Pass one of them, or a URL.`;
+    throw new Failure(EXIT.unreachable, 'Unreachable', text, { hint, cause });
+  }
 }
