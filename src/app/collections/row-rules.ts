@@ -146,7 +146,7 @@ class RowChecker {
     const { name } = this.#definition;
     const { before, existsAfter, idChange } = row;
     if (!existsAfter && !row.changes.every(isRemoval))
-      return `${name} has no such row. It may have been deleted, or its insert may have been refused.`;
+      return `${name} has no such row. It may have been deleted, or its insert may have been refused. A new row needs the field id, set to the last part of its key.`;
     // When the value expired, the row would change without any rule being asked.
     if (row.hasTtl) return `The rows of ${name} cannot have a time to live.`;
     if (before !== null && idChange !== undefined && isRemoval(idChange)) {

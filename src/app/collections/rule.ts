@@ -20,7 +20,8 @@ export interface SchemaRuleOptions {
  * checks one field at a time, so it does not notice that a row lacks a required field.
  *
  * It allows fields that the schema lacks, which no row shows. An older device still writes a field that was removed, a
- * newer one writes an added field, and the undo of a delete restores both.
+ * newer one writes an added field, and the undo of a delete restores both. A field is a name and a type, so a register
+ * with the name of a counter or set is such a field too.
  *
  *     await open({ dir, validate: [schemaRule(todos), ownerRule] });
  */
@@ -55,7 +56,13 @@ function issuesOf(
   const column = [...columns.values()].find((each) => each.storedName === field && each.type === type);
   if (column === undefined) {
     const isOfOtherVersion = !field.startsWith('~') && ['register', 'counter', 'set'].includes(type);
-    return unless(isOfOtherVersion && !isStrict, `no such field of type ${type}`);
+    if (isOfOtherVersion && !isStrict) return [];
+    const expected = [...columns.values()].find((each) => each.storedName === field)?.type;
+    const advice =
+      expected === 'counter' || expected === 'set'
+        ? `. It is a ${expected}: over HTTP, write the row without it, then POST to the field with type=${expected}`
+        : '';
+    return [{ field, message: `no such field of type ${type}${advice}` }];
   }
   const issues: Issue[] = [];
   validate(column, type === 'set' ? element : newValue, issues);

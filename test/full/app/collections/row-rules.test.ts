@@ -31,7 +31,8 @@ const BY_AUTHOR: RowRules<typeof FIELDS> = {
   update: ({ user, before, after }) => (before.author === user && after.author === user) || 'Not yours.',
   delete: ({ user, claims, before }) => before.author === user || claims['role'] === 'admin' || 'Not yours to delete.',
 };
-const NO_ROW = 'todos has no such row. It may have been deleted, or its insert may have been refused.';
+const NO_ROW =
+  'todos has no such row. It may have been deleted, or its insert may have been refused. A new row needs the field id, set to the last part of its key.';
 
 const key = generateKey();
 const tokenOf = (user: string): string =>

@@ -35,3 +35,13 @@ test('it refuses what no version can have, and with isStrict every unknown field
   expect(schemaRule(after)({ ...write, fields: ['colour'], type: 'flag' })).toMatch(/no such field/);
   expect(schemaRule(after, { isStrict: true })({ ...write, fields: ['colour'] })).toMatch(/no such field/);
 });
+
+test('a register in place of a counter or set is refused only with isStrict, which says what to do', () => {
+  const write = { token: null, key: 'tasks/x', type: 'register', oldValue: undefined, newValue: 7 } as const;
+  for (const [field, type] of Object.entries({ votes: 'counter', tags: 'set' })) {
+    expect(schemaRule(before)({ ...write, fields: [field] })).toBe(true);
+    expect(schemaRule(before, { isStrict: true })({ ...write, fields: [field] })).toContain(
+      `POST to the field with type=${type}`,
+    );
+  }
+});
