@@ -160,7 +160,9 @@ export class Pipeline {
     if (sent !== undefined && 'bytes' in sent && slot !== undefined) this.slots.holdBody(slot, sent.bytes.length);
     // `authorize` may have taken the right away while the body arrived.
     if (listed === undefined) signal().throwIfAborted();
-    const body = sent === undefined ? {} : 'json' in sent ? sent.json : decodeBody(sent);
+    const decoded = sent === undefined ? {} : 'json' in sent ? sent.json : decodeBody(sent);
+    const unwrapped = route.unwrap?.(decoded, query.text('type'));
+    const body = unwrapped?.body ?? decoded;
     if (route.body !== undefined) checkBody(body, route.body);
     const { store, isRemoved, hasRules } = this.#parts;
     const mayWrite = route.method !== 'GET' && (route.needs === 'write' || route.needs === 'admin');
@@ -173,7 +175,7 @@ export class Pipeline {
       upload: route.hasUpload ? visit.upload : undefined,
       space,
       part,
-      query,
+      query: unwrapped ? new Query(new Map(target.query).set('type', [unwrapped.type]), route.query) : query,
       headers,
       body,
       signal,

@@ -46,6 +46,8 @@ export interface Route {
   readonly headers?: Parameters;
   /** The schema of the JSON body. If absent, no body is read. */
   readonly body?: Schema;
+  /** Converts another form of the body, which names its own `type`, before validation. Undefined if it is not that form. */
+  readonly unwrap?: (body: Body, type: string | undefined) => { body: Body; type: string } | undefined;
   /** For a public route: the size limit of its body. Default: 1 KiB. */
   readonly bodyBytesMax?: number;
   /** The body is any bytes, which the handler streams with `Call.upload`. */

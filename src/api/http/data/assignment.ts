@@ -61,6 +61,13 @@ export const thingsAt = (host: Host<unknown>, place: Path): Path[] =>
     ([thing]) => thing,
   );
 
+/** Whether the thing is a map that holds only a list. */
+export function isList(host: Host<unknown>, thing: Path): boolean {
+  if (typeAt(thing) !== 'map') return false;
+  const kinds = kindsIn(host, thing);
+  return kinds.size === 1 && kinds.has('list');
+}
+
 /** Whether the register reads as `value`. It compares bytes, because a corrupt value may not be decodable. */
 export function holds(host: Host<unknown>, register: Path, value: Value): boolean {
   const [winner] = readRecord(host, register, liveEntries).toSorted(byPrecedence);
@@ -110,12 +117,7 @@ export class Assignment {
     if (type === 'register') return true;
     if (type === 'counter') return typeof value === 'bigint' || Number.isSafeInteger(value);
     if (type.startsWith('flag')) return typeof value === 'boolean';
-    return type === 'map' && !this.#isList(thing) ? isFields(value) : Array.isArray(value);
-  }
-
-  #isList(map: Path): boolean {
-    const kinds = kindsIn(this.#host, map);
-    return kinds.size === 1 && kinds.has('list');
+    return type === 'map' && !isList(this.#host, thing) ? isFields(value) : Array.isArray(value);
   }
 
   #compare(prefix: Path): void {
@@ -155,7 +157,8 @@ export class Assignment {
       if (thing === undefined)
         targets.set(typed(fieldPrefix(map, name), typeOfNew?.(name, value) ?? 'register'), value);
       else if (this.fits(thing, value)) targets.set(thing, value);
-      else if (this.#options.isStrict) throw this.#mismatch(thing, name);
+      else if (this.#options.isStrict)
+        throw mismatch(nameAt(thing, 0), name, isList(this.#host, thing) ? 'list' : typeAt(thing));
       else targets.set(typed(fieldPrefix(map, name), 'register'), value);
     }
     for (const [name, thing] of isMerged ? [] : stored) {
@@ -163,14 +166,6 @@ export class Assignment {
       if (!isKept) this.#write(removalsUnder(this.#host, thing));
     }
     for (const [thing, value] of targets) this.#thing(thing, value, isMerged);
-  }
-
-  #mismatch(thing: Path, field: string): HearsayError {
-    const key = nameAt(thing, 0);
-    const type = typeAt(thing) === 'map' && this.#isList(thing) ? 'list' : typeAt(thing);
-    const form = FORMS[type.split('-')[0] as string];
-    const text = `The field ${JSON.stringify(field)} of ${JSON.stringify(key)} is a ${type}, and takes ${form}. To change its type, delete it first.`;
-    return new HearsayError('TypeMismatch', text, { key, field });
   }
 
   /** `value` must fit. */
@@ -273,6 +268,17 @@ const FORMS: Readonly<Record<string, string>> = {
 /** Returns the fields that an object's names may refer to. A name precedes its form with a suffix, as in a read. */
 const storedNamesOf = (fields: Fields): string[] =>
   [...new Set(Object.keys(fields).flatMap((name) => [name.replace(TYPE_SUFFIX, ''), name]))].sort();
+
+export function mismatch(
+  key: string,
+  field: string,
+  type: string,
+  advice = 'To change its type, delete it first.',
+): HearsayError {
+  const form = FORMS[type.split('-')[0] as string];
+  const text = `The field ${JSON.stringify(field)} of ${JSON.stringify(key)} is a ${type}, and takes ${form}. ${advice}`;
+  return new HearsayError('TypeMismatch', text, { key, field });
+}
 
 function ambiguous(list: Path): HearsayError {
   const key = nameAt(list, 0);

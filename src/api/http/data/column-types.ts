@@ -4,15 +4,17 @@
  */
 import { groupsIn, type Host } from '../../../../crdts/host.ts';
 import { endOfName, keysPrefix, nameAt, type Path, type TypeName } from '../../../../crdts/path.ts';
-import { ID_SUFFIX, isId } from '../../../../crdts/row-layout.ts';
+import { ID, ID_SUFFIX, isId } from '../../../../crdts/row-layout.ts';
 import type { Value } from '../../../../crdts/value.ts';
-import { holds, typeAt } from './assignment.ts';
+import { holds, isList, mismatch, typeAt } from './assignment.ts';
 
 /** The most fields that one request reads. Usually the first row answers. */
 const FIELDS_MAX = 2_000;
 
+type ColumnType = TypeName | 'list';
+
 interface Search {
-  readonly types: Map<string, TypeName>;
+  readonly types: Map<string, ColumnType>;
   readonly unread: Iterator<readonly [Path, unknown]>;
 }
 
@@ -29,13 +31,23 @@ export class ColumnTypes {
     this.#host = host;
   }
 
-  /** The result applies only if `key` holds a row. */
+  /** `key` must hold a row. Throws `TypeMismatch` if the column's counter or set cannot hold the value. */
   typeFor(key: string, field: string, value: Value): TypeName {
-    const type = Number.isSafeInteger(value) ? 'counter' : Array.isArray(value) ? 'set' : undefined;
-    return type && this.#find(key.slice(0, key.lastIndexOf('/') + 1), field) === type ? type : 'register';
+    const type = this.columnOf(key, field);
+    if (type === undefined) return 'register';
+    if (type === 'list') return Array.isArray(value) ? 'map' : 'register';
+    if (type === 'set' ? Array.isArray(value) : typeof value === 'bigint' || Number.isSafeInteger(value)) return type;
+    throw mismatch(key, field, type, 'It has that type in other rows of the collection.');
   }
 
-  #find(prefix: string, field: string): TypeName | undefined {
+  /** Returns the type of the field in the rows beside `key`, if a new field takes it over. */
+  columnOf(key: string, field: string): 'counter' | 'set' | 'list' | undefined {
+    if (field === ID) return undefined;
+    const type = this.#find(key.slice(0, key.lastIndexOf('/') + 1), field);
+    return type === 'counter' || type === 'set' || type === 'list' ? type : undefined;
+  }
+
+  #find(prefix: string, field: string): ColumnType | undefined {
     const search: Search = this.#searches.get(prefix) ?? {
       types: new Map(),
       unread: groupsIn(this.#host, keysPrefix(prefix), endOfField),
@@ -49,7 +61,8 @@ export class ColumnTypes {
       const [map, id] = [outerOf(thing), nameAt(thing, 0).slice(prefix.length)];
       if (map === thing || !isId(id)) continue;
       const name = nameAt(thing, map.length);
-      if (!search.types.has(name) && holds(this.#host, map + ID_SUFFIX, id)) search.types.set(name, typeAt(thing));
+      if (!search.types.has(name) && holds(this.#host, map + ID_SUFFIX, id))
+        search.types.set(name, isList(this.#host, thing) ? 'list' : typeAt(thing));
     }
     return search.types.get(field);
   }

@@ -3,17 +3,20 @@
  *
  *     a CSV export        has no expiry times     an unchanged value keeps its expiry time
  *     other CSV or JSON   has no types            a field that is a counter, set, flag, map or list stays one
+ *     other CSV           has no arrays           the text of a JSON array fills a set or list
  */
 import { groupsIn, type Host, isPresent } from '../../../../crdts/host.ts';
 import { elementPath, endOfName, keyPrefix, type TypeName, typed } from '../../../../crdts/path.ts';
 import { expiryOf } from '../../../../crdts/record.ts';
 import { ID } from '../../../../crdts/row-layout.ts';
+import type { Value } from '../../../../crdts/value.ts';
 import { ITEMS_MAX } from '../../../core/inspect/listing.ts';
 import { prefixOf } from '../../../core/inspect/names.ts';
 import { importItems } from '../../../core/replica/import-items.ts';
 import { type ExportedItem, isContents } from '../../../core/replica/exported-item.ts';
 import type { ApiStore, BatchingHost } from '../../types/api-store.ts';
-import { Assignment, holds, thingsAt, typeAt } from './assignment.ts';
+import { fromJson, parseJson } from '../json.ts';
+import { Assignment, holds, isList, thingsAt, typeAt } from './assignment.ts';
 import { ColumnTypes } from './column-types.ts';
 import { hasOwnId, isTypedRow } from './whole-map.ts';
 
@@ -57,14 +60,30 @@ export async function importKeepingTypes(store: ApiStore, given: readonly Export
       const typeOfNew = (): TypeName => newTypes.get(item) ?? 'register';
       const map = typed(keyPrefix(key), 'map');
       const assignment = new Assignment(host, { isMerged: true, isStrict: isTypedRow(host, map), typeOfNew });
-      assignment.map(map, { [name]: value });
+      const type = newTypes.get(item) ?? typeOf(item);
+      const takesArray =
+        type === 'map'
+          ? newTypes.has(item) || isList(host, typed(prefixOf(key, [name]), type))
+          : type.startsWith('set');
+      assignment.map(map, { [name]: takesArray ? arrayIn(value) : value });
       result[assignment.changeCount > 0 ? 'written' : 'unchanged']++;
     }
   });
   return result;
 }
 
-/** Returns the items that give a row its first value for a counter or set of its collection. */
+/** Returns the array that a cell has as JSON text, or else the cell. Throws `InvalidValue`, `ValueTooDeep`. */
+function arrayIn(cell: Value): Value {
+  if (typeof cell !== 'string' || !cell.trimStart().startsWith('[')) return cell;
+  try {
+    return fromJson(parseJson(cell));
+  } catch (error) {
+    if (error instanceof SyntaxError) return cell;
+    throw error;
+  }
+}
+
+/** Returns the items that give a row its first value for a counter, set or list of its collection. Throws `TypeMismatch`. */
 function typesOfNewFields(host: Host<unknown>, items: readonly ExportedItem[]): Map<ExportedItem, TypeName> {
   const cells = items.filter(
     ({ fields, type, expiresMs }) => fields?.length === 1 && type === 'register' && !expiresMs,
@@ -74,9 +93,10 @@ function typesOfNewFields(host: Host<unknown>, items: readonly ExportedItem[]): 
   const types = new Map<ExportedItem, TypeName>();
   for (const item of cells) {
     const { key, fields: [name = ''] = [], value = null } = item;
-    const type = columns.typeFor(key, name, value);
-    if (type === 'register' || thingsAt(host, prefixOf(key, [name])).length > 0) continue;
-    if (hasOwnId(host, typed(keyPrefix(key), 'map'), ids.get(key))) types.set(item, type);
+    if (columns.columnOf(key, name) === undefined || thingsAt(host, prefixOf(key, [name])).length > 0) continue;
+    if (!hasOwnId(host, typed(keyPrefix(key), 'map'), ids.get(key))) continue;
+    const type = columns.typeFor(key, name, arrayIn(value));
+    if (type !== 'register') types.set(item, type);
   }
   return types;
 }

@@ -24,6 +24,7 @@ import { fromAnswer, type Json, toJson } from '../json.ts';
 import { type AskedType, KINDS, kindsField, listIn, storedType, withoutList } from '../data/kinds.ts';
 import { CONTENT_PARAMETERS, listContents, listKeys } from '../data/listing.ts';
 import { RAW_MEDIA, rawAnswer } from '../data/raw.ts';
+import { unwrapRead } from '../data/read-body.ts';
 import { invalidRequest, type Parameters } from '../request.ts';
 import { type Answer, type Body, type Call, json, type Route } from '../route.ts';
 import { BOOLEAN, COUNT, ID, list, NUMBER, object, orNull, type Schema, TEXT } from '../schema.ts';
@@ -218,7 +219,8 @@ export const KEY_ROUTES: readonly Route[] = [
       merge: { schema: BOOLEAN, description: 'With `type=map`: keep the fields that the object does not name.' },
     },
     rawMedia: RAW_MEDIA,
-    body: PUT_BODY,
+    body: { ...PUT_BODY, description: 'The whole response of a GET is also accepted.' },
+    unwrap: unwrapRead,
     codes: [...WRITE_CODES, ...VALUE_CODES, 'InvalidAmount', 'TypeMismatch'],
     isBlind: isBlindPut,
     handle: (call) => change(call, (place, type) => write(place, type, call)),

@@ -224,3 +224,34 @@ test('a first value becomes a counter or set if the collection has one there, th
   await put('products/no-row?type=map', values);
   expect(store.map('products/no-row').field('stock').register().get()).toBe(5);
 });
+
+test('a PUT takes the whole response of a GET, and still refuses unknown fields', async () => {
+  const { store, rows, ask } = await node();
+  const send = (path: string, body: object) => ask(path, { method: 'PUT', body: JSON.stringify(body) });
+  await store.key('list').list().push('a');
+  for (const path of [CUP, 'products/cup', 'products/cup?field=stock', 'products/cup?field=tags&type=set', 'list']) {
+    const read = await ask(path);
+    expect(await send(path, read), path).toMatchObject({ dots: [] });
+    expect(await send(path, { ...read, ttlms: 5 }), path).toMatchObject({ code: 'InvalidRequest' });
+  }
+  const cup = await ask(CUP);
+  await send('products/cup', { ...cup, value: { ...cup.value, stock: 3 } });
+  expect(rows.get('cup')?.stock).toBe(3);
+  await store.register('r').set('x', HOUR);
+  for (const path of ['r', 'r?type=register']) {
+    expect((await send(path, await ask(path))).code).toBeUndefined();
+    expect(await ask('r?type=register')).toMatchObject({ value: 'x', ttlMs: expect.any(Number) });
+  }
+  await store.counter('r').add(1);
+  expect(await send('r?type=counter', await ask('r'))).toMatchObject({ dots: [] });
+  for (const body of [await ask('r'), { ...cup, type: 'mop' }, { key: 'r', values: [null] }])
+    expect(await send('r', body)).toMatchObject({ code: 'InvalidRequest' });
+  expect(await send('r?type=register', cup)).toMatchObject({ code: 'InvalidRequest' });
+});
+
+test('a PUT of a new row is refused if a counter or set of the collection cannot hold a value', async () => {
+  const { store, put } = await node();
+  for (const wrong of [{ stock: 1.5 }, { tags: 5 }])
+    expect(await put('products/n?type=map', { id: 'n', ...wrong })).toMatchObject({ code: 'TypeMismatch' });
+  expect(store.has('products/n')).toBe(false);
+});

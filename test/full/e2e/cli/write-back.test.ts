@@ -77,3 +77,20 @@ test('a table is still imported into a node that cannot keep types, with a notic
   const { err } = await run(['import', '-', '--url', url], { input: 'id,n\na,1\n' });
   expect(err).toMatch(/earlier release.*2 values written/s);
 });
+
+test('a JSON array in a cell fills a set or list, and a new row is checked like a stored one', async () => {
+  const { store, hearsay } = await node();
+  const rows = collection(store, defineCollection('p', { note: '', stock: counter(), tags: set<string>() }));
+  await rows.insert({ id: 'cup', stock: 20, tags: ['red'] });
+  const steps = (id: string) => store.map(`p/${id}`).field('steps').list();
+  await steps('cup').push(1);
+  const load = async (text: string) => (await hearsay('import - --prefix p/', text)).err;
+  await load('id,tags,steps,note\ncup,"[""b""]",[2],[3]\nnew,"[""b""]",[2],[3]\n');
+  for (const id of ['cup', 'new']) {
+    expect(rows.get(id)).toMatchObject({ tags: ['b'], note: '[3]' });
+    expect(steps(id).slice()).toEqual([2]);
+  }
+  expect(await load('id,tags\nbad,[x\n')).toContain('"tags" of "p/bad" is a set');
+  expect(await load('id,stock\nbad,many\n')).toContain('"stock" of "p/bad" is a counter');
+  expect(store.has('p/bad')).toBe(false);
+});
