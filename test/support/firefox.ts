@@ -17,6 +17,8 @@ const PREFERENCES: Readonly<Record<string, string | number | boolean>> = {
   // Start normally after a kill, without restoring the session.
   'browser.sessionstore.resume_from_crash': false,
   'toolkit.startup.max_resumed_crashes': -1,
+  // Most spare processes would never get a tab.
+  'dom.ipc.processPrelaunch.enabled': false,
   'network.dns.disabled': true,
   'network.dns.disablePrefetch': true,
   'network.prefetch-next': false,
