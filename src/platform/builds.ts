@@ -17,8 +17,8 @@ const IN_PACKAGE = /\/((dist\/)?src\/platform\/system|dist\/node\/chunks)\/[^/]+
 /** Returns undefined in an app's bundle. A directory of the same name there is the app's, and must not become public. */
 export function buildDirOf(name: BuildName): string | undefined {
   if (!IN_PACKAGE.test(ownUrl())) return undefined;
-  const dist = ownUrl().replace(IN_PACKAGE, '/dist/');
-  return existsSync(fileURLToPath(`${dist}bin/hearsay.js`)) ? fileURLToPath(`${dist}${name}/`) : undefined;
+  const dist = ownUrl().replace(IN_PACKAGE, '/dist');
+  return existsSync(fileURLToPath(`${dist}/bin/hearsay.js`)) ? fileURLToPath(`${dist}/${name}/`) : undefined;
 }
 
 export async function loadBuild(name: BuildName): Promise<Build> {
