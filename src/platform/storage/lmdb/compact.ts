@@ -96,7 +96,11 @@ export async function compactLmdb(
     if (isFull(cause) || hasCode(cause, ['StorageFull'])) throw noRoom(dir, cause);
     throw cause instanceof HearsayError ? cause : storageFailed(dir, cause);
   } finally {
-    await removeCompaction(dir).finally(() => lock.release());
+    try {
+      await removeCompaction(dir);
+    } finally {
+      await lock.release();
+    }
   }
 }
 

@@ -19,7 +19,8 @@ test.each([1, 2_100])('a store full of %i-byte values keeps them, and can be com
     const fill = async (): Promise<void> => {
       for (; count < 1_000; count++) await store.register(`k${count}`).set(value);
     };
-    await expect(fill().finally(() => store.close())).rejects.toMatchObject({ code: 'StorageFull' });
+    await expect(fill()).rejects.toMatchObject({ code: 'StorageFull' });
+    await store.close().catch((error: unknown) => expect(error).toMatchObject({ code: 'StorageFull' }));
   }
   await compact({ dir });
 
