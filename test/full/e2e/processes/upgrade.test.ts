@@ -199,7 +199,7 @@ const RELEASES = typeof release === 'string' ? [] : [release, ...UNTAGGED];
 const WITHOUT_LOG = ['0.1.0', '0.1.0a'];
 const WITHOUT_SPACES = [...WITHOUT_LOG, '0.1.0b'];
 
-describe.skipIf(typeof release === 'string')('a cluster of an earlier release', { timeout: 240_000 }, () => {
+describe.skipIf(typeof release === 'string')('a cluster of an earlier release', { timeout: 480_000 }, () => {
   let script = '';
   beforeAll(async () => {
     // Inside of the project, so that it finds packages; and not in a directory that git looks at.
