@@ -5,9 +5,7 @@ import { eventually } from '../../../support/eventually.ts';
 import { Applied, drain, linesOf, nextBatch, quickFeeds } from '../../../support/feeds.ts';
 import { type ClusterOptions, allSettled, holdersOf, openCluster, openMember } from '../../../support/spaces.ts';
 import { afterEachTidy, temporaryDir } from '../../../support/stores.ts';
-import { useVirtualClock } from '../../../support/virtual-clock.ts';
 
-useVirtualClock();
 afterEachTidy();
 
 async function cluster(count: number, options: ClusterOptions = {}): Promise<[Store, ...Store[]]> {
@@ -19,7 +17,7 @@ async function cluster(count: number, options: ClusterOptions = {}): Promise<[St
 async function set(store: Store, name: string, key: string, value: unknown): Promise<void> {
   await using space = await store.space(name);
   await space.synced();
-  const register = space.with({ w: 'quorum' }).register(key);
+  const register = space.with({ w: 'quorum', timeoutMs: 60_000 }).register(key);
   await (value === undefined ? register.delete() : register.set(value as string));
 }
 
