@@ -44,6 +44,7 @@ export class Slot<Space extends Loaded> {
   #state: Tally['state'] | undefined;
   #last: Promise<unknown> = Promise.resolve();
   #stepCount = 0;
+  #doubtCount = 0;
 
   constructor(parts: SlotParts<Space>, name: string, entry?: Entry) {
     this.name = name;
@@ -83,6 +84,7 @@ export class Slot<Space extends Loaded> {
   /** The space has a storage that was written without the list. */
   doubt(): void {
     this.isPresent = true;
+    this.#doubtCount++;
     if (this.loaded !== undefined) return;
     this.isDue = true;
     this.#tally = undefined;
@@ -141,11 +143,14 @@ export class Slot<Space extends Loaded> {
     if (loaded === undefined) return;
     // A token that arrives while the space is closing has not been applied.
     const rights = this.#parts.rightsIn(this.name);
+    const doubtCount = this.#doubtCount;
     const tally = await loaded.close();
     this.#observe();
     this.loaded = undefined;
     this.#tally = tally;
     if (tally === undefined) this.#failed(loaded.error);
+    // A closing space takes in no more writes, so its tally lacks those that were found meanwhile.
+    else if (this.#doubtCount !== doubtCount) this.doubt();
     else if (tally.state !== 'held' && totalOf(tally) === 0) return this.erase();
     else await this.#save({ tally, rights });
     this.rightsChanged();
