@@ -35,11 +35,7 @@ export const APP_MUTANTS: readonly AppMutant[] = [
     options: { isOnlyVoting: true },
     seed: 1,
     patches: [
-      [
-        'core/replica/rules/gate',
-        'this.#refusalOf(changed, arrivalKind)',
-        '(this.#refusalOf(changed, arrivalKind), null)',
-      ],
+      ['core/replica/rules/judge', 'this.#refusalOf(changed, reason)', '(this.#refusalOf(changed, reason), null)'],
     ],
   },
   {

@@ -462,7 +462,7 @@ export const MUTANTS: readonly Mutant[] = [
     failure: 'DroppedTooEarly',
     patches: [
       patch('src/core/sync/receiver.ts', 'this.#number, refused, this.#core.batch());', 'this.#number, refused, 0);'),
-      patch('src/core/replica/rules/gate.ts', 'isRefused, this.#core.batch());', 'isRefused, 0);'),
+      patch('src/core/replica/rules/held-records.ts', 'isRefused, this.#core.batch());', 'isRefused, 0);'),
     ],
   },
   {
@@ -1011,7 +1011,7 @@ export const MUTANTS: readonly Mutant[] = [
     ruled: 'a refused write reverts, and nobody else holds it',
     patches: [
       patch(
-        'src/core/replica/rules/gate.ts',
+        'src/core/replica/rules/judge.ts',
         'if (refusal !== null) this.#evaluator.revert(changed, refusal, this.#link);\n    else {',
         '{',
       ),
@@ -1046,7 +1046,11 @@ export const MUTANTS: readonly Mutant[] = [
     failure: 'HalfRefused',
     ruled: 'megabytes of offline batches are each allowed or refused whole',
     patches: [
-      patch('src/core/replica/rules/gate.ts', 'if (this.#missingEvents().isEmpty) return', 'if (number > 0) return'),
+      patch(
+        'src/core/replica/rules/held-records.ts',
+        'if (this.#missingEvents().isEmpty) return',
+        'if (number > 0) return',
+      ),
     ],
   },
   {
@@ -1054,21 +1058,21 @@ export const MUTANTS: readonly Mutant[] = [
     without: 'a full gate keeps the batch that may go on',
     failure: 'HalfRefused',
     ruled: 'megabytes of offline batches are each allowed or refused whole',
-    patches: [patch('src/core/replica/rules/gate.ts', '(batch) => batch.includes(last)', '() => false')],
+    patches: [patch('src/core/replica/rules/held-records.ts', '(batch) => batch.includes(last)', '() => false')],
   },
   {
     rule: 'refusal-covers',
     without: 'a correction covers the events that the round has skipped',
     failure: 'Diverged',
     ruled: 'a value that one member has accepted is removed when another refuses its overwrite early in a round',
-    patches: [patch('src/core/replica/rules/gate.ts', 'if (skipped.isEmpty) continue;', 'continue;')],
+    patches: [patch('src/core/replica/rules/held-records.ts', 'if (skipped.isEmpty) continue;', 'continue;')],
   },
   {
     rule: 'refusal-whole',
     without: 'the rest of a batch that another member has refused waits',
     failure: 'RefusedSeen',
     ruled: 439,
-    patches: [patch('src/core/replica/rules/gate.ts', 'isUndone(batch) || ', '')],
+    patches: [patch('src/core/replica/rules/held-records.ts', 'isUndone(batch) || ', '')],
   },
   {
     rule: 'refusal-once',
@@ -1136,7 +1140,7 @@ export const MUTANTS: readonly Mutant[] = [
         'later.length === 0 || !theirCoverage.has(original.actor, original.n)',
         'later.length === 0',
       ),
-      patch('src/core/replica/rules/gate.ts', 'return start === null ||', 'return true ||'),
+      patch('src/core/replica/rules/pre-join.ts', 'return start === null ||', 'return true ||'),
     ],
   },
   {
@@ -1172,7 +1176,7 @@ export const MUTANTS: readonly Mutant[] = [
     without: "a leaf's members take turns to refuse a reset",
     failure: 'Miscounted',
     ruled: 'the members of a leaf take turns to refuse a reset, so nobody counts it twice',
-    patches: [patch('src/core/replica/rules/gate.ts', ' || isEarly)', ')')],
+    patches: [patch('src/core/replica/rules/held-records.ts', ' || isEarly)', ')')],
   },
   {
     rule: 'refusal-time',
@@ -1186,7 +1190,7 @@ export const MUTANTS: readonly Mutant[] = [
     without: 'a forwarded write is not refused',
     failure: 'OtherUndone',
     ruled: 'a write that a leaf only forwards is not refused',
-    patches: [patch('src/core/replica/rules/gate.ts', 'if (missing.isEmpty) return false;', 'return false;')],
+    patches: [patch('src/core/replica/rules/judge.ts', 'if (missing.isEmpty) return false;', 'return false;')],
   },
   {
     rule: 'refusal-waits',
@@ -1195,7 +1199,7 @@ export const MUTANTS: readonly Mutant[] = [
     ruled: 'a refusal restores a value that the member had not received',
     patches: [
       patch(
-        'src/core/replica/rules/gate.ts',
+        'src/core/replica/rules/judge.ts',
         'return monoMs - sinceMs < MISSING_EVENTS_WAIT_MS || !others.every(lacksThem);',
         'return monoMs - sinceMs < MISSING_EVENTS_WAIT_MS;',
       ),
@@ -1222,7 +1226,7 @@ export const MUTANTS: readonly Mutant[] = [
     ruled: 'a delete by an empty record is judged',
     patches: [
       patch(
-        'src/core/replica/rules/gate.ts',
+        'src/core/replica/rules/judge.ts',
         'if (path === undefined) return null;',
         'if (path === undefined || changes.every(({ added }) => added.length === 0)) return null;',
       ),
@@ -1292,7 +1296,7 @@ export const MUTANTS: readonly Mutant[] = [
     failure: 'HalfRefused',
     ruled: 'a batch that a lost right has split is refused whole, and the next one arrives',
     isUploading: true,
-    patches: [patch('src/core/replica/rules/gate.ts', "isSplit ? 'split' : isSurplus", 'isSurplus')],
+    patches: [patch('src/core/replica/rules/gate.ts', 'isSplit ? SPLIT : isSurplus', 'isSurplus')],
   },
   {
     rule: 'refusal-follows',

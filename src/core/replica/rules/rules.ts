@@ -23,6 +23,7 @@ import type { Links } from '../links.ts';
 import { CounterCorrections } from './counters.ts';
 import { DocumentBarriers } from './document-barriers.ts';
 import { LinkGate } from './gate.ts';
+import type { HeldRecords } from './held-records.ts';
 import { isNote, Notes, type Write } from './notes.ts';
 import { Notices } from './notices.ts';
 import { bytesOf } from '../../inspect/record-bytes.ts';
@@ -77,8 +78,8 @@ export class Rules {
   readonly #notices: Notices;
   readonly #barriers: DocumentBarriers;
   readonly #usage: Usage;
-  /** The gates that hold records. */
-  readonly #holding = new Set<LinkGate>();
+  /** One for each link that holds records. */
+  readonly #holding = new Set<HeldRecords>();
   /** The corrupt records that were reported, until they change. A recovery closes all links, so each gets only one. */
   readonly #reported = new Set<Path>();
   #hasNotes: boolean | undefined;
@@ -136,7 +137,7 @@ export class Rules {
 
   sweep(now: Now): void {
     this.#notices.sweep();
-    for (const gate of this.#holding) gate.sweep(now);
+    for (const held of this.#holding) held.sweep(now);
     if (this.#hasNotes === true) this.#notes.sweep();
   }
 

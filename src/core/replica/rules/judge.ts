@@ -1,0 +1,227 @@
+/**
+ * Decides one batch of a leaf, however it has arrived (gate.ts).
+ *
+ *     verdictOn ─▶ isPostponed ──no──▶ carryOut: joined, or reverted
+ *
+ * ⚑ refusal-waits: a correction can restore only what this member has. So while the leaf has events of others that are
+ * missing here, a batch that is not allowed is *postponed*: its message is refused, and the leaf sends it again later.
+ * This also keeps a write that the leaf only forwards from being refused in its name.
+ *
+ * A batch is also postponed while the rules' reads have spent the leaf's budget (src/core/sync/rewrite-budget.ts), or
+ * if they meet a corrupt record.
+ */
+import { Clock, type DotSet } from '../../../../crdts/clock.ts';
+import type { Dot } from '../../../../crdts/dot.ts';
+import { isCorruptionError } from '../../../../crdts/engine.ts';
+import { nameAt, type Path } from '../../../../crdts/path.ts';
+import { type Entry, join, type SentRecord } from '../../../../crdts/record.ts';
+import { WideContext } from '../../../../crdts/wide-context.ts';
+import type { Grant } from '../../cluster/grants.ts';
+import type { Core, Now } from '../../sync/core.ts';
+import type { Link } from '../../sync/link.ts';
+import type { ReceiveHooks } from '../../sync/receiver.ts';
+import type { PreJoinStates } from './pre-join.ts';
+import type { Change, Refusal } from './rule.ts';
+import { CORRECTION_TIME, except, type PreJoinState } from './values.ts';
+
+/** How long to wait for events that no connected member reports. */
+const MISSING_EVENTS_WAIT_MS = 5_000;
+
+const NOTHING = new Clock();
+
+export interface RuleEvaluator {
+  readonly hasNotes: boolean;
+  readonly chargedReadCount: number;
+  applyTo(token: Grant | null): boolean;
+  evaluate(changes: readonly Change[], token: Grant | null, leaf?: string): Refusal | null;
+  mayRefuse(link: Link): boolean;
+  mayBeEarly(changes: readonly Change[]): boolean;
+  revert(changes: readonly Change[], refusal: Refusal, link: Link): void;
+  follow(preJoinState: PreJoinState): void;
+  followed(change: Change, preJoinState: PreJoinState): Change;
+  noted(notes: readonly Path[]): void;
+  originalOf(entry: Entry): Dot | undefined;
+}
+
+export interface JudgeParts {
+  readonly core: Core;
+  readonly now: () => Now;
+  readonly evaluator: RuleEvaluator;
+  readonly link: Link;
+  readonly receiveHooks: ReceiveHooks;
+}
+
+/** A record of a batch. The leaf's clock moves on, so what it covered on arrival is kept with it. */
+export interface Arrival {
+  readonly record: SentRecord;
+  /** The dots that the leaf covered and this member lacked. `covered` has those that this member knew. */
+  readonly ahead: Clock;
+  readonly covered: DotSet;
+  /** Set if `ahead` is too wide to copy for each record of the message. */
+  readonly wide?: WideContext | null;
+}
+
+export interface Verdict {
+  readonly all: readonly Arrival[];
+  /** Those of `all` that change a record. */
+  readonly batch: readonly Arrival[];
+  readonly changed: readonly Change[];
+  /** Null if the batch is allowed. */
+  readonly refusal: Refusal | null;
+}
+
+export class Judge {
+  /** How often a batch was postponed because the rules could not judge it. */
+  uncheckedCount = 0;
+  readonly #parts: JudgeParts;
+  readonly #core: Core;
+  readonly #link: Link;
+  readonly #evaluator: RuleEvaluator;
+  readonly #preJoinStates: PreJoinStates;
+  /** What the leaf had and this member lacked when a batch was first postponed, and the leaf's events at that time. */
+  #wait: { readonly awaited: Clock; readonly events: Clock; readonly sinceMs: number } | null = null;
+
+  constructor(parts: JudgeParts, preJoinStates: PreJoinStates) {
+    this.#parts = parts;
+    this.#core = parts.core;
+    this.#link = parts.link;
+    this.#evaluator = parts.evaluator;
+    this.#preJoinStates = preJoinStates;
+  }
+
+  get #token(): Grant | null {
+    return this.#link.rights?.grant ?? null;
+  }
+
+  get hasRules(): boolean {
+    return this.#link.rights !== null && this.#evaluator.applyTo(this.#token);
+  }
+
+  mayAskRules(): boolean {
+    if (this.#link.rewrites?.allowsRules() !== false) return true;
+    this.#core.count('refused: rules read too much');
+    this.uncheckedCount++;
+    return false;
+  }
+
+  /** With `reason`, the batch is refused without asking the rules. Returns null if a corrupt record prevents a verdict. */
+  verdictOn(all: readonly Arrival[], reason?: string): Verdict | null {
+    const { engine } = this.#core;
+    this.#parts.receiveHooks.arriving(all.map(({ record }) => record));
+    const changes = new Map<Path, Change>();
+    const batch = all.filter(({ record: { path, entries, isPartial }, ahead, covered }) => {
+      const row = engine.read(path);
+      const earlier = changes.get(path);
+      const seen = earlier?.after ?? row.entries;
+      const after = join(
+        seen,
+        entries,
+        engine.clock,
+        engine.coverage(row, path),
+        isPartial ? covered : either(ahead, covered),
+      );
+      const before = earlier?.before ?? seen;
+      if (after !== seen) changes.set(path, { path, before, after, added: except(after, before) });
+      // A record that changes nothing must not leave causal context, which would remove values that arrive later.
+      return after !== seen;
+    });
+    const changed = this.#followed([...changes.values()], batch);
+    try {
+      return { all, batch, changed, refusal: this.#refusalOf(changed, reason) };
+    } catch (error) {
+      if (!isCorruptionError(error)) throw error;
+      // The consistency guard repairs the record, and the leaf sends the batch again.
+      this.#core.count('rules: postponed');
+      this.uncheckedCount++;
+      return null;
+    }
+  }
+
+  /** Whether the verdict may not be carried out yet. `lacking` is as for `mustWait`. */
+  isPostponed({ changed, refusal }: Verdict, lacking: Clock): boolean {
+    const mayWait =
+      refusal !== null || this.#evaluator.mayBeEarly(changed) || changed.some((each) => this.mayBeCorrection(each));
+    const isCrowded = refusal !== null && !this.#evaluator.mayRefuse(this.#link);
+    return (mayWait && this.mustWait(changed, lacking)) || isCrowded;
+  }
+
+  /** Joins or reverts the batch. */
+  carryOut({ all, batch, changed, refusal }: Verdict): void {
+    const { engine } = this.#core;
+    const { receiveHooks } = this.#parts;
+    if (refusal !== null) this.#evaluator.revert(changed, refusal, this.#link);
+    else {
+      for (const { record, ahead, covered, wide } of batch) {
+        const coverage = either(ahead, covered);
+        const preJoinState = this.#evaluator.hasNotes ? this.#preJoinStates.of(record, coverage) : null;
+        engine.receive([record], coverage, ahead, wide);
+        if (preJoinState !== null) this.#evaluator.follow(preJoinState);
+      }
+    }
+    // The leaf counts every dot of an acknowledged message as held here, also one that was already replaced.
+    const replaced = new Clock();
+    for (const { record } of all)
+      for (const { kind, actor, n } of record.entries)
+        if (kind === 'live' && !engine.clock.has(actor, n)) replaced.add(actor, n);
+    if (!replaced.isEmpty) engine.complete(replaced);
+    receiveHooks.taken(
+      this.#link,
+      batch.map(({ record }) => record),
+    );
+  }
+
+  #refusalOf(changes: readonly Change[], reason: string | undefined): Refusal | null {
+    const path = changes[0]?.path;
+    if (path === undefined) return null;
+    if (reason !== undefined) return { path, key: nameAt(path, 0), reason };
+    const before = this.#evaluator.chargedReadCount;
+    const refusal = this.#evaluator.evaluate(changes, this.#token, this.#link.info?.node);
+    this.#link.rewrites?.chargeReads(this.#evaluator.chargedReadCount - before);
+    return refusal;
+  }
+
+  /** Adds to each change the copies that it would remove. If it is refused, they are copied again, in its name. */
+  #followed(changes: Change[], batch: readonly Arrival[]): Change[] {
+    if (!this.#evaluator.hasNotes) return changes;
+    const preJoinStates = new Map(
+      batch.map(({ record, ahead, covered }) => [record.path, this.#preJoinStates.of(record, either(ahead, covered))]),
+    );
+    return changes.map((change) => {
+      const preJoinState = preJoinStates.get(change.path);
+      return preJoinState ? this.#evaluator.followed(change, preJoinState) : change;
+    });
+  }
+
+  /** A leaf forwards another member's correction without its note, so that member had better deliver it. */
+  mayBeCorrection({ before, added }: Pick<Change, 'before' | 'added'>): boolean {
+    const { identity } = this.#core;
+    const latest = before.reduce((most, { time }) => Math.max(most, time), CORRECTION_TIME);
+    return added.some(({ actor, time }) => identity.nodeOf(actor) !== this.#link.info?.node && time <= latest);
+  }
+
+  /** `lacking` is what the leaf had seen and this member lacked. An upload leaves out the leaf's unsent events. */
+  mustWait(changes: readonly Change[], lacking: Clock): boolean {
+    const { engine, identity } = this.#core;
+    const { monoMs } = this.#parts.now();
+    const own = this.#link.rights?.ownOf(this.#link.peer.ahead) ?? NOTHING;
+    const missing = lacking.minus(own).minus(engine.clock);
+    if (missing.isEmpty) return false;
+    // A leaf of a busy cluster may always be ahead, but an event has replaced only what the leaf had seen before it.
+    const earlier = this.#wait;
+    const isOld = ({ added }: Change): boolean =>
+      added.length > 0 && added.every(({ actor, n }) => earlier?.events.has(actor, n));
+    if (earlier === null || (engine.clock.contains(earlier.awaited) && !(changes.length > 0 && changes.every(isOld))))
+      this.#wait = { awaited: missing, events: own, sinceMs: monoMs };
+    const { awaited, sinceMs } = this.#wait as NonNullable<typeof earlier>;
+    if (engine.clock.contains(awaited)) return false;
+    this.#core.space?.demand();
+    const others = [...this.#core.holders.listed()].filter((node) => node !== identity.node);
+    const lacksThem = (node: string): boolean =>
+      [...this.#core.memberLinks].some(
+        (link) => link.isReady && link.info?.node === node && link.peer.ahead.intersect(missing).isEmpty,
+      );
+    return monoMs - sinceMs < MISSING_EVENTS_WAIT_MS || !others.every(lacksThem);
+  }
+}
+
+export const either = (a: DotSet, b: DotSet): DotSet => ({ has: (actor, n) => a.has(actor, n) || b.has(actor, n) });
