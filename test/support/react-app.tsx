@@ -84,6 +84,20 @@ export function Paged({ least }: { least: number }): ReactNode {
   );
 }
 
+let tickCount = 0;
+
+/** The newest tasks before a time that is later in every render. */
+export function Recent({ beforeMs }: { beforeMs: number }): ReactNode {
+  'use no memo';
+  const range = { rank: { lt: beforeMs + tickCount++ } };
+  const { rows, hasMore, loadMore } = usePagedQuery(tasks, { range, orderBy: ['rank', 'desc'], limit: 2 });
+  return (
+    <button type="button" onClick={loadMore}>
+      {`${rows.map(({ id }) => id).join()}${hasMore ? ', more' : ''}`}
+    </button>
+  );
+}
+
 export function Visitor({ room, name }: { room: string; name?: string | undefined }): ReactNode {
   const others = usePresence<{ name: string }>(room, name === undefined ? undefined : { name });
   const text = `[${Array.from(others.values(), (other) => other.name).join()}]`;

@@ -6,7 +6,19 @@ import { createRoot, hydrateRoot, type Root } from 'react-dom/client';
 import { collection } from '../../src/app/collections/index.ts';
 import type { Store } from '../../src/index.ts';
 import { StoreProvider, type StoreProviderProps } from '../../src/app/react/index.ts';
-import { Boundary, Filtered, Paged, renders, Summary, Sync, Tasks, tasks, Visitor, Visits } from './react-app.tsx';
+import {
+  Boundary,
+  Filtered,
+  Paged,
+  Recent,
+  renders,
+  Summary,
+  Sync,
+  Tasks,
+  tasks,
+  Visitor,
+  Visits,
+} from './react-app.tsx';
 
 const element = document.body.appendChild(document.createElement('main'));
 let root: Root | undefined;
@@ -17,6 +29,7 @@ const VIEWS = {
   sync: () => <Sync />,
   filtered: (least: string) => <Filtered least={Number(least)} />,
   paged: (least: string) => <Paged least={Number(least)} />,
+  recent: (beforeMs: string) => <Recent beforeMs={Number(beforeMs)} />,
   // The second component only listens.
   visitor: (room: string, name?: string) => (
     <>

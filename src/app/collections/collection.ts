@@ -20,6 +20,7 @@ import { idToInsert, insertEdits, registerOf, storedIn, type Target, updateEdits
 import type { Editable, Fields, Input, Patch, Row } from './fields.ts';
 import { Indexes } from './indexes/finder.ts';
 import { inputOf, shows } from './inputs.ts';
+import { liveLoadedRows, type LoadedRows } from './loaded-rows.ts';
 import { ManualOrder, type Placement, unordered } from './order.ts';
 import type { Page } from './page-cursor.ts';
 import { liveCount, LiveQuery, type Query, Sorted } from './query.ts';
@@ -142,6 +143,13 @@ export class Collection<F extends Fields> {
       return liveCount(this.#table, plan, this.#indexes.finderOf(plan, 'ids'));
     });
   };
+
+  /** Internal: use `usePagedQuery`. */
+  loadedRows(options: QueryOptions<F>, countMax: number): Live<LoadedRows<Row<F>>> {
+    warnOfUndefined(this.definition, options.where);
+    const plan = planOf(this.definition, options as QueryOptions<Fields>);
+    return liveLoadedRows(this.#sorted({ ...plan, limit: plan.limit + 1 }), plan, countMax) as Live<LoadedRows<Row<F>>>;
+  }
 
   #sorted(plan: QueryPlan): Sorted {
     return new Sorted(this.#table, plan, this.#indexes.finderOf(plan, 'rows'));

@@ -53,7 +53,7 @@ export class Sorted {
   readonly #plan: QueryPlan;
   readonly #finder: Finder | undefined;
   /** The number of rows to hold. */
-  readonly #room: number;
+  #room: number;
   /** The number of rows to hold besides. */
   #spareCount = 0;
   readonly #members = new Map<string, ValidRow>();
@@ -63,7 +63,8 @@ export class Sorted {
   #shownRows: readonly AnyRow[] = Object.freeze([]);
   #shownIds: readonly string[] = Object.freeze([]);
   #shownPage: Page<AnyRow> | undefined;
-  #isPageChanged = true;
+  #changeCount = 0;
+  #pageChangeCount = -1;
 
   constructor(table: Table, plan: QueryPlan, finder?: Finder) {
     this.#table = table;
@@ -87,18 +88,33 @@ export class Sorted {
     (this.#shownIds = this.list().snapshot('ids', this.#plan.limit, this.#shownIds));
 
   readonly page = (): Page<AnyRow> => {
-    const list = this.list();
-    if (this.#isPageChanged) {
-      const found: ValidRow[] = [];
-      for (const item of list) if (found.push(item) === this.#plan.limit) break;
-      this.#shownPage = pageOf(found, this.#plan, this.#shownPage);
-      this.#isPageChanged = false;
+    if (this.#pageChangeCount !== this.changeCount()) {
+      this.#shownPage = pageOf(this.first(this.#plan.limit), this.#plan, this.#shownPage);
+      this.#pageChangeCount = this.#changeCount;
     }
     return this.#shownPage!;
   };
 
+  /** Rises whenever the rows may have changed. */
+  changeCount(): number {
+    this.list();
+    return this.#changeCount;
+  }
+
+  /** Returns the first `count` rows, which is 1 or more. From now on it holds that many. */
+  first(count: number): ValidRow[] {
+    const list = this.list();
+    if (count > this.#room) {
+      this.#room = count;
+      this.#refill();
+    }
+    const found: ValidRow[] = [];
+    for (const item of list) if (found.push(item) === count) break;
+    return found;
+  }
+
   readonly #apply = (ids: ReadonlySet<string> | null): void => {
-    this.#isPageChanged = true;
+    this.#changeCount++;
     if (ids === null || ids.size > this.#room + CHANGES_MAX) return this.#load();
     const plan = this.#plan;
     const read = readerOf(this.#table, this.#finder);
@@ -112,11 +128,15 @@ export class Sorted {
       this.#replace(this.#list.last!.id, undefined);
       this.#end = this.#list.last;
     }
+    this.#refill();
+  };
+
+  #refill(): void {
     if (this.#end === undefined || this.#members.size >= this.#room) return;
     const count = this.#room + this.#spareCount - this.#members.size;
     for (const item of this.#find(this.#end, count)) this.#replace(item.id, item);
     this.#spareCount = Math.min(2 * this.#spareCount + 1, SPARES_MAX);
-  };
+  }
 
   #load(): void {
     const plan = this.#plan;

@@ -1,5 +1,5 @@
 /** The hooks for stored data and the status. Each is a live value passed to `useLive`. */
-import { useCallback, useEffect, useMemo, useState } from 'react';
+import { useEffect, useState } from 'react';
 import type { CounterHandle, FlagHandle, List, MapHandle, RegisterHandle, SetHandle } from '../../../crdts/handles.ts';
 import type { Storable, Value } from '../../../crdts/value.ts';
 import {
@@ -11,8 +11,6 @@ import {
   type QueryOptions,
   type Row,
 } from '../collections/index.ts';
-import { keyOfQuery } from '../collections/query-key.ts';
-import { invalidOption } from '../collections/sorting.ts';
 import { live, type LiveItem, type LiveKey, type LiveStatus, liveStatus } from '../live/index.ts';
 import type { Write } from '../../runtime/node/write.ts';
 import type { AppStore } from '../../api/store/app-store.ts';
@@ -58,42 +56,6 @@ export function useQueryIds<F extends Fields>(definition: Definition<F>, options
 export function useCount<F extends Fields>(definition: Definition<F>, options?: CountOptions<F>): number {
   return useLive(useCollection(definition).count(options));
 }
-
-export interface PagedQuery<R> {
-  /** The rows of all pages so far. */
-  readonly rows: readonly R[];
-  readonly hasMore: boolean;
-  /** Shows `limit` more rows. */
-  readonly loadMore: () => void;
-}
-
-/**
- * Like `useQuery`, for a list with "load more". `limit` is the size of a page. All pages are one live query, so a row
- * that moves is never missing or shown twice. The list returns to one page when an option other than a function changes.
- */
-export function usePagedQuery<F extends Fields>(
-  definition: Definition<F>,
-  options: QueryOptions<F> & { readonly limit: number },
-): PagedQuery<Row<F>> {
-  const source = useCollection(definition);
-  if (!(Number.isSafeInteger(options?.limit) && options.limit > 0))
-    throw invalidOption('usePagedQuery needs a limit that is an integer, 1 or more.');
-  // An inline function is new in every render.
-  const key = keyOfQuery([source, { ...options, where: dataOf(options.where), orderBy: dataOf(options.orderBy) }]);
-  const [loaded, setLoaded] = useState({ key, pages: 1 });
-  if (loaded.key !== key) setLoaded({ key, pages: 1 });
-  const pages = loaded.key === key ? loaded.pages : 1;
-  const count = pages * options.limit;
-  const found = useLive(source.query({ ...options, limit: count + 1 }));
-  const hasMore = found.length > count;
-  const loadMore = useCallback(() => void (hasMore && setLoaded({ key, pages: pages + 1 })), [key, pages, hasMore]);
-  return useMemo(
-    () => ({ rows: hasMore ? Object.freeze(found.slice(0, count)) : found, hasMore, loadMore }),
-    [found, count, hasMore, loadMore],
-  );
-}
-
-const dataOf = (option: unknown): unknown => (typeof option === 'function' ? undefined : option);
 
 /** Returns the status of the space, or else of the store. It changes often while syncing, so select the part that the component shows. */
 export function useStatus(): LiveStatus;

@@ -9,11 +9,9 @@
  *     useCollection(todos).update(id, { done: true });
  */
 export {
-  type PagedQuery,
   useCollection,
   useCount,
   useIsSaved,
-  usePagedQuery,
   useQuery,
   useQueryIds,
   useRow,
@@ -32,3 +30,4 @@ export {
 } from './provider.ts';
 export { type FieldState, useField } from './use-field.ts';
 export { useLive } from './use-live.ts';
+export { type PagedQuery, usePagedQuery } from './use-paged-query.ts';

@@ -126,6 +126,23 @@ describe.skipIf(command === undefined).each([
     expect(await show('0')).toBe('t1,t2 of 5, more');
   });
 
+  test('a list whose range follows the clock loads more, and keeps its rows when newer ones arrive', async () => {
+    const { node, newTab } = await start(5);
+    const page = await newTab();
+    const post = (n: number) => collection(node, tasks).insert({ id: `m${n}`, title: 'message', rank: 2e12 + n });
+    const show = (beforeMs: number) => page.evaluate((ms) => app.show(app.stores[0]!, 'recent', `${ms}`), beforeMs);
+    for (const n of [1, 2, 3, 4]) await post(n);
+    await show(3e12);
+    await shows(page, 'm4,m3, more');
+    await page.click('button');
+    await shows(page, 'm4,m3,m2,m1, more');
+    await node.batch(() => [5, 6, 7].forEach((n) => void post(n)));
+    await shows(page, 'm7,m6,m5,m4,m3,m2,m1, more');
+    expect(await show(1e12)).toBe('t4,t3, more');
+    await page.click('button');
+    await shows(page, 't4,t3,t2,t1, more');
+  });
+
   test.runIf(plugins.length === 0)('spaces work side by side, in two tabs, and after switching', async () => {
     const { node } = await start(0);
     await node.spaces.enable();
