@@ -42,6 +42,8 @@ export interface Edit {
   readonly isOwnOnly?: true;
   /** If the edit replaces only specific dots, their names (`namesOf`). This lets another tab reproduce the edit. */
   readonly replaces?: ReadonlySet<string>;
+  /** On a leaf: earlier events of this device. If one is refused or withheld, the edit's whole batch is refused. */
+  readonly dependsOn?: readonly Dot[];
 }
 
 export interface Decision {

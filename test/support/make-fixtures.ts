@@ -246,6 +246,8 @@ function someMessages(): { name: string; number: number; message: Message }[] {
     ['fetch for a quorum', { type: 'fetch', shard, told, request: 5, start, end, copies: 2 }],
     ['fetched from a quorum', { type: 'fetched', shard, told: none, request: 5, members: bytes(32) }],
     ['holds', { type: 'holds', shard, dots, node: bytes(16) }],
+    ['postponed', { type: 'postponed', shard, dots, members: bytes(32) }],
+    ['unsettled', { type: 'unsettled', shard, dots }],
     ['alive-range', { type: 'alive-range', shard, start, end, scope: told, held: dots, seen: none }],
     ['presence', { type: 'presence', path: bytes(9), author: bytes(8), number: 7, body: bytes(20) }],
     ['arrived', { type: 'arrived', upTo: 12 }],

@@ -1200,7 +1200,7 @@ export const MUTANTS: readonly Mutant[] = [
     patches: [
       patch(
         'src/core/replica/rules/judge.ts',
-        'return monoMs - sinceMs < MISSING_EVENTS_WAIT_MS || !others.every(lacksThem);',
+        'return monoMs - sinceMs < MISSING_EVENTS_WAIT_MS || this.#awaitedMembers.length > 0;',
         'return monoMs - sinceMs < MISSING_EVENTS_WAIT_MS;',
       ),
     ],

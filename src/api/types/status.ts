@@ -41,6 +41,8 @@ export interface LeafStatus {
    * run was not recorded. Null if one is connected or none has ever been.
    */
   readonly offlineSinceMs: number | null;
+  /** Present while the next write cannot be judged until these members answer or are removed: their ids. */
+  readonly waitingFor?: readonly string[];
 }
 
 /** Why a connection was refused at the port, as counted by transport/ws.ts. */

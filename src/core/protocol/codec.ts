@@ -82,6 +82,8 @@ const CODES = {
   refusal: 30,
   upload: 31,
   holds: 32,
+  postponed: 33,
+  unsettled: 34,
 } as const satisfies Record<Message['type'], number>;
 
 export const MESSAGE_TYPES = Object.keys(CODES) as readonly Message['type'][];
@@ -155,7 +157,10 @@ function itemsOf(m: Message): unknown[] {
     case 'ask-stable':
     case 'stable':
     case 'refusal':
+    case 'unsettled':
       return [m.shard, m.dots];
+    case 'postponed':
+      return [m.shard, m.dots, m.members];
     case 'check':
       return [m.shard, m.clockHash, m.fingerprint];
     case 'heard':
@@ -390,7 +395,10 @@ function read(type: Message['type'], items: Items): Message {
     case 'ask-stable':
     case 'stable':
     case 'refusal':
+    case 'unsettled':
       return { type, shard: items.count(), dots: items.bytes() };
+    case 'postponed':
+      return { type, shard: items.count(), dots: items.bytes(), members: items.ids(LINKED_MAX) };
     case 'check':
       return { type, shard: items.count(), clockHash: items.bytes(8), fingerprint: items.bytesOrEmpty(16) };
     case 'heard':

@@ -290,6 +290,21 @@ export interface RefusalAhead {
   readonly dots: Uint8Array;
 }
 
+/** From a member to a leaf: the batch with `dots` has no verdict yet, so send it again. It waits for `members`, if any. */
+export interface Postponed {
+  readonly type: 'postponed';
+  readonly shard: number;
+  readonly dots: Uint8Array;
+  readonly members: Uint8Array;
+}
+
+/** From a member to a leaf: its clock has `dots`, but a notice about them may be on its way. Replaces the last one. */
+export interface Unsettled {
+  readonly type: 'unsettled';
+  readonly shard: number;
+  readonly dots: Uint8Array;
+}
+
 /**
  * Requests the records with `start` <= path < `end` that have dots missing from the sender's clock, as advertised with
  * this message.
@@ -461,6 +476,8 @@ export type Message =
   | AskStable
   | Stable
   | RefusalAhead
+  | Postponed
+  | Unsettled
   | Buckets
   | Copies
   | Fetch

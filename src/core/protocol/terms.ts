@@ -65,6 +65,16 @@ export interface Outcome {
   readonly missing: readonly string[];
   /** Present if a write in a space reached its quorum only because guest copies were counted. */
   readonly isSloppy?: true;
+  /** Present if a leaf's write can never be confirmed. */
+  readonly failure?: WriteFailure;
+}
+
+/** See src/core/replica/outcomes.ts. */
+export interface WriteFailure {
+  readonly type: 'refused' | 'withheld' | 'forgotten';
+  /** For a recent refusal: the batch's first key, and the member's reason. */
+  readonly key?: string;
+  readonly reason?: string;
 }
 
 /** Identifies a prefix removal within one store. */

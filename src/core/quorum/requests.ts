@@ -20,6 +20,8 @@
  *
  * sync/holders.ts decides which answers are enough. In a space, the requests start again when its holders change.
  *
+ * A leaf's write must also be accepted. It fails once it is refused or withheld (replica/outcomes.ts).
+ *
  * A leaf that is linked to too few members asks those about the others (replica/leaf-quorums.ts).
  *
  * If the deadline passes, the outcome lists which members responded and which did not. A write is not rolled back, and
@@ -31,8 +33,8 @@
  *
  * Source: DeCandia et al., *Dynamo* (2007), §4.5 (R, W, N) and §5 (read repair).
  */
-import type { Effect, Now, Outcome, PathRange, RequestId } from '../protocol/terms.ts';
-import { Clock, dotsOf } from '../../../crdts/clock.ts';
+import type { Effect, Now, Outcome, PathRange, RequestId, WriteFailure } from '../protocol/terms.ts';
+import { Clock, clockOf, dotsOf } from '../../../crdts/clock.ts';
 import type { Dot } from '../../../crdts/dot.ts';
 import { HearsayError } from '../../../crdts/error.ts';
 import { keyRange } from '../../../crdts/path.ts';
@@ -84,6 +86,8 @@ interface PendingWrite extends Pending {
   readonly dots: readonly Dot[] | Clock;
   /** The local copy counts once this batch is durable. */
   readonly batch: number;
+  /** On a leaf: tells the write's outcome. */
+  readonly outcome: (() => string) | undefined;
 }
 
 interface PendingRead extends Pending {
@@ -112,6 +116,8 @@ export interface RequestParts {
   readonly clockOf: (node: string) => PeerClock | undefined;
   /** Whether a member is likely to respond. Other members are asked last. */
   readonly isTrusted: (node: string) => boolean;
+  /** Undefined on a member. */
+  readonly outcomes: { watch(dots: Clock): () => string; failureOf(dots: Clock): WriteFailure | undefined } | undefined;
   readonly effect: (effect: Effect) => void;
 }
 
@@ -162,8 +168,13 @@ export class Requests {
       ...this.#begin(copies, isSloppy ? 'sloppy' : 'write', deadlineMs),
       dots,
       batch: this.#core.batch(),
+      outcome: this.#parts.outcomes?.watch(asClock(dots)),
     };
     if (this.#writes.size === 0 && this.#wanted.required > 0) this.#wanted = { dots: new Clock(), required: 0 };
+    if (this.#parts.outcomes?.failureOf(asClock(dots)) !== undefined) {
+      this.#report(pending, false);
+      return pending.id;
+    }
     this.#writes.set(pending.id, pending);
     this.#beginWrite(pending, durable);
     if (this.#writes.has(pending.id)) this.#core.space?.demand(isSloppy);
@@ -305,7 +316,8 @@ export class Requests {
   peerAdvanced(node: string): void {
     for (const pending of this.#writes.values()) {
       const isCounted = pending.missing.has(node) || pending.quorum?.isSloppy !== undefined;
-      if (isCounted && this.#acknowledge(pending, node)) this.#settleWrite(pending);
+      const isNew = isCounted && this.#acknowledge(pending, node);
+      if (isNew || (pending.outcome !== undefined && pending.acknowledged.size > 0)) this.#settleWrite(pending);
     }
   }
 
@@ -507,8 +519,10 @@ export class Requests {
   // ---------------------------------------------------------------- outcomes
 
   #settleWrite(pending: PendingWrite): void {
-    const isReached = isReachedBy(pending);
-    if (isReached === undefined) return;
+    const outcome = pending.acknowledged.size === 0 ? undefined : pending.outcome?.();
+    const isOpen = outcome === undefined || outcome === 'pending' || outcome === 'accepted';
+    const isReached = isOpen && isReachedBy(pending);
+    if (isReached === undefined || (isReached && outcome === 'pending')) return;
     this.#writes.delete(pending.id);
     this.#report(pending, isReached);
   }
@@ -537,7 +551,11 @@ export class Requests {
     this.#report(pending, true);
   }
 
-  #report({ id, quorum, acknowledged, missing, done }: Pending, isReached: boolean): void {
+  #report(
+    { id, quorum, acknowledged, missing, done, dots }: Pending & Partial<Pick<PendingWrite, 'dots'>>,
+    isReached: boolean,
+  ): void {
+    const failure = isReached || dots === undefined ? undefined : this.#parts.outcomes?.failureOf(asClock(dots));
     const outcome: Outcome = {
       request: id,
       isReached,
@@ -545,6 +563,7 @@ export class Requests {
       acknowledged: [...acknowledged],
       missing: [...missing],
       ...(isReached && quorum?.isSloppy?.(acknowledged) === true && { isSloppy: true }),
+      ...(failure && { failure }),
     };
     if (done) done(outcome);
     else this.#parts.effect({ type: 'outcome', outcome });
@@ -582,6 +601,8 @@ export class Requests {
     return this.#nextMs;
   }
 }
+
+const asClock = (dots: readonly Dot[] | Clock): Clock => (dots instanceof Clock ? dots : clockOf(dots));
 
 /** Returns undefined while the request is undecided, and false if too few members exist for it to succeed. */
 function isReachedBy({ quorum, acknowledged, missing }: Pending): boolean | undefined {

@@ -258,6 +258,7 @@ export class Components extends Inputs {
     core: this.core,
     clockOf: this.#clockOf,
     isTrusted: (node) => this.liveness.isTrusted(node, this.now),
+    outcomes: this.roleHooks.outcomes,
     effect: this.effect,
   });
 

@@ -55,6 +55,7 @@ import type { SpaceOptions } from './space-hooks.ts';
 import type { History } from '../sync/upload/history.ts';
 import type { Core } from '../sync/core.ts';
 import type { Holders } from '../sync/holders.ts';
+import type { Outcomes } from './outcomes.ts';
 import type { RefusalInbox } from './refusal-inbox.ts';
 import type { Removals } from './removals.ts';
 import type { Rules } from './rules/rules.ts';
@@ -254,6 +255,8 @@ export interface ReplicaData {
   readonly rules: Rules | undefined;
   /** A leaf's refused writes. Null on a member. */
   readonly refusals: RefusalInbox | null;
+  /** What has become of a leaf's batches. Undefined on a member. */
+  readonly outcomes: Outcomes | undefined;
   /** Null on a member. */
   readonly history: History | null;
   /** Null in a web page. */

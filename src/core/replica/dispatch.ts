@@ -8,6 +8,7 @@
 import { Clock } from '../../../crdts/clock.ts';
 import { HearsayError } from '../../../crdts/error.ts';
 import { decodeFrame, type Frame } from '../protocol/codec.ts';
+import { readIds } from '../protocol/ids.ts';
 import type { Message } from '../protocol/messages.ts';
 import { hex, type Now } from '../protocol/terms.ts';
 import { unreachable } from '../protocol/unreachable.ts';
@@ -103,6 +104,13 @@ function handle(parts: Components, peer: Peer, message: Message, number: number,
       checkIsMember(link);
       (link.refusalDots ??= new Clock()).addAll(decodeClock(message.dots));
       return parts.roleHooks.refusals?.check(link);
+    case 'postponed':
+      checkIsMember(link);
+      link.postponed = { dots: decodeClock(message.dots), members: readIds(message.members) };
+      return;
+    case 'unsettled':
+      checkIsMember(link);
+      return parts.roleHooks.refusals?.unsettled(link, decodeClock(message.dots));
     case 'check':
       return parts.contents.checked(peer, message);
     case 'heard':

@@ -91,7 +91,7 @@ export class Holding {
     this.#wanted = saved[0] === undefined ? parts.core.identity.interests : saved[0];
     this.#leaving = saved[2] === true ? (saved[1] ?? null) : undefined;
     this.#asked = saved[3];
-    this.withholding = new Withholding(parts.core, () => this.#reconnect());
+    this.withholding = new Withholding(parts.core, parts.history, () => this.#reconnect());
   }
 
   get wanted(): Prefixes {
@@ -144,6 +144,7 @@ export class Holding {
       this.#shrink(bothOf(before, granted));
       if (!isNew) this.#disown();
       this.#letAllGo();
+      if (isNew) this.withholding.giveUp(engine.clock);
     }
     // Without a token there is nothing to follow.
     if (grant !== undefined || interests !== undefined) this.hold(asked);

@@ -9,6 +9,7 @@ import { type ReceiveHooks, Receiver } from '../sync/receiver.ts';
 import { Sender } from '../sync/sender.ts';
 import type { Uploads } from '../sync/upload/upload.ts';
 import type { Monitor, MonitorParts } from './monitor.ts';
+import { Outcomes } from './outcomes.ts';
 import { OwnWriterId } from './own-writer-id.ts';
 import type { Peer } from './peer.ts';
 import { RefusalInbox } from './refusal-inbox.ts';
@@ -21,6 +22,7 @@ export const roleInPage: RoleMaker = (parts) => new LeafRole(parts, null);
 export class LeafRole implements RoleHooks {
   readonly rules = undefined;
   readonly refusals: RefusalInbox;
+  readonly outcomes: Outcomes;
   readonly expiryTurns = null;
   readonly wallClock: WallClock | null = null;
   readonly journal: Journal | null;
@@ -36,10 +38,13 @@ export class LeafRole implements RoleHooks {
   constructor(parts: RoleParts, journal: Journal | null) {
     this.journal = journal;
     this.#core = parts.core;
-    this.#uploads = parts.history && { history: parts.history, validatingLink: null };
     this.#writerId = new OwnWriterId(parts);
     this.refusals = new RefusalInbox(parts.core);
     this.refusals.open();
+    const { core, history, replica } = parts;
+    const durable = (): number => replica.batches.durable;
+    this.outcomes = new Outcomes({ core, refusals: this.refusals, runs: history?.runs, durable });
+    this.#uploads = history && { history, outcomes: this.outcomes, validatingLink: null };
     if (parts.isEphemeral) this.refusals.beginAt(1_000 * Math.floor(parts.now().wallMs));
   }
 

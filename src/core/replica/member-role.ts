@@ -43,6 +43,7 @@ import type { Peer } from './peer.ts';
 import type { RoleHooks, RoleMessage, RoleParts } from './role.ts';
 import { TABLE_REQUEST } from './roster.ts';
 import type { AnyRule } from './rules/rule.ts';
+import { INQUIRY_REQUEST } from './rules/inquiries.ts';
 import { Rules } from './rules/rules.ts';
 import { TableFetch } from './table-fetch.ts';
 import { Vouching } from './vouching.ts';
@@ -178,6 +179,7 @@ export class MemberRole implements RoleHooks {
         return this.#vouching.polled(link, message);
       case 'fetched':
         if (message.request === TABLE_REQUEST) return this.#tableFetch.answered(link);
+        if (message.request === INQUIRY_REQUEST) return this.rules.inquiries.answered(link);
         return this.#vouching.answered(link, message.request);
       case 'holds':
         return this.#leafQuorums.asked(link, message, now);

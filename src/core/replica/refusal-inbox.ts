@@ -22,6 +22,7 @@ import {
 } from '../cluster/notices.ts';
 import type { Core } from '../sync/core.ts';
 import type { Link } from '../sync/link.ts';
+import type { PeerClock } from '../sync/peer-clock.ts';
 import { refusedAt } from './notice-reading.ts';
 import {
   encodeRefusal,
@@ -31,14 +32,20 @@ import {
   type RefusalState,
   refusalsIn,
   refusedDotsOf,
+  RUNS_MAX,
   type StoredRefusal,
   stateIn,
 } from './stored-refusals.ts';
 
 /** Beyond this size, the oldest refusals are replaced by a summary. That is about 150,000 small records. */
 const BYTES_MAX = 32 * 2 ** 20;
-/** Runs of refused dots. It exceeds the notices that can be in transit, so none of those is copied twice. */
-const RUNS_MAX = 2_000;
+/** Refusals whose reason is kept for a quorum that asks later. */
+const CAUSES_MAX = 1_000;
+
+interface Cause {
+  readonly key: string;
+  readonly reason: string;
+}
 
 export class RefusalInbox {
   readonly #core: Pick<Core, 'batch'>;
@@ -46,6 +53,9 @@ export class RefusalInbox {
   readonly #bytesMax: number;
   /** By member: the dots that it has announced with `refusal`, also on earlier links. */
   readonly #announced = new Map<string, Clock>();
+  /** By a member's clock, which outlasts its link: the dots of its latest `unsettled`. */
+  readonly #unsettled = new WeakMap<PeerClock, Clock>();
+  readonly #causes: { readonly dots: Clock; readonly cause: Cause }[] = [];
   /** The batch that stores the latest refusal. */
   #storedBatch = 0;
 
@@ -90,9 +100,16 @@ export class RefusalInbox {
       for (const { batch, isWhole } of added) {
         this.#put(state, isWhole ? this.#folded(state, batch) : batch);
         noteRefused(state, batch);
+        this.#causes.push({ dots: batch.dots, cause: { key: batch.records[0]?.key ?? '', reason: batch.reason } });
       }
     });
+    this.#causes.splice(0, this.#causes.length - CAUSES_MAX);
     this.#storedBatch = this.#core.batch();
+  }
+
+  /** Returns why one of these events was refused, if that was recently and in this run. */
+  causeOf(dots: Clock): Cause | undefined {
+    return this.#causes.findLast((each) => !each.dots.intersect(dots).isEmpty)?.cause;
   }
 
   /** Removes the previous batch if this one continues it, and returns the two as one. */
@@ -181,10 +198,25 @@ export class RefusalInbox {
     this.#announced.set(node, dots);
   }
 
-  /** Whether this member has refused a write, and the refusal is not stored yet. Batches up to `durable` are on disk. */
-  isAwaited(member: string, durable: number): boolean {
+  /** Returns a test of whether all that this member has announced so far is stored. Batches up to `durable` are on disk. */
+  mark(member: string): (durable: number) => boolean {
     const dots = this.#announced.get(member);
-    return dots !== undefined && (durable < this.#storedBatch || !this.#engine.clock.contains(dots));
+    let batch: number | undefined;
+    const isHere = (each: Clock | undefined): boolean => each === undefined || this.#engine.clock.contains(each);
+    return (durable) =>
+      dots === undefined ||
+      ((isHere(dots) || isHere(this.#announced.get(member))) && durable >= (batch ??= this.#storedBatch));
+  }
+
+  /** Handles the message `unsettled` (rules/unsettled.ts). */
+  unsettled({ peer }: Link, dots: Clock): void {
+    this.#unsettled.set(peer, dots);
+  }
+
+  /** Whether the member with this clock still expects a notice, about one of `dots` if they are given. */
+  isUnsettled(peer: PeerClock, dots?: Clock): boolean {
+    const unsettled = this.#unsettled.get(peer);
+    return unsettled !== undefined && !unsettled.intersect(dots ?? unsettled).isEmpty;
   }
 }
 

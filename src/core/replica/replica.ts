@@ -37,6 +37,7 @@ import { Events } from './events.ts';
 import type { Expected } from './hello-exchange.ts';
 import type { IndexSets } from './index-sets.ts';
 import { NodeOperations } from './node-operations.ts';
+import type { Outcomes } from './outcomes.ts';
 import { Progress } from './progress.ts';
 import type { RefusalInbox } from './refusal-inbox.ts';
 import type { Removals } from './removals.ts';
@@ -56,6 +57,7 @@ export class Replica implements ReplicaCore {
   readonly removals: Removals;
   readonly rules: Rules | undefined;
   readonly refusals: RefusalInbox | null;
+  readonly outcomes: Outcomes | undefined;
   readonly history: History | null;
   /** Undefined in the default space. */
   readonly space: SpaceHooks | undefined;
@@ -78,6 +80,7 @@ export class Replica implements ReplicaCore {
     this.removals = parts.removals;
     this.rules = parts.roleHooks.rules;
     this.refusals = parts.roleHooks.refusals;
+    this.outcomes = parts.roleHooks.outcomes;
     this.history = parts.history;
     this.wallClock = parts.roleHooks.wallClock;
     this.writerIds = parts.roleHooks.writerIds;
@@ -103,6 +106,7 @@ export class Replica implements ReplicaCore {
   write(edits: readonly Edit[], now: Now, trace?: Uint8Array, client?: string): Dot[] {
     const parts = this.#parts.enter(now);
     const dots = parts.write(edits);
+    parts.history?.dependencies.written(edits, dots);
     parts.roleHooks.written?.(dots, trace, client);
     return dots;
   }
@@ -262,7 +266,7 @@ export class Replica implements ReplicaCore {
   }
 
   awaitsRefusal(member: string): boolean {
-    return this.refusals?.isAwaited(member, this.#parts.batches.durable) === true;
+    return this.outcomes?.awaitsRefusal(member) === true;
   }
 
   markSync(): SyncMark {

@@ -25,6 +25,7 @@ import type { Leaves } from './leaves.ts';
 import type { Leaving, LeavingParts } from './leaving.ts';
 import type { Links } from './links.ts';
 import type { Monitor, MonitorParts } from './monitor.ts';
+import type { Outcomes } from './outcomes.ts';
 import type { Peer } from './peer.ts';
 import type { RefusalInbox } from './refusal-inbox.ts';
 import type { Roster } from './roster.ts';
@@ -75,6 +76,8 @@ export interface RoleHooks extends Pick<Core, 'assign' | 'inPathOrder' | 'packBa
   readonly founding?: Founding;
   /** Null on a member. */
   readonly refusals: RefusalInbox | null;
+  /** Absent on a member. */
+  readonly outcomes?: Outcomes;
   /** Null on a leaf. */
   readonly expiryTurns: ExpiryTurns | null;
   /** Null on a leaf, which serves none. */

@@ -4,8 +4,9 @@
  *     h r <id>    one refused record, with the verdict on its batch
  *     h r ~<id>   the same, for a write that may yet turn out to have failed (src/app/live/written-back.ts)
  *     h s         the `RefusalState`
+ *     h s w       the latest events that were withheld for good (withholding.ts)
  *
- * Both have a checksum. A corrupt record is listed as one whose content is missing, and a corrupt state starts anew.
+ * All have a checksum. A corrupt record is listed as one whose content is missing, and a corrupt state starts anew.
  */
 import { Reader, Writer } from '../../../crdts/bytes.ts';
 import { Clock } from '../../../crdts/clock.ts';
@@ -24,6 +25,9 @@ import { readChecksummed, withChecksum } from '../sync/checksummed.ts';
 
 export const REFUSED: Key = 'h\0\0r';
 export const REFUSAL_STATE: Key = 'h\0\0s';
+const WITHHELD_RUNS: Key = 'h\0\0sw';
+/** Runs of refused dots, and of withheld ones. It exceeds the notices in transit, so none of those is copied twice. */
+export const RUNS_MAX = 2_000;
 /** An id that starts with this is not listed, by any release. */
 export const UNLISTED = '~';
 
@@ -37,7 +41,13 @@ export interface RefusalState {
   /** The timestamp of the latest refused batch. See rules/document-barriers.ts. */
   time: number;
   /** The latest refused dots, oldest first. Dismissing does not remove them. */
-  readonly runs: { readonly actor: Actor; readonly from: number; to: number }[];
+  readonly runs: DotRun[];
+}
+
+interface DotRun {
+  readonly actor: Actor;
+  readonly from: number;
+  to: number;
 }
 
 const CORRUPT: Omit<StoredRefusal, 'id'> = {
@@ -69,10 +79,27 @@ export const stateIn = (store: OrderedStore): RefusalState =>
   readChecksummed(store.get(REFUSAL_STATE), readState) ?? { version: 0, bytes: 0, time: 0, runs: [] };
 
 function readState(reader: Reader): RefusalState {
-  const state: RefusalState = { version: reader.varint(), bytes: reader.varint(), time: reader.varint(), runs: [] };
-  while (!reader.done)
-    state.runs.push({ actor: reader.byteString(8) as Actor, from: reader.varint(), to: reader.varint() });
-  return state;
+  return { version: reader.varint(), bytes: reader.varint(), time: reader.varint(), runs: readRuns(reader) };
+}
+
+function readRuns(reader: Reader): DotRun[] {
+  const runs: DotRun[] = [];
+  while (!reader.done) runs.push({ actor: reader.byteString(8) as Actor, from: reader.varint(), to: reader.varint() });
+  return runs;
+}
+
+export const withheldRunsIn = (store: OrderedStore): DotRun[] =>
+  readChecksummed(store.get(WITHHELD_RUNS), readRuns) ?? [];
+
+/** Stores that these events are withheld for good. */
+export function noteWithheld(store: OrderedStore, dots: Clock): void {
+  const runs = withheldRunsIn(store);
+  const added = dots.minus(refusedDotsOf({ runs }));
+  if (added.isEmpty) return;
+  added.forEach((actor, from, to) => runs.push({ actor, from, to }));
+  store.put(WITHHELD_RUNS, finishWith(new Writer(), runs.slice(-RUNS_MAX)));
+  const state = stateIn(store);
+  store.put(REFUSAL_STATE, encodeState({ ...state, version: state.version + 1 }));
 }
 
 /** Returns a number that changes with the stored refusals. It is polled, so it reads only the first bytes. */
@@ -91,6 +118,10 @@ export function versionIn(store: OrderedStore): number {
 export function encodeState({ version, bytes, time, runs }: RefusalState): Uint8Array {
   const writer = new Writer();
   for (const count of [version, bytes, time]) writer.varint(count);
+  return finishWith(writer, runs);
+}
+
+function finishWith(writer: Writer, runs: readonly DotRun[]): Uint8Array {
   for (const { actor, from, to } of runs) {
     writer.byteString(actor);
     writer.varint(from);
@@ -99,7 +130,7 @@ export function encodeState({ version, bytes, time, runs }: RefusalState): Uint8
   return withChecksum(writer.finish());
 }
 
-export function refusedDotsOf({ runs }: RefusalState): Clock {
+export function refusedDotsOf({ runs }: Pick<RefusalState, 'runs'>): Clock {
   const dots = new Clock();
   for (const { actor, from, to } of runs) dots.add(actor, from, to);
   return dots;

@@ -16,7 +16,7 @@
  * While a member is down, none vouches.
  */
 import { fromByteString, Reader, Writer } from '../../../crdts/bytes.ts';
-import { Clock } from '../../../crdts/clock.ts';
+import { Clock, dotsOf } from '../../../crdts/clock.ts';
 import type { Engine, HeldDot } from '../../../crdts/engine.ts';
 import { type Path, SYSTEM } from '../../../crdts/path.ts';
 import { writeRow } from '../../../crdts/record.ts';
@@ -24,7 +24,9 @@ import { dotOfKey, keyOfDot } from '../../../crdts/records.ts';
 import { pathOfNode } from '../cluster/node-record.ts';
 import type { Core } from '../sync/core.ts';
 import type { Link } from '../sync/link.ts';
+import { type History, WITHHELD_PATH } from '../sync/upload/history.ts';
 import { encodeClock } from '../sync/wire-clock.ts';
+import { noteWithheld } from './stored-refusals.ts';
 
 /** Followed by a dot. The value is a state byte, the path, and a row with that dot's entry. */
 export const WITHHELD = 'h\0\0w';
@@ -50,6 +52,7 @@ const ASK_MS = 100;
 
 export class Withholding {
   readonly #core: Core;
+  readonly #history: History | null;
   readonly #reconnect: () => void;
   #debt: Clock;
   /** The members that have vouched since the last loss. */
@@ -58,8 +61,9 @@ export class Withholding {
   #settling: Link | undefined;
   #askMs = 0;
 
-  constructor(core: Core, reconnect: () => void) {
+  constructor(core: Core, history: History | null, reconnect: () => void) {
     this.#core = core;
+    this.#history = history;
     this.#reconnect = reconnect;
     const stored = core.engine.store.get(DEBT);
     this.#debt = stored === undefined ? new Clock() : Clock.read(new Reader(stored));
@@ -104,6 +108,16 @@ export class Withholding {
     }
   }
 
+  /** Call with events that no member has. Those of which nothing is left to send get the outcome `withheld`. */
+  giveUp(unsent: Clock): void {
+    const { engine } = this.#core;
+    const lost = this.#ownAmong(unsent);
+    for (const { actor, n } of engine.walk(lost.clone(), Number.POSITIVE_INFINITY)) lost.remove(actor, n);
+    for (const dot of dotsOf(lost.clone()))
+      if ((this.#history?.replaced(dot)?.path ?? WITHHELD_PATH) !== WITHHELD_PATH) lost.remove(dot.actor, dot.n);
+    noteWithheld(engine.store, lost);
+  }
+
   /** Whether sending waits. A link's rounds never return to dots that they have passed as another writer's. */
   isSendPostponed(link: Link): boolean {
     return this.#settling === undefined ? this.#vouched.has(link.info?.node) : link !== this.#settling;
@@ -125,6 +139,7 @@ export class Withholding {
       this.#settling = link;
       identity.reclaimed = debt;
       engine.complete(debt);
+      this.giveUp(debt.intersect(link.peer.behind));
     } else if (nowMs >= this.#askMs) {
       const dots = this.#nodeRecord();
       if (!link.peer.hasAll(dots)) return;

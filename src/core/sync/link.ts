@@ -139,6 +139,8 @@ export class Link {
   // src/core/replica/dispatch.ts
   /** On a leaf: the dots that this member has announced with `refusal`. */
   refusalDots: Clock | null = null;
+  /** On a leaf: this member's latest `postponed`. */
+  postponed: { readonly dots: Clock; readonly members: ReadonlySet<string> } | null = null;
 
   // src/core/spaces
   /** The link joins two members' copies of a space. */

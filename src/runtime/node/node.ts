@@ -304,6 +304,11 @@ export class Node extends ReplicaView {
     return (this.#unsent?.count ?? 0) + this.#replica.removals.notes.size;
   }
 
+  /** On a leaf: the ids of the members that must answer before its next batch can be judged. */
+  awaitedMembers(): string[] {
+    return this.#state === 'open' ? (this.#replica.outcomes?.awaitedMembers ?? []) : [];
+  }
+
   /** On a leaf: whether this member lacks one of the user's writes, including those that the token does not allow it to send. */
   isLacking(member: string): boolean {
     if (this.#state !== 'open') return false;

@@ -5,6 +5,7 @@
  * deadline and an error that names the members that did not answer.
  *
  * Invariant: an error never undoes a write. A write that misses its quorum stays and continues to replicate.
+ * A leaf's write that is refused or withheld fails with another code, because no member has it.
  */
 import { Clock } from '../../../crdts/clock.ts';
 import type { Dot } from '../../../crdts/dot.ts';
@@ -13,7 +14,7 @@ import { namesOf } from '../../core/cluster/membership.ts';
 import type { Meter, WaitEnd, WaitKind } from '../../platform/telemetry/meter.ts';
 import type { Spans } from '../../platform/telemetry/spans.ts';
 import { logFieldsOf } from '../../platform/telemetry/trace-context.ts';
-import type { Now, Outcome, PathRange, RequestId } from '../../core/protocol/terms.ts';
+import type { Now, Outcome, PathRange, RequestId, WriteFailure } from '../../core/protocol/terms.ts';
 import { type Level, requiredCount } from '../../core/quorum/levels.ts';
 import type { SessionToken } from '../../core/quorum/session.ts';
 import type { ReplicaQuorums, ReplicaReports } from '../../core/replica/contract.ts';
@@ -77,6 +78,7 @@ export class Quorum {
     this.requiredCopies(copies, 'copies');
     const ask: Ask = (deadlineMs, at) => this.#replica.awaitCopies(dots, copies, deadlineMs, at, sloppy);
     const outcome = await this.#request('write', ask, { timeoutMs, signal, copies });
+    if (outcome.failure !== undefined) throw errorOf(outcome.failure, outcome);
     if (!outcome.isReached) this.requiredCopies(copies, 'copies');
     return this.#reached(outcome, 'The write is kept and will replicate.', scope);
   };
@@ -127,8 +129,10 @@ export class Quorum {
     const shortage =
       acknowledged.length < required
         ? `Only ${acknowledged.length} of ${required} required members answered in time`
-        : 'The holders are changing, and too few of the old or the new ones answered in time';
-    const text = `${shortage} (missing: ${who}). ${meanwhile}`;
+        : missing.length === 0 || this.#replica.spaceName === undefined
+          ? 'The members have answered, but not all of their data has arrived in time'
+          : 'The holders are changing, and too few of the old or the new ones answered in time';
+    const text = `${shortage} (missing: ${who || 'none'}). ${meanwhile}`;
     throw new HearsayError('QuorumNotReached', text, facts);
   }
 
@@ -203,4 +207,21 @@ export class Quorum {
   end(error: HearsayError): void {
     this.#requests.rejectAll(error);
   }
+}
+
+function errorOf({ type, key, reason }: WriteFailure, { required, missing }: Outcome): HearsayError {
+  if (type === 'withheld')
+    return new HearsayError(
+      'NotPermitted',
+      'The write was withheld: the token has stopped allowing it. See withheldWrites.',
+    );
+  if (type === 'forgotten') {
+    const text = 'So many later writes were refused or withheld that the outcome of this one is no longer known.';
+    return new HearsayError('QuorumNotReached', text, { required, acknowledged: [], missing });
+  }
+  if (reason === undefined) return new HearsayError('WriteRefused', 'The write was refused. See refusedWrites.');
+  return new HearsayError('WriteRefused', `The write to ${JSON.stringify(key)} was refused: ${reason}`, {
+    key,
+    reason,
+  });
 }

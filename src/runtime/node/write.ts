@@ -31,6 +31,7 @@ export interface Receipt {
    *
    * Rejects with `QuorumNotReached` on timeout; the write is not undone and continues to replicate. Also rejects with
    * `QuorumImpossible` if the cluster has too few members, `InvalidOption`, `StorageClosed`, or the signal's reason.
+   * On a leaf, rejects with `WriteRefused` if a member has refused the write, and with `NotPermitted` if it is withheld.
    */
   replicated(options?: ReplicatedOptions): Promise<Replication>;
 }
@@ -111,7 +112,7 @@ export class Write implements PromiseLike<Receipt> {
 
   /**
    * Rejects with `StorageFailed` or `StorageFull` if the commit fails. The write is then lost, and no peer has it. With
-   * `w`, also rejects like `Receipt.replicated`; the write is then durable locally and continues to replicate.
+   * `w`, also rejects like `Receipt.replicated`.
    */
   // oxlint-disable-next-line unicorn/no-thenable -- being awaited is what it is for
   then<Kept = Receipt, Lost = never>(

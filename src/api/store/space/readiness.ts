@@ -63,10 +63,12 @@ export class Readiness {
     // The connection to a lost member may take another moment to close.
     this.#missedMs = isOffline && this.#hasReachedMember ? (this.#missedMs ?? Date.now()) : undefined;
     const sinceMs = this.#node.disconnectedMs ?? this.#missedMs ?? this.#memory?.metMs ?? this.#reopenedMs;
+    const waitingFor = onlyHere === 0 ? [] : this.#node.awaitedMembers();
     return {
       onlyHere,
       savedOn: complete.length,
       offlineSinceMs: isOffline ? (sinceMs ?? null) : null,
+      ...(waitingFor.length > 0 && { waitingFor }),
     };
   }
 

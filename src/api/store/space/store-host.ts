@@ -74,6 +74,7 @@ export class StoreHost implements Host<Write> {
   readonly #demand: Demand;
   readonly #drafting: Drafting;
   readonly #wallClock: ReplicaData['wallClock'];
+  readonly #outcomes: ReplicaData['outcomes'];
   readonly #rules: ReplicaData['rules'];
   /** The `Write` that the current batch will return. */
   #batch: Write | null = null;
@@ -85,6 +86,7 @@ export class StoreHost implements Host<Write> {
     this.#removed = removals.notes;
     this.#wallClock = wallClock;
     this.#rules = replica.rules;
+    this.#outcomes = replica.outcomes;
     this.#demand = demand.w === undefined ? NO_DEMAND : demand;
     this.#node = node;
     this.#meter = node.meter;
@@ -258,10 +260,12 @@ export class StoreHost implements Host<Write> {
 
   #withStored(dots: readonly Dot[], prefixes: readonly Path[]): Clock {
     const clock = new Clock();
-    for (const { actor, n } of dots) clock.add(actor, n);
     for (const prefix of prefixes)
       for (const [, { entries }] of this.#engine.rows(prefix, endOfPrefix(prefix)))
         for (const { actor, n } of entries) clock.add(actor, n);
+    // A counter keeps the dot of an earlier addition that was refused.
+    if (this.#outcomes !== undefined) clock.removeAll(this.#outcomes.handedBackAmong(clock));
+    for (const { actor, n } of dots) clock.add(actor, n);
     return clock;
   }
 

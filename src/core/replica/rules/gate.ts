@@ -5,7 +5,7 @@
  *     an upload (src/core/sync/upload/): whole batches, in order ─▶ judge.ts
  *     pushes and rounds: records in any order ─▶ held-records.ts ─▶ judge.ts
  */
-import { Clock, type DotSet } from '../../../../crdts/clock.ts';
+import { Clock, clockOf, type DotSet } from '../../../../crdts/clock.ts';
 import { type Path, SYSTEM } from '../../../../crdts/path.ts';
 import type { SentRecord } from '../../../../crdts/record.ts';
 import { WideContext } from '../../../../crdts/wide-context.ts';
@@ -13,10 +13,12 @@ import type { Link } from '../../sync/link.ts';
 import type { Apply, Gate } from '../../sync/receiver.ts';
 import type { Seen } from '../../sync/trust.ts';
 import type { Batch } from '../../sync/upload/format.ts';
+import { sendPostponed } from '../../sync/upload/receive.ts';
 import { HeldRecords, type HeldRecordsParts } from './held-records.ts';
 import { either, Judge } from './judge.ts';
 import { isNote } from './notes.ts';
 import { PreJoinStates } from './pre-join.ts';
+import type { Unsettled } from './unsettled.ts';
 
 const NOTHING = new Clock();
 
@@ -26,6 +28,7 @@ const SURPLUS = 'The change that this would undo was refused.';
 
 export interface GateParts extends HeldRecordsParts {
   readonly wake: (link: Link) => void;
+  readonly unsettled: Unsettled;
 }
 
 export class LinkGate implements Gate {
@@ -35,6 +38,8 @@ export class LinkGate implements Gate {
   readonly #preJoinStates: PreJoinStates;
   readonly #judge: Judge;
   readonly #held: HeldRecords;
+  /** The inquiry about split batches, and the leaf's events that it covers. */
+  #split: { readonly events: Clock; readonly inquiry: number } | null = null;
 
   constructor(parts: GateParts) {
     const { core, link, evaluator } = parts;
@@ -55,8 +60,31 @@ export class LinkGate implements Gate {
     if (this.hasRules || this.#evaluator.hasNotes) this.#preJoinStates.noteStart();
   }
 
-  batch({ records, isSplit, isSurplus }: Batch, { covered, ahead }: Seen, apply: Apply): boolean {
-    if (!this.hasRules && !isSplit) {
+  batch(batch: Batch, seen: Seen, apply: Apply): boolean {
+    const { core } = this.#parts;
+    const holders = batch.isSplit ? this.#possibleHolders(batch) : [];
+    if (holders.length > 0) core.count('refused: split batch that another member may have');
+    else if (this.#take(batch, seen, apply)) return true;
+    return sendPostponed(core, this.#link, clockOf([{ actor: batch.actor, n: batch.from }]), [
+      ...holders,
+      ...this.#judge.takeAwaited(),
+    ]);
+  }
+
+  /** Another member may have accepted the whole batch before the right was lost. Reverting the rest would then tear it. */
+  #possibleHolders({ actor, from, to }: Batch): string[] {
+    const { inquiries } = this.#parts;
+    const events = new Clock();
+    events.add(actor, from, to);
+    if (!this.#split?.events.has(actor, from)) {
+      this.#split = { events: this.#link.peer.ahead.clone(), inquiry: inquiries.begin() };
+      this.#split.events.addAll(events);
+    }
+    return inquiries.possibleHolders(events, this.#split.inquiry);
+  }
+
+  #take({ records, isSplit, isSurplus }: Batch, { covered, ahead }: Seen, apply: Apply): boolean {
+    if (!this.hasRules && !isSplit && !isSurplus) {
       this.#joinAll(records, apply, covered);
       return true;
     }
@@ -88,7 +116,9 @@ export class LinkGate implements Gate {
   // ---------------------------------------------------------------- pushes and rounds
 
   records(records: readonly SentRecord[], number: number, bytes: number, apply: Apply): void {
-    if (!this.hasRules) return this.#joinAll(records, apply, this.#link.peer);
+    const join = (): void => this.#joinAll(records, apply, this.#link.peer);
+    if (this.#link.rights === null) return this.#parts.unsettled.around(this.#link, records, join);
+    if (!this.hasRules) return join();
     // The clock of a parked leaf is out of date.
     this.#parts.wake(this.#link);
     // The message may still be refused in part, so the leaf is told of each dot that is taken.

@@ -19,6 +19,7 @@ import { chainBegin } from '../../../../crdts/types/counter.ts';
 import { WideContext } from '../../../../crdts/wide-context.ts';
 import type { Core, Now } from '../../sync/core.ts';
 import type { Link } from '../../sync/link.ts';
+import { sendPostponed } from '../../sync/upload/receive.ts';
 import type { Arrival, Judge, JudgeParts, Verdict } from './judge.ts';
 import { READS_MAX } from './reader.ts';
 import { type Change, isCounter } from './rule.ts';
@@ -200,6 +201,7 @@ export class HeldRecords {
     const isUndone = this.#undoneElsewhere();
     const uncheckedCount = this.#judge.uncheckedCount;
     let isWaiting = false;
+    let postponed: Entry | undefined;
     this.#held = [];
     for (const batch of batches.values()) {
       if (isKept(batch)) this.#held = this.#held.concat(batch);
@@ -210,9 +212,11 @@ export class HeldRecords {
           isWaiting || this.#judge.uncheckedCount > uncheckedCount || isUndone(batch) || !this.#decide(batch);
         if (!isWaiting && this.#judge.uncheckedCount > uncheckedCount)
           this.#waiting.beginWith(events, lastMessageOf(batch));
+        if (isPostponed) postponed ??= events[0];
         for (const arrival of batch) this.#done(arrival, isPostponed);
       }
     }
+    if (postponed !== undefined) sendPostponed(this.#core, this.#link, clockOf([postponed]), this.#judge.takeAwaited());
     if (this.#held.length === 0) this.#dots = null;
     // The receiver acknowledges the newest message itself.
     this.#flush(1);

@@ -20,11 +20,12 @@ import type { Grant } from '../../cluster/grants.ts';
 import type { Core, Now } from '../../sync/core.ts';
 import type { Link } from '../../sync/link.ts';
 import type { ReceiveHooks } from '../../sync/receiver.ts';
+import type { Inquiries } from './inquiries.ts';
 import type { PreJoinStates } from './pre-join.ts';
 import type { Change, Refusal } from './rule.ts';
 import { CORRECTION_TIME, except, type PreJoinState } from './values.ts';
 
-/** How long to wait for events that no connected member reports. */
+/** The least wait for events that all members lack. Their writer may be another leaf, which sends them again. */
 const MISSING_EVENTS_WAIT_MS = 5_000;
 
 const NOTHING = new Clock();
@@ -47,6 +48,7 @@ export interface JudgeParts {
   readonly core: Core;
   readonly now: () => Now;
   readonly evaluator: RuleEvaluator;
+  readonly inquiries: Inquiries;
   readonly link: Link;
   readonly receiveHooks: ReceiveHooks;
 }
@@ -79,7 +81,15 @@ export class Judge {
   readonly #evaluator: RuleEvaluator;
   readonly #preJoinStates: PreJoinStates;
   /** What the leaf had and this member lacked when a batch was first postponed, and the leaf's events at that time. */
-  #wait: { readonly awaited: Clock; readonly events: Clock; readonly sinceMs: number } | null = null;
+  #wait: {
+    readonly awaited: Clock;
+    readonly events: Clock;
+    readonly sinceMs: number;
+    readonly inquiry: number;
+  } | null = null;
+  #awaitedMembers: string[] = [];
+  /** Whether all members were found to lack the awaited events. */
+  #isAnswered = false;
 
   constructor(parts: JudgeParts, preJoinStates: PreJoinStates) {
     this.#parts = parts;
@@ -201,7 +211,8 @@ export class Judge {
 
   /** `lacking` is what the leaf had seen and this member lacked. An upload leaves out the leaf's unsent events. */
   mustWait(changes: readonly Change[], lacking: Clock): boolean {
-    const { engine, identity } = this.#core;
+    const { engine } = this.#core;
+    const { inquiries } = this.#parts;
     const { monoMs } = this.#parts.now();
     const own = this.#link.rights?.ownOf(this.#link.peer.ahead) ?? NOTHING;
     const missing = lacking.minus(own).minus(engine.clock);
@@ -210,17 +221,22 @@ export class Judge {
     const earlier = this.#wait;
     const isOld = ({ added }: Change): boolean =>
       added.length > 0 && added.every(({ actor, n }) => earlier?.events.has(actor, n));
+    const isNew = ({ actor, n }: Dot): boolean => own.has(actor, n) && !earlier?.events.has(actor, n);
     if (earlier === null || (engine.clock.contains(earlier.awaited) && !(changes.length > 0 && changes.every(isOld))))
-      this.#wait = { awaited: missing, events: own, sinceMs: monoMs };
-    const { awaited, sinceMs } = this.#wait as NonNullable<typeof earlier>;
+      this.#wait = { awaited: missing, events: own, sinceMs: monoMs, inquiry: inquiries.begin() };
+    // An answer says nothing about the events that the leaf has got since the question.
+    else if (!earlier.awaited.contains(missing) && changes.some(({ added }) => added.some(isNew)) && this.#isAnswered)
+      this.#wait = { ...earlier, awaited: missing, events: own, inquiry: inquiries.begin() };
+    const { awaited, sinceMs, inquiry } = this.#wait as NonNullable<typeof earlier>;
     if (engine.clock.contains(awaited)) return false;
-    this.#core.space?.demand();
-    const others = [...this.#core.holders.listed()].filter((node) => node !== identity.node);
-    const lacksThem = (node: string): boolean =>
-      [...this.#core.memberLinks].some(
-        (link) => link.isReady && link.info?.node === node && link.peer.ahead.intersect(missing).isEmpty,
-      );
-    return monoMs - sinceMs < MISSING_EVENTS_WAIT_MS || !others.every(lacksThem);
+    this.#awaitedMembers = inquiries.possibleHolders(missing, inquiry);
+    this.#isAnswered = this.#awaitedMembers.length === 0;
+    return monoMs - sinceMs < MISSING_EVENTS_WAIT_MS || this.#awaitedMembers.length > 0;
+  }
+
+  /** Returns the members that `mustWait` has waited for since the last call. */
+  takeAwaited(): string[] {
+    return this.#awaitedMembers.splice(0);
   }
 }
 

@@ -14,6 +14,7 @@
  */
 import { type Clock, clockOf } from '../../../../crdts/clock.ts';
 import { crc32 } from '../../../../crdts/crc32.ts';
+import type { Dot } from '../../../../crdts/dot.ts';
 import type { Engine } from '../../../../crdts/engine.ts';
 import { endOfPrefix, parsePath, type Path } from '../../../../crdts/path.ts';
 import { type Entry, NO_BYTES, ofKind, type Row } from '../../../../crdts/record.ts';
@@ -153,21 +154,21 @@ export class Notices {
   changed(path: Path, after: Row): void {
     const entry = ofKind(after.entries, 'live').at(-1);
     if (this.#index !== undefined) this.#note(this.#index, path, entry);
-    if (entry !== undefined) for (const link of this.#parts.linksTo(leafOf(path))) this.#announce(link, [entry]);
+    if (entry !== undefined) for (const link of this.#parts.linksTo(leafOf(path))) this.announce(link, [entry]);
   }
 
   /** Call after a leaf's hello. */
   linkAccepted(link: Link): void {
     const notices = this.#mailboxes.get(link.info?.node ?? '')?.notices;
     if (notices === undefined) return;
-    this.#announce(
+    this.announce(
       link,
       Array.from(notices.values(), ({ entry }) => entry),
     );
   }
 
-  /** The corrections are among the earlier events of a notice's writer. */
-  #announce(link: Link, entries: readonly Held['entry'][]): void {
+  /** Makes the leaf wait for these events, and for the earlier ones of their writers, which include the corrections. */
+  announce(link: Link, entries: readonly Dot[]): void {
     if (link.info?.keepsRefusals !== true) return;
     const dots = clockOf(entries);
     for (const actor of [...dots.actors()]) {

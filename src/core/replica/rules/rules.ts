@@ -24,7 +24,8 @@ import { CounterCorrections } from './counters.ts';
 import { DocumentBarriers } from './document-barriers.ts';
 import { LinkGate } from './gate.ts';
 import type { HeldRecords } from './held-records.ts';
-import { isNote, Notes, type Write } from './notes.ts';
+import { Inquiries } from './inquiries.ts';
+import { isNote, isSameDot, Notes, type Write } from './notes.ts';
 import { Notices } from './notices.ts';
 import { bytesOf } from '../../inspect/record-bytes.ts';
 import { Usage } from './quota.ts';
@@ -40,6 +41,7 @@ import {
   type Refusal,
   writesOf,
 } from './rule.ts';
+import { Unsettled } from './unsettled.ts';
 import { type AddAll, except, type PreJoinState, ValueCorrections } from './values.ts';
 
 /** Longer reasons are cut. */
@@ -68,6 +70,7 @@ export interface RulesParts {
 export class Rules {
   /** The reads of all rules so far, without the free ones. */
   chargedReadCount = 0;
+  readonly inquiries: Inquiries;
   readonly #core: Core;
   readonly #parts: RulesParts;
   readonly #rules: readonly AnyRule[];
@@ -78,6 +81,7 @@ export class Rules {
   readonly #notices: Notices;
   readonly #barriers: DocumentBarriers;
   readonly #usage: Usage;
+  readonly #unsettled: Unsettled;
   /** One for each link that holds records. */
   readonly #holding = new Set<HeldRecords>();
   /** The corrupt records that were reported, until they change. A recovery closes all links, so each gets only one. */
@@ -114,12 +118,15 @@ export class Rules {
     });
     this.#barriers = new DocumentBarriers(core, write, wallMs);
     this.#usage = new Usage(core.engine);
+    this.#unsettled = new Unsettled(core, (node) => parts.links.to(node));
+    this.inquiries = new Inquiries(core, now);
   }
 
   gate(link: Link, receiveHooks: ReceiveHooks): Gate {
     const { core, now, links } = this.#parts;
     const wake = (): void => links.parking?.wake(link);
-    return new LinkGate({ core, now, wake, evaluator: this, holding: this.#holding, link, receiveHooks });
+    const shared = { holding: this.#holding, inquiries: this.inquiries, unsettled: this.#unsettled };
+    return new LinkGate({ core, now, wake, evaluator: this, ...shared, link, receiveHooks });
   }
 
   /** Call for every change to a record. */
@@ -133,10 +140,12 @@ export class Rules {
   /** Call after the peer's hello. */
   linkAccepted(link: Link): void {
     this.#notices.linkAccepted(link);
+    this.#unsettled.linkAccepted(link);
   }
 
   sweep(now: Now): void {
     this.#notices.sweep();
+    this.#unsettled.sweep();
     for (const held of this.#holding) held.sweep(now);
     if (this.#hasNotes === true) this.#notes.sweep();
   }
@@ -312,9 +321,20 @@ export class Rules {
 
   /** Call after a record was joined. */
   follow(preJoinState: PreJoinState): void {
-    const { path, added } = preJoinState;
+    const { path, added, held, writerOf } = preJoinState;
+    const before = this.#lastEvent;
     if (!isCounter(path)) this.#values.follow(preJoinState);
     else if (added.some(({ kind }) => kind === 'ghost')) this.#counters.settle(path);
+    const last = this.#lastEvent;
+    if (last === null || isSameDot(last, before)) return;
+    // The writer may hold the copy beside its own write. It is not in sync until the removal has arrived.
+    for (const writer of new Set([...added, ...(isCounter(path) ? [] : held)].map(writerOf)))
+      for (const link of this.#parts.links.to(writer ?? '')) if (link.wants(path)) this.#notices.announce(link, [last]);
+  }
+
+  get #lastEvent(): Dot | null {
+    const { actor, clock } = this.#core.engine;
+    return actor === null ? null : { actor, n: clock.max(actor) };
   }
 
   /** ⚑ refusal-follows: returns the change without the copies that `follow` will remove. The rules must see them go. */

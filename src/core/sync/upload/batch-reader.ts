@@ -76,7 +76,8 @@ export class BatchReader {
     const events = this.#eventsFrom(first);
     if (events === null) return 'gap';
     const isSplit = events.some((event) => !this.#maySend(event));
-    if (mergedBytes > 0 && !isSplit) this.#merge(events, mergedBytes);
+    if (mergedBytes > 0 && !isSplit && this.#history.dependencies.of(first) === undefined)
+      this.#merge(events, mergedBytes);
     const { actor, n: from } = first;
     const to = from + events.length - 1;
     this.#later.remove(actor, from, to);
@@ -191,6 +192,7 @@ export class BatchReader {
     const limit = Math.max(bytesMax, 1.25 * bytes);
     while (!this.isSpent) {
       const { actor, n } = (events.at(-1) as Event).entry;
+      if (this.#history.dependencies.of({ actor, n: n + 1 }) !== undefined) return;
       const batch = this.#eventsFrom({ actor, n: n + 1 }) ?? [];
       count(batch);
       if (batch.length === 0 || bytes > limit || !batch.every((event) => this.#maySend(event))) return;

@@ -34,7 +34,7 @@ export interface Batch {
   readonly to: number;
   /** The records of some events are missing, because the leaf's token has stopped allowing them. */
   readonly isSplit: boolean;
-  /** It undoes a batch that was refused, so the member refuses it too. */
+  /** It depends on a batch that was handed back (dependencies.ts), so the member refuses it too. */
   readonly isSurplus?: true;
   readonly records: readonly SentRecord[];
 }

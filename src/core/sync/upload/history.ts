@@ -6,7 +6,7 @@
  *
  *     o dot → event     an unsent event that a later one has replaced. A long payload is a difference from the later one
  *     p dot → dots      what this event replaced beside an unsent one. The earlier event's record must not remove them
- *     q     → position  the events before it are sent or forgotten
+ *     q     → position  the events before it are sent or forgotten. A second position ends those that were forgotten unsent
  *
  * An event is forgotten once all connected members have it. Beyond `bytesMax`, the whole history is forgotten, and the
  * writes so far are sent by anti-entropy rounds. No write is lost, but their batches may then arrive in parts.
@@ -23,6 +23,7 @@ import type { Key } from '../../../../crdts/store.ts';
 import type { Timestamp } from '../../../../crdts/timestamp.ts';
 import { readChecksummed } from '../checksummed.ts';
 import type { Core } from '../core.ts';
+import { Dependencies } from './dependencies.ts';
 import { diff, patch } from './diff.ts';
 import { OwnRuns } from './own-runs.ts';
 
@@ -69,12 +70,15 @@ const writer = new Writer();
 
 export class History {
   readonly runs: OwnRuns;
+  readonly dependencies: Dependencies;
   /** Set by the store. */
   undos: Undos | null = null;
   readonly #core: Core;
   readonly #bytesMax: number;
   /** Null if the store has not recorded it. All events count as unsent then. */
   #start: Dot | null;
+  /** The position at which the history last exceeded its limit. */
+  #overflow: Dot | null;
   #isStartSaved = true;
   /** Counted on first use. */
   #bytes: number | undefined;
@@ -85,7 +89,8 @@ export class History {
     this.runs = new OwnRuns(core);
     this.#core = core;
     this.#bytesMax = bytesMax;
-    this.#start = readChecksummed(store.get(START), readDot);
+    this.dependencies = new Dependencies(store, this.runs);
+    [this.#start, this.#overflow] = readChecksummed(store.get(START), readPositions) ?? [null, null];
     for (const [key, value] of store.range(SPARED, endOfPrefix(SPARED)))
       readChecksummed(value, (reader) => this.#spare(reader.byteStringBlob(), dotAt(key), Clock.read(reader)));
   }
@@ -125,6 +130,7 @@ export class History {
     if (this.byteCount <= this.#bytesMax) return;
     this.#core.count('upload: history full');
     this.#core.log('warn', 'too many unsent changes; their batches may reach a member in parts');
+    this.#overflow = this.runs.end;
     this.#forgetBefore(this.runs.end);
   }
 
@@ -211,6 +217,7 @@ export class History {
     }
     this.#deleteRange(from, SPARED);
     for (const path of this.#spared.keys()) this.#forgetSpared(path, isOld);
+    this.dependencies.forgetBefore(position);
     this.#start = position;
     this.#isStartSaved = false;
     if (this.byteCount < bytes) this.#saveStart();
@@ -222,6 +229,7 @@ export class History {
     this.#isStartSaved = true;
     writer.reset();
     writeDot(this.#start);
+    if (this.#overflow !== null) writeDot(this.#overflow);
     this.#put(START);
   }
 
@@ -242,6 +250,13 @@ export class History {
   }
 
   // ---------------------------------------------------------------- reading
+
+  /** Whether this event is known to have reached a member. */
+  wasSent(dot: Dot): boolean {
+    const isBefore = (position: Dot | null): boolean => position !== null && this.runs.isBefore(dot, position);
+    if (isBefore(this.#start) && !isBefore(this.#overflow)) return true;
+    return [...this.#core.holders.listed()].some((member) => this.#core.clockOf(member)?.has(dot.actor, dot.n));
+  }
 
   /** Returns null if the event is held, forgotten or corrupt. */
   replaced(dot: Dot): Replaced | null {
@@ -291,6 +306,8 @@ function writeDot({ actor, n }: Dot): void {
 }
 
 const readDot = (reader: Reader): Dot => ({ actor: reader.byteString(8) as Actor, n: reader.varint() });
+
+const readPositions = (reader: Reader): [Dot, Dot | null] => [readDot(reader), reader.done ? null : readDot(reader)];
 
 function readReplaced(reader: Reader): Replaced {
   const [path, size, by] = [reader.byteStringBlob(), reader.varint(), readDot(reader)];

@@ -10,12 +10,14 @@ import { refuseUnless } from '../../../../crdts/bytes.ts';
 import { isWellFormed } from '../../../../crdts/check.ts';
 import { Clock, type DotSet } from '../../../../crdts/clock.ts';
 import { withChainContext } from '../../../../crdts/types/counter.ts';
-import type { Upload } from '../../protocol/messages.ts';
+import { writeIds } from '../../protocol/ids.ts';
+import { LINKED_MAX, type Upload } from '../../protocol/messages.ts';
 import type { Core } from '../core.ts';
 import { checkNewRange } from '../leaf-clocks.ts';
 import { type Link, readClock } from '../link.ts';
 import type { Seen, Trust } from '../trust.ts';
 import { checkWeight } from '../weight.ts';
+import { encodeClock } from '../wire-clock.ts';
 import { type Batch, readBatches } from './format.ts';
 
 export interface UploadParts {
@@ -35,7 +37,8 @@ export function receiveUpload(parts: UploadParts, message: Upload): boolean {
   const { engine } = core;
   const refuse = (what: string): false => {
     core.count(`refused: ${what}`);
-    return false;
+    // A budget recovers, but a record may never be valid.
+    return what !== 'record' && sendPostponed(core, link, new Clock());
   };
   if (message.acked < link.refused) return false;
   checkWeight(message.records, trust.causalContextBytesMax);
@@ -64,13 +67,13 @@ export function receiveUpload(parts: UploadParts, message: Upload): boolean {
     // Each batch stores its own copy of what the leaf had seen. As in any message, one copy is free.
     if (index > 0 && link.rewrites?.chargeForCopy(seen.ahead.intervalCount) === false)
       return refuse('too many causal contexts');
-    if (trust.recordsWithinBudget(records, seen.ahead).length < records.length) return false;
+    if (trust.recordsWithinBudget(records, seen.ahead).length < records.length)
+      return sendPostponed(core, link, new Clock());
     const range = new Clock();
     range.add(actor, from, to);
     // The first event of an actor writes the node record that makes it the leaf's own.
     if (from > 1 && link.rights?.ownOf(range).isEmpty) return false;
     checkNewRange(engine.clock, actor, from);
-    if (isSplit && mayBeElsewhere(core, range)) return refuse('split batch that another member may have');
     if (!take({ ...batch, records }, seen, isOneOfMany)) return false;
     link.rights?.checkOwn(range);
     // The other events of the batch were replaced within it.
@@ -79,12 +82,9 @@ export function receiveUpload(parts: UploadParts, message: Upload): boolean {
   });
 }
 
-/** Another member may have accepted the whole batch before the right was lost. Reverting the rest would then tear it. */
-function mayBeElsewhere({ holders, identity, memberLinks, space }: Core, events: Clock): boolean {
-  space?.demand();
-  const lacksThem = (node: string): boolean =>
-    [...memberLinks].some(
-      ({ isReady, info, peer }) => isReady && info?.node === node && peer.ahead.intersect(events).isEmpty,
-    );
-  return [...holders.listed()].some((node) => node !== identity.node && !lacksThem(node));
+/** Tells a leaf that the batch with these events has no verdict yet, and which members that waits for. */
+export function sendPostponed(core: Core, link: Link, events: Clock, members: readonly string[] = []): false {
+  const fields = { dots: encodeClock(events), members: writeIds(members, LINKED_MAX) };
+  if (link.info?.keepsRefusals) link.send({ type: 'postponed', shard: core.engine.shard, ...fields }, core.batch());
+  return false;
 }

@@ -3,16 +3,17 @@
  * explains why: a push or a round sends only what has survived, so a member could neither judge an overwritten write nor
  * keep a batch whole if the device is lost.
  *
- *     sending ──refused──▶ waits, then starts again at the first batch that the member lacks
- *        └──a gap in the history, or refused for STALL_MS──▶ off ──the member has all own events──▶ sending
+ *     sending ──postponed──▶ waits without limit, then starts again at the first batch that the member lacks
+ *        └──a gap that no member can fill, or a batch beyond a limit──▶ off ──the member has all own events──▶ sending
  *
- * While it is off, and to a member of an earlier release, pushes and rounds send the leaf's writes.
+ * While it is off, and to a member of an earlier release, pushes and rounds send the leaf's writes. Rules may then decide
+ * differently, so no outage turns it off.
  *
  * ⚑ upload-first: otherwise pushes and rounds wait until all batches are sent, because any record may show a later one.
  * ⚑ upload-one-judge: of the members that judge its writes, the leaf uploads to one. Another would judge a batch against
  * the later ones that it has from the first. It gets its turn when it has made no progress for `TURN_MS`.
  */
-import { Clock } from '../../../../crdts/clock.ts';
+import { Clock, clockOf, dotsOf } from '../../../../crdts/clock.ts';
 import type { Dot } from '../../../../crdts/dot.ts';
 import type { Path } from '../../../../crdts/path.ts';
 import { MESSAGE_BYTES_MAX } from '../../protocol/messages.ts';
@@ -22,11 +23,14 @@ import type { Outbox } from '../outbox.ts';
 import { encodeClock } from '../wire-clock.ts';
 import { BatchReader } from './batch-reader.ts';
 import { type Batch, BATCHES_MAX, BatchWriter } from './format.ts';
-import type { History } from './history.ts';
+import { type History, WITHHELD_PATH } from './history.ts';
 
 /** Longer: a write waits longer for a member that has stopped answering. Shorter: two members judge it more often. */
 const TURN_MS = 2_000;
-/** A member postpones a refusal for 5 s, or for as long as another member is down (src/core/replica/rules/gate.ts). */
+/**
+ * How long a batch is sent again that the member rejects without `postponed`. It exceeds a limit on records, or the
+ * member is of an earlier release and does not say why.
+ */
 const STALL_MS = 20_000;
 /** The pause after a refusal is half the time without progress, within these bounds. */
 const RETRY_MS_MIN = 50;
@@ -37,6 +41,8 @@ const BYTES_MAX = MESSAGE_BYTES_MAX / 2;
 /** What the uploads to all members share. */
 export interface Uploads {
   readonly history: History;
+  /** See src/core/replica/outcomes.ts. */
+  readonly outcomes: { isHandedBack(dots: Clock): boolean; awaitsRefusal(member: string): boolean };
   /** The link to the member that judges the leaf's writes. */
   validatingLink: Link | null;
 }
@@ -59,11 +65,18 @@ export class Upload {
   #position: Dot | null = null;
   #isOff = false;
   #isRefused = false;
+  /** Whether a batch was sent that the member refuses even without rules. */
+  #hasMarked = false;
   #retryMs = 0;
   #turn: Wait | null = null;
   #hasTurn = false;
   #stall: Wait | null = null;
+  #rejection: Wait | null = null;
+  /** The member's `postponed` at the last pause. */
+  #postponed: Link['postponed'] = null;
   #gap: Wait | null = null;
+  /** The gap about which the member was asked, unless it has postponed the answer. */
+  #askedGap: Wait | null = null;
   /** The batches sent since nothing was in flight. */
   #burstCount = 0;
 
@@ -113,21 +126,26 @@ export class Upload {
   /** The member has refused a message. */
   refused(): void {
     this.#isRefused = this.isOn;
+    this.#askedGap = null;
     this.#position = null;
   }
 
   #pause(first: Dot, nowMs: number): void {
-    const { refusalDots } = this.#link;
+    const { refusalDots, postponed } = this.#link;
     // The member postpones refusals until the earlier notices are here, which may take long on a slow link.
-    if (refusalDots !== null && !this.#core.engine.clock.contains(refusalDots)) this.#stall = null;
+    if (refusalDots !== null && !this.#core.engine.clock.contains(refusalDots)) this.#stall = this.#rejection = null;
+    if (postponed !== this.#postponed) this.#rejection = null;
+    this.#postponed = postponed;
+    this.#rejection = waitFor(first, this.#rejection, nowMs);
     const stalledMs = nowMs - (this.#stall = waitFor(first, this.#stall, nowMs)).sinceMs;
     this.#retryMs = nowMs + Math.min(Math.max(RETRY_MS_MIN, stalledMs / 2), RETRY_MS_MAX);
-    if (stalledMs >= STALL_MS) this.#turnOff('upload: stalled');
+    if (nowMs - this.#rejection.sinceMs >= STALL_MS) this.#turnOff('upload: stalled');
   }
 
   #turnOff(reason: string): void {
     this.#core.count(reason);
     this.#isOff = true;
+    this.#link.postponed = null;
     this.#position = null;
   }
 
@@ -163,6 +181,7 @@ export class Upload {
         const checked = this.#afterValidation(batch, writer);
         if (checked === null && writer.batches.length === 0) return false;
         if (checked === null || !this.#mayFollow(writer.batches.at(-1), batch) || !writer.add(checked)) break;
+        this.#hasMarked ||= checked.isSplit || checked.isSurplus === true;
       }
       position = reader.position;
       if (typeof batch === 'string') break;
@@ -177,25 +196,49 @@ export class Upload {
     return isLast;
   }
 
-  /**
-   * An undo of an addition subtracts. That is wrong if the addition is refused, so the undo waits for the earlier verdicts,
-   * and is then marked as surplus. Returns null while it waits.
-   */
+  /** A dependent batch waits for the earlier outcomes, and is marked if it must be refused. Returns null while it waits. */
   #afterValidation(batch: Batch, writer: BatchWriter): Batch | null {
-    const { undos } = this.#uploads.history;
-    const { info, refusalDots } = this.#link;
+    const { history, outcomes } = this.#uploads;
+    const { info, peer } = this.#link;
     const first = { actor: batch.actor, n: batch.from };
-    if (info?.appliesRules !== true || undos?.startsAt(first) !== true) return batch;
-    if (writer.batches.length > 0 || !this.#outbox.isEmpty) return null;
-    if (refusalDots !== null && !this.#core.engine.clock.contains(refusalDots)) return null;
-    return undos.isSurplus(first) ? { ...batch, isSurplus: true } : batch;
+    const earlier = history.dependencies.of(first);
+    const isNoted = info?.appliesRules === true && history.undos?.startsAt(first) === true;
+    if (earlier === undefined && !isNoted) return batch;
+    if (earlier !== undefined && outcomes.isHandedBack(earlier)) return { ...batch, isSurplus: true };
+    const isLacking = earlier !== undefined && !peer.hasAll(earlier);
+    const mayRefuse = info?.appliesRules === true || this.#hasMarked;
+    if (mayRefuse && (isLacking || isNoted) && (writer.batches.length > 0 || !this.#outbox.isEmpty)) return null;
+    if (outcomes.awaitsRefusal(info?.node ?? '')) return null;
+    // A write-off needs the later batches to arrive, so this one cannot wait for that outcome.
+    const isWithheld = isLacking && [...dotsOf(earlier)].some((dot) => this.#isWithheld(dot));
+    return isWithheld || (isNoted && history.undos?.isSurplus(first)) ? { ...batch, isSurplus: true } : batch;
   }
 
-  /** Another member may have the forgotten events. If they arrive soon, the later batches are still judged one by one. */
+  #isWithheld(dot: Dot): boolean {
+    if (this.#link.peer.has(dot.actor, dot.n)) return false;
+    const path =
+      this.#uploads.history.replaced(dot)?.path ?? this.#core.engine.pathOf(dot.actor, dot.n) ?? WITHHELD_PATH;
+    return path === WITHHELD_PATH || !this.#link.wants(path);
+  }
+
+  /**
+   * The history lacks events that this member needs. If another member has them, they must come from there. The leaf asks
+   * with a split batch without records, which a member takes only once all others are known to lack its events.
+   */
   #atGap(position: Dot, nowMs: number): boolean {
-    const endMs = (this.#gap = waitFor(position, this.#gap, nowMs)).sinceMs + TURN_MS;
-    if (this.#link.info?.appliesRules === true && nowMs < endMs) this.dueMs = this.#retryMs = nowMs + RETRY_MS_MIN;
-    else this.#turnOff('upload: gap in the history');
+    const { history, outcomes } = this.#uploads;
+    const gap = (this.#gap = waitFor(position, this.#gap, nowMs));
+    const isJudged = this.#link.info?.appliesRules === true;
+    const wasSent = history.wasSent(position) || outcomes.isHandedBack(clockOf([position]));
+    if (isJudged && (nowMs < gap.sinceMs + TURN_MS || !this.#outbox.isEmpty))
+      this.dueMs = this.#retryMs = nowMs + RETRY_MS_MIN;
+    else if (isJudged && wasSent && this.#askedGap !== gap) {
+      const { actor, n } = position;
+      const writer = new BatchWriter(0);
+      writer.add({ actor, from: n, to: history.runs.allFrom(position).max(actor), isSplit: true, records: [] });
+      this.#sendMessage(writer, true, nowMs);
+      this.#askedGap = gap;
+    } else this.#turnOff('upload: gap in the history');
     return this.#isOff;
   }
 

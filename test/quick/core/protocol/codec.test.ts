@@ -93,6 +93,8 @@ const messages: { readonly [K in Message['type']]: fc.Arbitrary<Extract<Message,
     { members: new Uint8Array(32) },
     { type: type('fetched'), shard, told: bytes(), request: count },
   ),
+  postponed: fc.record({ type: type('postponed'), shard, dots: bytes(), members: bytesOrNone(32) }),
+  unsettled: fc.record({ type: type('unsettled'), shard, dots: bytes() }),
   holds: fc.record({ type: type('holds'), shard, dots: bytes(), node: bytesOrNone(16) }),
   'alive-range': fc.record({
     type: type('alive-range'),

@@ -1,0 +1,289 @@
+/** A leaf's batch has one outcome. Quorums, dependent batches and sync points read it, and no outage changes it. */
+import { describe, expect, test } from 'vitest';
+import type { Dot } from '../../../../crdts/dot.ts';
+import type { Edit } from '../../../../crdts/engine.ts';
+import { keyPrefix, typed } from '../../../../crdts/path.ts';
+import { addToCounter } from '../../../../crdts/types/counter.ts';
+import { removeRecord, setRegister } from '../../../../crdts/types/register.ts';
+import type { Grant } from '../../../../src/core/cluster/grants.ts';
+import type { Level } from '../../../../src/core/protocol/terms.ts';
+import type { ReplicaOptions } from '../../../../src/core/replica/contract.ts';
+import { roleInNodeWith } from '../../../../src/core/replica/roles.ts';
+import { refusalsIn } from '../../../../src/core/replica/stored-refusals.ts';
+import { type Sent, type WireNode, World } from '../../../support/wire.ts';
+
+/** "second" is allowed only after "first", so it is refused if the leaf sends just the values that it still holds. */
+const makeRole = roleInNodeWith([
+  ({ newValue }) => newValue !== 'bad' && !(Number(newValue) > 100),
+  ({ oldValue, newValue }) => oldValue !== 'locked' && (newValue !== 'second' || oldValue === 'first'),
+]);
+const ONLY_B: Grant = { id: '0'.repeat(16), mode: 'write', prefixes: ['b/'], expiresMs: null };
+
+const pathOf = (key: string) => typed(keyPrefix(key), 'register');
+const set = (key: string, value: string): Edit => setRegister(pathOf(key), value, 0);
+const add = (amount: number): Edit => addToCounter(typed(keyPrefix('n'), 'counter'), amount);
+const valuesOf = (node: WireNode, key: string): unknown[] => node.data.register(key).conflicts();
+
+/** Two connected members, and a leaf that has met them and is offline. */
+class Story extends World {
+  readonly a = this.node('a', { makeRole });
+  readonly b = this.node('b', { makeRole });
+  readonly between = this.connect(this.a, this.b);
+  leaf: WireNode;
+
+  constructor(options: Partial<ReplicaOptions> = {}) {
+    super();
+    this.leaf = this.node('leaf', { role: 'leaf', ...options });
+    this.write(add(10), set('lock', 'locked'), set('k', 'old'));
+    this.meet(this.a);
+  }
+
+  write(...edits: Edit[]): Dot[] {
+    return this.leaf.replica.write(edits, this.now());
+  }
+
+  meet(member: WireNode, ms = 3_000): void {
+    const link = this.connect(this.leaf, member);
+    this.run(ms);
+    this.cut(link);
+  }
+
+  /** A write-off takes several connections. */
+  meetOften(member: WireNode): void {
+    for (let turn = 0; turn < 4; turn++) this.meet(member);
+  }
+
+  restart(): void {
+    this.settle();
+    this.leaf = this.node('leaf', { role: 'leaf', store: this.leaf.store });
+  }
+
+  /** Returns a function that tells how the request has ended. */
+  ask(dots: Dot[], copies: Level = 'one'): () => string | undefined {
+    const id = this.leaf.replica.awaitCopies(dots, copies, this.monoMs + 60_000, this.now());
+    return () => {
+      const outcome = this.leaf.outcomes.find(({ request }) => request === id);
+      return outcome && (outcome.isReached ? 'reached' : (outcome.failure?.type ?? 'late'));
+    };
+  }
+
+  /** Holds back all that `from` sends to `to`, from the first message that `isFirst` selects. Returns what delivers it. */
+  delay(from: WireNode, to: WireNode, isFirst: (sent: Sent) => boolean = () => true): () => void {
+    const held: Sent[] = [];
+    const { tap } = this;
+    this.tap = (sent) => {
+      if (sent.from !== from.name || sent.to !== to.name || !(held.length > 0 || isFirst(sent))) return tap(sent);
+      held.push(sent);
+      return null;
+    };
+    return () => {
+      this.tap = tap;
+      for (const { link, bytes } of held) to.replica.receive(link, bytes, this.now());
+    };
+  }
+
+  get awaited(): string[] {
+    return (this.leaf.replica.outcomes?.awaitedMembers ?? []).map((node) => this.nameOf(node));
+  }
+}
+
+describe('a quorum', () => {
+  const REFUSED = { value: set('k', 'bad'), addition: add(500), delete: removeRecord(pathOf('lock')) };
+
+  test.each(Object.entries(REFUSED))('fails for a refused %s, and not for its neighbours', (_, edit) => {
+    for (const copies of ['one', 'all'] as const) {
+      const story = new Story();
+      const ends = [set('x', '1'), edit, set('x', '2')].map((each) => story.ask(story.write(each), copies));
+      story.meet(story.a);
+      expect(ends.map((end) => end())).toEqual(['reached', 'refused', 'reached']);
+    }
+  });
+
+  test('fails after a dismissal and a restart, at another member', () => {
+    const story = new Story();
+    const dots = story.write(set('k', 'bad'));
+    story.meet(story.a);
+    const ids = Array.from(refusalsIn(story.leaf.store), ({ id }) => id);
+    story.leaf.replica.refusals?.change(ids, []);
+    story.restart();
+    const end = story.ask(dots);
+    story.meet(story.b);
+    expect(end()).toBe('refused');
+  });
+
+  test('fails if the link breaks between the acknowledgement and the notice', () => {
+    const story = new Story();
+    const end = story.ask(story.write(set('k', 'bad')));
+    story.delay(story.a, story.leaf, ({ message }) => message?.type === 'records');
+    story.meet(story.a);
+    expect(end()).toBeUndefined();
+    story.meet(story.b);
+    expect(end()).toBe('refused');
+  });
+
+  test('is not confirmed by a member that has a refused addition, but not yet its notice', () => {
+    const story = new Story();
+    const dots = story.write(add(500), set('large', 'x'.repeat(200_000)));
+    const end = story.ask(dots);
+    const { actor, n } = dots[0] as Dot;
+    const endOfPart = story.ask([{ actor, n }]);
+    story.delay(story.a, story.leaf, ({ message }) => message?.type === 'refusal');
+    const deliver = story.delay(story.a, story.b, () => story.b.replica.engine.clock.has(actor, n));
+    story.meet(story.a, 500);
+    story.connect(story.leaf, story.b);
+    story.run(1_000);
+    deliver();
+    story.run(3_000);
+    expect([end(), endOfPart()]).toEqual(['refused', 'refused']);
+  });
+
+  test('fails for withheld writes, also overwritten ones, but not for one that had arrived', () => {
+    const story = new Story();
+    const writes = [story.write(set('a/0', 'sent'))];
+    story.meet(story.a);
+    for (const key of ['a/1', 'a/1', 'b/1', 'b/1']) writes.push(story.write(set(key, 'new')));
+    const early = writes.map((dots) => story.ask(dots));
+    story.leaf.replica.regrant(ONLY_B, story.now());
+    story.meetOften(story.a);
+    const expected = ['reached', 'withheld', 'withheld', 'reached', 'reached'];
+    expect(early.map((end) => end())).toEqual(expected);
+    story.restart();
+    const late = writes.map((dots) => story.ask(dots));
+    story.meet(story.b);
+    expect(late.map((end) => end())).toEqual(expected);
+  });
+});
+
+describe('an outage changes no verdict, and the leaf knows which member it waits for', () => {
+  const CAUSES: Record<string, (story: Story) => void> = {
+    'a refusal needs an event of that member'(story) {
+      story.b.data.register('other').set(1);
+      story.meet(story.b);
+      story.write(set('k', 'bad'));
+    },
+    'only that member has an overwritten write'(story) {
+      story.write(set('y', 'first'));
+      story.write(set('y', 'second'));
+      story.meet(story.b);
+    },
+    'that member may have accepted a split batch'(story) {
+      story.write(set('a/1', 'new'), set('b/1', 'new'));
+      story.leaf.replica.regrant(ONLY_B, story.now());
+    },
+  };
+
+  test.each(Object.entries(CAUSES))('if %s', (_, cause) => {
+    const story = new Story();
+    story.cut(story.between);
+    cause(story);
+    story.write(set('b/row', 'first'));
+    story.write(set('b/row', 'second'));
+    const link = story.connect(story.leaf, story.a);
+    story.run(90_000);
+    expect([story.a.count('rules: refused'), story.awaited]).toEqual([0, ['b']]);
+    story.connect(story.a, story.b);
+    story.run(10_000);
+    expect(story.awaited).toEqual([]);
+    story.cut(link);
+    story.meetOften(story.a);
+    for (const node of story.nodes) expect([valuesOf(node, 'b/row'), valuesOf(node, 'b/1')]).toEqual([['second'], []]);
+  });
+
+  test('if that member is connected, but its messages are late', () => {
+    const story = new Story();
+    const deliver = story.delay(story.b, story.a);
+    story.b.data.register('row').set('first');
+    story.meet(story.b, 500);
+    story.write(set('row', 'second'));
+    story.connect(story.leaf, story.a);
+    story.run(9_000);
+    deliver();
+    story.run(5_000);
+    expect([story.a.count('rules: refused'), valuesOf(story.a, 'row')]).toEqual([0, ['second']]);
+  });
+
+  test('the wait ends when that member is removed', () => {
+    const story = new Story();
+    story.cut(story.between);
+    story.write(set('y', '1'));
+    story.write(set('y', '2'));
+    story.meet(story.b);
+    story.connect(story.leaf, story.a);
+    story.run(30_000);
+    story.a.replica.admin.remove(story.b.replica.node, true, story.now());
+    story.run(10_000);
+    expect([valuesOf(story.a, 'y'), story.awaited]).toEqual([['2'], []]);
+  });
+
+  test('writes that were never sent do not wait after the history has overflowed', () => {
+    const story = new Story({ historyBytes: 100 });
+    story.cut(story.between);
+    for (let count = 0; count < 20; count++) story.write(set('y', `v${count}`));
+    story.restart();
+    story.meet(story.a, 5_000);
+    expect(valuesOf(story.a, 'y')).toEqual(['v19']);
+  });
+});
+
+describe('a batch that depends on another', () => {
+  const PAUSES: Record<string, (story: Story) => void> = {
+    nothing() {},
+    restart: (story) => story.restart(),
+    verdict: (story) => story.meet(story.a),
+    'lost notice'(story) {
+      const deliver = story.delay(story.a, story.leaf, ({ message }) => message?.type === 'records');
+      story.meet(story.a);
+      deliver();
+    },
+  };
+  const names = Object.keys(PAUSES);
+
+  test.each(names.flatMap((first) => names.map((second) => [first, second] as const)))(
+    'shares its refusal: do, %s, undo, %s, redo',
+    (first, second) => {
+      for (const amount of [5, 500]) {
+        const story = new Story();
+        const done = story.write(add(amount));
+        PAUSES[first]?.(story);
+        const undone = story.write({ ...add(-amount), dependsOn: done });
+        PAUSES[second]?.(story);
+        story.write({ ...add(1), dependsOn: undone });
+        story.write(add(20));
+        story.meet(story.b);
+        for (const node of story.nodes) expect(node.data.counter('n').get()).toBe(amount === 5 ? 31 : 30);
+        expect([...story.leaf.store.range('h\0\0sd', 'h\0\0se')]).toEqual([]);
+      }
+    },
+  );
+
+  test.each([true, false])('is refused if the other is withheld (with rules: %s)', (hasRules) => {
+    const story = new Story();
+    const member = story.node('a', { store: story.a.store, ...(hasRules && { makeRole }) });
+    story.connect(member, story.b);
+    const dependsOn = story.write(set('a/1', 'new'));
+    for (const edit of [set('b/0', 'new'), { ...set('b/1', 'new'), dependsOn }, set('b/2', 'new')]) story.write(edit);
+    story.leaf.replica.regrant(ONLY_B, story.now());
+    story.meetOften(member);
+    expect(['b/0', 'b/1', 'b/2'].map((key) => valuesOf(member, key))).toEqual([['new'], [], ['new']]);
+  });
+});
+
+test('a sync point is not reached while the leaf holds an outdated copy', () => {
+  const story = new Story();
+  story.connect(story.leaf, story.a);
+  story.run(1_000);
+  const deliver = story.delay(story.a, story.leaf);
+  story.write(set('k', 'bad'));
+  story.settle();
+  story.write(set('k', 'good'));
+  const mark = story.leaf.replica.markSync();
+  mark.isReached();
+  deliver();
+  let seen: unknown[] | undefined;
+  story.tap = ({ bytes }) => {
+    if (mark.isReached()) seen ??= valuesOf(story.leaf, 'k');
+    return bytes;
+  };
+  story.run(3_000);
+  expect(seen).toEqual(['good']);
+});
