@@ -319,6 +319,12 @@ const SCRIPTS: Readonly<Record<string, (stage: Stage) => void>> = {
       node === a && hasRefused() && cluster.directions.hold(writer.index, a.index, true, cluster.nowMs);
     stage.wait(4_000);
     stage.onStep = () => {};
+    // A leaf that uploads sends no round while B may still deliver those writes.
+    if (writer.core?.history) {
+      if (hasRefused()) failure('Misjudged', `${a.name} has judged without the earlier batch.`);
+      cluster.directions.hold(b.index, a.index, false, cluster.nowMs);
+      return stage.end('Diverged', KEY, 'first');
+    }
     if (!hasRefused()) failure('NotRefused', `${a.name} has refused nothing.`);
     // B has the correction by now. The round completes before A hears of the first value.
     cluster.directions.hold(writer.index, a.index, false, cluster.nowMs);

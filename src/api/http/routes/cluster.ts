@@ -113,10 +113,10 @@ const STATUS: Schema = object(
     listening: orNull(object({ host: TEXT, port: COUNT })),
     isReady: BOOLEAN,
     'leaf?': object(
-      { onlyHere: COUNT, savedOn: COUNT, offlineSinceMs: orNull(COUNT) },
+      { onlyHere: COUNT, savedOn: COUNT, offlineSinceMs: orNull(COUNT), 'waitingFor?': { type: 'array', items: TEXT } },
       {
         description:
-          'Present on a leaf. `onlyHere`: writes that no member is known to have. `savedOn`: members that have all writes. `offlineSinceMs`: since when no member has been connected.',
+          'Present on a leaf. `onlyHere`: writes that no member is known to have. `savedOn`: members that have all writes. `offlineSinceMs`: since when no member has been connected. `waitingFor`: the members that the next write waits for.',
       },
     ),
     'device?': object(

@@ -58,6 +58,8 @@ export function receiveUpload(parts: UploadParts, message: Upload): boolean {
   const isOneOfMany = batches.length > 1;
   return batches.every((batch, index) => {
     const { actor, from, to, isSplit } = batch;
+    // This only asks whether another member has events of the actor, which may be unknown here (upload.ts).
+    if (isSplit && batch.records.length === 0) return take(batch, seen, isOneOfMany);
     const records = batch.records.map((each) => (each.isPartial ? withChainContext(each) : each));
     later.remove(actor, 1, to);
     refuseUnless(new Set(records.map(({ path }) => path)).size === records.length, 'a repeated path');

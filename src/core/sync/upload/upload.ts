@@ -233,9 +233,12 @@ export class Upload {
     if (isJudged && (nowMs < gap.sinceMs + TURN_MS || !this.#outbox.isEmpty))
       this.dueMs = this.#retryMs = nowMs + RETRY_MS_MIN;
     else if (isJudged && wasSent && this.#askedGap !== gap) {
-      const { actor, n } = position;
+      const { actor } = position;
+      // A member of an earlier release closes the link if an actor's first batch lacks the node record.
+      const from = Math.max(2, position.n);
+      const to = Math.max(from, history.runs.allFrom(position).max(actor));
       const writer = new BatchWriter(0);
-      writer.add({ actor, from: n, to: history.runs.allFrom(position).max(actor), isSplit: true, records: [] });
+      writer.add({ actor, from, to, isSplit: true, records: [] });
       this.#sendMessage(writer, true, nowMs);
       this.#askedGap = gap;
     } else this.#turnOff('upload: gap in the history');

@@ -180,7 +180,8 @@ test('a write is not saved while its notice is on its way, also after a restart'
     () => {},
   );
   // The member has acknowledged the write.
-  await write.replicated({ copies: 1 });
+  await until(() => valve.isHolding && leaf.status().links[0]?.eventsToSend === 0);
+  await expect(write.replicated({ copies: 1, timeoutMs: 1 })).rejects.toMatchObject({ code: 'QuorumNotReached' });
   expect([leaf.status().leaf?.onlyHere, leaf.status().sync, seen]).toEqual([1, 'catching up', []]);
   await expect(leaf.destroy()).rejects.toMatchObject({ code: 'WritesUnsent' });
   await leaf.close();

@@ -9,7 +9,7 @@ import type { Grant } from '../../../../src/core/cluster/grants.ts';
 import type { Level } from '../../../../src/core/protocol/terms.ts';
 import type { ReplicaOptions } from '../../../../src/core/replica/contract.ts';
 import { roleInNodeWith } from '../../../../src/core/replica/roles.ts';
-import { refusalsIn } from '../../../../src/core/replica/stored-refusals.ts';
+import { encodeState, REFUSAL_STATE, refusalsIn, RUNS_MAX } from '../../../../src/core/replica/stored-refusals.ts';
 import { type Sent, type WireNode, World } from '../../../support/wire.ts';
 
 /** "second" is allowed only after "first", so it is refused if the leaf sends just the values that it still holds. */
@@ -137,6 +137,18 @@ describe('a quorum', () => {
     expect([end(), endOfPart()]).toEqual(['refused', 'refused']);
   });
 
+  test('does not confirm a refused write after its refusal is forgotten', () => {
+    const story = new Story();
+    const writes = [story.write(set('kept', 'good')), story.write(set('k', 'bad'))];
+    story.meet(story.a);
+    const [{ actor, n }] = story.write(set('later', 'good')) as [Dot];
+    const runs = Array.from({ length: RUNS_MAX }, (_, at) => ({ actor, from: n + 1 + 2 * at, to: n + 1 + 2 * at }));
+    story.leaf.store.put(REFUSAL_STATE, encodeState({ version: 9_000, bytes: 0, time: 0, runs }));
+    const ends = writes.map((dots) => story.ask(dots));
+    story.meet(story.a);
+    expect(ends.map((end) => end())).toEqual(['reached', 'forgotten']);
+  });
+
   test('fails for withheld writes, also overwritten ones, but not for one that had arrived', () => {
     const story = new Story();
     const writes = [story.write(set('a/0', 'sent'))];
@@ -165,6 +177,13 @@ describe('an outage changes no verdict, and the leaf knows which member it waits
       story.write(set('y', 'first'));
       story.write(set('y', 'second'));
       story.meet(story.b);
+    },
+    'only that member knows a whole run of the leaf'(story) {
+      story.restart();
+      story.write(set('y', 'first'));
+      story.write(set('y', 'second'));
+      story.meet(story.b);
+      story.restart();
     },
     'that member may have accepted a split batch'(story) {
       story.write(set('a/1', 'new'), set('b/1', 'new'));
@@ -202,12 +221,15 @@ describe('an outage changes no verdict, and the leaf knows which member it waits
     expect([story.a.count('rules: refused'), valuesOf(story.a, 'row')]).toEqual([0, ['second']]);
   });
 
-  test('the wait ends when that member is removed', () => {
+  test.each([false, true])('the wait ends when that member is removed (in a new run: %s)', (isNewRun) => {
     const story = new Story();
+    if (isNewRun) story.restart();
     story.cut(story.between);
     story.write(set('y', '1'));
     story.write(set('y', '2'));
     story.meet(story.b);
+    if (isNewRun) story.restart();
+    story.write(set('z', '1'));
     story.connect(story.leaf, story.a);
     story.run(30_000);
     story.a.replica.admin.remove(story.b.replica.node, true, story.now());
