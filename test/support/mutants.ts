@@ -1210,7 +1210,7 @@ export const MUTANTS: readonly Mutant[] = [
     without: "the dead dots of a leaf's full round are judged",
     failure: 'NotReverted',
     ruled: 'a delete without a tombstone is judged',
-    patches: [patch('src/core/sync/receiver.ts', 'this.gate?.mayRemove(round.dead) === false', 'false')],
+    patches: [patch('src/core/sync/receiver.ts', 'this.gate?.mayRemove(round.dead, isInTarget) === false', 'false')],
   },
   {
     rule: 'refusal-unseen',

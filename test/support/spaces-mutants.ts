@@ -106,6 +106,11 @@ export const SPACES_MUTANTS: readonly SpacesMutant[] = [
     ['core/replica/comparing', 'engine.raiseWatermarks(watermarks?.entries ?? decodeClock(entries.floors))', 'null'],
     ['core/sync/receiver', 'this.#trust.watermarksOf(readClock(this.#link, message.floors))', 'new Clock()'],
   ),
+  mutant('lost-delete', 'lost-removal', 'Back', [
+    'core/sync/round',
+    'isBelow(link.related(target), engine.watermarks)',
+    'actors === null && isBelow(link.related(target), engine.watermarks)',
+  ]),
   mutant('leaf-serving', 'forgotten-delete', 'Back', [
     'core/spaces/spaces',
     'this.quorumsOf(name)?.serving.has(this.#parts.context.node)',

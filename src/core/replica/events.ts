@@ -6,7 +6,7 @@
  *     a link advances  → met → compared → ready → caught up → closed
  *     records arrive   → forwarding, and the timestamps of later writes
  */
-import { type Clock, dotCountOf } from '../../../crdts/clock.ts';
+import { Clock, dotCountOf } from '../../../crdts/clock.ts';
 import type { Actor, Dot } from '../../../crdts/dot.ts';
 import { isCorruptionError } from '../../../crdts/engine.ts';
 import { HearsayError } from '../../../crdts/error.ts';
@@ -186,8 +186,21 @@ export class Events implements ComponentEvents {
     from: (source, work) => this.#parts.links.from(source, work),
     taken: (source, records) => this.#taken(source, records),
     completed: (source) => this.#caughtUp(source),
+    repeatedDelete: () => this.#repeatedDelete(),
     copied: (source, records) => this.#parts.contents.comparison?.copied(source, records),
   };
+
+  /** ⚑ lost-delete: makes an event that counts as a dropped tombstone, so that every peer gets a full round from here. */
+  #repeatedDelete(): void {
+    const { core, writing } = this.#parts;
+    const { actor, n } = writing.declare();
+    // Once it is replaced, no push can deliver the event without that round.
+    writing.declare();
+    const watermark = new Clock();
+    watermark.add(actor, 1, n);
+    core.engine.raiseWatermarks(watermark);
+    core.count('round: lost delete repeated');
+  }
 
   #taken(link: Link, records: readonly SentRecord[]): void {
     const { core, links, now, roleHooks, writing } = this.#parts;

@@ -54,6 +54,7 @@ import { decodeClock, encodeClock } from './wire-clock.ts';
 import { MemberTrust, type Seen, type Trust } from './trust.ts';
 import type { Batch } from './upload/format.ts';
 import type { UploadParts } from './upload/receive.ts';
+import { isBelow } from './watermarks.ts';
 import { checkWeight } from './weight.ts';
 
 /** Intervals used to remember the dots sent in a full round. The sender is asked again about dots beyond this limit. */
@@ -94,6 +95,8 @@ export interface ReceiveHooks {
   taken(link: Link, records: readonly SentRecord[]): void;
   /** Called when a round completes: everything that the peer had at its start is here. */
   completed(link: Link): void;
+  /** Called when a leaf's round has removed values, and no event in the local clock stands for that. */
+  repeatedDelete(): void;
   /** Called with records from a peer whose clock is equal but whose contents differ. */
   copied(link: Link, records: readonly SentRecord[]): void;
 }
@@ -115,8 +118,8 @@ export interface Gate {
   batch(batch: Batch, seen: Seen, apply: Apply): boolean;
   /** Decides about all held records. Returns false if the round must fail because some were postponed. */
   mayComplete(target: Clock, acked: number, hasFailed: boolean): boolean;
-  /** Decides about the dead dots of a full round. Returns false if the round must fail. */
-  mayRemove(dead: Clock): boolean;
+  /** Decides about the dead dots of a full round. Without `isOwn`, others deleted them. Returns false if the round must fail. */
+  mayRemove(dead: Clock, isOwn: boolean): boolean;
   /** Acknowledges a message as soon as neither it nor an earlier one is held. */
   acknowledge(number: number, isRefused: boolean): void;
 }
@@ -401,9 +404,13 @@ export class Receiver {
       return this.#acknowledge(false);
     }
     this.#round = null;
-    if (this.gate?.mayRemove(round.dead) === false) return this.#acknowledge(true);
+    // ⚑ lost-delete: a leaf's target lacks the deletes of other writers.
+    const isInTarget = this.#link.rights === null || isBelow(round.target, engine.watermarks);
+    if (this.gate?.mayRemove(round.dead, isInTarget) === false) return this.#acknowledge(true);
     if (!round.scopes.isEmpty) this.#core.count('round: alive applied');
+    const isLostDelete = !isInTarget && engine.walk(round.dead.clone(), 1).length > 0;
     engine.removeDead(heldOf(engine, round.dead), new Clock());
+    if (isLostDelete) this.#hooks.repeatedDelete();
     this.#hooks.from(this.#link, () => engine.complete(round.target));
     if (message.bases !== undefined && this.#link.info?.role === 'member')
       this.#core.count(

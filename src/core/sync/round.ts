@@ -22,7 +22,8 @@
  * during the round.
  *
  * When the sender is a leaf, `complete` adds only the leaf's own actors to the peer's clock, because the rest of the
- * leaf's clock is valid only for its prefixes.
+ * leaf's clock is valid only for its prefixes. Its round is full also for the deletes of other writers: a member that was
+ * rolled back may have no other way to learn of them.
  */
 import type { Now } from '../protocol/terms.ts';
 import { Writer } from '../../../crdts/bytes.ts';
@@ -89,7 +90,7 @@ export function beginRound(core: Core, roundPeer: RoundPeer, target: Clock, chan
   const { link, outbox } = roundPeer;
   const { engine, identity, role } = core;
   const actors = role === 'leaf' ? [...target.actors()].filter((actor) => identity.isOwn(actor)) : null;
-  const isSlow = isBelow(actors === null ? link.related(target) : only(target, actors), engine.watermarks);
+  const isSlow = isBelow(link.related(target), engine.watermarks);
   if (isSlow) core.count('round: slow');
   const round = new Round(core, roundPeer, target, isSlow, changedMax, now);
   core.count('round: begun');
@@ -509,12 +510,6 @@ export class Round {
 function spare(spared: Clock, { entries: before }: Row, { entries: after }: Row): void {
   if (spared.intervalCount >= SPARED_INTERVALS_MAX) return;
   for (const { kind, actor, n } of without(before, after)) if (kind === 'live') spared.add(actor, n);
-}
-
-function only(clock: Clock, actors: readonly Actor[]): Clock {
-  const part = new Clock();
-  for (const actor of actors) for (const { from, to } of clock.intervalsOf(actor)) part.add(actor, from, to);
-  return part;
 }
 
 function packActors(actors: readonly Actor[]): Uint8Array {

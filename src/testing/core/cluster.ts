@@ -91,8 +91,11 @@ export class Cluster {
     this.network = new Network(options.seed);
     this.directions = new Directions(this.network, options);
     this.oracle = new Oracle(options.pace.expiryGraceMs ?? 60_000);
-    const isExempt = (): boolean =>
-      this.disasters.hasGoneBack || this.disasters.hasCloned || this.disasters.hasForged || this.rights.haveChanged;
+    const isExempt = (node: SimulatedNode): boolean =>
+      this.disasters.hasGoneBack ||
+      this.disasters.hasCloned ||
+      this.disasters.hasForged ||
+      this.rights.changed.has(node);
     const views = (this.views = new Views(this.oracle, isExempt));
     this.processes = new Processes({
       views,

@@ -27,8 +27,8 @@ export function hasDebt({ disk }: SimulatedNode): boolean {
 }
 
 export class Rights {
-  /** True once a token has changed. */
-  haveChanged = false;
+  /** The leaves whose token has changed. */
+  readonly changed = new Set<SimulatedNode>();
   readonly #processes: Processes;
   readonly #oracle: Oracle;
   /** The batches in which other runs stored each event. */
@@ -51,7 +51,7 @@ export class Rights {
     if (node.role !== 'leaf' || node.isEphemeral || processes.isPaused(node)) return false;
     const id = node.index.toString(16).padStart(16, '0');
     const grant: Grant = { id, mode: 'write', prefixes: [...write, ...read], writable: write, expiresMs: null };
-    this.haveChanged = true;
+    this.changed.add(node);
     node.grant = grant;
     node.interests = bothOf(node.asked, prefixesOf(grant));
     for (const event of this.#oracle.events())
@@ -74,7 +74,7 @@ export class Rights {
   /** After settling: checks the lists of withheld writes, and returns the dots of the events that have no effect. */
   checkWithheld(): Clock {
     const withoutEffect = new Clock();
-    if (!this.haveChanged) return withoutEffect;
+    if (this.changed.size === 0) return withoutEffect;
     const listed = this.#listed();
     const replaced = new Set<DotId>();
     const replacedByWithheld = new Set<DotId>();

@@ -6,8 +6,9 @@
  * each batch, the view must show the effect of every cause of every event that it shows. Exempt are a view that is
  * loading or has abandoned a cause, the events of the node itself, and causes outside a leaf's prefixes.
  *
- * Limitations: nothing is checked after a disk has lost events, after a node was cloned or has forged a record, or
- * after a token has changed.
+ * Limitations: nothing is checked after a disk has lost events, or a node was cloned or has forged a record, because
+ * any replica may then get an event without its causes. A leaf whose token has changed is not checked, and neither are
+ * the causes of its events, some of which it may withhold.
  */
 import { Clock } from '../../../crdts/clock.ts';
 import type { Dot } from '../../../crdts/dot.ts';
@@ -33,12 +34,12 @@ export class Views {
   /** The number of checks, and the number of batches after which a view held changes back. */
   readonly counts = new Map<string, number>();
   readonly #oracle: Oracle;
-  readonly #isExempt: () => boolean;
+  readonly #isExempt: (node: SimulatedNode) => boolean;
   readonly #viewers = new WeakMap<object, Viewer>();
   readonly #causes = new Map<DotId, { readonly node: SimulatedNode; readonly clock: Clock }>();
 
-  /** `isExempt` says whether a fault has voided the guarantee. */
-  constructor(oracle: Oracle, isExempt: () => boolean) {
+  /** `isExempt` says whether a fault has voided the guarantee for a node. */
+  constructor(oracle: Oracle, isExempt: (node: SimulatedNode) => boolean) {
     this.#oracle = oracle;
     this.#isExempt = isExempt;
   }
@@ -56,7 +57,7 @@ export class Views {
     });
     const viewer = { view, isWriting: false };
     // A view that reads a corrupt record would start its repair, and so change the schedule.
-    engine.changing = (path, isPrefix) => viewer.isWriting || this.#isExempt() || view.changing(path, isPrefix);
+    engine.changing = (path, isPrefix) => viewer.isWriting || this.#isExempt(node) || view.changing(path, isPrefix);
     view.takeStep(engine, isEvictionPending(engine), true, nowMs);
     this.#viewers.set(node.core as Replica, viewer);
   }
@@ -73,7 +74,7 @@ export class Views {
     viewer.isWriting = true;
     const dots = write();
     viewer.isWriting = false;
-    if (this.#isExempt()) return;
+    if (this.#isExempt(node)) return;
     viewer.view.edit(edits);
     viewer.view.endWrite(true);
     const causes = { node, clock: (node.core as Replica).engine.clock.clone() };
@@ -82,7 +83,7 @@ export class Views {
 
   batchClosed(node: SimulatedNode, nowMs: number): void {
     const view = this.#viewers.get(node.core as Replica)?.view;
-    if (view === undefined || this.#isExempt()) return;
+    if (view === undefined || this.#isExempt(node)) return;
     const { engine } = node.core as Replica;
     const wasLoading = view.wait.isLoading;
     const paths = view.takeStep(engine, isEvictionPending(engine), false, nowMs);
@@ -110,7 +111,7 @@ export class Views {
         const id = dotId(actor, n);
         shown.add(id);
         const causes = this.#causes.get(id);
-        if (causes !== undefined && causes.node !== node) clocks.add(causes.clock);
+        if (causes !== undefined && causes.node !== node && !this.#isExempt(causes.node)) clocks.add(causes.clock);
       }
     }
     for (const clock of clocks) needed.addAll(clock);

@@ -193,7 +193,6 @@ export class SimulatedCopy implements RunningCopy {
           const [dot] = this.replica.write([edit], machine.now());
           if (dot === undefined) continue;
           const write = ledger.describe(dot, edit.path, before, engine.read(edit.path).entries, this.#writes);
-          write.isByLeaf = this.#platform.role === 'leaf';
           const path = JSON.stringify(edit.path).replaceAll(/\\u..../g, '');
           timeline.note(`${machine.name} ${write.isRemoval ? 'removes' : 'writes'} ${path}: ${write.label}`);
           this.#writes.push(write);

@@ -21,7 +21,6 @@ export interface Write extends Dot {
   readonly label: string;
   readonly path: Path;
   readonly isRemoval: boolean;
-  isByLeaf: boolean;
   /** What an addition adds to its counter. */
   readonly amount: bigint;
   /** The values that it removes, or the additions that it resets. */
@@ -79,7 +78,6 @@ export class Ledger {
       label: `${this.space} ${keyOf(dot)}`,
       path,
       isRemoval,
-      isByLeaf: false,
       amount: isCounter && !isRemoval ? counterValue(after) - counterValue(before) : 0n,
       replaces: [...this.writes, ...earlier].filter((write) => write.path === path && isSeen(write)),
       promisedCount: 0,
@@ -109,16 +107,6 @@ export class Ledger {
   lostDeletion(after: Clock): void {
     this.hasLostDeletion = this.hasLostEvents = true;
     for (const write of this.writes) if (!isIn(after, write)) write.lostCount++;
-  }
-
-  /**
-   * Whether a copy may have a write without its effect. A disk lost the write and a later removal of its key, and the copy
-   * lacks that removal. The leaf that made the write then has no record to send for it.
-   */
-  isVoid(write: Write, clock: Clock): boolean {
-    if (!write.isByLeaf || write.lostCount === 0) return false;
-    const later = this.writes.slice(this.writes.indexOf(write) + 1);
-    return later.some((each) => each.path === write.path && each.isRemoval && each.lostCount > 0 && !isIn(clock, each));
   }
 
   /** Without `doQuorumsOverlap`, reads promise nothing. */
@@ -166,7 +154,7 @@ export class Ledger {
       const { entries } = engine.read(path);
       const writes = this.writes.filter((write) => write.path === path);
       const known = writes.filter((write) => isIn(clock, write));
-      const removed = new Set(known.flatMap((write) => (this.isVoid(write, clock) ? [] : write.replaces)));
+      const removed = new Set(known.flatMap(({ replaces }) => replaces));
       if (isCounterPath(path)) {
         const total = known.reduce((sum, write) => sum + (removed.has(write) ? 0n : write.amount), 0n);
         if (total !== counterValue(entries) && writes.every((write) => write.lostCount === 0))
@@ -194,8 +182,7 @@ export class History {
     for (const dot of live) if (this.#removed.has(dot)) failure('Back', `${space} ${dot} is on ${name} again.`);
     for (const write of writes) {
       const stays = isIn(engine.clock, write) && write.replaces.find((replaced) => live.has(keyOf(replaced)));
-      if (stays && !ledger.isVoid(write, engine.clock))
-        failure('Back', `${name} has ${stays.label}, and also ${write.label}, which removed it.`);
+      if (stays) failure('Back', `${name} has ${stays.label}, and also ${write.label}, which removed it.`);
     }
     for (const dot of this.#live) if (!live.has(dot)) this.#removed.add(dot);
     this.#live = live;

@@ -2,8 +2,9 @@
  * Ends all faults, and checks that the cluster comes to rest: each space is on exactly its owners, their copies are
  * equal and right, no tombstone is left, nothing is loaded, and members send each other only summaries.
  */
+import { formatDot } from '../../../crdts/dot.ts';
 import { Engine } from '../../../crdts/engine.ts';
-import { entryOf } from '../../../crdts/record.ts';
+import { entryOf, ofKind } from '../../../crdts/record.ts';
 import { ownersOf } from '../../core/cluster/placement.ts';
 import { isSameList, listedOf } from '../../core/spaces/holder-list.ts';
 import { COPIES, endOf, NUMBER_BYTES, numberOfKey } from '../../core/spaces/keys.ts';
@@ -34,6 +35,7 @@ export async function comeToRest(world: World): Promise<void> {
   stopFaults(world);
   await settle(world);
   await mustReach(world, () => firstProblem(world, problemOfCopies) ?? firstProblem(world, problemOfTombstones));
+  await mustReach(world, () => firstProblem(world, problemOfValues));
   world.checkDisks();
   for (const ledger of world.ledgers.values())
     for (const [name, engine] of enginesOf(world, ledger)) ledger.checkContents(name, engine);
@@ -124,6 +126,23 @@ function problemOfCopies(world: World, { space, deletion, hasLostDeletion, write
       return `${leaf.machine.name} and ${name} have different clocks of ${space}.`;
   }
   return undefined;
+}
+
+/** Leaves and owners have the same values, also where a disk has lost events and their clocks differ. */
+function problemOfValues(world: World, ledger: Ledger): string | undefined {
+  const copies = enginesOf(world, ledger).map(([name, engine]) => {
+    const values = [...ledger.paths].flatMap((path) => ofKind(engine.read(path).entries, 'live'));
+    return {
+      name,
+      dots: values
+        .map(({ actor, n }) => formatDot(actor, n))
+        .sort()
+        .join(),
+    };
+  });
+  const [first] = copies;
+  const other = copies.find(({ dots }) => dots !== first?.dots);
+  return other && `In ${ledger.space}, ${first?.name} has [${first?.dots}] and ${other.name} has [${other.dots}].`;
 }
 
 /** The stored copies of a space that is not deleted, on its owners and its leaves. */

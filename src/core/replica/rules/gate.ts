@@ -137,9 +137,9 @@ export class LinkGate implements Gate {
     return !this.hasRules || this.#held.mayComplete(target, acked, hasFailed);
   }
 
-  mayRemove(dead: Clock): boolean {
+  mayRemove(dead: Clock, isOwn: boolean): boolean {
     this.#preJoinStates.forgetStart();
-    return !this.hasRules || this.#held.mayRemove(dead);
+    return !this.hasRules || this.#held.mayRemove(dead, isOwn);
   }
 
   acknowledge(number: number, isRefused: boolean): void {

@@ -13,7 +13,7 @@
  */
 import { Clock, clockOf } from '../../../../crdts/clock.ts';
 import type { Dot } from '../../../../crdts/dot.ts';
-import { type Path, SYSTEM } from '../../../../crdts/path.ts';
+import { nameAt, type Path, SYSTEM } from '../../../../crdts/path.ts';
 import { type Entry, ofKind, type SentRecord } from '../../../../crdts/record.ts';
 import { chainBegin } from '../../../../crdts/types/counter.ts';
 import { WideContext } from '../../../../crdts/wide-context.ts';
@@ -300,8 +300,8 @@ export class HeldRecords {
     return monoMs - this.#turn.sinceMs >= TURN_MS * Math.min(earlier.length, TURNS_MAX);
   }
 
-  /** ⚑ dead-last: an allowed removal of dead dots is left to the round, which may still fail. */
-  mayRemove(dead: Clock): boolean {
+  /** ⚑ dead-last: an allowed removal of dead dots is left to the round, which may still fail. Each key is judged whole. */
+  mayRemove(dead: Clock, isOwn: boolean): boolean {
     const { engine } = this.#core;
     const paths = new Set<Path>();
     for (const rest = dead.clone(); !rest.isEmpty; )
@@ -309,12 +309,18 @@ export class HeldRecords {
     if (paths.size > 0 && !this.#judge.mayAskRules()) return false;
     // A retry would judge all of them again and get no further. So they share the limit of one batch.
     const readsEnd = this.#evaluator.chargedReadCount + READS_MAX;
-    return [...paths].every((path) => {
+    const byKey = new Map<string, Path[]>();
+    for (const path of paths) {
+      const key = nameAt(path, 0);
+      if (byKey.has(key)) byKey.get(key)?.push(path);
+      else byKey.set(key, [path]);
+    }
+    return [...byKey.values()].every((ofKey) => {
       const verdict = this.#verdictOn(
-        [{ record: { path, entries: [], causalContext: null }, ahead: NOTHING, covered: dead }],
+        ofKey.map((path) => ({ record: { path, entries: [], causalContext: null }, ahead: NOTHING, covered: dead })),
         this.#evaluator.chargedReadCount < readsEnd ? undefined : UNREAD,
       );
-      if (verdict?.refusal) this.#judge.carryOut(verdict);
+      if (verdict?.refusal) this.#judge.carryOut({ ...verdict, refusal: { ...verdict.refusal, isForeign: !isOwn } });
       return verdict !== null;
     });
   }

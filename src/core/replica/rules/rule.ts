@@ -83,6 +83,8 @@ export interface Refusal {
   readonly path: Path;
   readonly key: string;
   readonly reason: string;
+  /** The leaf has only passed the change on, so it gets no notice. */
+  readonly isForeign?: boolean;
 }
 
 export const isCounter = (path: Path): boolean => path.endsWith('\0c') && parsePath(path).type === 'counter';

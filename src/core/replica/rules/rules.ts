@@ -313,6 +313,7 @@ export class Rules {
     engine.complete(clockOf(changes.flatMap(({ added }) => added)));
     const token = link.rights?.grant ?? null;
     const leaf = link.info as PeerInfo;
+    if (refusal.isForeign) return;
     this.#barriers.refused(leaf.node, changes);
     this.#notices.add(leaf, changes, refusal, token);
     const { key, reason } = refusal;
