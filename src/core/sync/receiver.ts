@@ -406,9 +406,12 @@ export class Receiver {
     this.#round = null;
     // ⚑ lost-delete: a leaf's target lacks the deletes of other writers.
     const isInTarget = this.#link.rights === null || isBelow(round.target, engine.watermarks);
+    const hasLostDelete = (): boolean => !isInTarget && engine.walk(round.dead.clone(), 1).length > 0;
+    // A member would deliver the delete with its causes. The leaf's own writes do not wait for that.
+    if (round.target.isEmpty && hasLostDelete() && this.#mayMemberDeliver()) return this.#acknowledge(true);
     if (this.gate?.mayRemove(round.dead, isInTarget) === false) return this.#acknowledge(true);
     if (!round.scopes.isEmpty) this.#core.count('round: alive applied');
-    const isLostDelete = !isInTarget && engine.walk(round.dead.clone(), 1).length > 0;
+    const isLostDelete = hasLostDelete();
     engine.removeDead(heldOf(engine, round.dead), new Clock());
     if (isLostDelete) this.#hooks.repeatedDelete();
     this.#hooks.from(this.#link, () => engine.complete(round.target));
@@ -418,6 +421,17 @@ export class Receiver {
       );
     this.#acknowledge(false);
     this.#hooks.completed(this.#link);
+  }
+
+  /** Whether another member may have events that the peer has and this one lacks. */
+  #mayMemberDeliver(): boolean {
+    const { holders, identity, memberLinks } = this.#core;
+    const lacking = [...memberLinks].filter(
+      ({ isReady, peer }) => isReady && peer.ahead.intersect(this.#link.peer.ahead).isEmpty,
+    );
+    return [...holders.listed()].some(
+      (node) => node !== identity.node && !lacking.some(({ info }) => info?.node === node),
+    );
   }
 
   /** ⚑ accounted: returns dots held here that the sender has seen, but this round has neither sent nor listed. */
