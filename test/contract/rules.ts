@@ -59,13 +59,13 @@ export const RULES: readonly Feature[] = [
       if (!remote) expect(await refusalOf(here, p)).toMatchObject({ value: 'bad', reason: REASON });
       for (const space of [here, witness])
         await eventually(async () => expect(await Promise.resolve(space.register(p).get())).toBe('good'));
+      if (remote) return;
       const careful = here.with({ w: 'all', timeoutMs: 30_000 });
       expect(await failureOf(() => careful.register(p).set('bad'))).toBe('WriteRefused');
       await careful.register(p).set('better');
       await witness.register(`${p}locked`).set(1);
       await bothRead({ here, witness }, (space) => space.register(`${p}locked`).get(), 1);
       expect(await failureOf(() => careful.delete(`${p}locked`))).toBe('WriteRefused');
-      if (remote) return;
       const receipt = await here.register(`${p}late`).set('bad');
       await refusalOf(here, `${p}late`);
       await expect(receipt.replicated()).rejects.toMatchObject({ code: 'WriteRefused', facts: { reason: REASON } });

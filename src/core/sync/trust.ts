@@ -19,6 +19,8 @@ export interface Seen {
   readonly covered: DotSet;
   /** The part of `covered` that the local clock lacks. */
   readonly ahead: Clock;
+  /** In an upload: the leaf's events after this batch. */
+  readonly later?: Clock;
 }
 
 export interface Trust {

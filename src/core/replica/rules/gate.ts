@@ -38,8 +38,8 @@ export class LinkGate implements Gate {
   readonly #preJoinStates: PreJoinStates;
   readonly #judge: Judge;
   readonly #held: HeldRecords;
-  /** The inquiry about split batches, and the leaf's events that it covers. */
-  #split: { readonly events: Clock; readonly inquiry: number } | null = null;
+  /** The inquiry about the leaf's own events, and those that it covers. */
+  #asked: { readonly events: Clock; readonly inquiry: number } | null = null;
 
   constructor(parts: GateParts) {
     const { core, link, evaluator } = parts;
@@ -62,31 +62,46 @@ export class LinkGate implements Gate {
 
   batch(batch: Batch, seen: Seen, apply: Apply): boolean {
     const { core } = this.#parts;
-    const holders = batch.isSplit ? this.#possibleHolders(batch) : [];
-    if (holders.length > 0) core.count('refused: split batch that another member may have');
-    else if (this.#take(batch, seen, apply)) return true;
-    return sendPostponed(core, this.#link, clockOf([{ actor: batch.actor, n: batch.from }]), [
-      ...holders,
-      ...this.#judge.takeAwaited(),
-    ]);
+    const awaited = this.#take(batch, seen, apply);
+    if (awaited === null) return true;
+    return sendPostponed(core, this.#link, clockOf([{ actor: batch.actor, n: batch.from }]), awaited);
   }
 
-  /** Another member may have accepted the whole batch before the right was lost. Reverting the rest would then tear it. */
-  #possibleHolders({ actor, from, to }: Batch): string[] {
+  /** Whether another member has passed on the start of this batch, or a later one. The rules then see the wrong state. */
+  #isOvertaken({ actor, from, records }: Batch, later = NOTHING): boolean {
+    const { engine } = this.#parts.core;
+    if (!later.intersect(engine.clock).isEmpty) return true;
+    const path = from > 1 ? engine.pathOf(actor, from - 1) : null;
+    const time = path === null ? undefined : engine.storedEntry(path, { actor, n: from - 1 })?.time;
+    return records.some(({ entries }) =>
+      entries.some((each) => each.actor === actor && each.n >= from && each.time === time),
+    );
+  }
+
+  /** Returns the other members that may have judged this batch already. */
+  #possibleHolders({ actor, from, to, records }: Batch): string[] {
     const { inquiries } = this.#parts;
     const events = new Clock();
-    events.add(actor, from, to);
-    if (!this.#split?.events.has(actor, from)) {
-      this.#split = { events: this.#link.peer.ahead.clone(), inquiry: inquiries.begin() };
-      this.#split.events.addAll(events);
+    events.add(actor, records.length === 0 ? 1 : from, to);
+    if (!this.#asked?.events.has(actor, from)) {
+      this.#asked = { events: this.#link.peer.ahead.clone(), inquiry: inquiries.begin() };
+      this.#asked.events.addAll(events);
     }
-    return inquiries.possibleHolders(events, this.#split.inquiry);
+    return inquiries.possibleHolders(events, this.#asked.inquiry);
   }
 
-  #take({ records, isSplit, isSurplus }: Batch, { covered, ahead }: Seen, apply: Apply): boolean {
+  /** Returns null if the batch is joined or reverted. Otherwise, returns the members that it waits for. */
+  #take(batch: Batch, { covered, ahead, later }: Seen, apply: Apply): string[] | null {
+    const { records, isSplit, isSurplus } = batch;
+    // Another member may have accepted the whole batch before the right was lost. Reverting the rest would tear it.
+    const holders = isSplit ? this.#possibleHolders(batch) : [];
+    if (holders.length > 0) {
+      this.#parts.core.count('refused: split batch that another member may have');
+      return holders;
+    }
     if (!this.hasRules && !isSplit && !isSurplus) {
       this.#joinAll(records, apply, covered);
-      return true;
+      return null;
     }
     this.#parts.wake(this.#link);
     this.#held.releaseAll();
@@ -104,13 +119,14 @@ export class LinkGate implements Gate {
     const judge = this.#judge;
     const reason = isSplit ? SPLIT : isSurplus ? SURPLUS : undefined;
     const verdict = reason !== undefined || judge.mayAskRules() ? judge.verdictOn(arrivals, reason) : null;
-    if (verdict === null) return false;
-    if (judge.isPostponed(verdict, ahead)) {
+    if (verdict === null) return [];
+    const judges = verdict.refusal !== null && this.#isOvertaken(batch, later) ? this.#possibleHolders(batch) : [];
+    if (judge.isPostponed(verdict, ahead) || judges.length > 0) {
       this.#parts.core.count('rules: postponed');
-      return false;
+      return [...judges, ...judge.takeAwaited()];
     }
     judge.carryOut(verdict);
-    return true;
+    return null;
   }
 
   // ---------------------------------------------------------------- pushes and rounds

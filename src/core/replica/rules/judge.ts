@@ -15,7 +15,7 @@ import type { Dot } from '../../../../crdts/dot.ts';
 import { isCorruptionError } from '../../../../crdts/engine.ts';
 import { nameAt, type Path } from '../../../../crdts/path.ts';
 import { type Entry, join, type SentRecord } from '../../../../crdts/record.ts';
-import { WideContext } from '../../../../crdts/wide-context.ts';
+import type { WideContext } from '../../../../crdts/wide-context.ts';
 import type { Grant } from '../../cluster/grants.ts';
 import type { Core, Now } from '../../sync/core.ts';
 import type { Link } from '../../sync/link.ts';

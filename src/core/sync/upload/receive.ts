@@ -49,7 +49,7 @@ export function receiveUpload(parts: UploadParts, message: Upload): boolean {
   const later = unsent.clone();
   const { peer } = link;
   const covered: DotSet = { has: (actor, n) => !later.has(actor, n) && (peer.has(actor, n) || unsent.has(actor, n)) };
-  const seen = { covered, ahead: peer.ahead.minus(unsent) };
+  const seen = { covered, later, ahead: peer.ahead.minus(unsent) };
   const all = batches.flatMap(({ records }) => records);
   if (!all.every(isWellFormed)) return refuse('record');
   if (!trust.isWithinBudget(all)) return refuse('large record changed too often');
@@ -59,7 +59,7 @@ export function receiveUpload(parts: UploadParts, message: Upload): boolean {
   return batches.every((batch, index) => {
     const { actor, from, to, isSplit } = batch;
     // This only asks whether another member has events of the actor, which may be unknown here (upload.ts).
-    if (isSplit && batch.records.length === 0) return take(batch, seen, isOneOfMany);
+    if (isSplit && batch.records.length === 0 && !isOneOfMany) return take(batch, seen, false);
     const records = batch.records.map((each) => (each.isPartial ? withChainContext(each) : each));
     later.remove(actor, 1, to);
     refuseUnless(new Set(records.map(({ path }) => path)).size === records.length, 'a repeated path');

@@ -16,6 +16,7 @@ import { type Sent, type WireNode, World } from '../../../support/wire.ts';
 const makeRole = roleInNodeWith([
   ({ newValue }) => newValue !== 'bad' && !(Number(newValue) > 100),
   ({ oldValue, newValue }) => oldValue !== 'locked' && (newValue !== 'second' || oldValue === 'first'),
+  ({ key }, stored) => key !== 'child' || stored.register('parent').get() === 'open',
 ]);
 const ONLY_B: Grant = { id: '0'.repeat(16), mode: 'write', prefixes: ['b/'], expiresMs: null };
 
@@ -219,6 +220,26 @@ describe('an outage changes no verdict, and the leaf knows which member it waits
     deliver();
     story.run(5_000);
     expect([story.a.count('rules: refused'), valuesOf(story.a, 'row')]).toEqual([0, ['second']]);
+  });
+
+  test('if that member has judged the batches, and passed on only a later one', () => {
+    const story = new Story();
+    for (const member of [story.b, story.a]) story.connect(story.leaf, member);
+    story.run(1_000);
+    const deliver = story.delay(story.b, story.a, () => valuesOf(story.a, 'parent').length > 0);
+    const stalled = story.delay(story.a, story.b);
+    story.write(set('busy', '1'));
+    story.settle();
+    story.write(set('parent', 'open'), set('large', 'x'.repeat(200_000)));
+    story.write(set('child', 'new'));
+    story.write(set('parent', 'closed'));
+    story.settle();
+    stalled();
+    story.run(6_000);
+    expect([valuesOf(story.a, 'parent'), story.a.count('rules: refused')]).toEqual([['closed'], 0]);
+    deliver();
+    story.run(5_000);
+    for (const node of story.nodes) expect(valuesOf(node, 'child')).toEqual(['new']);
   });
 
   test.each([false, true])('the wait ends when that member is removed (in a new run: %s)', (isNewRun) => {
