@@ -1,10 +1,10 @@
 /**
- * The recorded keystrokes of two people who edit one text concurrently, if the trace is available (bench/editing.ts).
+ * The keystrokes of two people who edit one text concurrently (bench/editing.ts).
  */
-import { realTrace, type Trace } from '../../bench/editing.ts';
+import { madeUpTrace, realTrace, type Trace } from '../../bench/editing.ts';
 
-/** Null if the trace is missing. */
-export const TWO_PEOPLE: Trace | null = realTrace('two-people');
+/** Generated if the recording is missing. */
+export const TWO_PEOPLE: Trace = realTrace('two-people') ?? madeUpTrace(1, 2, 3_000);
 
 export interface Scene {
   /** 0 or 1. */
@@ -18,7 +18,7 @@ export interface Scene {
 export function* scenes(count: number): Generator<Scene> {
   const counts = [0, 0];
   const seenBy: (readonly [number, number])[] = [];
-  for (const { agent = 0, parents = [], patches } of TWO_PEOPLE?.txns.slice(0, count) ?? []) {
+  for (const { agent = 0, parents = [], patches } of TWO_PEOPLE.txns.slice(0, count)) {
     const seen: [number, number] = [0, 0];
     for (const parent of parents) {
       const [first, second] = seenBy[parent] ?? seen;

@@ -7,7 +7,7 @@ import { afterEach, describe, expect, test } from 'vitest';
 import { type AutomergeDocument, document } from '../../../../src/app/documents/automerge.ts';
 import { type OpenOptions, open, type Store } from '../../../../src/index.ts';
 import { EFFORT } from '../../../support/effort.ts';
-import { scenes, TWO_PEOPLE } from '../../../support/two-people.ts';
+import { scenes } from '../../../support/two-people.ts';
 
 interface Note {
   title?: string;
@@ -181,7 +181,7 @@ describe('an Automerge document', () => {
   });
 });
 
-test.skipIf(TWO_PEOPLE === null)('converges when two people edit one text on two nodes with delayed sync', async () => {
+test('converges when two people edit one text on two nodes with delayed sync', async () => {
   const a = await openStore({ listen: { port: 0 } });
   const b = await openStore({ join: [a.address as string] });
   const notes = [noteIn(a), noteIn(b)] as const;
@@ -193,7 +193,7 @@ test.skipIf(TWO_PEOPLE === null)('converges when two people edit one text on two
   notes[0].update((doc) => Automerge.merge(doc, Automerge.clone(begun)));
   const typed: Automerge.Change[][] = [[], []];
   const taken = [0, 0];
-  for (const { agent, seen, patches } of scenes(250 * (1 + EFFORT))) {
+  for (const { agent, seen, patches } of scenes(300 * (1 + EFFORT))) {
     const other = typed[1 - agent] as Automerge.Change[];
     let screen = screens[agent] as Automerge.Doc<Note>;
     if (seen > (taken[agent] as number)) {

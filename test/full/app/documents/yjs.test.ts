@@ -294,7 +294,7 @@ describe('a Yjs document', () => {
   });
 });
 
-test.skipIf(TWO_PEOPLE === null)('converges when two people edit one text on two nodes with delayed sync', async () => {
+test('converges when two people edit one text on two nodes with delayed sync', async () => {
   const stores = await pair();
   // What each has on the screen, and in what he has typed.
   const screens = [1, 2].map((clientID) => Object.assign(new Y.Doc(), { clientID }));
@@ -331,5 +331,5 @@ test.skipIf(TWO_PEOPLE === null)('converges when two people edit one text on two
   for (const update of typed.flat()) Y.applyUpdate(alone, update);
   await until(() => a.toJSON() === b.toJSON() && a.length === alone.getText('text').length);
   expect(a.toJSON()).toBe(alone.getText('text').toJSON());
-  if (SCENES === Infinity) expect(a.toJSON()).toBe(TWO_PEOPLE?.endContent);
+  if (SCENES === Infinity) expect(a.toJSON()).toBe(TWO_PEOPLE.endContent);
 });
