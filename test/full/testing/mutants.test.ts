@@ -93,10 +93,11 @@ async function load<Module = typeof testing>(mutant: Mutant, name: string): Prom
   return (await import(/* @vite-ignore */ pathToFileURL(outfile).href)) as Module;
 }
 
-/** The first takes long. For the second, uploads have a mechanism and a mutant of their own. */
+/** The first takes long. For the second, uploads have a mechanism and a mutant of their own. In the third, they wait. */
 const SCRIPTS_WITHOUT_UPLOADS = [
   'megabytes of offline batches are each allowed or refused whole',
   'the members of a leaf take turns to refuse a reset, so nobody counts it twice',
+  'a value that one member has accepted is removed when another refuses its overwrite early in a round',
 ];
 
 /** The values of `isUploading` with which a mutant of write rules must be noticed. A seed holds for one of them. */
