@@ -97,24 +97,25 @@ test('[same-list] a write that waits while the holders change is confirmed only 
 test.each([
   { where: 'the default space', space: undefined, memberCount: 3, entry: 'holders' },
   { where: 'a relayed space', space: 'team:7', memberCount: 4, entry: 'others' },
-] as const)('[leaf-counts] in $where, a refused write never shows as saved when its quorum ends', async (setting) => {
-  const { space, memberCount, entry } = setting;
-  const members = await openHiddenCluster(memberCount, { key, copies: 3, validate: ({ key }) => key !== 'secret' });
-  const places = holdersOf(members, 'team:7');
-  const join = [places[entry][0]?.address as string];
-  const leaf = await openStore({ storage: 'memory', role: 'leaf', space, join, token });
+] as const)(
+  '[leaf-counts] in $where, the quorum of a refused write rejects once it is listed and reverted',
+  async (setting) => {
+    const { space, memberCount, entry } = setting;
+    const members = await openHiddenCluster(memberCount, { key, copies: 3, validate: ({ key }) => key !== 'secret' });
+    const places = holdersOf(members, 'team:7');
+    const join = [places[entry][0]?.address as string];
+    const leaf = await openStore({ storage: 'memory', role: 'leaf', space, join, token });
 
-  await leaf
-    .with({ w: 'all', ...PATIENT })
-    .register('secret')
-    .set('no');
-  const refusedKeys = (): string[] =>
-    refusedWrites(leaf)
-      .get()
-      .map(({ key }) => key);
-  expect((leaf.status().leaf?.onlyHere ?? 0) + refusedKeys().length).toBeGreaterThan(0);
-  for (const holder of places.holders)
-    expect((space === undefined ? holder : await holder.space(space)).register('secret').get()).toBeUndefined();
-  await leaf.synced(PATIENT);
-  expect([refusedKeys(), leaf.register('secret').get()]).toEqual([['secret'], undefined]);
-});
+    const secret = leaf.with({ w: 'all', ...PATIENT }).register('secret');
+    await expect(secret.set('no')).rejects.toMatchObject({ code: 'WriteRefused', facts: { key: 'secret' } });
+    const refusedKeys = (): string[] =>
+      refusedWrites(leaf)
+        .get()
+        .map(({ key }) => key);
+    expect([refusedKeys(), secret.get()]).toEqual([['secret'], undefined]);
+    for (const holder of places.holders)
+      expect((space === undefined ? holder : await holder.space(space)).register('secret').get()).toBeUndefined();
+    await leaf.synced(PATIENT);
+    expect([refusedKeys(), leaf.register('secret').get()]).toEqual([['secret'], undefined]);
+  },
+);
