@@ -425,6 +425,7 @@ export class Receiver {
 
   /** Whether another member may have events that the peer has and this one lacks. */
   #mayMemberDeliver(): boolean {
+    if (this.#link.peer.ahead.isEmpty) return false;
     const { holders, identity, memberLinks } = this.#core;
     const lacking = [...memberLinks].filter(
       ({ isReady, peer }) => isReady && peer.ahead.intersect(this.#link.peer.ahead).isEmpty,
