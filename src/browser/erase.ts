@@ -3,11 +3,18 @@
  * its agreed rows (agreement.ts), and its entries in `localStorage` (rescue.ts, kept-token.ts, written-mark.ts).
  */
 import { answered, denied } from '../platform/storage/indexeddb/indexeddb-frames.ts';
-import { checkSent, type DestroyOptions, eraseOnce, refuseClosed, withheldCountIn } from '../api/store/destroying.ts';
+import {
+  checkSent,
+  type DestroyOptions,
+  eraseOnce,
+  refuseClosed,
+  refusedCountIn,
+  waitForUpload,
+  withheldCountIn,
+} from '../api/store/destroying.ts';
 import type { Emitter } from '../api/store/emitter.ts';
 import type { AgreementFeature } from '../api/store/features/feature.ts';
 import type { StoreEvents } from '../api/store/events.ts';
-import type { StoreStatus } from '../api/types/status.ts';
 import { placeOf } from './kept-token.ts';
 import type { MovingHost } from './moving-host.ts';
 import { nameInSpace } from './space-names.ts';
@@ -15,15 +22,16 @@ import type { SpacesOfTab } from './spaces-of-tab.ts';
 import { filesOf, NO_TAB, readStored, type Stored, storedSpaces, uploadCountOf, viewsOf } from './stored.ts';
 import { leaderChannel } from './tabs.ts';
 import { writtenKeyOf } from './written-mark.ts';
+import { type Flushable, flushUnlessStalled } from './stalled-flush.ts';
+import type { TabWork } from './tab-work.ts';
 
 /** See `TabCoordinator`. */
-interface Tabs {
+interface Tabs extends Flushable {
   readonly host: MovingHost;
   readonly emitter: Pick<Emitter<StoreEvents>, 'emitSafely'>;
   readonly isErased: boolean;
   readonly spaces: Pick<SpacesOfTab, 'flush'> | undefined;
-  status(): StoreStatus;
-  flush(): Promise<void>;
+  readonly work: TabWork | undefined;
   abandonIfSent(): Promise<void>;
   abandon(isErased?: boolean): void;
 }
@@ -54,17 +62,29 @@ export async function destroyPage(tabs: Tabs, name: string, { isForced }: Destro
 
 async function abandonIfSent(tabs: Tabs, name: string, spaces: OwnSpaces): Promise<void> {
   // A store that has failed has no leader.
-  const hasFailed = tabs.status().failure !== null;
+  const hasFailed = tabs.status().state === 'failed';
   if (!hasFailed) {
     tabs.emitter.emitSafely('flushing');
-    await Promise.all([tabs.flush(), tabs.spaces?.flush()]);
+    await tabs.work?.gather(true);
+    await Promise.all([flushUnlessStalled(tabs), tabs.spaces?.flush()]);
+    await waitForUpload(() => isUploading(tabs, name));
   }
   const found = [...(await spaces.find()).values()];
+  // Before the outboxes are read, because a file may be moving there.
+  const busyCount = tabs.work?.busy.length ?? 0;
   const counts = await Promise.all([uploadCountOf(name), ...found.map((space) => space.unsentCount())]);
   const count = counts.reduce((sum, each) => sum + each);
-  if (count === 0 && !hasFailed) return tabs.abandonIfSent();
+  if (count + busyCount === 0 && !hasFailed) return tabs.abandonIfSent();
   const home = hasFailed ? undefined : tabs.host.context.observed?.engine.store;
-  checkSent(count + (tabs.status().leaf?.onlyHere ?? 0) + (home ? withheldCountIn(home) : 0));
+  const handedBackCount = home ? withheldCountIn(home) + refusedCountIn(home) : 0;
+  checkSent(count + (tabs.status().leaf?.onlyHere ?? 0) + handedBackCount || busyCount);
+}
+
+async function isUploading(tabs: Tabs, name: string): Promise<boolean> {
+  const { state, failure, links, device, leaf } = tabs.status();
+  if (state !== 'open' || failure !== null || links.length === 0) return false;
+  if (tabs.work?.busy.length || leaf?.onlyHere) return true;
+  return (device?.unsent ?? (await uploadCountOf(name))) > 0;
 }
 
 /** Finds the spaces that go with a store: those of its user, and those of no user. It reads each database once. */

@@ -27,6 +27,8 @@ import type * as Seal from './seal.ts';
 import { type SpacesHome, type SpacesOfTab, USES_SPACES_KEY } from './spaces-of-tab.ts';
 import type { TabSignIn } from './tab-sign-in.ts';
 import { isTaken, leaderChannel } from './tabs.ts';
+import { storeClosed } from '../platform/storage/refusals.ts';
+import { unlessStalled } from '../platform/storage/stall.ts';
 
 export interface Opened {
   readonly store: LedStore;
@@ -64,6 +66,8 @@ export interface TermParts {
   readonly hasBegun: () => boolean;
   /** Returns the failure of the store, which an earlier leader may have reported. */
   readonly failure: () => HearsayError | undefined;
+  /** Returns true once this tab is closing the store. */
+  readonly isOver: () => boolean;
   /** Adds the page's listeners to the new store. */
   readonly listen: (store: LedStore) => void;
   /** Another tab has passed new connection options, so the store must be reopened. */
@@ -116,6 +120,9 @@ export async function openTerm(parts: TermParts): Promise<Term> {
       name,
       durability,
       storeId: parts.storeId,
+      retrying: () => {
+        if (parts.isOver() || parts.failure()) throw storeClosed();
+      },
       written: (frames) => {
         made.own?.durable(frames.at(-1)?.number ?? 0);
         made.leading?.written(frames);
@@ -182,7 +189,7 @@ export async function openTerm(parts: TermParts): Promise<Term> {
         while (following.isBusy) await Promise.race([following.flush(), taken]);
         // Another tab may have taken the store and applied those orders. They would then be missing from the store
         // opened here.
-        await leading.contest();
+        await unlessStalled(storage.stall, leading.contest());
       } while (following.isBusy);
       // The store failed here or in the former leader, whose report may only just have arrived.
       const failure = parts.failure();

@@ -8,6 +8,7 @@ import type { Device } from '../api/types/device.ts';
 import type { StoreStatus } from '../api/types/status.ts';
 import type { WaitOptions } from '../platform/system/waiters.ts';
 import type { Network } from '../runtime/mesh/network.ts';
+import type { SpaceWork } from './tab-work.ts';
 
 /** Present once the app has used `space` or `device`. Each later leader then loads the code by itself. */
 export const USES_SPACES_KEY = 'h\0\0j';
@@ -39,8 +40,10 @@ export interface SpacesOfTab extends LoadedSpaces {
   countUnsent(home: SpacesHome): Promise<() => number>;
   /** Adds this tab's writes that the leader has not counted yet. */
   statusWith(status: StoreStatus): StoreStatus;
-  /** Resolves when this tab's writes to its spaces are durable. */
+  /** Resolves when this tab's writes to its spaces are durable, or their storage stalls. */
   flush(): Promise<void>;
+  /** This tab's copies, by name. */
+  work(): [string, SpaceWork][];
   /** The store is being destroyed. The spaces must drop their pending writes and read as empty. */
   discard(): void;
   /** Closes the app's spaces. The tab must stay in the store's election until then. */

@@ -2,7 +2,7 @@
  * Reads what a browser keeps of a store or a space, without opening it. That takes nothing from a tab that has it open,
  * and creates no database.
  */
-import { withheldCountIn } from '../api/store/destroying.ts';
+import { refusedCountIn, withheldCountIn } from '../api/store/destroying.ts';
 import { withheldIn } from '../api/store/space/withheld-items.ts';
 import { countUploads, type UploadState } from '../app/files/withheld.ts';
 import { savedIdentity } from '../core/cluster/identity.ts';
@@ -58,6 +58,7 @@ export async function readStored(name: string): Promise<Stored> {
     isLost = savedIdentity(engine.store)?.interests?.length === 0;
     written = (isLost ? 0 : new UnsentWrites(engine, () => false).count) + new RemovalNotes(engine).size;
     other = isLost ? [...withheldIn(engine.store)].length : withheldCountIn(engine.store);
+    other += refusedCountIn(engine.store);
     for (const { tab, orders } of rescued(name, storeId, NO_TAB))
       other += orders.filter(({ number }) => number > (marks.get(tab) ?? 0)).length;
   } catch (error) {

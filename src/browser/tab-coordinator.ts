@@ -37,6 +37,8 @@ import { Termination } from './termination.ts';
 import { LeaderCalls } from './leader-calls.ts';
 import { LeaderListener } from './leader-listener.ts';
 import { type Elsewhere, StoreLocation } from './store-location.ts';
+import { flushUnlessStalled } from './stalled-flush.ts';
+import type { TabWork } from './tab-work.ts';
 
 export class TabCoordinator {
   readonly #calls: LeaderCalls = new LeaderCalls({
@@ -50,6 +52,7 @@ export class TabCoordinator {
   readonly flush = (): Promise<void> => this.#calls.flush();
   /** The host for handles, wherever the store is. */
   readonly host = new MovingHost(new SpaceContext(this.#calls.notes()));
+  readonly unwritten = this.host.context.unwritten;
   readonly emitter = new Emitter<BackendEvents>((name) => name === 'status' && this.#forwardStatus());
   /** Called with each presence message that the store receives. */
   onPresence: (word: PresenceUpdate) => void = () => {};
@@ -59,6 +62,8 @@ export class TabCoordinator {
   importSpaces!: () => Promise<() => SpacesOfTab>;
   /** Undefined until `loadSpaces` has resolved. */
   spaces: SpacesOfTab | undefined;
+  /** The work of all tabs. A named space has none of its own. */
+  work: TabWork | undefined;
   readonly #config: Config;
   readonly #openStore: OpenStore;
   readonly #tab = Array.from(crypto.getRandomValues(new Uint8Array(6)), (byte) => (byte % 36).toString(36)).join('');
@@ -219,6 +224,11 @@ export class TabCoordinator {
     return this.#location.here !== null || this.#status.reported !== undefined;
   }
 
+  /** True while the leader has not answered a write of this tab. */
+  get hasOrders(): boolean {
+    return this.failure === undefined && this.#following.orders.length > 0;
+  }
+
   /** Set while this tab leads. */
   get home(): SpacesHome | undefined {
     return this.#location.here?.home;
@@ -273,6 +283,7 @@ export class TabCoordinator {
       following: this.#following,
       hasBegun: () => this.#hasBegun,
       failure: () => this.failure,
+      isOver: () => this.#isOver,
       listen: (store) => this.#forwardEvents(store),
       optionsChanged: () => this.#election.yield(),
       failed: (error) => this.fail(error),
@@ -377,7 +388,7 @@ export class TabCoordinator {
     this.#stopWatchingPage();
     const hadFailed = this.failure !== undefined;
     try {
-      await this.flush();
+      await flushUnlessStalled(this, () => !this.hasOrders && !this.#location.own?.kept.length);
     } catch (error) {
       // An earlier failure has already been reported.
       if (!hadFailed) throw error;
@@ -407,6 +418,7 @@ export class TabCoordinator {
       this.#election.end();
       this.#signIn.close();
       this.spaces?.end();
+      this.work?.close();
       if (this.host.context.isDestroyed) {
         // Let go of the data and the token. The channel stays open until the disk is clear.
         if (store !== undefined) this.#status.save(store.status());

@@ -40,12 +40,22 @@ export class TabStatus {
     this.#applied = applied;
   }
 
+  /** The next leader cannot open the storage yet. Returns whether the status has changed. */
+  stalled(failure: StoreStatus['failure'] | undefined): boolean {
+    if (!failure || this.#reported === undefined) return false;
+    this.#reported = { ...this.#reported, failure };
+    return true;
+  }
+
   /** Throws the failure, or `StorageClosed`, if the store is not in this tab and no leader has reported. */
   read(): StoreStatus {
     const { store, isOver, isDestroyed, termination } = this.#parts;
-    const status = store()?.status() ?? this.#asFollower();
+    let status = store()?.status() ?? this.#asFollower();
     // A commit that is in flight fails when `destroy` deletes the database.
     if (isDestroyed()) return { ...status, state: 'closed', failure: null };
+    // A failure drops the pending writes, which the last count may lack.
+    if (termination.failure && status.device?.isSaved)
+      status = { ...status, device: { ...status.device, isSaved: false, uncounted: 1 } };
     return termination.isInDoubt && !isOver() ? { ...status, state: 'open', failure: null } : status;
   }
 
@@ -54,8 +64,9 @@ export class TabStatus {
     const reported = this.#reported;
     const error = termination.failure;
     if (reported === undefined) throw error ?? storeClosed();
-    const failure = error === undefined ? null : { code: error.code, message: error.message };
-    const state = isOver() ? 'closed' : failure === null ? 'open' : 'failed';
+    const stall = reported.failure?.isRetrying && !isOver() ? reported.failure : null;
+    const failure = error === undefined ? stall : { code: error.code, message: error.message };
+    const state = isOver() ? 'closed' : error === undefined ? 'open' : 'failed';
     const { leaf, sync, device } = reported;
     // The leader does not count what has not reached it.
     const count = orders().filter(({ number }) => number > this.#applied).length;

@@ -8,6 +8,7 @@ import { notInBrowser } from './config.ts';
 import type * as Seal from './seal.ts';
 import type { TabCoordinator } from './tab-coordinator.ts';
 import { TabSpace } from './tab-space.ts';
+import { TabWork } from './tab-work.ts';
 
 export class TabStore implements StoreBackend {
   readonly space: TabSpace;
@@ -22,6 +23,8 @@ export class TabStore implements StoreBackend {
     this.features = tabs.host.context.features = features;
     this.#config = config;
     this.#tabs = tabs;
+    tabs.work = new TabWork(config.name, () => [['', tabs], ...(tabs.spaces?.work() ?? [])]);
+    tabs.unwritten.changed = tabs.work.update;
   }
 
   /** Resolves when the store can be read and written. Throws the same errors as opening a store, and then closes it. */

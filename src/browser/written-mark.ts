@@ -7,14 +7,18 @@ import type { LocalSpace } from '../api/store/space/local-space.ts';
 /** `name` is that of the space's database. */
 export const writtenKeyOf = (name: string): string => `hearsay: ${name} (written)`;
 
+export function setWrittenMark(name: string): void {
+  try {
+    localStorage.setItem(writtenKeyOf(name), '1');
+  } catch {
+    // The writes are still uploaded the next time that the space is opened.
+  }
+}
+
 /** Sets the mark now, and whenever the space begins to have unsent writes. */
 export function markWrites(name: string, space: LocalSpace): void {
   const mark = (): void => {
-    try {
-      if (!space.context.isDestroyed) localStorage.setItem(writtenKeyOf(name), '1');
-    } catch {
-      // The writes are still uploaded the next time that the space is opened.
-    }
+    if (!space.context.isDestroyed) setWrittenMark(name);
   };
   let hadUnsent = false;
   const moved = (): boolean => {

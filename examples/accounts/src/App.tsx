@@ -8,6 +8,7 @@ import { items, prefixOf, TEAM } from './schema.ts';
 export function App({ user }: { user: string }) {
   const store = useStore();
   const sync = useStatus((status) => status.sync);
+  const failure = useStatus((status) => status.failure?.message);
   const isSignInNeeded = useStatus((status) => status.signIn?.isNeeded);
   const isInTeam = useStatus((status) => status.signIn?.write.includes(TEAM));
 
@@ -31,6 +32,7 @@ export function App({ user }: { user: string }) {
     <main>
       <header>
         <span role="status">{`${user}: ${sync === 'cut off' ? 'offline' : sync}`}</span>
+        {failure && <span role="alert">{`Not saved: ${failure}`}</span>}
         {isSignInNeeded && <button onClick={() => void signInAgain()}>Sign in again</button>}
         <button onClick={() => void signOut()}>Sign out</button>
       </header>

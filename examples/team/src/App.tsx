@@ -25,15 +25,11 @@ export function App() {
   }
 
   async function signOut() {
-    const discard = () => confirm('Some changes are only on this device. Discard them and sign out?');
-    const isForced = store.status().device?.isSaved === false;
-    if (isForced && !discard()) return;
     try {
-      await store.destroy({ isForced });
+      await store.destroy();
     } catch (error) {
-      // Another tab has just written something.
       if (!(error instanceof HearsayError && error.code === 'WritesUnsent')) throw error;
-      if (!discard()) return;
+      if (!confirm('Some changes are only on this device. Discard them and sign out?')) return;
       await store.destroy({ isForced: true });
     }
     forgetDrafts();

@@ -29,8 +29,9 @@ export function Status() {
 }
 
 function describe(status: StoreStatus) {
-  const { failure, device } = status;
-  if (failure !== null) return ['bad', `Not saved: ${failure.message}`];
+  const { device } = status;
+  const failure = status.failure ?? device?.failure;
+  if (failure) return ['bad', `Not saved: ${failure.message}`];
   if (device && device.refused + device.withheld > 0) return ['bad', 'Needs attention'];
   if (isConnected(status)) return device?.isSaved ? ['good', 'Saved'] : ['waiting', 'Saving…'];
   return ['waiting', device?.isSaved === false ? 'Offline, changes on this device' : 'Offline'];

@@ -6,17 +6,22 @@ import type { Node } from '../../runtime/node/node.ts';
 import type { Config } from '../../runtime/options/options.ts';
 import { FINAL, LACKING, WITHHELD, WITHHELD_END } from '../../core/replica/withholding.ts';
 import type { SpaceContext } from './space/context.ts';
+import { REFUSED, UNLISTED } from '../../core/replica/stored-refusals.ts';
+import type { DeviceStatus } from '../types/device.ts';
 
 export interface DestroyOptions {
-  /** Also discards the writes and files that no member has. Default: false. */
+  /** Also discards the writes and files that no member has, including refused and withheld ones. Default: false. */
   readonly isForced?: boolean | undefined;
 }
 
 /** The named spaces of the store. */
 export interface DestroyedSpaces {
+  /** Makes open documents write their edits. */
+  flush(): void;
+  status(): DeviceStatus;
   /** Makes `unsavedCount` exact. */
   count(): Promise<void>;
-  /** Their unsent and withheld writes. A space that cannot be read counts as one. */
+  /** Their unsent, withheld and refused writes. A space that cannot be read counts as one. */
   unsavedCount(): number;
   /** Makes them refuse writes and read as empty. */
   abandon(): void;
@@ -42,6 +47,17 @@ export function eraseOnce(context: SpaceContext, erase: () => Promise<void>): Pr
   return erasure;
 }
 
+/** Enough for a few round trips on a slow network, and short enough for a user who has clicked "Sign out". */
+const UPLOAD_WAIT_MS = 3_000;
+const UPLOAD_POLL_MS = 20;
+
+/** Gives an upload a moment to finish. The caller must then check what is left. */
+export async function waitForUpload(isUploading: () => boolean | Promise<boolean>): Promise<void> {
+  const endMs = performance.now() + UPLOAD_WAIT_MS;
+  while (performance.now() < endMs && (await isUploading()))
+    await new Promise((resolve) => setTimeout(resolve, UPLOAD_POLL_MS));
+}
+
 /** Throws `WritesUnsent` unless `count` is 0. */
 export function checkSent(count = 0): void {
   if (count === 0) return;
@@ -49,10 +65,13 @@ export function checkSent(count = 0): void {
   throw new HearsayError('WritesUnsent', text, { count });
 }
 
-/** Like `checkSent`, for a node's writes. That includes those that were withheld and that the app has not dismissed. */
+/** Like `checkSent`, for a node's writes. That includes those that were handed back and that the app has not dismissed. */
 export function checkAllSent(node: Node, others = 0): void {
-  checkSent(others + node.unsentCount() + withheldCountIn(node.subject().engine.store));
+  const { store } = node.subject().engine;
+  checkSent(others + node.unsentCount() + withheldCountIn(store) + refusedCountIn(store));
 }
+
+export const refusedCountIn = (store: OrderedStore): number => [...store.range(REFUSED, REFUSED + UNLISTED)].length;
 
 /** Returns the number of withheld writes that a member is known to lack. */
 export function withheldCountIn(store: OrderedStore): number {
@@ -73,10 +92,15 @@ export async function destroyStore(
   check('storage', '(an object)', storage === null || storage === 'memory', "'memory' or omitted for destroy()");
   // A store that has failed can be destroyed too.
   await node.flush().catch(() => {});
-  if (spaces !== undefined && isForced !== true) await spaces.count();
+  if (isForced !== true) {
+    spaces?.flush();
+    const unsentCount = (): number => spaces?.status().unsent ?? node.unsentCount() + context.unwritten.count;
+    await waitForUpload(() => node.state === 'open' && node.hasMember && unsentCount() > 0);
+    await spaces?.count();
+  }
   if (!context.isDestroyed) {
     if (node.state.startsWith('clos')) refuseClosed();
-    if (isForced !== true) checkAllSent(node, spaces?.unsavedCount());
+    if (isForced !== true) checkAllSent(node, (spaces?.unsavedCount() ?? 0) + context.unwritten.count);
     void shut();
     spaces?.abandon();
     context.showEmpty();

@@ -50,7 +50,7 @@ export async function openLocalStore(parts: StoreParts): Promise<OpenedStore> {
   const { space } = backend;
   const store = (space.context.space = new Store(backend));
   try {
-    await backend.start(store, parts.signInChanged);
+    await backend.start(store, parts);
   } catch (error) {
     await store.close();
     throw error;
@@ -120,12 +120,13 @@ class LocalStore implements StoreBackend {
   }
 
   /** Commits the replica's initial writes, then listens and dials. */
-  async start(store: Store, signInChanged: StoreParts['signInChanged']): Promise<void> {
+  async start(store: Store, { signInChanged, leafSpace }: StoreParts): Promise<void> {
     const { space } = this;
     const { listen, swarm } = space.config;
     space.start();
     const signingIn = this.#signIn?.start(space.node, {
       changed: (needed, renewed) => {
+        leafSpace?.signInChanged();
         signInChanged?.(renewed);
         space.emitStatus();
         if (needed) space.emitter.emitSafely('signInNeeded', needed);
@@ -135,7 +136,7 @@ class LocalStore implements StoreBackend {
     if (signingIn !== undefined) await signingIn;
     space.undoLog.start();
     this.#network.start();
-    await space.node.flush();
+    await space.node.flushUnlessStalled();
     if (listen !== null) {
       this.served = await this.#services.serve({
         store,
@@ -177,7 +178,7 @@ class LocalStore implements StoreBackend {
     const { config, node } = this.space;
     checkPrefixes('prefixes', prefixes, config.role);
     node.change((replica, at) => replica.hold(prefixes, at));
-    await node.flush();
+    await node.flushUnlessStalled();
   }
 
   async leave(options: SyncedOptions): Promise<void> {
@@ -260,6 +261,7 @@ class LocalStore implements StoreBackend {
   async destroy(options: DestroyOptions): Promise<void> {
     const { config, node, context, closing, emitter } = this.space;
     emitter.emitSafely('flushing');
+    context.unwritten.write();
     const shut = (): Promise<void> => closing.discard();
     await this.#services.destroy(
       { config, node, context, shut, erased: () => emitter.emitSafely('destroyed') },

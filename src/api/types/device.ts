@@ -1,6 +1,16 @@
 /** The public types of `store.device`: the spaces that a leaf keeps. src/api/store/device/ implements them. */
 import type { WaitOptions } from '../../platform/system/waiters.ts';
 
+/** Why writes cannot be stored. */
+export interface StoreFailure {
+  readonly code: string;
+  readonly message: string;
+  /** The browser's storage is full or away. The store stays open, keeps its writes in memory, and retries. */
+  readonly isRetrying?: true;
+  /** In the status of a store: the named space that has the failure. */
+  readonly space?: string;
+}
+
 /** The user's work that is on no member. */
 export interface UnsavedCounts {
   /** Writes and files that are yet to be uploaded. A batch counts as one. */
@@ -26,8 +36,8 @@ export interface DeviceSpace extends Tally {
   readonly isOpen: boolean;
   /** The room that it takes on the device. */
   readonly bytes: number;
-  /** Why it cannot be read, or null. The counts may then be too low. */
-  readonly failure: { readonly code: string; readonly message: string } | null;
+  /** Why it cannot be read or written, or null. The counts may then be too low. */
+  readonly failure: StoreFailure | null;
 }
 
 /** The sums over the default space and all named spaces, open or closed. */
@@ -38,6 +48,8 @@ export interface DeviceStatus extends UnsavedCounts {
   readonly uncounted: number;
   /** The number of named spaces on the device. */
   readonly spaces: number;
+  /** Present while a named space has a failure. `list` has those of all spaces. */
+  readonly failure?: StoreFailure;
 }
 
 export interface LostSpace {
@@ -57,11 +69,13 @@ export interface Device {
   /**
    * Removes a space from this device, if it is there. Members keep their copies. Open handles then read as empty, and
    * their writes throw `StorageClosed`. Throws `WritesUnsent`, and changes nothing, while the space has unsent, withheld
-   * or refused writes, unless `isForced` is set. Also throws `InvalidSpace`, `StorageClosed`, `StorageFailed`.
+   * or refused writes, unless `isForced` is set. While online, it first waits up to 3 s for the upload.
+   * Also throws `InvalidSpace`, `StorageClosed`, `StorageFailed`.
    */
   drop(name: string, options?: DropOptions): Promise<void>;
   /**
-   * Resolves when `status().device.isSaved` is true. Once nothing is left to upload, it throws `WritesUnsent` if there
+   * Resolves when `status().device.isSaved` is true, with the work of every tab and open document.
+   * Once nothing is left to upload, it throws `WritesUnsent` if there
    * are withheld or refused writes, and the error of a space that has failed. Also throws `Timeout`, `StorageClosed`, or
    * the signal's reason.
    */

@@ -5,7 +5,7 @@ import type { SignInStatus } from '../../runtime/leaves/sign-in.ts';
 import type { PeersStatus } from '../../runtime/mesh/network.ts';
 import type { NodeState } from '../../runtime/node/node.ts';
 import type { SpaceStatus } from '../../runtime/spaces/leaves/space-leaf.ts';
-import type { DeviceStatus, Tally } from './device.ts';
+import type { DeviceStatus, StoreFailure, Tally } from './device.ts';
 
 export interface StoreStatus extends Omit<ReplicaStatus, 'sync'>, SpacesStatus {
   /**
@@ -15,8 +15,8 @@ export interface StoreStatus extends Omit<ReplicaStatus, 'sync'>, SpacesStatus {
   readonly sync: SyncState | null;
   /** The node's lifecycle state, or `read-only` for a store opened with `openReadOnly`. */
   readonly state: NodeState | 'read-only';
-  /** The reason for the failure, or null if the store has not failed. */
-  readonly failure: { readonly code: string; readonly message: string } | null;
+  /** Why writes cannot be stored, or null. Unless `isRetrying` is set, the store has failed. */
+  readonly failure: StoreFailure | null;
   readonly storage: { readonly kind: string; readonly dir: string | null; readonly pendingBytes: number };
   readonly listening: { readonly host: string; readonly port: number } | null;
   /** True if the node is standalone or has compared clocks with a member since it started. See `Store.isReady`. */

@@ -190,6 +190,11 @@ export class KeeperRefusals {
     this.#hasUndrafted = true;
   }
 
+  /** Whether some unsaved change is not listed among the withheld writes. */
+  get hasUndrafted(): boolean {
+    return this.#hasUndrafted;
+  }
+
   /** All local changes are durable, so they need no copy. */
   allSaved(): void {
     if (this.#stopped !== undefined) return;

@@ -28,6 +28,7 @@ import { bytesOf, CHUNKS_MAX, chunksToMerge, isWasteful } from './compaction.ts'
 import type { DocumentRefusal, DocumentStore, Library } from './library.ts';
 import { codeOf, type Keep, KeeperRefusals } from './keeper-refusals.ts';
 import { checkStore } from './check-store.ts';
+import type { WritingHost } from '../../api/store/space/store-host.ts';
 
 /** A keeper that only reads prunes its names of replaced chunks at this number. */
 const READ_MAX = 10_000;
@@ -70,6 +71,8 @@ export class Keeper {
   #comparisonMs = 0;
 
   #isFlushDue = false;
+  /** Set while the store counts this document as unwritten work. */
+  #release: (() => void) | undefined;
   /** Changes that were taken from the library, and are neither durable nor on their way. */
   #unwritten: Uint8Array[] = [];
   /** Another writer's drafts that the library has applied. The store may refuse them, so they are written with the next local change. */
@@ -361,6 +364,7 @@ export class Keeper {
   /** Keeps the document among the refused or withheld writes. Unless `isUrgent`, it first waits for the previous draft to be durable. */
   #handBack(keep: Keep, isUrgent: boolean): void {
     this.#isDraftDue ||= this.#unwritten.splice(0).length > 0;
+    if (this.#watch !== null) this.#setUnwritten(false);
     if (!this.#isDraftDue || (this.#writingCount > 0 && !isUrgent)) return;
     this.#isDraftDue = false;
     this.#writingCount++;
@@ -382,6 +386,7 @@ export class Keeper {
 
   /** The document was changed locally. All changes of this turn are written together, once it is over. */
   changed(): void {
+    if (this.#watch === null) this.#setUnwritten(true);
     if (this.#isFlushDue || this.#watch === null) return;
     this.#isFlushDue = true;
     queueMicrotask(() => this.#flushIfDue());
@@ -393,6 +398,20 @@ export class Keeper {
 
   /** Writes the local changes now, and those that were refused before. Never throws: refusals go to `failed`. `isUrgent`: see `#handBack`. */
   flush(isUrgent = true): void {
+    this.#write(isUrgent);
+    this.#setUnwritten(this.#unwritten.length > 0 && this.#refusals.hasUndrafted);
+  }
+
+  #setUnwritten(isUnwritten: boolean): void {
+    const { host } = this.#store as unknown as { host?: WritingHost };
+    if (isUnwritten && !this.#isClosed) this.#release ??= host?.context?.unwritten.hold(() => this.flush());
+    else {
+      this.#release?.();
+      this.#release = undefined;
+    }
+  }
+
+  #write(isUrgent: boolean): void {
     this.#isFlushDue = false;
     const changes = this.#isClosed ? [] : this.#library.takeChanges();
     this.#unwritten.push(...changes);
@@ -493,6 +512,7 @@ export class Keeper {
   #refused(error: Error): void {
     this.#failure = { error };
     this.#refusals.rejected(error);
+    this.#setUnwritten(this.#unwritten.length > 0 && this.#refusals.hasUndrafted);
     if (codeOf(error) === 'Overloaded') setTimeout(() => this.flush(), OVERLOADED_MS);
     else this.#failed(error);
   }
@@ -530,6 +550,7 @@ export class Keeper {
     if (this.#watch === null) this.flush();
     else this.pause();
     this.#isClosed = true;
+    this.#setUnwritten(false);
     this.#stopListening();
     this.#store.off('closing', this.#onClosing);
     this.#store.off('flushing', this.#onFlushing);

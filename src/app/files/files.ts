@@ -84,7 +84,6 @@ export function filesOf(store: Store | Space, options: FilesOptions = {}): Files
 
 export class Files {
   readonly #store: SpaceApi;
-  readonly #access: FilesFeature;
   readonly #members: Members;
   readonly #hasher: Hasher;
   readonly #page: PageFiles | undefined;
@@ -104,7 +103,6 @@ export class Files {
     const hasher = new Hasher(access);
     const closed = this.#closed.signal;
     this.#store = store;
-    this.#access = access;
     this.#members = members;
     this.#hasher = hasher;
     const close = (): void => {
@@ -152,7 +150,7 @@ export class Files {
     for (const [option, label] of Object.entries({ name, type }))
       check(option, label, isLabel(label) && !/\p{Cs}/u.test(label), `text of at most ${LABEL_CHARS_MAX} characters`);
     const draft = { file: randomId(), name, type, size, hash: '', storedMs };
-    const ended = this.#access.putBegan?.();
+    const ended = hostOf(this.#store).context?.unwritten.hold();
     return this.#call(transfer, async (wait, report) => {
       await this.#checkWritable(key, draft.file);
       const progressed = (bytes: number): void => report({ bytes, size });

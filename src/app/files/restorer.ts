@@ -11,7 +11,7 @@
  */
 import { hasCode } from '../../../crdts/error.ts';
 import { live } from '../live/values.ts';
-import { sourceOf } from '../live/source.ts';
+import { hostOf, sourceOf } from '../live/source.ts';
 import type { FileKeeper } from '../live/undo-files.ts';
 import { unrecorded } from '../live/unrecorded.ts';
 import { forgetWrittenBack, reportLost, type WrittenBack, writtenBackIn } from '../live/written-back.ts';
@@ -63,6 +63,8 @@ interface Call {
   readonly files: readonly string[];
   readonly controller: AbortController;
   readonly ended: Promise<unknown>;
+  /** Stops counting the call as unwritten work. */
+  readonly release: (() => void) | undefined;
   /** The page's outbox has the file, and lists it from now on. */
   isQueued?: true;
 }
@@ -238,6 +240,7 @@ export class Restorer implements FileKeeper {
     const wait = { timeoutMs: Number.POSITIVE_INFINITY, signal: controller.signal };
     const description = version && { ...version, storedMs: this.#parts.nextMs(key) };
     const files = [...new Set([version?.file ?? [], earlier?.files ?? []].flat())].slice(0, CANCELLED_IDS_MAX);
+    const release = hostOf(this.#parts.store).context?.unwritten.hold();
     const run = async (): Promise<void> => {
       try {
         // This also lets an enclosing batch end, whose history must keep the contents first.
@@ -250,10 +253,11 @@ export class Restorer implements FileKeeper {
         if (this.#calls.get(key)?.controller === controller) throw error;
       } finally {
         if (this.#calls.get(key)?.controller === controller) this.#calls.delete(key);
+        release?.();
       }
     };
     const done = run();
-    this.#calls.set(key, { version, files, controller, ended: done.catch(() => {}) });
+    this.#calls.set(key, { version, files, controller, release, ended: done.catch(() => {}) });
     return done;
   }
 
@@ -274,6 +278,7 @@ export class Restorer implements FileKeeper {
     if (hasContents) return;
     wait.signal.throwIfAborted();
     (this.#calls.get(key) as Call).isQueued = true;
+    this.#calls.get(key)?.release?.();
     // Only a member can tell whether the file is back.
     await page.uploader.emptied(key, wait.signal, () => {});
     const listed = this.#parts.listed(key);

@@ -23,6 +23,7 @@ import { idle, type Timer } from '../../platform/system/timers.ts';
 import { ConsistentView, type Records } from './consistent-view.ts';
 import { reportErrors } from './live.ts';
 import { hook } from './record-hooks.ts';
+import { awaitsFirstSync } from './first-sync.ts';
 
 /** `paths` is null if any path may have changed. It is empty if only `isLoading` or `isSettled` has. */
 export type StepListener = (paths: readonly Path[] | null) => void;
@@ -36,8 +37,6 @@ const POLL_MS = 250;
 const EXPIRED_MAX = 10_000;
 /** If this many records change between two reads of a rule, live values are read again whole. */
 const BYPASSED_MAX = 10_000;
-/** An empty store counts as loading for this long while no data has arrived. */
-export const FIRST_DATA_MS = 3_000;
 
 const NO_PATHS: readonly Path[] = [];
 /** Stands for a record that a write has touched while no listener needed it. */
@@ -72,7 +71,7 @@ export class Source implements Observer {
   #isMidEviction = false;
   /** A mirror has applied frames, and its clock does not show them yet. */
   #isMirrorBusy = false;
-  /** While an empty store waits for its first data: the time at which it stops. */
+  /** While an empty store waits for its first data: the time at which it began. */
   #firstDataMs: number | undefined;
   /** Paths that changed without an image, for the next step. */
   #unreported: Path[] | null = [];
@@ -95,12 +94,15 @@ export class Source implements Observer {
     const { state } = store.status();
     if (state !== 'open') this.#state = state === 'failed' ? 'failed' : 'closed';
     else {
-      const { start, end } = keyRange('');
-      const isEmpty = this.#unlessFailed(() => this.#host.scan(start, end)[Symbol.iterator]().next().done);
-      if (isEmpty === true) this.#firstDataMs = performance.now() + FIRST_DATA_MS;
+      if (this.#isEmpty) this.#firstDataMs = performance.now();
       this.#rehook();
       this.#advance(true);
     }
+  }
+
+  get #isEmpty(): boolean {
+    const { start, end } = keyRange('');
+    return this.#unlessFailed(() => this.#host.scan(start, end)[Symbol.iterator]().next().done) === true;
   }
 
   get #observed(): Observed {
@@ -257,7 +259,8 @@ export class Source implements Observer {
     if (this.#state === 'closed') return;
     this.#isMirrorBusy = false;
     if (paths === null) {
-      this.#state = this.#unlessFailed(() => this.store.status().failure) === null ? 'open' : 'failed';
+      const failure = this.#unlessFailed(() => this.store.status().failure);
+      this.#state = failure === null || failure?.isRetrying ? 'open' : 'failed';
       // A failed store has lost the writes that were not durable.
       if (this.#state === 'failed') this.#view.reset();
     }
@@ -349,8 +352,8 @@ export class Source implements Observer {
   }
 
   #awaitsFirstData(shown: readonly Path[] | null, nowMs: number): boolean {
-    if (this.#view.wait.isLoading || shown?.length !== 0 || nowMs >= (this.#firstDataMs ?? 0)) return false;
-    return !this.store.isReady || this.store.status().sync === 'catching up';
+    if ((this.#view.wait.isLoading || shown?.length !== 0) && !this.#isEmpty) return false;
+    return awaitsFirstSync(this.store.status(), nowMs - (this.#firstDataMs ?? 0));
   }
 
   #notify<News extends unknown[]>(listeners: ReadonlySet<(...news: News) => void>, ...news: News): void {

@@ -64,8 +64,9 @@ export function useStatus(select?: (status: LiveStatus) => unknown): unknown {
   return useLive(liveStatus(useData()), select as (status: LiveStatus) => unknown);
 }
 
-/** Without `device`, the store has no named spaces. */
-const isSaved = ({ device, leaf }: LiveStatus): boolean => device?.isSaved ?? !leaf?.onlyHere;
+/** A member has no `device`, nor has a store that was opened with `space`. A page has none until it has begun to count. */
+const isSaved = ({ device, leaf, space, failure }: LiveStatus): boolean =>
+  failure === null && (device?.isSaved ?? (leaf === undefined || (space !== undefined && leaf.onlyHere === 0)));
 
 /**
  * Returns true while members have everything that the user wrote: in the store and in all its spaces, open or closed, from

@@ -2,7 +2,7 @@
  * A named space as the list of spaces sees it, in the store's leader. While it is loaded, this tab's copy stands for
  * election. So no tab commits a write to a space whose entry in the list says that everything is saved.
  */
-import type { HearsayError } from '../../../crdts/error.ts';
+import { HearsayError } from '../../../crdts/error.ts';
 import type { DeviceHome } from '../../api/store/device/connected-space.ts';
 import type { Loaded } from '../../api/store/device/shelf.ts';
 import { NOTHING, totalOf } from '../../api/store/device/tally.ts';
@@ -80,6 +80,14 @@ export class LedCopy implements Loaded {
 
   get error(): HearsayError | undefined {
     return this.#copy.tabs.failure;
+  }
+
+  get stall(): HearsayError | undefined {
+    const { tabs, connected } = this.#copy;
+    if (tabs.failure !== undefined || !tabs.hasStatus) return undefined;
+    if (tabs.store !== null) return connected?.space.storage.stall?.error;
+    const { failure } = tabs.status();
+    return failure?.isRetrying && new HearsayError(failure.code, failure.message);
   }
 
   tally(): Tally | undefined {

@@ -27,6 +27,8 @@ import { tallyIn } from './led-copy.ts';
 import { SpacesLeader } from './spaces-leader.ts';
 import { TabCopies } from './tab-copies.ts';
 import type { TabCopy } from './tab-copy.ts';
+import { flushUnlessStalled } from '../stalled-flush.ts';
+import type { SpaceWork, TabWork } from '../tab-work.ts';
 
 type Method = 'open' | 'keep' | 'list' | 'drop' | 'saved';
 
@@ -50,6 +52,7 @@ export class PageSpaces implements SpacesOfTab {
   readonly #parts: PageSpacesParts;
   readonly #id = crypto.getRandomValues(new Uint32Array(2)).join('-');
   readonly #copies: TabCopies;
+  readonly #work: TabWork;
   readonly #uses = new Set<Use>();
   readonly #leaders = new WeakMap<SpacesHome, { leader: SpacesLeader; started: Promise<void> }>();
   /** Carries the leader's roll call. */
@@ -61,10 +64,12 @@ export class PageSpaces implements SpacesOfTab {
     const { config, tabs, dial, featuresOf } = parts;
     const dialOf = shareDial(dial);
     this.#parts = parts;
+    this.#work = tabs.work as TabWork;
     this.#copies = new TabCopies(tabs.host, () => ({
       config: { ...config, user: (tabs.hasStatus && tabs.status().signIn?.user) || config.user },
       equip: (context, space, name) => featuresOf(context, dialOf(context), name, space),
       leaderless: this.#keep,
+      workChanged: this.#work.update,
     }));
     this.#channel = new BroadcastChannel(`hearsay: ${config.name} (spaces)`);
     this.#channel.onmessage = this.#answerRoll;
@@ -140,7 +145,7 @@ export class PageSpaces implements SpacesOfTab {
     const { tabs } = this.#parts;
     this.#checkOpen();
     tabs.emitter.emitSafely('flushing');
-    await Promise.all([tabs.flush(), this.flush()]);
+    await Promise.all([flushUnlessStalled(tabs), this.flush()]);
   }
 
   // ---------------------------------------------------------------- asking the leader
@@ -203,7 +208,7 @@ export class PageSpaces implements SpacesOfTab {
       this.#channel.postMessage(null);
       queueMicrotask(this.#answerRoll);
     };
-    const leader = new SpacesLeader({ name: config.name, home, copies: this.#copies, callRoll });
+    const leader = new SpacesLeader({ name: config.name, home, copies: this.#copies, work: this.#work, callRoll });
     const started = leader.start();
     started.catch(() => {});
     this.#leaders.set(home, { leader, started });
@@ -238,13 +243,19 @@ export class PageSpaces implements SpacesOfTab {
     let unsent = leaf?.onlyHere ?? 0;
     for (const copy of this.#copies)
       if (copy.isUsable && copy.tabs.hasStatus) unsent += tallyIn(copy.api.status()).unsent;
+    unsent = Math.max(unsent, this.#work.unwrittenHere.length, this.#work.reportedHere.length);
     return unsent > device.unsent ? { ...status, device: { ...device, isSaved: false, unsent } } : status;
   }
 
   async flush(): Promise<void> {
     const copies = [...this.#copies].filter((copy) => copy.isUsable && this.#seen.has(copy));
+    for (const { tabs } of copies) tabs.emitter.emitSafely('flushing');
     // A space that fails reports that itself, and counts as not saved.
-    await Promise.allSettled(copies.map(({ space }) => space.flush()));
+    await Promise.allSettled(copies.map(({ tabs }) => flushUnlessStalled(tabs)));
+  }
+
+  work(): [string, SpaceWork][] {
+    return Array.from(this.#copies, ({ name, tabs }) => [name, tabs]);
   }
 
   discard(): void {

@@ -23,6 +23,8 @@ import { LedCopy } from './led-copy.ts';
 import { OutsideWrites } from './outside-writes.ts';
 import type { TabCopies } from './tab-copies.ts';
 import { Uploads } from './uploads.ts';
+import type { TabWork } from '../tab-work.ts';
+import { setWrittenMark } from '../written-mark.ts';
 
 const ROLL_CALL_MS = 10_000;
 /** A tab that has missed this many roll calls in a row is gone. */
@@ -33,6 +35,7 @@ export interface SpacesLeaderParts {
   readonly name: string;
   readonly home: SpacesHome;
   readonly copies: TabCopies;
+  readonly work: TabWork;
   /** Asks all tabs, including this one, to call `keep`. */
   readonly callRoll: () => void;
 }
@@ -51,11 +54,15 @@ export class SpacesLeader {
   readonly #network: SharedNetwork;
   readonly #home: DeviceHome;
   readonly #outside: OutsideWrites;
+  /** Values of `TabWork.busy`, oldest first. An earlier one counts until the outboxes have been read since it ended. */
+  readonly #busy: (readonly string[])[];
 
   constructor(parts: SpacesLeaderParts) {
-    const { name, home } = parts;
+    const { name, home, work } = parts;
     const { context, emitter } = home.space;
     this.#parts = parts;
+    this.#busy = [work.busy];
+    work.changed = () => void this.#workChanged();
     this.#outside = new OutsideWrites(name, home);
     this.#network = new SharedNetwork(home.network);
     // Each tab has its own files and agreement, so the replicas need none.
@@ -66,11 +73,14 @@ export class SpacesLeader {
       sizeOf: (space) => bytesOf(nameInSpace(name, space)),
       discover: () => this.#outside.find(() => this.device.names()),
       homeFiles: () => this.#homeUploads.addedTo(NOTHING),
+      busyInTabs: () => [...new Set([...this.#busy.flat(), ...work.unwrittenHere])],
     });
     const changed = (): void => this.device.recheck([]);
     this.#homeUploads = new Uploads(name, context.space as SpaceApi, context.features.files, changed);
     const tick = (): void => {
       this.#callRoll();
+      // A busy tab may have crashed.
+      if (work.busy.length > 0) void work.gather(false);
       if (this.#outside.marked().length > 0) this.#lookAround();
     };
     const timer = idle(setInterval(tick, ROLL_CALL_MS));
@@ -78,6 +88,7 @@ export class SpacesLeader {
     if (home.signIn?.status.user === null) home.signIn.follow({ renewed: this.#lookAround });
     emitter.on('stopped', () => {
       clearInterval(timer);
+      work.changed = () => {};
       this.#homeUploads.close();
     });
   }
@@ -86,6 +97,17 @@ export class SpacesLeader {
   async start(): Promise<void> {
     this.#parts.callRoll();
     await Promise.all([this.#homeUploads.recount(), this.device.start(this.#network)]);
+  }
+
+  async #workChanged(): Promise<void> {
+    const wasBusy = this.#busy.at(-1)?.length !== 0;
+    const busy = this.#parts.work.busy;
+    this.#busy.push(busy);
+    this.device.recheck([]);
+    if (!wasBusy) return;
+    await this.#recountLoaded();
+    this.#busy.splice(0, this.#busy.indexOf(busy));
+    this.device.recheck([]);
   }
 
   /** Counts the spaces again that were written without the list. */
@@ -97,8 +119,10 @@ export class SpacesLeader {
   readonly #lookAround = (): void => void this.#findOutsideWrites().catch(() => {});
 
   async #load(space: string, changed: () => void): Promise<LedCopy> {
-    const { name, copies } = this.#parts;
-    this.#outside.unmark(space);
+    const { name, copies, home } = this.#parts;
+    // The stored list may still have the space's old tally.
+    if (home.space.storage.stall?.error) setWrittenMark(nameInSpace(name, space));
+    else this.#outside.unmark(space);
     try {
       return await LedCopy.load(copies, this.#home, space, changed);
     } catch (error) {
@@ -123,6 +147,10 @@ export class SpacesLeader {
   /** Resolves when `DeviceSpaces.status` includes every stored file, and the writes that closed tabs have left. */
   async #recount(): Promise<void> {
     await this.#findOutsideWrites();
+    await this.#recountLoaded();
+  }
+
+  async #recountLoaded(): Promise<void> {
     await Promise.all([this.#homeUploads.recount(), ...Array.from(this.device.loaded(), (led) => led.recount())]);
   }
 
@@ -157,6 +185,7 @@ export class SpacesLeader {
   }
 
   async drop(space: string, options: DropOptions): Promise<void> {
+    if (options.isForced !== true) await this.#parts.work.gather(true);
     await this.#recount();
     await this.device.drop(space, options);
     // Another user's space is in no list.
@@ -165,6 +194,7 @@ export class SpacesLeader {
   }
 
   async saved(options: WaitOptions): Promise<void> {
+    await this.#parts.work.gather(true);
     await this.#recount();
     await this.device.saved(options);
   }

@@ -24,6 +24,8 @@ export interface TabCopyParts {
   readonly equip: (context: SpaceContext, space: string, name: string) => SpaceFeatures;
   /** No tab has answered as the space's leader for a while. */
   readonly leaderless: () => void;
+  /** The copy's unwritten work has changed. */
+  readonly workChanged: () => void;
 }
 
 export class TabCopy implements SharedCopy {
@@ -44,7 +46,7 @@ export class TabCopy implements SharedCopy {
   #home: DeviceHome | undefined;
   #begun: Promise<void> | undefined;
 
-  constructor(name: string, { config: ofStore, equip, leaderless }: TabCopyParts) {
+  constructor(name: string, { config: ofStore, equip, leaderless, workChanged }: TabCopyParts) {
     this.name = name;
     this.storedName = nameInSpace(ofStore.name, name);
     const config: Config = {
@@ -63,6 +65,7 @@ export class TabCopy implements SharedCopy {
     );
     this.space = new TabSpace(config, this.tabs);
     const { context } = this.tabs.host;
+    context.unwritten.changed = workChanged;
     context.features = equip(context, name, this.storedName);
     this.api = context.space = new SpaceApi(this.space);
   }
@@ -145,7 +148,7 @@ class SpaceAsStore extends SpaceApi implements LedStore {
     const { node } = this.#connected.space;
     checkPrefixes('prefixes', prefixes, 'leaf');
     node.change((replica, at) => replica.hold(prefixes, at));
-    await node.flush();
+    await node.flushUnlessStalled();
   }
 
   override async close(): Promise<void> {

@@ -12,6 +12,7 @@
  */
 import type { HearsayError } from '../../../crdts/error.ts';
 import type { OrderedStore } from '../../../crdts/store.ts';
+import type { Stall } from './stall.ts';
 
 export type Durability =
   /** A commit resolves once its batch is fsynced. Concurrent commits share one fsync. */
@@ -58,6 +59,8 @@ export interface Storage extends OrderedStore {
    * synchronous and must finish its ranges. Absent if there is no data file.
    */
   withPageChecks?(read: () => void): void;
+  /** Present if the storage retries a commit that may succeed later, instead of failing. */
+  readonly stall?: Stall;
   /** Resolves when any operation finds corruption, or finds that the data was removed. */
   readonly damage?: Promise<HearsayError>;
   /**

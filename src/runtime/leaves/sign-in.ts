@@ -160,6 +160,11 @@ export class SignIn {
     return this.#claims;
   }
 
+  /** Whether a member has said that the current token is revoked. */
+  get isRevoked(): boolean {
+    return this.#refusal === 'TokenRevoked';
+  }
+
   get status(): SignInStatus {
     const claims = this.#token?.claims;
     const rights = this.claims;
@@ -180,7 +185,7 @@ export class SignIn {
     this.#node = node;
     this.#events = events;
     this.#save();
-    await node.flush();
+    await node.flushUnlessStalled();
     if (this.#token === null || this.#leftMs <= 0) this.#callIn(0);
     else this.#plan();
     globalThis.addEventListener?.('online', this.#onOnline);
@@ -385,7 +390,8 @@ export class SignIn {
     if (token !== this.#token || this.#refusal !== null || !REFUSALS.includes(code)) return;
     if (code !== 'TokenRevoked' && this.#connections.size > 0) return;
     this.#refusal = code;
-    if (this.#state === 'paused' || this.#state === 'stopped') return;
+    if (this.#state === 'stopped') return;
+    if (this.#state === 'paused') return this.#report(this.#isNeeded, this.#reason);
     if (now().monoMs - this.#takenMs > 2 * PAUSE_MS.max) this.#callCount = this.#soonestMs = 0;
     this.#callIn(0);
     this.#report(this.#config.fetchToken === undefined, code);

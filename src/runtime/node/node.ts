@@ -41,6 +41,7 @@ import { TickTimer } from './tick-timer.ts';
 import { UnsentWrites } from '../leaves/unsent-writes.ts';
 import { type WaitOptions, Waiters } from '../../platform/system/waiters.ts';
 import type { ReplicaCore, ReplicaStatus } from '../../core/replica/contract.ts';
+import { unlessStalled } from '../../platform/storage/stall.ts';
 
 export interface NodeEvents {
   /**
@@ -271,6 +272,11 @@ export class Node extends ReplicaView {
   async flush(): Promise<void> {
     if (this.#failure !== undefined) throw this.#failure;
     return this.#commits.flush();
+  }
+
+  /** Like `flush`, but it also resolves if the storage stalls. Never use it to confirm a user's write. */
+  flushUnlessStalled(): Promise<void> {
+    return unlessStalled(this.#storage.stall, this.flush());
   }
 
   /**
@@ -541,6 +547,7 @@ export class Node extends ReplicaView {
   async #close(): Promise<void> {
     try {
       this.stopWriting();
+      this.#storage.stall?.giveUp();
       this.#rejectWaiters(storeClosed());
       if (this.#state === 'closing') {
         await this.flush();

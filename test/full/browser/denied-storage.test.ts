@@ -52,7 +52,7 @@ test('open rejects in a follower tab if IndexedDB is denied', async () => {
 });
 
 test.each(['leads', 'follows'])(
-  'a list does not count a push that exceeded the quota, in the tab that %s',
+  'a list does not count a push that has failed for good, in the tab that %s',
   async (name) => {
     const [leader, follower] = [await open({ name }), await open({ name })];
     for (const tab of [leader, follower]) tab.on('error', () => {});
@@ -60,11 +60,11 @@ test.each(['leads', 'follows'])(
     await list.push('one');
     expect(list.length).toBe(1);
     vi.spyOn(IDBObjectStore.prototype, 'put').mockImplementation(() => {
-      throw refusal('QuotaExceededError');
+      throw new Error('broken');
     });
     const push = list.push('two');
     expect(list.length).toBe(2);
-    await expect(push).rejects.toMatchObject({ code: 'StorageFull' });
+    await expect(push).rejects.toMatchObject({ code: 'StorageFailed' });
     expect([list.length, [...list].length]).toEqual([1, 1]);
     await Promise.allSettled([leader.close(), follower.close()]);
   },

@@ -412,7 +412,7 @@ test('a page reports that a node requires a token, and reports status changes at
 test.each([
   ['with locks', new FakeLocks()],
   ['without locks', undefined],
-])('a full store fails in every tab, and is writable when it is reopened with free space, %s', async (_, locks) => {
+])('a lasting failure reaches every tab, and the store is writable when it is reopened, %s', async (_, locks) => {
   vi.stubGlobal('navigator', { locks });
   try {
     for (const writes of [0, 1]) {
@@ -432,20 +432,21 @@ test.each([
       });
       await all[1]?.counter('n').add(1);
       const put = vi.spyOn(IDBObjectStore.prototype, 'put').mockImplementation(() => {
-        throw new DOMException('no room', 'QuotaExceededError');
+        throw new Error('broken');
       });
-      const full = { code: 'StorageFull' };
-      await expect(Promise.resolve(all[writes]?.counter('n').add(10))).rejects.toMatchObject(full);
-      for (const codes of told) await eventually(() => expect(codes).toEqual(['StorageFull', 'failed', 'StorageFull']));
-      await expect(newTab(name)).rejects.toMatchObject(full);
+      const failed = { code: 'StorageFailed' };
+      await expect(Promise.resolve(all[writes]?.counter('n').add(10))).rejects.toMatchObject(failed);
+      for (const codes of told)
+        await eventually(() => expect(codes).toEqual(['StorageFailed', 'failed', 'StorageFailed']));
+      await expect(newTab(name)).rejects.toMatchObject(failed);
       put.mockRestore();
       await close(all[1] as Store);
       const [again, another] = [await newTab(name), await newTab(name)];
       for (const tab of [again, another]) await tab.counter('n').add(100);
       await eventually(() => expect(again.counter('n').get()).toBe(201));
       for (const tab of [all[0], all[2]]) {
-        expect(() => tab?.counter('n').add(1)).toThrow(expect.objectContaining(full));
-        await expect(tab?.flush()).rejects.toMatchObject(full);
+        expect(() => tab?.counter('n').add(1)).toThrow(expect.objectContaining(failed));
+        await expect(tab?.flush()).rejects.toMatchObject(failed);
         expect([tab?.counter('n').get(), tab?.status().state]).toEqual([1, 'failed']);
       }
     }

@@ -37,7 +37,8 @@ export class Background {
     const waiting: Slot<Loaded>[] = [];
     let nextMs = Number.POSITIVE_INFINITY;
     for (const slot of slots) {
-      if (slot.isBusy || slot.pins.size > 0) continue;
+      // A stalled space has commits that are only in memory.
+      if (slot.isBusy || slot.pins.size > 0 || slot.loaded?.stall !== undefined) continue;
       if (slot.loaded !== undefined) {
         if (needsMember(slot) && turns.length + this.#starting.size < TURNS_MAX) turns.push(slot);
         else this.#unload(slot);

@@ -169,13 +169,17 @@ export class ConnectedSpace implements Loaded, SharedCopy {
         this.#signIn?.noteUser(space.node, space.storage);
         this.#regrant();
       },
-      changed: () => space.emitStatus(),
+      changed: () => {
+        this.#leafSpace.signInChanged();
+        space.emitStatus();
+      },
     });
+    this.#leafSpace.signInChanged();
     this.#signIn?.noteUser(space.node, space.storage);
     space.undoLog.start();
     if (this.#isDeleted) space.readiness.end(spaceDeleted(this.name));
     else this.#network.start();
-    await space.node.flush();
+    await space.node.flushUnlessStalled();
   }
 
   // ---------------------------------------------------------------- rights
@@ -242,6 +246,7 @@ export class ConnectedSpace implements Loaded, SharedCopy {
 
   flush(): void {
     this.space.emitter.emitSafely('flushing');
+    this.space.context.unwritten.write();
   }
 
   async close(): Promise<Tally | undefined> {
@@ -250,7 +255,7 @@ export class ConnectedSpace implements Loaded, SharedCopy {
     space.closing.announce();
     if (!space.context.isDestroyed) this.failure ??= this.error ?? closedError(this.name);
     space.node.stopWriting();
-    await space.node.flush().catch(() => {});
+    await space.node.flushUnlessStalled().catch(() => {});
     this.#tallier.moved();
     const tally = this.tally();
     await space.close().catch(() => {});

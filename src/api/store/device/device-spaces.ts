@@ -14,14 +14,14 @@ import type { SignIn } from '../../../runtime/leaves/sign-in.ts';
 import { listedIn } from '../../../runtime/leaves/space-list.ts';
 import type { SharedNetwork } from '../../../runtime/spaces/leaves/shared-network.ts';
 import type { Device, DeviceSpace, DeviceStatus, DropOptions } from '../../types/device.ts';
-import { checkSent, type DestroyedSpaces } from '../destroying.ts';
-import type { LocalSpace } from '../space/local-space.ts';
+import { checkSent, type DestroyedSpaces, waitForUpload } from '../destroying.ts';
+import { failureStatusOf, type LocalSpace } from '../space/local-space.ts';
 import { Background } from './background.ts';
 import { entryOf } from './entries.ts';
 import { type LossWatch, watchLosses } from './loss-watch.ts';
 import type { Loaded, Shelf } from './shelf.ts';
 import { Slot, type SlotParts } from './slot.ts';
-import { deviceStatusOf, NOTHING, putCountOf, Tallier, totalOf } from './tally.ts';
+import { deviceStatusOf, NOTHING, Tallier, totalOf } from './tally.ts';
 
 /** Each costs about 300 bytes of memory while it is closed. */
 export const DEVICE_SPACES_MAX = 10_000;
@@ -66,12 +66,11 @@ export class DeviceSpaces<Space extends Loaded> implements Device, DestroyedSpac
       this.#losses?.stop();
       this.#waiters.rejectAll(home.node.failure ?? storeClosed());
     });
-    signIn?.follow({
-      renewed: () => {
-        for (const slot of this.#slots.values()) slot.rightsChanged();
-        this.#changed();
-      },
-    });
+    const rightsChanged = (): void => {
+      for (const slot of this.#slots.values()) slot.rightsChanged();
+      this.#changed();
+    };
+    signIn?.follow({ renewed: rightsChanged, changed: () => signIn.isRevoked && rightsChanged() });
   }
 
   /** Finds spaces that the list lacks, and starts the work in the background. */
@@ -84,7 +83,7 @@ export class DeviceSpaces<Space extends Loaded> implements Device, DestroyedSpac
 
   #rightsIn(name: string): string | undefined {
     const claims = this.#signIn?.allClaims;
-    return claims && JSON.stringify(grantIn(claims, name)?.prefixes ?? null);
+    return claims && JSON.stringify(grantIn(claims, name)?.prefixes ?? (this.#signIn?.isRevoked ? 'revoked' : null));
   }
 
   #slotOf(name: string): Slot<Space> {
@@ -189,17 +188,37 @@ export class DeviceSpaces<Space extends Loaded> implements Device, DestroyedSpac
     const present = context.isDestroyed ? [] : this.#present;
     const tallies = context.isDestroyed ? [] : [this.#tallier.read(), ...present.map(({ tally }) => tally)];
     tallies.push(this.#isDiscovering ? undefined : (this.#parts.shelf.homeFiles?.() ?? NOTHING));
-    const status = deviceStatusOf(tallies, present.length);
+    const counted = deviceStatusOf(tallies, present.length);
+    // Not a sum: a tab reports its work until after the tallies have it.
+    const unsent = Math.max(counted.unsent, this.#busyInTabs.length);
+    const failed = present.find(({ loaded }) => loaded?.stall) ?? present.find(({ failure }) => failure);
+    const failure = failed && failureStatusOf(failed.failure, failed.loaded?.stall);
+    const status: DeviceStatus = {
+      ...counted,
+      isSaved: counted.isSaved && unsent === 0,
+      unsent,
+      ...(failure && { failure: { ...failure, space: failed.name } }),
+    };
     // A caller that sees an unreported status must also be told when the reported one returns.
     if (this.#reported !== '' && this.#reported !== JSON.stringify(status)) this.#reported = '';
     return status;
   }
 
+  get #busyInTabs(): readonly string[] {
+    return this.#home.context.isDestroyed ? [] : (this.#parts.shelf.busyInTabs?.() ?? []);
+  }
+
+  /** Makes the open documents of all spaces write their edits. */
+  flush(): void {
+    this.#home.emitter.emitSafely('flushing');
+    this.#home.context.unwritten.write();
+    for (const loaded of this.loaded()) loaded.flush();
+  }
+
   async saved(options: WaitOptions = {}): Promise<void> {
     checkWait(options);
     this.#home.checkOpen();
-    this.#home.emitter.emitSafely('flushing');
-    for (const loaded of this.loaded()) loaded.flush();
+    this.flush();
     const saved = this.#waiters.wait(Symbol('saved'), options, () => {
       const { timeoutMs } = options;
       const { unsent } = this.status();
@@ -229,7 +248,7 @@ export class DeviceSpaces<Space extends Loaded> implements Device, DestroyedSpac
     for (const slot of this.#present.sort((a, b) => (a.name < b.name ? -1 : 1))) {
       const { name, failure } = slot;
       const bytes = await this.#parts.shelf.sizeOf(name);
-      const why = failure === undefined ? null : { code: failure.code, message: failure.message };
+      const why = failureStatusOf(failure, slot.loaded?.stall);
       spaces.push({ name, ...(slot.tally ?? NOTHING), isOpen: slot.pins.size > 0, bytes, failure: why });
     }
     return spaces;
@@ -239,13 +258,24 @@ export class DeviceSpaces<Space extends Loaded> implements Device, DestroyedSpac
     checkSpaceName(name);
     this.#home.checkOpen();
     const slot = this.#slots.get(name);
+    const busyCount = (): number => Number(this.#busyInTabs.includes(name));
+    if (isForced !== true) {
+      slot?.loaded?.flush();
+      const isOnline = (): boolean => this.#home.node.hasMember && slot?.loaded?.stall === undefined;
+      await waitForUpload(() => isOnline() && (slot?.tally?.unsent ?? 0) + busyCount() > 0);
+    }
+    // It may be closing, and that step would wait for the storage.
+    if (slot?.loaded?.stall !== undefined && slot.isBusy) {
+      if (isForced !== true) checkSent(totalOf(slot.tally ?? NOTHING) || busyCount());
+      void slot.loaded.discard();
+    }
     await slot?.run(async () => {
       this.#home.checkOpen();
       if (!slot.isPresent) return;
       if (isForced !== true) {
         if (slot.tally === undefined) await slot.load();
         slot.loaded?.flush();
-        checkSent(slot.tally === undefined ? 1 : totalOf(slot.tally));
+        checkSent(slot.tally === undefined ? 1 : totalOf(slot.tally) || busyCount());
       }
       await slot.erase();
     });
@@ -254,7 +284,7 @@ export class DeviceSpaces<Space extends Loaded> implements Device, DestroyedSpac
   /** Resolves when every space that can be read has a tally, and those that are closing have closed. */
   async count(): Promise<void> {
     for (const slot of this.#present) {
-      if (slot.tally !== undefined && !slot.isBusy) continue;
+      if (slot.tally !== undefined && (!slot.isBusy || slot.loaded?.stall !== undefined)) continue;
       const counted = slot.run(async () => {
         if (slot.isPresent && slot.tally === undefined && slot.failure === undefined) await slot.load();
       });
@@ -264,8 +294,8 @@ export class DeviceSpaces<Space extends Loaded> implements Device, DestroyedSpac
 
   unsavedCount(): number {
     for (const loaded of this.loaded()) loaded.flush();
-    const counts = this.#present.map(({ tally }) => (tally === undefined ? 1 : tally.unsent + tally.withheld));
-    return counts.reduce((sum, count) => sum + count, putCountOf(this.#home));
+    const counts = this.#present.map(({ tally }) => (tally === undefined ? 1 : totalOf(tally)));
+    return counts.reduce((sum, count) => sum + count, 0);
   }
 
   abandon(): void {

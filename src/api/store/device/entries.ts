@@ -2,7 +2,8 @@
  * The entries of the durable list of a device's spaces (src/runtime/leaves/space-list.ts). They are stored as JSON.
  *
  * Invariant: a tally in the list is never too low. An entry loses its tally, durably, before its space is loaded, and gets
- * a new one when the space has closed. After a crash, the spaces without a tally are loaded and counted.
+ * a new one when the space has closed. After a crash, the spaces without a tally are loaded and counted. While the
+ * list's storage stalls, the shelf must remember the spaces that it loads, for `discover`.
  */
 import { decodeUtf8, encodeUtf8 } from '../../../../crdts/bytes.ts';
 import { isCount } from '../../../platform/system/checks.ts';
@@ -30,9 +31,9 @@ export function entryOf(bytes: Uint8Array): Entry {
   }
 }
 
-/** Stores or deletes an entry. Resolves when that is durable. It also works while the store is closing. */
+/** Stores or deletes an entry. Resolves when that is durable or the storage stalls. It also works while the store is closing. */
 export function saveEntry({ node, storage }: LocalSpace, name: string, entry: Entry | undefined): Promise<void> {
   const key = listKeyOf(name);
   node.keepAll(() => (entry === undefined ? storage.delete(key) : storage.put(key, encodeUtf8(JSON.stringify(entry)))));
-  return node.flush();
+  return node.flushUnlessStalled();
 }

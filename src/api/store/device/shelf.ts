@@ -10,6 +10,8 @@ export interface Loaded {
   readonly isReady: boolean;
   /** Why it has failed, if it has. */
   readonly error?: HearsayError | undefined;
+  /** Why its commits wait, if they do (platform/storage/stall.ts). */
+  readonly stall?: HearsayError | undefined;
   /** Undefined if it has failed. It must not be too low at any time. */
   tally(): Tally | undefined;
   /** Makes open documents write their buffered changes. */
@@ -35,4 +37,6 @@ export interface Shelf<Space extends Loaded> {
   discover?(listed: readonly string[]): Promise<readonly string[]>;
   /** The files of the default space that no member has. */
   homeFiles?(): Tally;
+  /** The spaces in which a tab has work that the tallies may lack. The default space is ''. */
+  busyInTabs?(): readonly string[];
 }

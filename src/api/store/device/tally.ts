@@ -10,9 +10,9 @@ export const NOTHING: Tally = { state: 'held', unsent: 0, withheld: 0, refused: 
 
 export const totalOf = ({ unsent, withheld, refused }: UnsavedCounts): number => unsent + withheld + refused;
 
-/** The files that are being uploaded and are stored nowhere on the device. A space that closes gives them up. */
-export const putCountOf = ({ node, context }: LocalSpace): number =>
-  node.state === 'open' ? (context.features.files?.putCount?.() ?? 0) : 0;
+/** The work that is stored nowhere on the device. A space that closes gives it up. */
+export const unwrittenCountOf = ({ node, context }: LocalSpace): number =>
+  node.state === 'open' ? context.unwritten.count : 0;
 
 export class Tallier {
   readonly #space: LocalSpace;
@@ -38,7 +38,7 @@ export class Tallier {
     if (node.failure !== undefined) return undefined;
     if (node.state === 'closed') return this.#last;
     // The unsent writes of a lost space are listed as withheld, from their commit on.
-    const unsent = (state === 'held' || replica.isDirty ? node.unsentCount() : 0) + putCountOf(this.#space);
+    const unsent = (state === 'held' || replica.isDirty ? node.unsentCount() : 0) + unwrittenCountOf(this.#space);
     if (this.#countedAt === forgetCount && this.#last?.unsent === unsent && this.#last.state === state)
       return this.#last;
     this.#countedAt = forgetCount;

@@ -59,9 +59,6 @@ export interface FilesFeature extends Feature {
   readonly space?: string | undefined;
   /** Leaves only. */
   readonly dial?: LeafDial;
-  /** Leaves that store no contents only: counts a `put` as unsent, until the result is called. */
-  readonly putBegan?: () => () => void;
-  readonly putCount?: () => number;
   /** The name of a page's store, if the browser keeps it. */
   readonly name?: string | false;
   /** SHA-256. It is used in Node, and in pages served over plain HTTP, which have no `crypto.subtle`. */

@@ -22,6 +22,8 @@ export interface LeafSpace {
   readonly rightsOf: (claims: Grant) => Grant;
   /** Whether a member has said that the user has no right to the space. Its keys are then evicted. */
   isRightLost(): boolean;
+  /** Call when the sign-in status has changed, once the network exists. */
+  signInChanged(): void;
   attachTo(space: LocalSpace): void;
   /** Returns the network that `create` makes, with connections that lead to the space. */
   network(options: NetworkOptions, create: (options: NetworkOptions) => Network): Network;
@@ -45,6 +47,7 @@ export async function leafSpaceOf(name: string | undefined, storage: Storage): P
     options: leaf.options,
     rightsOf: leaf.rights.rightsOf,
     isRightLost: () => leaf.rights.isLost,
+    signInChanged: () => leaf.signInChanged(),
     attachTo: (space) => {
       space.attach({ status: () => ({ space: leaf.status }) });
       space.node.keep(LEAF_SPACE_KEY, encodeUtf8(name));

@@ -1,21 +1,7 @@
-/** The files feature of a leaf that stores no contents: in Node, or in a page's memory. Its only unsent files are the running calls of `put`. */
+/** The files feature of a leaf that stores no contents: in Node, or in a page's memory. */
 import type { LocalSpace } from '../space/local-space.ts';
 import type { FilesFeature, LeafDial } from './feature.ts';
 
-export function leafFiles({ config, node }: LocalSpace, dial: LeafDial, hash?: FilesFeature['hash']): FilesFeature {
-  let count = 0;
-  const change = (by: number): void => {
-    count += by;
-    queueMicrotask(() => node.run(() => {}));
-  };
-  return {
-    dial,
-    hash,
-    space: config.space,
-    putCount: () => count,
-    putBegan: () => {
-      change(1);
-      return () => change(-1);
-    },
-  };
+export function leafFiles({ config }: LocalSpace, dial: LeafDial, hash?: FilesFeature['hash']): FilesFeature {
+  return { dial, hash, space: config.space };
 }

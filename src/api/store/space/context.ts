@@ -10,6 +10,7 @@ import type { StoredRefusal } from '../../../core/replica/stored-refusals.ts';
 import type { Write } from '../../../runtime/node/write.ts';
 import type { SpaceFeatures } from '../features/feature.ts';
 import type { UndoNote } from './undo-note.ts';
+import { Unwritten } from './unwritten.ts';
 
 /** A space without live values has no observer, and pays nothing. */
 export interface Observer {
@@ -70,6 +71,7 @@ export function observeFromOpen(observe: (space: object) => void): void {
 
 export class SpaceContext {
   readonly notes: LeafNotes;
+  readonly unwritten = new Unwritten();
   /** The `SpaceApi` that lives as long as the space. Its type cannot be named here, because space-api.ts depends on this file. */
   space: object | undefined;
   features: SpaceFeatures = {};

@@ -101,6 +101,8 @@ export class LocalSpace implements SpaceBackend {
     const node = (this.node = this.#createNode());
     this.context = new SpaceContext(this.#createNotes());
     this.context.observed = replica;
+    if (config.role === 'leaf') this.context.unwritten.changed = () => node.run(() => {});
+    storage.stall?.follow(() => this.emitStatus());
     this.host = new StoreHost(node, replica, config.consistency, this.context);
     this.undoLog = new UndoLog(node, replica.engine, () => node.flush().then(() => this.synced({})));
     if (replica.history !== null) replica.history.undos = this.undoLog;
@@ -333,18 +335,20 @@ export class LocalSpace implements SpaceBackend {
 
   status(): StoreStatus {
     const { failure, state } = this.node;
-    const { kind, pendingBytes } = this.storage;
+    const { kind, pendingBytes, stall } = this.storage;
     const status: StoreStatus = {
       ...this.readiness.status(),
       ...(this.config.role === 'leaf' && { leaf: this.readiness.leaf() }),
       state,
-      failure: failure === undefined ? null : { code: failure.code, message: failure.message },
+      failure: failureStatusOf(failure, state === 'open' ? stall?.error : undefined),
       storage: { kind, dir: this.config.dir, pendingBytes },
       isReady: this.isReady,
       ...this.#owner.status(),
     };
     for (const feature of this.#features) Object.assign(status, feature.status?.());
-    return status;
+    // Work that is only in memory concerns the whole app, whichever space has it.
+    const inSpace = status.device?.failure;
+    return status.failure === null && inSpace?.isRetrying ? { ...status, failure: inSpace } : status;
   }
 
   // ---------------------------------------------------------------- closing and failure
@@ -393,6 +397,11 @@ export class LocalSpace implements SpaceBackend {
     };
     await (this.#owner.close?.(closeSpace) ?? closeSpace());
   }
+}
+
+export function failureStatusOf(failure: HearsayError | undefined, stall?: HearsayError): StoreStatus['failure'] {
+  if (failure !== undefined) return { code: failure.code, message: failure.message };
+  return stall === undefined ? null : { code: stall.code, message: stall.message, isRetrying: true };
 }
 
 function replicaOptionsOf({ config, storage, platform, founding, space, grant }: SpaceParts): ReplicaOptions {

@@ -12,7 +12,8 @@
  * has a random id, so that a new store is never mistaken for the old one.
  *
  * Invariant: a store has one writer at a time. Opening a store takes ownership of it, and every write transaction
- * checks the ownership, so two tabs never write the same log.
+ * checks the ownership, so two tabs never write the same log. Over the quota even the owner cannot be written. The first
+ * successful append then takes ownership, provided that the log has not grown since it was read.
  */
 import { concat } from '../../../../crdts/bytes.ts';
 import { HearsayError } from '../../../../crdts/error.ts';
@@ -34,6 +35,8 @@ export interface DatabaseOptions {
   readonly mustExist?: boolean | undefined;
   /** Called if the store is found to be deleted or taken over outside of a read or write. */
   readonly lost?: ((error: HearsayError) => void) | undefined;
+  /** Called before each retry of opening or reading a store that was open before. It ends the retries by throwing. */
+  readonly retrying?: ((error: HearsayError) => void) | undefined;
 }
 
 /** The random id of a store. Null if the store was created by a version without ids. */
@@ -55,12 +58,19 @@ const PIECE_BYTES_MAX = 60_000;
 /** Values per read, at most 15 MB. */
 const PIECES_A_READ = 256;
 
+/** The pause between retries doubles between these. The maximum is how late a page notices that its storage is back. */
+const RETRY_MS = { min: 50, max: 2_000 } as const;
+
 /** The IndexedDB database of one store. It reconnects when necessary. */
 export class Database {
   readonly #options: DatabaseOptions;
   /** A random, private id for this instance. */
   readonly #owner = randomName();
   #isOwner = false;
+  /** True if the store has been read before. Otherwise an error may mean that the browser denies storage to this page. */
+  #hasWorked: boolean;
+  #hasGivenUp = false;
+  #endPause = (): void => {};
   /** Undefined until it is known. */
   #storeId: StoreId | undefined;
   #connection: IDBDatabase | null = null;
@@ -75,6 +85,7 @@ export class Database {
   constructor(options: DatabaseOptions) {
     this.#options = options;
     this.#storeId = options.storeId;
+    this.#hasWorked = options.storeId !== undefined;
     this.#listen('addEventListener');
   }
 
@@ -82,16 +93,49 @@ export class Database {
     return this.#storeId;
   }
 
-  /** Makes this instance the only writer. */
+  /** Makes this instance the only writer. Over the quota, it leaves that to `append`. */
   takeOver(): Promise<void> {
-    return this.again(async () => {
+    const take = async (): Promise<void> => {
       const transaction = this.#begin(await this.#connected(), [OWNER], 'readwrite');
       await this.#checkStoreId(transaction);
-      transaction.objectStore(OWNER).put(this.#owner, OWNER);
-      await completed(transaction);
-      this.#isOwner = true;
+      try {
+        transaction.objectStore(OWNER).put(this.#owner, OWNER);
+        await completed(transaction);
+        this.#isOwner = true;
+      } catch (error) {
+        if (!isFull(error)) throw error;
+      }
+    };
+    return this.retried(() => this.again(take));
+  }
+
+  /** Repeats `work` while it fails for a reason that may pass. Throws `StorageLocked` instead after `giveUp` or `close`. */
+  async retried(work: () => Promise<void>, retrying = this.#options.retrying): Promise<void> {
+    for (let pauseMs: number = RETRY_MS.min; ; pauseMs = Math.min(2 * pauseMs, RETRY_MS.max)) {
+      try {
+        return await work();
+      } catch (error) {
+        this.#disconnect();
+        if (!this.#hasWorked || !mayPass(error)) throw error;
+        if (!this.#hasGivenUp) retrying?.(stalled(this.#options.name, error));
+      }
+      if (!this.#hasGivenUp) await this.#pause(pauseMs);
+      if (this.#hasGivenUp) throw takenOver(this.#options.name);
+    }
+  }
+
+  #pause(pauseMs: number): Promise<void> {
+    return new Promise((resolve) => {
+      const timer = setTimeout(resolve, pauseMs);
+      this.#endPause = () => resolve(clearTimeout(timer));
     });
   }
+
+  /** See `Stall.giveUp`. */
+  readonly giveUp = (): void => {
+    this.#hasGivenUp = true;
+    this.#endPause();
+  };
 
   /** Throws `StorageCleared` if the store has been replaced by a new one. */
   async #checkStoreId(transaction: IDBTransaction): Promise<void> {
@@ -100,14 +144,11 @@ export class Database {
     if (this.#storeId !== storeId) throw cleared(this.#options.name);
   }
 
-  /** Calls `take` with each frame after number `last`, oldest first. All frames are read in one transaction. */
+  /** Calls `take` with each frame after number `last`, oldest first. A retry continues after the last one taken. */
   async read(last: number, take: (number: number, bytes: Uint8Array) => void): Promise<void> {
-    try {
-      await this.#read(last, take);
-    } catch (error) {
-      this.#disconnect();
-      throw error;
-    }
+    let taken = last;
+    await this.retried(() => this.#read(taken, (number, bytes) => take((taken = number), bytes)));
+    this.#hasWorked = true;
   }
 
   async #read(last: number, take: (number: number, bytes: Uint8Array) => void): Promise<void> {
@@ -148,29 +189,35 @@ export class Database {
     const { durability = 'strict' } = this.#options;
     const transaction = this.#begin(await this.#connected(), [FRAMES, OWNER], 'readwrite', { durability });
     const done = completed(transaction);
-    const owner = transaction.objectStore(OWNER).get(OWNER) as IDBRequest<unknown>;
-    let refusal: HearsayError | undefined;
-    owner.onsuccess = () => {
-      if (owner.result === this.#owner) return;
-      refusal = owner.result === undefined ? cleared(this.#options.name) : takenOver(this.#options.name);
-      transaction.abort();
+    const checked = this.#checkOwner(transaction, frames[0]?.number ?? 0);
+    const put = async (): Promise<void> => {
+      // The check of a new owner must see the log without these frames.
+      if (!this.#isOwner) await checked;
+      putFrames(transaction.objectStore(FRAMES), frames);
     };
-    const store = transaction.objectStore(FRAMES);
-    for (const { number, bytes } of frames) {
-      const count = Math.ceil(bytes.length / PIECE_BYTES_MAX);
-      for (let i = 0; i < count; i++) {
-        // Store an exact copy. Storing a view would copy its whole underlying buffer.
-        const { buffer } = bytes.slice(i * PIECE_BYTES_MAX, (i + 1) * PIECE_BYTES_MAX);
-        store.put(buffer, number - 1 + (i + 1) / count);
-      }
-    }
-    const from = frames.at(-1)?.from ?? 0;
-    if (from > 1) store.delete(IDBKeyRange.upperBound(from - 1));
     try {
-      await done;
+      await Promise.all([checked, put(), done]);
+      this.#isOwner = true;
     } catch (error) {
-      throw refusal ?? error;
+      abort(transaction);
+      throw transaction.error ?? error;
     }
+  }
+
+  /** Throws unless this instance may append the frame `next`. */
+  async #checkOwner(transaction: IDBTransaction, next: number): Promise<void> {
+    const { name } = this.#options;
+    const owners = transaction.objectStore(OWNER);
+    const owner: unknown = await answered(owners.get(OWNER), (found) => {
+      // Not after the `await`: with a dialog open, Firefox delivers events but runs no promise callbacks.
+      if (this.#isOwner && found !== this.#owner) abort(transaction);
+    });
+    if (owner === this.#owner) return;
+    if (this.#isOwner) throw owner === undefined ? cleared(name) : takenOver(name);
+    await this.#checkStoreId(transaction);
+    const unread = await answered(transaction.objectStore(FRAMES).count(IDBKeyRange.lowerBound(next)));
+    if (unread > 0) throw takenOver(name);
+    owners.put(this.#owner, OWNER);
   }
 
   // ---------------------------------------------------------------- frozen pages
@@ -195,13 +242,7 @@ export class Database {
   readonly #onFreeze = (): void => {
     this.#freezeCount++;
     this.#resumed ??= new Promise((resolve) => (this.#resume = resolve));
-    for (const transaction of this.#transactions) {
-      try {
-        transaction.abort();
-      } catch {
-        // The transaction has ended, but its event has not fired yet.
-      }
-    }
+    for (const transaction of this.#transactions) abort(transaction);
     // The connection would block a tab that deletes the database.
     this.#disconnect();
   };
@@ -278,6 +319,7 @@ export class Database {
 
   close(): void {
     this.#isClosed = true;
+    this.giveUp();
     this.#listen('removeEventListener');
     this.#onResume();
     this.#disconnect();
@@ -306,10 +348,38 @@ export class Database {
   }
 }
 
+function putFrames(store: IDBObjectStore, frames: readonly Frame[]): void {
+  for (const { number, bytes } of frames) {
+    const count = Math.ceil(bytes.length / PIECE_BYTES_MAX);
+    for (let i = 0; i < count; i++) {
+      // Store an exact copy. Storing a view would copy its whole underlying buffer.
+      const { buffer } = bytes.slice(i * PIECE_BYTES_MAX, (i + 1) * PIECE_BYTES_MAX);
+      store.put(buffer, number - 1 + (i + 1) / count);
+    }
+  }
+  const from = frames.at(-1)?.from ?? 0;
+  if (from > 1) store.delete(IDBKeyRange.upperBound(from - 1));
+}
+
+function abort(transaction: IDBTransaction): void {
+  try {
+    transaction.abort();
+  } catch {
+    // The transaction has ended, but its event may not have fired yet.
+  }
+}
+
 const randomName = (): string => crypto.getRandomValues(new Uint32Array(4)).join('-');
 
 const isNamed = (error: unknown, name: string): boolean => (error as { name?: unknown } | null)?.name === name;
 const isFull = (error: unknown): boolean => isNamed(error, 'QuotaExceededError');
+const mayPass = (error: unknown): boolean => error instanceof DOMException && !isNamed(error, 'VersionError');
+
+function stalled(name: string, cause: unknown): HearsayError {
+  const why = isFull(cause) ? 'is full' : `is unavailable (${messageOf(cause)})`;
+  const text = `The browser's storage ${why}. Keep this page open: its changes are saved as soon as possible.`;
+  return new HearsayError(isFull(cause) ? 'StorageFull' : 'StorageFailed', text, { name }, cause);
+}
 
 /** `feature` names the browser API that is blocked or missing. */
 export function denied(name: string, feature: string, cause: unknown): HearsayError {
@@ -330,9 +400,13 @@ function takenOver(name: string): HearsayError {
   return new HearsayError('StorageLocked', text, { name });
 }
 
-export function answered<Result>(request: IDBRequest<Result>): Promise<Result> {
+/** `atOnce` is called within the request's event. */
+export function answered<Result>(request: IDBRequest<Result>, atOnce?: (result: Result) => void): Promise<Result> {
   return new Promise((resolve, reject) => {
-    request.onsuccess = () => resolve(request.result);
+    request.onsuccess = () => {
+      resolve(request.result);
+      atOnce?.(request.result);
+    };
     request.onerror = () => reject(request.error as DOMException);
   });
 }
@@ -340,6 +414,7 @@ export function answered<Result>(request: IDBRequest<Result>): Promise<Result> {
 function completed(transaction: IDBTransaction): Promise<void> {
   return new Promise((resolve, reject) => {
     transaction.oncomplete = () => resolve();
-    transaction.onabort = () => reject(transaction.error ?? new Error('the transaction was aborted'));
+    transaction.onabort = () =>
+      reject(transaction.error ?? new DOMException('the transaction was aborted', 'AbortError'));
   });
 }

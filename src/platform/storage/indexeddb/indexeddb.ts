@@ -5,8 +5,8 @@
  *
  *     put, delete ──▶ memory, with the previous values kept for rollback
  *     commit ──▶ a frame ──▶ queue ──▶ one transaction for all queued frames ──complete──▶ durable
- *                                          │ the connection was closed: reconnect and retry once
- *                                          │ out of space, data deleted or store taken over: the storage fails, and
+ *                                          │ out of space, or IndexedDB is away: stall and retry (stall.ts)
+ *                                          │ data deleted or store taken over: the storage fails, and
  *                                          ▼ memory is rolled back to the last durable commit
  *
  * Invariant: opening a store takes it over from its previous writer, such as another tab. The new storage contains
@@ -19,6 +19,7 @@ import { type StoreId, Database, type DatabaseOptions } from './indexeddb-frames
 import { LoadedStore } from './loaded-store.ts';
 import { MemorySnapshot } from '../memory.ts';
 import { type Frame, type Marks, RollingLog } from './rolling-log.ts';
+import { Stall } from '../stall.ts';
 
 export interface IndexedDbOptions extends Omit<DatabaseOptions, 'lost'> {
   /** Called with frames once they are durable, before their commits resolve. */
@@ -62,6 +63,7 @@ export async function openIndexedDb(options: IndexedDbOptions): Promise<IndexedD
 export class IndexedDbStorage implements Storage {
   readonly kind = 'indexeddb';
   readonly damage: Promise<HearsayError>;
+  readonly stall: Stall;
   /** Called before each commit, to set marks that are stored with it. */
   committing: (marks: Marks) => void = () => {};
   readonly #database: Database;
@@ -88,6 +90,7 @@ export class IndexedDbStorage implements Storage {
     this.#memory = memory;
     this.#log = log;
     this.damage = corruption;
+    this.stall = new Stall(database.giveUp);
     this.#written = written;
   }
 
@@ -167,7 +170,10 @@ export class IndexedDbStorage implements Storage {
     while (this.#closed.length > 0) {
       const batches = [...this.#closed];
       try {
-        await this.#database.append(batches.map(({ frame }) => frame));
+        await this.#database.retried(
+          () => this.#database.append(batches.map(({ frame }) => frame)),
+          (error) => this.stall.set(error),
+        );
       } catch (error) {
         this.#fail(this.#database.failureOf(error));
         break;
@@ -175,6 +181,7 @@ export class IndexedDbStorage implements Storage {
       this.#closed = this.#closed.slice(batches.length);
       this.#written?.(batches.map(({ frame }) => frame));
       for (const { resolve } of batches) resolve();
+      this.stall.set(undefined);
     }
     this.#isWriting = false;
   }
@@ -190,6 +197,7 @@ export class IndexedDbStorage implements Storage {
   /** Batches that were already committed may still become durable. */
   abandon(error: HearsayError): void {
     this.#failure ??= error;
+    this.stall.giveUp();
     this.#takeBack(this.#open);
     this.#open = newBatch();
   }
@@ -219,6 +227,7 @@ export class IndexedDbStorage implements Storage {
 
   async #close(committed: Promise<void>): Promise<void> {
     for (const snapshot of [...this.#snapshots]) snapshot.close();
+    this.stall.giveUp();
     try {
       await committed;
     } finally {

@@ -11,7 +11,7 @@
 
 import type { OrderedStore } from '../../../../crdts/store.ts';
 import type { MemberEntry } from '../../../core/cluster/membership.ts';
-import type { SpaceAccess } from '../../../core/cluster/space-grants.ts';
+import { grantIn, type SpaceAccess } from '../../../core/cluster/space-grants.ts';
 import { spaceDeleted } from '../../../core/cluster/space-name.ts';
 import { decodeAnswer, LINKED_MAX, type SpaceAnswer } from '../../../core/protocol/space-preamble.ts';
 import type { Replica } from '../../../core/replica/replica.ts';
@@ -143,6 +143,16 @@ export class SpaceLeaf {
       },
     };
     return preamble;
+  }
+
+  /**
+   * Call when the sign-in status has changed. No member tells the holder of a revoked token its rights. So if that token
+   * omits the space, a right that came from an earlier token ends here. `KnownRights.learn` keeps one from `authorize`.
+   */
+  signInChanged(): void {
+    const { claims } = this.rights;
+    if (this.#parts.signIn?.isRevoked !== true || claims === undefined || this.#answer === null) return;
+    if (!grantIn(claims, this.#name)) this.#allowed({ read: [], write: [], isFromApp: false });
   }
 
   #allowed(access: SpaceAccess): Ending | null {

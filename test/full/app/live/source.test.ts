@@ -3,12 +3,15 @@ import { setImmediate as nextTurn } from 'node:timers/promises';
 import { afterEach, expect, test, vi } from 'vitest';
 import type { OpenOptions, Store } from '../../../../src/index.ts';
 import { WAIT_MS } from '../../../../src/app/live/cause-wait.ts';
-import { FIRST_DATA_MS, hostOf, Source, sourceOf } from '../../../../src/app/live/source.ts';
+import { hostOf, Source, sourceOf } from '../../../../src/app/live/source.ts';
 import { openLmdb } from '../../../../src/platform/storage/lmdb/lmdb.ts';
 import { FaultStorage } from '../../../support/fault-storage.ts';
 import { afterEachTidy, openStore, QUICK, temporaryDir, until } from '../../../support/stores.ts';
 import { stepsOf, viewOf } from '../../../support/live-view.ts';
 import { startValve, type Valve, writeWithGap } from '../../../support/valve.ts';
+import { FIRST_DATA_MS } from '../../../../src/app/live/first-sync.ts';
+import { type AddressInfo, createServer, type Socket } from 'node:net';
+import { once } from 'node:events';
 
 afterEachTidy();
 afterEach(() => void vi.restoreAllMocks());
@@ -165,6 +168,24 @@ test('an empty store is loading until its first data arrives, or for a limited t
   skippedMs += FIRST_DATA_MS;
   await until(() => !second.isLoading);
   expect(step.mock.calls).toEqual([[[]]]);
+});
+
+test('an empty store is loading while its first dial is slow, and until that fails', async () => {
+  skipper();
+  const server = createServer().listen(0, '127.0.0.1');
+  await once(server, 'listening');
+  const dialled = once(server, 'connection');
+  const join = [`ws://127.0.0.1:${(server.address() as AddressInfo).port}`];
+  const source = sourceOf(await openStore({ storage: 'memory', role: 'leaf', join }));
+  const [socket] = (await dialled) as [Socket];
+  server.close();
+  skippedMs += FIRST_DATA_MS;
+  source.pathsChanged([]);
+  await Promise.resolve();
+  const { isLoading } = source;
+  socket.destroy();
+  expect(isLoading).toBe(true);
+  await until(() => !source.isLoading);
 });
 
 test('a dropped prefix disappears in one step, and the store is not settled half way', async () => {

@@ -215,18 +215,36 @@ describe('a store in a browser', () => {
     },
   );
 
-  test('returns to the last durable commit when the quota is exceeded', async () => {
+  test.each([0, 1])(
+    'opened over the quota, it shares the log with no other writer (%i writes first)',
+    async (first) => {
+      const name = newName();
+      const earlier = await opened(name);
+      await write(earlier, 'a', '1');
+      const put = vi.spyOn(IDBObjectStore.prototype, 'put').mockImplementation(() => {
+        throw new DOMException('no room', 'QuotaExceededError');
+      });
+      const next = await opened(name);
+      put.mockRestore();
+      const [winner, loser] = first === 0 ? [earlier, next] : [next, earlier];
+      await write(winner, 'b', '2');
+      await expect(write(loser, 'c', '3')).rejects.toMatchObject({ code: 'StorageLocked' });
+      expect(listed(await opened(name))).toEqual(['a=1', 'b=2']);
+    },
+  );
+
+  test('returns to the last durable commit after a lasting failure', async () => {
     const storage = await opened(newName());
     await write(storage, 'a', '1');
     vi.spyOn(IDBObjectStore.prototype, 'put').mockImplementation(() => {
-      throw new DOMException('no room', 'QuotaExceededError');
+      throw new Error('broken');
     });
     storage.delete('a');
-    const full = storage.commit();
+    const failed = storage.commit();
     storage.put('b', bytes('2'));
-    await expect(full).rejects.toMatchObject({ code: 'StorageFull' });
+    await expect(failed).rejects.toMatchObject({ code: 'StorageFailed' });
     expect(listed(storage)).toEqual(['a=1']);
-    await expect(storage.commit()).rejects.toMatchObject({ code: 'StorageFull' });
+    await expect(storage.commit()).rejects.toMatchObject({ code: 'StorageFailed' });
     expect(storage.pendingBytes).toBe(0);
     await storage.close();
   });

@@ -1,0 +1,175 @@
+/** "Saved" in a page: storage that is away or full, the work of other tabs, and signing out. In Chromium: e2e/browser/quota.test.ts. */
+import 'fake-indexeddb/auto';
+import { afterEach, describe, expect, test, vi } from 'vitest';
+import { WebSocket } from 'ws';
+import * as Y from 'yjs';
+import { HearsayProvider } from '../../../src/app/documents/yjs.ts';
+import { filesOf } from '../../../src/app/files/index.ts';
+import { open } from '../../../src/browser/open.ts';
+import { generateKey, issueToken, type OpenOptions, type Store } from '../../../src/index.ts';
+import { parseToken } from '../../../src/platform/auth/token.ts';
+import { eventually } from '../../support/eventually.ts';
+import { openProxied } from '../../support/files.ts';
+import { fakeLocalStorage } from '../../support/local-storage.ts';
+import { FakeLocks } from '../../support/locks.ts';
+import { afterEachTidy, later, until } from '../../support/stores.ts';
+
+Object.assign(globalThis, { localStorage: fakeLocalStorage(), WebSocket });
+vi.stubGlobal('navigator', { locks: new FakeLocks() });
+afterEachTidy();
+afterEach(() => void vi.restoreAllMocks());
+
+const key = generateKey();
+const token = issueToken(key, { user: 'a', write: [''], spaces: [{ prefix: 'team', mode: 'write' }] });
+let pageCount = 0;
+
+async function setUp(memberOptions: OpenOptions = {}) {
+  const { member, proxy } = await openProxied({ key, ...memberOptions });
+  await member.spaces.enable({ copies: 1 });
+  const name = `saved ${++pageCount}.`;
+  const newTab = async (options: OpenOptions = {}): Promise<Store> => {
+    const tab = await open({ name, join: [proxy.url], token, ...options });
+    later(() => tab.close());
+    return tab;
+  };
+  const databases = async (): Promise<unknown[]> =>
+    (await indexedDB.databases()).filter((each) => each.name?.includes(name));
+  return { member, proxy, newTab, databases };
+}
+
+const throwing = (name: string) => (): never => {
+  throw new DOMException('injected', name);
+};
+const FAULTS = {
+  StorageFull: () => vi.spyOn(IDBObjectStore.prototype, 'put').mockImplementation(throwing('QuotaExceededError')),
+  StorageFailed: () => vi.spyOn(IDBDatabase.prototype, 'transaction').mockImplementation(throwing('UnknownError')),
+};
+
+describe.each(['StorageFull', 'StorageFailed'] as const)('during %s', (code) => {
+  const shows = (tab: Store): Promise<void> =>
+    eventually(() =>
+      expect(tab.status()).toMatchObject({
+        state: 'open',
+        failure: { code, isRetrying: true },
+        device: { isSaved: false },
+      }),
+    );
+
+  test('edits of a space are kept, and the store of every tab shows the failure', async () => {
+    const { member, newTab } = await setUp();
+    const tabs = [await newTab(), await newTab()] as const;
+    const teams = await Promise.all(tabs.map((tab) => tab.space('team')));
+    await tabs[0].device.saved();
+    const fault = FAULTS[code]();
+    const writes = teams.map((team) => team.counter('n').add(1));
+    for (const tab of tabs) {
+      await shows(tab);
+      await expect(tab.device.saved({ timeoutMs: 1 })).rejects.toMatchObject({ code: 'Timeout' });
+      await expect(tab.device.drop('team')).rejects.toMatchObject({ code: 'WritesUnsent' });
+      await expect(tab.destroy()).rejects.toMatchObject({ code: 'WritesUnsent' });
+      expect(tab.status().device?.failure).toMatchObject({ code, space: 'team' });
+    }
+    const closed = teams.map((team) => team.close());
+    fault.mockRestore();
+    await Promise.all([...writes, ...closed, tabs[1].device.saved()]);
+    expect((await member.space('team')).counter('n').get()).toBe(2);
+    await until(() => tabs.every((tab) => tab.status().failure === null));
+  });
+
+  test('the leader closes, and the next one applies the edits once', async () => {
+    const { member, newTab } = await setUp();
+    const [leader, follower] = [await newTab(), await newTab()];
+    const team = await follower.space('team');
+    await follower.device.saved();
+    const fault = FAULTS[code]();
+    const writes = [follower, team].map((each) => each.counter('n').add(1));
+    await shows(leader);
+    await leader.close();
+    const { length } = fault.mock.calls;
+    await until(() => fault.mock.calls.length > length + 2);
+    await shows(follower);
+    fault.mockRestore();
+    await Promise.all([...writes, follower.device.saved()]);
+    expect([member, await member.space('team')].map((each) => each.counter('n').get())).toEqual([1, 1]);
+  });
+});
+
+test('over the quota, tabs open, read, drop a space and sign out', async () => {
+  const { newTab, databases } = await setUp();
+  const before = await newTab();
+  for (const name of ['team1', 'team2']) await (await before.space(name)).counter('n').add(1);
+  await before.device.saved();
+  await before.close();
+  FAULTS.StorageFull();
+  const tabs = [await newTab(), await newTab()] as const;
+  for (const tab of tabs) expect((await tab.space('team1')).counter('n').get()).toBe(1);
+  for (const name of ['team1', 'team2']) await tabs[1].device.drop(name);
+  expect(await databases()).toHaveLength(1);
+  await tabs[1].destroy();
+  expect(await databases()).toEqual([]);
+});
+
+test.each([0, 1])('saved() in tab %i covers the write, disconnected document and file of the other', async (index) => {
+  const { member, newTab } = await setUp();
+  const tabs = [await newTab(), await newTab()];
+  const [waiter, writer] = (index === 0 ? tabs : tabs.toReversed()) as [Store, Store];
+  const [team, theirs] = [await writer.space('team'), await member.space('team')];
+  const doc = new Y.Doc();
+  new HearsayProvider(team, 'doc', doc).disconnect();
+  await waiter.device.saved();
+  doc.getText().insert(0, 'x');
+  expect(writer.status().device?.isSaved).toBe(false);
+  await until(() => waiter.status().device?.isSaved === false);
+  await waiter.device.saved();
+  expect(theirs.has('doc')).toBe(true);
+  void team.counter('n').add(1);
+  await waiter.device.saved();
+  expect(theirs.has('n')).toBe(true);
+  const put = filesOf(team).put('file', new Uint8Array(100_000));
+  await waiter.device.saved();
+  expect(theirs.has('file')).toBe(true);
+  await put;
+});
+
+describe.each(['leader', 'follower', 'memory'])('in a %s tab', (role) => {
+  async function setUpTab(options?: OpenOptions) {
+    const { member, newTab } = await setUp(options);
+    if (role === 'follower') await newTab();
+    const tab = await newTab(role === 'memory' ? { storage: 'memory' } : {});
+    await tab.synced();
+    return { member, tab };
+  }
+
+  test('drop() and destroy() wait for the upload of an online write', async () => {
+    const { member, tab } = await setUpTab();
+    void (await tab.space('team')).counter('n').add(1);
+    await tab.device.drop('team');
+    for (const each of [await tab.space('team'), tab]) void each.counter('n').add(1);
+    await tab.destroy();
+    expect([member, await member.space('team')].map((each) => each.counter('n').get())).toEqual([1, 2]);
+  });
+
+  test.each(['default', 'named'])('destroy() keeps a refused write of a %s space', async (kind) => {
+    const { tab } = await setUpTab({ validate: () => 'No.' });
+    await (kind === 'named' ? await tab.space('team') : tab).register('x').set(1);
+    await expect(tab.destroy()).rejects.toMatchObject({ code: 'WritesUnsent' });
+    await expect(tab.device.saved()).rejects.toMatchObject({ code: 'WritesUnsent' });
+    await expect(tab.destroy()).rejects.toMatchObject({ code: 'WritesUnsent', facts: { count: 1 } });
+    await tab.destroy({ isForced: true });
+  });
+});
+
+test.each(['option', 'closed'])('a revoked token that omits a space removes its rows (%s)', async (how) => {
+  const { member, newTab, databases } = await setUp();
+  await (await member.space('team')).register('x').set(1);
+  const options = how === 'option' ? { space: 'team' } : {};
+  const before = await newTab(options);
+  const team = how === 'option' ? before : await before.space('team');
+  await until(() => team.has('x'));
+  await before.close();
+  const next = issueToken(key, { user: 'a', write: [''] });
+  await member.revokeToken(parseToken(next).claims.id);
+  const after = await newTab({ ...options, token: next });
+  if (how === 'option') await until(() => !after.has('x'));
+  else await eventually(async () => expect(await databases()).toHaveLength(1));
+});
