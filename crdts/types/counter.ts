@@ -71,6 +71,16 @@ export function readMark(body: Uint8Array): Chain[] {
   return chains;
 }
 
+/** Returns the body of a reset tombstone that lists these chains. */
+export function markOf(chains: Iterable<Chain>): Uint8Array {
+  writer.reset();
+  for (const chain of chains) {
+    writer.byteString(chain.actor);
+    writeTotals(chain);
+  }
+  return writer.finish();
+}
+
 /** Like `readMark`, but also returns for each chain the body of a reset tombstone that lists only that chain. */
 export function partsOfMark(body: Uint8Array): { chain: Chain; body: Uint8Array }[] {
   const reader = new Reader(body);

@@ -7,17 +7,19 @@
  *                                         └─ replies ─▶ the write resolves
  *
  * When the leader changes, the tab resends all unanswered writes and calls. No write is applied twice, because the
- * store keeps a *progress mark* for each tab: the number of its last applied write (leading.ts). If the new leader is
+ * store keeps a *progress mark* for each tab: the number of its last applied write (orders.ts). If the new leader is
  * this tab itself, the tab resends in the same way, and keeps reading from the copy until everything is answered. This
  * class is then idle until another tab leads.
+ *
+ * A pending write has provisional dots (provisional.ts), and replaces only what this tab had shown (shown.ts).
  *
  * Invariant: reads show a state that was durable at some moment, plus this tab's own writes in order.
  */
 import type { Clock } from '../../crdts/clock.ts';
-import type { Actor, Dot } from '../../crdts/dot.ts';
-import type { Edit } from '../../crdts/engine.ts';
+import type { Dot } from '../../crdts/dot.ts';
+import type { Edit, Engine } from '../../crdts/engine.ts';
 import { HearsayError } from '../../crdts/error.ts';
-import { removalsUnder } from '../../crdts/handles.ts';
+import { removalOf, removalsUnder } from '../../crdts/handles.ts';
 import type { Lists } from '../../crdts/list-counts.ts';
 import type { Path } from '../../crdts/path.ts';
 import type { Entry } from '../../crdts/record.ts';
@@ -25,14 +27,19 @@ import { soon } from '../platform/system/timers.ts';
 import { check, checkHandleOptions } from '../platform/system/checks.ts';
 import { Commit, DURABLE } from '../runtime/node/group-commit.ts';
 import { PENDING_BYTES_MAX } from '../runtime/node/limits.ts';
-import { type Replicate, Write } from '../runtime/node/write.ts';
+import { type Replicate, type Replication, Write } from '../runtime/node/write.ts';
 import { requiredCount } from '../core/quorum/levels.ts';
 import { Draft, type DraftBase } from '../api/store/space/draft.ts';
 import { Drafting } from '../api/store/space/drafting.ts';
 import type { SpaceContext } from '../api/store/space/context.ts';
 import type { Demand, WritingHost } from '../api/store/space/store-host.ts';
 import { renamed, runsOf, type UndoNote } from '../api/store/space/undo-note.ts';
-import { intentOf } from './intent.ts';
+import { isProvisional, provisionalDot } from '../api/store/space/provisional.ts';
+import { editOf, intentOf, withReplaced } from './intent.ts';
+import { renaming, withKept } from './kept-orders.ts';
+import { OrderNames } from './order-names.ts';
+import { dotsOfRuns, OrderResults } from './order-results.ts';
+import { LISTED_REMOVALS_MAX, shownAt, shownUnder, ShownValues } from './shown.ts';
 import type { Successor, Kept } from './own-writes.ts';
 import type { Marks } from '../platform/storage/indexeddb/rolling-log.ts';
 import { type Done, errorOf, type FromLeader, type Order, type ToLeader } from './tabs.ts';
@@ -40,13 +47,12 @@ import { positions } from '../api/store/space/positions.ts';
 
 const WITHOUT_LIMITS = { operations: Number.POSITIVE_INFINITY, bytes: Number.POSITIVE_INFINITY };
 
-/** A placeholder actor for drafts. It is never stored or sent. */
-const NOBODY = '\0\0\0\0\0\0\0\0' as Actor;
-
 interface Pending {
   readonly order: Order;
   readonly edits: readonly Edit[];
   readonly bytes: number;
+  /** The dots that the write had while this tab was the leader. */
+  readonly formerDots: readonly Dot[];
   readonly done: (done: Done) => void;
   /** Called if the leader has stored the order's note. */
   noted?: () => void;
@@ -65,6 +71,8 @@ export interface Source {
   scan(start: Path, end: Path, reverse: boolean): Iterable<readonly [Path, readonly Entry[]]>;
   readonly lists?: Lists | undefined;
   readonly marks?: Pick<Marks, 'get'>;
+  /** Set for the mirror. */
+  readonly engine?: Engine;
 }
 
 /** The source before there is a mirror. */
@@ -88,6 +96,10 @@ export class Following implements WritingHost, Successor {
   #pendingBytes = 0;
   /** The pending writes layered over the mirror. Built on first read. */
   #overlay: Draft | null = null;
+  /** Those in the mirror. Loaded on first use. */
+  #loadedResults: OrderResults | undefined;
+  /** Set while reads still show the former dots of adopted writes. */
+  #rename: ((order: Order) => Order) | undefined;
   readonly #drafting: Drafting;
   #batch: Write | null = null;
   #end: HearsayError | undefined;
@@ -109,7 +121,7 @@ export class Following implements WritingHost, Successor {
   }
 
   #nextDot(): Dot {
-    return { actor: NOBODY, n: 1 };
+    return provisionalDot(this.#tab, this.#lastNumber + 1);
   }
 
   get #base(): DraftBase {
@@ -128,14 +140,51 @@ export class Following implements WritingHost, Successor {
   get #seen(): Draft {
     if (this.#overlay !== null) return this.#overlay;
     const overlay = new Draft(this.#base, WITHOUT_LIMITS);
-    const done = this.#source.marks?.get(this.#tab) ?? 0;
-    for (const { order, edits } of this.#pending.values()) if (order.number > done) overlay.add(edits);
+    const mark = this.#mark;
+    for (const pending of this.#pending.values()) {
+      const isInSource =
+        this.#source.engine === undefined ? pending.formerDots.length > 0 : pending.order.number <= mark;
+      if (!isInSource) overlay.add(this.#asInLeader(pending), provisionalDot(this.#tab, pending.order.number));
+    }
     return (this.#overlay = overlay);
+  }
+
+  /** Returns the edits as the leader will apply them, because the mirror may have changed since they were made. */
+  #asInLeader({ order: { what, shown, since = 0 }, edits }: Pending): readonly Edit[] {
+    const results = this.#results;
+    if (shown === undefined || !results?.areKnownSince(since)) return edits;
+    const values = new ShownValues(shown, since, results);
+    const finalOf = (dot: Dot): Dot | undefined => (isProvisional(dot) ? results.finalOf(dot) : undefined);
+    return edits.map((edit, index) => {
+      const intent = edit.replaces === undefined || 'removeUnder' in what ? undefined : what[index];
+      return intent === undefined ? values.confine(edit) : editOf(withReplaced(intent, finalOf));
+    });
+  }
+
+  /** The number of this tab's last order that the mirror includes. */
+  get #mark(): number {
+    return this.#source.marks?.get(this.#tab) ?? 0;
+  }
+
+  get #results(): OrderResults | undefined {
+    const { engine } = this.#source;
+    return (this.#loadedResults ??= engine && new OrderResults(engine.store, this.#tab, () => this.#mark));
+  }
+
+  /** Returns an order's dots if the mirror has them. */
+  #dotsOf(number: number, formerDots: readonly Dot[]): readonly Dot[] | undefined {
+    if (number > this.#mark) return undefined;
+    const runs = this.#results?.of(number)?.runs;
+    if (runs !== undefined) return dotsOfRuns(runs);
+    // This tab's last commit as leader may have succeeded after all.
+    const [first] = formerDots;
+    return first && this.#source.engine?.clock.has(first.actor, first.n) ? formerDots : undefined;
   }
 
   /** Called when the source's contents have changed, or to replace the source. */
   changed(source = this.#source): void {
     this.#source = source;
+    this.#loadedResults = this.#rename = undefined;
     this.#uncover();
   }
 
@@ -180,7 +229,8 @@ export class Following implements WritingHost, Successor {
 
   removeUnder(prefix: Path, demand: Demand = this.#demand): Write {
     const edits = removalsUnder(this, prefix);
-    return this.#batch === null ? this.#order(edits, { removeUnder: prefix }, demand) : this.write(edits);
+    const isListed = this.#batch !== null || edits.length <= LISTED_REMOVALS_MAX;
+    return isListed ? this.write(edits, demand) : this.#order(edits, { removeUnder: prefix }, demand);
   }
 
   batch(compose: () => unknown, demand: Demand = this.#demand): Write {
@@ -206,7 +256,7 @@ export class Following implements WritingHost, Successor {
 
   #order(edits: readonly Edit[], what: Order['what'], demand: Demand, existing?: Write, settled?: () => void): Write {
     if (this.#end !== undefined) throw this.#end;
-    const { w, signal } = demand;
+    const { w, timeoutMs, operationId, reliesOn, signal } = demand;
     signal?.throwIfAborted();
     if (w !== undefined) requiredCount(w, this.memberCount, 'w');
     if (this.#pendingBytes > PENDING_BYTES_MAX) {
@@ -214,8 +264,15 @@ export class Following implements WritingHost, Successor {
       throw new HearsayError('Overloaded', text, { pendingBytes: this.#pendingBytes, limit: PENDING_BYTES_MAX });
     }
     const seen = this.#isRepeated(demand) ? [] : edits;
-    const { order, write } = this.#take(this.nextNumber(), seen, what, demand, existing, settled);
-    this.#overlay?.add(seen);
+    const engine = this.#source.engine ?? this.#context.observed?.engine;
+    const shown = engine && ('removeUnder' in what ? shownUnder(engine, what.removeUnder) : shownAt(engine, edits));
+    const number = this.nextNumber();
+    const oldest = this.#pending.keys().next().value ?? number;
+    const since = Math.max(oldest, this.#mark + 1);
+    const made: Order = { number, what, w, timeoutMs, operationId, reliesOn, oldest, shown, since };
+    const order = this.#rename?.(made) ?? made;
+    const write = this.#take(order, seen, signal, [], existing, settled);
+    this.#overlay?.add(seen, provisionalDot(this.#tab, number));
     if (this.#outbox.length === 0) soon(() => this.sendOutbox());
     this.#outbox.push(order);
     return write;
@@ -232,16 +289,21 @@ export class Following implements WritingHost, Successor {
   readonly nextNumber = (): number => ++this.#lastNumber;
 
   #take(
-    number: number,
+    order: Order,
     edits: readonly Edit[],
-    what: Order['what'],
-    { w, timeoutMs, operationId, signal }: Demand,
+    signal: AbortSignal | undefined,
+    formerDots: readonly Dot[],
     existing?: Write,
     settled?: () => void,
-  ): { readonly order: Order; readonly write: Write } {
+  ): Write {
+    const { number, what, w } = order;
     let settle = settled ?? ((): void => {});
     const write = existing ?? new Write(this.#replicate, new Promise((resolve) => (settle = resolve)));
-    const order: Order = { number, what, w, timeoutMs, operationId };
+    const names = new OrderNames(this.#tab, number, edits.length, {
+      dots: () => this.#dotsOf(number, formerDots),
+      time: () => this.#results?.of(number)?.time,
+    });
+    write.names = names;
     const bytes = sizeOf(what);
     this.#pendingBytes += bytes;
     let isOver = false;
@@ -254,14 +316,18 @@ export class Following implements WritingHost, Successor {
     const done = (answer: Done): void => {
       this.#pendingBytes -= bytes;
       signal?.removeEventListener('abort', leave);
-      over(() => settleBy(write, answer, w !== undefined));
+      names.settle('dots' in answer ? answer.dots : undefined);
+      over(() => {
+        if ('isRepeated' in answer) this.#settleDurable(write, this.#dotsOf(number, formerDots), { ...order, signal });
+        else settleBy(write, answer, w !== undefined);
+      });
     };
     // On abort, stop waiting for replication. The write itself continues.
     const leave = (): void => over(() => void write.settle(DURABLE, []).waitingFor(Promise.reject(signal?.reason)));
     if (w !== undefined) signal?.addEventListener('abort', leave);
-    this.#pending.set(number, { order, edits, bytes, done });
+    this.#pending.set(number, { order, edits, bytes, formerDots, done });
     this.#numbers.set(write, number);
-    return { order, write };
+    return write;
   }
 
   /** Adds the note to the order of its write, which is still in the outbox. Does nothing for a write as leader. */
@@ -309,14 +375,20 @@ export class Following implements WritingHost, Successor {
     this.#pending = new Map();
     this.#uncover();
     const writes = new Map<Kept, Write>();
-    for (const one of kept) {
-      const { number, what, demand } = one;
-      const isPrefix = 'removeUnder' in what;
-      const edits = isPrefix ? removalsUnder(this, what.removeUnder) : what;
-      writes.set(one, this.#take(number, edits, isPrefix ? what : edits.map(intentOf), demand).write);
-      this.#uncover();
+    const laterOrders = Array.from(later.values(), ({ order }) => order);
+    for (const [index, order] of withKept(this.#tab, kept, laterOrders).entries()) {
+      const one = kept[index];
+      if (one === undefined) {
+        this.#pending.set(order.number, { ...(later.get(order.number) as Pending), order });
+        continue;
+      }
+      const { what, demand, shown, write: former } = one;
+      const edits = 'removeUnder' in what ? (shown?.paths ?? []).map(removalOf) : what;
+      const write = this.#take(order, edits, demand.signal, former?.dots ?? []);
+      if (former !== undefined) former.names = write.names;
+      writes.set(one, write);
     }
-    for (const [number, pending] of later) this.#pending.set(number, pending);
+    this.#rename = renaming(this.#tab, kept);
     this.#uncover();
     return writes;
   }
@@ -327,9 +399,21 @@ export class Following implements WritingHost, Successor {
     this.#wakeFlushed();
   }
 
-  standIn(dots: readonly Dot[], { w, timeoutMs, scope: _, ...rest }: Demand): Write {
-    const write = new Write(this.#replicate).settle(DURABLE, dots);
-    return w === undefined ? write : write.waitingFor(this.#replicate(dots, { ...rest, copies: w, timeoutMs }));
+  standIn({ what, demand, write }: Kept): Write {
+    const dots = write?.dots ?? [];
+    // A large removal has no dots until it is complete.
+    const isKnown = dots.length > 0 || !('removeUnder' in what);
+    return this.#settleDurable(new Write(this.#replicate), isKnown ? dots : undefined, demand);
+  }
+
+  /** Settles a write that an earlier leader has made durable. If its dots are unknown, no quorum can confirm it. */
+  #settleDurable(write: Write, dots: readonly Dot[] | undefined, { w, timeoutMs, signal, reliesOn }: Demand): Write {
+    const replicate: Replicate = dots === undefined ? () => Promise.reject(unknownCopies()) : this.#replicate;
+    write.settle(DURABLE, dots ?? [], replicate);
+    if (w === undefined) return write;
+    if (reliesOn !== undefined)
+      write.waitingFor(until(signal, this.ask('replicateStored', { w, timeoutMs, reliesOn }).then(confirmed)));
+    return write.waitingFor(replicate(dots ?? [], { copies: w, timeoutMs, signal }));
   }
 
   readonly #replicate: Replicate = (dots: readonly Dot[] | Clock, { signal, ...options }) =>
@@ -423,17 +507,12 @@ function sizeOf(what: Order['what']): number {
   );
 }
 
-function settleBy(write: Write, done: Done, isReplicated: boolean): void {
+function settleBy(write: Write, done: Exclude<Done, { isRepeated: true }>, isReplicated: boolean): void {
   if ('error' in done) {
     const error = errorOf(done.error);
     const refused = fail(write, error);
     // The write was visible in this tab until now. Warn if the caller did not await it.
     return soon(() => refused.unawaitedCount > 0 && console.warn('A write was rejected:', error));
-  }
-  if ('isRepeated' in done) {
-    write.settle(DURABLE, []);
-    if (isReplicated) write.waitingFor(Promise.reject(unknownCopies()));
-    return;
   }
   write.settle(DURABLE, done.dots);
   if (isReplicated) write.waitingFor(Promise.resolve({ acknowledged: done.acknowledged, missing: [] }));
@@ -444,6 +523,12 @@ function fail(write: Write, error: HearsayError): Commit {
   never.fail(error);
   write.settle(never, []);
   return never;
+}
+
+/** A leader of an earlier release answers a call that it does not know with undefined. */
+function confirmed(answer: unknown): Replication {
+  if (answer === undefined) throw unknownCopies();
+  return { acknowledged: answer as readonly string[], missing: [] };
 }
 
 const unknownCopies = (): HearsayError =>

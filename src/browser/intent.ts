@@ -3,7 +3,7 @@
  * this counter". The leader tab turns the intent back into an edit and evaluates that against the store's current
  * state. So concurrent additions to a counter from two tabs behave like two additions in one program.
  */
-import type { Actor } from '../../crdts/dot.ts';
+import type { Actor, Dot } from '../../crdts/dot.ts';
 import type { Edit } from '../../crdts/engine.ts';
 import { removalOf } from '../../crdts/handles.ts';
 import { type Path, typeOf } from '../../crdts/path.ts';
@@ -11,7 +11,12 @@ import { replaceChunks } from '../../crdts/types/chunks.ts';
 import { addToCounter, chainOf } from '../../crdts/types/counter.ts';
 import { overwrite } from '../../crdts/types/register.ts';
 
-export type Intent =
+/** The fields of an edit that travel unchanged. They must survive JSON (rescue.ts). Earlier releases ignore them. */
+type Attributes = Omit<Edit, 'path' | 'decide' | 'row' | 'isOwnOnly' | 'replaces'>;
+
+export type Intent = Operation & { readonly attributes?: Attributes };
+
+type Operation =
   | { readonly path: Path; readonly body: Uint8Array; readonly expires: number }
   | { readonly path: Path; readonly amount: number }
   /** Adds or replaces chunks of a document. */
@@ -21,8 +26,35 @@ export type Intent =
 
 const PROBE = { actor: '\0\0\0\0\0\0\0\0' as Actor, n: 1 };
 
-/** Derives the intent by evaluating the edit against an empty record. */
-export function intentOf({ path, decide, replaces }: Edit): Intent {
+export function intentOf(edit: Edit): Intent {
+  const { path: _path, decide: _decide, row: _row, isOwnOnly: _isOwnOnly, replaces: _replaces, ...attributes } = edit;
+  const operation = operationOf(edit);
+  if (Object.keys(attributes).length === 0) return operation;
+  // A dependency may be a whole entry.
+  return withDependencies({ ...operation, attributes }, ({ actor, n }) => [{ actor, n }]);
+}
+
+export const editOf = (intent: Intent): Edit =>
+  intent.attributes === undefined ? plainEditOf(intent) : { ...intent.attributes, ...plainEditOf(intent) };
+
+/** Makes the intent also replace its dots under their other names. */
+export function withReplaced(intent: Intent, otherOf: (dot: Dot) => Dot | undefined): Intent {
+  if (!('replaces' in intent)) return intent;
+  const replaces = new Set(intent.replaces);
+  for (const name of intent.replaces) {
+    const other = otherOf({ actor: name.slice(0, 8) as Actor, n: Number(name.slice(8)) });
+    if (other !== undefined) replaces.add(other.actor + other.n);
+  }
+  return { ...intent, replaces };
+}
+
+export function withDependencies(intent: Intent, rename: (dot: Dot) => readonly Dot[]): Intent {
+  const dependsOn = intent.attributes?.dependsOn?.flatMap(rename);
+  return dependsOn === undefined ? intent : { ...intent, attributes: { ...intent.attributes, dependsOn } };
+}
+
+/** Derives the operation by evaluating the edit against an empty record. */
+function operationOf({ path, decide, replaces }: Edit): Operation {
   const decision = decide([], PROBE);
   if (replaces !== undefined) return { path, replaces, body: decision?.body };
   if (decision?.kind !== 'live') return { path };
@@ -32,7 +64,7 @@ export function intentOf({ path, decide, replaces }: Edit): Intent {
   return { path, amount: plus - minus };
 }
 
-export function editOf(intent: Intent): Edit {
+function plainEditOf(intent: Operation): Edit {
   const { path } = intent;
   if ('replaces' in intent) return replaceChunks(path, intent.replaces, intent.body);
   if ('amount' in intent) return addToCounter(path, intent.amount);

@@ -1,9 +1,6 @@
 /**
- * The leader tab. It has the store open and executes the requests of the other tabs. Each tab numbers its writes, and
- * the leader stores a *progress mark* for each tab: the number of that tab's last applied write.
- *
- * Invariant: a tab's write and its progress mark become durable together. So the next leader knows which writes have
- * been applied, and a write that a tab sends again is not applied twice.
+ * The leader tab. It has the store open, reports its status and commits to the other tabs, and answers their requests.
+ * Their writes are applied by orders.ts.
  */
 import type { Clock } from '../../crdts/clock.ts';
 import type { Dot } from '../../crdts/dot.ts';
@@ -13,15 +10,15 @@ import type { IndexedDbStorage } from '../platform/storage/indexeddb/indexeddb.t
 import type { StoreId } from '../platform/storage/indexeddb/indexeddb-frames.ts';
 import type { Frame } from '../platform/storage/indexeddb/rolling-log.ts';
 import type { Node } from '../runtime/node/node.ts';
-import type { ReplicatedOptions, Write } from '../runtime/node/write.ts';
+import type { ReplicatedOptions } from '../runtime/node/write.ts';
 import type { StoredRefusal } from '../core/replica/stored-refusals.ts';
 import type { Store } from '../api/store/store.ts';
 import type { SpaceApi } from '../api/store/space/space-api.ts';
 import type { SyncedOptions } from '../api/store/space/calls.ts';
 import type { LeafMemory } from '../api/store/space/readiness.ts';
-import type { WritingHost } from '../api/store/space/store-host.ts';
-import { renamed, type Runs, runsOf, type UndoNote } from '../api/store/space/undo-note.ts';
-import { editOf } from './intent.ts';
+import type { Demand, StoreHost } from '../api/store/space/store-host.ts';
+import type { UndoNote } from '../api/store/space/undo-note.ts';
+import { Orders } from './orders.ts';
 import type { OwnWrites } from './own-writes.ts';
 import { rescued } from './rescue.ts';
 import {
@@ -35,14 +32,6 @@ import {
   serializeError,
   type ToLeader,
 } from './tabs.ts';
-
-/**
- * Maximum number of tabs whose progress marks are kept. A tab that closes normally removes its mark. Each mark adds
- * about 15 bytes to every frame.
- */
-const TABS_MAX = 32;
-/** The note of an undo can name this many of the latest orders. Otherwise its tab sends it again, with their dots. */
-const RECENT_MAX = 1_000;
 
 /** The mark that holds when a member was last connected. Marks whose names start with a space belong to no tab. */
 const LAST_CONNECTED = ' met';
@@ -70,7 +59,7 @@ export interface LeadingParts {
   /** This tab's own writes. */
   readonly own: OwnWrites;
   readonly store: LedStore;
-  readonly host: WritingHost;
+  readonly host: StoreHost;
   readonly node: Node;
   readonly storage: IndexedDbStorage;
   /** Returns the connection options most recently passed to `open` in any tab (connection-options.ts). */
@@ -95,8 +84,7 @@ export class Leading {
   #hasArrived = false;
   #isTaken = false;
   readonly #answers: { readonly [method: string]: (...values: never[]) => unknown };
-  /** The dots of the latest orders, by tab and number. */
-  readonly #recent = new Map<string, Runs>();
+  readonly #orders: Orders;
   #last: number;
   /** Orders were applied since the status was last sent. */
   #isStatusStale = false;
@@ -108,9 +96,10 @@ export class Leading {
   constructor(parts: LeadingParts) {
     this.#parts = parts;
     const { storage } = parts;
+    this.#orders = new Orders(parts.host, parts.node, storage.marks);
     storage.committing = (marks) => {
       const number = parts.own.committing(storage.last + 1);
-      if (number !== undefined) this.#mark(parts.tab, number);
+      if (number !== undefined) this.#orders.mark(parts.tab, number);
       const { linkCount, disconnectedMs = marks.get(LAST_CONNECTED) } = parts.node;
       marks.set(LAST_CONNECTED, linkCount > 0 ? Date.now() : disconnectedMs);
     };
@@ -200,7 +189,7 @@ export class Leading {
         return void this.#answer(tab, message.question);
       case 'bye':
         this.#forget(tab);
-        if (message.keepsMark !== true) this.#parts.storage.marks.set(tab, undefined);
+        if (message.keepsMark !== true) this.#orders.forget(tab);
     }
   }
 
@@ -219,16 +208,7 @@ export class Leading {
     const { number } = order;
     let done: Done;
     try {
-      const begun = this.#begin(tab, order);
-      if (begun === null) {
-        // The earlier application of this order may not be durable yet.
-        await this.#parts.store.flush();
-        done = { number, isRepeated: true };
-      } else {
-        const { write, isNoted } = begun;
-        const { acknowledged } = await write;
-        done = { number, dots: write.dots, acknowledged, isNoted };
-      }
+      done = await this.#orders.carryOut(tab, order);
     } catch (error) {
       // The tab will resend the order to the next leader.
       if (isOfRole(error)) return;
@@ -244,17 +224,7 @@ export class Leading {
     const { name, storage, store } = this.#parts;
     const copies = rescued(name, storage.storeId, this.#parts.tab);
     if (copies.length === 0) return;
-    for (const { tab, orders } of copies) {
-      for (const order of orders) {
-        try {
-          this.#begin(tab, order);
-        } catch (error) {
-          // The copy stays for the next attempt.
-          if (/^(Storage|Overloaded)/.test(serializeError(error).code)) throw error;
-          console.warn('A write from a closed tab was rejected:', error);
-        }
-      }
-    }
+    for (const { tab, orders } of copies) for (const order of orders) this.#orders.recover(tab, order);
     await store.flush();
     for (const { remove } of copies) remove();
   }
@@ -271,50 +241,6 @@ export class Leading {
   /** The store reports its own failures, and the copies stay for the next attempt. */
   tryRecover(): Promise<void> {
     return this.recover().catch(() => {});
-  }
-
-  /** Applies an order. Returns null if it has already been applied. */
-  #begin(tab: string, { number, what, note, ...demand }: Order): { write: Write; isNoted: boolean } | null {
-    const { host, storage } = this.#parts;
-    const { marks } = storage;
-    const before = marks.get(tab);
-    if (number <= (before ?? 0)) return null;
-    // Set the mark first, because the write may be committed immediately.
-    this.#mark(tab, number);
-    if (note !== undefined) this.#parts.node.keepCommitOpen();
-    let write: Write;
-    try {
-      write = 'removeUnder' in what ? host.removeUnder(what.removeUnder, demand) : host.write(what.map(editOf), demand);
-    } catch (error) {
-      marks.set(tab, before);
-      throw error;
-    }
-    this.#recent.set(`${tab} ${number}`, runsOf(write));
-    if (this.#recent.size > RECENT_MAX) this.#recent.delete(this.#recent.keys().next().value as string);
-    return { write, isNoted: note !== undefined && this.#note(tab, note) };
-  }
-
-  /** Stores the note before its write can be uploaded. Returns false if it names an order whose dots are unknown. */
-  #note(tab: string, note: NonNullable<Order['note']>): boolean {
-    let isKnown = true;
-    const named = renamed(note, (write) => {
-      const runs = typeof write === 'number' ? this.#recent.get(`${tab} ${write}`) : write;
-      isKnown &&= runs !== undefined;
-      return runs ?? [];
-    });
-    // It fails only if the store does, and then so does the write.
-    if (isKnown) this.#parts.host.context?.notes.noteUndos([named]).catch(() => {});
-    return isKnown;
-  }
-
-  /** Records the number of a tab's last applied order. */
-  #mark(tab: string, number: number): void {
-    const { marks } = this.#parts.storage;
-    // Move the mark to the end, so that the least recently active tabs come first.
-    marks.set(tab, undefined);
-    marks.set(tab, number);
-    const tabs = marks.names.filter((name) => !name.startsWith(' '));
-    for (const oldest of tabs.slice(0, -TABS_MAX)) marks.set(oldest, undefined);
   }
 
   async #answer(tab: string, { id, method, values }: Question): Promise<void> {
@@ -359,8 +285,7 @@ export class Leading {
 
   /** Removes this tab's progress mark. The tab is closing and has no writes left that could be applied twice. */
   forgetOwn(): void {
-    const { storage, tab } = this.#parts;
-    if (storage.marks.get(tab) !== undefined) storage.marks.set(tab, undefined);
+    this.#orders.forget(this.#parts.tab);
   }
 
   /**
@@ -398,6 +323,7 @@ function answersOf({ store, node, host }: LeadingParts): {
     catchUp: async (token: string | undefined, options: SyncedOptions) =>
       void (await store.session({ ...options, token })),
     replicate: (dots: readonly Dot[] | Clock, options: ReplicatedOptions) => node.quorum.replicate(dots, options),
+    replicateStored: async (demand: Demand) => (await host.write([], demand)).acknowledged,
     inspect: async (method: string, ...values: unknown[]) => {
       const answer = (store.inspect() as unknown as Record<string, (...given: unknown[]) => unknown>)[method]?.(
         ...values,

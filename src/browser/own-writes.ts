@@ -3,13 +3,12 @@
  * store before they are durable. So each write is numbered and kept until it is durable. If the store is taken before
  * then, the write is sent to the next leader, and the caller notices nothing.
  *
- *     write ─▶ the local store ─▶ durable, and its number recorded as applied (leading.ts) ─▶ no longer kept
+ *     write ─▶ the local store ─▶ durable, and its number recorded as applied (orders.ts) ─▶ no longer kept
  *                    └─ the store is taken ─▶ sent to the next leader under the same number (following.ts)
  *
  * Invariant: no write is rejected because the leader changed, and none is applied twice.
  */
-import type { Dot } from '../../crdts/dot.ts';
-import type { Edit } from '../../crdts/engine.ts';
+import type { Edit, Engine } from '../../crdts/engine.ts';
 import type { HearsayError } from '../../crdts/error.ts';
 import { removalsUnder } from '../../crdts/handles.ts';
 import type { Lists } from '../../crdts/list-counts.ts';
@@ -19,8 +18,9 @@ import { checkHandleOptions } from '../platform/system/checks.ts';
 import { Commit } from '../runtime/node/group-commit.ts';
 import { type Receipt, Write } from '../runtime/node/write.ts';
 import type { Demand, WritingHost } from '../api/store/space/store-host.ts';
+import { LISTED_REMOVALS_MAX, shownAt, shownUnder } from './shown.ts';
 import { intentOf } from './intent.ts';
-import { isOfRole, type Order } from './tabs.ts';
+import { isOfRole, type Order, type Shown } from './tabs.ts';
 import { positions } from '../api/store/space/positions.ts';
 
 /** A write that another tab may have to apply. */
@@ -28,23 +28,18 @@ export interface Kept {
   readonly number: number;
   readonly what: readonly Edit[] | { readonly removeUnder: Path };
   readonly demand: Demand;
+  /** What the store had before the write. Missing if it could not be read. */
+  shown?: Shown | undefined;
+  /** What the caller has got. */
+  write?: Write;
 }
-
-/** Converts a kept write to an order for another tab, without waiting for replication. */
-export const orderOf = ({ number, what, demand: { operationId } }: Kept): Order => ({
-  number,
-  what: 'removeUnder' in what ? what : what.map(intentOf),
-  w: undefined,
-  timeoutMs: undefined,
-  operationId,
-});
 
 /** Forwards to the new leader the writes that did not become durable here. */
 export interface Successor {
   /** Takes over the writes, in order. Returns a replacement `Write` for each. */
   adopt(kept: readonly Kept[]): ReadonlyMap<Kept, Write>;
   /** Returns a replacement for a write that is durable but whose replication is not confirmed yet. */
-  standIn(dots: readonly Dot[], demand: Demand): Write;
+  standIn(kept: Kept): Write;
 }
 
 export class OwnWrites implements WritingHost {
@@ -56,9 +51,9 @@ export class OwnWrites implements WritingHost {
   /** Frames being committed, each with the number of its last write. */
   readonly #inFlight: { readonly frame: number; readonly number: number }[] = [];
   #composing: { readonly edits: Edit[]; write: Write | undefined } | null = null;
-  #end: (successor: ((kept: Kept, write: Write) => Write) | null) => void = () => {};
+  #end: (successor: ((kept: Kept) => Write) | null) => void = () => {};
   /** Resolves to null if the tab is closed, in which case the remaining writes are not forwarded. */
-  readonly #successor = new Promise<((kept: Kept, write: Write) => Write) | null>((resolve) => (this.#end = resolve));
+  readonly #successor = new Promise<((kept: Kept) => Write) | null>((resolve) => (this.#end = resolve));
 
   /** `demand` is the default for writes that specify none. It must match the host's default. */
   constructor(host: WritingHost, demand: Demand, nextNumber: () => number) {
@@ -109,7 +104,12 @@ export class OwnWrites implements WritingHost {
     const composing = { edits: [], write: undefined };
     this.#composing = composing;
     try {
-      const carryOut = (): Write => this.#host.batch(compose, demand);
+      const carryOut = (kept: Kept): Write =>
+        this.#host.batch(() => {
+          const result = compose();
+          kept.shown = this.#shown(composing.edits);
+          return result;
+        }, demand);
       return this.#keep(composing.edits, demand, carryOut, () => composing.write);
     } finally {
       this.#composing = null;
@@ -120,15 +120,15 @@ export class OwnWrites implements WritingHost {
   #keep(
     what: Kept['what'],
     demand: Demand = this.#demand,
-    carryOut: () => Write,
+    carryOut: (kept: Kept) => Write,
     begun?: () => Write | undefined,
   ): Write {
-    const kept: Kept = { number: this.#nextNumber(), what, demand };
+    const kept: Kept = { number: this.#nextNumber(), what, demand, shown: this.#shown(what) };
     // Keep the write first, because it may be committed immediately.
     this.#kept.push(kept);
     let write: Write;
     try {
-      write = carryOut();
+      write = carryOut(kept);
     } catch (error) {
       if (!isOfRole(error)) {
         this.#kept.pop();
@@ -137,14 +137,25 @@ export class OwnWrites implements WritingHost {
       // The store was taken, and this tab is about to follow.
       write = begun?.() ?? refused(error);
     }
-    write.successor = (error) => this.#inherited(kept, write, error);
+    kept.write = write;
+    write.successor = (error) => this.#inherited(kept, error);
     return write;
   }
 
-  async #inherited(kept: Kept, write: Write, error: HearsayError): Promise<Receipt> {
+  #shown(what: Kept['what']): Shown | undefined {
+    const engine = this.#host.context?.observed?.engine as Engine;
+    try {
+      return 'removeUnder' in what ? shownUnder(engine, what.removeUnder, LISTED_REMOVALS_MAX) : shownAt(engine, what);
+    } catch (error) {
+      if (isOfRole(error)) return undefined;
+      throw error;
+    }
+  }
+
+  async #inherited(kept: Kept, error: HearsayError): Promise<Receipt> {
     const successorOf = isOfRole(error) ? await this.#successor : null;
     if (successorOf === null) throw error;
-    return successorOf(kept, write);
+    return successorOf(kept);
   }
 
   // ---------------------------------------------------------------- commit and handover
@@ -178,7 +189,7 @@ export class OwnWrites implements WritingHost {
   /** Hands the writes that are not durable to the new leader. */
   handOn(successor: Successor): void {
     const adopted = successor.adopt(this.#kept.splice(0));
-    this.#end((kept, write) => adopted.get(kept) ?? successor.standIn(write.dots, kept.demand));
+    this.#end((kept) => adopted.get(kept) ?? successor.standIn(kept));
   }
 
   /** Called when the tab closes the store. */
@@ -192,3 +203,12 @@ function refused(error: HearsayError): Write {
   never.fail(error);
   return new Write(() => Promise.reject(error)).settle(never, []);
 }
+
+/** Converts a kept write to an order for another tab, without waiting for replication. */
+export const orderOf = ({ number, what, demand: { operationId } }: Kept): Order => ({
+  number,
+  what: 'removeUnder' in what ? what : what.map(intentOf),
+  w: undefined,
+  timeoutMs: undefined,
+  operationId,
+});

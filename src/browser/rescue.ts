@@ -13,7 +13,7 @@
  * - The page is gone. The leader tab, now or at the next visit, applies the copy and removes it.
  *
  * Invariant: no write is applied twice. A copy holds the numbered writes of one tab, and the store records the number
- * of each tab's last applied write (leading.ts).
+ * of each tab's last applied write (orders.ts).
  *
  * Known limit: `localStorage` holds about 5 MB per site. If the writes do not all fit, the oldest are copied and the
  * rest are left out.
@@ -99,8 +99,8 @@ export class Rescue {
     const lines = [JSON.stringify([storeId(), tab])];
     let length = 0;
     // Omit `w`: no caller will be left to wait for replication.
-    for (const { number, what, operationId, note } of orders) {
-      const line = JSON.stringify({ number, what, operationId, note }, toJson);
+    for (const { w: _w, timeoutMs: _timeoutMs, reliesOn: _reliesOn, ...order } of orders) {
+      const line = JSON.stringify(order, toJson);
       if ((length += line.length) > COPY_LENGTH_MAX) break;
       lines.push(line);
     }

@@ -8,8 +8,9 @@
  * There are two channels, so that followers do not receive the messages meant for the leader.
  */
 import { HearsayError } from '../../crdts/error.ts';
-import type { Dot } from '../../crdts/dot.ts';
+import type { Actor, Dot } from '../../crdts/dot.ts';
 import type { Path } from '../../crdts/path.ts';
+import type { Chain } from '../../crdts/types/counter.ts';
 import type { StoreId } from '../platform/storage/indexeddb/indexeddb-frames.ts';
 import type { Frame } from '../platform/storage/indexeddb/rolling-log.ts';
 import type { Level } from '../core/quorum/levels.ts';
@@ -28,8 +29,25 @@ export interface Order {
   readonly w: Level | undefined;
   readonly timeoutMs: number | undefined;
   readonly operationId: string | undefined;
+  /** See `Demand`. Earlier releases omit this field and the next three. */
+  readonly reliesOn?: readonly Path[] | undefined;
+  /** The number of the tab's oldest unanswered order, which may be this one. */
+  readonly oldest?: number;
+  readonly shown?: Shown | undefined;
+  /** The number of the tab's first order that `shown` does not include. */
+  readonly since?: number;
   /** For an undo or redo. It names this tab's unanswered writes by their numbers. Earlier versions ignore it. */
   note?: UndoNote<Runs | number>;
+}
+
+export type DotRuns = readonly (readonly [actor: Actor, from: number, to: number])[];
+
+/** What the tab's copy of the store had in the records that an order replaces (shown.ts). */
+export interface Shown {
+  readonly runs: DotRuns;
+  readonly chains: readonly (readonly [counter: Path, readonly Chain[]])[];
+  /** For the removal of a prefix: its first records. They describe the order if it is withheld. */
+  readonly paths?: readonly Path[];
 }
 
 export interface SerializedError {
@@ -40,7 +58,7 @@ export interface SerializedError {
 
 export type Done = { readonly number: number } & (
   | { readonly dots: readonly Dot[]; readonly acknowledged: readonly string[]; readonly isNoted?: boolean }
-  /** An earlier leader applied the order but could not reply. */
+  /** An earlier leader applied the order, and its dots are unknown. */
   | { readonly isRepeated: true }
   | { readonly error: SerializedError }
 );

@@ -146,7 +146,7 @@ export class Operations {
         first = dot.n;
         return edit.decide(seen, dot);
       };
-      return { path: edit.path, decide };
+      return { ...edit, decide };
     });
     return [
       ...noted,

@@ -19,8 +19,9 @@ import { fromByteString, Reader, Writer } from '../../../crdts/bytes.ts';
 import { Clock, dotsOf } from '../../../crdts/clock.ts';
 import type { Engine, HeldDot } from '../../../crdts/engine.ts';
 import { type Path, SYSTEM } from '../../../crdts/path.ts';
-import { writeRow } from '../../../crdts/record.ts';
+import { type Entry, writeRow } from '../../../crdts/record.ts';
 import { dotOfKey, keyOfDot } from '../../../crdts/records.ts';
+import type { OrderedStore } from '../../../crdts/store.ts';
 import { pathOfNode } from '../cluster/node-record.ts';
 import type { Core } from '../sync/core.ts';
 import type { Link } from '../sync/link.ts';
@@ -172,11 +173,17 @@ function keep(engine: Engine, dot: HeldDot, state: number): boolean {
   const key = WITHHELD + keyOfDot(dot.actor, dot.n);
   const entry = engine.storedEntry(dot.path, dot);
   if (!entry || engine.store.get(key) !== undefined) return false;
+  putWithheld(engine.store, dot.path, entry, state);
+  return true;
+}
+
+/** Lists a write as withheld. */
+export function putWithheld(store: OrderedStore, path: Path, entry: Entry, state: number): void {
+  const key = WITHHELD + keyOfDot(entry.actor, entry.n);
   const writer = new Writer();
   writer.byte(state);
-  writer.byteStringBlob(dot.path);
+  writer.byteStringBlob(path);
   writeRow(writer, { entries: [entry], causalContext: null });
-  engine.store.put(key, writer.finish());
-  engine.store.put(LAST_WITHHELD, fromByteString(key));
-  return true;
+  store.put(key, writer.finish());
+  store.put(LAST_WITHHELD, fromByteString(key));
 }

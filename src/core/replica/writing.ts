@@ -11,7 +11,7 @@ import type { DotSet } from '../../../crdts/clock.ts';
 import type { Actor, Dot } from '../../../crdts/dot.ts';
 import type { Edit } from '../../../crdts/engine.ts';
 import { type Path, SYSTEM } from '../../../crdts/path.ts';
-import { ofKind, pushed } from '../../../crdts/record.ts';
+import { ofKind, pushed, without } from '../../../crdts/record.ts';
 import type { TimedValue } from '../../../crdts/records.ts';
 import { HybridTime } from '../../../crdts/timestamp.ts';
 import type { WriterId } from '../cluster/identity.ts';
@@ -38,7 +38,10 @@ const namingDeleted = (edit: Edit): Edit => ({
   decide(seen, dot) {
     const decision = edit.decide(seen, dot);
     return decision?.kind === 'ghost'
-      ? { ...decision, expires: ofKind(seen, 'live').reduce((newest, { time }) => Math.max(newest, time), 0) }
+      ? {
+          ...decision,
+          expires: ofKind(without(seen, decision.keep), 'live').reduce((newest, { time }) => Math.max(newest, time), 0),
+        }
       : decision;
   },
 });

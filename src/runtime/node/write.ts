@@ -62,6 +62,13 @@ export interface Replication {
 /** Waits until members have the given dots. If the dots are given as a clock, they must be this node's own. */
 export type Replicate = (dots: readonly Dot[] | Clock, options: ReplicatedOptions) => Promise<Replication>;
 
+/** The dots of a batch that another tab applies. */
+export interface BatchNames {
+  readonly dots: readonly Dot[];
+  readonly time: number | undefined;
+  has(dot: Dot): boolean;
+}
+
 /**
  * A write that has been applied locally and is being committed. Await it to know that it is durable, or ignore it and
  * listen for the store's `error` event. It can be awaited more than once.
@@ -79,7 +86,9 @@ export class Write implements PromiseLike<Receipt> {
    * Internal, for browsers: gets the outcome from the next store if this one failed. Rejects if the outcome is unknown.
    */
   successor?: ((error: HearsayError) => Promise<Receipt>) | undefined;
-  readonly #replicate: Replicate;
+  /** Internal, for browsers. */
+  names?: BatchNames | undefined;
+  #replicate: Replicate;
   #replication: Promise<Replication> | undefined;
 
   /** `settled` is given for a write that joins a commit in a later turn. */
@@ -89,7 +98,8 @@ export class Write implements PromiseLike<Receipt> {
   }
 
   /** Internal: attaches the write and its dots to `commit`. Call once. */
-  settle(commit: Commit, dots: readonly Dot[] | Clock): this {
+  settle(commit: Commit, dots: readonly Dot[] | Clock, replicate = this.#replicate): this {
+    this.#replicate = replicate;
     commit.count('write');
     this.#commit = commit;
     this.#dots = dots;
@@ -108,6 +118,26 @@ export class Write implements PromiseLike<Receipt> {
   /** Internal: the write's dots. */
   get dots(): readonly Dot[] {
     return this.#dots instanceof Clock ? [...dotsOf(this.#dots)] : this.#dots;
+  }
+
+  /** Internal: the dots under which reads show the write now. In a tab, they can change until the write is durable. */
+  get currentDots(): readonly Dot[] {
+    return this.names?.dots ?? this.dots;
+  }
+
+  /** Internal: the timestamp of the write's values, once another tab has applied it. */
+  get currentTime(): number | undefined {
+    return this.names?.time;
+  }
+
+  /** Internal: whether reads show, or have shown, an event of this write under that dot. */
+  hasMade(dot: Dot): boolean {
+    const dots = this.#dots;
+    if (this.names?.has(dot)) return true;
+    if (dots instanceof Clock) return dots.has(dot.actor, dot.n);
+    // The dots of a batch are consecutive.
+    const own = dots[dot.n - (dots[0]?.n ?? 0)];
+    return own?.actor === dot.actor && own.n === dot.n;
   }
 
   /**

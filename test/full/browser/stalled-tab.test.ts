@@ -1,67 +1,15 @@
 /** A tab that is stalled while another destroys the store and the next user signs in. */
 import 'fake-indexeddb/auto';
 import { describe, expect, test, vi } from 'vitest';
-import { WebSocket } from 'ws';
 import { open } from '../../../src/browser/open.ts';
 import { PageDatabase, resultOf } from '../../../src/app/files/page-database.ts';
 import { generateKey, issueToken, type OpenOptions, type Store } from '../../../src/index.ts';
 import { openMember } from '../../support/files.ts';
-import { fakeLocalStorage } from '../../support/local-storage.ts';
 import { FakeLocks } from '../../support/locks.ts';
+import { enter, Scope, stallingGlobals } from '../../support/stalling-tabs.ts';
 import { afterEachTidy, later, until } from '../../support/stores.ts';
 
-/** The channels and event listeners that a tab creates while it opens. */
-class Scope {
-  readonly listeners: [type: string, listener: (event: { type: string }) => void][] = [];
-  /** The deliveries that wait, in each direction. Null while messages pass. */
-  incoming: (() => void)[] | null = null;
-  outgoing: (() => void)[] | null = null;
-
-  fire(type: string): void {
-    for (const [own, listener] of this.listeners) if (own === type) listener({ type });
-  }
-
-  release(direction: 'incoming' | 'outgoing'): void {
-    const held = this[direction] ?? [];
-    this[direction] = null;
-    for (const deliver of held) deliver();
-  }
-}
-
-let opening: Scope | undefined;
-const RealChannel = BroadcastChannel;
-
-class StallingChannel {
-  onmessage: ((event: unknown) => void) | undefined;
-  readonly #scope = opening;
-  readonly #real: BroadcastChannel;
-  #isClosed = false;
-
-  constructor(name: string) {
-    this.#real = new RealChannel(name);
-    this.#real.onmessage = (event) => this.#pass('incoming', () => this.#isClosed || this.onmessage?.(event));
-  }
-
-  #pass(direction: 'incoming' | 'outgoing', deliver: () => void): void {
-    if (this.#scope?.[direction]?.push(deliver) === undefined) deliver();
-  }
-
-  postMessage(message: unknown): void {
-    this.#pass('outgoing', () => this.#real.postMessage(message));
-  }
-
-  close(): void {
-    this.#isClosed = true;
-    this.#pass('outgoing', () => this.#real.close());
-  }
-}
-
-Object.assign(globalThis, {
-  localStorage: fakeLocalStorage(),
-  WebSocket,
-  BroadcastChannel: StallingChannel,
-  addEventListener: (...listener: Scope['listeners'][number]) => opening?.listeners.push(listener),
-});
+Object.assign(globalThis, stallingGlobals());
 vi.stubGlobal('navigator', { locks: new FakeLocks() });
 afterEachTidy();
 
@@ -72,9 +20,9 @@ const tokenOf = (user: string): string => issueToken(key, { user, write: ['team/
 test.each(['leader', 'follower'])("a frozen %s changes nothing in the next user's store", async (role) => {
   const member = await openMember({ key });
   const newTab = async (options: OpenOptions, scope?: Scope): Promise<Store> => {
-    opening = scope;
+    enter(scope);
     const tab = await open({ name: `stalled ${role}`, join: [member.address as string], ...options });
-    opening = undefined;
+    enter(undefined);
     later(() => tab.close().catch(() => {}));
     return tab.on('error', () => {});
   };
@@ -112,9 +60,10 @@ test.each(['leader', 'follower'])("a frozen %s changes nothing in the next user'
 });
 
 test("a frozen tab does not reconnect to the next user's file database", async () => {
-  const scope = (opening = new Scope());
+  const scope = new Scope();
+  enter(scope);
   const stalled = new PageDatabase('stalled files');
-  opening = undefined;
+  enter(undefined);
   const write = (database: PageDatabase): Promise<unknown> => database.run('write', ({ blocks }) => blocks.put(1, 'k'));
   await write(stalled);
   scope.fire('freeze');
@@ -133,9 +82,9 @@ describe.each(['leader', 'follower'])('a %s that finds its database deleted', (r
   async function setUp(name: string) {
     const scope = new Scope();
     const newTab = async (isLate: boolean): Promise<Store> => {
-      opening = isLate ? scope : undefined;
+      enter(isLate ? scope : undefined);
       const tab = await open({ name });
-      opening = undefined;
+      enter(undefined);
       later(() => tab.close().catch(() => {}));
       return tab.on('error', () => {});
     };

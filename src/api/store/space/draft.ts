@@ -38,6 +38,8 @@ export class Draft {
   readonly #base: DraftBase;
   readonly #max: DraftMax;
   readonly edits: Edit[] = [];
+  /** The dots that `add` was given, by the index of the edit. */
+  readonly #dots: Dot[] = [];
   /** How many edits have been applied to the overlay. */
   #triedCount = 0;
   /** The start of the other edits' paths, up to the end of the key. */
@@ -91,9 +93,11 @@ export class Draft {
     for (; next.done !== true; next = own.next()) yield [next.value[0], this.#entries(next.value[0])];
   }
 
-  /** Throws `BatchTooLarge`, after which the draft is unusable. */
-  add(edits: readonly Edit[]): void {
+  /** The edits' dots count up from `first`, if it is given. Throws `BatchTooLarge`, after which the draft is unusable. */
+  add(edits: readonly Edit[], first?: Dot): void {
+    let n = first?.n ?? 0;
     for (const edit of edits) {
+      if (first !== undefined) this.#dots[this.edits.length] = { actor: first.actor, n: n++ };
       this.edits.push(edit);
       this.#untried.add(keyOf(edit.path));
       // Evaluate against an empty record, which gives the size without a read.
@@ -110,7 +114,7 @@ export class Draft {
   #tryAll(): void {
     while (this.#triedCount < this.edits.length) {
       const index = this.#triedCount++;
-      this.#try(this.edits[index] as Edit, this.#dotOf(index));
+      this.#try(this.edits[index] as Edit, this.#dots[index] ?? this.#dotOf(index));
     }
     if (this.#untried.size > 0) this.#untried = new Set();
   }

@@ -1,0 +1,132 @@
+/**
+ * Makes an order replace only what its tab had shown. The leader applies it later, and may have newer values by then.
+ * Those are concurrent with the order, as if the tab were a replica of its own:
+ *
+ *     the tab shows "a" ─▶ the leader receives "b" ─▶ the tab's set("c") arrives ─▶ conflicts: "c" and "b"
+ *
+ * The tab had shown the dots that the order lists, and its own earlier orders (order-results.ts). If the dots of those
+ * are unknown, the order replaces everything, because it must replace them.
+ *
+ * Known weakness: all tabs add to one chain of a counter, and resets of a chain cancel its greatest totals. If two tabs
+ * each add and reset, and neither has seen the other's addition, the smaller addition can survive.
+ */
+import type { Clock } from '../../crdts/clock.ts';
+import type { Dot } from '../../crdts/dot.ts';
+import type { Edit, Engine } from '../../crdts/engine.ts';
+import { isPresent } from '../../crdts/handles.ts';
+import { endOfPrefix, type Path, typeOf } from '../../crdts/path.ts';
+import { type Entry, ofKind } from '../../crdts/record.ts';
+import type { Decision } from '../../crdts/records.ts';
+import { type Chain, chainOf, markOf, type Totals } from '../../crdts/types/counter.ts';
+import { SLICE_RECORDS } from '../core/replica/removals.ts';
+import { isProvisional } from '../api/store/space/provisional.ts';
+import { type Addition, clockOfRuns, type OrderResults, toRuns } from './order-results.ts';
+import type { Shown } from './tabs.ts';
+
+/** Up to this many records, a removal is one batch, and its order lists them. A larger one names its prefix. */
+export const LISTED_REMOVALS_MAX = SLICE_RECORDS;
+
+/** An addition replaces no value, and an edit with `replaces` names its own. */
+const replacesAll = ({ isOwnOnly, replaces }: Edit): boolean => !isOwnOnly && replaces === undefined;
+
+/** Returns what the engine has in the records that these edits replace. */
+export function shownAt(engine: Engine, edits: readonly Edit[]): Shown {
+  return shownIn(edits.filter(replacesAll).map(({ path }) => [path, engine.read(path)]));
+}
+
+/** Like `shownAt`, for the removal of a prefix. Beyond `recordsMax`, the clock stands for the records. */
+export function shownUnder(engine: Engine, prefix: Path, recordsMax = Number.POSITIVE_INFINITY): Shown {
+  const rows: Records[number][] = [];
+  for (const [path, row] of engine.rows(prefix, endOfPrefix(prefix)))
+    if (isPresent(path, row.entries, 0) && rows.push([path, row]) > recordsMax) break;
+  const shown = { ...shownIn(rows), paths: rows.slice(0, LISTED_REMOVALS_MAX + 1).map(([path]) => path) };
+  return rows.length > recordsMax ? { ...shown, runs: toRuns(engine.clock) } : shown;
+}
+
+type Records = readonly (readonly [Path, { readonly entries: readonly Entry[] }])[];
+
+function shownIn(records: Records): Shown {
+  const dots: Dot[] = [];
+  const chains: [Path, Chain[]][] = [];
+  for (const [path, { entries }] of records) {
+    for (const entry of entries) dots.push(entry);
+    if (typeOf(path) === 'counter') chains.push([path, ofKind(entries, 'live').map(chainOf)]);
+  }
+  return { runs: dots.length > 1 ? toRuns(dots) : dots.map(({ actor, n }) => [actor, n, n]), chains };
+}
+
+/** The events that the earlier edits of the same order have made. */
+export interface Made {
+  readonly dots: Clock;
+  readonly additions: readonly Addition[];
+}
+
+/** What one order may replace. */
+export class ShownValues {
+  readonly #dots: Clock;
+  readonly #chains: ReadonlyMap<Path, readonly Chain[]>;
+  readonly #since: number;
+  readonly #results: OrderResults;
+  readonly #made: Made | undefined;
+
+  constructor({ runs, chains }: Shown, since: number, results: OrderResults, made?: Made) {
+    this.#dots = clockOfRuns(runs);
+    this.#chains = new Map(chains);
+    this.#since = since;
+    this.#results = results;
+    this.#made = made;
+  }
+
+  has(path: Path, entry: Entry): boolean {
+    const { actor, n } = entry;
+    if (this.#dots.has(actor, n) || isProvisional(entry)) return true;
+    // The dot of this tab's addition also holds those of the other tabs.
+    if (entry.kind === 'live' && typeOf(path) === 'counter') {
+      const chain = chainOf(entry);
+      const { plus, minus } = this.#totalsOf(path, entry);
+      return plus >= chain.plus && minus >= chain.minus;
+    }
+    return this.#results.dots.has(actor, n) || this.#made?.dots.has(actor, n) === true;
+  }
+
+  confine(edit: Edit): Edit {
+    if (!replacesAll(edit)) return edit;
+    const { path } = edit;
+    const decide: Edit['decide'] = (entries, dot) => {
+      const unseen = entries.filter((entry) => !this.has(path, entry));
+      if (unseen.length === 0) return edit.decide(entries, dot);
+      if (typeOf(path) === 'counter')
+        return ofKind(unseen, 'live').length === 0 ? edit.decide(entries, dot) : this.#reset(path, entries, unseen);
+      const shown = entries.filter((entry) => !unseen.includes(entry));
+      const decision = edit.decide(shown, dot);
+      return decision && { ...decision, keep: [...decision.keep, ...unseen] };
+    };
+    return { ...edit, decide };
+  }
+
+  /** Leaves the record as the join of the reset and the unseen additions would. */
+  #reset(path: Path, entries: readonly Entry[], unseen: readonly Entry[]): Decision | null {
+    const keep = entries.filter((entry) => entry.kind === 'ghost' || unseen.includes(entry));
+    const chains = ofKind(entries, 'live').flatMap((entry) => {
+      const chain = chainOf(entry);
+      if (!unseen.includes(entry)) return chain;
+      const { plus, minus } = this.#totalsOf(path, entry);
+      return plus + minus === 0 ? [] : { ...chain, plus, minus };
+    });
+    return chains.length === 0 ? null : { keep, kind: 'ghost', body: markOf(chains), expires: 0 };
+  }
+
+  /** Returns how much of this entry's chain the tab had shown. */
+  #totalsOf(path: Path, entry: Entry): Totals {
+    const { actor, begin, ...totals } = chainOf(entry);
+    const listed = this.#chains.get(path)?.find((chain) => chain.actor === actor && chain.begin === begin);
+    let { plus, minus } = listed ?? { plus: 0, minus: 0 };
+    const additions = [...this.#results.additionsSince(this.#since, path), ...(this.#made?.additions ?? [])];
+    for (const [at, dot, amount] of additions) {
+      if (at !== path || dot.actor !== actor || dot.n < begin || dot.n > entry.n) continue;
+      if (amount > 0) plus += amount;
+      else minus -= amount;
+    }
+    return { plus: Math.min(plus, totals.plus), minus: Math.min(minus, totals.minus) };
+  }
+}

@@ -1,0 +1,241 @@
+/** A tab's batch keeps its identity, and replaces only what the tab had shown, however late a leader applies it. */
+import 'fake-indexeddb/auto';
+import fc from 'fast-check';
+import { describe, expect, test, vi } from 'vitest';
+import type { Engine } from '../../../crdts/engine.ts';
+import type { Entry } from '../../../crdts/record.ts';
+import { setRegister } from '../../../crdts/types/register.ts';
+import { hostOf } from '../../../src/app/live/source.ts';
+import { withheldWrites } from '../../../src/app/accounts/index.ts';
+import { open } from '../../../src/browser/open.ts';
+import { resultKeysExcept } from '../../../src/browser/order-results.ts';
+import { generateKey, issueToken, type OpenOptions, type Store } from '../../../src/index.ts';
+import { FakeLocks } from '../../support/locks.ts';
+import { enter, Scope, stallingGlobals } from '../../support/stalling-tabs.ts';
+import { afterEachTidy, later, openStore, until } from '../../support/stores.ts';
+
+Object.assign(globalThis, stallingGlobals());
+vi.stubGlobal('navigator', { locks: new FakeLocks() });
+afterEachTidy();
+
+let count = 0;
+
+async function newTab(options: OpenOptions): Promise<[Store, Scope]> {
+  const scope = new Scope();
+  enter(scope);
+  const tab = await open(options);
+  enter(undefined);
+  later(() => {
+    scope.release('incoming');
+    scope.release('outgoing');
+    return tab.close();
+  });
+  return [tab, scope];
+}
+
+/** Two tabs, and a member that refuses the value 500. */
+async function setUp(more: OpenOptions = {}) {
+  const member = await openStore({
+    storage: 'memory',
+    listen: { port: 0 },
+    validate: ({ newValue }) => newValue !== 500,
+  });
+  const options = { name: `orders ${++count}`, join: [member.address as string], ...more };
+  const [leader, ofLeader] = await newTab(options);
+  const [follower, ofFollower] = await newTab(options);
+  await follower.synced();
+  /** The leader applies the follower's writes, and closes without having answered. */
+  const withoutAnswer = async <Writes>(write: () => Writes): Promise<{ writes: Writes }> => {
+    ofLeader.lost = 'done';
+    const writes = write();
+    void follower.flag('applied').enable();
+    await until(() => leader.flag('applied').get());
+    await leader.flush();
+    await until(() => member.flag('applied').get());
+    await leader.close();
+    return { writes };
+  };
+  return { member, leader, follower, ofFollower, withoutAnswer };
+}
+
+const recordOf = (tab: Store, key: string): readonly [string, readonly Entry[]] =>
+  [...hostOf(tab).scan('', '\u0100')].find(([path]) => path.includes(key)) ?? ['', []];
+const entryOf = (tab: Store, key: string): Entry => recordOf(tab, key)[1][0] as Entry;
+
+const engineOf = (store: Store): Engine => hostOf(store).context?.observed?.engine as Engine;
+const arrival = (from: Store, to: Store): Promise<void> =>
+  until(() => engineOf(to).clock.contains(engineOf(from).clock));
+
+describe('after the leader has closed without answering', () => {
+  test('a receipt has the dots of its write, and a quorum has its verdict', async () => {
+    const { member, follower, withoutAnswer } = await setUp();
+    const { writes } = await withoutAnswer(() => ({
+      accepted: follower.with({ w: 1 }).counter('a').add(1),
+      refused: follower.register('b').set(500),
+    }));
+    expect(await writes.accepted).toMatchObject({ dots: [expect.any(String)], acknowledged: [expect.any(String)] });
+    await expect((await writes.refused).replicated()).rejects.toMatchObject({ code: 'WriteRefused' });
+    expect(follower.counter('a').get()).toBe(1);
+  });
+
+  test('a rejected write stays rejected', async () => {
+    const { follower, withoutAnswer } = await setUp({ interests: ['a'] });
+    const { writes } = await withoutAnswer(() =>
+      follower
+        .register('b')
+        .set(1)
+        .catch(({ code }) => code),
+    );
+    expect(await writes).toBe('OutsideInterests');
+  });
+
+  test('no quorum confirms a write whose dots are unknown', async () => {
+    const { follower, withoutAnswer } = await setUp();
+    await follower.batch(() => {
+      for (let i = 0; i < 300; i++) void follower.set('s').add(i);
+    });
+    const { writes } = await withoutAnswer(() => follower.delete('s'));
+    await expect((await writes).replicated()).rejects.toMatchObject({ code: 'QuorumNotReached' });
+  });
+});
+
+test.each(['leader', 'follower'] as const)('a write of the %s knows its entries at every moment', async (role) => {
+  const tab = (await setUp())[role];
+  const [first, second] = [tab.register('first').set(1), tab.register('second').set(1)];
+  const early = entryOf(tab, 'first');
+  await second;
+  for (const entry of [early, entryOf(tab, 'first')])
+    expect([first.hasMade(entry), second.hasMade(entry)]).toEqual([true, false]);
+  expect(entryOf(tab, 'first')).toMatchObject(first.currentDots[0] as object);
+  if (role === 'follower') expect(first.currentTime).toBe(entryOf(tab, 'first').time);
+});
+
+test.each([
+  ['refused by the member', 'a1', 500],
+  ['rejected by the leader', 'b', 1],
+])('a batch is refused if it depends on a pending one that is %s', async (_, key, value) => {
+  const { member, follower } = await setUp({ interests: ['a'] });
+  await follower.register('another').set(0);
+  const first = follower.register(key).set(value);
+  first.catch(() => {});
+  const edit = { ...setRegister(recordOf(follower, 'another')[0], 1, 0), dependsOn: first.currentDots };
+  const second = hostOf(follower).write([edit], { w: 1, operationId: 'id' });
+  await expect(second).rejects.toMatchObject({ code: 'WriteRefused' });
+  await until(() => member.register('another').get() === 0);
+});
+
+test('the store keeps only the results that a tab may still ask for', async () => {
+  const { leader, follower } = await setUp();
+  await Promise.all([1, 2, 3].map((value) => follower.register('a').set(value)));
+  await follower.register('a').set(4);
+  expect(resultKeysExcept(engineOf(leader).store, [])).toHaveLength(1);
+});
+
+type Step = (store: Store, key: string, value: number) => unknown;
+const STEPS: Record<string, Step> = {
+  set: (store, key, value) => store.map(key).field('r').register().set(value),
+  unset: (store, key) => store.map(key).field('r').register().delete(),
+  add: (store, key, value) => store.map(key).field('c').counter().add(value),
+  subtract: (store, key, value) => store.map(key).field('c').counter().subtract(value),
+  reset: (store, key) => store.map(key).field('c').counter().reset(),
+  insert: (store, key) => store.map(key).field('s').set().add('x'),
+  remove: (store, key) => store.map(key).field('s').set().remove('x'),
+  enable: (store, key) => store.map(key).field('f').flag({ wins: 'off' }).enable(),
+  disable: (store, key) => store.map(key).field('f').flag({ wins: 'off' }).disable(),
+  delete: (store, key) => store.delete(key),
+};
+
+const read = (store: Store, key: string): unknown => ({
+  register: store.map(key).field('r').register().conflicts().toSorted(),
+  counter: store.map(key).field('c').counter().get(),
+  set: store.map(key).field('s').set().has('x'),
+  flag: store.map(key).field('f').flag({ wins: 'off' }).get(),
+});
+
+test.each(['member', 'leader'] as const)(
+  'a follower that has not seen the writes of the %s acts like a replica of its own',
+  async (role) => {
+    const steps = fc.array(fc.constantFrom(...Object.keys(STEPS)), { minLength: 1, maxLength: 5 });
+    const stories = fc.sample(fc.tuple(steps, steps, steps), { seed: 1, numRuns: 200 });
+    const play = (store: Store, part: 0 | 1 | 2): void => {
+      for (const [i, story] of stories.entries()) {
+        const run = (): void => {
+          for (const [at, name] of story[part].entries()) STEPS[name]?.(store, `k${i}`, 2 ** (5 * part + at));
+        };
+        if (i % 2 === 0) run();
+        else void store.batch(run);
+      }
+    };
+    const readAll = (store: Store): unknown[] =>
+      stories.map((story, i) => `${story.join(' | ')}: ${JSON.stringify(read(store, `k${i}`))}`);
+
+    const one = await openStore({ storage: 'memory', listen: { port: 0 } });
+    const other = await openStore({ storage: 'memory', join: [one.address as string] });
+    play(one, 0);
+    await arrival(one, other);
+    play(one, 1);
+    play(other, 2);
+    await Promise.all([arrival(one, other), arrival(other, one)]);
+
+    const { follower, ofFollower, ...stores } = await setUp();
+    play(stores[role], 0);
+    await arrival(stores[role], follower);
+    ofFollower.outgoing = [];
+    play(follower, 2);
+    play(stores[role], 1);
+    await arrival(stores[role], follower);
+    expect(readAll(follower)).toEqual(readAll(other));
+    ofFollower.release('outgoing');
+    await follower.flush();
+    await arrival(follower, stores.member);
+    for (const store of [follower, stores.member]) expect(readAll(store)).toEqual(readAll(other));
+  },
+);
+
+test('a large delete spares the element that its tab had not shown', async () => {
+  const { leader, follower } = await setUp();
+  await follower.batch(() => {
+    for (let i = 0; i < 300; i++) void follower.set('s').add(i);
+  });
+  void leader.set('s').add('unseen');
+  expect((await follower.delete('s')).dots).toHaveLength(300);
+  expect([...follower.set('s').values()]).toEqual(['unseen']);
+});
+
+test.each([{ write: ['b'] }, { read: ['a'], write: ['b'] }])(
+  'the writes of a closed tab are withheld once if the next token has only %j',
+  async (rights) => {
+    const [name, key] = [`orders ${++count}`, generateKey()];
+    const before = { name, token: issueToken(key, { user: 'ann', write: ['a', 'b'] }) };
+    const [tab, scope] = await newTab(before);
+    await tab.register('a0').set(0);
+    const [closing, ofClosing] = await newTab(before);
+    ofClosing.outgoing = ofClosing.incoming = [];
+    void Promise.allSettled([closing.register('a1').set('text'), closing.counter('a2').add(2), closing.delete('a0')]);
+    void closing.register('b').set('allowed');
+    ofClosing.fire('beforeunload');
+    const [item, text] =
+      Object.entries(localStorage).find(([each]) => each.includes(`${name} (unsaved)`)) ?? expect.unreachable();
+    localStorage.removeItem(item);
+    scope.incoming = [];
+    ofClosing.fire('freeze');
+    later(() => ofClosing.fire('resume'));
+    await tab.close();
+    for (const isFirst of [true, false]) {
+      localStorage.setItem(item, text);
+      const [next] = await newTab({ name, token: issueToken(key, { user: 'ann', ...rights }) });
+      const items = withheldWrites(next)
+        .get()
+        .filter(({ value }) => value !== 0);
+      const left = [
+        { key: 'a1', value: 'text', isFinal: true },
+        { key: 'a2', value: 2, isSum: false },
+        { key: 'a0', isDelete: true },
+      ];
+      expect(items).toMatchObject(isFirst ? left : []);
+      expect(next.register('b').get()).toBe('allowed');
+      for (const { id } of items) await withheldWrites(next).dismiss(id);
+      await next.close();
+    }
+  },
+);
