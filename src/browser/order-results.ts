@@ -29,8 +29,8 @@ export interface OrderResult {
   readonly runs?: DotRuns;
   /** The batch's timestamp. */
   readonly time?: number | undefined;
-  /** The indexes of the edits that changed nothing, and so have no dot. */
-  readonly skipped?: readonly number[];
+  /** The number of each edit's event, or 0 if it changed nothing. */
+  readonly events?: readonly number[];
   readonly additions?: readonly Addition[];
   readonly error?: SerializedError;
   /** The rejected order has been handed back to the app. */
@@ -80,15 +80,10 @@ export class OrderResults {
 
   /** Returns the dot that the edit with this provisional dot has got, if any. */
   finalOf(provisional: Dot): Dot | undefined {
-    const { runs = [], skipped = [] } = this.#results.get(batchNumberOf(provisional)) ?? {};
-    const index = editIndexOf(provisional);
-    if (skipped.includes(index)) return undefined;
-    let left = index - skipped.filter((each) => each < index).length;
-    for (const [actor, from, to] of runs) {
-      if (from + left <= to) return { actor, n: from + left };
-      left -= to - from + 1;
-    }
-    return undefined;
+    const { runs, events } = this.#results.get(batchNumberOf(provisional)) ?? {};
+    const actor = runs?.[0]?.[0];
+    const n = events?.[editIndexOf(provisional)];
+    return actor && n ? { actor, n } : undefined;
   }
 
   additionsSince(number: number, path: Path): Addition[] {

@@ -171,9 +171,9 @@ export class Orders {
       return { ...edit, decide };
     });
     const write = this.#host.write(edits, demand);
-    const skipped = [...what.keys()].filter((index) => dots[index] === undefined);
+    const events = what.map((_, index) => dots[index]?.n ?? 0);
     const time = this.#timeOf(edits, made.dots);
-    return { writes: [write], result: { number, runs: toRuns(write.dots), time, skipped, additions: made.additions } };
+    return { writes: [write], result: { number, runs: toRuns(write.dots), time, events, additions: made.additions } };
   }
 
   #timeOf(edits: readonly Edit[], dots: Clock): number | undefined {

@@ -19,8 +19,7 @@ import { Commit } from '../runtime/node/group-commit.ts';
 import { type Receipt, Write } from '../runtime/node/write.ts';
 import type { Demand, WritingHost } from '../api/store/space/store-host.ts';
 import { LISTED_REMOVALS_MAX, shownAt, shownUnder } from './shown.ts';
-import { intentOf } from './intent.ts';
-import { isOfRole, type Order, type Shown } from './tabs.ts';
+import { isOfRole, type Shown } from './tabs.ts';
 import { positions } from '../api/store/space/positions.ts';
 
 /** A write that another tab may have to apply. */
@@ -203,12 +202,3 @@ function refused(error: HearsayError): Write {
   never.fail(error);
   return new Write(() => Promise.reject(error)).settle(never, []);
 }
-
-/** Converts a kept write to an order for another tab, without waiting for replication. */
-export const orderOf = ({ number, what, demand: { operationId } }: Kept): Order => ({
-  number,
-  what: 'removeUnder' in what ? what : what.map(intentOf),
-  w: undefined,
-  timeoutMs: undefined,
-  operationId,
-});

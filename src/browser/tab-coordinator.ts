@@ -25,7 +25,7 @@ import { type OpenStore, openTerm, type Term } from './leader-term.ts';
 import type { LedStore } from './leading.ts';
 import { storeClosed } from '../platform/storage/refusals.ts';
 import { MovingHost } from './moving-host.ts';
-import { orderOf } from './own-writes.ts';
+import { withKept } from './kept-orders.ts';
 import { watchPageLifecycle } from './page-lifecycle.ts';
 import { Rescue } from './rescue.ts';
 import type * as Seal from './seal.ts';
@@ -120,7 +120,7 @@ export class TabCoordinator {
         // A message reaches the leader sooner, if the browser still delivers it.
         this.#following.sendOutbox();
         return this.failure === undefined
-          ? [...(this.#location.own?.kept.map(orderOf) ?? []), ...this.#following.orders]
+          ? withKept(this.#tab, this.#location.own?.kept ?? [], this.#following.orders)
           : [];
       },
       flush: () => this.flush(),

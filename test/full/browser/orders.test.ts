@@ -68,7 +68,7 @@ const arrival = (from: Store, to: Store): Promise<void> =>
 
 describe('after the leader has closed without answering', () => {
   test('a receipt has the dots of its write, and a quorum has its verdict', async () => {
-    const { member, follower, withoutAnswer } = await setUp();
+    const { follower, withoutAnswer } = await setUp();
     const { writes } = await withoutAnswer(() => ({
       accepted: follower.with({ w: 1 }).counter('a').add(1),
       refused: follower.register('b').set(500),
@@ -146,7 +146,12 @@ const STEPS: Record<string, Step> = {
 };
 
 const read = (store: Store, key: string): unknown => ({
-  register: store.map(key).field('r').register().conflicts().toSorted(),
+  register: store
+    .map(key)
+    .field('r')
+    .register()
+    .conflicts()
+    .toSorted((a, b) => Number(a) - Number(b)),
   counter: store.map(key).field('c').counter().get(),
   set: store.map(key).field('s').set().has('x'),
   flag: store.map(key).field('f').flag({ wins: 'off' }).get(),
