@@ -41,6 +41,7 @@ export class LeaderListener {
       return this.#parts.fail(errorOf(message.failure));
     }
     if (!isOwn) election.heard();
+    if (message.type === 'comes' && this.#parts.status.stalled(message.stall)) this.#parts.statusChanged();
     const elsewhere = location.elsewhere;
     if (message.type === 'leads') {
       if (elsewhere !== null) this.#follow(elsewhere, message);

@@ -16,7 +16,7 @@ import type { Node } from '../runtime/node/node.ts';
 import type { Config, TokenFunction } from '../runtime/options/options.ts';
 import type { StoreParts } from '../api/store/local-store.ts';
 import type { Platform } from '../api/store/platform.ts';
-import type { LocalSpace } from '../api/store/space/local-space.ts';
+import { failureStatusOf, type LocalSpace } from '../api/store/space/local-space.ts';
 import type { StoreHost } from '../api/store/space/store-host.ts';
 import type { ConnectionOptions } from './connection-options.ts';
 import type { Following } from './following.ts';
@@ -120,8 +120,9 @@ export async function openTerm(parts: TermParts): Promise<Term> {
       name,
       durability,
       storeId: parts.storeId,
-      retrying: () => {
+      retrying: (error) => {
         if (parts.isOver() || parts.failure()) throw storeClosed();
+        opening.send({ type: 'comes', leader, stall: failureStatusOf(undefined, error) });
       },
       written: (frames) => {
         made.own?.durable(frames.at(-1)?.number ?? 0);

@@ -32,6 +32,7 @@ import {
   serializeError,
   type ToLeader,
 } from './tabs.ts';
+import { unlessStalled } from '../platform/storage/stall.ts';
 
 /** The mark that holds when a member was last connected. Marks whose names start with a space belong to no tab. */
 const LAST_CONNECTED = ' met';
@@ -219,14 +220,14 @@ export class Leading {
     this.#send({ type: 'done', tab, done: [done], last: this.#last });
   }
 
-  /** Applies the writes that other tabs have left behind (rescue.ts), and resolves when they are durable. */
+  /** Applies the writes that other tabs have left behind (rescue.ts), and resolves when they are durable or the storage stalls. */
   async recover(): Promise<void> {
     const { name, storage, store } = this.#parts;
     const copies = rescued(name, storage.storeId, this.#parts.tab);
     if (copies.length === 0) return;
     for (const { tab, orders } of copies) for (const order of orders) this.#orders.recover(tab, order);
-    await store.flush();
-    for (const { remove } of copies) remove();
+    const removed = store.flush().then(() => copies.forEach(({ remove }) => remove()));
+    await unlessStalled(storage.stall, removed);
   }
 
   /** Abandons the store unless that would lose a write. No write is accepted between the check and the end. */
@@ -294,6 +295,8 @@ export class Leading {
    */
   end(failure?: HearsayError): void {
     clearInterval(this.#remembering);
+    // The tabs send their pending writes to the next leader.
+    this.#parts.storage.stall.giveUp();
     this.#parts.store.off('status', this.#broadcastStatus);
     if (!this.#isTaken) this.#send({ type: 'free', failure: failure && serializeError(failure) });
     this.#channel.close();

@@ -82,8 +82,8 @@ export type ToLeader = {
 /** `leader` identifies one term of leadership. It starts with the tab's name. */
 export type FromLeader = {
   readonly leader: string;
-} /** `comes`: this tab is opening the store, which may be slow. */ & (
-  | { readonly type: 'comes' }
+} /** `comes`: this tab is opening the store, which may be slow. `stall` says why. */ & (
+  | { readonly type: 'comes'; readonly stall?: StoreStatus['failure'] }
   | {
       readonly type: 'leads';
       readonly last: number;
