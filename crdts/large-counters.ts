@@ -30,6 +30,7 @@ import {
 } from './record.ts';
 import type { OrderedStore } from './store.ts';
 import { chainBegin, counterValue, partsOfMark, summaryOf } from './types/counter.ts';
+import { isLink } from './types/counter-links.ts';
 
 /** The first byte of a head. A plain row starts with 0, 1 or 2. */
 const HEAD = 3;
@@ -190,12 +191,17 @@ export class LargeCounters {
     return new SplitRow(head, this.#store, this.#parts + path, guarded);
   }
 
-  /** Returns true if the record is a large counter whose value can be computed. */
+  /** Returns true if the record is a large counter whose value can be computed by actor. A link spans actors. */
   #isLarge(path: Path, { entries }: Row): boolean {
     let chains = 0;
     for (const { kind, body } of entries) chains += kind === 'live' ? 1 : body.length / MARKED_CHAIN_BYTES;
     try {
-      return chains >= this.splitMin && isCounterPath(path) && typeof counterValue(entries) === 'bigint';
+      return (
+        chains >= this.splitMin &&
+        isCounterPath(path) &&
+        !entries.some(isLink) &&
+        typeof counterValue(entries) === 'bigint'
+      );
     } catch {
       return false;
     }

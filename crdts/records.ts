@@ -27,6 +27,7 @@ import type { Path } from './path.ts';
 import { EMPTY_ROW, type Entry, join, pushed, type Row, type SentRecord, without } from './record.ts';
 import type { Key, OrderedStore } from './store.ts';
 import type { Timestamp } from './timestamp.ts';
+import type { Spans } from './types/counter-links.ts';
 
 /** One operation at one path, as a CRDT type describes it. */
 export interface Edit {
@@ -44,6 +45,8 @@ export interface Edit {
   readonly replaces?: ReadonlySet<string>;
   /** On a leaf: earlier events of this device. If one is refused or withheld, the edit's whole batch is refused. */
   readonly dependsOn?: readonly Dot[];
+  /** Set if nobody has entered the value: it is a default, restores the value of that time, or undoes counting (origin.ts). */
+  readonly origin?: 'default' | { readonly time: Timestamp } | Spans;
 }
 
 export interface Decision {

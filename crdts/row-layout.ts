@@ -23,7 +23,11 @@ export const EDITED_SUFFIX = suffixOf(EDITED, 'flag');
 export const ORDER_SUFFIX = suffixOf(ORDER, 'register');
 
 /** A change to one field of a row. `field` is the stored name. */
-export type FieldEdit = { readonly field: string } & (
+export type FieldEdit = {
+  readonly field: string;
+  /** In an insert: nobody has entered this register's value, so any concurrent value beats it. */
+  readonly isDefault?: boolean;
+} & (
   | { readonly type: 'register'; readonly op: 'set'; readonly value: Value }
   | { readonly type: 'register'; readonly op: 'delete'; readonly value?: undefined }
   | { readonly type: 'counter'; readonly op: 'add'; readonly value: number }
@@ -31,9 +35,10 @@ export type FieldEdit = { readonly field: string } & (
 );
 
 /** Throws `PathTooLong`, `InvalidAmount`, and the errors of a register's `set`. */
-export function editOf(map: Path, { field, type, op, value }: FieldEdit): Edit {
+export function editOf(map: Path, { field, type, op, value, isDefault }: FieldEdit): Edit {
   const path = typed(fieldPrefix(map, field), type);
   if (type === 'counter') return addToCounter(path, value);
+  if (op === 'set' && isDefault) return { path, decide: setRegister(path, value, 0).decide, origin: 'default' };
   if (type === 'register') return op === 'set' ? setRegister(path, value, 0) : removeRecord(path);
   const element = elementPath(path, value);
   return op === 'add' ? turnOn(element, 0) : turnOff(element);

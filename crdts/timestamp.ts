@@ -17,6 +17,12 @@
  * - If our own wall clock jumps far ahead and is then corrected, our timestamps go back with it. Otherwise this replica
  *   would win every conflict until the wall clock had caught up.
  *
+ * Two ranges in 1970, which no clock issues, mark the values that nobody has entered (origin.ts). They hold whole
+ * milliseconds. Being early, they also lose on releases that know no ranks:
+ *
+ *     DEFAULT     2 × 2^42 − 1 − the time of the insert     so a second insert changes nothing
+ *     RESTORED    2 × 2^42 + the time of the original       so restores keep the order of their originals
+ *
  * Source: Kulkarni, Demirbas et al., *Logical physical clocks* (2014), §4; bounded as in §5.
  */
 
@@ -34,6 +40,27 @@ export const AHEAD_MAX_MS = 60_000;
  */
 export const LEAD_MAX_MS = 2 * AHEAD_MAX_MS;
 
+/** Of concurrent values, one of the highest rank wins. */
+export const DEFAULT = 1;
+export const RESTORED = 2;
+export const ENTERED = 3;
+
+/** The length of a rank's range. Milliseconds fit until 2109. */
+const RANGE = 2 ** 42;
+
+export const rankOf = (time: Timestamp): number =>
+  time >= ENTERED * RANGE || time < RANGE ? ENTERED : Math.floor(time / RANGE);
+
+export const isEntered = ({ time }: { readonly time: Timestamp }): boolean => rankOf(time) === ENTERED;
+
+const offsetOf = (time: Timestamp): number => Math.min(wallMsOf(time), RANGE - 1);
+
+export const defaultTime = (time: Timestamp): Timestamp => RESTORED * RANGE - 1 - offsetOf(time);
+
+/** A default stays a default, and restoring twice is like restoring once. */
+export const restoredTime = (original: Timestamp): Timestamp =>
+  rankOf(original) === ENTERED ? RESTORED * RANGE + offsetOf(original) : original;
+
 export class HybridTime {
   #last: Timestamp = 0;
 
@@ -44,13 +71,14 @@ export class HybridTime {
   next(wallMs: number): Timestamp {
     this.#dropLead(wallMs);
     this.#last = Math.min(Math.max(Math.floor(wallMs) * 1000, this.#last + 1), NUMBERS_END - 1);
-    return this.#last;
+    return rankOf(this.#last) === ENTERED ? this.#last : this.#last + 2 * RANGE;
   }
 
   /**
    * Records a timestamp from a peer. Returns false and ignores it if it is more than `AHEAD_MAX_MS` ahead of `wallMs`.
    */
   observe(timestamp: Timestamp, wallMs: number): boolean {
+    if (rankOf(timestamp) !== ENTERED) return true;
     if (timestamp > (wallMs + AHEAD_MAX_MS) * 1000) return false;
     this.#dropLead(wallMs);
     if (timestamp > this.#last) this.#last = timestamp;
@@ -62,4 +90,9 @@ export class HybridTime {
   }
 }
 
-export const wallMsOf = (timestamp: Timestamp): number => Math.floor(timestamp / 1000);
+/** Returns when a value was written. For a restored value, that is the time of its original. */
+export function wallMsOf(time: Timestamp): number {
+  const rank = rankOf(time);
+  if (rank === ENTERED) return Math.floor(time / 1000);
+  return rank === RESTORED ? time - RESTORED * RANGE : RESTORED * RANGE - 1 - time;
+}

@@ -24,85 +24,18 @@
  * Sources: Shapiro et al. (2011), §3.1 (PN-counter). Reset tombstones are our addition, checked by the counter model
  * (docs/internals/decisions/0004).
  */
-import { Reader, refuseUnless, Writer } from '../bytes.ts';
+import { Reader, refuseUnless } from '../bytes.ts';
 import { Clock } from '../clock.ts';
 import type { Actor } from '../dot.ts';
 import type { Edit } from '../records.ts';
 import { HearsayError } from '../error.ts';
 import type { Path } from '../path.ts';
-import { type Entry, ofKind, type SentRecord } from '../record.ts';
+import { type Entry, NO_BYTES, ofKind, type SentRecord } from '../record.ts';
+import { rankOf, RESTORED } from '../timestamp.ts';
+import { bodyOf, type Chain, chainOf, greatest, markOf, readMark, readTotals } from './chains.ts';
+import { isLink, spansOf, sumOf } from './counter-links.ts';
 
-/** The sum of all additions and the sum of all subtractions. */
-export interface Totals {
-  readonly plus: number;
-  readonly minus: number;
-}
-
-/** A chain is identified by its actor and its first event number. An actor starts a new chain after each reset. */
-export interface Chain extends Totals {
-  readonly actor: Actor;
-  readonly begin: number;
-}
-
-const writer = new Writer();
-
-const chainKey = ({ actor, begin }: Chain): string => `${actor}${begin}`;
-
-function writeTotals({ begin, plus, minus }: Chain): void {
-  writer.varint(begin);
-  writer.varint(plus);
-  writer.varint(minus);
-}
-
-const readTotals = (reader: Reader): Totals & { begin: number } => ({
-  begin: reader.varint(),
-  plus: reader.varint(),
-  minus: reader.varint(),
-});
-
-/** Returns the chain of a live dot, with its totals as of that dot. */
-export const chainOf = (entry: Entry): Chain => ({ actor: entry.actor, ...readTotals(new Reader(entry.body)) });
-
-/** Returns the chains that a reset tombstone lists, with the totals that the reset saw. Throws `Malformed`. */
-export function readMark(body: Uint8Array): Chain[] {
-  const reader = new Reader(body);
-  const chains: Chain[] = [];
-  while (!reader.done) chains.push({ actor: reader.byteString(8) as Actor, ...readTotals(reader) });
-  return chains;
-}
-
-/** Returns the body of a reset tombstone that lists these chains. */
-export function markOf(chains: Iterable<Chain>): Uint8Array {
-  writer.reset();
-  for (const chain of chains) {
-    writer.byteString(chain.actor);
-    writeTotals(chain);
-  }
-  return writer.finish();
-}
-
-/** Like `readMark`, but also returns for each chain the body of a reset tombstone that lists only that chain. */
-export function partsOfMark(body: Uint8Array): { chain: Chain; body: Uint8Array }[] {
-  const reader = new Reader(body);
-  const parts: { chain: Chain; body: Uint8Array }[] = [];
-  while (!reader.done) {
-    const begin = reader.at;
-    const chain = { actor: reader.byteString(8) as Actor, ...readTotals(reader) };
-    parts.push({ chain, body: body.subarray(begin, reader.at) });
-  }
-  return parts;
-}
-
-/** Returns each chain once, with its greatest totals. */
-function greatest(chains: Iterable<Chain>): Map<string, Chain> {
-  const byKey = new Map<string, Chain>();
-  for (const chain of chains) {
-    const key = chainKey(chain);
-    const { plus, minus } = byKey.get(key) ?? chain;
-    byKey.set(key, { ...chain, plus: Math.max(chain.plus, plus), minus: Math.max(chain.minus, minus) });
-  }
-  return byKey;
-}
+export { type Chain, chainOf, markOf, partsOfMark, readMark, type Totals } from './chains.ts';
 
 const chainsOf = (entries: readonly Entry[]): Chain[] => ofKind(entries, 'live').map(chainOf);
 
@@ -110,6 +43,7 @@ const marksOf = (entries: readonly Entry[]): Chain[] => ofKind(entries, 'ghost')
 
 /** Returns the exact value, or 0n if the counter does not exist. */
 export function counterValue(entries: readonly Entry[]): bigint {
+  if (entries.some(isLink)) return sumOf(spansOf(entries));
   const seen = greatest(marksOf(entries));
   let value = 0n;
   for (const [key, { plus, minus }] of greatest(chainsOf(entries))) {
@@ -127,9 +61,8 @@ export function summaryOf(value: bigint, isPresent: boolean, name: number): Entr
   const amount = Number(value);
   if (!Number.isSafeInteger(amount)) return null;
   const actor = '\xff'.repeat(8) as Actor;
-  writer.reset();
-  if (isPresent) writeTotals(grown({ actor, begin: 1, plus: 0, minus: 0 }, amount));
-  return [{ actor, n: name, time: 0, kind: isPresent ? 'live' : 'ghost', expires: 0, body: writer.finish() }];
+  const body = isPresent ? bodyOf(grown({ actor, begin: 1, plus: 0, minus: 0 }, amount)) : NO_BYTES;
+  return [{ actor, n: name, time: 0, kind: isPresent ? 'live' : 'ghost', expires: 0, body }];
 }
 
 /**
@@ -161,17 +94,18 @@ export function addToCounter(path: Path, amount: number): Edit {
     path,
     isOwnOnly: true,
     decide(seen, { actor, n }) {
-      const [own] = ofKind(seen, 'live')
+      const [newest] = ofKind(seen, 'live')
         .filter((entry) => entry.actor === actor)
         .sort((a, b) => b.n - a.n);
+      // An undo's chain keeps the amount that its link describes.
+      const own = newest && rankOf(newest.time) === RESTORED ? undefined : newest;
       const fresh: Chain = { actor, begin: n, plus: 0, minus: 0 };
       const extended = grown(own === undefined ? fresh : chainOf(own), amount);
       const fits = Number.isSafeInteger(extended.plus) && Number.isSafeInteger(extended.minus);
-      writer.reset();
-      writeTotals(fits ? extended : grown(fresh, amount));
+      const body = bodyOf(fits ? extended : grown(fresh, amount));
       // An actor may extend only its newest chain. Starting that chain ended the earlier ones.
       const keep = fits ? seen.filter((entry) => entry !== own) : seen;
-      return { keep, kind: 'live', body: writer.finish(), expires: 0 };
+      return { keep, kind: 'live', body, expires: 0 };
     },
   };
 }
@@ -187,12 +121,11 @@ export const resetCounter = (path: Path): Edit => ({
   path,
   decide(seen, dot) {
     if (!isCounterPresent(seen)) return null;
-    writer.reset();
-    for (const chain of chainsThatMayGrow([...chainsOf(seen), ...marksOf(seen)], dot.actor)) {
-      writer.byteString(chain.actor);
-      writeTotals(chain);
-    }
-    return { keep: [], kind: 'ghost', body: writer.finish(), expires: 0 };
+    // A newer chain that was refused has not ended the live one.
+    const live = chainsThatMayGrow(chainsOf(seen), dot.actor);
+    const newest = chainsThatMayGrow([...chainsOf(seen), ...marksOf(seen)], dot.actor);
+    const body = markOf(greatest([...newest, ...live]).values());
+    return { keep: [], kind: 'ghost', body, expires: 0 };
   },
 });
 

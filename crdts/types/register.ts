@@ -12,11 +12,12 @@
  * Source: Shapiro et al., *A comprehensive study of convergent and commutative replicated data types* (2011), §3.2 (MV-
  * and LWW-register).
  */
-import { Reader, refuseUnless, Writer } from '../bytes.ts';
+import { Reader, refuseUnless, toByteString, Writer } from '../bytes.ts';
 import type { Edit } from '../records.ts';
 import type { Path } from '../path.ts';
 import { type Entry, liveEntries, NO_BYTES, ofKind } from '../record.ts';
 import { checkSize, readValue, type Value, writeValue } from '../value.ts';
+import { isEntered, rankOf, RESTORED } from '../timestamp.ts';
 
 const writer = new Writer();
 
@@ -35,17 +36,27 @@ export function decodeValue(payload: Uint8Array): Value {
   return value;
 }
 
-/** Sorts by descending timestamp, then by descending dot. */
+/** Sorts by descending rank, timestamp and dot. */
 export const byPrecedence = (a: Entry, b: Entry): number =>
-  b.time - a.time || b.n - a.n || (b.actor > a.actor ? 1 : -1);
+  rankOf(b.time) - rankOf(a.time) || b.time - a.time || b.n - a.n || (b.actor > a.actor ? 1 : -1);
+
+/** Returns the dots that are in conflict, the winner first. That excludes losing defaults and repeated restores. */
+export function rivals(entries: readonly Entry[], nowMs: number): Entry[] {
+  const live = liveEntries(entries, nowMs).sort(byPrecedence);
+  if (live.length < 2 || live.every(isEntered)) return live;
+  const bodies = new Set<string>();
+  return live.filter((entry, at) => {
+    const isNew = bodies.size < bodies.add(toByteString(entry.body)).size;
+    return at === 0 || isEntered(entry) || (isNew && rankOf(entry.time) === RESTORED);
+  });
+}
 
 /**
  * Returns up to `limit` concurrent values, the winner first. There is one if there is no conflict, and none if the
  * register is empty.
  */
 export const registerConflicts = (entries: readonly Entry[], nowMs: number, limit?: number): Value[] =>
-  liveEntries(entries, nowMs)
-    .toSorted(byPrecedence)
+  rivals(entries, nowMs)
     .slice(0, limit)
     .map(({ body }) => decodeValue(body));
 

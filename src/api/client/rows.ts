@@ -4,6 +4,7 @@
  */
 import type { FieldEdit } from '../../../crdts/row-layout.ts';
 import type { Value } from '../../../crdts/value.ts';
+import { insertOnAnyRelease } from './earlier-rows.ts';
 import { fromAnswer, type Json, toJson } from '../http/json.ts';
 import type { Page, TypeName, Written } from '../types/responses.ts';
 import { keySegment, type ReadOptions, RemotePlace, type WriteOptions } from './places.ts';
@@ -109,7 +110,7 @@ export class RemoteRows {
 
   /** Creates a row, whose id is the end of `key`. Throws `RowExists`. */
   insert(key: string, edits: readonly FieldEdit[], options?: RowWriteOptions): Promise<Written> {
-    return this.#write('insert', key, edits, options);
+    return insertOnAnyRelease(edits, (sent) => this.#write('insert', key, sent, options));
   }
 
   /** Applies the edits in one batch, unless the row does not exist. */

@@ -9,10 +9,9 @@
  */
 import { HearsayError } from '../../../crdts/error.ts';
 import { elementPath, endOfPrefix, parsePath, type Path } from '../../../crdts/path.ts';
-import { liveEntries } from '../../../crdts/record.ts';
 import { type FieldEdit, ID, isId, suffixOf } from '../../../crdts/row-layout.ts';
 import { counterValue } from '../../../crdts/types/counter.ts';
-import { registerValue } from '../../../crdts/types/register.ts';
+import { registerValue, rivals } from '../../../crdts/types/register.ts';
 import { isOn } from '../../../crdts/types/toggle.ts';
 import type { Value } from '../../../crdts/value.ts';
 import type { Source } from '../live/source.ts';
@@ -42,7 +41,7 @@ export interface StoredFields {
 
 export const storedIn = (records: Pick<Source, 'entries' | 'scan'>): StoredFields => ({
   register(path) {
-    const live = liveEntries(records.entries(path), Date.now());
+    const live = rivals(records.entries(path), Date.now());
     return { value: registerValue(live, 0), hasConflict: live.length > 1 };
   },
   counter: (path) => Number(counterValue(records.entries(path))),
@@ -155,6 +154,8 @@ function registerEdits({ target, column, value, mode, issues }: Request): FieldE
   // List all fields. V8 builds `{ ...register, op }` through slow transitions that take a microsecond.
   const field = column.storedName;
   if (input === undefined) return [{ field, type: 'register', op: 'delete' }];
+  if (mode === 'insert' && unwrapped(value) === undefined)
+    return [{ field, type: 'register', op: 'set', value: input as Value, isDefault: true }];
   return [{ field, type: 'register', op: 'set', value: input as Value }];
 }
 

@@ -15,7 +15,7 @@ import {
   SYSTEM,
 } from '../../../crdts/path.ts';
 import { type Entry, expiryOf, liveEntries, type Row } from '../../../crdts/record.ts';
-import { byPrecedence } from '../../../crdts/types/register.ts';
+import { rivals } from '../../../crdts/types/register.ts';
 import { isOff } from '../../../crdts/types/toggle.ts';
 import type { Value } from '../../../crdts/value.ts';
 import { unreachable } from '../protocol/unreachable.ts';
@@ -124,7 +124,7 @@ function concurrentVersions(type: ParsedPath['type'], entries: readonly Entry[],
   const live = liveEntries(entries, nowMs);
   switch (type) {
     case 'register':
-      return live.toSorted(byPrecedence);
+      return rivals(entries, nowMs);
     case 'flag-disable-wins':
     case 'set-remove-wins': {
       const off = live.find(isOff);

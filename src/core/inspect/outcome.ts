@@ -18,7 +18,7 @@ import { type Entry, expiryOf, isExpired, liveEntries, ofKind } from '../../../c
 import { type Chain, chainOf, counterValue, partsOfMark, readMark } from '../../../crdts/types/counter.ts';
 import { byPrecedence } from '../../../crdts/types/register.ts';
 import { isOff, isOn } from '../../../crdts/types/toggle.ts';
-import { wallMsOf } from '../../../crdts/timestamp.ts';
+import { DEFAULT, rankOf, wallMsOf } from '../../../crdts/timestamp.ts';
 import type { Outcome } from './reports.ts';
 import { duration } from './subject.ts';
 
@@ -93,14 +93,20 @@ function registerOutcomes(entries: readonly Entry[], nowMs: number): DotOutcome[
 }
 
 const behind = (loser: Entry, winner: Entry): string =>
-  loser.time === winner.time
-    ? `with the same timestamp; the winner's dot ${greater(winner, loser)}`
-    : `and its timestamp is ${earlier(winner, loser)} earlier`;
+  rankOf(loser.time) === DEFAULT || rankOf(loser.time) < rankOf(winner.time)
+    ? `and it is ${unentered(loser)}`
+    : loser.time === winner.time
+      ? `with the same timestamp; the winner's dot ${greater(winner, loser)}`
+      : `and its timestamp is ${earlier(winner, loser)} earlier`;
 
 const ahead = (winner: Entry, next: Entry): string =>
-  winner.time === next.time
-    ? `with the same timestamp; its dot ${greater(winner, next)}`
-    : `and its timestamp is the latest, by ${earlier(winner, next)}`;
+  rankOf(next.time) === DEFAULT || rankOf(next.time) < rankOf(winner.time)
+    ? `and the next is ${unentered(next)}`
+    : winner.time === next.time
+      ? `with the same timestamp; its dot ${greater(winner, next)}`
+      : `and its timestamp is the latest, by ${earlier(winner, next)}`;
+
+const unentered = ({ time }: Entry): string => (rankOf(time) === DEFAULT ? 'a default' : 'restored by an undo');
 
 const greater = (winner: Entry, loser: Entry): string =>
   winner.n === loser.n ? 'has the greater actor id' : `has the greater number (${winner.n}, not ${loser.n})`;

@@ -14,6 +14,7 @@ import { type Path, SYSTEM } from '../../../crdts/path.ts';
 import { ofKind, pushed, without } from '../../../crdts/record.ts';
 import type { TimedValue } from '../../../crdts/records.ts';
 import { HybridTime } from '../../../crdts/timestamp.ts';
+import { eventsOf } from '../../../crdts/origin.ts';
 import type { WriterId } from '../cluster/identity.ts';
 import type { Core, Now } from '../sync/core.ts';
 import type { History } from '../sync/upload/history.ts';
@@ -83,6 +84,12 @@ export class Writing {
       this.ensureActor();
       // ⚑ refusal-whole: the events of a leaf's batch are recognised by their timestamp.
       if (isLeaf) time ??= this.#time.next(this.#parts.now().wallMs);
+      if (edit.origin !== undefined) {
+        const { core, now } = this.#parts;
+        const events = eventsOf(edit, time ?? this.#time.next(now().wallMs), () => core.engine.read(edit.path).entries);
+        for (const dot of events.flatMap((event) => this.apply(...event) ?? [])) dots = pushed(dots, dot);
+        continue;
+      }
       const dot = this.apply(isLeaf && edit.path[0] !== SYSTEM ? namingDeleted(edit) : edit, time);
       if (dot !== null) dots = pushed(dots, dot);
     }

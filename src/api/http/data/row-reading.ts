@@ -18,8 +18,9 @@ import {
   type TypeName,
   typeNameOf,
 } from '../../../../crdts/path.ts';
-import { type Entry, liveEntries } from '../../../../crdts/record.ts';
+import { type Entry } from '../../../../crdts/record.ts';
 import type { Value } from '../../../../crdts/value.ts';
+import { rivals } from '../../../../crdts/types/register.ts';
 import { ITEMS_MAX, WHOLE_BYTES_MAX } from '../../../core/inspect/listing.ts';
 import { valueOf } from '../../../core/inspect/reading.ts';
 import { type Json, toJson } from '../json.ts';
@@ -99,7 +100,7 @@ function fieldAt(host: Host<unknown>, map: Path, path: Path, entries: readonly E
   const fits = isSet(type) || spent.add(path, entries) || type !== 'register';
   const value = isSet(type) ? elementsAt(host, path, spent) : fits ? valueOf(type, entries, nowMs) : undefined;
   if (value !== undefined) field.value = toJson(value);
-  if (type === 'register' && liveEntries(entries, nowMs).length > 1) field.hasConflict = true;
+  if (type === 'register' && rivals(entries, nowMs).length > 1) field.hasConflict = true;
   return field;
 }
 

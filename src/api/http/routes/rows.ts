@@ -59,6 +59,7 @@ const EDIT = object({
   type: oneOf('register', 'counter', 'set'),
   op: oneOf('set', 'delete', 'add', 'remove'),
   'value?': VALUE,
+  'isDefault?': { ...BOOLEAN, description: 'In an insert: any concurrent value of this register wins.' },
 });
 
 const OPS = { register: ['set', 'delete'], counter: ['add'], set: ['add', 'remove'] };
@@ -168,6 +169,8 @@ function requestOf({ part: key, body, caller }: Call): RowWrite {
     checkKey(caller, `${collection}/${each.id}`, true);
   }
   const edits = (body['edits'] as readonly Body[]).map(fieldEditOf);
+  if (edits.some(({ op, isDefault }) => isDefault && (op !== 'set' || body['op'] !== 'insert')))
+    throw invalidRequest("'isDefault' applies only to a register that an insert sets.");
   return { isInsert: body['op'] === 'insert', collection, id, edits, positions };
 }
 

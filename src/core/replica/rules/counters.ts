@@ -17,7 +17,15 @@ import type { Dot } from '../../../../crdts/dot.ts';
 import type { Engine } from '../../../../crdts/engine.ts';
 import type { Path } from '../../../../crdts/path.ts';
 import { type Entry, ofKind } from '../../../../crdts/record.ts';
-import { type Chain, chainOf, isCounterPresent, readMark, type Totals } from '../../../../crdts/types/counter.ts';
+import {
+  type Chain,
+  chainOf,
+  counterValue,
+  isCounterPresent,
+  readMark,
+  type Totals,
+} from '../../../../crdts/types/counter.ts';
+import { isLink } from '../../../../crdts/types/counter-links.ts';
 import { type Copy, isSameDot, type Notes, type ChainSegment, type Write } from './notes.ts';
 import type { Change } from './rule.ts';
 import { byDot, CORRECTION_TIME, except } from './values.ts';
@@ -106,6 +114,17 @@ export class CounterCorrections {
     const kept = losses.filter(({ stretch }, at) => sizeOf(lengthOf(stretch)) > 0 || (isGone && at === 0));
     for (const loss of merged(kept)) this.#copy(path, loss, refused);
     this.#subtract(path, marks.all, unwanted);
+    this.#copyLinks(path, before, refused);
+  }
+
+  /** Copies have no links, so one more copy makes up for what the links had kept from counting. */
+  #copyLinks(path: Path, before: readonly Entry[], refused: Dot | null): void {
+    const link = before.filter(isLink).sort(byDot).at(-1);
+    if (link === undefined) return;
+    const lost = Number(counterValue(before) - counterValue(this.#engine.read(path).entries));
+    if (lost === 0) return;
+    const stretch = { from: ZERO, to: sum(ZERO, above({ plus: lost, minus: -lost }, ZERO)) };
+    this.#copy(path, { original: { actor: link.actor, n: link.n }, generation: 1, stretch }, refused);
   }
 
   /** A copy that is lost again keeps its original. Its member may have added to it since. */
@@ -144,7 +163,7 @@ export class CounterCorrections {
 
   /** Returns the change with what `settle` would add. A reset of an original changes nothing else. */
   settled(change: Change): Change {
-    const [reset] = ofKind(change.added, 'ghost');
+    const [reset] = ofKind(change.added, 'ghost').filter((ghost) => !isLink(ghost));
     if (reset === undefined) return change;
     const { raised, unwanted } = this.#dueIn(change.after, change.added);
     return { ...change, after: [...except(change.after, unwanted), { ...reset, body: bodyOf(raised) }] };
@@ -152,7 +171,7 @@ export class CounterCorrections {
 
   /** A reset in `evaluated` counts even if another member has refused it. */
   #dueIn(entries: readonly Entry[], evaluated: readonly Entry[]): { raised: Chain[]; unwanted: Entry[] } {
-    const resets = ofKind(entries, 'ghost').filter(({ time }) => time !== CORRECTION_TIME);
+    const resets = ofKind(entries, 'ghost').filter((ghost) => ghost.time !== CORRECTION_TIME && !isLink(ghost));
     const [marks, reset] = [marksIn(entries), marksIn(resets)];
     const due = new Chains();
     const copies: (readonly [Chain, Copy & Loss])[] = [];

@@ -9,6 +9,7 @@ import { Clock, clockOf, type DotSet } from '../../../../crdts/clock.ts';
 import { type Path, SYSTEM } from '../../../../crdts/path.ts';
 import type { SentRecord } from '../../../../crdts/record.ts';
 import { WideContext } from '../../../../crdts/wide-context.ts';
+import { isEntered } from '../../../../crdts/timestamp.ts';
 import type { Link } from '../../sync/link.ts';
 import type { Apply, Gate } from '../../sync/receiver.ts';
 import type { Seen } from '../../sync/trust.ts';
@@ -74,7 +75,9 @@ export class LinkGate implements Gate {
     const path = from > 1 ? engine.pathOf(actor, from - 1) : null;
     const time = path === null ? undefined : engine.storedEntry(path, { actor, n: from - 1 })?.time;
     return records.some(({ entries }) =>
-      entries.some((each) => each.actor === actor && each.n >= from && each.time === time),
+      entries.some(
+        (each) => each.actor === actor && each.n >= from && (isEntered(each) ? each.time === time : each.n === from),
+      ),
     );
   }
 

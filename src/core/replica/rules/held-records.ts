@@ -17,6 +17,8 @@ import { nameAt, type Path, SYSTEM } from '../../../../crdts/path.ts';
 import { type Entry, ofKind, type SentRecord } from '../../../../crdts/record.ts';
 import { chainBegin } from '../../../../crdts/types/counter.ts';
 import { WideContext } from '../../../../crdts/wide-context.ts';
+import { isEntered } from '../../../../crdts/timestamp.ts';
+import { byDot } from './values.ts';
 import type { Core, Now } from '../../sync/core.ts';
 import type { Link } from '../../sync/link.ts';
 import { sendPostponed } from '../../sync/upload/receive.ts';
@@ -61,11 +63,22 @@ interface Message {
 interface Held extends Arrival {
   readonly message: Message;
   /** Its latest new event. */
-  readonly event: Entry | undefined;
+  event: Entry | undefined;
 }
 
 const lastMessageOf = (batch: readonly Held[]): number =>
   batch.reduce((last, { message }) => Math.max(last, message.number), 0);
+
+/** Gives each default the timestamp of its batch, which is that of the event before it (crdts/origin.ts). */
+function withBatchTimes(held: readonly Held[]): readonly Held[] {
+  let last: Entry | undefined;
+  for (const each of held.filter(({ event }) => event).sort((a, b) => byDot(a.event!, b.event!))) {
+    const event = each.event!;
+    if (isEntered(event)) last = event;
+    else each.event = { ...event, time: last?.actor === event.actor ? last.time : event.time };
+  }
+  return held;
+}
 
 export class HeldRecords {
   readonly #parts: HeldRecordsParts;
@@ -193,7 +206,7 @@ export class HeldRecords {
   /** Judges the held batches in the order of writing, except those that `isKept` selects. */
   #release(isKept: (batch: readonly Held[]) => boolean): void {
     const batches = new Map<string, Held[]>();
-    for (const arrival of this.#held.toSorted((a, b) => (a.event?.time ?? 0) - (b.event?.time ?? 0))) {
+    for (const arrival of withBatchTimes(this.#held).toSorted((a, b) => (a.event?.time ?? 0) - (b.event?.time ?? 0))) {
       const { event, record } = arrival;
       const name = event === undefined ? record.path : event.actor + event.time;
       if (batches.get(name)?.push(arrival) === undefined) batches.set(name, [arrival]);

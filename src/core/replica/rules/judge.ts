@@ -21,6 +21,7 @@ import type { Core, Now } from '../../sync/core.ts';
 import type { Link } from '../../sync/link.ts';
 import type { ReceiveHooks } from '../../sync/receiver.ts';
 import type { Inquiries } from './inquiries.ts';
+import { namesFutureAdditions, UNKNOWN_ADDITIONS } from './links.ts';
 import type { PreJoinStates } from './pre-join.ts';
 import type { Change, Refusal } from './rule.ts';
 import { CORRECTION_TIME, except, type PreJoinState } from './values.ts';
@@ -184,6 +185,8 @@ export class Judge {
     const path = changes[0]?.path;
     if (path === undefined) return null;
     if (reason !== undefined) return { path, key: nameAt(path, 0), reason };
+    const forged = changes.find((change) => namesFutureAdditions(change, this.#core.engine.clock))?.path;
+    if (forged !== undefined) return { path: forged, key: nameAt(forged, 0), reason: UNKNOWN_ADDITIONS };
     const before = this.#evaluator.chargedReadCount;
     const refusal = this.#evaluator.evaluate(changes, this.#token, this.#link.info?.node);
     this.#link.rewrites?.chargeReads(this.#evaluator.chargedReadCount - before);

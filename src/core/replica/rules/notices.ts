@@ -18,7 +18,7 @@ import type { Dot } from '../../../../crdts/dot.ts';
 import type { Engine } from '../../../../crdts/engine.ts';
 import { endOfPrefix, parsePath, type Path } from '../../../../crdts/path.ts';
 import { type Entry, NO_BYTES, ofKind, type Row } from '../../../../crdts/record.ts';
-import { wallMsOf } from '../../../../crdts/timestamp.ts';
+import { DEFAULT, rankOf, wallMsOf } from '../../../../crdts/timestamp.ts';
 import { counterValue } from '../../../../crdts/types/counter.ts';
 import { decodeValue, encodeValue, overwrite, removeRecord } from '../../../../crdts/types/register.ts';
 import type { Value } from '../../../../crdts/value.ts';
@@ -267,7 +267,7 @@ export class Notices {
   }
 }
 
-/** Describes what the app wrote. That leaves out removals without an event, and the chunks that a compaction replaces. */
+/** Describes what the app wrote. That leaves out defaults, removals without an event, and the chunks that a compaction replaces. */
 function recordsOf(changes: readonly Change[], nowMs: number): RefusedRecord[] {
   const events = changes.flatMap(({ added }) => added);
   if (events.length === 0) return [];
@@ -276,6 +276,7 @@ function recordsOf(changes: readonly Change[], nowMs: number): RefusedRecord[] {
     const event = change.added.at(-1);
     const write = writesOf(change, null, nowMs).at(-1);
     if (event === undefined || write === undefined) return [];
+    if (rankOf(event.time) === DEFAULT && change.added.every(({ kind }) => kind === 'live')) return [];
     const { key, fields, type, element, oldValue, newValue } = write;
     // A reset has no value, even if concurrent additions outlast it.
     const written = type === 'counter' && event.kind === 'ghost' ? undefined : newValue;

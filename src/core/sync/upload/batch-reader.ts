@@ -14,6 +14,7 @@ import { Clock, dotsOf } from '../../../../crdts/clock.ts';
 import type { Dot } from '../../../../crdts/dot.ts';
 import type { Path } from '../../../../crdts/path.ts';
 import { type Entry, entryOf, type Row, type SentRecord } from '../../../../crdts/record.ts';
+import { isEntered } from '../../../../crdts/timestamp.ts';
 import type { Core } from '../core.ts';
 import type { Link } from '../link.ts';
 import { omitted, type Outbox } from '../outbox.ts';
@@ -141,7 +142,7 @@ export class BatchReader {
     for (let n = first; this.#later.has(actor, n) && this.#isLacking({ actor, n }); n++) {
       const event = this.#eventAt({ actor, n });
       if (event === null) return null;
-      if (n > first && event.entry.time !== events[0]?.entry.time) break;
+      if (n > first && isEntered(event.entry) && event.entry.time !== events[0]?.entry.time) break;
       events.push(event);
     }
     this.#eventCount += events.length;

@@ -1,0 +1,42 @@
+/**
+ * The edits of an undo. Each names what it restores or takes back, so it neither beats a concurrent edit nor counts
+ * twice. origin.ts turns them into events. See docs/internals/decisions/0031.
+ */
+import type { Path } from './path.ts';
+import type { Entry } from './record.ts';
+import type { Edit } from './records.ts';
+import { addToCounter, chainOf, isCounterPresent } from './types/counter.ts';
+import { type Span, spansOf, sumOf } from './types/counter-links.ts';
+import { overwrite } from './types/register.ts';
+
+/** Writes a live dot of a register, flag or set element again, in place of all dots seen. */
+export const restoreValue = (path: Path, { body, expires, time }: Entry): Edit => ({
+  ...overwrite(path, body, expires),
+  origin: { time },
+});
+
+const AMOUNT_MAX = BigInt(Number.MAX_SAFE_INTEGER);
+
+/** Adds what a reset has removed. `removed` is the whole record before the reset, with its tombstones. */
+export function restoreCounter(path: Path, removed: readonly Entry[]): Edit[] {
+  if (!isCounterPresent(removed)) return [];
+  const origin = spansOf(removed);
+  const edits: Edit[] = [];
+  let left = sumOf(origin);
+  do {
+    const amount = left > AMOUNT_MAX ? AMOUNT_MAX : left < -AMOUNT_MAX ? -AMOUNT_MAX : left;
+    edits.push(addToCounter(path, Number(amount)));
+    left -= amount;
+  } while (left !== 0n);
+  // A link describes one dot.
+  return edits.length === 1 && origin.counted.length > 0 ? [{ ...edits[0]!, origin }] : edits;
+}
+
+/** Subtracts an addition of `amount`, unless a concurrent reset removes it. `added` is the dot that it has left. */
+export function takeBack(path: Path, amount: number, added: Entry): Edit {
+  const { actor, begin, plus, minus } = chainOf(added);
+  const to = amount > 0 ? plus : minus;
+  const span: Span = [actor, begin, amount > 0 ? 0 : 1, to - Math.abs(amount), to];
+  const edit = addToCounter(path, -amount);
+  return amount === 0 || span[3] < 0 ? edit : { ...edit, origin: { counted: [], cancelled: [span] } };
+}
