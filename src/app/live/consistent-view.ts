@@ -23,6 +23,7 @@ import { endOfPrefix, type Path, SYSTEM, typeOf } from '../../../crdts/path.ts';
 import { type Entry, ofKind } from '../../../crdts/record.ts';
 import { SortedMap } from '../../../crdts/sorted-map.ts';
 import { counterValue } from '../../../crdts/types/counter.ts';
+import { isProvisional } from '../../api/store/space/provisional.ts';
 import { CauseWait, type Knowledge } from './cause-wait.ts';
 
 /** The memory limit for images. Above it, the view shows the store as it is, and is loading until that is whole. */
@@ -215,7 +216,7 @@ function readsSame(path: Path, image: readonly Entry[], entries: readonly Entry[
 }
 
 function isSameEntry({ actor, n, body, expires }: Entry, other: Entry): boolean {
-  if (actor !== NOBODY) return actor === other.actor && n === other.n;
+  if (actor !== NOBODY && !isProvisional({ actor, n })) return actor === other.actor && n === other.n;
   return (
     expires === other.expires && body.length === other.body.length && body.every((byte, i) => byte === other.body[i])
   );

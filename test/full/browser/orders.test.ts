@@ -9,7 +9,10 @@ import { hostOf } from '../../../src/app/live/source.ts';
 import { withheldWrites } from '../../../src/app/accounts/index.ts';
 import { open } from '../../../src/browser/open.ts';
 import { resultKeysExcept } from '../../../src/browser/order-results.ts';
+import { intentOf } from '../../../src/browser/intent.ts';
+import { type Done, type Order, tabChannel } from '../../../src/browser/tabs.ts';
 import { generateKey, issueToken, type OpenOptions, type Store } from '../../../src/index.ts';
+import { openIndexedDb } from '../../../src/platform/storage/indexeddb/indexeddb.ts';
 import { FakeLocks } from '../../support/locks.ts';
 import { enter, Scope, stallingGlobals } from '../../support/stalling-tabs.ts';
 import { afterEachTidy, later, openStore, until } from '../../support/stores.ts';
@@ -55,7 +58,7 @@ async function setUp(more: OpenOptions = {}) {
     await leader.close();
     return { writes };
   };
-  return { member, leader, follower, ofFollower, withoutAnswer };
+  return { name: options.name, member, leader, follower, ofFollower, withoutAnswer };
 }
 
 const recordOf = (tab: Store, key: string): readonly [string, readonly Entry[]] =>
@@ -122,6 +125,37 @@ test.each([
   const second = hostOf(follower).write([edit], { w: 1, operationId: 'id' });
   await expect(second).rejects.toMatchObject({ code: 'WriteRefused' });
   await until(() => member.register('another').get() === 0);
+});
+
+test('the writes of a leader that has lost the store keep their identity and dependencies', async () => {
+  const { name, leader } = await setUp();
+  await leader.register('third').set(0);
+  await leader.synced();
+  await (await openIndexedDb({ name, durability: 'relaxed' })).close();
+  void leader.register('first').set(0);
+  const [first, second] = [leader.register('first').set(1), leader.register('second').set(500)];
+  const edit = { ...setRegister(recordOf(leader, 'third')[0], 1, 0), dependsOn: second.currentDots };
+  const early = entryOf(leader, 'first');
+  await expect(hostOf(leader).write([edit], { w: 1 })).rejects.toMatchObject({ code: 'WriteRefused' });
+  const final = entryOf(leader, 'first');
+  expect(final.actor).not.toBe(early.actor);
+  expect([first.hasMade(early), first.hasMade(final), second.hasMade(final)]).toEqual([true, true, false]);
+  expect(leader.register('first').conflicts()).toEqual([1]);
+});
+
+test('an order of an earlier release replaces what the leader has, and gets its dots when it is repeated', async () => {
+  const { name, leader } = await setUp();
+  await leader.register('first').set(0);
+  const answers: Done[] = [];
+  const channel = tabChannel(name, (message) => message.type === 'done' && answers.push(...message.done));
+  later(() => channel.close());
+  const what = [intentOf(setRegister(recordOf(leader, 'first')[0], 1, 0))];
+  const order: Order = { number: 1, what, w: undefined, timeoutMs: undefined, operationId: undefined };
+  channel.send({ type: 'write', tab: 'oldtab', orders: [order, order] });
+  await until(() => answers.length === 2);
+  const { actor, n } = entryOf(leader, 'first');
+  for (const answer of answers) expect(answer).toMatchObject({ dots: [{ actor, n }] });
+  expect(leader.register('first').conflicts()).toEqual([1]);
 });
 
 test('the store keeps only the results that a tab may still ask for', async () => {
