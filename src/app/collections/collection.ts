@@ -15,6 +15,7 @@ import type { Write } from '../../runtime/node/write.ts';
 import type { AppStore } from '../../api/store/app-store.ts';
 import type { WritingHost } from '../../api/store/space/store-host.ts';
 import { liveProblems, onChange, type RowChange } from './changes.ts';
+import { type Conflicts, liveConflicts, resolveEdits } from './conflicts.ts';
 import type { Definition } from './definition.ts';
 import { idToInsert, insertEdits, registerOf, storedIn, type Target, updateEdits } from './edits.ts';
 import type { Editable, Fields, Input, Patch, Row } from './fields.ts';
@@ -181,6 +182,10 @@ export class Collection<F extends Fields> {
     });
   };
 
+  /** Returns the live conflicts of a row. The object is empty if it has none, or if there is no such row. */
+  readonly conflicts = (id: string): Live<Conflicts<F>> =>
+    this.#values.get(`conflicts ${id}`, () => liveConflicts(this.#table, id)) as Live<Conflicts<F>>;
+
   /**
    * The stored rows that do not fit the schema, by id. They stay in the store. Other reads show such a row with
    * defaults for its invalid fields, and leave it out if one of those has no default.
@@ -234,6 +239,13 @@ export class Collection<F extends Fields> {
   readonly update = (id: string, changes: Patch<F>): Write => {
     const target = this.targetOf(id);
     const edits = updateEdits(this.definition, target, changes).map((edit) => editOf(target.map, edit));
+    return this.#edit(id, edits);
+  };
+
+  /** Like `update`, but ends the conflict of each given field, also if its value is the shown one. */
+  readonly resolve = (id: string, choices: Patch<F>): Write => {
+    const target = this.targetOf(id);
+    const edits = resolveEdits(this.#table, target, choices).map((edit) => editOf(target.map, edit));
     return this.#edit(id, edits);
   };
 

@@ -1,6 +1,7 @@
 /** `hearsay/collections`: typed rows with live queries. See docs/guides/APPS.md. */
 export type { RowChange } from './changes.ts';
 export { type Collection, collection } from './collection.ts';
+export type { Conflicts } from './conflicts.ts';
 export { type DecodedRow, decodeRow } from './decode-row.ts';
 export { defineCollection, type Definition, type DefinitionOptions, type RowOf } from './definition.ts';
 export {

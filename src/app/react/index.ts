@@ -28,6 +28,7 @@ export {
   useSpace,
   useStore,
 } from './provider.ts';
+export { useConflicts } from './use-conflicts.ts';
 export { type FieldState, useField } from './use-field.ts';
 export { useLive } from './use-live.ts';
 export { type PagedQuery, usePagedQuery } from './use-paged-query.ts';
