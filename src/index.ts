@@ -176,6 +176,7 @@ export type {
   Device,
   DeviceSpace,
   DeviceStatus,
+  StoreFailure,
   DropOptions,
   LostSpace,
   Tally,

@@ -157,4 +157,15 @@ async function erase(name: string): Promise<void> {
   } catch (error) {
     throw denied(name, 'IndexedDB', error);
   }
+  await freeRoom().catch(() => {});
+}
+
+/**
+ * Chromium counts a deleted database against the quota until the next one is deleted, or until all tabs have closed. A page
+ * would stay full after it has dropped a space. Creating an empty database works over the quota.
+ */
+async function freeRoom(): Promise<void> {
+  const name = 'hearsay scratch';
+  (await answered(indexedDB.open(name))).close();
+  await answered(indexedDB.deleteDatabase(name));
 }

@@ -11,7 +11,7 @@ export interface StoreEvents {
   /**
    * The store has failed (`StorageFailed`, `StorageFull`, or in a browser `StorageCleared`). Every write that was not
    * yet durable is lost; `facts.lost` counts those that were not awaited. Without a listener, the error becomes a
-   * process warning.
+   * process warning. A browser's storage that is full or away is retried instead, and shows in `status().failure`.
    */
   error: [error: HearsayError];
   /** A node of another cluster announced itself on the local network. */

@@ -7,10 +7,15 @@ import type { SpaceApi } from '../../api/store/space/space-api.ts';
 import type { Tally } from '../../api/types/device.ts';
 import { countUploads, type UploadState } from '../../app/files/withheld.ts';
 import { filesOf, uploadsOf } from '../stored.ts';
+import { idle, type Timer } from '../../platform/system/timers.ts';
+
+/** An outbox that has not been read counts as one unsent file. */
+const UNKNOWN: readonly UploadState[] = [{ state: 'waiting', error: null }];
+const RETRY_MS = 1_000;
 
 export class Uploads {
-  /** Until the outbox has been read, it counts as one unsent file. */
-  #entries: readonly UploadState[] = [{ state: 'waiting', error: null }];
+  #entries = UNKNOWN;
+  #retry: Timer | undefined;
   readonly #name: string;
   readonly #space: SpaceApi;
   readonly #files: FilesFeature | undefined;
@@ -37,12 +42,14 @@ export class Uploads {
     return { ...tally, unsent: tally.unsent + unsent, withheld: tally.withheld + withheld };
   }
 
-  /** Resolves when the count includes all earlier changes. It stays as it is if the outbox cannot be read. */
+  /** Resolves when the count includes all earlier changes. An outbox that cannot be read is tried again. */
   recount(): Promise<void> {
     return (this.#counted = this.#counted.then(async () => {
       if (this.#closed.signal.aborted) return;
-      this.#entries = await uploadsOf(this.#name).catch(() => this.#entries);
+      this.#entries = await uploadsOf(this.#name).catch(() => UNKNOWN);
       this.#changed();
+      clearTimeout(this.#retry);
+      if (this.#entries === UNKNOWN) return void (this.#retry = idle(setTimeout(() => void this.recount(), RETRY_MS)));
       const { unsent, withheld } = countUploads(this.#entries, false);
       if (unsent + withheld > 0 && !this.#isUploading) void this.#upload();
     }));

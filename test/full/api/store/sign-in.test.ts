@@ -134,7 +134,7 @@ describe('calls of the function', () => {
       const timer = setTimeout(() => failed(new HearsayError('WrongKey', 'refused')));
       return { cancel: () => clearTimeout(timer) };
     });
-    const node = { change() {}, keep() {}, flush() {} } as unknown as Node;
+    const node = { change() {}, keep() {}, flushUnlessStalled() {} } as unknown as Node;
     await signIn.start(node, { changed() {}, redial: () => dial?.('', vi.fn(), vi.fn()) });
     await vi.advanceTimersByTimeAsync(10 * MINUTE_MS);
     signIn.stop();

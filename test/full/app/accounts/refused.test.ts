@@ -160,7 +160,8 @@ test('more refusals than members hold, a wide batch and the largest value all co
   const shown = refusedActions(again);
   let length = -1;
   later(shown.subscribe((list) => (length = list.length)));
-  await again.destroy();
+  await expect(again.destroy()).rejects.toMatchObject({ code: 'WritesUnsent' });
+  await again.destroy({ isForced: true });
   expect([shown.get(), length]).toEqual([[], 0]);
   expect(refusedActions(await openStore({ dir, role: 'leaf' })).get()).toEqual([]);
 }, 60_000);
