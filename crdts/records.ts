@@ -39,6 +39,8 @@ export interface Edit {
   readonly decide: (seen: readonly Entry[], dot: Dot) => Decision | null;
   /** The current row, if the caller has just read it and writes nothing else first. */
   readonly row?: Row;
+  /** On a member: the timestamp of a value that must lose against one that it keeps. */
+  readonly time?: Timestamp;
   /** The edit depends only on the live dots of the writing actor, so `seen` may lack the others. */
   readonly isOwnOnly?: true;
   /** If the edit replaces only specific dots, their names (`namesOf`). This lets another tab reproduce the edit. */
@@ -243,7 +245,7 @@ export class Records {
     if (decision === null) return null;
     const { keep, kind, body, expires } = decision;
     // List all fields in order. V8 builds `{ ...dot, … }` through slow transitions that take microseconds each.
-    const entry = { actor, n: dot.n, time, kind, expires, body };
+    const entry = { actor, n: dot.n, time: edit.time ?? time, kind, expires, body };
     this.write(edit.path, before, { entries: pushed([...keep], entry), causalContext: before.causalContext });
     this.learn(actor, dot.n, dot.n);
     return dot;

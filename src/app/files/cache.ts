@@ -6,7 +6,7 @@
  * A delete frees nothing until a member has judged it, because a refusal brings the file back. Contents that are *kept*
  * for an undo outlive their key by a day, within a size limit of their own.
  */
-import { descriptionIn, type FileDescription, KEEP_MS } from '../../core/protocol/files.ts';
+import { descriptionsAmong, type FileDescription, KEEP_MS } from '../../core/protocol/files.ts';
 import type { SpaceApi } from '../../api/store/space/space-api.ts';
 import { blockCountOf } from './blocks.ts';
 import type { KeptBlocks } from './download.ts';
@@ -122,7 +122,9 @@ export class Cache {
         .sort((a, b) => b.usedMs - a.usedMs)
         .filter(({ name, key, file, size, isPinned, usedMs, keptMs = 0 }) => {
           if (uploading.has(name)) return false;
-          const isOutdated = descriptionIn(this.#store.register(key).get())?.file !== file;
+          const isOutdated = descriptionsAmong(this.#store.register(key).conflicts()).every(
+            (each) => each.file !== file,
+          );
           if (isOutdated && Math.abs(Date.now() - keptMs) < KEEP_MS && (keptBytes += size) <= KEPT_BYTES_MAX)
             return false;
           if (isOutdated && isChecked && Math.abs(Date.now() - usedMs) > RECENT_MS) return true;

@@ -19,10 +19,12 @@ import { check, checkFunction, checkNames, checkSignal } from '../../platform/sy
 import {
   defaultNameOf,
   descriptionIn,
+  descriptionsAmong,
   FILE_BYTES_MAX,
   type FileDescription,
   isLabel,
   LABEL_CHARS_MAX,
+  REPLACES_MAX,
 } from '../../core/protocol/files.ts';
 import { hex } from '../../core/protocol/terms.ts';
 import { type Level, requiredCount } from '../../core/quorum/levels.ts';
@@ -31,11 +33,11 @@ import type { Space, SpaceApi } from '../../api/store/space/space-api.ts';
 import type { Store } from '../../api/store/store.ts';
 import { blockOf, type Contents, Hasher, sizeOf } from './blocks.ts';
 import { blocksOf } from './download.ts';
-import { type FileInfo, infoOf, listOf, liveList } from './listing.ts';
+import { type FileInfo, infoOf, listOf, liveConflicts, liveList, versionsOf } from './listing.ts';
 import { Members, type Wait } from './members.ts';
 import { PageFiles } from './page-files.ts';
 import { Restorer } from './restorer.ts';
-import { abandon, described, hashListOf, idOf, noQuorum, replicate, upload } from './upload.ts';
+import { abandon, described, hashListOf, idOf, noQuorum, replicate, restoreOnMember, upload } from './upload.ts';
 
 /** As long as a quorum waits. It covers a page that has just started to connect. */
 const TIMEOUT_MS = 5_000;
@@ -55,6 +57,11 @@ export interface TransferOptions {
   readonly signal?: AbortSignal | undefined;
   /** How long to keep trying while no member can continue the transfer. Default: 5,000. */
   readonly timeoutMs?: number | undefined;
+}
+
+export interface ReadOptions extends TransferOptions {
+  /** The `file` of one of the key's `conflicts`, or of a withheld file. Default: the winner. */
+  readonly file?: string | undefined;
 }
 
 export interface PutOptions extends TransferOptions {
@@ -94,6 +101,8 @@ export class Files {
   readonly #closed = new AbortController();
   /** One for each running call. They abort when the store closes. */
   readonly #calls = new Set<AbortController>();
+  /** The keys of the running calls of `put`, by file id. */
+  readonly #putting = new Map<string, string>();
   #storedMs = 0;
 
   /** Internal: use `filesOf`. */
@@ -132,7 +141,8 @@ export class Files {
   // ---------------------------------------------------------------- writing
 
   /**
-   * Stores a file under `key`, replacing any earlier one. In a page, resolves when the file is durable in the browser;
+   * Stores a file under `key`, replacing those that this store has seen there.
+   * In a page, resolves when the file is durable in the browser;
    * see `uploaded`. Elsewhere, resolves when a member has it. With `w`, it then waits for that many members, or throws
    * `QuorumNotReached` or `QuorumImpossible`. Neither undoes it.
    *
@@ -150,6 +160,8 @@ export class Files {
     for (const [option, label] of Object.entries({ name, type }))
       check(option, label, isLabel(label) && !/\p{Cs}/u.test(label), `text of at most ${LABEL_CHARS_MAX} characters`);
     const draft = { file: randomId(), name, type, size, hash: '', storedMs };
+    const seen = this.#seen(key);
+    this.#putting.set(draft.file, key);
     const ended = hostOf(this.#store).context?.unwritten.hold();
     return this.#call(transfer, async (wait, report) => {
       await this.#checkWritable(key, draft.file);
@@ -157,15 +169,56 @@ export class Files {
       const page = this.#page;
       const before = this.#restorer.current(key);
       const description = await (page === undefined
-        ? this.#putOnMember(key, source, draft, wait, progressed)
-        : page.put(key, source, draft, wait.signal, progressed));
+        ? this.#putOnMember(key, source, draft, seen, wait, progressed)
+        : page.put(key, source, draft, seen, wait.signal, progressed));
       this.#changed(key, before, description);
       if (w !== undefined) {
         await this.#sent(key, wait);
         await replicate(this.#members, key, description, w, wait);
       }
       return { key, ...description, upload: page === undefined || w !== undefined ? null : { bytes: 0, error: null } };
+    }).finally(() => {
+      this.#putting.delete(draft.file);
+      ended?.();
+    });
+  }
+
+  /**
+   * Keeps `file`, one of the key's `conflicts`, and deletes the others. It settles like `put`, but transfers no contents
+   * that members have. Throws `FileUnavailable` if the key has no such file, and otherwise like `put`.
+   */
+  async resolve(key: string, file: string, options: Omit<TransferOptions, 'onProgress'> = {}): Promise<void> {
+    check('file', file, typeof file === 'string', 'the id of a file');
+    const seen = this.#seen(key);
+    const ended = hostOf(this.#store).context?.unwritten.hold();
+    await this.#call(options, async (wait) => {
+      await this.#checkWritable(key, randomId());
+      await this.#reload();
+      const chosen = descriptionIn(this.#infoOf(key, file));
+      if (chosen === undefined)
+        throw new HearsayError('FileUnavailable', `${JSON.stringify(key)} has no file ${file}.`, { key });
+      const before = this.#restorer.current(key);
+      const description = { ...chosen, storedMs: this.#nextMs(key) };
+      // A member writes the choice, because only it can tell that the contents still exist.
+      if (this.#page !== undefined) await this.#page.restore(key, description, seen);
+      else {
+        await restoreOnMember(this.#store, this.#members, key, description, wait, seen);
+        if (this.#store.status().leaf) await this.#store.synced(wait).catch(() => {});
+      }
+      if (before?.file !== file) this.#changed(key, before, description);
     }).finally(ended);
+  }
+
+  /** The ids of the files that a write to `key` replaces. */
+  #seen(key: string): string[] {
+    const running = [...this.#putting].flatMap(([file, target]) => (target === key ? file : []));
+    return [...this.#known(key).map(({ file }) => file), ...running].slice(0, REPLACES_MAX);
+  }
+
+  /** The files under `key` in the store, in the outbox, and on their way back after an undo. */
+  #known(key: string): FileDescription[] {
+    const waiting = this.#page?.uploader.shown.get(key)?.description;
+    return descriptionsAmong([this.#restorer.current(key), waiting, ...this.#store.register(key).conflicts()]);
   }
 
   /** In a page, waits for the upload while it makes progress. Throws `QuorumNotReached`, or like `uploaded`. */
@@ -189,7 +242,10 @@ export class Files {
   }
 
   #nextMs(key: string): number {
-    const earlier = [descriptionIn(this.#store.register(key).get()), this.#page?.uploader.shown.get(key)?.description];
+    const earlier = [
+      ...descriptionsAmong(this.#store.register(key).conflicts()),
+      this.#page?.uploader.shown.get(key)?.description,
+    ];
     const ownMs = (this.#storedMs = Math.max(Date.now(), this.#storedMs + 1));
     return Math.max(ownMs, ...earlier.map((each) => (each?.storedMs ?? 0) + 1));
   }
@@ -203,6 +259,7 @@ export class Files {
     key: string,
     contents: Contents,
     draft: FileDescription,
+    replaces: readonly string[],
     wait: Wait,
     progressed: (bytes: number) => void,
   ): Promise<FileDescription> {
@@ -215,7 +272,7 @@ export class Files {
     const id = idOf(key, description);
     try {
       const blockAt = (index: number): Promise<Uint8Array> => blockOf(contents, index);
-      await upload(this.#store, this.#members, { key, description, hashes, blockAt }, wait, progressed);
+      await upload(this.#store, this.#members, { key, description, replaces, hashes, blockAt }, wait, progressed);
     } catch (error) {
       abandon(this.#members, id, this.#closed.signal);
       throw error;
@@ -300,8 +357,16 @@ export class Files {
     return this.#infoOf(key);
   }
 
-  #infoOf(key: string): FileInfo | undefined {
-    return infoOf(key, this.#store.register(key).get(), this.#page?.uploader.shown.get(key));
+  #infoOf(key: string, file?: string): FileInfo | undefined {
+    const [register, waiting] = [this.#store.register(key), this.#page?.uploader.shown.get(key)];
+    if (file === undefined) return infoOf(key, register.get(), waiting);
+    check('file', file, typeof file === 'string', 'the id of a file');
+    return versionsOf(key, register.conflicts(), waiting).find((version) => version.file === file);
+  }
+
+  /** The files that were stored under `key` concurrently, the winner first, as a live value. Empty if none has lost. */
+  conflicts(key: string): Live<readonly FileInfo[]> {
+    return this.#lists.get(`conflicts ${key}`, () => liveConflicts(this.#store, key, this.#page?.uploader));
   }
 
   /** Returns the files whose keys start with `prefix`, in key order. */
@@ -318,7 +383,7 @@ export class Files {
 
   /** Like `list`, as a live value. The result is the same object for the same prefix. */
   live(prefix = ''): Live<readonly FileInfo[]> {
-    return this.#lists.get(prefix, () => liveList(this.#store, prefix, this.#page?.uploader));
+    return this.#lists.get(`list ${prefix}`, () => liveList(this.#store, prefix, this.#page?.uploader));
   }
 
   /** Includes what another tab has just stored. Files on members can be read even if the page's database fails. */
@@ -333,22 +398,23 @@ export class Files {
    * Returns the file, or undefined if `key` holds none. Throws `FileUnavailable`, `FileCorrupt`, `StorageClosed`, or the
    * signal's reason.
    */
-  async get(key: string, options: TransferOptions = {}): Promise<File | undefined> {
-    const info = await this.info(key);
+  async get(key: string, options: ReadOptions = {}): Promise<File | undefined> {
+    await this.#reload();
+    const info = this.#infoOf(key, options?.file);
     if (info === undefined) return undefined;
     // A browser keeps the bytes of a Blob outside the page's heap.
     const parts: Blob[] = [];
-    for await (const block of this.#read(info, options, false)) parts.push(new Blob([block as BlobPart]));
+    for await (const block of this.#read(info, transferOf(options), false)) parts.push(new Blob([block as BlobPart]));
     return new File(parts, info.name, { type: info.type, lastModified: info.storedMs });
   }
 
   /** Like `get`, but fetches each part when it is read. The errors of the transfer come from the stream. */
-  async stream(key: string, options: TransferOptions = {}): Promise<ReadableStream<Uint8Array> | undefined> {
-    const info = await this.info(key);
+  async stream(key: string, options: ReadOptions = {}): Promise<ReadableStream<Uint8Array> | undefined> {
+    await this.#reload();
+    const info = this.#infoOf(key, options?.file);
     if (info === undefined) return undefined;
-    checkTransfer(options);
     const cancelled = new AbortController();
-    const blocks = this.#read(info, options, false, cancelled);
+    const blocks = this.#read(info, transferOf(options), false, cancelled);
     return new ReadableStream<Uint8Array>({
       async pull(controller) {
         const { done, value } = await blocks.next();
@@ -394,7 +460,7 @@ export class Files {
   ): AsyncGenerator<Uint8Array, void> {
     const { key, size } = info;
     const { wait: limits, report, end } = this.#begin(options, controller);
-    const wait = { ...limits, isOutdated: () => this.#infoOf(key)?.file !== info.file };
+    const wait = { ...limits, isOutdated: () => this.#infoOf(key, info.file) === undefined };
     try {
       const kept = await this.#page?.cache.open(key, info, pins);
       const received = (bytes: number): void => report({ bytes, size });
@@ -439,6 +505,13 @@ export class Files {
 type Report = (progress: Progress) => void;
 
 const randomId = (): string => hex(crypto.getRandomValues(new Uint8Array(16)));
+
+function transferOf(options: ReadOptions): TransferOptions {
+  checkNames(options, ['file', 'onProgress', 'signal', 'timeoutMs']);
+  const { file: _, ...transfer } = options;
+  checkTransfer(transfer);
+  return transfer;
+}
 
 function checkTransfer(options: TransferOptions): void {
   checkNames(options, ['onProgress', 'signal', 'timeoutMs']);

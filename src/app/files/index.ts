@@ -6,6 +6,7 @@ export {
   filesOf,
   type Progress,
   type PutOptions,
+  type ReadOptions,
   type TransferOptions,
 } from './files.ts';
 export type { FileInfo } from './listing.ts';

@@ -1,8 +1,11 @@
 /** Combines the descriptions in the store with the files that wait in a page's outbox. */
-import { type Live, LiveValue } from '../live/live.ts';
+import { keyPrefix, typed } from '../../../crdts/path.ts';
+import { registerConflicts } from '../../../crdts/types/register.ts';
+import { Cursor, hubOf } from '../live/hub.ts';
+import { type Follow, type Live, LiveValue } from '../live/live.ts';
 import { isSameArray, share } from '../live/sharing.ts';
 import { type LiveKey, live } from '../live/values.ts';
-import { descriptionIn, type FileDescription } from '../../core/protocol/files.ts';
+import { descriptionIn, descriptionsAmong, type FileDescription } from '../../core/protocol/files.ts';
 import type { SpaceApi } from '../../api/store/space/space-api.ts';
 import type { Upload } from './outbox.ts';
 import type { Uploader } from './uploader.ts';
@@ -25,6 +28,32 @@ export function infoOf(key: string, value: unknown, waiting: Upload | undefined)
     return stored && { key, ...stored, upload: null };
   const error = waiting.error && { code: waiting.error.code, message: waiting.error.message };
   return { key, ...waiting.description, upload: { bytes: waiting.sentBytes, error } };
+}
+
+/** All files under a key, the winner first. `values` are the concurrent values of its register. */
+export function versionsOf(key: string, values: readonly unknown[], waiting: Upload | undefined): FileInfo[] {
+  const stored = descriptionsAmong(values).map((description) => ({ key, ...description, upload: null }));
+  const own = infoOf(key, undefined, waiting);
+  if (own === undefined) return stored;
+  const winner = infoOf(key, values[0], waiting) as FileInfo;
+  const unseen = stored.filter(({ file }) => file !== own.file && waiting?.seen?.includes(file) === false);
+  return [winner, ...[own, ...unseen].filter(({ file }) => file !== winner.file)];
+}
+
+/** Like `versionsOf`, but empty unless a file has lost, be it to a value that is no file. */
+export function liveConflicts(store: SpaceApi, key: string, uploader: Uploader | undefined): Live<readonly FileInfo[]> {
+  const hub = hubOf(store);
+  const cursor = new Cursor(hub, typed(keyPrefix(key), 'register'));
+  let values: readonly unknown[] = [];
+  let list: readonly FileInfo[] | undefined;
+  const get = (): readonly FileInfo[] => {
+    cursor.pull(() => (values = registerConflicts(hub.source.entries(cursor.prefix), Date.now())));
+    const waiting = uploader?.shown.get(key);
+    const versions = versionsOf(key, values, waiting);
+    const hasLoser = versions.length > 1 || infoOf(key, values[0], waiting) === undefined;
+    return (list = share(list, hasLoser ? versions : []));
+  };
+  return new LiveValue(get, withUploads(cursor.follow, uploader));
 }
 
 /** `stored` is what the store has under `prefix`, in key order. */
@@ -59,12 +88,19 @@ export function liveList(store: SpaceApi, prefix: string, uploader: Uploader | u
     const next = listOf(prefix, ...current).map((info) => share(before.get(info.key), info));
     return isSameArray(list, next) ? list : (list = Object.freeze(next));
   };
-  return new LiveValue(get, (wake) => {
-    const stop = keys.subscribe(wake);
+  return new LiveValue(
+    get,
+    withUploads((wake) => keys.subscribe(wake), uploader),
+  );
+}
+
+function withUploads(follow: Follow, uploader: Uploader | undefined): Follow {
+  return (wake) => {
+    const stop = follow(wake);
     uploader?.listeners.add(wake);
     return () => {
       stop();
       uploader?.listeners.delete(wake);
     };
-  });
+  };
 }

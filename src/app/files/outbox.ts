@@ -13,7 +13,7 @@
  * This file holds the transactions. uploader.ts decides when to upload.
  */
 import { HearsayError } from '../../../crdts/error.ts';
-import { CANCELLED_IDS_MAX, type FileDescription } from '../../core/protocol/files.ts';
+import { CANCELLED_IDS_MAX, type FileDescription, REPLACES_MAX } from '../../core/protocol/files.ts';
 import { hasAllBlocks, noteUse } from './cache.ts';
 import { blocksNamed, HASH_LIST, nameOf, type PageDatabase, resultOf, type Tables } from './page-database.ts';
 
@@ -36,6 +36,8 @@ export interface Upload {
   readonly state: 'storing' | 'waiting' | 'committed' | 'deleted';
   /** The ids of the uploads that this one has replaced. A delete must cover them too. */
   readonly replaced: readonly string[];
+  /** The ids of all files that the page had seen under the key. Absent from the entries of earlier versions. */
+  readonly seen?: readonly string[] | undefined;
   /** An undo brings this file back, so members may still have its contents. */
   readonly isRestored?: true;
   /** The tab that works on the entry, and when it last said so. A claim only avoids duplicate work. */
@@ -95,18 +97,18 @@ export class Outbox {
   }
 
   /** Makes the file visible. */
-  finish(name: string, description: FileDescription, hashes: Uint8Array): Promise<void> {
+  finish(name: string, description: FileDescription, hashes: Uint8Array, seen: readonly string[]): Promise<void> {
     return this.#database.run('durable', async (tables) => {
       const upload = await storingIn(tables, name);
       tables.blocks.put(hashes, [name, HASH_LIST]);
-      await enqueue(tables, { ...upload, description });
+      await enqueue(tables, { ...upload, description, seen });
     });
   }
 
   /** Makes an earlier file visible again. */
-  restore(key: string, description: FileDescription): Promise<void> {
+  restore(key: string, description: FileDescription, seen: readonly string[]): Promise<void> {
     return this.#database.run('durable', (tables) =>
-      enqueue(tables, { ...this.#newEntry(key, description), isRestored: true }),
+      enqueue(tables, { ...this.#newEntry(key, description), seen, isRestored: true }),
     );
   }
 
@@ -204,7 +206,9 @@ async function enqueue(tables: Tables, upload: Upload): Promise<void> {
     await noteUse(tables, key, other.description, false);
   }
   const replaced = [...new Set(others.flatMap(idsOf))].slice(0, CANCELLED_IDS_MAX - 1);
-  tables.uploads.put({ ...upload, state: 'waiting', replaced, claimedMs: 0 } satisfies Upload);
+  const inherited = others.flatMap((other) => other.seen ?? []);
+  const seen = [...new Set([...(upload.seen ?? []), ...replaced, ...inherited])].slice(0, REPLACES_MAX);
+  tables.uploads.put({ ...upload, state: 'waiting', replaced, seen, claimedMs: 0 } satisfies Upload);
 }
 
 function remove(tables: Tables, name: string): Promise<void> {

@@ -1,7 +1,7 @@
 /** The parts of `hearsay/files` that only a page with a persistent store has: its outbox and its cache. */
 import { onRights, rightsOf } from '../live/rights.ts';
 import { live } from '../live/values.ts';
-import type { FileDescription } from '../../core/protocol/files.ts';
+import { descriptionsAmong, type FileDescription } from '../../core/protocol/files.ts';
 import type { SpaceApi } from '../../api/store/space/space-api.ts';
 import { BLOCK_BYTES, type Contents, type Hasher } from './blocks.ts';
 import { Cache } from './cache.ts';
@@ -70,6 +70,7 @@ export class PageFiles {
     key: string,
     contents: Contents,
     draft: FileDescription,
+    seen: readonly string[],
     signal: AbortSignal,
     stored: (bytes: number) => void,
   ): Promise<FileDescription> {
@@ -85,7 +86,7 @@ export class PageFiles {
       });
       description = { ...draft, hash: await hasher.ofList(hashes) };
       signal.throwIfAborted();
-      await outbox.finish(name, description, hashes);
+      await outbox.finish(name, description, hashes, seen);
     } catch (error) {
       await outbox.discard(name).catch(() => {});
       throw error;
@@ -112,9 +113,10 @@ export class PageFiles {
     await this.uploader.changed();
   }
 
-  /** Lists an earlier file again, and queues it like an upload. */
-  async restore(key: string, description: FileDescription): Promise<void> {
-    await this.#outbox.restore(key, description);
+  /** Lists an earlier file again, and queues it like an upload. By default it replaces only the winner. */
+  async restore(key: string, description: FileDescription, seen?: readonly string[]): Promise<void> {
+    const winner = descriptionsAmong([this.#parts.store.register(key).get()]);
+    await this.#outbox.restore(key, description, seen ?? winner.map(({ file }) => file));
     await this.uploader.changed();
   }
 

@@ -29,6 +29,8 @@ const REFUSED_WAIT_MS = 30_000;
 export interface Outgoing {
   readonly key: string;
   readonly description: FileDescription;
+  /** See `Succession`. */
+  readonly replaces: readonly string[] | undefined;
   readonly hashes: Uint8Array;
   readonly blockAt: (index: number) => Promise<Uint8Array>;
 }
@@ -69,10 +71,10 @@ export async function upload(
 }
 
 function send(members: Members, outgoing: Outgoing, wait: Wait, sent: (bytes: number) => void): Promise<void> {
-  const { key, description, hashes, blockAt } = outgoing;
+  const { key, description, replaces, hashes, blockAt } = outgoing;
   const id = idOf(key, description);
   return members.attempt(key, wait, async (ask) => {
-    const { count = 0 } = await ask({ ...id, type: 'begin', description }, hashes);
+    const { count = 0 } = await ask({ ...id, type: 'begin', description, replaces }, hashes);
     const writes: Promise<number>[] = [];
     const awaitOldest = async (): Promise<void> => sent(await (writes.shift() as Promise<number>));
     let chunks: Uint8Array[] = [];
@@ -86,7 +88,7 @@ function send(members: Members, outgoing: Outgoing, wait: Wait, sent: (bytes: nu
       if (writes.push(write) === REQUESTS_MAX) await awaitOldest();
     }
     while (writes.length > 0) await awaitOldest();
-    await ask({ ...id, type: 'commit', description });
+    await ask({ ...id, type: 'commit', description, replaces });
   });
 }
 
@@ -125,12 +127,13 @@ export function restoreOnMember(
   key: string,
   description: FileDescription,
   wait: Wait,
+  replaces?: readonly string[],
 ): Promise<void> {
   return members.find(key, wait, async (ask) => {
     // Earlier writes may make room in the quota, or create what a rule looks for.
     if (store.status().leaf) await store.synced({ timeoutMs: EARLIER_WRITES_MS, signal: wait.signal }).catch(() => {});
     try {
-      return await ask({ ...idOf(key, description), type: 'restore', description });
+      return await ask({ ...idOf(key, description), type: 'restore', description, replaces });
     } catch (error) {
       // A member of an earlier release lacks the request. Another member may have it, or the page the contents.
       if (hasCode(error, ['InvalidRequest'])) return { isGone: true };

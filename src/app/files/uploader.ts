@@ -7,7 +7,6 @@
 import { HearsayError, hasCode } from '../../../crdts/error.ts';
 import { unlessAborted } from '../../platform/system/abort.ts';
 import { spaceDeleted } from '../../core/cluster/space-name.ts';
-import { descriptionIn } from '../../core/protocol/files.ts';
 import { share } from '../live/sharing.ts';
 import type { SpaceApi } from '../../api/store/space/space-api.ts';
 import { isGone, type Members, type Wait } from './members.ts';
@@ -199,9 +198,6 @@ export class Uploader {
       if (state === 'waiting') throw loss;
       return outbox.discard(name, entry);
     }
-    // A later file has won, so nothing lists this one, and the app could not dismiss it.
-    if (isWithheld(entry, false) && description.storedMs < (descriptionIn(shownAt(key).get())?.storedMs ?? 0))
-      return outbox.discard(name, entry);
     if (state === 'deleted') {
       try {
         await members.attempt(key, wait, (ask) => ask({ ...id, type: 'cancel', deletes: idsOf(entry) }));
@@ -221,11 +217,11 @@ export class Uploader {
   }
 
   /** Returns false if the file was to come back, but neither a member nor this browser has its contents. */
-  async #send({ name, key, description, isRestored }: Upload, running: Running, wait: Wait): Promise<boolean> {
+  async #send({ name, key, description, seen, isRestored }: Upload, running: Running, wait: Wait): Promise<boolean> {
     const { store, outbox, members, closed } = this.#parts;
     if (isRestored) {
       try {
-        await restoreOnMember(store, members, key, description, wait);
+        await restoreOnMember(store, members, key, description, wait, seen);
         return true;
       } catch (error) {
         if (!isGone(error)) throw error;
@@ -235,7 +231,7 @@ export class Uploader {
     const blockAt = (index: number): Promise<Uint8Array> => outbox.blockAt(name, index);
     try {
       const hashes = description.size === 0 ? new Uint8Array(0) : await blockAt(HASH_LIST);
-      await upload(store, members, { key, description, hashes, blockAt }, wait, (bytes) =>
+      await upload(store, members, { key, description, replaces: seen, hashes, blockAt }, wait, (bytes) =>
         this.#progressed(running, bytes, description.size),
       );
     } catch (error) {

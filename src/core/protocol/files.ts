@@ -39,6 +39,10 @@ export const KEEP_OTHERS_BYTES_MAX = 48_000;
 /** The most file ids in a `cancel` request. */
 export const CANCELLED_IDS_MAX = 16;
 
+/** The most concurrent files under one key, and the most ids in `replaces`, which also names a device's own uploads. */
+export const VERSIONS_MAX = 128;
+export const REPLACES_MAX = 2 * VERSIONS_MAX;
+
 /** The longest wait of a `replicate` request. A leaf repeats it, so that its connection is not silent for long. */
 export const REPLICATE_MS_MAX = 5_000;
 
@@ -70,7 +74,16 @@ export interface ContentsId {
   readonly hash: string;
 }
 
+/** How a new file relates to those under its key. Earlier versions omit and ignore both fields. */
+export interface Succession {
+  /** The ids of the files that the writer had seen. Any other stays as a conflict. If absent, all are replaced. */
+  readonly replaces?: readonly string[] | undefined;
+  /** The file loses against those that stay, whatever its `storedMs`. */
+  readonly isLoser?: boolean | undefined;
+}
+
 export type FileRequest = ContentsId &
+  Succession &
   /** `description` lets the member refuse the file before it is sent. Earlier versions omit it. */
   (
     | { readonly type: 'begin'; readonly description?: FileDescription }
@@ -93,7 +106,7 @@ export type FileRequest = ContentsId &
 export interface FileAnswer {
   /** For `begin`: the number of chunks that the member already has. */
   readonly count?: number;
-  /** For `current`: whether the key describes this file. */
+  /** For `current`: whether the key describes this file, as its winner. */
   readonly isCurrent?: boolean;
   /** For `keep` and `restore`: the member does not have the contents. */
   readonly isGone?: boolean;
@@ -140,16 +153,28 @@ export function descriptionIn(value: unknown): FileDescription | undefined {
   return isValid ? { file, name, type, size, hash, storedMs } : undefined;
 }
 
+/** Returns the descriptions among a register's concurrent values, in their order, and each file once. */
+export const descriptionsAmong = (values: readonly unknown[]): FileDescription[] =>
+  values
+    .flatMap((value) => descriptionIn(value) ?? [])
+    .filter(({ file }, index, all) => all.findIndex((other) => other.file === file) === index);
+
 export type FileHeader = Readonly<Record<string, unknown>>;
 
 /** Returns the request in a header, or undefined if it is invalid or of an unknown type. */
 export function requestIn(header: FileHeader): FileRequest | undefined {
   const request = header as unknown as FileRequest;
-  return isContentsId(request) && hasValidFields(request) ? request : undefined;
+  return isContentsId(request) && isSuccession(request) && hasValidFields(request) ? request : undefined;
 }
 
 const isContentsId = (id: ContentsId | null): boolean =>
   typeof id?.key === 'string' && matches(ID, id.file) && matches(HASH, id.hash);
+
+const isSuccession = ({ replaces = [], isLoser = false }: Succession): boolean =>
+  typeof isLoser === 'boolean' &&
+  Array.isArray(replaces) &&
+  replaces.length <= REPLACES_MAX &&
+  replaces.every((file) => matches(ID, file));
 
 function hasValidFields(request: FileRequest): boolean {
   switch (request.type) {

@@ -1,6 +1,7 @@
 /**
  * Exports values as JSON Lines (docs/reference/FORMATS.md), to move data between clusters or to other databases. Unlike a
- * backup, an export omits deletes, losing concurrent values and clocks. import-items.ts reads the same items.
+ * backup, an export omits deletes, clocks, and losing concurrent values other than files.
+ * import-items.ts reads the same items.
  *
  *     {"key":"user:1","fields":["name"],"type":"register","value":"Ann"}
  *     {"key":"tags","type":"set","element":"red","expiresMs":1767225600000}
@@ -17,7 +18,7 @@ import { isPresent } from '../../../crdts/handles.ts';
 import { endOfPrefix, keysPrefix, type Path, parsePath } from '../../../crdts/path.ts';
 import { type Entry, expiryOf, type Row } from '../../../crdts/record.ts';
 import { counterValue } from '../../../crdts/types/counter.ts';
-import { registerValue } from '../../../crdts/types/register.ts';
+import { registerConflicts, registerValue } from '../../../crdts/types/register.ts';
 import type { Value } from '../../../crdts/value.ts';
 import type { Snapshot } from '../../platform/storage/contract.ts';
 import { bothOf } from '../../core/cluster/prefixes.ts';
@@ -34,6 +35,7 @@ export type FileExporter = (
   engine: Engine,
   item: ExportedItem,
   signal: AbortSignal | undefined,
+  isLoser?: boolean,
 ) => AsyncGenerator<ExportedItem, boolean>;
 
 export interface Selection {
@@ -78,6 +80,9 @@ export async function* exportedItems(
       const isWhole =
         !isFileItem(item) || (files && contentsOf !== undefined && (yield* contentsOf(engine, item, signal)));
       yield isWhole ? item : { ...item, lacksContents: true };
+      if (!files || contentsOf === undefined || item.type !== 'register' || each.length === 1) continue;
+      for (const value of registerConflicts(each, nowMs).slice(1))
+        if (isFileItem({ ...item, value })) yield* contentsOf(engine, { ...item, value }, signal, true);
     }
     for (const { body } of stored) bytes += body.length;
     if (++count < STEP && bytes < STEP_BYTES) continue;

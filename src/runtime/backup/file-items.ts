@@ -6,6 +6,9 @@
  *     {"key":"a","type":"register","value":{…the description}}
  *
  * So an import may split them between calls anywhere: the unfinished upload holds the state.
+ *
+ * A losing file follows the winner. Its last item repeats the first, with `isLoser` in the value. An earlier release
+ * takes that for an upload that never ends, and imports the winner alone.
  */
 import type { Engine } from '../../../crdts/engine.ts';
 import { HearsayError, hasCode } from '../../../crdts/error.ts';
@@ -17,7 +20,7 @@ import {
   requestIn,
 } from '../../core/protocol/files.ts';
 import type { FileContents } from '../files/contents.ts';
-import { descriptionAt, type RecordReader, readerOf, storedContents } from '../files/stored-contents.ts';
+import { type RecordReader, readerOf, storedContents, versionAt } from '../files/stored-contents.ts';
 import { nextTurn } from '../node/turns.ts';
 import type { ImportResult } from '../../core/replica/import-items.ts';
 import { type ExportedItem, isContents, isFileItem } from '../../core/replica/exported-item.ts';
@@ -27,6 +30,7 @@ export async function* contentItems(
   engine: Engine,
   item: ExportedItem,
   signal: AbortSignal | undefined,
+  isLoser = false,
 ): AsyncGenerator<ExportedItem, boolean> {
   const { key, expiresMs } = item;
   const description = descriptionIn(item.value) as FileDescription;
@@ -41,6 +45,8 @@ export async function* contentItems(
       await nextTurn();
       yield { key, type: 'file-chunk', value: { file, hash, index, bytes: await contents.chunk(index) }, ...expiry };
     }
+    if (isLoser)
+      yield { key, type: 'file-hashes', value: { ...description, hashes: contents.hashes, isLoser }, ...expiry };
     return true;
   } catch (error) {
     if (hasCode(error, ['FileUnavailable', 'FileCorrupt', 'RecordDamaged', 'PageDamaged'])) return false;
@@ -54,6 +60,7 @@ interface Target {
   readonly records: RecordReader;
   has(key: string, description: FileDescription): boolean;
   describe(key: string, description: FileDescription): Promise<boolean>;
+  addLoser(key: string, description: FileDescription): Promise<boolean>;
 }
 
 /**
@@ -98,8 +105,13 @@ export async function importWithFiles(
       else written++;
     }
   }
+  for (const { key, value } of contents.filter(endsLoser))
+    if (!(await target.addLoser(key, descriptionIn(value) as FileDescription))) skippedFiles.push(key);
   return { written, unchanged, expired, ...(skippedFiles.length > 0 && { skippedFiles }) };
 }
+
+const endsLoser = ({ type, value }: ExportedItem): boolean =>
+  type === 'file-hashes' && (value as { isLoser?: unknown }).isLoser === true;
 
 const isKeyRegister = ({ type, fields }: ExportedItem): boolean => type === 'register' && !fields?.length;
 
@@ -131,6 +143,6 @@ async function store(target: Target, { key, type, value }: ExportedItem): Promis
 }
 
 function isStored(target: Target, { key, file, hash }: ContentsId): boolean {
-  const current = descriptionAt(target.records, key);
-  return current?.file === file && current.hash === hash && target.has(key, current);
+  const version = versionAt(target.records, key, file);
+  return version?.hash === hash && storedContents(target.records, key, version) !== undefined;
 }

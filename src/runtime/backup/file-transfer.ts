@@ -8,7 +8,13 @@ import type { Dot } from '../../../crdts/dot.ts';
 import { hasCode } from '../../../crdts/error.ts';
 import { userOf } from '../../core/cluster/fair-share.ts';
 import type { Grant } from '../../core/cluster/grants.ts';
-import { type ContentsId, chunkCountOf, type FileDescription, REQUESTS_MAX } from '../../core/protocol/files.ts';
+import {
+  type ContentsId,
+  chunkCountOf,
+  type FileDescription,
+  REPLACES_MAX,
+  REQUESTS_MAX,
+} from '../../core/protocol/files.ts';
 import type { Level } from '../../core/quorum/levels.ts';
 import type { FileContents } from '../files/contents.ts';
 import { descriptionPath, hashOf } from '../files/records.ts';
@@ -21,7 +27,9 @@ import {
   type StoredFiles,
   storedContents,
   storedFiles,
+  versionAt,
 } from '../files/stored-contents.ts';
+import { versionsIn } from '../files/versions.ts';
 import type { Node } from '../node/node.ts';
 import type { ReplicatedOptions, Replication } from '../node/write.ts';
 import type { Config } from '../options/options.ts';
@@ -84,8 +92,10 @@ export class FileTransfer {
     options: SendOptions,
   ): Promise<FileDescription> {
     const { asker, signal } = options;
-    // Refuse an invalid key before the contents are sent.
-    descriptionPath(key);
+    // This also refuses an invalid key before the contents are sent.
+    const replaces = versionsIn(this.records.entries(descriptionPath(key)))
+      .map(({ file }) => file)
+      .slice(0, REPLACES_MAX);
     return spool(source, { dir: this.#dir ?? tmpdir(), user: userOf(asker) }, async (contents) => {
       const [file, hash] = [randomBytes(16).toString('hex'), hashOf(contents.hashes).toString('hex')];
       const draft = { file, ...labels, size: contents.size, hash, storedMs: Date.now() };
@@ -94,7 +104,7 @@ export class FileTransfer {
         await this.send(key, this.#later(key, draft), contents, options);
         signal?.throwIfAborted();
         const description = this.#later(key, draft);
-        await this.ask({ ...id, type: 'commit', description }, undefined, asker);
+        await this.ask({ ...id, type: 'commit', description, replaces }, undefined, asker);
         return description;
       } catch (error) {
         // If this fails too, the sweeper frees the chunks.
@@ -141,6 +151,19 @@ export class FileTransfer {
       return this.has(key, description) || (await this.#restore(id, description));
     } catch (error) {
       if (hasCode(error, ['FileUnavailable', 'InvalidRequest'])) return this.#restore(id, description);
+      throw error;
+    }
+  }
+
+  /** Like `describe`, but lists the file as a conflict of what the key holds. */
+  async addLoser(key: string, description: FileDescription): Promise<boolean> {
+    const isListed = versionAt(this.records, key, description.file) !== undefined;
+    if (isListed && storedContents(this.records, key, description) !== undefined) return true;
+    try {
+      await this.ask({ ...idOf(key, description), type: 'commit', description, replaces: [], isLoser: true });
+      return true;
+    } catch (error) {
+      if (hasCode(error, ['FileUnavailable', 'InvalidRequest'])) return false;
       throw error;
     }
   }

@@ -37,6 +37,8 @@ export interface SourceRecord {
   readonly entries: readonly Entry[];
   /** Set if the record describes a file. */
   readonly file: FileDescription | undefined;
+  /** The files among its losing values. */
+  readonly losers: readonly FileDescription[];
 }
 
 export interface ConflictOptions {
@@ -110,11 +112,8 @@ function valuePlan(
   options: ConflictOptions,
   nowMs: number,
 ): Plan | null {
-  const { entries, targetPath, file } = record;
-  // A file that has lost to a concurrent value has no contents.
-  const versions = ofKind(entries, 'live')
-    .toSorted(byPrecedence)
-    .filter((entry, rank) => rank === 0 || typeOf(targetPath) !== 'register' || fileIn(entry) === undefined);
+  const { entries, targetPath, file, losers } = record;
+  const versions = ofKind(entries, 'live').toSorted(byPrecedence);
   const { time } = versions[0] as Entry;
   const [dots, state] = [dotsOf(entries), stateOf(versions)];
   const target = read(targetPath);
@@ -139,7 +138,8 @@ function valuePlan(
     );
   }
   if (stateOf(current) === state) return copy([], true);
-  const isSameFile = file !== undefined && current.length === 1 && fileIn(current[0] as Entry) === file.file;
+  const files = file === undefined ? losers : [file, ...losers];
+  const isSameFile = current.length > 0 && current.every((entry) => files.some((each) => each.file === fileIn(entry)));
   const isReplaceable =
     receipt === undefined
       ? current.length === 0 && ofKind(target, 'ghost').every((ghost) => ghost.time < time)

@@ -16,8 +16,8 @@ import { isPresent } from '../../../crdts/handles.ts';
 import { endOfName, endOfPrefix, keysPrefix, type Path, parsePath, SYSTEM, typeOf } from '../../../crdts/path.ts';
 import type { Entry } from '../../../crdts/record.ts';
 import { resetCounter } from '../../../crdts/types/counter.ts';
-import { registerValue, removeRecord, setRegister } from '../../../crdts/types/register.ts';
-import { descriptionIn, type FileDescription } from '../../core/protocol/files.ts';
+import { registerConflicts, registerValue, removeRecord, setRegister } from '../../../crdts/types/register.ts';
+import { descriptionIn, descriptionsAmong, type FileDescription } from '../../core/protocol/files.ts';
 import { MOVE_NOTES } from '../../core/replica/expiry.ts';
 import { RemovalNotes } from '../../core/replica/removal-notes.ts';
 import type { WaitOptions } from '../../platform/system/waiters.ts';
@@ -34,6 +34,7 @@ interface Side {
   has(key: string, description: FileDescription): boolean;
   send(key: string, description: FileDescription, contents: Contents, options: WaitOptions): Promise<void>;
   describe(key: string, description: FileDescription): Promise<boolean>;
+  addLoser(key: string, description: FileDescription): Promise<boolean>;
   replicated(options: ReplicatedOptions, dots?: readonly Dot[]): Promise<unknown>;
 }
 
@@ -89,7 +90,7 @@ export async function moveStep(source: Side, target: Side, options: MoveOptions)
   await target.node.quorum.pull(EVERYTHING, quorum);
 
   const step = new Step(source, target, records, options);
-  for (const record of records) await step.copyFile(record);
+  for (const record of records) await step.copyFiles(record);
   const copied = step.needsAllHolders() ? await alone(target, options, () => step.copy()) : await step.copy();
   await target.replicated(
     quorum,
@@ -126,7 +127,9 @@ function readStep(
     dotCount += Math.max(1, entries.length);
     if (!isPresent(path, entries, nowMs)) continue;
     const item = parsePath(path);
-    const value = item.type === 'register' && item.fields.length === 0 ? registerValue(entries, nowMs) : undefined;
+    const [value, ...others] =
+      item.type === 'register' && item.fields.length === 0 ? registerConflicts(entries, nowMs) : [];
+    const losers = descriptionsAmong(others.filter((other) => isFileItem({ ...item, value: other })));
     const file = isFileItem({ ...item, value }) ? descriptionIn(value) : undefined;
     const targetPath = keepsPrefix ? path : keysPrefix('') + path.slice(start.length);
     // A store may reuse the memory of what it has returned.
@@ -134,10 +137,11 @@ function readStep(
       path,
       targetPath,
       file,
+      losers,
       entries: entries.map((entry) => ({ ...entry, body: Uint8Array.from(entry.body) })),
     });
     for (const { body } of entries) bytes += path.length + body.length;
-    fileBytes += file?.size ?? 0;
+    for (const each of [file, ...losers]) fileBytes += each?.size ?? 0;
   }
   return { records, next: null };
 }
@@ -160,17 +164,20 @@ class Step {
     return planOf(record, read, this.#options, Date.now());
   }
 
-  async copyFile(record: SourceRecord): Promise<void> {
-    const { path, targetPath, file } = record;
-    if (file === undefined) return;
-    const { key } = parsePath(targetPath);
-    const isNeeded = (): boolean => this.#plan(record)?.isCopied === true && !this.#target.has(key, file);
-    if (!isNeeded()) return;
-    const contents = storedContents(this.#source.records, parsePath(path).key, file);
-    if (contents === undefined) return void this.#left.set(record, 'no-contents');
-    await this.#target.send(key, file, contents, { signal: this.#options.signal });
-    // The key may have been written meanwhile. The sweeper then frees the contents.
-    if (isNeeded()) await this.#target.describe(key, file);
+  async copyFiles(record: SourceRecord): Promise<void> {
+    const { path, targetPath, file: winner, losers } = record;
+    for (const file of winner === undefined ? losers : [winner, ...losers]) {
+      const { key } = parsePath(targetPath);
+      const isNeeded = (): boolean => this.#plan(record)?.isCopied === true && !this.#target.has(key, file);
+      if (!isNeeded()) continue;
+      const contents = storedContents(this.#source.records, parsePath(path).key, file);
+      if (contents === undefined) return void this.#left.set(record, 'no-contents');
+      await this.#target.send(key, file, contents, { signal: this.#options.signal });
+      // The key may have been written meanwhile. The sweeper then frees the contents.
+      if (!isNeeded()) continue;
+      if (file === winner) await this.#target.describe(key, file);
+      else if (!(await this.#target.addLoser(key, file))) this.#left.set(record, 'changed');
+    }
   }
 
   needsAllHolders(): boolean {

@@ -26,6 +26,7 @@ import {
   type FileRequest,
   HASH_BYTES,
   KEEP_MS,
+  type Succession,
 } from '../../core/protocol/files.ts';
 import { unreachable } from '../../core/protocol/unreachable.ts';
 import { storeClosed } from '../../platform/storage/refusals.ts';
@@ -46,6 +47,7 @@ import {
   removeEntries,
 } from './records.ts';
 import { dotsOfCopy } from './stored-contents.ts';
+import { addVersion, versionsIn } from './versions.ts';
 import type { Node } from '../node/node.ts';
 import type { ReplicatedOptions, Replication } from '../node/write.ts';
 
@@ -57,6 +59,8 @@ const REMOVAL_RECORDS = 16;
 
 /** The token of the leaf that asks, or null if it has none. Undefined stands for the member's own program. */
 export type Asker = Grant | null | undefined;
+
+type Upload = ContentsId & Succession;
 
 export class FileContents {
   readonly #node: Node;
@@ -131,7 +135,7 @@ export class FileContents {
 
   /** Returns the number of chunks that are stored already. */
   async #begin(
-    id: ContentsId,
+    id: Upload,
     hashes: Uint8Array,
     description: FileDescription | undefined,
     asker: Asker,
@@ -150,8 +154,7 @@ export class FileContents {
     if (this.#headerOf(copy)?.state === 'removing') await this.remove(copy);
     const known = this.#headerOf(copy);
     if (known?.state === 'committed') return this.#storedCount(copy, count);
-    if (description !== undefined && !this.#isOutdated(key, description))
-      this.#checkRules(setRegister(descriptionPath(key), description, 0), asker);
+    if (description !== undefined && !this.#isReplaced(id, description)) this.#checkedEdit(id, description, asker);
     const header: Header = known ?? {
       key,
       file,
@@ -205,6 +208,27 @@ export class FileContents {
     return (this.#descriptionAt(key)?.storedMs ?? 0) > storedMs;
   }
 
+  /** Whether the upload is dropped: the writer of a later file had seen it, or its own writer knows no conflicts. */
+  #isReplaced({ key, file, replaces, isLoser }: Upload, description: FileDescription): boolean {
+    if (isLoser === true || !this.#isOutdated(key, description)) return false;
+    if (replaces === undefined) return true;
+    return this.#versionsAt(key)
+      .filter(({ storedMs }) => storedMs > description.storedMs)
+      .flatMap((version) => this.#committedCopies({ ...version, key }))
+      .some((copy) => this.#headerOf(copy)?.replaces?.includes(file));
+  }
+
+  /** Returns the edit that describes the file. Throws `WriteRefused`. */
+  #checkedEdit({ key, replaces, isLoser }: Upload, description: FileDescription, asker: Asker): Edit {
+    const { entries } = this.#engine.read(descriptionPath(key));
+    const edit = addVersion(key, entries, description, {
+      replaces,
+      isLoser: isLoser || this.#isOutdated(key, description),
+    });
+    this.#checkRules(edit, asker);
+    return edit;
+  }
+
   #storedCount(copy: Path, count: number): number {
     let [low, high] = [0, count];
     while (low < high) {
@@ -240,22 +264,22 @@ export class FileContents {
     }
   }
 
-  async #commit(id: ContentsId, description: FileDescription, asker: Asker): Promise<void> {
+  async #commit(id: Upload, description: FileDescription, asker: Asker): Promise<void> {
     const copy = this.#ownCopy(id);
     const header = this.#uploadAt(copy);
-    // A retry must not bring back a file that was deleted after the first commit.
-    if (header.state === 'committed') return this.#node.flush();
+    // A retry must not bring back a file that was deleted after the first commit. An import may.
+    if (header.state === 'committed' && id.isLoser !== true) return this.#node.flush();
     this.#checkSize(copy, header, description);
-    if (this.#isOutdated(id.key, description)) return this.remove(copy);
-    const describe = setRegister(descriptionPath(id.key), description, 0);
+    if (this.#isReplaced(id, description)) return this.remove(copy);
+    let describe: Edit;
     try {
       // Other writes may have used up the quota since the upload began.
-      this.#checkRules(describe, asker);
+      describe = this.#checkedEdit(id, description, asker);
     } catch (error) {
-      if (hasCode(error, ['WriteRefused'])) await this.remove(copy);
+      if (hasCode(error, ['WriteRefused']) && header.state === 'uploading') await this.remove(copy);
       throw error;
     }
-    await this.#describe(copy, header, description, asker);
+    await this.#describe(id, describe, description, asker);
     this.#allowance.committed(copy);
   }
 
@@ -267,9 +291,17 @@ export class FileContents {
   }
 
   /** The member writes the description, and notes whose it is (cluster/authors.ts). */
-  #describe(copy: Path, header: Header, description: FileDescription, asker: Asker): Promise<void> {
-    const committed: Header = { ...header, size: description.size, storedMs: description.storedMs, state: 'committed' };
-    const edits = [setRegister(descriptionPath(header.key), description, 0), setRegister(copy, committed, 0)];
+  #describe(id: Upload, describe: Edit, { size, storedMs }: FileDescription, asker: Asker): Promise<void> {
+    const copy = this.#ownCopy(id);
+    const { replaces = [] } = id;
+    const committed: Header = {
+      ...this.#uploadAt(copy),
+      size,
+      storedMs,
+      ...(replaces.length > 0 && { replaces }),
+      state: 'committed',
+    };
+    const edits = [describe, setRegister(copy, committed, 0)];
     return this.#store(edits, asker ? userOf(asker) : undefined);
   }
 
@@ -299,11 +331,15 @@ export class FileContents {
    * Describes earlier contents again. Returns false if they are gone. The copy of another member is copied first, because
    * its owner may be freeing it at this moment.
    */
-  async #restore(id: ContentsId, description: FileDescription, asker: Asker): Promise<boolean> {
+  async #restore(request: Upload, description: FileDescription, asker: Asker): Promise<boolean> {
+    // An undo concerns the winner alone.
+    const winner = this.#descriptionAt(request.key);
+    const id = { ...request, replaces: request.replaces ?? (winner === undefined ? [] : [winner.file]) };
     const own = this.#ownCopy(id);
     const copies = this.#committedCopies(id);
     if (copies.length === 0) return false;
     if (!copies.includes(own)) {
+      if (this.#isOutdated(id.key, description)) return true;
       const stored = await this.#begin(id, this.#find(id, hashListPath), description, asker);
       for (let index = stored; index < chunkCountOf(description.size); index++)
         await this.#home.limits.turns.run(() =>
@@ -320,10 +356,7 @@ export class FileContents {
     this.#checkSize(own, header, description);
     // A retry must not bring back a file that was deleted after the first restore.
     if (header.storedMs === description.storedMs || this.#isOutdated(id.key, description)) await this.#node.flush();
-    else {
-      this.#checkRules(setRegister(descriptionPath(id.key), description, 0), asker);
-      await this.#describe(own, header, description, asker);
-    }
+    else await this.#describe(id, this.#checkedEdit(id, description, asker), description, asker);
     return true;
   }
 
@@ -334,7 +367,8 @@ export class FileContents {
   async replicated(key: string, description: FileDescription, options: ReplicatedOptions): Promise<Replication> {
     let dots: Clock | undefined;
     await this.#home.limits.turns.run(async () => {
-      const current = this.#isOutdated(key, description) ? this.#descriptionAt(key) : description;
+      const isListed = this.#versionsAt(key).some(({ file }) => file === description.file);
+      const current = !isListed && this.#isOutdated(key, description) ? this.#descriptionAt(key) : description;
       for (const copy of current ? this.#committedCopies({ ...current, key }) : [])
         dots ??= await dotsOfCopy(this.#engine, copy);
     });
@@ -398,6 +432,10 @@ export class FileContents {
 
   #descriptionAt(key: string): FileDescription | undefined {
     return descriptionIn(registerValue(this.#engine.read(descriptionPath(key)).entries, Date.now()));
+  }
+
+  #versionsAt(key: string): FileDescription[] {
+    return versionsIn(this.#engine.read(descriptionPath(key)).entries);
   }
 
   #has(path: Path): boolean {

@@ -9,6 +9,7 @@ import { registerValue } from '../../../crdts/types/register.ts';
 import { chunkCountOf, descriptionIn, type FileDescription, HASH_BYTES } from '../../core/protocol/files.ts';
 import { nextTurn } from '../node/turns.ts';
 import { chunkPath, copiesOf, descriptionPath, HEADERS, hashListPath, hashOf, headerIn } from './records.ts';
+import { versionsIn } from './versions.ts';
 
 export type RecordReader = Pick<Host<unknown>, 'entries' | 'scan'>;
 
@@ -28,6 +29,10 @@ export interface Contents {
 
 export const descriptionAt = (records: RecordReader, key: string): FileDescription | undefined =>
   descriptionIn(registerValue(records.entries(descriptionPath(key)), Date.now()));
+
+/** Finds a file under `key`, also one that has lost to a concurrent value. */
+export const versionAt = (records: RecordReader, key: string, file: string): FileDescription | undefined =>
+  versionsIn(records.entries(descriptionPath(key))).find((version) => version.file === file);
 
 /**
  * Returns undefined if no committed copy matches the description. `chunk` returns only verified bytes. It throws
@@ -108,7 +113,7 @@ async function mayHaveFiles(records: RecordReader, prefix: string): Promise<bool
       from = undefined;
       for (const [copy, entries] of rows) {
         const header = headerIn(entries);
-        if (header?.key.startsWith(prefix) && descriptionAt(records, header.key)?.file === header.file) return true;
+        if (header?.key.startsWith(prefix) && versionAt(records, header.key, header.file) !== undefined) return true;
         if (++count < STEP) continue;
         from = `${copy}\0`;
         break;

@@ -4,9 +4,6 @@
  * The replica that received an upload (its *owner*) frees it. The owner wrote the description, so if that is gone here, it
  * was deleted or replaced. Any other replica might just not have received it yet. If the owner is gone, another one takes
  * over, but only after it has heard from all members (home.ts).
- *
- * Of two concurrent versions of a file, the register keeps both. The sweeper deletes the loser's description before it
- * frees the contents.
  */
 import type { Engine } from '../../../crdts/engine.ts';
 import { endOfPrefix, type Path } from '../../../crdts/path.ts';
@@ -103,9 +100,9 @@ export class FileSweeper {
     for (const copy of confirmed) if (this.use.of(copy).type === 'unused') await this.#free(copy);
   }
 
-  /** When to free the copy, or to look at it again. Deletes a description that has lost. */
+  /** When to free the copy, or to look at it again. */
   #dueMsOf(copy: Path, use: Use, mayDecide: () => boolean, graceMs: number): number | 'now' {
-    const { limits, node } = this.#home;
+    const { limits } = this.#home;
     if (use.type === 'unused' && mayDecide()) {
       const leftMs = use.state === 'committed' && graceMs > 0 ? limits.graces.leftMs(copy, graceMs) : 0;
       return leftMs <= 0 ? 'now' : Math.ceil(Date.now() + leftMs);
@@ -113,7 +110,6 @@ export class FileSweeper {
     limits.graces.end(copy);
     if (use.type === 'absent' || use.type === 'described') return NEVER;
     if (use.type === 'reserved') return Math.ceil(use.untilMs);
-    if (use.type === 'loser' && mayDecide()) void node.write([use.removal]);
     return 0;
   }
 

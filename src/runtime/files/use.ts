@@ -4,14 +4,14 @@
  * Wall clocks decide only when an unfinished upload is discarded, and how long contents are kept for an undo. At worst,
  * that upload starts again, or that undo fails.
  */
-import type { Edit, Engine } from '../../../crdts/engine.ts';
+import type { Engine } from '../../../crdts/engine.ts';
 import type { Path } from '../../../crdts/path.ts';
 import { type Entry, ofKind } from '../../../crdts/record.ts';
 import { wallMsOf } from '../../../crdts/timestamp.ts';
-import { byPrecedence, decodeValue } from '../../../crdts/types/register.ts';
+import { decodeValue } from '../../../crdts/types/register.ts';
 import { descriptionIn } from '../../core/protocol/files.ts';
 import type { Node } from '../node/node.ts';
-import { chunkPath, copiesOf, descriptionPath, type Header, headerIn, keptUntilMs, removeEntries } from './records.ts';
+import { chunkPath, copiesOf, descriptionPath, type Header, headerIn, keptUntilMs } from './records.ts';
 
 /** An upload without a new chunk for this many grace periods is abandoned: one hour by default. */
 const ABANDONED_GRACES = 60;
@@ -21,8 +21,6 @@ export type Use =
   | { readonly type: 'absent' | 'described' | 'unknown' }
   /** An upload or an undo needs it until this wall-clock time. */
   | { readonly type: 'reserved'; readonly untilMs: number }
-  /** Its description has lost to a concurrent value. It would reappear if only the winner were deleted. */
-  | { readonly type: 'loser'; readonly removal: Edit }
   /** `isSettled` is false if another member may have committed it since: its upload is from an earlier run. */
   | { readonly type: 'unused'; readonly state: Header['state']; readonly isSettled: boolean };
 
@@ -48,8 +46,7 @@ export class FileUse {
       const isSettled = entries.every(({ actor }) => actor === this.#engine.actor);
       return untilMs > Date.now() ? { type: 'reserved', untilMs } : { type: 'unused', state, isSettled };
     }
-    const described = this.#descriptionOf(copy, header);
-    if (described !== undefined) return described;
+    if (this.#isDescribed(copy, header)) return { type: 'described' };
     if (!this.#isRemoved(entries)) return { type: 'unknown' };
     const untilMs = keptUntilMs(this.#engine, copy);
     return untilMs > Date.now() ? { type: 'reserved', untilMs } : { type: 'unused', state, isSettled: true };
@@ -71,20 +68,13 @@ export class FileUse {
     return !this.#node.isDoubtful && ofKind(entries, 'live').every(isReplaced);
   }
 
-  /** Undefined if no value describes the copy. One with another hash or a smaller size does not, because quotas count its size. */
-  #descriptionOf(copy: Path, { key, file, size = 0 }: Header): Use | undefined {
-    const path = descriptionPath(key);
-    const values = ofKind(this.#engine.read(path).entries, 'live').toSorted(byPrecedence);
-    const isOwn = ({ kind, body }: Entry): boolean => {
-      const description = kind === 'live' ? descriptionIn(decodeValue(body)) : undefined;
+  /** A losing value counts too. One with another hash or a smaller size does not, because quotas count its size. */
+  #isDescribed(copy: Path, { key, file, size = 0 }: Header): boolean {
+    return ofKind(this.#engine.read(descriptionPath(key)).entries, 'live').some(({ body }) => {
+      const description = descriptionIn(decodeValue(body));
       return (
         description?.file === file && description.size >= size && copy.startsWith(copiesOf({ ...description, key }))
       );
-    };
-    const rank = values.findIndex(isOwn);
-    if (rank < 0) return undefined;
-    // The loser takes the place of a winner that expires.
-    if (values.slice(0, rank).every(({ expires }) => expires !== 0)) return { type: 'described' };
-    return { type: 'loser', removal: removeEntries(path, isOwn) };
+    });
   }
 }

@@ -247,7 +247,7 @@ describe('members', () => {
     await eventually(() => expect(counts()).toEqual([0, 0]));
   });
 
-  test('of two concurrent replacements, one wins everywhere and the other is freed', async () => {
+  test('of two concurrent replacements, one wins everywhere and the other is freed once it is resolved', async () => {
     const { member: first, proxy } = await openProxied();
     const second = await openMember({ join: [proxy.url], listen: undefined });
     await second.synced();
@@ -259,6 +259,12 @@ describe('members', () => {
     ];
     proxy.mend();
     const members = [first, second];
+    await eventually(() => expect(members.map((store) => fileRecordsIn(store).length)).toEqual([6, 6]));
+    await eventually(() => expect(members.map((store) => filesOf(store).conflicts('a').get().length)).toEqual([2, 2]));
+    for (const [index, { file }] of versions.entries())
+      expect(await digestOfBlob(await filesOf(first).get('a', { file }))).toBe(digestOf(contentsOf(10, 1 + index)));
+    // A member that chooses another member's upload makes a copy of its own.
+    await filesOf(second).resolve('a', versions[1]!.file);
     await eventually(() => {
       expect(first.register('a').conflicts()).toEqual(second.register('a').conflicts());
       expect(members.map((store) => [store.register('a').conflicts().length, fileRecordsIn(store).length])).toEqual([

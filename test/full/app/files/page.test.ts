@@ -92,7 +92,8 @@ test('offline, a replacement or a delete cancels the upload, and a later file of
       undefined,
       digestOf(contentsOf(10, 3)),
     ]);
-  await eventually(() => expect(fileRecordsIn(member)).toHaveLength(6));
+  expect(files.conflicts('outdated').get()).toHaveLength(2);
+  await eventually(() => expect(fileRecordsIn(member)).toHaveLength(9));
 });
 
 test.each(['leader', 'follower'])('in a %s tab, a delete cancels no upload unless its batch succeeds', async (role) => {

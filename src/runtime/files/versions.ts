@@ -1,0 +1,46 @@
+/**
+ * The concurrent files under one key, and the edit that adds another.
+ *
+ * A member writes each description, so the register's own causality says only what the member has seen. An upload
+ * therefore names the files that its device had seen. It replaces those, and the others stay as concurrent values.
+ *
+ *     the key has A      Ann, offline: put B, replaces A      Bob: put C, replaces A      Ann connects: C and B
+ */
+import type { Edit } from '../../../crdts/engine.ts';
+import { HearsayError } from '../../../crdts/error.ts';
+import { type Entry, liveEntries } from '../../../crdts/record.ts';
+import { encodeValue, registerConflicts } from '../../../crdts/types/register.ts';
+import { descriptionsAmong, type FileDescription, type Succession, VERSIONS_MAX } from '../../core/protocol/files.ts';
+import { descriptionPath, fileIn } from './records.ts';
+
+/** The files that a register describes, the winner first. */
+export const versionsIn = (entries: readonly Entry[], nowMs = Date.now()): FileDescription[] =>
+  descriptionsAmong(registerConflicts(entries, nowMs));
+
+/** `entries` are those of the key, in this turn. Throws `WriteRefused` if it has too many files. */
+export function addVersion(
+  key: string,
+  entries: readonly Entry[],
+  description: FileDescription,
+  { replaces, isLoser = false }: Succession,
+): Edit {
+  const nowMs = Date.now();
+  const keptOf = (seen: readonly Entry[]): Entry[] =>
+    liveEntries(seen, nowMs).filter((entry) => {
+      const file = fileIn(entry);
+      if (file === undefined) return isLoser;
+      return file !== description.file && replaces !== undefined && !replaces.includes(file);
+    });
+  const kept = keptOf(entries);
+  if (kept.length >= VERSIONS_MAX) {
+    const reason = `The key has ${VERSIONS_MAX} concurrent files. Resolve them first.`;
+    throw new HearsayError('WriteRefused', reason, { key, reason });
+  }
+  const body = encodeValue(description);
+  return {
+    path: descriptionPath(key),
+    // Writing the winner again instead would bring it back after a concurrent delete.
+    ...(isLoser && kept.length > 0 && { time: Math.max(...kept.map(({ time }) => time), 2) - 1 }),
+    decide: (seen) => ({ keep: keptOf(seen), kind: 'live', body, expires: 0 }),
+  };
+}
