@@ -45,7 +45,9 @@ export interface RowPageOptions extends Omit<RowReadOptions, 'r'> {
 
 export interface RowWriteOptions extends WriteOptions {
   /** New places in the manual order, for the row and others of its collection. */
-  readonly positions?: readonly { readonly id: string; readonly position: string }[] | undefined;
+  readonly positions?:
+    | readonly { readonly id: string; readonly position: string; readonly isDefault?: boolean }[]
+    | undefined;
 }
 
 export interface RowWritten extends Written {
@@ -110,7 +112,9 @@ export class RemoteRows {
 
   /** Creates a row, whose id is the end of `key`. Throws `RowExists`. */
   insert(key: string, edits: readonly FieldEdit[], options?: RowWriteOptions): Promise<Written> {
-    return insertOnAnyRelease(edits, (sent) => this.#write('insert', key, sent, options));
+    return insertOnAnyRelease((adapt) =>
+      this.#write('insert', key, edits.map(adapt), { ...options, positions: options?.positions?.map(adapt) }),
+    );
   }
 
   /** Applies the edits in one batch, unless the row does not exist. */

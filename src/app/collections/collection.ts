@@ -218,7 +218,9 @@ export class Collection<F extends Fields> {
     const mayExist = removals.length > 0 || (isProvided && this.#table.exists(id));
     if (mayExist && this.#table.current(id) !== undefined)
       throw new HearsayError('RowExists', `${definition.name} already has a row ${id}. Use update().`, { id });
-    if (definition.isOrdered || after !== undefined) for (const edit of this.#place(id, after)) edits.push(edit);
+    if (definition.isOrdered || after !== undefined)
+      for (const edit of this.#place(id, after))
+        edits.push(after === undefined ? { ...edit, origin: 'default' } : edit);
     const write = this.#host.write(removals.length > 0 ? removals.concat(edits) : edits);
     // Inside a batch, all writes are one object, which cannot hold every id.
     const result = new Proxy(write, {

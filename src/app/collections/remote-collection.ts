@@ -107,7 +107,9 @@ export class RemoteCollection<F extends Fields> {
     if (after !== undefined && !definition.isOrdered) throw unordered(definition);
     const rows = this.#rows;
     const placed = definition.isOrdered
-      ? this.#place(await this.#table.order(rows, waitOf(options)), id, after)
+      ? this.#place(await this.#table.order(rows, waitOf(options)), id, after).map((each) =>
+          after === undefined ? { ...each, isDefault: true } : each,
+        )
       : undefined;
     return { ...(await rows.insert(this.#table.keyOf(id), edits, { ...options, positions: placed })), id };
   };

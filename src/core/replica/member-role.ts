@@ -202,6 +202,7 @@ export class MemberRole implements RoleHooks {
   }
 
   joined(link: Link, records: readonly SentRecord[]): void {
+    this.rules.repeatRemovals(link, records);
     for (const context of this.#parts.links.get(link.id)?.traces?.arrived(records) ?? [])
       this.#parts.effect({ type: 'traced', node: link.info?.node ?? '', context });
   }

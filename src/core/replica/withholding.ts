@@ -22,6 +22,7 @@ import { type Path, SYSTEM } from '../../../crdts/path.ts';
 import { type Entry, writeRow } from '../../../crdts/record.ts';
 import { dotOfKey, keyOfDot } from '../../../crdts/records.ts';
 import type { OrderedStore } from '../../../crdts/store.ts';
+import { isEntered } from '../../../crdts/timestamp.ts';
 import { pathOfNode } from '../cluster/node-record.ts';
 import type { Core } from '../sync/core.ts';
 import type { Link } from '../sync/link.ts';
@@ -173,6 +174,9 @@ function keep(engine: Engine, dot: HeldDot, state: number): boolean {
   const key = WITHHELD + keyOfDot(dot.actor, dot.n);
   const entry = engine.storedEntry(dot.path, dot);
   if (!entry || engine.store.get(key) !== undefined) return false;
+  // The tombstone before a restored value is no delete (crdts/origin.ts).
+  const next = entry.kind === 'ghost' && engine.storedEntry(dot.path, { actor: dot.actor, n: dot.n + 1 });
+  if (next && !isEntered(next)) return false;
   putWithheld(engine.store, dot.path, entry, state);
   return true;
 }

@@ -22,7 +22,8 @@ import {
   isCounterPresent,
   readMark,
 } from '../../../crdts/types/counter.ts';
-import { byPrecedence, registerConflicts, registerValue, setRegister } from '../../../crdts/types/register.ts';
+import { byPrecedence, registerConflicts, registerValue, rivals, setRegister } from '../../../crdts/types/register.ts';
+import { isEntered, wallMsOf } from '../../../crdts/timestamp.ts';
 import type { FileDescription } from '../../core/protocol/files.ts';
 import { MOVE_NOTES } from '../../core/replica/expiry.ts';
 import { fileIn, hashOf } from '../files/records.ts';
@@ -113,8 +114,9 @@ function valuePlan(
   nowMs: number,
 ): Plan | null {
   const { entries, targetPath, file, losers } = record;
-  const versions = ofKind(entries, 'live').toSorted(byPrecedence);
-  const { time } = versions[0] as Entry;
+  const versions = rivals(entries, 0);
+  const first = versions[0] as Entry;
+  const time = isEntered(first) ? first.time : 1000 * wallMsOf(first.time);
   const [dots, state] = [dotsOf(entries), stateOf(versions)];
   const target = read(targetPath);
   const current = liveEntries(target, nowMs).toSorted(byPrecedence);

@@ -108,7 +108,7 @@ export const ROW_ROUTES: readonly Route[] = [
         op: oneOf('insert', 'update'),
         edits: list(EDIT),
         'positions?': {
-          ...list(object({ id: TEXT, position: TEXT })),
+          ...list(object({ id: TEXT, position: TEXT, 'isDefault?': BOOLEAN })),
           description: 'New places in the manual order, for this row and others of its collection.',
         },
       },
@@ -135,7 +135,7 @@ interface RowWrite {
   readonly collection: string;
   readonly id: string;
   readonly edits: readonly FieldEdit[];
-  readonly positions: readonly { readonly id: string; readonly position: string }[];
+  readonly positions: readonly { readonly id: string; readonly position: string; readonly isDefault?: boolean }[];
 }
 
 const MISSING = new HearsayError('NotFound', 'There is no such row.');
@@ -191,9 +191,10 @@ function editsOf(places: ApiPlaces, host: Host<Writes>, request: RowWrite): Edit
   const map = mapOf(id);
   const edits = request.edits.map((edit) => editOf(map, edit));
   const changed = new Set(edits.length > 0 ? [map] : []);
-  for (const { id: other, position } of positions) {
+  for (const { id: other, position, isDefault } of positions) {
     if (other !== id && !has(mapOf(other) + ID_SUFFIX)) continue;
-    edits.push(setRegister(mapOf(other) + ORDER_SUFFIX, position, 0));
+    const edit = setRegister(mapOf(other) + ORDER_SUFFIX, position, 0);
+    edits.push(isDefault && isInsert ? { ...edit, origin: 'default' } : edit);
     changed.add(mapOf(other));
   }
   if (!isInsert) {

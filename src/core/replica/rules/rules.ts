@@ -12,7 +12,7 @@ import type { Actor, Dot } from '../../../../crdts/dot.ts';
 import { type Edit, isCorruptionError } from '../../../../crdts/engine.ts';
 import { HearsayError } from '../../../../crdts/error.ts';
 import { nameAt, type Path, SYSTEM } from '../../../../crdts/path.ts';
-import { type Entry, ofKind, type Row } from '../../../../crdts/record.ts';
+import { type Entry, ofKind, type Row, type SentRecord } from '../../../../crdts/record.ts';
 import type { Grant } from '../../cluster/grants.ts';
 import { NOTICES } from '../../cluster/notices.ts';
 import type { Core, Now } from '../../sync/core.ts';
@@ -26,6 +26,7 @@ import { LinkGate } from './gate.ts';
 import type { HeldRecords } from './held-records.ts';
 import { Inquiries } from './inquiries.ts';
 import { isNote, isSameDot, Notes, type Write } from './notes.ts';
+import { repeatedRemoval } from './late-removals.ts';
 import { Notices } from './notices.ts';
 import { bytesOf } from '../../inspect/record-bytes.ts';
 import { Usage } from './quota.ts';
@@ -331,6 +332,18 @@ export class Rules {
     // The writer may hold the copy beside its own write. It is not in sync until the removal has arrived.
     for (const writer of new Set([...added, ...(isCounter(path) ? [] : held)].map(writerOf)))
       for (const link of this.#parts.links.to(writer ?? '')) if (link.wants(path)) this.#notices.announce(link, [last]);
+  }
+
+  /** Call after a link's records were joined or refused. */
+  repeatRemovals(link: Link, records: readonly SentRecord[]): void {
+    if (link.info?.role !== 'leaf') return;
+    const { node } = link.info;
+    const edits = records.flatMap((record) => repeatedRemoval(this.#core, node, record) ?? []);
+    for (const edit of edits) {
+      this.#parts.writing.ensureActor();
+      this.#parts.writing.apply(edit);
+      this.#notices.announce(link, [this.#lastEvent as Dot]);
+    }
   }
 
   get #lastEvent(): Dot | null {
