@@ -34,7 +34,7 @@ import { Drafting } from '../api/store/space/drafting.ts';
 import type { SpaceContext } from '../api/store/space/context.ts';
 import type { Demand, WritingHost } from '../api/store/space/store-host.ts';
 import { renamed, runsOf, type UndoNote } from '../api/store/space/undo-note.ts';
-import { isProvisional, provisionalDot } from '../api/store/space/provisional.ts';
+import { batchNumberOf, isProvisional, provisionalDot } from '../api/store/space/provisional.ts';
 import { editOf, intentOf, withReplaced } from './intent.ts';
 import { renaming, withKept } from './kept-orders.ts';
 import { OrderNames } from './order-names.ts';
@@ -48,6 +48,7 @@ import { positions } from '../api/store/space/positions.ts';
 const WITHOUT_LIMITS = { operations: Number.POSITIVE_INFINITY, bytes: Number.POSITIVE_INFINITY };
 
 interface Pending {
+  readonly write: Write;
   readonly order: Order;
   readonly edits: readonly Edit[];
   readonly bytes: number;
@@ -204,6 +205,10 @@ export class Following implements WritingHost, Successor {
 
   readonly revision = undefined;
 
+  pendingWriteOf(dot: Dot): Write | undefined {
+    return isProvisional(dot) ? this.#pending.get(batchNumberOf(dot))?.write : undefined;
+  }
+
   get unapplied(): readonly Edit[] {
     return this.#seen.edits;
   }
@@ -325,7 +330,7 @@ export class Following implements WritingHost, Successor {
     // On abort, stop waiting for replication. The write itself continues.
     const leave = (): void => over(() => void write.settle(DURABLE, []).waitingFor(Promise.reject(signal?.reason)));
     if (w !== undefined) signal?.addEventListener('abort', leave);
-    this.#pending.set(number, { order, edits, bytes, formerDots, done });
+    this.#pending.set(number, { write, order, edits, bytes, formerDots, done });
     this.#numbers.set(write, number);
     return write;
   }

@@ -65,8 +65,8 @@ export class LeaderCalls {
       forget: (...values) => this.onLeader(() => here().forget(...values), 'forget', {}, ...values),
       changeRefusals: (...values) =>
         this.onLeader(() => here().changeRefusals(...values), 'changeRefusals', {}, ...values),
-      keepCommitOpen: () => this.#parts.location().here?.node.keepCommitOpen(),
       noteUndos: (notes) => this.onLeader(() => here().noteUndos(notes), 'noteUndos', {}, notes),
+      pendingWriteOf: (dot) => this.#parts.following().pendingWriteOf(dot),
       sendUndoNote: (note, stored) => this.#parts.following().attachUndoNote(note, stored),
     };
   }

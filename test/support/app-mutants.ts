@@ -57,7 +57,7 @@ export const APP_MUTANTS: readonly AppMutant[] = [
     fault: 'a refused step stays in the undo history',
     options: { isOnlyVoting: true },
     seed: 1,
-    patches: [['app/live/undo', 'isRefused(dots, refused)', 'false']],
+    patches: [['app/live/undo', 'dots.some(isIn)', 'false']],
   },
   {
     law: 'Law5',

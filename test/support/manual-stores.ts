@@ -12,7 +12,8 @@ import type { StepListener, WriteListener } from '../../src/app/live/source.ts';
 import type { Write } from '../../src/runtime/node/write.ts';
 import type { AppStore } from '../../src/api/store/app-store.ts';
 
-const DONE = Promise.resolve() as unknown as Write;
+/** Its entries never change their dots, so it need not know them. */
+const DONE = Object.assign(Promise.resolve(), { hasMade: () => false, currentDots: [] }) as unknown as Write;
 
 class ManualReplica extends Replica {
   readonly #stepListeners = new Set<StepListener>();
@@ -30,7 +31,7 @@ class ManualReplica extends Replica {
       });
     const removeUnder = (prefix: Path): Write => write(removalsUnder(host, prefix));
     Object.assign(host, {
-      context: { space: this, notes: { keepCommitOpen() {} }, observer: this.#sourceOver(host) },
+      context: { space: this, notes: {}, observer: this.#sourceOver(host) },
       write,
       removeUnder,
     });

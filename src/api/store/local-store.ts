@@ -134,7 +134,6 @@ class LocalStore implements StoreBackend {
       redial: () => this.#network.redial(),
     });
     if (signingIn !== undefined) await signingIn;
-    space.undoLog.start();
     this.#network.start();
     await space.node.flushUnlessStalled();
     if (listen !== null) {

@@ -1,5 +1,5 @@
 /** `hearsay/live`: values that follow the store, for user interfaces. See docs/guides/APPS.md. */
 export type { Live } from './live.ts';
 export { type LiveStatus, liveStatus } from './status.ts';
-export { type UndoHistory, undoHistory, type UndoOptions } from './undo.ts';
+export { type UndoHistory, undoHistory, type UndoOptions, type UndoWrite } from './undo.ts';
 export { live, type LiveItem, type LiveKey } from './values.ts';

@@ -95,20 +95,17 @@ export interface Reversal {
 export class UndoFiles {
   readonly #source: Source;
   readonly #link: Link;
-  readonly #isRecorded: (path: Path) => boolean;
   /** The changes that were reported during the running batch. */
   readonly #reported = new Map<Path, FileChange>();
 
-  constructor(source: Source, isRecorded: (path: Path) => boolean) {
+  constructor(source: Source) {
     this.#source = source;
     this.#link = linkOf(source);
-    this.#isRecorded = isRecorded;
   }
 
   /** Calls `record` for each change outside a batch. Returns a function that stops it. */
   follow(record: (change: FileChange) => void): () => void {
     const listener = (change: FileChange): void => {
-      if (!this.#isRecorded(change.path)) return;
       if (this.#source.isWriting) this.#reported.set(change.path, change);
       else record(change);
     };
@@ -117,14 +114,12 @@ export class UndoFiles {
   }
 
   /** Returns the changes of the write that has just ended. */
-  changesIn(
-    records: readonly { readonly path: Path; readonly before: readonly Entry[]; readonly after: readonly Entry[] }[],
-    nowMs: number,
-  ): FileChange[] {
+  changesIn(earlier: ReadonlyMap<Path, readonly Entry[]>): FileChange[] {
+    const host = hostOf(this.#source.store);
+    const nowMs = host.nowMs();
     const changes = [...this.#reported.values()];
-    for (const record of records) {
-      const { path } = record;
-      const [before, after] = [fileIn(path, record.before, nowMs), fileIn(path, record.after, nowMs)];
+    for (const [path, entries] of earlier) {
+      const [before, after] = [fileIn(path, entries, nowMs), fileIn(path, host.entries(path), nowMs)];
       if (before?.file !== after?.file && !this.#reported.has(path))
         changes.push({ key: nameAt(path, 0), path, before, after, atMs: nowMs });
     }

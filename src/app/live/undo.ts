@@ -1,38 +1,44 @@
 /**
  * Undo and redo of the changes that this tab or process has made. An undo is a new write, which syncs like any other.
- * It reverts only what nobody else has changed since (undo-step.ts).
  *
- * A write or batch is one step. Undoing a step is a write too, and that write is the step which redo reverts. A step
- * that a member refuses leaves the history (undo-stacks.ts). Files have steps too (undo-files.ts).
+ * 1. Undo reverts this history's newest unrefused step in one batch. It restores the unrefused values that the step
+ *    replaced, or subtracts its amount (undo-stacks.ts).
+ * 2. It skips a record that another writer has since replaced, and a whole row that another writer has since deleted,
+ *    inserted or, if the step created it, changed (undo-plan.ts). Its result lists them.
+ * 3. The batch depends on the step, and on this history's unjudged writes to the same keys. If one is refused, the undo
+ *    is refused too. It is never corrected afterwards.
  *
- * The history is in memory and ends with the page. Documents are not recorded, because they have their own undo.
+ * The history is in memory and ends with the page. Edits inside documents are not recorded: editors undo those.
  */
 import type { Clock } from '../../../crdts/clock.ts';
 import { documentsAt } from '../../../crdts/chunk-path.ts';
-import type { Actor } from '../../../crdts/dot.ts';
+import type { Dot } from '../../../crdts/dot.ts';
 import { HearsayError } from '../../../crdts/error.ts';
-import { endOfPrefix, keysPrefix, type Path } from '../../../crdts/path.ts';
+import { keysPrefix, nameAt, type Path, SYSTEM } from '../../../crdts/path.ts';
 import type { Entry } from '../../../crdts/record.ts';
-import { NODES, recordOf } from '../../core/cluster/node-record.ts';
+import { SLICE_RECORDS } from '../../core/replica/removals.ts';
 import { check, checkNames, isCount } from '../../platform/system/checks.ts';
 import { BATCH_BYTES_MAX, BATCH_OPERATIONS_MAX } from '../../runtime/node/limits.ts';
 import type { Write } from '../../runtime/node/write.ts';
 import type { AppStore } from '../../api/store/app-store.ts';
+import { isProvisional } from '../../api/store/space/provisional.ts';
 import { refusalsOf } from '../../api/store/space/refusals.ts';
 import type { WritingHost } from '../../api/store/space/store-host.ts';
-import { isRefused } from '../../api/store/space/undo-log.ts';
+import { noteOf } from '../../api/store/space/undo-note.ts';
+import { documentsDeletedBy } from './deleted-documents.ts';
 import { type Live, LiveValue, reportErrors } from './live.ts';
 import { onRights } from './rights.ts';
 import { hostOf, type Source, sourceOf } from './source.ts';
-import { type FileChange, fileIn, UndoFiles } from './undo-files.ts';
-import { UndoNotes } from './undo-notes.ts';
-import { Stacks, type Turn } from './undo-stacks.ts';
-import { isEditedFlag, Step, type Written } from './undo-step.ts';
-import { newTrace } from './undo-trace.ts';
+import { type FileChange, UndoFiles } from './undo-files.ts';
+import { Plan } from './undo-plan.ts';
+import { Stacks } from './undo-stacks.ts';
+import { type Batch, bytesOf, type Contents, hasEffect, isEffective, type Step, unrefused } from './undo-step.ts';
+import { isCounter, isSameDot, type Noted } from './undo-trace.ts';
+import { isEditedFlag, unitsOf } from './undo-units.ts';
 import { isUnrecorded, unrecorded } from './unrecorded.ts';
 
 export interface UndoOptions {
-  /** Records only the keys that start with one of these prefixes. Default: all keys. */
+  /** Records only the batches that change a key with one of these prefixes. Each is undone whole. Default: all keys. */
   readonly prefixes?: readonly string[] | undefined;
   /** Successive edits of the same registers are one step while they are less than this far apart. Default: 500. */
   readonly groupMs?: number | undefined;
@@ -41,6 +47,14 @@ export interface UndoOptions {
   /** The approximate memory for all steps. Default: 16 MiB. */
   readonly bytesMax?: number | undefined;
 }
+
+/** The write of an undo or redo. */
+export interface UndoWrite extends Write {
+  /** The keys in which something was left as it is, in this step or in later ones that could not be reverted at all. */
+  readonly skipped: readonly string[];
+}
+
+type Records = ReadonlyMap<Path, readonly Entry[]>;
 
 /** Starts recording the writes to `store`, which may be a view or a session. Throws `InvalidOption`. */
 export const undoHistory = (store: AppStore<Write>, options: UndoOptions = {}): UndoHistory =>
@@ -58,19 +72,13 @@ export class UndoHistory {
   readonly #files: UndoFiles;
   /** The events of this device that members have refused. Undefined on a member. */
   readonly #refusals: { readonly dots: Clock } | undefined;
-  /** Undefined on a member. */
-  readonly #notes: UndoNotes | undefined;
   /** The refused events that the stacks know of. */
   #refused: Clock | undefined;
   /** The monotonic time until which a write may join the last step. */
   #groupEndMs = 0;
   /** Set while the write of an undo or redo is being made. `files` is what that does to files. */
-  #reverting: { readonly turn: Turn; readonly files: readonly FileChange[] } | null = null;
-  #isRepairDue = false;
-  /** Set while the write of a repair is being made. It continues the traces, but is no step. */
-  #isRepairing = false;
-  /** Ends the wait of `#repair`. Null while it does not run. */
-  #waiting: AbortController | null = null;
+  #reverting: { readonly step: Step; readonly plan: Plan; readonly files: readonly FileChange[] } | null = null;
+  #batchCount = 0;
   readonly #wakes = new Set<() => void>();
   readonly #stops: readonly (() => void)[];
 
@@ -90,9 +98,8 @@ export class UndoHistory {
     this.#groupMs = groupMs;
     const refusals = this.#source.store.status().leaf && refusalsOf(this.#host.context);
     this.#refusals = refusals;
-    this.#notes = refusals && new UndoNotes(this.#source);
     this.#stacks = new Stacks({ stepsMax, bytesMax, mayBeRefused: refusals !== undefined });
-    this.#files = new UndoFiles(this.#source, (path) => this.#isRecorded(path));
+    this.#files = new UndoFiles(this.#source);
     const follow = (wake: () => void): (() => void) => {
       this.#wakes.add(wake);
       return () => void this.#wakes.delete(wake);
@@ -104,7 +111,7 @@ export class UndoHistory {
       this.#source.onWrite((before, write) => whileOpen(() => this.#written(before, write))),
       this.#source.onStep((paths) => whileOpen(() => this.#changed(paths))),
       onRights(this.#source.store, ({ write }) => this.#keepWritable(write.map(keysPrefix))),
-      this.#files.follow((change) => this.#record([], [change], undefined)),
+      this.#files.follow((change) => this.#record(new Map(), { files: [change], documents: [] }, undefined)),
       refusals?.subscribe(() => whileOpen(() => this.#dropRefused())) ?? (() => {}),
     ];
   }
@@ -114,10 +121,10 @@ export class UndoHistory {
    * instead. Returns undefined if nothing is left to revert. Throws the errors of any write, and then keeps the step.
    * The write rejects if a file cannot be brought back: with `FileUnavailable` if its contents are gone.
    */
-  readonly undo = (): Write | undefined => this.#revert(this.#stacks.done);
+  readonly undo = (): UndoWrite | undefined => this.#revert(this.#stacks.done);
 
   /** Reverts the latest undo, like `undo`. A new change discards the steps that could be redone. */
-  readonly redo = (): Write | undefined => this.#revert(this.#stacks.undone);
+  readonly redo = (): UndoWrite | undefined => this.#revert(this.#stacks.undone);
 
   /** Makes the next write a step of its own. Call it when an input loses the focus. */
   readonly endGroup = (): void => {
@@ -133,11 +140,10 @@ export class UndoHistory {
   /** Forgets all steps and stops recording. */
   readonly close = (): void => {
     for (const stop of this.#stops) stop();
-    this.#waiting?.abort();
     this.clear();
   };
 
-  #revert(stack: readonly Turn[]): Write | undefined {
+  #revert(stack: readonly Step[]): UndoWrite | undefined {
     if (this.#source.isWriting)
       throw new HearsayError('InvalidOption', 'undo() and redo() cannot be called inside a batch.');
     this.endGroup();
@@ -145,10 +151,10 @@ export class UndoHistory {
       // A follower tab may learn the dots of a write after their refusal.
       this.#refused = undefined;
       this.#dropRefused();
-      for (let turn = stack.at(-1); turn !== undefined; turn = stack.at(-1)) {
-        const write = this.#revertTurn(turn);
-        if (write !== undefined) return write;
-        this.#stacks.skip(turn);
+      const skipped = new Set<string>();
+      for (let step = stack.at(-1); step !== undefined; step = stack.at(-1)) {
+        const write = this.#revertStep(step, skipped);
+        if (write !== undefined) return Object.assign(write, { skipped: [...skipped] });
       }
       return undefined;
     } finally {
@@ -157,128 +163,112 @@ export class UndoHistory {
     }
   }
 
-  /** Returns undefined if nothing of the step can be reverted. */
-  #revertTurn(turn: Turn): Write | undefined {
-    const nowMs = this.#host.nowMs();
-    const isOwnFile = (path: Path, entries: readonly Entry[]): boolean => {
-      const file = fileIn(path, entries, nowMs)?.file;
-      const isIt = (change: FileChange): boolean => change.path === path && change.after?.file === file;
-      return file !== undefined && [turn, ...this.#stacks.done].some(({ step }) => step.files.some(isIt));
-    };
-    const reversal = turn.step.reversal(this.#stacks, isOwnFile, nowMs);
-    const { edits, changes, start } = this.#files.plan(reversal.files, reversal.edits);
-    if (edits.length + changes.length === 0) return undefined;
-    this.#reverting = { turn, files: changes };
-    this.#host.context?.notes.keepCommitOpen();
+  /** Drops the step and returns undefined if nothing of it can be reverted. */
+  #revertStep(step: Step, skipped: Set<string>): Write | undefined {
+    const plan = new Plan(this.#source, this.#stacks, step, this.#refused);
+    const { edits, changes, start } = this.#files.plan(plan.files, plan.edits);
+    const reverted = new Set(pathsOf({ files: changes, documents: plan.documents }));
+    for (const { trace } of plan.skipped) skipped.add(nameAt(trace.path, 0));
+    for (const path of unrefused(step).flatMap(pathsOf)) if (!reverted.has(path)) skipped.add(nameAt(path, 0));
+    if (edits.length + changes.length === 0) {
+      plan.carriedOut(step);
+      return void this.#stacks.pop(step);
+    }
+    const keys = new Set(edits.map(({ path }) => nameAt(path, 0)));
+    const earlier = this.#refusals && [...this.#stacks.dependencies(step, keys), ...plan.origins];
+    const batch = edits.map((edit, index) =>
+      earlier && index === 0 ? { ...edit, dependsOn: earlier.concat(edit.dependsOn ?? []) } : edit,
+    );
+    this.#reverting = { step, plan, files: changes };
     // Other histories of this store treat the write as somebody else's.
-    const write = unrecorded(this.#source, () => this.#host.write(edits));
+    const write = unrecorded(this.#source, () => this.#host.write(batch));
     const restored = start();
     if (restored === undefined) return write;
     restored.catch((error: HearsayError) => {
       if (edits.length > 0 || error.code !== 'WriteRefused') return;
-      this.#stacks.refuse((each) => each === write);
+      this.#stacks.refuse((writer) => writer.write === write);
       this.#wake();
     });
     return write.waitingFor(restored.then(() => ({ acknowledged: [], missing: [] })));
   }
 
-  #written(touched: ReadonlyMap<Path, readonly Entry[]>, write: Write): void {
-    if (this.#isRepairing) {
-      this.#isRepairing = false;
-      return void this.#follow(touched, true, this.#host.nowMs());
-    }
-    const reverting = this.#reverting;
-    this.#reverting = null;
-    if (reverting === null) this.#dropRefused();
-    const nowMs = this.#host.nowMs();
-    const records = this.#follow(touched, reverting !== null || !isUnrecorded(this.#source), nowMs);
-    this.#notes?.written(records, write, reverting?.turn);
-    if (records.length > BATCH_OPERATIONS_MAX) return this.clear();
-    this.#record(records, reverting?.files ?? this.#files.changesIn(records, nowMs), write, reverting?.turn);
+  #written(touched: Records, write: Write): void {
+    if (this.#reverting === null && isUnrecorded(this.#source)) return;
+    if (this.#reverting === null) this.#dropRefused(touched);
+    const isChanged = ([path, before]: [Path, readonly Entry[]]): boolean =>
+      path[0] !== SYSTEM &&
+      documentsAt(path) === null &&
+      !isEditedFlag(this.#source, path) &&
+      !isSameRecord(before, this.#host.entries(path));
+    const records = new Map([...touched].filter(isChanged));
+    const files = this.#reverting?.files ?? this.#files.changesIn(records);
+    const documents = this.#reverting?.plan.documents ?? documentsDeletedBy(touched, this.#host);
+    this.#record(records, { files, documents }, write);
   }
 
-  #record(records: readonly Written[], files: readonly FileChange[], write: Write | undefined, reverted?: Turn): void {
-    const step = new Step(this.#source, records, files, this.#host.nowMs());
-    // An undo is one batch. If the step does not fit one, undo must not revert an older step in its place.
-    if (!step.fits(BATCH_OPERATIONS_MAX, BATCH_BYTES_MAX)) return this.clear();
-    this.#files.keep(files);
-    if (reverted !== undefined) this.#stacks.addInverse(reverted, step, write);
-    else {
+  /** `records` are as they were before the write. */
+  #record(records: Records, contents: Contents, write: Write | undefined): void {
+    const reverting = this.#reverting;
+    this.#reverting = null;
+    const paths = [...records.keys(), ...pathsOf(contents)];
+    if (reverting === null && !paths.some((path) => isUnder(this.#prefixes, path))) return;
+    if (records.size > BATCH_OPERATIONS_MAX) return this.clear();
+    const batch = this.#batchOf(records, contents, write, reverting !== null);
+    if (reverting === null) {
       const monoMs = performance.now();
-      this.#stacks.add(step, write, monoMs < this.#groupEndMs);
-      if (!step.isEmpty) this.#groupEndMs = monoMs + this.#groupMs;
+      this.#stacks.add(batch, monoMs < this.#groupEndMs);
+      if (hasEffect(batch)) this.#groupEndMs = monoMs + this.#groupMs;
+    } else {
+      this.#tellEarlierLeader(batch, reverting.step);
+      reverting.plan.carriedOut(reverting.step);
+      this.#stacks.pop(reverting.step, batch);
     }
+    // An undo is one batch. If the step does not fit one, undo must not revert an older step in its place.
+    if (!fitsOneBatch(batch)) return this.clear();
+    this.#files.keep(contents.files);
     this.#wake();
   }
 
-  #dropRefused(): void {
+  #batchOf(records: Records, contents: Contents, write: Write | undefined, isReversal: boolean): Batch {
+    const writer = { number: ++this.#batchCount, write, isReversal, isRefused: false };
+    const units = unitsOf(this.#source, records);
+    for (const { isRow, prefix, existedBefore, existedAfter, paths } of units) {
+      if (!isRow || existedBefore === existedAfter) continue;
+      // An insert or delete also covers the fields that this history has removed, because a refusal may bring them back.
+      for (const { path } of this.#stacks.tracesOf(nameAt(prefix, 0)))
+        if (path.startsWith(prefix) && this.#host.entries(path).length > 0) paths.add(path);
+    }
+    const reliedOn = units.flatMap(({ isRow, existedBefore, anchor, paths }) =>
+      isRow || !existedBefore ? [anchor, ...paths] : [],
+    );
+    const noted = (entry: Entry): Noted =>
+      isProvisional(entry) ? { ...entry, pending: this.#host.context?.notes.pendingWriteOf?.(entry) } : entry;
+    const changes = Array.from(new Set([...records.keys(), ...reliedOn]), (path) => {
+      const after = this.#host.entries(path).map(noted);
+      return this.#stacks
+        .traceAt(path)
+        .add(writer, records.get(path)?.map(noted) ?? after, after, this.#host.nowMs(), this.#refused);
+    });
+    return { writer, changes, units, ...contents };
+  }
+
+  /** A leader tab of 0.2.0 ignores `dependsOn`. */
+  #tellEarlierLeader({ writer: { write }, changes }: Batch, step: Step): void {
+    const reverted = unrefused(step)[0]?.writer.write;
+    const additions = changes.flatMap(({ trace: { path }, amount }) => (isCounter(path) ? { path, amount } : []));
+    if (this.#refusals && write && reverted && additions.length > 0)
+      this.#host.context?.notes.sendUndoNote?.(noteOf(write, reverted, additions), () => {});
+  }
+
+  /** `earlier` has the records as they were before a write that the traces do not have yet. */
+  #dropRefused(earlier?: Records): void {
     const refused = this.#refusals?.dots;
     if (refused === undefined || refused.isEmpty || refused === this.#refused) return;
     this.#refused = refused;
-    if (!this.#stacks.refuse(({ dots }) => isRefused(dots, refused))) return;
-    this.#wake();
-    this.#isRepairDue = true;
-    // It fails if the store closes, or if a key may no longer be written.
-    if (this.#waiting === null) this.#repair().catch(() => {});
-  }
-
-  /**
-   * An undo that was made before a refusal was known may have restored a refused value or amount. This corrects it. It
-   * first waits for the verdict on that undo, which may be refused too.
-   */
-  async #repair(): Promise<void> {
-    const { signal } = (this.#waiting = new AbortController());
-    try {
-      while (this.#isRepairDue) {
-        this.#isRepairDue = false;
-        const { turnCount } = this.#stacks;
-        await this.#source.store.synced({ signal });
-        this.#dropRefused();
-        const edits = this.#stacks.repairs(turnCount, this.#host.nowMs());
-        this.#isRepairing = true;
-        if (edits.length > 0) unrecorded(this.#source, () => void this.#host.write(edits));
-        this.#isRepairing = false;
-        this.#wake();
-      }
-    } finally {
-      this.#isRepairing = false;
-      this.#waiting = null;
-    }
-  }
-
-  /** Notes a local write in the traces. Returns the records that belong in the history. */
-  #follow(touched: ReadonlyMap<Path, readonly Entry[]>, isOwn: boolean, nowMs: number): Written[] {
-    const records: Written[] = [];
-    for (const [path, before] of touched) {
-      const known = this.#stacks.traces.get(path);
-      if (!(isOwn ? this.#isRecorded(path) : known !== undefined)) continue;
-      const after = this.#host.entries(path);
-      if (isSameRecord(before, after)) continue;
-      if (!isOwn) {
-        known?.check(after, nowMs);
-        continue;
-      }
-      // A write that replaces a concurrent one has taken somebody else's change with it.
-      if (known?.check(before, nowMs) && known.concurrent(before, nowMs).length > 0) known.isBroken = true;
-      const trace = known === undefined || known.isBroken ? newTrace(path, this.#isSameNode) : known;
-      trace.recordWrite(before, after, nowMs);
-      if (records.push({ path, trace, before, after }) > BATCH_OPERATIONS_MAX) break;
-    }
-    return records;
-  }
-
-  readonly #isSameNode = (...actors: Actor[]): boolean =>
-    [...(this.#host.context?.observed?.engine.storedRows(NODES, endOfPrefix(NODES)) ?? [])].some(([path, row]) => {
-      const runs = recordOf(path.slice(NODES.length), row)?.runs ?? [];
-      return actors.every((actor) => runs.some((run) => run.actor === actor));
-    });
-
-  #isRecorded(path: Path): boolean {
-    return (
-      this.#prefixes.some((prefix) => path.startsWith(prefix)) &&
-      documentsAt(path) === null &&
-      !isEditedFlag(this.#source, path)
-    );
+    const batches = this.#stacks.refuse(({ write }) => isRefused(write?.currentDots ?? [], refused));
+    for (const { trace } of batches.flatMap(({ changes }) => changes))
+      trace.observe(earlier?.get(trace.path) ?? this.#host.entries(trace.path), this.#host.nowMs());
+    if (batches.length > 0) this.#wake();
   }
 
   /** Checks the traces early, so that they notice a change that leaves no sign, such as an add and a later remove. */
@@ -290,13 +280,13 @@ export class UndoHistory {
     const { traces } = this.#stacks;
     if (traces.size === 0) return;
     const nowMs = this.#host.nowMs();
-    for (const path of paths ?? traces.keys()) traces.get(path)?.check(this.#host.entries(path), nowMs);
+    for (const path of paths ?? traces.keys()) traces.get(path)?.observe(this.#host.entries(path), nowMs);
   }
 
   /** Drops the steps that the token forbids. They cannot be reverted, and hold values that the user may not read. */
   #keepWritable(prefixes: readonly Path[]): void {
-    this.#stacks.keepOnly(({ changes, files }) =>
-      [...changes, ...files].every(({ path }) => prefixes.some((prefix) => path.startsWith(prefix))),
+    this.#stacks.keepOnly((batch) =>
+      [...batch.changes.map(({ trace }) => trace.path), ...pathsOf(batch)].every((path) => isUnder(prefixes, path)),
     );
     this.endGroup();
     this.#wake();
@@ -308,4 +298,25 @@ export class UndoHistory {
 }
 
 const isSameRecord = (a: readonly Entry[], b: readonly Entry[]): boolean =>
-  a.length === b.length && a.every(({ actor, n }, i) => actor === b[i]?.actor && n === b[i].n);
+  a.length === b.length && a.every((entry, i) => isSameDot(entry, b[i] as Entry));
+
+const pathsOf = ({ files, documents }: Contents): Path[] => [
+  ...files.map(({ path }) => path),
+  ...documents.map(({ start }) => start),
+];
+
+const isUnder = (prefixes: readonly Path[], path: Path): boolean => prefixes.some((prefix) => path.startsWith(prefix));
+
+/** Members of earlier releases report only some dots of a batch. A large delete is several batches. */
+function isRefused(dots: readonly Dot[], refused: Clock): boolean {
+  const isIn = ({ actor, n }: Dot): boolean => refused.has(actor, n);
+  return dots.length > SLICE_RECORDS ? dots.every(isIn) : dots.some(isIn);
+}
+
+function fitsOneBatch(batch: Batch): boolean {
+  const changes = batch.changes.filter(isEffective);
+  const rows = batch.units.filter(({ isRow }) => isRow);
+  const count =
+    changes.length + batch.files.length + rows.length + batch.documents.flatMap(({ parts }) => parts).length;
+  return count <= BATCH_OPERATIONS_MAX && bytesOf({ ...batch, changes, files: [] }) <= BATCH_BYTES_MAX;
+}

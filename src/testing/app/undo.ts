@@ -69,12 +69,11 @@ export class UndoCheck {
     // A member writes a file's description, so the ledger has neither an upload nor the undo of a delete.
     const source = sourceOf(store);
     const changed = (change: FileChange): unknown => this.#fileSteps.set(change, this.#steps.length);
-    this.#files = new UndoFiles(source, () => !isUnrecorded(source));
+    this.#files = new UndoFiles(source);
     this.#files.follow(changed);
     source.onWrite((touched) => {
       if (isUnrecorded(source) || hostOf(store).isClosed) return;
-      const records = Array.from(touched, ([path, before]) => ({ path, before, after: hostOf(store).entries(path) }));
-      for (const change of this.#files.changesIn(records, Date.now())) changed(change);
+      for (const change of this.#files.changesIn(touched)) changed(change);
     });
     // A history drops the steps that the token stops allowing, and data may be evicted and fetched again.
     let rights = rightsIn(store.status());

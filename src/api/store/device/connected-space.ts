@@ -176,7 +176,6 @@ export class ConnectedSpace implements Loaded, SharedCopy {
     });
     this.#leafSpace.signInChanged();
     this.#signIn?.noteUser(space.node, space.storage);
-    space.undoLog.start();
     if (this.#isDeleted) space.readiness.end(spaceDeleted(this.name));
     else this.#network.start();
     await space.node.flushUnlessStalled();

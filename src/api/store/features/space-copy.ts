@@ -172,7 +172,6 @@ export class SpaceCopy implements NodeCopy, SharedCopy {
     const { space } = this;
     try {
       space.start();
-      space.undoLog.start();
       await space.node.flush();
     } catch (error) {
       await space.close();

@@ -2,6 +2,7 @@
  * What a space shares with its handles and views. Entry points such as `hearsay/live` and `hearsay/files` get one of those,
  * and find the rest here.
  */
+import type { Dot } from '../../../../crdts/dot.ts';
 import type { Edit, Engine } from '../../../../crdts/engine.ts';
 import type { Path } from '../../../../crdts/path.ts';
 import type { Key } from '../../../../crdts/store.ts';
@@ -49,11 +50,11 @@ export interface LeafNotes {
   forget(key: Key, instead?: Uint8Array): Promise<void>;
   /** Deletes and adds stored refusals. For refusals.ts. */
   changeRefusals(removed: readonly string[], added: readonly StoredRefusal[]): Promise<void>;
-  /** Call before a write that gets a note. Otherwise the write may be committed and uploaded without it. */
-  keepCommitOpen(): void;
-  /** Stores notes of an undo history. See undo-log.ts. */
+  /** In a follower tab: returns the unanswered write that reads show under this provisional dot. */
+  pendingWriteOf?(dot: Dot): Write | undefined;
+  /** For a follower tab of 0.2.0. See undo-note.ts. */
   noteUndos(notes: readonly UndoNote[]): Promise<void>;
-  /** In a follower tab: sends the note with its write, which was just made. Calls `stored` if the leader has taken it. */
+  /** For a leader tab of 0.2.0: sends the note with its write, which was just made. Calls `stored` if the leader has taken it. */
   sendUndoNote?(note: UndoNote<Write>, stored: () => void): void;
 }
 

@@ -15,6 +15,7 @@ import type { Lists } from '../../../../crdts/list-counts.ts';
 import { MemoryStore } from '../../../../crdts/memory.ts';
 import { endOfName, type Path } from '../../../../crdts/path.ts';
 import { type Entry, NO_BYTES } from '../../../../crdts/record.ts';
+import { defaultTime, restoredTime } from '../../../../crdts/timestamp.ts';
 import { BATCH_BYTES_MAX, BATCH_OPERATIONS_MAX } from '../../../runtime/node/limits.ts';
 
 /** The data underneath the overlay. */
@@ -119,15 +120,14 @@ export class Draft {
     if (this.#untried.size > 0) this.#untried = new Set();
   }
 
-  #try({ path, decide }: Edit, dot: Dot): void {
+  #try({ path, decide, origin }: Edit, dot: Dot): void {
     const { actor, n } = dot;
     const before = this.#entries(path);
     const decision = readStored(path, () => decide(before, dot));
     if (decision === null) return;
     const { keep, kind, body, expires } = decision;
-    // Use the maximum time: the edit is later than every dot it saw, and the draft contains no others.
     // List the fields explicitly, because `{ ...dot, … }` takes microseconds in V8.
-    const after = [...keep, { actor, n, time: Number.MAX_SAFE_INTEGER, kind, body, expires }];
+    const after = [...keep, { actor, n, time: draftTime(origin), kind, body, expires }];
     this.#records.set(path, after);
     this.#base.lists?.()?.changed(path, before, after);
     this.#paths.put(path, NO_BYTES);
@@ -146,3 +146,15 @@ function tooLarge(): HearsayError {
     'Nothing was written. Split the batch.';
   return new HearsayError('BatchTooLarge', text, { operationsMax: BATCH_OPERATIONS_MAX, bytesMax: BATCH_BYTES_MAX });
 }
+
+/** Stands for the time of a batch that is not applied yet. It is later than every dot that the batch has seen. */
+const LATEST = Number.MAX_SAFE_INTEGER;
+
+function draftTime(origin: Edit['origin']): number {
+  if (origin === 'default') return defaultTime(LATEST);
+  return origin !== undefined && 'time' in origin ? restoredTime(origin.time) : LATEST;
+}
+
+/** Returns the timestamp that an entry of a draft gets in a batch with this time. */
+export const appliedTime = ({ time }: Entry, batchTime: number): number =>
+  time === LATEST ? batchTime : time === defaultTime(LATEST) ? defaultTime(batchTime) : time;

@@ -34,7 +34,7 @@ import type { Inspector } from './inspector.ts';
 import { type LeafMemory, Readiness } from './readiness.ts';
 import { Sessions } from './sessions.ts';
 import { StoreHost } from './store-host.ts';
-import { UndoLog } from './undo-log.ts';
+import { adoptNotes, adoptStoredNotes } from './undo-note.ts';
 import { checkWait } from '../../../platform/system/checks.ts';
 import type { Watch } from './watch.ts';
 import type { WatchOptions } from '../../types/data.ts';
@@ -77,7 +77,6 @@ export class LocalSpace implements SpaceBackend {
   readonly context: SpaceContext;
   readonly host: StoreHost;
   readonly readiness: Readiness;
-  readonly undoLog: UndoLog;
   readonly emitter = new Emitter<BackendEvents>();
   readonly closing = new Closing(
     () => this.#announceClosing(),
@@ -104,8 +103,6 @@ export class LocalSpace implements SpaceBackend {
     if (config.role === 'leaf') this.context.unwritten.changed = () => node.run(() => {});
     storage.stall?.follow(() => this.emitStatus());
     this.host = new StoreHost(node, replica, config.consistency, this.context);
-    this.undoLog = new UndoLog(node, replica.engine, () => node.flush().then(() => this.synced({})));
-    if (replica.history !== null) replica.history.undos = this.undoLog;
     const tag = spaceTagOf(replica.spaceName);
     this.#watches = new Watches(node, replica.engine, replica.bases, tag);
     this.#inspector = this.#createInspector();
@@ -158,9 +155,8 @@ export class LocalSpace implements SpaceBackend {
         node.change((replica) => replica.refusals?.change(removed, added));
         await node.flush();
       },
-      keepCommitOpen: () => node.keepCommitOpen(),
       noteUndos: async (notes) => {
-        this.undoLog.add(notes);
+        adoptNotes(node, notes);
         await node.flush();
       },
     };
@@ -194,6 +190,7 @@ export class LocalSpace implements SpaceBackend {
     if (config.rejoin) node.change((replica, at) => replica.admin.rejoin(at));
     if (this.readiness.isAlone) node.change((replica, at) => replica.admin.standAlone(at));
     node.change((replica, at) => replica.nameClock(at));
+    adoptStoredNotes(node, this.replica.engine.store);
   }
 
   // ---------------------------------------------------------------- writing and reading
@@ -303,11 +300,9 @@ export class LocalSpace implements SpaceBackend {
     checkWait(options);
     this.checkOpen();
     this.emitter.emitSafely('flushing');
-    const correctUndos = this.undoLog.waitBegins();
     const synced = this.readiness.synced(options);
     this.#moved();
     await synced;
-    correctUndos();
     this.emitter.emitSafely('caughtUp');
   }
 

@@ -1,7 +1,17 @@
-/** What an undo history tells a leaf about one write, so that the store can correct it (undo-log.ts). */
+/**
+ * For release 0.2.0, which described an undo by a *note* instead of `Edit.dependsOn`. Its stores may hold notes, its
+ * follower tabs send them, and its leader tabs expect them. A note is turned into the dependencies of its write.
+ *
+ *     h n <number>    one note, as JSON
+ */
+import { decodeUtf8 } from '../../../../crdts/bytes.ts';
 import { clockOf } from '../../../../crdts/clock.ts';
 import type { Actor, Dot } from '../../../../crdts/dot.ts';
-import type { Path } from '../../../../crdts/path.ts';
+import { endOfPrefix, type Path } from '../../../../crdts/path.ts';
+import type { Key, OrderedStore } from '../../../../crdts/store.ts';
+import type { Node } from '../../../runtime/node/node.ts';
+
+const NOTES: Key = 'h\0\0n';
 
 /** The dots of one write. */
 export type Runs = readonly (readonly [actor: Actor, from: number, to: number])[];
@@ -43,4 +53,50 @@ export function runsOf({ dots }: { readonly dots: readonly Dot[] }): Runs {
   const runs: Runs[number][] = [];
   clockOf(dots).forEach((...run) => runs.push(run));
   return runs;
+}
+
+/** The note of an undo or redo that has changed counters. */
+export const noteOf = <Name>(
+  write: Name,
+  reverted: Name,
+  added: readonly { path: Path; amount: bigint }[],
+): UndoNote<Name> => ({
+  runs: write,
+  reverted: [reverted],
+  additions: added.map(({ path, amount }) => [path, Number(amount)]),
+  resets: [],
+});
+
+/** Makes the write of each note depend on the write that it has reverted, and on those whose values it has restored. */
+export function adoptNotes(node: Node, notes: readonly UndoNote[]): void {
+  const dotsIn = (runs: Runs): Dot[] => runs.map(([actor, n]) => ({ actor, n }));
+  node.change(({ history }) => {
+    for (const { runs, reverted, restored = [] } of notes) {
+      const [first] = dotsIn(runs);
+      if (first === undefined || history?.dependencies.of(first) !== undefined) continue;
+      const earlier = [reverted[0], ...restored.map(({ origins }) => origins[0]?.[0])];
+      history?.dependencies.add(
+        first,
+        earlier.flatMap((each) => dotsIn(each ?? [])),
+      );
+    }
+  });
+}
+
+/** Call before the store connects. */
+export function adoptStoredNotes(node: Node, store: OrderedStore): void {
+  const stored = Array.from(store.range(NOTES, endOfPrefix(NOTES)), ([key, bytes]) => ({ key, notes: notesIn(bytes) }));
+  for (const { key, notes } of stored) {
+    adoptNotes(node, notes);
+    node.keepAll(() => store.delete(key));
+  }
+}
+
+/** A corrupt note is dropped. */
+function notesIn(bytes: Uint8Array): UndoNote[] {
+  try {
+    return [renamed(JSON.parse(decodeUtf8(bytes)) as UndoNote, (runs): Runs => runs.map((run) => [...run]))];
+  } catch {
+    return [];
+  }
 }

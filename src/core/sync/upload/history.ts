@@ -53,14 +53,6 @@ export interface Replaced {
   readonly by: Dot;
 }
 
-/** Tells an upload about the batches that undo or redo an addition to a counter (src/api/store/space/undo-log.ts). */
-export interface Undos {
-  /** Whether such a batch starts with this event. */
-  startsAt(dot: Dot): boolean;
-  /** Whether it would take back an addition that was refused. Ask once all earlier batches have their verdicts. */
-  isSurplus(dot: Dot): boolean;
-}
-
 interface Spared {
   readonly by: Dot;
   readonly dots: Clock;
@@ -71,8 +63,6 @@ const writer = new Writer();
 export class History {
   readonly runs: OwnRuns;
   readonly dependencies: Dependencies;
-  /** Set by the store. */
-  undos: Undos | null = null;
   readonly #core: Core;
   readonly #bytesMax: number;
   /** Null if the store has not recorded it. All events count as unsent then. */

@@ -202,16 +202,15 @@ export class Upload {
     const { info, peer } = this.#link;
     const first = { actor: batch.actor, n: batch.from };
     const earlier = history.dependencies.of(first);
-    const isNoted = info?.appliesRules === true && history.undos?.startsAt(first) === true;
-    if (earlier === undefined && !isNoted) return batch;
-    if (earlier !== undefined && outcomes.isHandedBack(earlier)) return { ...batch, isSurplus: true };
-    const isLacking = earlier !== undefined && !peer.hasAll(earlier);
+    if (earlier === undefined) return batch;
+    if (outcomes.isHandedBack(earlier)) return { ...batch, isSurplus: true };
+    const isLacking = !peer.hasAll(earlier);
     const mayRefuse = info?.appliesRules === true || this.#hasMarked;
-    if (mayRefuse && (isLacking || isNoted) && (writer.batches.length > 0 || !this.#outbox.isEmpty)) return null;
+    if (mayRefuse && isLacking && (writer.batches.length > 0 || !this.#outbox.isEmpty)) return null;
     if (outcomes.awaitsRefusal(info?.node ?? '')) return null;
     // A write-off needs the later batches to arrive, so this one cannot wait for that outcome.
     const isWithheld = isLacking && [...dotsOf(earlier)].some((dot) => this.#isWithheld(dot));
-    return isWithheld || (isNoted && history.undos?.isSurplus(first)) ? { ...batch, isSurplus: true } : batch;
+    return isWithheld ? { ...batch, isSurplus: true } : batch;
   }
 
   #isWithheld(dot: Dot): boolean {

@@ -9,7 +9,9 @@ import { collection, counter, defineCollection, field, set } from '../../../../s
 import { generateKey, issueToken, type OpenOptions, type Rule, type Store } from '../../../../src/index.ts';
 import { type UndoOptions, undoHistory } from '../../../../src/app/live/index.ts';
 import { GroupCommit } from '../../../../src/runtime/node/group-commit.ts';
-import { UndoLog } from '../../../../src/api/store/space/undo-log.ts';
+import { History } from '../../../../src/core/sync/upload/history.ts';
+import { Node } from '../../../../src/runtime/node/node.ts';
+import { HearsayError } from '../../../../crdts/error.ts';
 import { runs } from '../../../support/effort.ts';
 import { eventually } from '../../../support/eventually.ts';
 import { openLeaf, openProxied } from '../../../support/files.ts';
@@ -303,13 +305,12 @@ describe.each(Object.keys(DEVICES) as Device[])('on %s', { timeout: 120_000 }, (
     expect(shown()).toEqual(empty);
   });
 
-  // The rule refuses a step with "!". One with "?" is surplus, and is refused without asking the rule.
+  // The rule refuses a step with "!". One with "?" builds on a refused one, and is refused without asking the rule.
   test.each([
     ['do! undo?', 0],
-    ['do! undo? redo', 5],
-    ['do! undo? redo!', 0],
+    ['do! undo? redo?', 0],
     ['do undo! redo?', 5],
-    ['do undo! redo? undo', 0],
+    ['do undo! redo? undo?', 5],
     ['do! undo? reset', -7],
     ['do! undo? reset!', 0],
     ['do! undo? reset! add reset', -7],
@@ -317,18 +318,11 @@ describe.each(Object.keys(DEVICES) as Device[])('on %s', { timeout: 120_000 }, (
     '"%s" changes a counter by %i, even if the device restarts before the writes are judged',
     async (story, change) => {
       const steps = story.split(' ');
-      let judged: string[] = [];
+      const judged = steps.filter((step) => !step.endsWith('?'));
       // Each batch changes the counter once, so its number tells whether it is marked.
       let batchCount = Number.NEGATIVE_INFINITY;
       const validate: Rule = ({ type }) => type !== 'counter' || judged[batchCount++]?.endsWith('!') !== true;
-      for (const way of ['marked', 'marked, restarting', 'unmarked, restarting']) {
-        const [isMarked, restarts] = [way.startsWith('marked'), way.endsWith('restarting')];
-        // As in a leaf without its history, the undo is then judged and accepted, and the leaf corrects it.
-        if (!isMarked) {
-          const spy = vi.spyOn(UndoLog.prototype, 'startsAt').mockReturnValue(false);
-          later(() => spy.mockRestore());
-        }
-        judged = steps.filter((step) => !isMarked || !step.endsWith('?'));
+      for (const restarts of [false, true]) {
         pageCount++;
         batchCount = Number.NEGATIVE_INFINITY;
         const { member, proxy } = await openProxied({ key, validate, pace: QUICK, spaces: spacesOption() });
@@ -353,10 +347,58 @@ describe.each(Object.keys(DEVICES) as Device[])('on %s', { timeout: 120_000 }, (
         for (const _ of [1, 2]) await store.synced();
         expect(store.counter('n').get()).toBe(7 + change);
         // No correction was written, which a rule could have refused.
-        if (isMarked) expect(batchCount).toBe(judged.length);
+        expect(batchCount).toBe(judged.length);
       }
     },
   );
+
+  test.each([
+    ['add undo', 7],
+    ['add undo redo undo', 7],
+    ['add undo reset', 0],
+    ['reset undo', 7],
+  ])(
+    'without its upload history, "%s" leaves a counter at %i if the first batch is forbidden',
+    async (story, value) => {
+      const { store, history, offline } = await setUp(device);
+      const count = store.counter('n');
+      await count.add(7);
+      const acts = { ...history, add: () => count.add(TOO_MUCH), reset: () => count.reset() };
+      const [first, ...rest] = story.split(' ').map((step) => acts[step as 'add']);
+      await offline(async () => {
+        const spy = vi.spyOn(History.prototype, 'byteCount', 'get').mockReturnValue(2 ** 30);
+        later(() => spy.mockRestore());
+        await store.batch(() => [first?.(), store.register('mark').set('bad')]);
+        for (const act of rest) await act();
+      });
+      expect([count.get(), store.has('mark')]).toEqual([value, false]);
+    },
+  );
+
+  test("a member's copy of a value that was overwritten before it had its dot is no other writer", async () => {
+    const { store, history, settle } = await setUp(device);
+    const { shown, write } = dataOf(store, 'data');
+    const empty = shown();
+    void [write('insertRow', 1, 1, true), write('insertRow', 0, 2, false), write('insertRow', 1, 3, false)];
+    void [history.undo(), history.undo()];
+    await settle();
+    while (history.undo());
+    await settle();
+    expect(shown()).toEqual(empty);
+  });
+
+  test('an existing row returns after a refused edit, a delete and an insert', async () => {
+    const { store, history, settle } = await setUp(device);
+    const { shown, write } = dataOf(store, 'data');
+    await write('insertRow', 0, 1, false);
+    history.clear();
+    const existing = shown();
+    void [write('editRow', 0, 2, true), write('deleteRow', 0, 3, false), write('insertRow', 0, 4, false)];
+    await settle();
+    while (history.undo());
+    await settle();
+    expect(shown()).toEqual(existing);
+  });
 
   const turns = [0, 1_000].map((turnMs) => ({ turnMs, openDevice: DEVICES[device], where: 'there' }));
   if (device === 'a follower tab') turns.push({ turnMs: 1_000, openDevice: openTab, where: 'in the leader tab' });
@@ -375,7 +417,7 @@ describe.each(Object.keys(DEVICES) as Device[])('on %s', { timeout: 120_000 }, (
       await store.synced();
       isCapped = true;
       const { undo } = undoHistory(store);
-      // In a long turn, a commit may close right after a write. Here that is the undo, whose note must still be in it.
+      // In a long turn, a commit may close right after a write. Here that is the undo, whose dependencies must still be in it.
       const spy = vi
         .spyOn(GroupCommit.prototype, 'afterWrite')
         .mockImplementationOnce(() => {})
@@ -392,16 +434,17 @@ describe.each(Object.keys(DEVICES) as Device[])('on %s', { timeout: 120_000 }, (
     },
   );
 
-  // A step with "!" is in a batch that is refused. The rules allow its value. "-" deletes the value.
+  // A step with "!" is in a batch that is refused. So is an undo after it, although the rules allow its value.
+  // "-" deletes the value.
   test.each([
-    ['1! 2 undo', 0],
-    ['1 2! 3! 4 undo', 1],
-    ['1! 2 undo 3 undo', 0],
+    ['1! 2 undo', 2],
+    ['1 2! 3! 4 undo', 4],
+    ['1! 2 undo 3 undo', 3],
     ['1! 2 undo redo', 2],
     ['1! 2 undo 3', 3],
     ['1 2 undo', 1],
     ['-! 2 undo 3 -', undefined],
-    ['- 1! 2 undo', undefined],
+    ['- 1! 2 undo', 2],
   ])('"%s" leaves the value %s, even if the device restarts before the writes are judged', async (story, expected) => {
     pageCount++;
     const validate: Rule = ({ newValue }) => newValue !== 'bad';
@@ -430,19 +473,21 @@ describe.each(Object.keys(DEVICES) as Device[])('on %s', { timeout: 120_000 }, (
     expect(store.register('value').get()).toBe(expected);
   });
 
-  test('an undo that has restored a refused value is corrected, and the earlier steps can still be undone', async () => {
+  test('an undo that has restored a refused value is refused, and can be repeated', async () => {
     const { store, history, offline } = await setUp(device);
     const value = store.register('value');
     const refusedSet = (to: number): unknown => store.batch(() => [value.set(to), store.register('mark').set('bad')]);
     await offline(() => [refusedSet(1), value.set(2), history.undo()]);
+    expect(value.get()).toBe(2);
+    await history.undo();
     expect(value.get()).toBeUndefined();
     await offline(() => [value.set(3), value.set(4), refusedSet(5), value.set(6), history.undo()]);
     const seen = [value.get()];
     while (history.undo()) seen.push(value.get());
-    expect(seen).toEqual([4, 3, undefined]);
+    expect(seen).toEqual([6, 4, 3, undefined]);
   });
 
-  test('the correction of an undo outlasts its history, and leaves a later value alone', async () => {
+  test('an undo is refused also after its history has ended, and a later value stays', async () => {
     const { store, history, offline } = await setUp(device);
     const [mine, theirs] = [store.register('mine'), store.register('theirs')];
     const setBoth = (to: number): unknown => [mine.set(to), theirs.set(to)];
@@ -454,7 +499,7 @@ describe.each(Object.keys(DEVICES) as Device[])('on %s', { timeout: 120_000 }, (
       history.close();
       await theirs.set(1);
     });
-    expect([mine.get(), theirs.get()]).toEqual([0, 1]);
+    expect([mine.get(), theirs.get()]).toEqual([2, 1]);
   });
 
   test('a refused undo that is repeated does not subtract from a counter that a later undo has removed', async () => {
@@ -467,11 +512,11 @@ describe.each(Object.keys(DEVICES) as Device[])('on %s', { timeout: 120_000 }, (
     expect(shown()).toEqual(empty);
   });
 
-  // A step with "!" is refused, and so is an undo that restores its mark. The nth step adds 2 ** n.
+  // A step with "!" is refused, and so is an undo that follows it. The nth step adds 2 ** n.
   test.each([
-    ['add reset! reset add undo', [1, 1, 0]],
+    ['add reset! reset add undo', [9, 1, 1, 0]],
     ['add! add undo undo add', [18, 2, 0]],
-    ['add reset! undo add undo', [1, 0]],
+    ['add reset! undo add undo', [9, 1, 0]],
   ])('after "%s", undo passes through %j', async (story, expected) => {
     const { store, history, settle } = await setUp(device);
     const { shown, write } = dataOf(store, 'data');
@@ -516,7 +561,7 @@ describe.each(['first', undefined])("another user's change back to %s is not tak
   });
 });
 
-test('the earlier steps can still be undone if a new leader tab corrects an undo', async () => {
+test('the earlier steps can still be undone if an undo is refused under a new leader tab', async () => {
   const { proxy, store, history, settle } = await setUp('a follower tab');
   const value = store.register('value');
   for (const to of [3, 4]) await value.set(to);
@@ -529,10 +574,10 @@ test('the earlier steps can still be undone if a new leader tab corrects an undo
   await tabs.at(-2)?.close();
   proxy.mend();
   await settle();
-  await until(() => value.get() === 4);
+  await until(() => value.get() === 6);
   const seen = [];
   while (history.undo()) seen.push(value.get());
-  expect(seen).toEqual([3, undefined]);
+  expect(seen).toEqual([4, 3, undefined]);
 });
 
 test('an undo that has removed a counter does not bring back what somebody else has reset', async () => {
@@ -546,7 +591,8 @@ test('an undo that has removed a counter does not bring back what somebody else 
     await other.reset();
   });
   await settle();
-  expect([own.get(), other.get()]).toEqual([0, 0]);
+  // The undo has built on the refused reset, so it is refused too. The other reset has not seen the 5.
+  expect([own.get(), other.get()]).toEqual([5, 5]);
 });
 
 test('undo writes nothing into a row that somebody else has deleted or inserted again', async () => {
@@ -729,4 +775,36 @@ test('an undo that exceeds the quota stays on the stack, and works once there is
   await history.undo();
   await settle();
   expect(member.register('mine').get()).toBe(text);
+});
+
+test('an undo that the store is too busy for keeps its step, and a refusal needs no further write', async () => {
+  const { member, store, history, offline } = await setUp('a leaf in Node');
+  await store.counter('n').add(7);
+  const write = vi.spyOn(Node.prototype, 'write');
+  later(() => write.mockRestore());
+  const overloaded = (): never => {
+    throw new HearsayError('Overloaded', 'Too many writes are not durable yet.');
+  };
+  await offline(async () => {
+    await store.batch(() => [store.counter('n').add(5), store.register('mark').set('bad')]);
+    write.mockImplementationOnce(overloaded);
+    expect(history.undo).toThrow('Too many writes');
+    await history.undo();
+    write.mockImplementation(overloaded);
+  });
+  expect([store.counter('n').get(), member.counter('n').get()]).toEqual([7, 7]);
+});
+
+test.each(['before', 'after'])("an undo %s the verdict does not restore another tab's refused value", async (when) => {
+  const { store, history, offline, settle } = await setUp('a follower tab');
+  const leader = tabs.at(-2) as Store;
+  await offline(async () => {
+    await leader.batch(() => [leader.register('r').set(1), leader.register('mark').set('bad')]);
+    await until(() => store.has('r'));
+    await store.register('r').set(2);
+    if (when === 'before') await history.undo();
+  });
+  expect(history.undo()).toBeUndefined();
+  await settle();
+  expect(store.register('r').get()).toBe(2);
 });

@@ -126,6 +126,16 @@ test("a follower tab leaves another tab's changes alone", async () => {
   ]);
 });
 
+test('a follower tab can undo the edit of a row whose insert was pending when the history began', async () => {
+  const { follower } = await followerTab('late history');
+  const rows = collection(follower, todos);
+  void rows.insert({ id: '1', title: 'tea' });
+  const history = undoHistory(follower);
+  await rows.update('1', { title: 'milk' });
+  await history.undo();
+  expect(rows.get('1')?.title).toBe('tea');
+});
+
 describe('the history', () => {
   test('works as the guide shows', async () => {
     const store = await openStore();
@@ -138,6 +148,16 @@ describe('the history', () => {
     expect([collection(store, todos).get(id)?.title, store.register('filter').get()]).toEqual(['tea', 'all']);
     void history.redo();
     expect(collection(store, todos).get(id)).toBeUndefined();
+  });
+
+  test('undoes a batch whole, also where it lies outside the prefixes', async () => {
+    const store = await openStore();
+    for (const key of ['tasks/1', 'comments/1']) await store.register(key).set(key);
+    const all = contents(store);
+    const history = undoHistory(store, { prefixes: ['tasks/'] });
+    await store.batch(() => [store.delete('tasks/1'), store.delete('comments/1')]);
+    expect([history.undo()?.skipped, contents(store)]).toEqual([[], all]);
+    expect([history.redo()?.skipped, contents(store)]).toEqual([[], []]);
   });
 
   test('tells subscribers what can be undone and redone', async () => {
@@ -279,7 +299,7 @@ describe("other people's changes", () => {
     void a.register('x').set(2);
     void history.undo();
     expect(a.register('x').get()).toBe(5);
-    void history.undo();
+    expect(history.undo()?.skipped).toEqual(['x']);
     expect([contents(a), history.canUndo.get()]).toEqual([[['x', 'register', 5]], false]);
   });
 
@@ -431,6 +451,15 @@ describe('rows', () => {
     void theirs.insert({ id: '1', title: 'milk' });
     sync();
     expect([history.undo(), mine.get('1')]).toEqual([undefined, { ...tea, title: 'milk', votes: 0, tags: [] }]);
+  });
+
+  test('a row that somebody has inserted again does not get a tag of the deleted one', () => {
+    const { history, sync, mine, theirs } = withRow();
+    void [mine.update('1', { tags: [] }), mine.delete('1')];
+    sync();
+    void theirs.insert({ id: '1', title: 'milk' });
+    sync();
+    expect([history.undo(), mine.get('1')?.tags]).toEqual([undefined, []]);
   });
 
   test.each([{ done: true }, { votes: { add: 1 } }, { tags: { add: ['y'] } }, { tags: [] }])(

@@ -3,9 +3,9 @@ import { expect, test } from 'vitest';
 import type { Actor } from '../../../../crdts/dot.ts';
 import { fieldPrefix, typed } from '../../../../crdts/path.ts';
 import type { Entry } from '../../../../crdts/record.ts';
-import { type Change, newTrace, type Trace } from '../../../../src/app/live/undo-trace.ts';
+import { newTrace } from '../../../../src/app/live/undo-trace.ts';
 
-const [LEAF, MEMBER, PENDING] = ['l', 'm', '\0'].map((letter) => letter.repeat(8) as Actor) as [Actor, Actor, Actor];
+const [LEAF, MEMBER] = ['l', 'm'].map((letter) => letter.repeat(8) as Actor) as [Actor, Actor];
 
 const chain = (actor: Actor, n: number, plus: number): Entry => ({
   actor,
@@ -25,47 +25,34 @@ const reset = (actor: Actor, n: number, time = 1): Entry => ({
 const COPY = chain(MEMBER, 1, 5);
 const CORRECTION = reset(MEMBER, 2, 0);
 
-/** Adds 5, resets (refused), resets again, and adds 3. */
-function traceBy(actor: Actor, isLastResetRefused: boolean): Trace {
-  const trace = newTrace(typed(fieldPrefix('', 'n'), 'counter'), () => false);
-  const states = [
-    [],
-    [chain(actor, 1, 5)],
-    [reset(actor, 2)],
-    [reset(actor, 3)],
-    [reset(actor, 3), chain(actor, 4, 3)],
-  ];
-  for (const [i, isRefused] of [false, true, isLastResetRefused, false].entries()) {
-    const [before, after] = states.slice(i) as [Entry[], Entry[]];
-    trace.recordWrite(before, after, 0);
-    trace.add({ after: after.find(({ kind }) => kind === 'live'), isRefused } as Change);
+/** Records the writes that lead through `states`. Returns a test of whether the last one can be undone. */
+function traceOf(type: 'counter' | 'register', states: Entry[][], refused: number[]): (entries: Entry[]) => boolean {
+  const trace = newTrace(typed(fieldPrefix('', 'n'), type));
+  const changes = states.slice(1).map((after, i) => {
+    const writer = { number: i + 1, write: undefined, isReversal: false, isRefused: false };
+    return trace.add(writer, states[i] as Entry[], after, 0);
+  });
+  for (const change of changes.filter(({ writer }) => refused.includes(writer.number))) {
+    change.writer.isRefused = true;
+    trace.refuse(change);
   }
-  return trace;
+  return (entries) => changes.slice(-1).every((change) => trace.canRevert(change, entries, 0));
 }
 
-const OWN = [reset(LEAF, 3), chain(LEAF, 4, 3)];
-
-test.each([
-  ['a leaf', LEAF],
-  ['a follower tab', PENDING],
-])('on %s, a copy may go that the next reset has cancelled', (_, actor) => {
-  const trace = traceBy(actor, false);
-  expect([trace.check([...OWN, COPY, CORRECTION], 0), trace.check(OWN, 0)]).toEqual([true, true]);
-  expect(trace.check([reset(LEAF, 3)], 0)).toBe(false);
+test("a counter's copy may go that the next reset has cancelled", () => {
+  const own = [reset(LEAF, 3), chain(LEAF, 4, 3)];
+  const canRevert = traceOf('counter', [[], [chain(LEAF, 1, 5)], [reset(LEAF, 2)], [reset(LEAF, 3)], own], [2]);
+  expect([[...own, COPY, CORRECTION], own, [reset(LEAF, 3)]].map(canRevert)).toEqual([true, true, false]);
 });
 
-test('if all resets were refused, a copy goes only by a reset of somebody else', () => {
-  const trace = traceBy(LEAF, true);
-  expect([trace.check([...OWN, COPY, CORRECTION], 0), trace.check(OWN, 0)]).toEqual([true, false]);
+test('the copy that a refused reset has left goes only by a reset of somebody else', () => {
+  const canRevert = traceOf('counter', [[], [chain(LEAF, 1, 5)], [reset(LEAF, 2)]], [2]);
+  expect([[COPY, CORRECTION], [COPY], [chain(MEMBER, 9, 5)]].map(canRevert)).toEqual([true, true, false]);
 });
 
 test("a value's copy may go that this tab's later delete had not seen", () => {
-  const trace = newTrace(typed(fieldPrefix('', 'r'), 'register'), () => false);
   const [first, refused] = [chain(LEAF, 1, 1), { ...chain(LEAF, 2, 2), time: 2 }];
-  trace.recordWrite([first], [refused], 0);
-  trace.add({ replaced: first, before: first, after: refused, isRefused: true } as Change);
-  trace.recordWrite([refused], [reset(LEAF, 3)], 0);
-  trace.add({ replaced: refused, seen: refused, isRefused: false } as Change);
-  expect([trace.check([reset(LEAF, 3), { ...first, actor: MEMBER }], 0), trace.check([], 0)]).toEqual([true, true]);
-  expect(trace.check([chain(MEMBER, 2, 9)], 0)).toBe(false);
+  const canRevert = traceOf('register', [[first], [refused], [reset(LEAF, 3)]], [1]);
+  const copy = { ...first, actor: MEMBER };
+  expect([[reset(LEAF, 3), copy], [], [{ ...copy, time: 3 }]].map(canRevert)).toEqual([true, true, false]);
 });

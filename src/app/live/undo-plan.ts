@@ -1,0 +1,308 @@
+/**
+ * Decides what the undo of one step writes. Each record gets back the unrefused value that the step replaced, or loses
+ * the step's amount, unless another writer has replaced it (undo-trace.ts). Rows and list items go or stay whole:
+ *
+ *     others have since deleted it, or inserted the row         it stays as it is
+ *     the step created it, and others have since changed it     it stays as it is
+ *     the step deleted a row                                    it returns whole, with the edits that met the delete
+ *
+ * Others also change a row by adding a key under its own, such as an attachment in `tasks/7/files/`.
+ */
+import type { Clock } from '../../../crdts/clock.ts';
+import type { Dot } from '../../../crdts/dot.ts';
+import { isPresent, removalOf } from '../../../crdts/host.ts';
+import { AT, ITEM, TO } from '../../../crdts/list-fields.ts';
+import { fieldPrefix, nameAt, type Path } from '../../../crdts/path.ts';
+import { isPosition } from '../../../crdts/positions.ts';
+import { type Entry, ofKind } from '../../../crdts/record.ts';
+import type { Edit } from '../../../crdts/records.ts';
+import { restoreCounter, restoreValue, takeBack } from '../../../crdts/restore.ts';
+import { EDITED_SUFFIX } from '../../../crdts/row-layout.ts';
+import { addToCounter, counterValue, isCounterPresent } from '../../../crdts/types/counter.ts';
+import { decodeValue, registerValue } from '../../../crdts/types/register.ts';
+import { turnOn } from '../../../crdts/types/toggle.ts';
+import { type DeletedDocument, deleteDocumentAgain, restoreDocument } from './deleted-documents.ts';
+import { hostOf, type Source } from './source.ts';
+import { type FileChange, fileIn } from './undo-files.ts';
+import type { Stacks } from './undo-stacks.ts';
+import { changesOf, isEffective, isSame, type Step, unrefused, valueIn, visible } from './undo-step.ts';
+import { type Change, dated, isCounter, isReset } from './undo-trace.ts';
+import {
+  exists,
+  fieldsOf,
+  isEditedFlag,
+  keysUnder,
+  moveAt,
+  positionOf,
+  presentUnder,
+  type Unit,
+} from './undo-units.ts';
+
+/** What reverting does to one record. `value` is undefined if the record will be absent. */
+interface Outcome {
+  readonly value: Entry | undefined;
+  readonly edits: readonly Edit[];
+}
+
+export class Plan {
+  readonly edits: Edit[];
+  readonly files: readonly FileChange[];
+  readonly documents: DeletedDocument[] = [];
+  /** The other writers' events whose values return. Those of this device may still be refused. */
+  readonly origins: readonly Dot[];
+  /** The changes that are left alone. */
+  readonly skipped: readonly Change[];
+  readonly #source: Source;
+  readonly #stacks: Stacks;
+  readonly #refused: Clock | undefined;
+  readonly #nowMs: number;
+  readonly #changes: ReadonlyMap<Path, Change>;
+  readonly #outcomes = new Map<Path, Outcome>();
+  /** Null if somebody has written in the document since. */
+  readonly #documentEdits = new Map<DeletedDocument, Edit[] | null>();
+  /** The fields of deleted rows that return as they were. */
+  readonly #restored: Change[] = [];
+
+  constructor(source: Source, stacks: Stacks, step: Step, refused: Clock | undefined) {
+    this.#source = source;
+    this.#refused = refused;
+    this.#stacks = stacks;
+    const host = hostOf(source.store);
+    this.#nowMs = host.nowMs();
+    this.#changes = changesOf(step);
+    const { units = [], files = [], documents = [] } = unrefused(step)[0] ?? {};
+    for (const each of documents)
+      this.#documentEdits.set(
+        each,
+        step.isUndo ? deleteDocumentAgain(each, host) : restoreDocument(each, host, this.#isRefused),
+      );
+    const effective = [...this.#changes.values()].filter(isEffective);
+
+    const kept = units
+      .filter((unit) => this.#isExtended(unit, step))
+      .flatMap(({ prefix }) => [prefix, keysUnder(prefix)]);
+    const isKept = (path: Path): boolean => kept.some((prefix) => path.startsWith(prefix));
+    for (const change of effective) {
+      const { path } = change.trace;
+      if (!isKept(path) && this.#canRevert(path) && !this.#isInDoubt(change))
+        this.#outcomes.set(path, this.#reverted(change));
+    }
+    const skippedUnits = units.filter((unit) => isKept(unit.prefix) || !this.#planUnit(unit));
+    for (const { paths } of skippedUnits) for (const path of paths) this.#outcomes.delete(path);
+    this.#planMoves(units);
+
+    // An item stays visible while it moves if the records of its old position are removed last.
+    const outcomes = [...this.#outcomes.values()].sort((a, b) => Number(!a.value) - Number(!b.value));
+    this.edits = outcomes.flatMap(({ edits }) => edits);
+    for (const { isRow, prefix, anchor, paths } of units) {
+      const isEdited = isRow && [...paths].some((path) => this.#outcomes.get(path)?.edits.length);
+      if (isEdited && this.#planned(anchor) !== undefined) this.edits.push(turnOn(prefix + EDITED_SUFFIX, 0));
+    }
+    for (const [document, edits] of this.#documentEdits) {
+      if (edits === null || skippedUnits.some((unit) => isPartOf(unit, document))) continue;
+      this.documents.push(document);
+      for (const edit of edits) this.edits.push(edit);
+    }
+    const reverted = effective.filter(({ trace }) => this.#outcomes.has(trace.path));
+    this.origins = reverted
+      .flatMap(originsOf)
+      .filter((entry) => !this.#isRefused(entry))
+      .map(({ actor, n }) => ({ actor, n }));
+    this.files = files.filter(({ path }) => !isKept(path));
+    this.skipped = effective.filter(({ trace }) => !this.#outcomes.has(trace.path));
+  }
+
+  /** Call once the edits are written. */
+  carriedOut(step: Step): void {
+    // Earlier steps cannot be undone from underneath a change that stays.
+    if (!step.isUndo) for (const change of this.skipped) change.trace.overtake(change);
+    // What happened to a field while its row was deleted, such as the removal of leftovers, no longer matters.
+    for (const { trace, overtakenUpTo } of this.#restored) trace.overtakenUpTo = overtakenUpTo;
+  }
+
+  #reverted(change: Change): Outcome {
+    const { trace, before, amount } = change;
+    const { path } = trace;
+    const entries = this.#entries(path);
+    if (isCounter(path)) {
+      const value = visible(path, before, 0);
+      const live = ofKind(entries, 'live');
+      const isAlone = new Set(live.map(({ actor }) => actor)).size === 1 || live.every((entry) => trace.isOwn(entry));
+      // Nobody else has added to a counter that the step created, so the key can go.
+      if (value === undefined && isAlone && counterValue(entries) === amount) return this.#writing(path, undefined);
+      if (value === undefined && amount === 0n) return { value, edits: [] };
+      return { value, edits: isReset(change) ? restoring(change, -amount) : subtracting(change) };
+    }
+    // Taking back a write uncovers those that were concurrent with it.
+    const foreign = trace.foreign(entries, this.#nowMs);
+    const value = foreign.length > 0 ? visible(path, foreign, this.#nowMs) : valueIn(path, before, this.#nowMs);
+    return isSame(value, visible(path, entries, this.#nowMs)) ? { value, edits: [] } : this.#writing(path, value);
+  }
+
+  #writing(path: Path, value: Entry | undefined): Outcome {
+    return { value, edits: [value === undefined ? removalOf(path) : restoreValue(path, dated(value, this.#nowMs))] };
+  }
+
+  // ---------------------------------------------------------------- rows and items
+
+  /** A refusal may have changed what the step did to a row: an insert is an edit if the delete before it was refused. */
+  #existed({ isRow, anchor, existedBefore, existedAfter }: Unit): [before: boolean, after: boolean] {
+    const id = isRow ? this.#changes.get(anchor) : undefined;
+    return id ? [isPresent(anchor, id.before, 0), isPresent(anchor, id.after, 0)] : [existedBefore, existedAfter];
+  }
+
+  /** Returns false if the unit must be left alone. */
+  #planUnit(unit: Unit): boolean {
+    const { isRow, anchor, prefix } = unit;
+    const [before, after] = this.#existed(unit);
+    const isThere = exists(this.#source, isRow ? anchor : prefix);
+    if (isRow && !this.#canRevert(anchor)) return false;
+    if (after) return isThere && (before || this.#planRemoval(unit));
+    return !isRow || (before && !isThere && this.#planReturn(unit));
+  }
+
+  /** Plans to remove a unit that the step created. Returns false if others have changed it. */
+  #planRemoval({ prefix, anchor, paths }: Unit): boolean {
+    const present = [...presentUnder(this.#source, prefix)];
+    if (![anchor, ...paths, ...present].every((path) => this.#isUnchanged(path))) return false;
+    for (const path of [...paths, ...present]) this.#outcomes.set(path, this.#writing(path, undefined));
+    return true;
+  }
+
+  /** Whether the record has nothing that others have written since the step. */
+  #isUnchanged(path: Path): boolean {
+    for (const [{ start }, edits] of this.#documentEdits) if (path.startsWith(start)) return edits !== null;
+    const [change, entries] = [this.#changes.get(path), this.#entries(path)];
+    if (change !== undefined && !this.#canRevert(path)) return false;
+    if (isCounter(path)) return counterValue(entries) === (change?.total ?? 0n);
+    return change?.trace.foreign(entries, this.#nowMs).length === 0 || isEditedFlag(this.#source, path);
+  }
+
+  /** Whether the step created the row, and others have since added something under its key. */
+  #isExtended(unit: Unit, step: Step): boolean {
+    const isOwnFile = (path: Path): boolean => {
+      const file = fileIn(path, this.#entries(path), this.#nowMs)?.file;
+      const changes = file ? [step, ...this.#stacks.done].flatMap(unrefused).flatMap(({ files }) => files) : [];
+      return changes.some((change) => change.path === path && change.after?.file === file);
+    };
+    const isAdded = (path: Path): boolean =>
+      !unit.pathsUnder?.has(path) && !this.#isUnchanged(path) && !isOwnFile(path);
+    return (
+      unit.isRow && !this.#existed(unit)[0] && [...presentUnder(this.#source, keysUnder(unit.prefix))].some(isAdded)
+    );
+  }
+
+  /** Plans to restore a row that the step deleted. Returns false if its unrefused values are not known. */
+  #planReturn({ prefix, paths }: Unit): boolean {
+    if ([...paths].some((path) => this.#isInDoubt(this.#changes.get(path)))) return false;
+    for (const path of new Set([...paths, ...presentUnder(this.#source, prefix)])) {
+      const [trace, change, entries] = [this.#stacks.traces.get(path), this.#changes.get(path), this.#entries(path)];
+      if (trace === undefined) continue;
+      const before = change && visible(path, change.before, this.#nowMs);
+      // The value of an edit that met the delete is written again, because another replica may be removing it as a leftover.
+      const edited = visible(path, trace.foreign(entries, this.#nowMs), this.#nowMs);
+      if (change !== undefined && edited === undefined) this.#restored.push(change);
+      if (!isCounter(path)) this.#outcomes.set(path, this.#writing(path, edited ?? before));
+      else {
+        // This history has left something in the deleted row only if a refusal has misled it.
+        const isLeft =
+          !change || !isReset(change) || trace.changesAfter(change).some(({ writer }) => !writer.isRefused);
+        const removal = isLeft && isCounterPresent(entries) ? [removalOf(path)] : [];
+        const restore = change && before ? restoring(change, change.total - change.amount) : [];
+        this.#outcomes.set(path, { value: before, edits: [...removal, ...restore] });
+      }
+    }
+    return true;
+  }
+
+  /** Drops the edits that would leave a list with records of moves that belong to no item. */
+  #planMoves(units: readonly Unit[]): void {
+    const outcomes = this.#outcomes;
+    const moves = [...outcomes.keys()].flatMap((path) => {
+      const move = moveAt(path);
+      return move === undefined ? [] : [{ ...move, path }];
+    });
+    if (moves.length === 0) return;
+    const returning = new Set(
+      units.filter(({ paths }) => [...paths].some((path) => outcomes.get(path)?.value)).map(({ prefix }) => prefix),
+    );
+    const willExist = (item: Path): boolean => returning.has(item) || exists(this.#source, item);
+    const textAt = (path: Path): unknown => {
+      const value = this.#planned(path);
+      return value && decodeValue(value.body);
+    };
+    const contents = [...outcomes].filter(([path, { edits }]) => edits.length > 0 && moveAt(path) === undefined);
+    const edited = new Set(contents.flatMap(([path]) => Array.from(fieldsOf(path), ([map]) => map)));
+    for (const { list, kind, name, path } of moves) {
+      if (kind !== TO || (isPosition(name) && willExist(fieldPrefix(list, ITEM + name)))) continue;
+      // A list keeps some moves of its deleted items. Those change only when an item returns or goes.
+      if (!edited.has(list)) outcomes.delete(path);
+    }
+    for (const { list, kind, name, path } of moves) {
+      if (kind !== AT) continue;
+      const isRestored = outcomes.get(path)?.value !== undefined;
+      const id = isRestored ? textAt(path) : registerValue(this.#entries(path), this.#nowMs);
+      const isCurrent = typeof id === 'string' && isPosition(id) && textAt(positionOf(list, id)) === name;
+      if (isCurrent !== isRestored) outcomes.delete(path);
+    }
+  }
+
+  // ---------------------------------------------------------------- reading
+
+  readonly #isRefused = ({ actor, n }: Dot): boolean => this.#refused?.has(actor, n) === true;
+
+  /** The change has replaced another tab's refused write, and only that tab knows what was there before. */
+  #isInDoubt(change: Change | undefined): boolean {
+    return change !== undefined && originsOf(change).some(this.#isRefused);
+  }
+
+  #canRevert(path: Path): boolean {
+    const change = this.#changes.get(path);
+    return change?.trace.canRevert(change, this.#entries(path), this.#nowMs) === true;
+  }
+
+  /** Returns the visible entry that the record will have once the plan is carried out. */
+  #planned(path: Path): Entry | undefined {
+    const outcome = this.#outcomes.get(path);
+    return outcome === undefined ? visible(path, this.#entries(path), this.#nowMs) : outcome.value;
+  }
+
+  #entries(path: Path): readonly Entry[] {
+    return hostOf(this.#source.store).entries(path);
+  }
+}
+
+const originsOf = (change: Change): readonly Dot[] =>
+  isCounter(change.trace.path) && !isReset(change)
+    ? []
+    : change.inherited.flatMap((entry) => entry.pending?.currentDots.slice(-1) ?? entry);
+
+const isPartOf = ({ isRow, prefix }: Unit, { start }: DeletedDocument): boolean =>
+  isRow ? `${nameAt(start, 0)}/`.startsWith(`${nameAt(prefix, 0)}/`) : start.startsWith(prefix);
+
+/** Returns the edits that add `sum` to a counter. They name the additions that the change has reset, as far as those have dots. */
+function restoring({ trace: { path }, seen }: Change, sum: bigint): Edit[] {
+  const named = seen.filter(({ pending }) => pending === undefined);
+  const [edits, rest] = [restoreCounter(path, named), sum - counterValue(named)];
+  return rest === 0n && edits.length > 0 ? edits : [...edits, ...additions(path, rest)];
+}
+
+function subtracting({ trace: { path }, made, applied, amount }: Change): Edit[] {
+  const added = applied ?? ofKind(made, 'live')[0];
+  return added && Number.isSafeInteger(Number(amount))
+    ? [takeBack(path, Number(amount), added)]
+    : additions(path, -amount);
+}
+
+/** One addition is limited to the safe integers. */
+function additions(path: Path, sum: bigint): Edit[] {
+  const most = BigInt(Number.MAX_SAFE_INTEGER);
+  const edits: Edit[] = [];
+  let rest = sum;
+  do {
+    const amount = rest > most ? most : rest < -most ? -most : rest;
+    edits.push(addToCounter(path, Number(amount)));
+    rest -= amount;
+  } while (rest !== 0n);
+  return edits;
+}

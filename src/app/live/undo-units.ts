@@ -1,0 +1,105 @@
+/**
+ * Finds the rows of collections and the items of lists that a batch has touched. They are *units*: an undo must not
+ * leave one half there (undo-plan.ts).
+ */
+import { isPresent } from '../../../crdts/host.ts';
+import { AT, ITEM, TO } from '../../../crdts/list-fields.ts';
+import {
+  endOfName,
+  endOfPrefix,
+  fieldPrefix,
+  keysPrefix,
+  nameAt,
+  type Path,
+  typed,
+  typeOf,
+} from '../../../crdts/path.ts';
+import { isPosition } from '../../../crdts/positions.ts';
+import type { Entry } from '../../../crdts/record.ts';
+import { EDITED_SUFFIX, ID_SUFFIX } from '../../../crdts/row-layout.ts';
+import { rowAt } from './row-keys.ts';
+import { hostOf, type Source } from './source.ts';
+
+export interface Unit {
+  readonly prefix: Path;
+  readonly isRow: boolean;
+  /** The id of a row, or the register that holds the position of an item once it is moved. */
+  readonly anchor: Path;
+  /** As the device showed it at the time. */
+  readonly existedBefore: boolean;
+  readonly existedAfter: boolean;
+  /** The unit's records that the batch has changed or relied on. */
+  readonly paths: Set<Path>;
+  /** For a row that the batch created: the records that were already under its key. */
+  readonly pathsUnder: ReadonlySet<Path> | undefined;
+}
+
+type Records = ReadonlyMap<Path, readonly Entry[]>;
+
+/** Call right after a write, with the records as they were before it. An enclosing unit precedes those inside it. */
+export function unitsOf(source: Source, earlier: Records): Unit[] {
+  const units = new Map<Path, Unit>();
+  const newUnit = (prefix: Path, anchor: Path, isRow: boolean): Unit => {
+    const start = isRow ? anchor : prefix;
+    const [existedBefore, existedAfter] = [exists(source, start, earlier), exists(source, start)];
+    const under = isRow && !existedBefore ? [...presentUnder(source, keysUnder(prefix), earlier)] : undefined;
+    return {
+      prefix,
+      isRow,
+      anchor,
+      existedBefore,
+      existedAfter,
+      paths: new Set(),
+      pathsUnder: under && new Set(under),
+    };
+  };
+  for (const path of earlier.keys()) {
+    const addTo = (prefix: Path, anchor: Path, isRow: boolean): void => {
+      if (!units.has(prefix)) units.set(prefix, newUnit(prefix, anchor, isRow));
+      units.get(prefix)?.paths.add(path);
+    };
+    const row = rowAt(source, path);
+    if (row !== undefined) addTo(row, row + ID_SUFFIX, true);
+    for (const [map, field] of fieldsOf(path)) {
+      if (field.startsWith(ITEM) && isPosition(field.slice(1)))
+        addTo(fieldPrefix(map, field), positionOf(map, field.slice(1)), false);
+    }
+  }
+  return [...units.values()];
+}
+
+/** Yields the paths of the present records. `earlier` overrides those of the store. */
+export function* presentUnder(source: Source, prefix: Path, earlier?: Records): Generator<Path> {
+  const host = hostOf(source.store);
+  for (const [path, entries] of host.scan(prefix, endOfPrefix(prefix)))
+    if (isPresent(path, earlier?.get(path) ?? entries, host.nowMs())) yield path;
+}
+
+export function exists(source: Source, prefix: Path, earlier?: Records): boolean {
+  const [first] = presentUnder(source, prefix, earlier);
+  return first !== undefined;
+}
+
+/** The prefix of the keys under a row's own, such as `tasks/7/files/`. */
+export const keysUnder = (row: Path): Path => keysPrefix(`${nameAt(row, 0)}/`);
+
+/** Returns true for the flag that marks a row as edited. It is bookkeeping, and is never reverted. */
+export const isEditedFlag = (source: Source, path: Path): boolean =>
+  path.endsWith(EDITED_SUFFIX) && rowAt(source, path) === path.slice(0, -EDITED_SUFFIX.length);
+
+/** The register that holds the position of a moved item. */
+export const positionOf = (list: Path, id: string): Path =>
+  typed(fieldPrefix(typed(fieldPrefix(list, TO), 'map'), id), 'register');
+
+/** Yields each map that encloses `path`, outermost first, with the name of the field that leads to `path`. */
+export function* fieldsOf(path: Path): Generator<readonly [map: Path, field: string]> {
+  for (let end = endOfName(path, 0); path[end] === 'm'; end = endOfName(path, end + 1))
+    yield [path.slice(0, end + 1), nameAt(path, end + 1)];
+}
+
+/** Says which list, if any, keeps its moves in the record at `path` (crdts/list.ts). */
+export function moveAt(path: Path): { readonly list: Path; readonly kind: string; readonly name: string } | undefined {
+  const [outer, inner] = [...fieldsOf(path)].slice(-2);
+  if (outer === undefined || inner === undefined || (outer[1] !== TO && outer[1] !== AT)) return undefined;
+  return typeOf(path) === 'register' ? { list: outer[0], kind: outer[1], name: inner[1] } : undefined;
+}

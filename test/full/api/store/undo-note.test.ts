@@ -1,0 +1,41 @@
+/** The notes about undos that release 0.2.0 has stored, or that its follower tabs send. */
+import { expect, test } from 'vitest';
+import { encodeUtf8 } from '../../../../crdts/bytes.ts';
+import { endOfPrefix, keyPrefix, typed } from '../../../../crdts/path.ts';
+import { keyOfNumber } from '../../../../crdts/records.ts';
+import { runsOf } from '../../../../src/api/store/space/undo-note.ts';
+import { hostOf } from '../../../../src/app/live/source.ts';
+import { generateKey, issueToken } from '../../../../src/index.ts';
+import { openProxied } from '../../../support/files.ts';
+import { afterEachTidy, openStore, QUICK, temporaryDir } from '../../../support/stores.ts';
+
+afterEachTidy();
+
+const NOTES = 'h\0\0n';
+
+test.each(['stored', 'sent'])('an undo with a %s note is refused with the addition that it takes back', async (how) => {
+  const key = generateKey();
+  const { member, proxy } = await openProxied({ key, validate: ({ newValue }) => newValue !== 12, pace: QUICK });
+  const token = issueToken(key, { user: 'ann', write: [''] });
+  const options = { dir: temporaryDir(), role: 'leaf' as const, join: [proxy.url], token };
+  const first = await openStore(options);
+  await first.counter('n').add(7);
+  await first.synced();
+  proxy.cut();
+  const [addition, undo] = [first.counter('n').add(5), first.counter('n').add(-5)];
+  const additions = [[typed(keyPrefix('n'), 'counter'), -5] as const];
+  const note = { runs: runsOf(undo), reverted: [runsOf(addition)], additions, resets: [] };
+  const { context } = hostOf(first);
+  if (how === 'sent') await context?.notes.noteUndos([note]);
+  else
+    for (const [n, text] of ['{"runs":', '{"runs":7}', JSON.stringify(note)].entries())
+      context?.observed?.engine.store.put(NOTES + keyOfNumber(n + 1), encodeUtf8(text));
+  await first.register('last').set(1);
+  await first.close();
+
+  const leaf = await openStore(options);
+  proxy.mend();
+  await leaf.synced();
+  expect([leaf.counter('n').get(), member.counter('n').get()]).toEqual([7, 7]);
+  expect([...(hostOf(leaf).context?.observed?.engine.store.range(NOTES, endOfPrefix(NOTES)) ?? [])]).toEqual([]);
+});
