@@ -43,7 +43,8 @@ async function setUp(more: OpenOptions = {}) {
     listen: { port: 0 },
     validate: ({ newValue }) => newValue !== 500,
   });
-  const options = { name: `orders ${++count}`, join: [member.address as string], ...more };
+  const name = `orders ${++count}`;
+  const options = { name, join: [member.address as string], ...more };
   const [leader, ofLeader] = await newTab(options);
   const [follower, ofFollower] = await newTab(options);
   await follower.synced();
@@ -58,7 +59,7 @@ async function setUp(more: OpenOptions = {}) {
     await leader.close();
     return { writes };
   };
-  return { name: options.name, member, leader, follower, ofFollower, withoutAnswer };
+  return { name, member, leader, follower, ofFollower, withoutAnswer };
 }
 
 const recordOf = (tab: Store, key: string): readonly [string, readonly Entry[]] =>
