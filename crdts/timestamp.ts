@@ -17,7 +17,7 @@
  * - If our own wall clock jumps far ahead and is then corrected, our timestamps go back with it. Otherwise this replica
  *   would win every conflict until the wall clock had caught up.
  *
- * Two ranges in 1970, which no clock issues, mark the values that nobody has entered (origin.ts). They hold whole
+ * Two ranges in 1970, which no store's clock issues, mark the values that nobody has entered (origin.ts). They hold whole
  * milliseconds. Being early, they also lose on releases that know no ranks:
  *
  *     DEFAULT     2 × 2^42 − 1 − the time of the insert     so a second insert changes nothing
@@ -53,6 +53,12 @@ export const rankOf = (time: Timestamp): number =>
 
 export const isEntered = ({ time }: { readonly time: Timestamp }): boolean => rankOf(time) === ENTERED;
 
+const STOP_MS = Math.floor(RANGE / 1000) - 2 * LEAD_MAX_MS;
+
+/** Stops a wall clock that is not set just before the two ranges, until it has passed them. */
+export const outsideRanges = (wallMs: number): number =>
+  Math.floor(wallMs) * 1000 < ENTERED * RANGE ? Math.min(wallMs, STOP_MS) : wallMs;
+
 const offsetOf = (time: Timestamp): number => Math.min(wallMsOf(time), RANGE - 1);
 
 export const defaultTime = (time: Timestamp): Timestamp => RESTORED * RANGE - 1 - offsetOf(time);
@@ -71,14 +77,13 @@ export class HybridTime {
   next(wallMs: number): Timestamp {
     this.#dropLead(wallMs);
     this.#last = Math.min(Math.max(Math.floor(wallMs) * 1000, this.#last + 1), NUMBERS_END - 1);
-    return rankOf(this.#last) === ENTERED ? this.#last : this.#last + 2 * RANGE;
+    return this.#last;
   }
 
   /**
    * Records a timestamp from a peer. Returns false and ignores it if it is more than `AHEAD_MAX_MS` ahead of `wallMs`.
    */
   observe(timestamp: Timestamp, wallMs: number): boolean {
-    if (rankOf(timestamp) !== ENTERED) return true;
     if (timestamp > (wallMs + AHEAD_MAX_MS) * 1000) return false;
     this.#dropLead(wallMs);
     if (timestamp > this.#last) this.#last = timestamp;

@@ -13,7 +13,7 @@ import type { Edit } from '../../../crdts/engine.ts';
 import { type Path, SYSTEM } from '../../../crdts/path.ts';
 import { ofKind, pushed, without } from '../../../crdts/record.ts';
 import type { TimedValue } from '../../../crdts/records.ts';
-import { HybridTime } from '../../../crdts/timestamp.ts';
+import { HybridTime, isEntered, outsideRanges } from '../../../crdts/timestamp.ts';
 import { eventsOf } from '../../../crdts/origin.ts';
 import type { WriterId } from '../cluster/identity.ts';
 import type { Core, Now } from '../sync/core.ts';
@@ -56,7 +56,7 @@ export class Writing {
   }
 
   /** Applies one edit. Returns null if the edit had nothing to do. The run must have an actor. */
-  apply(edit: Edit, time = this.#time.next(this.#parts.now().wallMs)): Dot | null {
+  apply(edit: Edit, time = this.#time.next(this.#wallMs)): Dot | null {
     const { core, history, written } = this.#parts;
     const dot = (history ?? core.engine).apply(edit, time);
     if (dot !== null) written(edit.path, dot);
@@ -83,10 +83,10 @@ export class Writing {
     for (const edit of edits) {
       this.ensureActor();
       // ⚑ refusal-whole: the events of a leaf's batch are recognised by their timestamp.
-      if (isLeaf) time ??= this.#time.next(this.#parts.now().wallMs);
+      if (isLeaf) time ??= this.#time.next(this.#wallMs);
       if (edit.origin !== undefined) {
-        const { core, now } = this.#parts;
-        const events = eventsOf(edit, time ?? this.#time.next(now().wallMs), () => core.engine.read(edit.path).entries);
+        const { core } = this.#parts;
+        const events = eventsOf(edit, time ?? this.#time.next(this.#wallMs), () => core.engine.read(edit.path).entries);
         for (const dot of events.flatMap((event) => this.apply(...event) ?? [])) dots = pushed(dots, dot);
         continue;
       }
@@ -117,6 +117,10 @@ export class Writing {
 
   /** Observes a remote timestamp, so that later writes get later ones. Returns false if it is too far ahead. */
   observe(time: number): boolean {
-    return this.#time.observe(time, this.#parts.now().wallMs);
+    return !isEntered({ time }) || this.#time.observe(time, this.#wallMs);
+  }
+
+  get #wallMs(): number {
+    return outsideRanges(this.#parts.now().wallMs);
   }
 }

@@ -9,7 +9,7 @@ import { eventsOf, LINKS_MAX } from '../../../crdts/origin.ts';
 import { type Entry, join, ofKind } from '../../../crdts/record.ts';
 import type { Edit } from '../../../crdts/records.ts';
 import { restoreCounter, restoreValue, takeBack } from '../../../crdts/restore.ts';
-import { defaultTime, HybridTime, isEntered, restoredTime, wallMsOf } from '../../../crdts/timestamp.ts';
+import { defaultTime, HybridTime, isEntered, outsideRanges, restoredTime, wallMsOf } from '../../../crdts/timestamp.ts';
 import { addToCounter, counterValue, resetCounter } from '../../../crdts/types/counter.ts';
 import { isLink } from '../../../crdts/types/counter-links.ts';
 import { registerConflicts, registerValue, removeRecord, setRegister } from '../../../crdts/types/register.ts';
@@ -153,7 +153,8 @@ describe('a field', () => {
   });
 
   test('no clock issues a lower rank, and the lower ranks keep their time', () => {
-    for (const ms of [0, 5e9, 1e10, 2e12]) expect(isEntered({ time: new HybridTime().next(ms) })).toBe(true);
+    for (const ms of [0, 5e9, 1e10, 2e12])
+      expect(isEntered({ time: new HybridTime().next(outsideRanges(ms)) })).toBe(true);
     expect([defaultTime(NOW), restoredTime(NOW)].map(wallMsOf)).toEqual([NOW / 1000, NOW / 1000]);
   });
 });

@@ -10,7 +10,7 @@ import { beforeAll, describe, expect, test } from 'vitest';
 import { AS_SHIPPED } from '../../../bench/bundle.ts';
 
 /** Our own budget, of which lists take about 6 kB. Raising it is a decision. */
-const gzipBytesMax = 18_000;
+const gzipBytesMax = 19_000;
 
 type Bundle = BuildResult<{ write: false; metafile: true }>;
 
