@@ -43,14 +43,19 @@ import { TabStore } from './tab-store.ts';
  *
  * If it throws, it holds no resources.
  */
-export async function open(options: OpenOptions): Promise<Store> {
+export function open(options: OpenOptions): Promise<Store> {
+  return openOn(PAGE, options);
+}
+
+/** `testApp` passes a platform through which it watches the replicas. */
+export async function openOn(page: Platform, options: OpenOptions): Promise<Store> {
   const { name, fetchToken } = checkOptions(options, null);
   const { join, interests, space } = options;
   const spaces = space === undefined ? null : await import('./space.ts');
   const token = options.token ?? (await invited(name, join));
   const { config, seal } = await configured({ ...options, token });
   const { storage } = config;
-  const platform = config.journal ? { ...PAGE, makeRole: (await import('./journal.ts')).roleWithJournal } : PAGE;
+  const platform = config.journal ? { ...page, makeRole: (await import('./journal.ts')).roleWithJournal } : page;
   const user = config.user ?? config.token?.claims.user;
   // JSON omits a function.
   const own = JSON.stringify({ token, renews: fetchToken && true, user, join: join?.length === 0 ? undefined : join });
@@ -70,7 +75,7 @@ export async function open(options: OpenOptions): Promise<Store> {
   const onDemand = (load: () => Promise<LoadedSpaces>): SpacesFeature => (spaces ? LEAF_SPACES : spacesOnDemand(load));
   const openHere = async (
     kept: Storage,
-    { isOpen, connectionOptions, relay, warn = PAGE.warn, ...parts }: Parameters<OpenStore>[1],
+    { isOpen, connectionOptions, relay, warn = page.warn, ...parts }: Parameters<OpenStore>[1],
   ): Promise<OpenedStore & { home: SpacesHome }> => {
     const { config, seal, renews } = await current(connectionOptions, isOpen);
     const isBound = spaces !== null || kept.get(LEAF_SPACE_KEY) !== undefined;
@@ -166,7 +171,7 @@ async function configured(options: OpenOptions, renews = false): Promise<Configu
   };
 }
 
-const PAGE: Platform = {
+export const PAGE: Platform = {
   hash: sha256,
   randomBytes: (count) => crypto.getRandomValues(new Uint8Array(count)),
   makeRole: roleInPage,

@@ -144,7 +144,7 @@ const detach: AppAction<Current, Editor> = ({ space: store, state: { files } }) 
   return key !== undefined && files.delete(key) && filesOf(store).delete(key);
 };
 
-export interface BoardOptions {
+export interface BoardOptions extends Pick<AppTestOptions, 'tabs' | 'faults' | 'hasRedo'> {
   readonly space?: string;
   readonly spaces?: AppTestOptions['spaces'];
   readonly members?: number;
@@ -164,6 +164,9 @@ export function boardApp({
   space,
   spaces,
   members,
+  tabs,
+  faults,
+  hasRedo,
   hasRules = true,
   hasUndo = true,
 }: BoardOptions): AppTestOptions<Current, Editor, Previous> {
@@ -176,6 +179,9 @@ export function boardApp({
     space,
     spaces,
     members,
+    tabs,
+    faults,
+    hasRedo,
     collections: { cards, sales },
     rules: hasRules ? [schemaRule(cards), cardRules, noSpam, unlessLocked] : undefined,
     users: { ann: { claims: { role: 'admin' } }, bob: { quotaBytes }, cat: [{}, ...lesser] },

@@ -1,15 +1,21 @@
 /** One space on one device in `testApp`: the user's work in it, and the app's state while it is open. */
-import { parsePath } from '../../../crdts/path.ts';
+import type { Engine } from '../../../crdts/engine.ts';
+import { hasCode } from '../../../crdts/error.ts';
+import { keyRange, parsePath } from '../../../crdts/path.ts';
 import { refusedWrites } from '../../app/accounts/refused.ts';
 import { withheldWrites } from '../../app/accounts/withheld.ts';
 import { collection } from '../../app/collections/collection.ts';
 import { sourceOf } from '../../app/live/source.ts';
+import type { Receipt } from '../../runtime/node/write.ts';
 import type { Space } from '../../api/store/space/space-api.ts';
 import type { Store } from '../../api/store/store.ts';
-import type { Disk } from './disk.ts';
+import { Disk } from './disk.ts';
+import { Forwarded } from './forwarded.ts';
 import { violation } from './laws.ts';
 import { type Batch, describe } from './ledger.ts';
 import type { AppDevice, AppVersion, Collections, Definitions } from './options.ts';
+import { checkReceipt } from './receipts.ts';
+import type { Process } from './scheduler.ts';
 import type { TestedSpace } from './tested-space.ts';
 import { UndoCheck } from './undo.ts';
 import { dataOf, nameOf } from './values.ts';
@@ -20,7 +26,9 @@ export interface CopyParts {
   /** The user, as messages name them. */
   readonly who: string;
   /** Undefined while the space is not on the device. */
-  readonly disk: () => Disk | undefined;
+  readonly disk: () => { read(): Engine } | undefined;
+  /** The tab that the user is in, or the process of a leaf in Node. */
+  readonly tab: () => Process;
   readonly note: (text: string | null, counted?: string) => void;
 }
 
@@ -31,6 +39,16 @@ export interface Opened {
   context?: AppDevice;
 }
 
+interface Progress {
+  readonly writtenMs: number;
+  /** The process that has it in its store. */
+  holder: Process | undefined;
+  isDurable: () => boolean;
+}
+
+/** A tab's status may lag this far behind the writes of another tab. */
+const STATUS_LAG_MS = 1_000;
+
 export const collectionsOf = (store: Store | Space, { collections }: AppVersion): Collections<Definitions> =>
   Object.fromEntries(Object.entries(collections).map(([name, definition]) => [name, collection(store, definition)]));
 
@@ -38,11 +56,12 @@ export class Copy {
   readonly space: TestedSpace;
   readonly work: Work;
   readonly undoChecks: UndoCheck[] = [];
-  /** Undefined while the app does not have the space open. */
-  opened: Opened | undefined;
+  readonly forwarded: Forwarded;
+  /** The tabs that have the space open. */
+  readonly tabs = new Map<Process, Opened>();
   readonly #parts: CopyParts;
-  /** Its batches, oldest first, each with its commit. */
-  readonly #commits = new Map<Batch, { readonly disk: Disk; readonly number: number }>();
+  /** Its batches, in the order in which the store got them. */
+  readonly #commits = new Map<Batch, Progress>();
   /** The batches that the store has reported as durable. */
   readonly #acknowledged = new Set<Batch>();
   /** A space may stay loaded between two handles. */
@@ -52,72 +71,140 @@ export class Copy {
     this.#parts = parts;
     this.space = parts.space;
     this.work = new Work(parts.who, parts.space.verdicts);
+    this.forwarded = new Forwarded(parts.space.ledger, (batch, leader) => this.#applied(batch, leader));
+  }
+
+  /** Undefined while the user's tab does not have the space open. */
+  get opened(): Opened | undefined {
+    return this.tabs.get(this.#parts.tab());
   }
 
   get batches(): Batch[] {
     return [...this.#commits.keys()];
   }
 
-  readonly #isDurable = (batch: Batch): boolean => {
-    const commit = this.#commits.get(batch);
-    return commit?.disk.isDurable(commit.number) === true;
-  };
+  readonly #isDurable = (batch: Batch): boolean => this.#commits.get(batch)?.isDurable() === true;
 
   /** Records what the app writes through `data`, and what is handed back. */
   open(data: Store | Space, hasUndo: boolean): Opened {
     const undo = hasUndo ? new UndoCheck(data, this.space.ledger) : undefined;
     if (undo !== undefined) this.undoChecks.push(undo);
     if (!this.#followed.has(sourceOf(data))) this.#follow(data);
-    for (const list of [refusedWrites(data), withheldWrites(data)]) list.subscribe(() => this.collect());
-    return (this.opened = { data, undo });
+    const [tab, opened] = [this.#parts.tab(), { data, undo }];
+    for (const list of [refusedWrites(data), withheldWrites(data)])
+      list.subscribe(() => this.tabs.get(tab) === opened && this.work.collect(data));
+    this.tabs.set(tab, opened);
+    return opened;
   }
 
   #follow(data: Store | Space): void {
     const { space, who, note } = this.#parts;
     this.#followed.add(sourceOf(data));
     space.ledger.follow(data, who + space.where, (batch, write) => {
-      const disk = this.#parts.disk() as Disk;
+      const { tab } = batch;
+      const disk = this.#parts.disk();
+      const commit = disk instanceof Disk ? disk.nextCommit : 0;
+      const isDurable = (): boolean => disk instanceof Disk && disk.isDurable(commit);
       note(`${batch.name}: ${describe(batch)}`, 'batches written');
-      this.#commits.set(batch, { disk, number: disk.nextCommit });
+      this.#commits.set(batch, {
+        writtenMs: tab.scheduler.nowMs,
+        holder: batch.isApplied ? tab : undefined,
+        isDurable,
+      });
+      this.forwarded.written(batch);
       if (batch.isRecorded) this.work.add(batch);
-      this.opened?.undo?.written(batch);
-      void write.then(
-        () => this.#acknowledged.add(batch),
-        () => {},
-      );
+      this.tabs.get(tab)?.undo?.written(batch);
+      write
+        .then(
+          (receipt) => this.#resolved(batch, receipt),
+          (error: unknown) => this.#rejected(batch, error),
+        )
+        .then(undefined, (error: unknown) => tab.scheduler.fail(error));
     });
   }
 
-  collect(): void {
-    if (this.opened !== undefined) this.work.collect(this.opened.data);
+  async #resolved(batch: Batch, receipt: Receipt): Promise<void> {
+    if (!batch.isApplied) {
+      const lost = batch.intended.find(({ entry }) => entry.kind === 'live');
+      if (lost === undefined || this.forwarded.mayBeRepeat(batch))
+        return this.#erase(batch, 'changes nothing in the leader tab', 'batches without effect');
+      throw violation(5, `The store acknowledged ${batch.name}, but no leader tab has written ${nameOf(lost.path)}.`);
+    }
+    this.#acknowledged.add(batch);
+    // A quorum hastens the sync, so some batches go without one.
+    if (batch.number % 3 !== 0)
+      this.#parts.note(null, `quorums ${await checkReceipt(batch, receipt, this.space.verdicts)}`);
   }
 
-  /** Call when the process has ended. The batches that were not durable are gone. */
-  ended(): void {
-    for (const batch of this.batches.filter((each) => !this.#isDurable(each))) {
-      if (this.#acknowledged.has(batch))
-        throw violation(5, `The store acknowledged ${batch.name}, but it was not on the disk.`);
-      this.#parts.note(`${batch.name} was not on the disk yet`, 'batches lost in a crash');
-      this.#commits.delete(batch);
-      this.space.ledger.erase(batch);
-      this.work.erase(batch);
+  #rejected(batch: Batch, error: unknown): void {
+    if (hasCode(error, ['StorageFailed', 'StorageFull']))
+      throw violation(5, `The store has dropped ${batch.name} with ${error.code}.`);
+    if (!batch.isApplied) this.#erase(batch, `is rejected: ${String(error)}`, 'batches rejected by a leader');
+  }
+
+  #applied(batch: Batch, leader: Process): void {
+    const progress = this.#commits.get(batch) as Progress;
+    if (progress.isDurable()) throw violation(1, `${batch.name} is durable, but a leader tab applies it again.`);
+    this.#parts.note(null, 'batches forwarded');
+    this.#commits.delete(batch);
+    this.#commits.set(batch, { ...progress, holder: leader });
+    this.work.moveToEnd(batch);
+  }
+
+  /** Call after each commit of a browser. */
+  committed(): void {
+    const waiting = [...this.#commits].filter(([batch, { isDurable }]) => batch.isApplied && !isDurable());
+    const clock = waiting.length === 0 ? undefined : this.#parts.disk()?.read().clock;
+    for (const [batch, progress] of waiting) {
+      if (!batch.writes.every(({ entry }) => clock?.has(entry.actor, entry.n))) continue;
+      progress.isDurable = () => true;
+      this.forwarded.settled(batch);
     }
   }
 
-  /** Law 5. Call when the store says that it has nothing more to send. */
-  checkSaved(): void {
-    this.work.checkSaved(this.#isDurable);
+  collect(): void {
+    for (const [tab, { data }] of this.tabs) tab.run(() => this.work.collect(data));
+  }
+
+  /** Call when a process has ended. A batch that was not durable is gone, unless another tab has it. */
+  ended(): void {
+    for (const [batch, { holder, isDurable }] of this.#commits) {
+      if (isDurable() || holder?.isDead === false) continue;
+      if (this.#acknowledged.has(batch))
+        throw violation(5, `The store acknowledged ${batch.name}, but it was not on the disk.`);
+      if (batch.tab.isDead) this.#erase(batch, 'was not on the disk yet', 'batches lost in a crash');
+      else this.space.ledger.unbind(batch);
+    }
+  }
+
+  #erase(batch: Batch, why: string, counted: string): void {
+    this.#parts.note(`${batch.name} ${why}`, counted);
+    this.#commits.delete(batch);
+    this.forwarded.settled(batch);
+    this.space.ledger.erase(batch);
+    this.work.erase(batch);
+  }
+
+  /** Law 5. Call when the status in the user's tab says that it has nothing more to send. */
+  checkSaved(claim: string): void {
+    const tab = this.#parts.tab();
+    const isOld = (batch: Batch): boolean =>
+      (this.#commits.get(batch)?.writtenMs ?? 0) < tab.scheduler.nowMs - STATUS_LAG_MS;
+    const isOnlyTab = (batch: Batch): boolean => tab.globals === undefined && this.#isDurable(batch);
+    this.work.checkSaved(claim, (batch) => batch.tab === tab || isOld(batch) || isOnlyTab(batch));
   }
 
   /** Law 5. Call when the store says that members have everything, including what is not durable yet. */
   checkAllSaved(): void {
-    this.work.checkSaved(() => true);
+    this.work.checkSaved('the removal of its data', () => true);
   }
 
   /** Describes a record outside `prefixes` that the app or the disk still has. */
   forbidden(prefixes: readonly string[]): string | undefined {
-    const shown = this.opened === undefined ? [] : dataOf(this.opened.data).keys();
-    const path = [...shown, ...(this.#parts.disk()?.paths() ?? [])].find(
+    const { start, end } = keyRange('');
+    const shown = [...this.tabs.values()].flatMap(({ data }) => [...dataOf(data).keys()]);
+    const stored = Array.from(this.#parts.disk()?.read().rows(start, end) ?? [], ([each]) => each);
+    const path = [...shown, ...stored].find(
       (each) => !prefixes.some((prefix) => parsePath(each).key.startsWith(prefix)),
     );
     return path && nameOf(path) + this.space.where;

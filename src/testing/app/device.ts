@@ -8,13 +8,15 @@ import type { Space } from '../../api/store/space/space-api.ts';
 import type { Store } from '../../api/store/store.ts';
 import { SimulationFailure } from '../kit/failure.ts';
 import { Random } from '../kit/random.ts';
-import { collectionsOf, Copy, type Opened } from './copy.ts';
-import type { Drive } from './drive.ts';
+import { collectionsOf, Copy, type CopyParts, type Opened } from './copy.ts';
+import type { Browser } from './browser/browser.ts';
+import { Drive } from './drive.ts';
 import { violation } from './laws.ts';
 import type { Batch } from './ledger.ts';
 import type { Line } from './network.ts';
 import type { App, AppDevice, AppVersion } from './options.ts';
 import { checkSaving } from './rows.ts';
+import { Process } from './scheduler.ts';
 import type { TestedSpace } from './tested-space.ts';
 import type { UndoCheck } from './undo.ts';
 import { dataOf, nameOf } from './values.ts';
@@ -31,7 +33,11 @@ const EXPECTED = [
   'QuorumNotReached',
   'Timeout',
   'StorageClosed',
+  'SpaceDeleted',
 ] as const;
+
+/** A leader tab that is to die at a message does so after this time at the latest. */
+const DEATH_MS = 100;
 
 export interface DeviceParts {
   readonly app: App;
@@ -40,7 +46,7 @@ export interface DeviceParts {
   readonly user: string;
   /** The user, as messages name them. A user may be signed in on several devices. */
   readonly who: string;
-  readonly drive: Drive;
+  readonly drive: Drive | Browser;
   readonly options: Pick<OpenOptions, 'join' | 'space'>;
   readonly issueToken: () => Promise<string>;
   /** Creates a process with a line. */
@@ -48,8 +54,9 @@ export interface DeviceParts {
   readonly note: (text: string | null, counted?: string) => void;
 }
 
-/** One run of the app. */
+/** One run of the app, in a tab or in Node. */
 interface Run {
+  readonly process: Process;
   readonly store: Store;
   readonly version: AppVersion;
   /** The actions that have not finished. */
@@ -63,18 +70,22 @@ export const thrownBy = (who: string, error: unknown): SimulationFailure =>
 export class Device {
   readonly user: string;
   readonly who: string;
-  readonly drive: Drive;
+  readonly drive: Drive | Browser;
   /** The space of the store, and the spaces of the option `spaces`. */
   readonly home: Copy;
   readonly named: readonly Copy[];
   line!: Line;
   readonly #parts: DeviceParts;
+  #runs: Run[] = [];
+  /** The one that the user is in. */
   #run!: Run;
+  /** When the latest fault of the storage ends. */
+  #faultEndMs = -Infinity;
 
   constructor(parts: DeviceParts) {
     const { user, who, drive, spaces, note } = parts;
     const [home, ...named] = spaces.map(
-      (space) => new Copy({ space, who, note, disk: () => drive.disks.get(space.name) }),
+      (space) => new Copy({ space, who, note, disk: () => this.#diskOf(space), tab: () => this.process }),
     );
     this.#parts = parts;
     this.user = user;
@@ -82,6 +93,34 @@ export class Device {
     this.drive = drive;
     this.home = home as Copy;
     this.named = named;
+    if (drive instanceof Drive) return;
+    for (const { space, forwarded } of this.copies) drive.watch(space.name ?? parts.app.space, forwarded);
+    drive.databases.onCommit = () => this.copies.forEach((copy) => copy.committed());
+  }
+
+  get #browser(): Browser | undefined {
+    return this.drive instanceof Drive ? undefined : this.drive;
+  }
+
+  #diskOf({ name }: TestedSpace): ReturnType<CopyParts['disk']> {
+    return this.drive instanceof Drive ? this.drive.disks.get(name) : this.drive.stored(name ?? this.#parts.app.space);
+  }
+
+  has(space: TestedSpace): boolean {
+    return this.#diskOf(space) !== undefined;
+  }
+
+  get process(): Process {
+    return this.#run.process;
+  }
+
+  /** The user goes to that tab. */
+  focus(index: number): void {
+    this.#run = this.#runs[index] as Run;
+  }
+
+  get #where(): string {
+    return this.#runs.length > 1 ? `${this.who}, tab ${this.#runs.indexOf(this.#run) + 1}` : this.who;
   }
 
   get store(): Store {
@@ -97,7 +136,7 @@ export class Device {
   }
 
   get pendingAction(): string | undefined {
-    return [...this.#run.pending][0]?.name;
+    return this.#runs.flatMap(({ pending }) => [...pending])[0]?.name;
   }
 
   /** The status says that no space has anything left to send. */
@@ -120,6 +159,7 @@ export class Device {
       this.copies.every(({ space, opened }) => {
         if (opened === undefined) return true;
         const { links, local } = opened.data.status();
+        if (space.isDeleted) return local?.state !== 'held';
         if (space.name !== undefined && space.readableBy(this.user).length === 0) return local?.state === 'lost';
         if (links.length === 0) return false;
         return space.hasAllEvents(opened.data) || (this.named.length > 0 && space.hasAllWrites(opened.data));
@@ -134,25 +174,41 @@ export class Device {
     const { isUp = true, speed } = (this.line as Line | undefined) ?? {};
     const line = (this.line = this.#parts.connect());
     Object.assign(line, { isUp }, speed && { speed });
-    for (const copy of this.copies) copy.opened = undefined;
-    await line.process.run(() => this.#open(line, version));
+    this.#runs = [];
+    for (let index = 0; index < Math.max(1, this.#parts.app.tabs); index++) await this.#startTab(index, version);
   }
 
-  async #open(line: Line, version: AppVersion): Promise<void> {
-    const { user, who, drive, options, issueToken } = this.#parts;
-    const { process } = line;
+  async #startTab(index: number, version: AppVersion): Promise<void> {
+    const { scheduler, random } = this.line.process;
+    const process = this.#browser ? new Process(scheduler, Random.of(random.int(2 ** 32))) : this.line.process;
+    // A new page cannot tell storage that is away from storage that is denied.
+    await this.#storageBack();
+    for (const { tabs } of this.copies) for (const tab of tabs.keys()) if (tab.isDead) tabs.delete(tab);
+    await process.run(() => this.#open(index, process, version));
+  }
+
+  async #open(index: number, process: Process, version: AppVersion): Promise<void> {
+    const { user, who, drive, issueToken } = this.#parts;
+    const { line } = this;
     const token = async (): Promise<string> => {
       if (!line.isUp) throw new Error('The device is offline.');
       return issueToken();
     };
     replacePositions(new Positions(process.random.bytes(8)));
-    const environment = { ...line.environment, directories: drive.directoriesOf(process) };
-    const place = this.named.length === 0 ? { storage: drive.open(undefined, process) } : { dir: 'simulated' };
-    const store = await openIn(environment, { ...options, ...place, role: 'leaf', name: 'device', user, token });
+    const options: OpenOptions = { ...this.#parts.options, role: 'leaf', name: 'device', user, token };
+    const store = await (drive instanceof Drive
+      ? this.#openInNode(drive, options)
+      : drive.open(process, line, options));
     store.on('error', (error) => process.scheduler.fail(thrownBy(`The store of ${who}`, error)));
-    this.#run = { store, version, pending: new Set() };
+    this.#run = this.#runs[index] = { process, store, version, pending: new Set() };
     if (this.named.length === 0) await this.#enter(this.home, store);
     else this.home.open(store, false);
+  }
+
+  #openInNode(drive: Drive, options: OpenOptions): Promise<Store> {
+    const { process, environment } = this.line;
+    const place = this.named.length === 0 ? { storage: drive.open(undefined, process) } : { dir: 'simulated' };
+    return openIn({ ...environment, directories: drive.directoriesOf(process) }, { ...options, ...place });
   }
 
   /** Runs the app's `start` in a space. */
@@ -161,7 +217,7 @@ export class Device {
     const collections = collectionsOf(space, version);
     const opened = copy.open(space, this.#parts.app.hasUndo);
     const expectSaved: AppDevice['expectSaved'] = (what, isKept, fileKey) => copy.work.expect(what, isKept, fileKey);
-    const context = { user: this.user, store, space, collections, random: this.line.process.random, expectSaved };
+    const context = { user: this.user, store, space, collections, random: this.process.random, expectSaved };
     try {
       opened.context = { ...context, state: await version.start?.(context) };
     } catch (error) {
@@ -170,7 +226,7 @@ export class Device {
   }
 
   async close(): Promise<void> {
-    await this.line.process.run(() => this.store.close());
+    for (const { process, store } of this.#runs) await process.run(() => store.close());
     this.crash();
   }
 
@@ -180,7 +236,53 @@ export class Device {
     this.line.process.isDead = true;
     this.line.cut(false);
     this.line.isUp = isUp;
+    for (const { process } of this.#runs) this.#end(process);
+  }
+
+  #end(process: Process): void {
+    process.isDead = true;
+    for (const end of [...this.line.ends]) if (end.process === process) end.break(false);
+    this.#browser?.release(process);
     for (const copy of this.copies) copy.ended();
+  }
+
+  /** See the event `tabs`. Most tabs run the same action, so that they meet in a record. */
+  async actInTabs(copy: Copy, seed: number, messageCount: number | undefined): Promise<void> {
+    const random = Random.of(seed, 6);
+    for (this.#run of this.#runs) await this.openSpace(copy);
+    for (this.#run of this.#runs)
+      this.act(copy, seed + this.#runs.indexOf(this.#run), random.chance(0.7) ? seed : undefined);
+    if (messageCount !== undefined) await this.#replaceLeader(messageCount);
+  }
+
+  async #replaceLeader(messageCount: number): Promise<void> {
+    const browser = this.drive as Browser;
+    const leader = browser.leaderOf(this.#parts.app.space);
+    if (leader === undefined) return;
+    const index = this.#runs.findIndex(({ process }) => process === leader);
+    const die = (): void => {
+      browser.onMessage = undefined;
+      this.#parts.note(`tab ${index + 1} of ${this.who}, the leader, dies and is opened again`, 'leaders died');
+      this.#end(leader);
+    };
+    let left = messageCount;
+    browser.onMessage = (...tabs) => tabs.includes(leader) && left-- === 0 && die();
+    await this.line.process.sleep(DEATH_MS);
+    if (!leader.isDead) die();
+    await this.#startTab(index, this.#run.version);
+  }
+
+  /** `clock` is a process that outlasts the device. */
+  failStorage(fault: 'full' | 'away', forMs: number, clock: Process): void {
+    const { databases } = this.drive as Browser;
+    if (databases.fault !== undefined) return;
+    this.#parts.note(`the storage of ${this.who} is ${fault} for ${forMs} ms`, `times storage was ${fault}`);
+    databases.fault = fault;
+    this.#faultEndMs = clock.after(forMs, () => (databases.fault = undefined)).atMs;
+  }
+
+  async #storageBack(): Promise<void> {
+    while (this.#browser?.databases.fault === 'away') await this.line.process.sleep(50);
   }
 
   /** Destroys the store, and checks laws 5 and 6. Returns false if the store refuses, because work would be lost. */
@@ -191,20 +293,22 @@ export class Device {
       const [path] = copy.opened === undefined ? [] : dataOf(copy.opened.data).keys();
       if (path !== undefined)
         throw violation(6, `After the sign-out of ${who}, the app still reads ${nameOf(path)}${copy.space.where}.`);
-      copy.opened = undefined;
+      copy.tabs.clear();
       if (!isForced) copy.checkAllSaved();
     }
     // A load that was under way must not create its storage again.
     await this.line.process.sleep(100);
-    const left = Array.from(drive.disks.keys(), (name) => name ?? 'the default space');
+    const stored: Iterable<string | undefined> = (drive instanceof Drive ? drive.disks : drive.databases.byName).keys();
+    const left = Array.from(stored, (name) => name ?? 'the default space');
     if (left.length > 0) throw violation(6, `After the sign-out of ${who}, the device still has ${left.join(', ')}.`);
     this.crash();
     return true;
   }
 
   async #unlessUnsent(remove: () => Promise<void>): Promise<boolean> {
+    await this.#storageBack();
     try {
-      await this.line.process.run(remove);
+      await this.process.run(remove);
       return true;
     } catch (error) {
       if (!hasCode(error, ['WritesUnsent'])) throw error;
@@ -226,8 +330,9 @@ export class Device {
   async openSpace(copy: Copy): Promise<void> {
     const { name } = copy.space;
     if (copy.opened !== undefined || name === undefined) return;
-    const { process } = this.line;
-    this.#parts.note(`${this.who} opens ${name}`, 'spaces opened');
+    const { process } = this;
+    await this.#storageBack();
+    this.#parts.note(`${this.#where} opens ${name}`, 'spaces opened');
     await process.run(async () => {
       const space = await this.store.space(name);
       space.on('error', (error) => process.scheduler.fail(thrownBy(`The space ${name} of ${this.who}`, error)));
@@ -239,21 +344,21 @@ export class Device {
     if (copy.opened === undefined) return;
     const { data } = copy.opened;
     const { note } = this.#parts;
-    note(`${this.who} closes ${copy.space.name}`, 'spaces closed');
+    note(`${this.#where} closes ${copy.space.name}`, 'spaces closed');
     if (data.status().local?.unsent !== 0) note(null, 'spaces closed with unsent writes');
-    this.line.process.run(() => copy.collect());
-    copy.opened = undefined;
-    await this.line.process.run(() => data.close());
+    copy.collect();
+    copy.tabs.delete(this.process);
+    await this.process.run(() => data.close());
   }
 
   async dropSpace(copy: Copy): Promise<void> {
     const name = copy.space.name as string;
-    await this.closeSpace(copy);
+    for (this.#run of this.#runs) await this.closeSpace(copy);
     this.#parts.note(`${this.who} drops ${name}`);
     if (!(await this.#unlessUnsent(() => this.store.device.drop(name)))) return;
     this.#parts.note(null, 'spaces dropped');
     copy.checkAllSaved();
-    if (this.drive.disks.has(name)) throw violation(6, `${this.who} has dropped ${name}, but the device still has it.`);
+    if (this.has(copy.space)) throw violation(6, `${this.who} has dropped ${name}, but the device still has it.`);
   }
 
   /** Describes a record of a named space that the device has, and that its user may not read. */
@@ -263,15 +368,15 @@ export class Device {
 
   // ---------------------------------------------------------------- what the user does
 
-  /** Begins one of the actions. The space must be open. */
-  act(copy: Copy, seed: number): void {
+  /** Begins one of the actions, which `choice` picks if it is given. The space must be open. */
+  act(copy: Copy, seed: number, choice?: number): void {
     const { version, pending } = this.#run;
     const context = copy.opened?.context as AppDevice;
-    const { process } = this.line;
+    const { process } = this;
     const random = Random.of(seed);
-    const [name, action] = random.pick(Object.entries(version.actions));
+    const [name, action] = (choice === undefined ? random : Random.of(choice)).pick(Object.entries(version.actions));
     const running = { name };
-    this.#parts.note(`${this.who}${copy.space.where}: ${name}`, `action ${name}`);
+    this.#parts.note(`${this.#where}${copy.space.where}: ${name}`, `action ${name}`);
     pending.add(running);
     void process.run(async () => {
       try {
@@ -285,21 +390,24 @@ export class Device {
   }
 
   /** The space must be open. */
-  undo(copy: Copy): void {
+  revert(copy: Copy, verb: 'undo' | 'redo'): void {
     const { undo } = copy.opened as Opened;
-    this.#parts.note(`${this.who}${copy.space.where}: undo`);
+    this.#parts.note(`${this.#where}${copy.space.where}: ${verb}`);
     try {
-      const { batch, kind, fileKeys } = this.line.process.run(() => (undo as UndoCheck).undo());
+      const { batch, kind, fileKeys } = this.process.run(() => (undo as UndoCheck).revert(verb));
       if (batch !== undefined) copy.work.add(batch);
       copy.work.forgetFiles(fileKeys);
-      this.#parts.note(null, `undos of ${kind} steps`);
+      this.#parts.note(null, `${verb}s of ${kind} steps`);
     } catch (error) {
-      this.#caught(`The undo of ${this.who}`, error);
+      this.#caught(`The ${verb} of ${this.who}`, error);
     }
   }
 
   #caught(who: string, error: unknown): void {
-    if (hasCode(error, EXPECTED)) this.#parts.note(`${who} fails with ${error.code}`, `errors ${error.code}`);
+    // A page cannot hold a file's contents back. Copy checks that no batch is dropped.
+    const isFaulty = this.process.scheduler.nowMs <= this.#faultEndMs || this.#browser?.databases.fault !== undefined;
+    if (hasCode(error, isFaulty ? [...EXPECTED, 'StorageFull', 'StorageFailed'] : EXPECTED))
+      this.#parts.note(`${who} fails with ${error.code}`, `errors ${error.code}`);
     else this.line.process.scheduler.fail(thrownBy(who, error));
   }
 
@@ -308,7 +416,7 @@ export class Device {
   /** Checks law 3. */
   checkSaving(): void {
     for (const { opened } of this.copies) {
-      const count = opened && this.line.process.run(() => checkSaving(this.who, opened.data, this.#run.version));
+      const count = opened && this.process.run(() => checkSaving(this.who, opened.data, this.#run.version));
       if (count) this.#parts.note(null, 'saves of shown rows');
     }
   }
@@ -323,22 +431,39 @@ export class Device {
   checkSaved(isFinal = false): void {
     for (const copy of this.copies) {
       if (copy.opened === undefined) continue;
-      this.line.process.run(() => copy.collect());
+      copy.collect();
       const { leaf, local } = copy.opened.data.status();
-      if (isFinal || (local?.unsent ?? leaf?.onlyHere) === 0) copy.checkSaved();
+      if (isFinal || (local?.unsent ?? leaf?.onlyHere) === 0) copy.checkSaved('its status');
     }
     if (this.named.length === 0 || this.store.status().device?.isSaved !== true) return;
     this.#parts.note(null, 'times all spaces were saved');
-    for (const copy of this.copies) copy.checkAllSaved();
+    for (const copy of this.copies) copy.checkSaved('status().device');
+  }
+
+  /** Checks law 5 for the batches of all tabs until now, if `device.saved()` resolves. The story goes on meanwhile. */
+  awaitSaved(): void {
+    const { process, store } = this;
+    const earlier = new Set(this.batches);
+    const check = (): void => {
+      this.#parts.note(null, 'waits until saved');
+      for (const { work } of this.copies) work.checkBatches('device.saved()', (batch) => earlier.has(batch));
+    };
+    void process.run(() =>
+      store.device
+        .saved()
+        .then(check, () => {})
+        .catch((error: unknown) => process.scheduler.fail(error)),
+    );
   }
 
   /** Checks law 5 for each closed space in which the device's list shows no work. */
   async checkListed(): Promise<void> {
     if (this.named.length === 0 || this.store.status().device?.uncounted !== 0) return;
-    const listed = await this.line.process.run(() => this.store.device.list());
+    if (this.#browser?.databases.fault !== undefined) return;
+    const listed = await this.process.run(() => this.store.device.list());
     for (const copy of this.named) {
       const { unsent = 0, withheld = 0, refused = 0 } = listed.find(({ name }) => name === copy.space.name) ?? {};
-      if (copy.opened === undefined && unsent + withheld + refused === 0) copy.checkAllSaved();
+      if (copy.opened === undefined && unsent + withheld + refused === 0) copy.checkSaved('device.list()');
     }
   }
 }

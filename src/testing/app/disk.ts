@@ -1,6 +1,5 @@
 /** A simulated disk for a real store. A commit takes time, and a crash keeps only the commits that have finished. */
 import { Engine } from '../../../crdts/engine.ts';
-import { keyRange, type Path } from '../../../crdts/path.ts';
 import type { Key } from '../../../crdts/store.ts';
 import type { Storage } from '../../platform/storage/contract.ts';
 import { memoryStorage } from '../../platform/storage/memory.ts';
@@ -34,10 +33,9 @@ export class Disk {
     return [...this.#durable].reduce((sum, [key, value]) => sum + key.length + value.length, 0);
   }
 
-  /** The paths of the users' records that are durable. */
-  paths(): Path[] {
-    const { start, end } = keyRange('');
-    return Array.from(new Engine(this.#read()).rows(start, end), ([path]) => path);
+  /** What is durable. */
+  read(): Engine {
+    return new Engine(this.#read());
   }
 
   #read(): Storage {

@@ -15,8 +15,10 @@ import { currentProcess, outside, type Process, Task } from './scheduler.ts';
 
 type Callback = (...values: unknown[]) => unknown;
 
+const OF_TABS = ['indexedDB', 'IDBKeyRange', 'navigator', 'localStorage', 'BroadcastChannel', 'WebSocket'];
+
 /** Returns a function that restores everything. */
-export function replaceGlobals(): () => void {
+export function replaceGlobals(hasTabs = false): () => void {
   const restorers: (() => void)[] = [];
   const set = (owner: object, name: string, value: unknown): void => {
     const before = Object.getOwnPropertyDescriptor(owner, name);
@@ -91,6 +93,13 @@ export function replaceGlobals(): () => void {
   replace(crypto.subtle, 'digest', (process, _, real) => process.adopt(outside(real)));
   for (const name of ['arrayBuffer', 'bytes', 'text'])
     replace(Blob.prototype, name, (process, _, real) => process.adopt(outside(real)));
+
+  for (const name of hasTabs ? OF_TABS : []) {
+    const real = Object.getOwnPropertyDescriptor(globalThis, name);
+    const get = (): unknown => currentProcess()?.globals?.[name] ?? real?.get?.call(globalThis) ?? real?.value;
+    set(globalThis, name, undefined);
+    Object.defineProperty(globalThis, name, { get });
+  }
 
   const before = { positions, latest: { ...latest } };
   // Each simulated process has its own randomness, so none is drawn ahead.

@@ -9,10 +9,13 @@ const LAWS = {
   5: 'Work is saved or handed back',
   6: 'A device keeps only what its user may read',
   7: 'Spaces are separate',
+  8: 'A receipt is true',
+  9: 'Valid work is never refused',
+  10: 'A write replaces only what its tab had shown',
 } as const;
 
 export type Law = keyof typeof LAWS;
 
-/** Its code is `Law1` to `Law7`. */
+/** Its code is `Law1` to `Law10`. */
 export const violation = (law: Law, text: string): SimulationFailure =>
   new SimulationFailure(`Law${law}`, `Law ${law} is violated (${LAWS[law]}): ${text}`);

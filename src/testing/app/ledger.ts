@@ -13,8 +13,13 @@ import { parsePath, type Path, SYSTEM } from '../../../crdts/path.ts';
 import { type Entry, namesOf } from '../../../crdts/record.ts';
 import { EDITED, ID } from '../../../crdts/row-layout.ts';
 import { counterValue } from '../../../crdts/types/counter.ts';
+import { amountOf, isLink, readLink, type Spans } from '../../../crdts/types/counter-links.ts';
+import { byPrecedence } from '../../../crdts/types/register.ts';
+import type { Receipt } from '../../runtime/node/write.ts';
 import { hostOf, sourceOf } from '../../app/live/source.ts';
 import { isUnrecorded } from '../../app/live/unrecorded.ts';
+import { sumOfAdditions } from './counter-sum.ts';
+import { currentProcess, type Process } from './scheduler.ts';
 import { isCounter, isDocument, nameOf, NOTHING, shown, textOfSum } from './values.ts';
 
 /** What one batch did to one record. */
@@ -23,8 +28,10 @@ export interface Write {
   readonly path: Path;
   readonly key: string;
   readonly fields: readonly string[];
-  /** Its last event. */
-  readonly entry: Entry;
+  /** Its last event. For a follower tab, it is a placeholder until a leader has applied the batch. */
+  entry: Entry;
+  /** For a counter: the additions that an undo restores or takes back. */
+  links: readonly Spans[];
   /** The earlier writes of the record that the device had seen. */
   readonly seen: ReadonlySet<Write>;
   /** What the record read as on the device. */
@@ -32,7 +39,7 @@ export interface Write {
   readonly after: string;
   /** For a counter: whether it was reset, and what was added after that. */
   readonly isReset: boolean;
-  readonly amount: bigint;
+  amount: bigint;
   /** A member has put it to the rules, has stored it, or has refused it. Members that disagree set both of the last two. */
   isJudged: boolean;
   isStored: boolean;
@@ -46,7 +53,15 @@ export class Batch {
   readonly clock: Clock;
   /** False for what the library writes by itself, such as the removal of a deleted row's leftovers, and for an undo. */
   readonly isRecorded: boolean;
-  readonly writes: Write[] = [];
+  /** The process that has made it. */
+  readonly tab = currentProcess() as Process;
+  readonly intended: Write[] = [];
+  /** Those of `intended` that have made an event. A removal makes none if the leader tab finds nothing left to remove. */
+  writes: Write[] = this.intended;
+  /** False while it waits for a leader tab. */
+  isApplied = true;
+  /** It was lost in a crash, was rejected by the leader tab, or changed nothing there. */
+  isErased = false;
   /** Its place in the order in which batches first got a verdict. */
   verdictNumber: number | undefined;
   /** The clock of the first member that refused it, including the corrections. */
@@ -81,6 +96,12 @@ export const isRowId = ({ fields }: Write): boolean => fields.length === 1 && fi
 
 export const engineOf = (store: object): Engine => hostOf(store).context?.observed?.engine as Engine;
 
+/** Oldest first. */
+export function addedTo(before: readonly Entry[], after: readonly Entry[]): Entry[] {
+  const old = namesOf(before);
+  return after.filter(({ actor, n }) => !old.has(actor + n)).sort((a, b) => a.n - b.n);
+}
+
 export class Ledger {
   readonly byPath = new Map<Path, Write[]>();
   /** Records that also change without a batch: by expiry, or by a delete that runs in slices. */
@@ -100,10 +121,11 @@ export class Ledger {
   }
 
   /** Records the local writes of a store or space from now on. Returns a function that stops it. */
-  follow(store: object, author: string, written: (batch: Batch, write: PromiseLike<unknown>) => void): () => void {
+  follow(store: object, author: string, written: (batch: Batch, write: PromiseLike<Receipt>) => void): () => void {
     const source = sourceOf(store);
     return source.onWrite((touched, write) => {
       const batch = new Batch(this.#batchCount + 1, author, engineOf(store).clock.clone(), !isUnrecorded(source));
+      batch.isApplied = hostOf(store).unapplied === undefined;
       for (const [path, before] of touched) if (path[0] !== SYSTEM) this.#add(batch, source.store, path, before);
       if (batch.writes.length === 0) return;
       this.#batchCount++;
@@ -114,8 +136,7 @@ export class Ledger {
 
   #add(batch: Batch, store: object, path: Path, before: readonly Entry[]): void {
     const after = hostOf(store).entries(path);
-    const old = namesOf(before);
-    const added = after.filter(({ actor, n }) => !old.has(actor + n)).sort((a, b) => a.n - b.n);
+    const added = addedTo(before, after);
     const entry = added.at(-1);
     if (entry === undefined ? after.length < before.length : entry.kind === 'live' && entry.expires !== 0)
       this.#untracked.add(path);
@@ -123,15 +144,18 @@ export class Ledger {
     const engine = engineOf(store);
     const coverage = engine.coverage(engine.read(path), path);
     const earlier = this.byPath.get(path) ?? [];
-    const isReset = isCounter(path) && added.some(({ kind }) => kind === 'ghost');
+    const isReset = isCounter(path) && added.some((each) => each.kind === 'ghost' && !isLink(each));
     const { key, fields } = parsePath(path);
+    const isSeen = ({ batch: other, entry: { actor, n } }: Write): boolean =>
+      (other.isApplied && coverage.has(actor, n)) || (!batch.isApplied && other.tab === batch.tab);
     const write: Write = {
       batch,
       path,
       key,
       fields,
-      entry: { ...entry, body: Uint8Array.from(entry.body) },
-      seen: new Set(earlier.filter(({ entry: { actor, n } }) => coverage.has(actor, n))),
+      entry,
+      links: [],
+      seen: new Set(earlier.filter(isSeen)),
       before: shown(path, before),
       after: shown(path, after),
       isReset,
@@ -142,14 +166,38 @@ export class Ledger {
     };
     batch.writes.push(write);
     this.byPath.set(path, [...earlier, write]);
+    if (batch.isApplied) this.#name(write, added);
+  }
+
+  #name(write: Write, added: readonly Entry[]): void {
+    const last = added.at(-1) as Entry;
+    write.entry = { ...last, body: Uint8Array.from(last.body) };
+    write.links = isCounter(write.path) ? added.filter(isLink).map(readLink) : [];
+    if (write.links.length > 0 && write.links.length === added.filter(({ kind }) => kind === 'live').length)
+      write.amount = write.links.reduce((sum, link) => sum + amountOf(link), 0n);
     for (const { actor, n } of added) this.#byDot.set(actor + n, write);
+  }
+
+  /** Records the events that a leader tab has made for a batch. */
+  bind(batch: Batch, added: ReadonlyMap<Path, readonly Entry[]>): void {
+    this.unbind(batch);
+    batch.isApplied = true;
+    batch.writes = batch.intended.filter(({ path }) => added.get(path)?.length);
+    for (const write of batch.writes) this.#name(write, added.get(write.path) ?? []);
+  }
+
+  /** The batch has lost its dots with its leader tab. */
+  unbind(batch: Batch): void {
+    batch.isApplied = false;
+    for (const [dot, write] of this.#byDot) if (write.batch === batch) this.#byDot.delete(dot);
   }
 
   /** Forgets a batch that a crash took before it was durable. Its dots may be used again. */
   erase(batch: Batch): void {
     this.#batches = this.#batches.filter((other) => other !== batch);
-    for (const [dot, write] of this.#byDot) if (write.batch === batch) this.#byDot.delete(dot);
-    for (const { path } of batch.writes)
+    this.unbind(batch);
+    batch.isErased = true;
+    for (const { path } of batch.intended)
       this.byPath.set(path, this.byPath.get(path)?.filter((write) => write.batch !== batch) ?? []);
   }
 
@@ -166,10 +214,10 @@ export class Ledger {
     const writes = (this.byPath.get(path) ?? []).filter(counts);
     const replacing = isCounter(path) ? writes.filter(({ isReset }) => isReset) : writes;
     const left = writes.filter((write) => !replacing.some(({ seen }) => seen.has(write)));
-    if (isCounter(path)) return [textOfSum(left.reduce((sum, { amount }) => sum + amount, 0n))];
+    if (isCounter(path)) return [textOfSum(sumOfAdditions(writes, left))];
     const entries = left.map(({ entry }) => entry).filter(({ kind }) => kind === 'live');
     if (parsePath(path).type !== 'register' || entries.length === 0) return [shown(path, entries)];
-    const latest = Math.max(...entries.map(({ time }) => time));
+    const latest = entries.toSorted(byPrecedence)[0]?.time;
     return entries.filter(({ time }) => time === latest).map((entry) => shown(path, [entry]));
   }
 

@@ -29,6 +29,9 @@ export class Line {
   readonly ends = new Set<End>();
   speed = FAST;
   isUp = true;
+  /** For a member: it reaches devices, but no other member. */
+  isApart = false;
+  #isListening = false;
   /** Called after a message from this line has been handled. */
   onDelivered: (() => void) | undefined;
   readonly #network: Network;
@@ -44,12 +47,18 @@ export class Line {
     for (const end of [...this.ends]) end.break(isSilent);
   }
 
+  separate(): void {
+    this.isApart = true;
+    for (const end of [...this.ends]) if (end.peer.#isListening) end.break(false);
+  }
+
   /** What a store on this line needs. Nothing in it loads code, because that would take real time. */
   get environment(): Environment {
     return {
-      loadDial: async () => this.#dial,
+      loadDial: async () => this.dialOf(this.process),
       directories: NODE.directories,
       serve: async (_, { where: { host, port }, accept }) => {
+        this.#isListening = true;
         this.#network.set(port, { line: this, accept });
         const refused = { garbage: 0, handshake: 0, subprotocol: 0, origin: 0, tooMany: 0, badMessage: 0 };
         const sync = { refused, close: () => void this.#network.delete(port) };
@@ -63,23 +72,28 @@ export class Line {
     };
   }
 
-  readonly #dial: typeof dialWebSocket = (url, opened, failed) => {
-    const task = this.process.after(2 * this.speed.latencyMs, () => {
-      const { port, pathname, search } = new URL(url);
-      const listener = this.#network.get(Number(port));
-      if (listener === undefined || !this.isUp || !listener.line.isUp)
-        return failed(new HearsayError('DialFailed', `Cannot reach ${url}.`, { url }));
-      const here = new End(this, url);
-      const there = new End(listener.line, 'simulated', here);
-      listener.line.process.run(() => listener.accept(there, pathname + search));
-      opened(here);
-    });
-    return { cancel: () => task.cancel() };
-  };
+  /** The tabs of a device share its line. */
+  readonly dialOf =
+    (process: Process): typeof dialWebSocket =>
+    (url, opened, failed) => {
+      const task = process.after(2 * this.speed.latencyMs, () => {
+        const { port, pathname, search } = new URL(url);
+        const listener = this.#network.get(Number(port));
+        const isBarred = this.#isListening && (this.isApart || listener?.line.isApart === true);
+        if (listener === undefined || isBarred || !this.isUp || !listener.line.isUp)
+          return failed(new HearsayError('DialFailed', `Cannot reach ${url}.`, { url }));
+        const here = new End(this, process, url);
+        const there = new End(listener.line, listener.line.process, 'simulated', here);
+        listener.line.process.run(() => listener.accept(there, pathname + search));
+        opened(here);
+      });
+      return { cancel: () => task.cancel() };
+    };
 }
 
 class End implements Connection {
   readonly remote: string;
+  readonly process: Process;
   bufferedBytes = 0;
   onMessage: (bytes: Uint8Array) => void = () => {};
   onClose: (code: string, reason: string) => void = () => {};
@@ -90,13 +104,18 @@ class End implements Connection {
   /** When the last message will have arrived. */
   #busyUntilMs = 0;
 
-  constructor(line: Line, remote: string, other?: End) {
+  constructor(line: Line, process: Process, remote: string, other?: End) {
+    this.process = process;
     this.#line = line;
     this.remote = remote;
     line.ends.add(this);
     if (other === undefined) return;
     this.#other = other;
     other.#other = this;
+  }
+
+  get peer(): Line {
+    return this.#other.#line;
   }
 
   send(bytes: Uint8Array): void {
@@ -122,7 +141,7 @@ class End implements Connection {
 
   #transmit(byteCount: number, arrive: (other: End) => void): void {
     const other = this.#other;
-    const { process } = other.#line;
+    const { process } = other;
     const { nowMs } = process.scheduler;
     const speeds = [this.#line.speed, other.#line.speed];
     const latencyMs = Math.max(...speeds.map((each) => each.latencyMs));
@@ -137,6 +156,6 @@ class End implements Connection {
     if (!this.#isOpen) return;
     this.#isOpen = false;
     this.#line.ends.delete(this);
-    this.#line.process.after(0, () => this.onClose(code, reason));
+    this.process.after(0, () => this.onClose(code, reason));
   }
 }

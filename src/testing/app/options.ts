@@ -80,6 +80,15 @@ export interface AppTestOptions<
   readonly previous?: AppVersion<OldD, OldState> | undefined;
   /** Set it if the app offers undo. Users then also undo their steps, which checks law 4. Default: false. */
   readonly hasUndo?: boolean | undefined;
+  /** Users also redo what they have undone. It needs `hasUndo`. Default: false. */
+  readonly hasRedo?: boolean | undefined;
+  /** Each device is a browser with 1 to 4 tabs, whose leader may die at any message. Default: a leaf in Node. */
+  readonly tabs?: number | undefined;
+  /**
+   * Further faults. With `outage`, members stop and return. With `storage`, which needs `tabs`, IndexedDB is away or full
+   * for a while. With `deletedSpace`, which needs `spaces`, a space is deleted. Default: none.
+   */
+  readonly faults?: readonly ('outage' | 'storage' | 'deletedSpace')[] | undefined;
   /** Writes the initial data on a member, once for each of `spaces`. */
   readonly setup?: ((member: AppMember<D>) => unknown) | undefined;
   /** Checked on a member at the end of each run, when all devices have synced, once for each of `spaces`. */
@@ -114,6 +123,10 @@ export interface App extends Pick<AppTestOptions, 'rules' | 'setup' | 'invariant
   /** By space and user. Empty without the option. */
   readonly spaces: ReadonlyMap<string, ReadonlyMap<string, readonly Authorization[]>>;
   readonly hasUndo: boolean;
+  readonly hasRedo: boolean;
+  /** 0 for leaves in Node. */
+  readonly tabs: number;
+  readonly faults: NonNullable<AppTestOptions['faults']>;
   readonly members: number;
   readonly steps: number;
   readonly runs: number;
@@ -123,7 +136,9 @@ export interface App extends Pick<AppTestOptions, 'rules' | 'setup' | 'invariant
 const VERSION_OPTIONS = ['collections', 'start', 'actions'];
 const OPTIONS = [
   ...VERSION_OPTIONS,
-  ...'users rules previous hasUndo setup invariant space spaces members steps runs seed replay'.split(' '),
+  ...'users rules previous hasUndo hasRedo tabs faults setup invariant space spaces members steps runs seed replay'.split(
+    ' ',
+  ),
 ];
 
 function refuse(isWrong: boolean, text: string): void {
@@ -154,7 +169,36 @@ export function checkApp(options: AppTestOptions): App {
   const versions: App['versions'] = previous === undefined ? [options] : [options, previous];
   const users = usersOf(options);
   const spaces = spacesOf(options, users);
-  return { versions, users, spaces, rules, setup, invariant, space, replay, hasUndo, members, steps, runs, seed };
+  return {
+    versions,
+    users,
+    spaces,
+    rules,
+    setup,
+    invariant,
+    space,
+    replay,
+    hasUndo,
+    members,
+    steps,
+    runs,
+    seed,
+    ...eventsOf(options),
+  };
+}
+
+const FAULTS = ['outage', 'storage', 'deletedSpace'];
+
+function eventsOf(options: AppTestOptions): Pick<App, 'hasRedo' | 'tabs' | 'faults'> {
+  const { hasUndo, hasRedo = false, tabs, faults = [], spaces } = options;
+  refuse(typeof hasRedo !== 'boolean', '`hasRedo` must be true or false.');
+  refuse(hasRedo && !hasUndo, '`hasRedo` needs `hasUndo`.');
+  if (tabs !== undefined) checkInteger('tabs', tabs, 1, 4);
+  const areKnown = Array.isArray(faults) && faults.every((each) => FAULTS.includes(each));
+  refuse(!areKnown, `\`faults\` takes a list with any of ${FAULTS.join(', ')}.`);
+  refuse(faults.includes('storage') && tabs === undefined, 'The fault `storage` needs `tabs`.');
+  refuse(faults.includes('deletedSpace') && spaces === undefined, 'The fault `deletedSpace` needs `spaces`.');
+  return { hasRedo, tabs: tabs ?? 0, faults };
 }
 
 function checkVersion(version: AppVersion, owner: string, names: readonly string[]): void {

@@ -64,6 +64,8 @@ export class Process {
   readonly random: Random;
   /** Once set, none of its tasks runs. */
   isDead = false;
+  /** For a tab: the browser's APIs, by name. */
+  globals: Readonly<Record<string, unknown>> | undefined;
 
   constructor(scheduler: Scheduler, random: Random) {
     this.scheduler = scheduler;

@@ -18,7 +18,7 @@ import { fewerSteps } from '../core/shrink.ts';
 import { type App, type AppTestOptions, checkApp, type Definitions } from './options.ts';
 import { currentProcess } from './scheduler.ts';
 import { type Step, storyOf } from './story.ts';
-import { World } from './world.ts';
+import { type PageCode, World } from './world.ts';
 
 export interface AppTestReport {
   readonly runs: number;
@@ -44,7 +44,7 @@ let queue: Promise<unknown> = Promise.resolve();
 
 /**
  * Rejects with `InvalidOption`, or with `InvariantViolated`, whose message has the story and says how to replay it. Its
- * facts are `seed`, `replay` and `violation`: `Law1` to `Law7`, `Invariant`, `Threw` or `Stuck`. If code threw an error,
+ * facts are `seed`, `replay` and `violation`: `Law1` to `Law10`, `Invariant`, `Threw` or `Stuck`. If code threw an error,
  * that is its `cause`.
  */
 export async function testApp<
@@ -63,12 +63,15 @@ export async function testApp<
 
 async function runAll(app: App): Promise<AppTestReport> {
   const { runs, seed: first, replay } = app;
+  const page = app.tabs === 0 ? undefined : await import('./browser/browser.ts');
+  await page?.preloadPage();
   const counts: Record<string, number> = {};
   for (let seed = first; seed < first + runs; seed++) {
     const story = storyOf(app, seed).filter(({ number }) => replay?.includes(number) ?? true);
-    const world = new World(app, seed);
+    const world = new World(app, seed, page);
     const failed = await play(world, story);
-    if (failed !== undefined) throw errorOf(seed, replay === undefined ? await shrunk(app, seed, failed) : failed);
+    if (failed !== undefined)
+      throw errorOf(seed, replay === undefined ? await shrunk(app, seed, page, failed) : failed);
     for (const [name, count] of world.counts) counts[name] = (counts[name] ?? 0) + count;
   }
   if (replay === undefined && runs * app.steps >= STEPS_ENOUGH && counts['batches accepted'] === undefined) {
@@ -92,13 +95,13 @@ async function play(world: World, story: readonly Step[]): Promise<Failed | unde
 }
 
 /** Returns a shorter story that fails in the same way. */
-async function shrunk(app: App, seed: number, failed: Failed): Promise<Failed> {
+async function shrunk(app: App, seed: number, page: PageCode | undefined, failed: Failed): Promise<Failed> {
   let best = failed;
   for (let tries = 0, length = Infinity; best.story.length < length; ) {
     length = best.story.length;
     const search = fewerSteps(best.story);
     for (let next = search.next(); next.done !== true && tries++ < TRIES_MAX; ) {
-      const candidate = await play(new World(app, seed), next.value);
+      const candidate = await play(new World(app, seed, page), next.value);
       const isSame = candidate?.failure.code === failed.failure.code;
       if (isSame) best = candidate;
       next = search.next(isSame);

@@ -30,6 +30,7 @@ export class TestedSpace {
   readonly members: (Store | Space)[] = [];
   /** What `authorize` answers now, by user. */
   readonly rights = new Map<string, Authorization>();
+  isDeleted = false;
 
   constructor(name: string | undefined, parts: Omit<VerdictsParts, 'ledger'>) {
     this.name = name;
@@ -43,7 +44,7 @@ export class TestedSpace {
   }
 
   readableBy(user: string): readonly string[] {
-    return accessFrom(this.rights.get(user)).read;
+    return this.isDeleted ? [] : accessFrom(this.rights.get(user)).read;
   }
 
   hasAllEvents(copy: Store | Space): boolean {

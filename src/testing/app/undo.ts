@@ -1,15 +1,15 @@
 /**
- * Law 4, for one run of the app on a device. It keeps its own stack of the user's steps, and checks each undo against it.
+ * Law 4, for one run of the app in one tab. It keeps its own stacks of the user's steps, and checks each undo and redo
+ * against them. A redo is the undo of an undo. Each step is in one of three states:
  *
- * What undo does to a step that others have changed since is a matter of policy, so each step is in one of three states:
- *
- *     certain    only this history has written its keys since     undo must not pass it, and must revert it exactly
- *     refused    the device has heard that a member refused it    undo must pass it
- *     open       anything else                                    undo may revert some of its records, or pass it
+ *     certain    the tab has got no other write to some of its records    undo must not pass it, and must revert those exactly
+ *     gone       it was undone or passed, or is known to be refused       undo must pass it
+ *     open       anything else                                            undo may revert some of its records, or pass it
  *
  * In every state, an undo writes only the records of one step, and never replaces somebody else's later value. An undo
  * that changes only files must revert a change of each that is later than every certain step.
  */
+import type { Clock } from '../../../crdts/clock.ts';
 import { type Path, typeOf } from '../../../crdts/path.ts';
 import { counterValue } from '../../../crdts/types/counter.ts';
 import { hostOf, sourceOf } from '../../app/live/source.ts';
@@ -23,10 +23,17 @@ import { violation } from './laws.ts';
 import { type Batch, engineOf, isEditedFlag, isRowId, type Ledger, type Write } from './ledger.ts';
 import { isCounter, isDocument, nameOf, NOTHING, shown, textOfSum } from './values.ts';
 
+type Verb = 'undo' | 'redo';
+
 interface Step {
   readonly batch: Batch;
   /** The writes that changed what a record reads as. */
   readonly changes: readonly Write[];
+  /** The call that reverts it. */
+  readonly verb: Verb;
+  /** The step that it has reverted. */
+  readonly origin?: Step | undefined;
+  isGone?: boolean;
   /** It is open for good. */
   isOpen: boolean;
   /** Its latest undo. If a member refuses that, the step is in force again. */
@@ -35,7 +42,8 @@ interface Step {
 
 interface Undone {
   readonly batch: Batch | undefined;
-  readonly kind: 'certain' | 'open' | 'file';
+  /** With `no`, no step was left. Only with `open` may the call either write or do nothing. */
+  readonly kind: 'certain' | 'open' | 'later' | 'file' | 'no';
   /** The keys of the files that the undo has changed. */
   readonly fileKeys: readonly string[];
 }
@@ -57,6 +65,8 @@ export class UndoCheck {
   readonly #files: UndoFiles;
   /** The user's changes of files, each with the number of steps before it. */
   readonly #fileSteps = new Map<FileChange, number>();
+  /** For each undo of files that may be redone: their changes, and the number of steps before it. */
+  readonly #undoneFiles: { readonly changes: readonly FileChange[]; readonly at: number }[] = [];
   /** The steps and the undos of this history. */
   readonly #own = new Set<Batch>();
   /** Each undo of a certain step. */
@@ -68,7 +78,10 @@ export class UndoCheck {
     this.#history = undoHistory(store, { groupMs: 0, stepsMax: 100_000, bytesMax: 2 ** 30 });
     // A member writes a file's description, so the ledger has neither an upload nor the undo of a delete.
     const source = sourceOf(store);
-    const changed = (change: FileChange): unknown => this.#fileSteps.set(change, this.#steps.length);
+    const changed = (change: FileChange): void => {
+      this.#fileSteps.set(change, this.#steps.length);
+      this.#endRedo(false);
+    };
     this.#files = new UndoFiles(source);
     this.#files.follow(changed);
     source.onWrite((touched) => {
@@ -86,22 +99,36 @@ export class UndoCheck {
   written(batch: Batch): void {
     if (!batch.isRecorded || batch.writes.every(({ path }) => isDocument(path))) return;
     this.#own.add(batch);
-    this.#steps.push({ batch, changes: changesOf(batch), isOpen: false });
+    this.#endRedo(changesOf(batch).length > 0);
+    this.#steps.push({ batch, verb: 'undo', changes: changesOf(batch), isOpen: false });
   }
 
-  /** Undoes a step and checks the result. */
-  undo(): Undone {
-    const steps = this.#steps.filter(({ batch, undo }) => !this.#isKnownRefused(batch) && (undo?.isRefused ?? true));
+  /** A new change discards the steps that could be redone. */
+  #endRedo(isCertain: boolean): void {
+    for (const step of this.#steps) if (step.verb === 'redo') step[isCertain ? 'isGone' : 'isOpen'] = true;
+    if (isCertain) this.#undoneFiles.length = 0;
+  }
+
+  /** Undoes or redoes a step, and checks the result. */
+  revert(verb: Verb): Undone {
+    const isLeft = ({ batch, undo, isGone }: Step): boolean =>
+      !isGone && !this.#isKnownRefused(batch) && (undo === undefined || undo.isRefused || undo.isErased);
+    const steps = this.#steps.filter((step) => step.verb === verb && isLeft(step));
     const expectations = new Map(steps.map((step) => [step, this.#expectation(step)]));
     const count = this.#ledger.batches.length;
     const inForce = [...this.#fileSteps].filter(([change]) => this.#isInForce(change));
-    this.#history.undo()?.catch(() => {});
+    const write = this.#history[verb]();
+    write?.catch(() => {});
     const batch = this.#ledger.batches[count];
     if (batch !== undefined) this.#own.add(batch);
     const reverted = inForce.filter(([change]) => !this.#isInForce(change));
     const fileKeys = reverted.map(([{ key }]) => key);
+    if (verb === 'undo' && reverted.length > 0)
+      this.#undoneFiles.push({ changes: reverted.map(([change]) => change), at: this.#steps.length });
     const certain = steps.findLast((step) => expectations.get(step) !== undefined);
     const above = certain === undefined ? steps : steps.slice(steps.indexOf(certain) + 1);
+    const redone = verb === 'redo' && write !== undefined ? this.#redoneFiles(batch, certain) : undefined;
+    if (redone !== undefined) return { batch, kind: 'file', fileKeys: redone };
     if (fileKeys.length > 0 && (batch?.writes ?? []).every(({ key }) => fileKeys.includes(key))) {
       const start = certain === undefined ? 0 : this.#steps.indexOf(certain) + 1;
       const stray = fileKeys.find((key) => !reverted.some(([change, at]) => change.key === key && at >= start));
@@ -115,8 +142,40 @@ export class UndoCheck {
       throw violation(4, `The undo, ${batch.name}, reverts no accepted step of this history.`);
     const target = open ?? certain;
     if (target !== undefined) target.undo = batch;
-    for (const passed of above) passed.isOpen = true;
-    return { batch, kind: open === undefined && certain !== undefined ? 'certain' : 'open', fileKeys };
+    for (const passed of above.slice(open === undefined ? 0 : above.indexOf(open) + 1)) {
+      passed.isOpen = true;
+      // The history may not know yet that the step is in force again.
+      passed.isGone = passed.undo === undefined;
+      if (passed.changes.length > 0) this.#openBeside(passed.changes);
+    }
+    if (batch !== undefined) {
+      const opposite = verb === 'undo' ? 'redo' : 'undo';
+      this.#steps.push({
+        batch,
+        verb: opposite,
+        origin: target,
+        changes: changesOf(batch),
+        isOpen: open !== undefined,
+      });
+    }
+    if (certain !== undefined) return { batch, kind: open === undefined ? 'certain' : 'later', fileKeys };
+    return { batch, kind: steps.length === 0 ? 'no' : 'open', fileKeys };
+  }
+
+  /** Returns the keys of the files if the redo is that of an undo of files which came after `certain`. */
+  #redoneFiles(batch: Batch | undefined, certain: Step | undefined): string[] | undefined {
+    const { changes = [], at = -1 } = this.#undoneFiles.at(-1) ?? {};
+    const keys = changes.map(({ key }) => key);
+    if (at <= (certain === undefined ? -1 : this.#steps.indexOf(certain))) return undefined;
+    if (batch?.writes.some(({ key }) => !keys.includes(key))) return undefined;
+    this.#undoneFiles.pop();
+    for (const change of changes) this.#fileSteps.set(change, this.#steps.length);
+    return keys;
+  }
+
+  #openBeside(writes: readonly Write[]): void {
+    const keys = new Set(writes.map(({ key }) => key));
+    for (const other of this.#steps) other.isOpen ||= other.changes.some(({ key }) => keys.has(key));
   }
 
   /** Whether the key still holds what the change gave it. Planning a removal has no effects. */
@@ -126,8 +185,7 @@ export class UndoCheck {
 
   #checkOpen(step: Step, undo: Batch): void {
     // The undo may as well have reverted an earlier step on these keys.
-    const keys = new Set([...step.batch.writes, ...undo.writes].map(({ key }) => key));
-    for (const other of this.#steps) other.isOpen ||= other.changes.some(({ key }) => keys.has(key));
+    this.#openBeside([...step.batch.writes, ...undo.writes]);
     for (const { path, before, after, seen, key } of changesOf(undo)) {
       const isRestored = undo.writes.some((write) => write.key === key && isRowId(write) && write.after !== NOTHING);
       if (typeOf(path) !== 'register' || isRestored) continue;
@@ -154,31 +212,11 @@ export class UndoCheck {
     this.#undos.push({ step, undo });
   }
 
-  /**
-   * Call at the end. The device may have undone a step before it could know that a member would refuse it. That undo has
-   * changed a counter by an amount that it never had, so the device must have written the opposite since.
-   */
+  /** Call at the end. The device may have undone a step before it could know that a member would refuse it. */
   checkRefused(): void {
-    for (const { step, undo } of this.#undos) {
-      if (!step.batch.isRefused || step.batch.isStored || !undo.isAccepted) continue;
-      for (const { path, isReset, amount } of changesOf(undo)) {
-        if (!isCounter(path) || isReset || this.#isTakenBack(undo, path)) continue;
-        throw violation(
-          4,
-          `A member refused ${step.batch.name}, but its undo still adds ${amount} to ${nameOf(path)}.`,
-        );
-      }
-    }
-  }
-
-  /** A reset removes the addition too. */
-  #isTakenBack(undo: Batch, path: Path): boolean {
-    const isCorrection = (batch: Batch): boolean =>
-      batch.author === undo.author && !this.#own.has(batch) && !batch.isRecorded;
-    return (this.#ledger.byPath.get(path) ?? []).some(
-      ({ batch, seen, isReset }) =>
-        batch.isAccepted && (isReset || isCorrection(batch)) && [...seen].some((write) => write.batch === undo),
-    );
+    for (const { step, undo } of this.#undos)
+      if (step.batch.isRefused && !step.batch.isStored && undo.isAccepted)
+        throw violation(4, `A member refused ${step.batch.name}, but its undo, ${undo.name}, was accepted.`);
   }
 
   #read(path: Path): string {
@@ -196,19 +234,41 @@ export class UndoCheck {
     const neighbours = this.#ledger.batches.flatMap(({ writes }) => writes.filter(({ key }) => keys.has(key)));
     const isDisturbing = (write: Write): boolean => {
       const other = write.batch;
-      const isEarlier = batch.clock.has(write.entry.actor, write.entry.n);
+      const isIn = (clock: Clock): boolean => other.isApplied && clock.has(write.entry.actor, write.entry.n);
+      const isEarlier = other.tab === batch.tab ? other.number <= batch.number : isIn(batch.clock);
       if (!this.#ledger.isTracked(write.path)) return true;
+      if (other.tab !== batch.tab && !isIn(engineOf(this.#store).clock)) return false;
       if (!other.isRefused) return !this.#own.has(other) && !isEarlier;
       if (other.author !== batch.author) return other.isStored;
       // The step may have been built on a row that a refusal has since removed or restored.
       const isKnownBefore = other.correction !== undefined && batch.clock.contains(other.correction);
-      return !isKnownBefore && (!this.#isKnownRefused(other) || !other.isRecorded || (isEarlier && isRowId(write)));
+      return (
+        !isKnownBefore &&
+        (!this.#isKnownRefused(other) || !this.#own.has(other) || !other.isRecorded || (isEarlier && isRowId(write)))
+      );
     };
     // Lists keep records of moves, and a delete of a deleted row removes only leftovers. Neither comes back exactly.
     const isPlain = (write: Write): boolean =>
       write.fields.length <= 1 && !(isEditedFlag(write) && write.after === NOTHING && !batch.writes.some(isRowId));
-    if (step.isOpen || neighbours.some(isDisturbing) || !batch.writes.every(isPlain)) return undefined;
-    const expected = new Map(changes.map((write) => [write.path, this.#reverted(write)]));
+    const isInDoubt = (other: Batch): boolean => other.isErased && other.intended.some(({ key }) => keys.has(key));
+    if (step.isOpen || step.origin?.batch.isRefused || [...this.#own].some(isInDoubt)) return undefined;
+    const disturbing = neighbours.filter(isDisturbing);
+    const isWhole = batch.writes.some((write) => isRowId(write) || !isPlain(write));
+    const isKept = ({ key, path, isReset }: Write): boolean =>
+      !disturbing.some(
+        (other) =>
+          isWhole ||
+          other.batch.isRefused ||
+          (other.key === key && isRowId(other)) ||
+          (other.path === path && (!isCounter(path) || isReset || other.isReset)),
+      );
+    if (!batch.writes.every(isPlain) && !batch.writes.some(isRowId)) return undefined;
+    const expected = new Map(
+      changes
+        .filter(isPlain)
+        .filter(isKept)
+        .map((write) => [write.path, this.#reverted(write)]),
+    );
     return [...expected].some(([path, values]) => !values.includes(this.#read(path))) ? expected : undefined;
   }
 

@@ -1,5 +1,5 @@
 /**
- * Laws 1 and 2. Watches how members judge and store batches, and compares that with the ledger.
+ * Laws 1, 2 and 9. Watches how members judge and store batches, and compares that with the ledger.
  *
  * A verdict is a function of the batch and the member's data. So the verdicts equal those of a member that got each batch
  * online, in the same order, if every batch is judged alone, in its device's order, and on the data that the earlier
@@ -34,6 +34,8 @@ export interface VerdictsParts {
 export class Verdicts {
   readonly #parts: VerdictsParts;
   readonly #ledger: Ledger;
+  /** The latest replica of each member. */
+  readonly #engines = new Map<string, Engine>();
   #count = 0;
   /** The batch that a member is putting to the rules. */
   #judged: Batch | undefined;
@@ -46,6 +48,7 @@ export class Verdicts {
   /** Observes the calls of one member's replica to its rules. It changes none of their results. */
   watch(member: string, rules: Rules, engine: Engine): void {
     const [judge, revert, changed] = [rules.evaluate.bind(rules), rules.revert.bind(rules), rules.changed.bind(rules)];
+    this.#engines.set(member, engine);
     /** Whether this member's latest verdict allows the write. */
     const isAllowed = new Map<Write, boolean>();
     rules.evaluate = (changes, ...rest) => {
@@ -62,6 +65,7 @@ export class Verdicts {
       const batches = new Set(writes.map(({ batch }) => batch));
       for (const batch of batches)
         this.#decided(batch, `${member} refuses ${batch.name}: ${refusal.reason}`, 'refused');
+      for (const batch of batches) this.#checkRefusal(member, batch, writes, isAllowed);
       for (const write of writes) write.isRefused = true;
       const result = revert(changes, refusal, ...rest);
       for (const batch of batches) batch.correction ??= engine.clock.clone();
@@ -80,6 +84,26 @@ export class Verdicts {
         write.isStored = true;
       }
     };
+  }
+
+  /** The number of members that have all events of the batch. */
+  holderCountOf({ writes }: Batch): number {
+    const hasAll = ({ clock }: Engine): boolean =>
+      writes.every((write) => clock.has(write.entry.actor, write.entry.n) || this.isReplaced(write));
+    return [...this.#engines.values()].filter(hasAll).length;
+  }
+
+  /** Law 9: the rules have refused the whole batch, or it builds on work of its device that no member has accepted. */
+  #checkRefusal(member: string, batch: Batch, judged: readonly Write[], isAllowed: ReadonlyMap<Write, boolean>): void {
+    if (batch.isRefused || batch.isStored) return;
+    const fail = (why: string): void => this.#parts.fail(violation(9, `${member} refuses ${batch.name}, ${why}.`));
+    const missing = batch.writes.find((write) => write.entry.kind === 'live' && !judged.includes(write));
+    if (missing !== undefined) return fail(`without having seen its ${nameOf(missing.path)}`);
+    if (batch.writes.some((write) => isAllowed.get(write) === false)) return;
+    const mayDepend = !batch.isRecorded || batch.writes.some(({ path }) => isDocument(path));
+    const isCause = (other: Batch): boolean =>
+      other.author === batch.author && other.number < batch.number && !other.isAccepted;
+    if (!mayDepend || !this.#ledger.batches.some(isCause)) fail('although no rule does');
   }
 
   #writesOf(changes: readonly Change[]): Write[] {

@@ -6,6 +6,7 @@ import { documentOf, isMarker } from '../../../crdts/chunk-path.ts';
 import type { Dot } from '../../../crdts/dot.ts';
 import { typeOf } from '../../../crdts/path.ts';
 import { dotOfKey } from '../../../crdts/records.ts';
+import { DEFAULT, rankOf } from '../../../crdts/timestamp.ts';
 import { encodeValue } from '../../../crdts/types/register.ts';
 import type { Value } from '../../../crdts/value.ts';
 import { refusedWrites } from '../../app/accounts/refused.ts';
@@ -57,6 +58,12 @@ export class Work {
     this.#batches = this.#batches.filter((other) => other !== batch);
   }
 
+  moveToEnd(batch: Batch): void {
+    if (!this.#batches.includes(batch)) return;
+    this.erase(batch);
+    this.add(batch);
+  }
+
   expect(what: string, isKept: IsKept, fileKey: string | undefined): void {
     this.#expectations.push({ what, isKept, fileKey, isConfirmed: false });
   }
@@ -82,16 +89,20 @@ export class Work {
     return batch.verdictNumber === undefined && batch.writes.some(({ key }) => this.#withheldKeys.has(key));
   }
 
-  /** Call when the device has nothing more to send. `isDurable` selects the batches that it can know of. */
-  checkSaved(isDurable: (batch: Batch) => boolean): void {
-    for (const batch of this.#batches.filter(isDurable)) {
+  /** Call when the device has nothing more to send. `isKnown` selects the batches that it can know of. */
+  checkSaved(claim: string, isKnown: (batch: Batch) => boolean): void {
+    this.checkBatches(claim, isKnown);
+    if (this.#batches.every(isKnown)) for (const each of this.#expectations) each.isConfirmed = true;
+  }
+
+  checkBatches(claim: string, isKnown: (batch: Batch) => boolean): void {
+    for (const batch of this.#batches.filter(isKnown)) {
       const lost = this.#lostOf(batch);
       if (lost === undefined) continue;
       const fate = batch.isRefused ? 'was refused' : 'is on no member';
-      const text = `The device of ${this.#user} will send nothing more. But ${batch.name} ${fate}, and ${nameOf(lost.path)} was not handed back.`;
+      const text = `The device of ${this.#user} will send nothing more, says ${claim}. But ${batch.name} ${fate}, and ${nameOf(lost.path)} was not handed back.`;
       throw violation(5, text);
     }
-    if (this.#batches.every(isDurable)) for (const each of this.#expectations) each.isConfirmed = true;
   }
 
   /** Without `device`, the space is gone from the device or closed for good, and so is the work that it handed back. */
@@ -112,6 +123,8 @@ export class Work {
 
   /** The lists fold successive writes of a record, so the item of a later write of this device may stand for it. */
   #isHandedBack(write: Write): boolean {
+    // Nobody has entered a default.
+    if (write.entry.kind === 'live' && write.batch.isApplied && rankOf(write.entry.time) === DEFAULT) return true;
     if (isDocument(write.path) && !isChunk(write)) {
       // A notice leaves out the markers, and the chunks that a compaction replaces.
       const chunk = write.batch.writes.find((other) => other.key === write.key && isChunk(other));

@@ -1,4 +1,5 @@
 /** One run of `testApp`: starts the members and devices, plays a story, heals all faults, and checks the laws. */
+import { hasCode } from '../../../crdts/error.ts';
 import { Positions } from '../../../crdts/positions.ts';
 import type { IssueOptions } from '../../platform/auth/issuer.ts';
 import { ClusterKey } from '../../platform/auth/key.ts';
@@ -10,7 +11,8 @@ import { replacePositions } from '../../api/store/space/positions.ts';
 import type { Store } from '../../api/store/store.ts';
 import { SimulationFailure } from '../kit/failure.ts';
 import { Random } from '../kit/random.ts';
-import { collectionsOf, type Copy, type Opened } from './copy.ts';
+import type * as Page from './browser/browser.ts';
+import { collectionsOf, type Copy } from './copy.ts';
 import { Device, thrownBy } from './device.ts';
 import { Disk } from './disk.ts';
 import { Drive } from './drive.ts';
@@ -37,7 +39,18 @@ const STUCK_MS = 300_000;
 /** Law 3 is checked after one in this many steps, and at the end. It tries every row, which takes time. */
 const SAVING_STEPS = 3;
 
+/** How long a stopping member has for its last commit, and how long devices have to get its last event. */
+const STOP_MS = 300;
+/** A member writes and deletes it in one batch, to make an event without data. */
+const PASSING_KEY = '~testApp';
+
+/** It is loaded only for the option `tabs`. */
+export type PageCode = typeof Page;
+
 interface Member {
+  readonly line: Line;
+  /** Starts the member again, from its disk. */
+  readonly restart: () => Promise<Member>;
   readonly name: string;
   readonly process: Process;
   readonly store: Store;
@@ -50,6 +63,7 @@ export class World {
   readonly lines: string[] = [];
   readonly counts = new Map<string, number>();
   readonly #app: App;
+  readonly #page: PageCode | undefined;
   readonly #seed: number;
   readonly #scheduler = new Scheduler();
   readonly #process: Process;
@@ -57,6 +71,8 @@ export class World {
   /** The space of the devices' stores, followed by those of the option `spaces`. */
   readonly #spaces: readonly TestedSpace[];
   readonly #members: Member[] = [];
+  /** The members' stores whose spaces are open. */
+  readonly #withSpaces = new Set<Store>();
   /** By the user who had the device first. */
   readonly #devices = new Map<string, Device>();
   /** The devices that were lost, or whose user has signed out. */
@@ -66,7 +82,8 @@ export class World {
   /** The number and seed of the current step. Processes take their seeds from it, so that a shorter story keeps them. */
   #step = { label: '', seed: 0 };
 
-  constructor(app: App, seed: number) {
+  constructor(app: App, seed: number, page?: PageCode) {
+    this.#page = page;
     this.#app = app;
     this.#seed = seed;
     this.#process = new Process(this.#scheduler, Random.of(seed, 1));
@@ -81,7 +98,7 @@ export class World {
 
   /** Rejects with the first failure. The stores own nothing real, so they are not closed. */
   async run(story: readonly Step[]): Promise<void> {
-    const restore = replaceGlobals();
+    const restore = replaceGlobals(this.#page !== undefined);
     try {
       await this.#scheduler.run(this.#process, async () => {
         await this.#limited('The start', () => this.#begin());
@@ -123,13 +140,21 @@ export class World {
     return new Line(this.#network, new Process(this.#scheduler, Random.of(this.#seed, ++this.#step.seed, 2)));
   }
 
+  #newDrive(): Device['drive'] {
+    return this.#page === undefined ? new Drive() : new this.#page.Browser();
+  }
+
+  get #existing(): readonly TestedSpace[] {
+    return this.#spaces.filter(({ isDeleted }) => !isDeleted);
+  }
+
   get #first(): Member {
     return this.#members[0] as Member;
   }
 
   /** The spaces that the app works in. */
   get #used(): readonly TestedSpace[] {
-    return this.#spaces.slice(this.#app.spaces.size === 0 ? 0 : 1);
+    return this.#existing.slice(this.#app.spaces.size === 0 ? 0 : 1);
   }
 
   /** `name` is what members call it. */
@@ -151,16 +176,13 @@ export class World {
       await this.#first.process.run(() => this.#first.store.spaces.enable());
       await this.#until(() => this.#members.every(({ store }) => store.spaces.copies !== null), STUCK_MS);
     }
-    for (const tested of this.#spaces) {
-      const name = tested.name ?? space;
-      for (const { process, store } of this.#members)
-        tested.members.push(name === undefined ? store : await process.run(() => store.space(name)));
-      for (const [user, [right]] of spaces.get(name ?? '') ?? []) tested.rights.set(user, right);
-    }
+    await this.#startMembers();
+    for (const { name, rights } of this.#spaces)
+      for (const [user, [right]] of spaces.get(name ?? '') ?? []) rights.set(user, right);
     for (const tested of this.#used) await this.#setUp(tested);
     for (const [user, [rights]] of users) {
       this.#rights.set(user, rights as IssueOptions);
-      await this.#addDevice(user, user, new Drive(), random.int(versions.length));
+      await this.#addDevice(user, user, this.#newDrive(), random.int(versions.length));
     }
     await this.#until(() => [...this.#devices.values()].every(({ isSynced }) => isSynced), SYNC_MS);
   }
@@ -174,7 +196,7 @@ export class World {
     stop();
   }
 
-  async #startMember(index: number, key: ClusterKey): Promise<Member> {
+  async #startMember(index: number, key: ClusterKey, disk = new Disk()): Promise<Member> {
     const { rules, spaces } = this.#app;
     const name = `member ${index + 1}`;
     const line = this.#connect();
@@ -192,7 +214,7 @@ export class World {
     const options = {
       name,
       key,
-      storage: new Disk().open(process),
+      storage: disk.open(process),
       listen: { port: Number(new URL(addressOf(index)).port) },
       addresses: [addressOf(index)],
       join: index === 0 ? [] : [addressOf(0)],
@@ -202,10 +224,10 @@ export class World {
     replacePositions(new Positions(process.random.bytes(8)));
     const store = await process.run(() => openIn({ ...line.environment, roleWith }, options));
     store.on('error', (error) => this.#scheduler.fail(thrownBy(`The store of ${name}`, error)));
-    return { name, process, store };
+    return { name, line, process, store, restart: () => this.#startMember(index, key, disk) };
   }
 
-  async #addDevice(owner: string, user: string, drive: Drive, version: number): Promise<void> {
+  async #addDevice(owner: string, user: string, drive: Device['drive'], version: number): Promise<void> {
     const { process, store } = this.#first;
     const device = new Device({
       app: this.#app,
@@ -240,7 +262,9 @@ export class World {
 
   async #take(step: Step): Promise<void> {
     this.#step = { label: `${step.number}.`, seed: step.seed };
+    this.#devices.get(step.user)?.focus(step.tab);
     await this.#carryOut(step, this.#devices.get(step.user) as Device);
+    if (step.seed % SAVING_STEPS === 1 && this.#app.space === undefined) this.#devices.get(step.user)?.awaitSaved();
     await this.#process.sleep(step.pauseMs);
     if (step.seed % SAVING_STEPS === 0) this.#devices.get(step.user)?.checkSaving();
     for (const device of this.#devices.values()) device.checkSaved();
@@ -251,7 +275,7 @@ export class World {
   async #carryOut(step: Step, device: Device): Promise<unknown> {
     const { who: user, line } = device;
     const copy = device.spaceFor(step.seed);
-    if (copy.opened === undefined && (step.type === 'act' || step.type === 'undo')) await device.openSpace(copy);
+    if (copy.opened === undefined && ['act', 'undo', 'redo'].includes(step.type)) await device.openSpace(copy);
     switch (step.type) {
       case 'act':
         for (let i = 0; i < step.count; i++) {
@@ -260,7 +284,19 @@ export class World {
         }
         return;
       case 'undo':
-        return device.undo(copy);
+      case 'redo':
+        return device.revert(copy, step.type);
+      case 'tabs':
+        return device.actInTabs(copy, step.seed, step.messageCount);
+      case 'storage':
+        return device.failStorage(step.fault, step.forMs, this.#process);
+      case 'stopMember':
+        return this.#stopMember(step.index, step.isAhead, copy.space);
+      case 'startMembers':
+        await this.#process.sleep(step.afterMs);
+        return this.#startMembers();
+      case 'deleteSpace':
+        return this.#deleteSpace(copy.space);
       case 'offline':
         this.#note(`${user} goes offline`, 'times offline');
         return line.cut(step.isSilent);
@@ -287,6 +323,59 @@ export class World {
         return this.#signOut(step.user, device, step.isForced, step.next);
       default:
         return unreachable(step);
+    }
+  }
+
+  /** The first member is also the app's backend, which issues tokens. So it only loses its network. */
+  async #stopMember(index: number, isAhead: boolean, space: TestedSpace): Promise<void> {
+    const { name, line, process } = this.#members[index] as Member;
+    if (!line.isUp) return;
+    this.#note(`${name} stops${isAhead ? ', with an event that only devices have' : ''}`, 'members stopped');
+    if (isAhead && !space.isDeleted) {
+      const data = space.members[index] as Store;
+      line.separate();
+      process.run(() =>
+        data.batch(() => {
+          data.register(PASSING_KEY).set(true);
+          data.delete(PASSING_KEY);
+        }),
+      );
+      await this.#process.sleep(STOP_MS);
+    }
+    line.cut(false);
+    await this.#process.sleep(STOP_MS);
+    process.isDead = index > 0;
+  }
+
+  async #startMembers(): Promise<void> {
+    for (const [index, stopped] of this.#members.entries()) {
+      if (stopped.line.isUp) continue;
+      this.#note(`${stopped.name} returns`);
+      if (!stopped.process.isDead) Object.assign(stopped.line, { isUp: true, isApart: false });
+      else this.#members[index] = await stopped.restart();
+    }
+    for (const [index, { process, store }] of this.#members.entries()) {
+      if (this.#withSpaces.has(store)) continue;
+      this.#withSpaces.add(store);
+      for (const { name = this.#app.space, members } of this.#existing)
+        members[index] = name === undefined ? store : await process.run(() => store.space(name));
+    }
+  }
+
+  async #deleteSpace(space: TestedSpace): Promise<void> {
+    if (space.isDeleted) return;
+    await this.#startMembers();
+    this.#note(`${space.name} is deleted`, 'spaces deleted');
+    space.isDeleted = true;
+    await this.#administer((store) => store.spaces.delete(space.name as string));
+  }
+
+  /** During an outage, the change is made although too few members confirm it. */
+  async #administer(change: (store: Store) => PromiseLike<unknown>): Promise<void> {
+    try {
+      await this.#first.process.run(() => change(this.#first.store));
+    } catch (error) {
+      if (!this.#app.faults.includes('outage') || !hasCode(error, ['QuorumNotReached'])) throw error;
     }
   }
 
@@ -319,7 +408,7 @@ export class World {
     this.#note(`the device is lost for good, and ${user} gets a new one`, 'devices lost');
     device.crash();
     this.#lost.push(device);
-    await this.#addDevice(owner, device.user, new Drive(), 0);
+    await this.#addDevice(owner, device.user, this.#newDrive(), 0);
   }
 
   /** The next user is online, because they need a token. */
@@ -337,16 +426,17 @@ export class World {
 
   async #changeSpaceRight(user: string, name: string, index: number): Promise<void> {
     const space = this.#spaceNamed(name) as TestedSpace;
+    if (space.isDeleted) return;
     const right = this.#app.spaces.get(name)?.get(user)?.[index];
     const couldRead = space.readableBy(user).length > 0;
     space.rights.set(user, right);
     const isLost = space.readableBy(user).length === 0;
     this.#note(`${user} gets ${isLost ? 'no right' : `the right ${printed(right)}`} in ${name}`, 'changes of rights');
-    for (const { named, drive } of couldRead && isLost ? this.#devicesOf(user) : []) {
-      const isOpen = named.some((copy) => copy.space === space && copy.opened !== undefined);
-      if (drive.disks.has(name)) this.#note(null, `spaces lost while ${isOpen ? 'open' : 'closed'}`);
+    for (const device of couldRead && isLost ? this.#devicesOf(user) : []) {
+      const isOpen = device.named.some((copy) => copy.space === space && copy.opened !== undefined);
+      if (device.has(space)) this.#note(null, `spaces lost while ${isOpen ? 'open' : 'closed'}`);
     }
-    await this.#first.process.run(() => this.#first.store.spaces.reauthorize({ user, space: name }));
+    await this.#administer((store) => store.spaces.reauthorize({ user, space: name }));
   }
 
   /** Without a revocation, the device's old token works until it has fetched the new one. */
@@ -358,20 +448,21 @@ export class World {
       'changes of rights',
     );
     this.#rights.set(user, rights);
-    if (isRevoked) await this.#first.process.run(() => this.#first.store.revokeUser(user));
-    for (const { line, store } of this.#devicesOf(user)) await line.process.run(() => store.renewToken());
+    if (isRevoked) await this.#administer((store) => store.revokeUser(user));
+    for (const { process, store } of this.#devicesOf(user)) await process.run(() => store.renewToken());
   }
 
   // ---------------------------------------------------------------- the end
 
   async #settle(): Promise<void> {
     this.#step.label = 'end';
+    await this.#limited('The return of the members', () => this.#startMembers());
     this.#note('all devices are online, and sync');
     const devices = [...this.#devices.values()];
-    for (const { line, store } of devices) {
+    for (const { line, process, store } of devices) {
       if (!line.isUp || store.status().signIn?.reason === 'RenewalFailed') {
         line.isUp = true;
-        await line.process.run(() => store.renewToken());
+        await process.run(() => store.renewToken());
       }
       line.speed = FAST;
     }
@@ -422,14 +513,16 @@ export class World {
 
   /** Describes a record in which a member or a device differs from the first member. All spaces must be open. */
   #divergence(): string | undefined {
-    const holdingOf = ({ user, who, store, copies }: Device, space: TestedSpace): Holding => {
+    const holdingOf = ({ user, who, store, copies }: Device, space: TestedSpace): Holding[] => {
       const { read = [], write = [] } = store.status().signIn ?? {};
       const prefixes = space.name === undefined ? [...read, ...write] : space.readableBy(user);
-      const { opened } = copies[this.#spaces.indexOf(space)] as Copy;
-      return { name: `the device of ${who}`, data: (opened as Opened).data, prefixes };
+      const { tabs } = copies[this.#spaces.indexOf(space)] as Copy;
+      return Array.from(tabs.values(), ({ data }) => ({ name: `the device of ${who}`, data, prefixes }));
     };
     const devices = [...this.#devices.values()];
-    return this.#spaces.map((space) => space.divergence(devices.map((each) => holdingOf(each, space)))).find(Boolean);
+    return this.#existing
+      .map((space) => space.divergence(devices.flatMap((each) => holdingOf(each, space))))
+      .find(Boolean);
   }
 
   async #check(): Promise<void> {
@@ -437,19 +530,19 @@ export class World {
     const { name, process } = this.#first;
     const devices = [...this.#devices.values()];
     const copies = [...this.#lost, ...devices].flatMap((device) => device.copies);
-    for (const space of this.#spaces) space.checkSeparate(name, space.data, this.#spaces);
+    for (const space of this.#existing) space.checkSeparate(name, space.data, this.#spaces);
     for (const device of devices) device.checkSeparate();
     for (const { verdicts } of this.#spaces) verdicts.checkWhole();
     for (const device of devices) this.#checkFinished(device);
     for (const { space, batches, work } of copies)
       space.verdicts.checkOrder(batches.filter((batch) => !work.isWithheld(batch)));
-    for (const { verdicts, where, data } of this.#spaces) verdicts.checkData(name + where, dataOf(data));
+    for (const { verdicts, where, data } of this.#existing) verdicts.checkData(name + where, dataOf(data));
     const divergence = this.#divergence();
     if (divergence !== undefined) throw violation(1, `In the end, ${divergence}.`);
     for (const device of devices) device.checkSaving();
     for (const check of copies.flatMap(({ undoChecks }) => undoChecks)) check.checkRefused();
-    for (const { data } of this.#spaces) process.run(() => checkRowsWhole(data, versions));
-    for (const { space, work, opened } of copies)
+    for (const { data } of this.#existing) process.run(() => checkRowsWhole(data, versions));
+    for (const { space, work, opened } of copies.filter((copy) => !copy.space.isDeleted))
       await this.#onMember('A check of `expectSaved`', space, () => work.checkExpected(space.data, opened?.data));
     for (const space of this.#used) {
       const verdict = await this.#onMember('`invariant`', space, (member) => invariant?.(member));

@@ -1,0 +1,155 @@
+/**
+ * A simulated browser, whose tabs run the real code of src/browser. Each tab is a process with its own globals
+ * (globals.ts). The browser outlasts its users, who sign in and out.
+ *
+ * Known limit: tabs are always visible, and are never frozen or told that they will close.
+ */
+import type { Engine } from '../../../../crdts/engine.ts';
+import type { Platform } from '../../../api/store/platform.ts';
+import type { Store } from '../../../api/store/store.ts';
+import { openOn, PAGE } from '../../../browser/open.ts';
+import { nameInSpace } from '../../../browser/space-names.ts';
+import type { Order, ToLeader } from '../../../browser/tabs.ts';
+import type { OpenOptions } from '../../../runtime/options/options.ts';
+import type { Line } from '../network.ts';
+import type { Process } from '../scheduler.ts';
+import { Databases } from './indexeddb.ts';
+import { Locks } from './locks.ts';
+import { socketClassOf } from './socket.ts';
+import { StoredLog } from './stored-log.ts';
+import { KEY_RANGES } from './table.ts';
+
+/** A page loads these on demand. Reading their files during a run would take real time. */
+export const preloadPage = (): Promise<unknown> =>
+  Promise.all([
+    import('../../../browser/seal.ts'),
+    import('../../../browser/space.ts'),
+    import('../../../browser/agreement.ts'),
+    import('../../../browser/spaces/spaces.ts'),
+    import('../../../browser/spaces/outbox-upload.ts'),
+  ]);
+
+/** Watches the writes that followers send to the leader of one space. `id` names the tab and the order's number. */
+export interface OrderWatcher {
+  sent(id: string, order: Order, tab: Process): void;
+  /** Must call `deliver`. `engines` are those that the leader has opened, in any space. */
+  arrives(id: string, leader: Process, engines: readonly Engine[], deliver: () => void): void;
+}
+
+interface Channel {
+  readonly name: string;
+  readonly process: Process;
+  onmessage: ((event: { readonly data: unknown }) => void) | undefined;
+}
+
+const STORE = 'device';
+/** The time that a message needs to reach a tab. A busy tab lags behind its leader. */
+const LAGS_MS = [1, 1, 3, 25];
+
+const storedName = (space: string | undefined): string =>
+  `hearsay: ${space === undefined ? STORE : nameInSpace(STORE, space)}`;
+
+export class Browser {
+  readonly databases = new Databases();
+  /** Called before a tab gets a message. If that ends either tab, the message is lost. */
+  onMessage: ((from: Process, to: Process) => void) | undefined;
+  readonly #locks = new Locks();
+  readonly #channels = new Set<Channel>();
+  readonly #watchers = new Map<string, OrderWatcher>();
+  readonly #tabs = new Map<Process, { readonly lagMs: number; readonly engines: Engine[] }>();
+  readonly #logs = new WeakMap<object, StoredLog>();
+  readonly #localStorage: Record<string, string> = Object.create({
+    getItem: (key: string) => this.#localStorage[key] ?? null,
+    setItem: (key: string, text: string) => (this.#localStorage[key] = text),
+    removeItem: (key: string) => delete this.#localStorage[key],
+  });
+
+  /** Opens the store in a new tab. */
+  open(process: Process, line: Line, options: OpenOptions): Promise<Store> {
+    const engines: Engine[] = [];
+    this.#tabs.set(process, { lagMs: process.random.pick(LAGS_MS), engines });
+    process.globals = {
+      indexedDB: this.databases.factoryOf(process),
+      IDBKeyRange: KEY_RANGES,
+      navigator: { locks: this.#locks.managerOf(process) },
+      localStorage: this.#localStorage,
+      BroadcastChannel: this.#channelClassOf(process),
+      WebSocket: socketClassOf(line, process),
+    };
+    const makeRole: Platform['makeRole'] = (parts) => {
+      engines.push(parts.core.engine);
+      return PAGE.makeRole(parts);
+    };
+    return openOn({ ...PAGE, makeRole }, { ...options, name: STORE });
+  }
+
+  /** Call when a tab has died. */
+  release(process: Process): void {
+    for (const channel of this.#channels) if (channel.process === process) this.#channels.delete(channel);
+    this.#tabs.delete(process);
+    this.databases.release(process);
+    this.#locks.release(process);
+  }
+
+  leaderOf(space: string | undefined): Process | undefined {
+    return this.#locks.holderOf(storedName(space));
+  }
+
+  watch(space: string | undefined, watcher: OrderWatcher): void {
+    this.#watchers.set(`${storedName(space)} (leader)`, watcher);
+  }
+
+  /** What is durable of a space. Undefined if it is not in this browser. */
+  stored(space: string | undefined): StoredLog | undefined {
+    const database = this.databases.byName.get(storedName(space));
+    if (database !== undefined && !this.#logs.has(database)) this.#logs.set(database, new StoredLog(database));
+    return database && this.#logs.get(database);
+  }
+
+  #channelClassOf(process: Process): unknown {
+    const [channels, post] = [this.#channels, this.#post.bind(this)];
+    return class implements Channel {
+      readonly name: string;
+      readonly process = process;
+      onmessage: Channel['onmessage'];
+
+      constructor(name: string) {
+        this.name = name;
+        channels.add(this);
+      }
+
+      postMessage(message: unknown): void {
+        if (process.isDead) return;
+        if (!channels.has(this)) throw new DOMException('The channel is closed.', 'InvalidStateError');
+        post(this, message as ToLeader);
+      }
+
+      close(): void {
+        channels.delete(this);
+      }
+    };
+  }
+
+  #post(from: Channel, message: ToLeader): void {
+    const watcher = this.#watchers.get(from.name);
+    if (watcher !== undefined && message.type === 'write')
+      for (const order of message.orders) watcher.sent(message.tab + order.number, order, from.process);
+    for (const to of this.#channels) {
+      if (to === from || to.name !== from.name || to.onmessage === undefined) continue;
+      const data = structuredClone(message);
+      to.process.after(this.#tabs.get(to.process)?.lagMs ?? 0, () => this.#deliver(from, to, data));
+    }
+  }
+
+  #deliver(from: Channel, to: Channel, data: ToLeader): void {
+    this.onMessage?.(from.process, to.process);
+    if (from.process.isDead || !this.#channels.has(to)) return;
+    const watcher = this.#watchers.get(to.name);
+    if (watcher === undefined || data.type !== 'write') return to.onmessage?.({ data });
+    // One by one, so that the watcher sees the effect of each.
+    for (const order of data.orders)
+      watcher.arrives(data.tab + order.number, to.process, this.#tabs.get(to.process)?.engines ?? [], () =>
+        to.onmessage?.({ data: { ...data, orders: [order] } }),
+      );
+  }
+}

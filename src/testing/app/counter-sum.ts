@@ -1,0 +1,37 @@
+/**
+ * The reference for a counter. Each addition counts once while it, or an undo that restores it, is in force and no undo
+ * has taken it back. Example: Ann adds 5. Bob and Cat each reset the counter and undo that. The sum is 5.
+ */
+import { chainOf } from '../../../crdts/types/counter.ts';
+import type { Span, Spans } from '../../../crdts/types/counter-links.ts';
+import type { Entry } from '../../../crdts/record.ts';
+
+interface Addition {
+  readonly entry: Entry;
+  readonly amount: bigint;
+  readonly links: readonly Spans[];
+}
+
+/** `left` are those of `all` that no reset had seen. */
+export function sumOfAdditions(all: readonly Addition[], left: readonly Addition[]): bigint {
+  const links = left.flatMap((write) => write.links);
+  let sum = left.reduce((total, { amount }) => total + amount, 0n);
+  for (const addition of all.filter((each) => each.links.length === 0 && each.entry.kind === 'live')) {
+    const cancelling = links.filter(({ cancelled }) => isIn(cancelled, addition));
+    const restoring = links.filter((link) => isIn(link.counted, addition) && !cancelling.includes(link));
+    const addedCount = restoring.length + Number(left.includes(addition));
+    const subtractedCount = cancelling.filter(({ counted }) => counted.length === 0).length;
+    const dueCount = Number(addedCount > 0 && cancelling.length === 0);
+    sum += addition.amount * BigInt(dueCount - addedCount + subtractedCount);
+  }
+  return sum;
+}
+
+function isIn(spans: readonly Span[], { entry, amount }: Addition): boolean {
+  const chain = chainOf(entry);
+  const [side, end] = amount > 0n ? [0, chain.plus] : [1, chain.minus];
+  return spans.some(
+    ([actor, begin, total, from, to]) =>
+      actor === chain.actor && begin === chain.begin && total === side && from < end && end <= to,
+  );
+}

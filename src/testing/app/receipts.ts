@@ -1,0 +1,31 @@
+/** Law 8. Asks the receipt of a batch for a quorum, and compares the answer with what members have. */
+import { hasCode } from '../../../crdts/error.ts';
+import type { Receipt } from '../../runtime/node/write.ts';
+import { violation } from './laws.ts';
+import type { Batch } from './ledger.ts';
+import type { Verdicts } from './verdicts.ts';
+
+/** Checks a confirmation by `count` members. */
+export function checkConfirmed(batch: Batch, count: number, verdicts: Verdicts): void {
+  if (count === 0) return;
+  if (batch.isRefused && !batch.isStored) throw violation(8, `A quorum confirms ${batch.name}, which was refused.`);
+  const actual = verdicts.holderCountOf(batch);
+  if (actual < count) throw violation(8, `A receipt says that ${count} members have ${batch.name}, but ${actual} do.`);
+}
+
+/** Resolves with the kind of the answer. */
+export async function checkReceipt(batch: Batch, receipt: Receipt, verdicts: Verdicts): Promise<string> {
+  checkConfirmed(batch, receipt.acknowledged.length, verdicts);
+  return receipt.replicated({ copies: batch.number % 2 === 0 ? 1 : 'quorum' }).then(
+    ({ acknowledged }) => {
+      checkConfirmed(batch, Math.max(1, acknowledged.length), verdicts);
+      return 'confirmed';
+    },
+    (error: unknown) => {
+      if (!hasCode(error, ['WriteRefused'])) return 'not reached';
+      if (!batch.isRefused)
+        throw violation(8, `A receipt says that ${batch.name} was refused, but no member did that.`);
+      return 'refused';
+    },
+  );
+}
