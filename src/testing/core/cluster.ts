@@ -96,7 +96,7 @@ export class Cluster {
       this.disasters.hasCloned ||
       this.disasters.hasForged ||
       this.rights.changed.has(node);
-    const views = (this.views = new Views(this.oracle, isExempt));
+    const views = (this.views = new Views(this.oracle, isExempt, (event) => this.rights.isKeptBack(event)));
     this.processes = new Processes({
       views,
       options,
@@ -116,6 +116,7 @@ export class Cluster {
       processes,
       oracle,
       disasters,
+      splitBatches: this.rights.splitBatches,
       views,
       isTraced: options.isTraced === true,
       isBatchClosedAtOnce,

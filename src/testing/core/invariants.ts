@@ -207,7 +207,7 @@ function checkContents(cluster: Cluster): void {
   const first = members[0];
   if (first === undefined) return failure('NobodyLeft', 'All members have left.');
   const clock = clockOn(first.disk);
-  const expected = oracle.expect(clock.minus(cluster.rights.checkWithheld()));
+  const expected = cluster.rights.splitBatches.expect(clock.minus(cluster.rights.checkWithheld()));
   const lists = itemsAt(oracle.pathsOf(expected));
   let order: string | undefined;
   let fingerprint: string | undefined;

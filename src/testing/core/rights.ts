@@ -2,7 +2,7 @@
  * Changes the tokens of simulated leaves, and checks what becomes of their writes (src/core/replica/withholding.ts).
  *
  * A write is *delivered* once another replica has stored it durably. The last write of a leaf to each record must be
- * either delivered or listed as withheld, and only a write that a token forbade may be listed. A listed write has no
+ * delivered, refused (split-batches.ts) or listed as withheld. Only a write that a token forbade may be listed. It has no
  * effect, and neither have the undelivered writes that it replaced. The oracle checks the contents without them.
  */
 import { Reader } from '../../../crdts/bytes.ts';
@@ -19,6 +19,7 @@ import type { DotId, ProcessRun, SimulatedEvent } from './event.ts';
 import type { Oracle } from './oracle.ts';
 import type { Processes } from './processes.ts';
 import type { SimulatedNode } from './simulated-node.ts';
+import { SplitBatches } from './split-batches.ts';
 
 /** Whether a leaf has events that it must still write off. */
 export function hasDebt({ disk }: SimulatedNode): boolean {
@@ -29,6 +30,7 @@ export function hasDebt({ disk }: SimulatedNode): boolean {
 export class Rights {
   /** The leaves whose token has changed. */
   readonly changed = new Set<SimulatedNode>();
+  readonly splitBatches: SplitBatches;
   readonly #processes: Processes;
   readonly #oracle: Oracle;
   /** The batches in which other runs stored each event. */
@@ -39,6 +41,7 @@ export class Rights {
   constructor(processes: Processes, oracle: Oracle) {
     this.#processes = processes;
     this.#oracle = oracle;
+    this.splitBatches = new SplitBatches(processes, oracle);
     oracle.onHeard = (run, { id, run: author }) => {
       if (processes.nodes[author.node]?.role !== 'leaf') return;
       this.#arrivals.set(id, [...(this.#arrivals.get(id) ?? []), { run, batch: run.batchClosed + 1 }]);
@@ -54,8 +57,11 @@ export class Rights {
     this.changed.add(node);
     node.grant = grant;
     node.interests = bothOf(node.asked, prefixesOf(grant));
-    for (const event of this.#oracle.events())
-      if (event.run.node === node.index && !permits(grant, event.path)) this.#forbidden.add(event);
+    for (const event of this.#oracle.events()) {
+      if (event.run.node !== node.index || permits(grant, event.path)) continue;
+      this.#forbidden.add(event);
+      this.splitBatches.forbidden(event);
+    }
     const { core } = node;
     // A stopped leaf gets its token when it starts.
     if (core === null) return true;
@@ -71,11 +77,21 @@ export class Rights {
     return true;
   }
 
+  /** Whether a lost right has kept this event from all other replicas. Their clocks may still contain it. */
+  isKeptBack(event: SimulatedEvent): boolean {
+    return this.splitBatches.has(event) && !this.#isDelivered(event.id);
+  }
+
+  #isDelivered(id: DotId): boolean {
+    return this.#arrivals.get(id)?.some(({ run, batch }) => run.durable >= batch) === true;
+  }
+
   /** After settling: checks the lists of withheld writes, and returns the dots of the events that have no effect. */
   checkWithheld(): Clock {
     const withoutEffect = new Clock();
     if (this.changed.size === 0) return withoutEffect;
     const listed = this.#listed();
+    const refused = this.splitBatches.checkRefused();
     const replaced = new Set<DotId>();
     const replacedByWithheld = new Set<DotId>();
     // Later events come first, so that an event is visited after all that replaced it.
@@ -84,13 +100,13 @@ export class Rights {
       for (const each of replaces) replaced.add(each);
       if (this.#processes.nodes[run.node]?.grant === undefined || path.startsWith(SYSTEM)) continue;
       const name = this.#oracle.nameOf(id);
-      const isDelivered = this.#arrivals.get(id)?.some((each) => each.run.durable >= each.batch) === true;
+      const isDelivered = this.#isDelivered(id);
       if (listed.has(id)) {
         if (!this.#forbidden.has(event))
           failure('AllowedWithheld', `${run.name} withholds ${name}, which it may send.`);
         if (isDelivered)
           failure('DeliveredWithheld', `${run.name} lists ${name} as withheld, but a member has had it.`);
-      } else if (!isDelivered && !replaced.has(id)) {
+      } else if (!isDelivered && !replaced.has(id) && !refused.has(event.actor, event.n)) {
         failure('NotListed', `${name} has reached no member, and ${run.name} does not list it as withheld.`);
       }
       if (isDelivered || !(listed.has(id) || replacedByWithheld.has(id))) continue;

@@ -35,12 +35,18 @@ export class Views {
   readonly counts = new Map<string, number>();
   readonly #oracle: Oracle;
   readonly #isExempt: (node: SimulatedNode) => boolean;
+  readonly #isKeptBack: (event: SimulatedEvent) => boolean;
   readonly #viewers = new WeakMap<object, Viewer>();
   readonly #causes = new Map<DotId, { readonly node: SimulatedNode; readonly clock: Clock }>();
 
-  /** `isExempt` says whether a fault has voided the guarantee for a node. */
-  constructor(oracle: Oracle, isExempt: (node: SimulatedNode) => boolean) {
+  /** `isExempt` says whether a fault has voided the guarantee for a node. An event that `isKeptBack` causes nothing. */
+  constructor(
+    oracle: Oracle,
+    isExempt: (node: SimulatedNode) => boolean,
+    isKeptBack: (event: SimulatedEvent) => boolean,
+  ) {
     this.#oracle = oracle;
+    this.#isKeptBack = isKeptBack;
     this.#isExempt = isExempt;
   }
 
@@ -125,8 +131,8 @@ export class Views {
       const isDropped = entry.kind === 'ghost' && engine.clock.has(actor, n);
       const isApplied = shown.has(id) || replaced.has(id) || isDropped;
       if (isApplied) for (const each of replaces) replaced.add(each);
-      if (needed.has(actor, n) && (!isApplied || replaces.some((each) => this.#isLive(each, shown))))
-        this.#fail(node, event, path);
+      if (!needed.has(actor, n) || this.#isKeptBack(event)) continue;
+      if (!isApplied || replaces.some((each) => this.#isLive(each, shown))) this.#fail(node, event, path);
     }
   }
 

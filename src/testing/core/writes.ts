@@ -1,7 +1,7 @@
 /**
  * Performs and checks the writes on simulated nodes. Most go through handles, as an app's writes do. A replica also
- * writes by itself, and each such write is checked as it happens. It must be part of a requested removal, or be
- * maintenance: writing a system record or deleting an expired one.
+ * writes by itself, and each such write is checked as it happens. It must be part of a requested removal, correct a
+ * split batch, or be maintenance: writing a system record or deleting an expired one.
  */
 import type { Dot } from '../../../crdts/dot.ts';
 import { type Edit, Engine, isCorruptionError } from '../../../crdts/engine.ts';
@@ -19,6 +19,7 @@ import type { SimulatedEvent } from './event.ts';
 import type { Oracle } from './oracle.ts';
 import type { Processes } from './processes.ts';
 import type { SimulatedNode } from './simulated-node.ts';
+import type { SplitBatches } from './split-batches.ts';
 import type { Views } from './views.ts';
 
 /** The trace context of a traced write. The simulator ignores its contents. */
@@ -28,6 +29,7 @@ export interface WritesParts {
   readonly disasters: Disasters;
   readonly oracle: Oracle;
   readonly processes: Processes;
+  readonly splitBatches: SplitBatches;
   readonly views: Views;
   readonly isTraced: boolean;
   /** A batch is closed right after each write, so the disk shows the replica's whole state. */
@@ -138,7 +140,7 @@ export class Writes {
   #happened(event: SimulatedEvent): void {
     const { tell } = this.#parts;
     const node = this.#processes.nodes[event.run.node] as SimulatedNode;
-    if (!this.#isWriting && !this.#emptyings.isPart(event))
+    if (!this.#isWriting && !this.#emptyings.isPart(event) && !this.#parts.splitBatches.admits(event))
       this.#oracle.checkOwnWork(event, node.disk, this.#processes.safeWallMs(node));
     if (tell === undefined) return;
     const replaced = event.replaces.map((id) => this.#oracle.nameOf(id)).join(', ');

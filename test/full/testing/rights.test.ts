@@ -17,6 +17,11 @@ test(`all invariants hold in ${RANDOM_RUNS} random schedules with changing right
   expect(report.failures.map(formatFailure).join('\n')).toBe('');
 });
 
+test.each([34, 110, 195, 227])('the checks expect a split batch to be refused or withheld (seed %i)', (seed) => {
+  const report = simulate({ seed, runs: 1, profile: 'rights', kept: [] });
+  expect(report.failures.map(formatFailure).join('\n')).toBe('');
+});
+
 describe('a crash at any commit of a change of rights and its write-off loses nothing', () => {
   const [A, B, LEAF] = [0, 1, 2];
   const set = (node: number, at: string, value: number): Step => ({
