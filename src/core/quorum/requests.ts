@@ -34,7 +34,7 @@
  * Source: DeCandia et al., *Dynamo* (2007), §4.5 (R, W, N) and §5 (read repair).
  */
 import type { Effect, Now, Outcome, PathRange, RequestId, WriteFailure } from '../protocol/terms.ts';
-import { Clock, clockOf, dotsOf } from '../../../crdts/clock.ts';
+import { Clock, clockOf } from '../../../crdts/clock.ts';
 import type { Dot } from '../../../crdts/dot.ts';
 import { HearsayError } from '../../../crdts/error.ts';
 import { keyRange } from '../../../crdts/path.ts';
@@ -188,7 +188,7 @@ export class Requests {
     this.#settleWrite(pending);
     const { dots, quorum } = pending;
     if (this.#core.role === 'member' || quorum === null || quorum.required < 2) return;
-    for (const { actor, n } of dots instanceof Clock ? dotsOf(dots) : dots) this.#wanted.dots.add(actor, 1, n);
+    asClock(dots).forEach((actor, _, to) => this.#wanted.dots.add(actor, 1, to));
     this.#wanted.required = Math.max(this.#wanted.required, quorum.required);
     this.#askMs = 0;
   }
@@ -602,7 +602,7 @@ export class Requests {
   }
 }
 
-const asClock = (dots: readonly Dot[] | Clock): Clock => (dots instanceof Clock ? dots : clockOf(dots));
+export const asClock = (dots: readonly Dot[] | Clock): Clock => (dots instanceof Clock ? dots : clockOf(dots));
 
 /** Returns undefined while the request is undecided, and false if too few members exist for it to succeed. */
 function isReachedBy({ quorum, acknowledged, missing }: Pending): boolean | undefined {

@@ -16,8 +16,9 @@ import type { Spans } from '../../platform/telemetry/spans.ts';
 import { logFieldsOf } from '../../platform/telemetry/trace-context.ts';
 import type { Now, Outcome, PathRange, RequestId, WriteFailure } from '../../core/protocol/terms.ts';
 import { type Level, requiredCount } from '../../core/quorum/levels.ts';
+import { asClock } from '../../core/quorum/requests.ts';
 import type { SessionToken } from '../../core/quorum/session.ts';
-import type { ReplicaQuorums, ReplicaReports } from '../../core/replica/contract.ts';
+import type { ReplicaData, ReplicaQuorums, ReplicaReports } from '../../core/replica/contract.ts';
 import { QUORUM_TIMEOUT_MS } from './limits.ts';
 import type { Logger } from './logger.ts';
 import type { Scope } from './scope.ts';
@@ -28,7 +29,7 @@ import type { Replicate, ReplicatedOptions, Replication } from './write.ts';
 type Ask = (deadlineMs: number, now: Now) => RequestId;
 
 export interface QuorumParts {
-  readonly replica: ReplicaQuorums & ReplicaReports;
+  readonly replica: ReplicaQuorums & ReplicaReports & Pick<ReplicaData, 'engine' | 'outcomes'>;
   readonly meter: Meter;
   readonly spans: Spans | null;
   readonly logger: Logger;
@@ -41,7 +42,7 @@ export interface QuorumParts {
 
 export class Quorum {
   readonly #parts: QuorumParts;
-  readonly #replica: ReplicaQuorums & ReplicaReports;
+  readonly #replica: QuorumParts['replica'];
   readonly #requests: Waiters<RequestId, Outcome>;
 
   constructor(parts: QuorumParts) {
@@ -71,17 +72,35 @@ export class Quorum {
   // ---------------------------------------------------------------- writes and reads
 
   /** An arrow function, because every `Write` holds a reference to it. */
-  readonly replicate: Replicate = async (
-    dots,
-    { copies = 'quorum', timeoutMs = QUORUM_TIMEOUT_MS, signal, scope, sloppy },
-  ) => {
+  readonly replicate: Replicate = (dots, options) => this.replicateWith(dots, new Clock(), options);
+
+  /**
+   * The quorum also covers the `earlier` events that the write relies on. If a batch has changed nothing and names none,
+   * it may repeat any write of this run, so it relies on them all.
+   */
+  async replicateWith(dots: readonly Dot[] | Clock, earlier: Clock, options: ReplicatedOptions): Promise<Replication> {
+    const { copies = 'quorum', timeoutMs = QUORUM_TIMEOUT_MS, signal, scope, sloppy } = options;
     this.requiredCopies(copies, 'copies');
-    const ask: Ask = (deadlineMs, at) => this.#replica.awaitCopies(dots, copies, deadlineMs, at, sloppy);
+    const ask: Ask = (deadlineMs, at) =>
+      this.#replica.awaitCopies(this.#covered(dots, earlier), copies, deadlineMs, at, sloppy);
     const outcome = await this.#request('write', ask, { timeoutMs, signal, copies });
-    if (outcome.failure !== undefined) throw errorOf(outcome.failure, outcome);
+    if (outcome.failure !== undefined) throw errorOf(this.#replica.outcomes?.failureOf(asClock(dots)), outcome);
     if (!outcome.isReached) this.requiredCopies(copies, 'copies');
     return this.#reached(outcome, 'The write is kept and will replicate.', scope);
-  };
+  }
+
+  #covered(dots: readonly Dot[] | Clock, earlier: Clock): readonly Dot[] | Clock {
+    if (earlier.isEmpty && (dots instanceof Clock || dots.length > 0)) return dots;
+    const { engine, outcomes } = this.#replica;
+    const { actor, clock } = engine;
+    const events = earlier.clone();
+    if (events.isEmpty && actor !== null)
+      for (const { from, to } of clock.intervalsOf(actor)) events.add(actor, from, to);
+    // No state rests on an event that was handed back, although a counter keeps its dot.
+    if (outcomes !== undefined) events.removeAll(outcomes.handedBackAmong(events));
+    events.addAll(asClock(dots));
+    return events;
+  }
 
   /** Resolves once this replica has the data that `copies` members hold in `range`. */
   async pull(range: PathRange, options: ReplicatedOptions): Promise<Replication> {
@@ -209,7 +228,13 @@ export class Quorum {
   }
 }
 
-function errorOf({ type, key, reason }: WriteFailure, { required, missing }: Outcome): HearsayError {
+/** `failure` is that of the write's own events. */
+function errorOf(failure: WriteFailure | undefined, { required, missing }: Outcome): HearsayError {
+  if (failure === undefined) {
+    const text = 'The write relies on an earlier one that may have been refused or withheld. Its own changes are kept.';
+    return new HearsayError('QuorumNotReached', text, { required, acknowledged: [], missing });
+  }
+  const { type, key, reason } = failure;
   if (type === 'withheld')
     return new HearsayError(
       'NotPermitted',

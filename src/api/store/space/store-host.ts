@@ -3,8 +3,8 @@
  * writes to the node or, inside `batch()`, to the batch being built. It also applies write options such as quorums and
  * operation ids.
  */
-import { Clock } from '../../../../crdts/clock.ts';
-import type { Actor, Dot } from '../../../../crdts/dot.ts';
+import type { Clock } from '../../../../crdts/clock.ts';
+import type { Actor } from '../../../../crdts/dot.ts';
 import type { Edit, Engine } from '../../../../crdts/engine.ts';
 import { HearsayError } from '../../../../crdts/error.ts';
 import { type Host, isPresent, removalOf } from '../../../../crdts/handles.ts';
@@ -30,6 +30,7 @@ import type { RemovalNotes } from '../../../core/replica/removal-notes.ts';
 import { SLICE_RECORDS } from '../../../core/replica/removals.ts';
 import type { SpaceContext } from './context.ts';
 import { positions } from './positions.ts';
+import { reliedOn, withLater } from './relied-on.ts';
 
 /** Validated write options. */
 export interface Demand {
@@ -39,14 +40,14 @@ export interface Demand {
   readonly operationId?: string | undefined;
   readonly scope?: Scope | undefined;
   readonly sloppy?: boolean | undefined;
-  /**
-   * The prefixes under which the write skipped values that were already stored. The quorum must cover those too, or the
-   * retry of a write that missed its quorum would succeed at once.
-   */
+  /** The prefixes under which the write skipped what was already stored (relied-on.ts). */
   readonly reliesOn?: readonly Path[] | undefined;
 }
 
 const NO_DEMAND: Demand = {};
+
+const relyingOn = (prefixes: Iterable<Path>, demand: Demand): Demand =>
+  demand.w === undefined ? demand : { ...demand, reliesOn: [...(demand.reliesOn ?? []), ...prefixes] };
 
 /** A placeholder for drafts until the node has an actor. It is never stored or sent. */
 const NOBODY = '\0\0\0\0\0\0\0\0' as Actor;
@@ -74,10 +75,11 @@ export class StoreHost implements Host<Write> {
   readonly #demand: Demand;
   readonly #drafting: Drafting;
   readonly #wallClock: ReplicaData['wallClock'];
-  readonly #outcomes: ReplicaData['outcomes'];
   readonly #rules: ReplicaData['rules'];
   /** The `Write` that the current batch will return. */
   #batch: Write | null = null;
+  /** The prefixes under which the current batch has skipped a deleted record. */
+  readonly #skipped = new Set<Path>();
 
   /** `demand` holds the default write options. */
   constructor(node: Node, replica: ReplicaData, demand: Demand, context: SpaceContext) {
@@ -86,7 +88,6 @@ export class StoreHost implements Host<Write> {
     this.#removed = removals.notes;
     this.#wallClock = wallClock;
     this.#rules = replica.rules;
-    this.#outcomes = replica.outcomes;
     this.#demand = demand.w === undefined ? NO_DEMAND : demand;
     this.#node = node;
     this.#meter = node.meter;
@@ -174,18 +175,23 @@ export class StoreHost implements Host<Write> {
     const isOneBatch =
       this.#batch !== null || demand.operationId !== undefined || this.#rules?.applyTo(demand.scope?.token);
     const edits: Edit[] = [];
+    const skipped: Entry[] = [];
     let count = 0;
     for (const [path, entries] of this.scan(prefix, endOfPrefix(prefix))) {
-      if (!isOneBatch && ++count > SLICE_RECORDS) return this.#removeMany(prefix, demand);
+      if (!isOneBatch && ++count > SLICE_RECORDS)
+        return this.#removeMany(prefix, withLater(this.#engine, skipped), demand);
       // Remove expired records too. Otherwise a later, longer time to live would revive their dots.
       if (isPresent(path, entries, 0)) edits.push(removalOf(path));
+      else if (skipped.length < SLICE_RECORDS) skipped.push(...entries);
       // The batch is already too large and will be refused, so stop scanning.
       if (edits.length > BATCH_OPERATIONS_MAX) break;
     }
-    return this.#write(edits, demand);
+    if (skipped.length === 0) return this.#write(edits, demand);
+    if (this.#batch !== null) this.#skipped.add(prefix);
+    return this.#write(edits, relyingOn([prefix], demand));
   }
 
-  #removeMany(prefix: Path, { w, timeoutMs, signal, scope, sloppy }: Demand): Write {
+  #removeMany(prefix: Path, earlier: Clock, { w, timeoutMs, signal, scope, sloppy }: Demand): Write {
     signal?.throwIfAborted();
     const copies = w === undefined ? 0 : this.#node.quorum.requiredCopies(w, 'w');
     const attributes = { 'hearsay.node': this.#node.id };
@@ -200,7 +206,9 @@ export class StoreHost implements Host<Write> {
       return write;
     }
     return write.waitingFor(
-      events.then((clock) => this.#node.quorum.replicate(clock, { copies: w, timeoutMs, signal, scope, sloppy })),
+      events.then((clock) =>
+        this.#node.quorum.replicateWith(clock, earlier, { copies: w, timeoutMs, signal, scope, sloppy }),
+      ),
     );
   }
 
@@ -214,7 +222,7 @@ export class StoreHost implements Host<Write> {
     try {
       const edits = this.#drafting.compose(compose);
       this.#batch = null;
-      return this.#carryOut(edits, demand, write);
+      return this.#carryOut(edits, relyingOn(this.#skipped, demand), write);
     } catch (error) {
       const never = new Commit();
       never.fail(error as HearsayError);
@@ -222,6 +230,7 @@ export class StoreHost implements Host<Write> {
       throw error;
     } finally {
       this.#batch = null;
+      if (this.#skipped.size > 0) this.#skipped.clear();
     }
   }
 
@@ -250,23 +259,12 @@ export class StoreHost implements Host<Write> {
         ? this.#node.write(edits, write, follower, user)
         : this.#writeOnce(operationId, user, edits, { timeoutMs, signal }, write, follower);
     if (copies <= this.#node.quorum.ownCopies(w)) return done;
-    const dots = reliesOn === undefined ? done.dots : this.#withStored(done.dots, reliesOn);
-    if (dots instanceof Clock ? dots.isEmpty : dots.length === 0) return done;
+    const earlier = reliedOn(this.#engine, edits, done.dots, reliesOn ?? []);
+    const options = { copies: w, timeoutMs, signal, scope, sloppy };
     const wait = follower?.span.child('hearsay.quorum', { attributes: { 'hearsay.copies': copies } });
-    const replication = this.#node.quorum.replicate(dots, { copies: w, timeoutMs, signal, scope, sloppy });
+    const replication = this.#node.quorum.replicateWith(done.dots, earlier, options);
     if (wait !== undefined) follower?.alsoFor(wait, replication);
     return done.waitingFor(replication);
-  }
-
-  #withStored(dots: readonly Dot[], prefixes: readonly Path[]): Clock {
-    const clock = new Clock();
-    for (const prefix of prefixes)
-      for (const [, { entries }] of this.#engine.rows(prefix, endOfPrefix(prefix)))
-        for (const { actor, n } of entries) clock.add(actor, n);
-    // A counter keeps the dot of an earlier addition that was refused.
-    if (this.#outcomes !== undefined) clock.removeAll(this.#outcomes.handedBackAmong(clock));
-    for (const { actor, n } of dots) clock.add(actor, n);
-    return clock;
   }
 
   #writeOnce(

@@ -1,0 +1,76 @@
+/** The retry of a write that missed its quorum changes nothing, and must still wait for the quorum. */
+import { expect, test } from 'vitest';
+import { z } from 'zod';
+import { collection, defineCollection } from '../../../../src/app/collections/index.ts';
+import type { Store } from '../../../../src/index.ts';
+import { holdersOf, openHiddenCluster } from '../../../support/spaces.ts';
+import { afterEachTidy, openStore } from '../../../support/stores.ts';
+import { useVirtualClock } from '../../../support/virtual-clock.ts';
+
+useVirtualClock();
+afterEachTidy();
+
+const tasks = defineCollection('tasks', { title: z.string() });
+
+const WRITES: Record<string, (store: Store) => PromiseLike<unknown>> = {
+  key: (store) => store.delete('a'),
+  register: (store) => store.register('b').delete(),
+  batch: (store) => store.batch(() => void store.delete('c')),
+  element: (store) => store.set('small').remove(1),
+  slices: (store) => store.set('large').clear(),
+  row: (store) => collection(store, tasks).update('t', { title: 'new' }),
+  receipt: async (store) => (await store.with({ w: 1 }).delete('d')).replicated({ copies: 'all', timeoutMs: 200 }),
+};
+
+const endOf = (write: PromiseLike<unknown>): PromiseLike<string> =>
+  write.then(
+    () => 'reached',
+    ({ code }: { code: string }) => code,
+  );
+
+test.each(['member', 'leaf'] as const)('on a %s, a retry needs the same quorum', async (role) => {
+  const [a, b] = (await openHiddenCluster(2, {})) as [Store, Store];
+  const join = [a, b].map(({ address }) => address as string);
+  const store = await openStore({ storage: 'memory', role, join, w: 'all' });
+  await store.synced();
+  await store.batch(() => {
+    for (const key of 'abcd') void store.register(key).set(1);
+    for (let element = 0; element < 1_100; element++) void store.set('large').add(element);
+    void store.set('small').add(1);
+    void collection(store, tasks).insert({ id: 't', title: 'old' });
+  });
+  expect(await endOf(store.delete('absent'))).toBe('reached');
+  await b.close();
+  for (const [name, write] of Object.entries(WRITES))
+    for (const attempt of [1, 2]) expect.soft(await endOf(write(store)), `${name} ${attempt}`).toBe('QuorumNotReached');
+  // A client may retry at another node.
+  for (const key of ['a', 'large']) {
+    expect.soft(await endOf(a.with({ w: 'all', timeoutMs: 200 }).delete(key))).toBe('QuorumNotReached');
+    expect(await endOf(store.with({ w: 1 }).delete(key))).toBe('reached');
+  }
+});
+
+test('a write that relies on a refused one is neither confirmed nor reported as refused', async () => {
+  const member = await openStore({ storage: 'memory', listen: { port: 0 }, validate: ({ key }) => key !== 'locked' });
+  await member.register('locked').set(1);
+  const leaf = await openStore({ storage: 'memory', role: 'leaf', join: [member.address as string], w: 1 });
+  await leaf.synced();
+  const ends = [
+    leaf.delete('locked'),
+    leaf.delete('locked'),
+    leaf.batch(() => [leaf.delete('locked'), leaf.register('other').set(1)]),
+  ].map(endOf);
+  expect(await Promise.all(ends)).toEqual(['WriteRefused', 'QuorumNotReached', 'QuorumNotReached']);
+  expect([member.register('other').get(), await endOf(leaf.delete('absent'))]).toEqual([1, 'reached']);
+});
+
+test('a guest counts for a sloppy retry', async () => {
+  const members = await openHiddenCluster(3, { copies: 2 });
+  const [up, down] = holdersOf(members, 'team:7').holders as [Store, Store];
+  const space = await up.space('team:7');
+  await space.with({ w: 'all' }).batch(() => ['a', 'b'].map((key) => space.register(key).set(1)));
+  await down.close();
+  expect(await endOf(space.with({ w: 2, timeoutMs: 200 }).delete('a'))).toBe('QuorumNotReached');
+  for (const key of ['a', 'absent'])
+    expect(await space.with({ w: 2, sloppy: true }).delete(key)).toMatchObject({ isSloppy: true });
+});
