@@ -68,7 +68,7 @@ export class Outcomes {
     const marks = new Map<string, (durable: number) => boolean>();
     const hasDecided = (member: string): boolean => {
       const peer = this.#core.clockOf(member);
-      if (!peer?.hasAll(dots) || refusals.isUnsettled(peer, dots)) return false;
+      if (!peer?.hasAll(dots) || !refusals.unsettledAt(peer).intersect(dots).isEmpty) return false;
       const mark = marks.get(member) ?? refusals.mark(member);
       marks.set(member, mark);
       return mark(durable());
@@ -79,6 +79,20 @@ export class Outcomes {
       isDecided ||= [...holders.listed(), ...Array.from(memberLinks, ({ info }) => info?.node ?? '')].some(hasDecided);
       return isDecided ? (this.failureOf(dots)?.type ?? 'accepted') : 'pending';
     };
+  }
+
+  /** Returns the events that `of` calls pending, or undefined while no member's clock tells. */
+  pending(): Clock | undefined {
+    const { refusals, durable } = this.#parts;
+    let pending: Clock | undefined;
+    for (const member of this.#core.holders.listed()) {
+      const peer = this.#core.clockOf(member);
+      if (peer === undefined || !refusals.mark(member)(durable())) continue;
+      const undecided = refusals.unsettledAt(peer).intersect(this.#core.engine.clock);
+      undecided.addAll(peer.behind);
+      pending = pending?.intersect(undecided) ?? undecided;
+    }
+    return pending;
   }
 
   /** Whether any of these events is known to be refused or withheld. It may not be reverted yet. */
@@ -120,7 +134,7 @@ export class Outcomes {
   awaitsRefusal(member: string): boolean {
     const { refusals, durable } = this.#parts;
     const peer = this.#core.clockOf(member);
-    return !refusals.mark(member)(durable()) || (peer !== undefined && refusals.isUnsettled(peer));
+    return !refusals.mark(member)(durable()) || (peer !== undefined && !refusals.unsettledAt(peer).isEmpty);
   }
 
   /** The ids of the members that must answer before the next batch can be judged. */

@@ -213,10 +213,9 @@ export class RefusalInbox {
     this.#unsettled.set(peer, dots);
   }
 
-  /** Whether the member with this clock still expects a notice, about one of `dots` if they are given. */
-  isUnsettled(peer: PeerClock, dots?: Clock): boolean {
-    const unsettled = this.#unsettled.get(peer);
-    return unsettled !== undefined && !unsettled.intersect(dots ?? unsettled).isEmpty;
+  /** Returns the events in this member's clock about which it still expects a notice. */
+  unsettledAt(peer: PeerClock): Clock {
+    return this.#unsettled.get(peer) ?? new Clock();
   }
 }
 

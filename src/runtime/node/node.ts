@@ -327,15 +327,11 @@ export class Node extends ReplicaView {
     if (unsent === null || this.#state === 'failed' || this.#state === 'closed') return;
     // The writes of a large removal are counted when it ends.
     if (!this.#replica.removals.isIdle) return;
-    const { members, advertised } = this.subject();
-    // The clock of a member also has the writes that it has refused.
-    const lacking = members.flatMap((member) =>
-      this.#replica.awaitsRefusal(member) ? [] : (advertised?.clockOf(member)?.behind ?? []),
-    );
-    if (lacking.length === 0) return;
+    const pending = this.#replica.outcomes?.pending();
+    if (pending === undefined) return;
     const before = unsent.count;
     try {
-      unsent.update(lacking.reduce((all, each) => all.intersect(each)));
+      unsent.update(pending);
     } catch (error) {
       return this.#fail(error);
     }

@@ -4,16 +4,23 @@
  * Other refused events reach this member's clock when a round completes, and so after their notice. But a counter keeps
  * the refused dot, and its record may arrive first. That dot is *unsettled* until all that its judge had written by then
  * is here, or the judge is removed. The leaf is told with the message `unsettled`, which replaces the previous one.
+ *
+ *     h s u <leaf> → its dots, the awaited events      committed with the counter, so it outlasts a restart
  */
+import { Writer } from '../../../../crdts/bytes.ts';
 import { Clock } from '../../../../crdts/clock.ts';
 import type { Dot } from '../../../../crdts/dot.ts';
+import { endOfPrefix } from '../../../../crdts/path.ts';
 import { ofKind, type SentRecord } from '../../../../crdts/record.ts';
+import type { Key } from '../../../../crdts/store.ts';
+import { readChecksummed, withChecksum } from '../../sync/checksummed.ts';
 import type { Core } from '../../sync/core.ts';
 import type { Link } from '../../sync/link.ts';
 import { encodeClock } from '../../sync/wire-clock.ts';
 import { isCounter } from './rule.ts';
 import { CORRECTION_TIME } from './values.ts';
 
+const UNSETTLED: Key = 'h\0\0su';
 /** More leaves than this occur only in a member's first sync. */
 const LEAVES_MAX = 10_000;
 
@@ -26,6 +33,11 @@ export class Unsettled {
   constructor(core: Core, linksTo: (node: string) => readonly Link[]) {
     this.#core = core;
     this.#linksTo = linksTo;
+    for (const [key, value] of core.engine.store.range(UNSETTLED, endOfPrefix(UNSETTLED))) {
+      const state = readChecksummed(value, (reader) => ({ dots: Clock.read(reader), awaited: Clock.read(reader) }));
+      // The next sweep deletes a corrupt entry.
+      this.#leaves.set(key.slice(UNSETTLED.length), state ?? { dots: new Clock(), awaited: new Clock() });
+    }
   }
 
   /** Runs `join`, which applies these records of another member. */
@@ -46,7 +58,20 @@ export class Unsettled {
         if (leaf !== null && this.#add(leaf, dot, { actor: judge, n })) changed.add(leaf);
       }
     }
-    for (const leaf of changed) for (const link of this.#linksTo(leaf)) this.#tell(link);
+    for (const leaf of changed) this.#changed(leaf);
+  }
+
+  #changed(leaf: string): void {
+    const { store } = this.#core.engine;
+    const state = this.#leaves.get(leaf);
+    if (state === undefined) store.delete(UNSETTLED + leaf);
+    else {
+      const writer = new Writer();
+      state.dots.write(writer);
+      state.awaited.write(writer);
+      store.put(UNSETTLED + leaf, withChecksum(writer.finish()));
+    }
+    for (const link of this.#linksTo(leaf)) this.#tell(link);
   }
 
   #add(leaf: string, dot: Dot, last: Dot): boolean {
@@ -67,7 +92,7 @@ export class Unsettled {
     for (const [leaf, { awaited }] of this.#leaves) {
       if (this.#mayArrive(awaited.minus(this.#core.engine.clock))) continue;
       this.#leaves.delete(leaf);
-      for (const link of this.#linksTo(leaf)) this.#tell(link);
+      this.#changed(leaf);
     }
   }
 

@@ -138,6 +138,26 @@ describe('a quorum', () => {
     expect([end(), endOfPart()]).toEqual(['refused', 'refused']);
   });
 
+  test('is not confirmed by a member that has restarted between a refused addition and its notice', () => {
+    const story = new Story();
+    const [dot] = story.write(add(500), set('large', 'x'.repeat(200_000))) as [Dot];
+    const end = story.ask([dot]);
+    const { tap } = story;
+    story.delay(story.a, story.leaf, ({ message }) => message?.type === 'refusal');
+    story.delay(story.a, story.b, () => story.b.replica.engine.clock.has(dot.actor, dot.n));
+    story.meet(story.a, 500);
+    const b = story.node('b', { store: story.b.store, makeRole });
+    story.tap = tap;
+    story.connect(story.leaf, b);
+    story.run(3_000);
+    expect(end()).toBeUndefined();
+    expect(story.leaf.replica.outcomes?.pending()?.has(dot.actor, dot.n)).toBe(true);
+    story.connect(story.a, b);
+    story.run(5_000);
+    expect([end(), [...b.store.range('h\0\0su', 'h\0\0sv')]]).toEqual(['refused', []]);
+    expect(story.leaf.replica.outcomes?.pending()?.isEmpty).toBe(true);
+  });
+
   test('does not confirm a refused write after its refusal is forgotten', () => {
     const story = new Story();
     const writes = [story.write(set('kept', 'good')), story.write(set('k', 'bad'))];
