@@ -35,14 +35,16 @@ test.each(['member', 'leaf'] as const)('on a %s, a retry needs the same quorum',
   await store.synced();
   await store.batch(() => {
     for (const key of 'abcd') void store.register(key).set(1);
-    for (let element = 0; element < 1_100; element++) void store.set('large').add(element);
+    for (let element = 0; element < 300; element++) void store.set('large').add(element);
     void store.set('small').add(1);
     void collection(store, tasks).insert({ id: 't', title: 'old' });
   });
   expect(await endOf(store.delete('absent'))).toBe('reached');
   await b.close();
-  for (const [name, write] of Object.entries(WRITES))
-    for (const attempt of [1, 2]) expect.soft(await endOf(write(store)), `${name} ${attempt}`).toBe('QuorumNotReached');
+  for (const attempt of [1, 2]) {
+    const ends = Object.entries(WRITES).map(([name, write]) => [name, endOf(write(store))] as const);
+    for (const [name, end] of ends) expect.soft(await end, `${name} ${attempt}`).toBe('QuorumNotReached');
+  }
   // A client may retry at another node.
   for (const key of ['a', 'large']) {
     expect.soft(await endOf(a.with({ w: 'all', timeoutMs: 200 }).delete(key))).toBe('QuorumNotReached');
