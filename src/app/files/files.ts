@@ -37,7 +37,17 @@ import { type FileInfo, infoOf, listOf, liveConflicts, liveList, versionsOf } fr
 import { Members, type Wait } from './members.ts';
 import { PageFiles } from './page-files.ts';
 import { Restorer } from './restorer.ts';
-import { abandon, described, hashListOf, idOf, noQuorum, replicate, restoreOnMember, upload } from './upload.ts';
+import {
+  abandon,
+  described,
+  hashListOf,
+  idOf,
+  noQuorum,
+  onceChosen,
+  replicate,
+  restoreOnMember,
+  upload,
+} from './upload.ts';
 
 /** As long as a quorum waits. It covers a page that has just started to connect. */
 const TIMEOUT_MS = 5_000;
@@ -203,7 +213,8 @@ export class Files {
       if (this.#page !== undefined) await this.#page.restore(key, description, seen);
       else {
         await restoreOnMember(this.#store, this.#members, key, description, wait, seen);
-        if (this.#store.status().leaf) await this.#store.synced(wait).catch(() => {});
+        const shown = onceChosen(this.#store, live(this.#store.register(key)), { key, description, replaces: seen });
+        await described(this.#store, shown, this.#members, idOf(key, description), wait).catch(() => {});
       }
       if (before?.file !== file) this.#changed(key, before, description);
     }).finally(ended);

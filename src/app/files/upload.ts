@@ -7,6 +7,7 @@ import {
   type ContentsId,
   chunkCountOf,
   descriptionIn,
+  descriptionsAmong,
   type FileDescription,
   REPLICATE_MS_MAX,
   REQUESTS_MAX,
@@ -146,6 +147,19 @@ export function restoreOnMember(
 export interface Shown {
   get(): unknown;
 }
+
+/** Hides `value` until a choice among conflicts has arrived. The chosen file may have been the winner all along. */
+export const onceChosen = (
+  store: SpaceApi,
+  value: Shown,
+  { key, description, replaces = [] }: Pick<Outgoing, 'key' | 'description' | 'replaces'>,
+): Shown => ({
+  get() {
+    const [winner, ...losers] = descriptionsAmong(store.register(key).conflicts());
+    const isDue = (winner?.storedMs ?? 0) < description.storedMs && losers.some(({ file }) => replaces.includes(file));
+    return isDue ? undefined : value.get();
+  },
+});
 
 /** After an upload, resolves when `value` is the description, or the member reports that it is outdated. */
 export async function described(

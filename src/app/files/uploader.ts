@@ -12,7 +12,7 @@ import type { SpaceApi } from '../../api/store/space/space-api.ts';
 import { isGone, type Members, type Wait } from './members.ts';
 import { idsOf, isShown, type Outbox, type Upload } from './outbox.ts';
 import { HASH_LIST } from './page-database.ts';
-import { abandon, described, idOf, restoreOnMember, type Shown, upload } from './upload.ts';
+import { abandon, described, idOf, onceChosen, restoreOnMember, type Shown, upload } from './upload.ts';
 import { isWithheld } from './withheld.ts';
 
 /** While the outbox is not empty: how often a tab looks for work, renews its claims and reports progress to other tabs. */
@@ -211,7 +211,13 @@ export class Uploader {
       if (!(await this.#send(entry, running, wait))) return outbox.discard(name, entry);
       await outbox.committed(entry);
     }
-    await described(store, shownAt(key), members, id, wait);
+    await described(
+      store,
+      onceChosen(store, shownAt(key), { key, description, replaces: entry.seen }),
+      members,
+      id,
+      wait,
+    );
     await outbox.done(name);
     uploaded();
   }

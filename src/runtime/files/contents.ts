@@ -110,7 +110,11 @@ export class FileContents {
         } catch (error) {
           // If the delete or replacement was refused too, the file is already there.
           const current = { ...this.#descriptionAt(request.key), storedMs: description.storedMs };
-          if (hasCode(error, ['WriteRefused']) && isDeepStrictEqual(current, description)) return { isGone: false };
+          const isChoice = this.#versionsAt(request.key).some(
+            ({ file }, rank) => rank > 0 && request.replaces?.includes(file),
+          );
+          if (hasCode(error, ['WriteRefused']) && !isChoice && isDeepStrictEqual(current, description))
+            return { isGone: false };
           throw error;
         }
       }

@@ -138,3 +138,15 @@ test('a move takes the losing file into a named space, where it can be chosen', 
   await filesOf(space).resolve('p/a', filesOf(space).conflicts('p/a').get()[1]!.file);
   expect([await read(space), await rivals(space)]).toEqual(['page', []]);
 });
+
+test('choosing the winner fails if a rule refuses it, and otherwise shows at once', async () => {
+  let isLocked = false;
+  const { member } = await setUp('member', { validate: () => !isLocked });
+  const files = filesOf(await openLeaf(member.address));
+  const { file } = files.conflicts('p/a').get()[0]!;
+  isLocked = true;
+  await expect(files.resolve('p/a', file)).rejects.toMatchObject({ code: 'WriteRefused' });
+  isLocked = false;
+  await files.resolve('p/a', file);
+  expect(files.conflicts('p/a').get()).toEqual([]);
+});
