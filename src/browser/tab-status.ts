@@ -67,12 +67,21 @@ export class TabStatus {
     const stall = reported.failure?.isRetrying && !isOver() ? reported.failure : null;
     const failure = error === undefined ? stall : { code: error.code, message: error.message };
     const state = isOver() ? 'closed' : error === undefined ? 'open' : 'failed';
-    const { leaf, sync, device } = reported;
+    const { leaf, sync, device, local } = reported;
     // The leader does not count what has not reached it.
     const count = orders().filter(({ number }) => number > this.#applied).length;
     if (leaf === undefined || count === 0) return { ...reported, state, failure };
     const unsent = { ...leaf, onlyHere: leaf.onlyHere + count, savedOn: 0 };
     const all = device && { device: { ...device, isSaved: false, unsent: device.unsent + count } };
-    return { ...reported, ...all, state, failure, leaf: unsent, sync: sync === 'in sync' ? 'catching up' : sync };
+    const space = local && { local: { ...local, unsent: local.unsent + count } };
+    return {
+      ...reported,
+      ...all,
+      ...space,
+      state,
+      failure,
+      leaf: unsent,
+      sync: sync === 'in sync' ? 'catching up' : sync,
+    };
   }
 }
