@@ -54,8 +54,11 @@ export async function destroyPage(tabs: Tabs, name: string, { isForced }: Destro
   if (!context.isDestroyed) tabs.abandon();
   if (tabs.isErased) return;
   await eraseOnce(context, async () => {
-    await Promise.all([...(await spaces.find()).keys()].map(eraseSpace));
+    const eraseSpaces = async (): Promise<unknown> => Promise.all([...(await spaces.find()).keys()].map(eraseSpace));
+    await eraseSpaces();
     await erase(name);
+    // A tab may get the lock before the announcement, and load a space again while the store still exists.
+    await eraseSpaces();
     tabs.abandon(true);
   });
 }
