@@ -19,6 +19,7 @@ export const TEAMS: board.BoardOptions['spaces'] = {
   'team:3': { bob: ['write', 'read', null], cat: 'write' },
 };
 
+const VOTING: board.BoardOptions = { isOnlyVoting: true, hasUndo: false };
 const VOTING_TEAMS: board.BoardOptions = { spaces: TEAMS, isOnlyVoting: true, hasRules: false, hasUndo: false };
 
 export const APP_MUTANTS: readonly AppMutant[] = [
@@ -128,6 +129,48 @@ export const APP_MUTANTS: readonly AppMutant[] = [
     patches: [
       ['api/store/device/leaf-spaces', 'device.retain(name)', 'device.retain([...device.loaded()][0]?.name ?? name)'],
     ],
+  },
+  {
+    law: 'Law5',
+    fault: 'a page gives up when its storage fails for a moment',
+    options: { ...VOTING, tabs: 1, faults: ['storage'] },
+    seed: 1,
+    patches: [['platform/storage/indexeddb/indexeddb-frames', '!mayPass(error)', 'true']],
+  },
+  {
+    law: 'Law5',
+    fault: "a follower's space does not count its pending writes",
+    options: { ...VOTING_TEAMS, tabs: 2 },
+    seed: 1,
+    patches: [['browser/tab-status', 'local.unsent + count', 'local.unsent']],
+  },
+  {
+    law: 'Law8',
+    fault: 'the next leader tab answers a repeated write without its dots',
+    options: { ...VOTING, tabs: 2 },
+    seed: 1,
+    patches: [['browser/orders', 'dotsOfRuns(result.runs)', '[]']],
+  },
+  {
+    law: 'Law8',
+    fault: 'a quorum confirms a refused write',
+    options: VOTING,
+    seed: 1,
+    patches: [['core/replica/components', 'this.roleHooks.outcomes', 'undefined']],
+  },
+  {
+    law: 'Law9',
+    fault: 'a leaf gives up its batches while a member is away',
+    options: { ...VOTING, members: 2, faults: ['outage'] },
+    seed: 1,
+    patches: [['core/sync/upload/upload', 'postponed !== this.#postponed', 'false']],
+  },
+  {
+    law: 'Law10',
+    fault: "the leader tab lets a follower's write replace everything",
+    options: { hasUndo: false, tabs: 2 },
+    seed: 1,
+    patches: [['browser/orders', 'results.areKnownSince(since)', 'false']],
   },
 ];
 

@@ -131,7 +131,9 @@ const attach: AppAction<Current, Editor> = async ({ space: store, state, random,
   state.files.add(key);
   expectSaved(
     `the file ${key}`,
-    async (member) => {
+    async (member, device) => {
+      const withheld = await filesOf(device as Store).withheld();
+      if (withheld.some((each) => each.key === key)) return true;
       const file = await filesOf(member as Store).get(key);
       return file === undefined ? !state.files.has(key) : (await file.text()) === text;
     },

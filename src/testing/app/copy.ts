@@ -74,6 +74,10 @@ export class Copy {
     this.forwarded = new Forwarded(parts.space.ledger, (batch, leader) => this.#applied(batch, leader));
   }
 
+  get tab(): Process {
+    return this.#parts.tab();
+  }
+
   /** Undefined while the user's tab does not have the space open. */
   get opened(): Opened | undefined {
     return this.tabs.get(this.#parts.tab());
@@ -186,12 +190,15 @@ export class Copy {
   }
 
   /** Law 5. Call when the status in the user's tab says that it has nothing more to send. */
-  checkSaved(claim: string): void {
+  checkSaved(claim: string, isFinal = false): void {
     const tab = this.#parts.tab();
     const isOld = (batch: Batch): boolean =>
       (this.#commits.get(batch)?.writtenMs ?? 0) < tab.scheduler.nowMs - STATUS_LAG_MS;
     const isOnlyTab = (batch: Batch): boolean => tab.globals === undefined && this.#isDurable(batch);
-    this.work.checkSaved(claim, (batch) => batch.tab === tab || isOld(batch) || isOnlyTab(batch));
+    const isKnown = (batch: Batch): boolean => batch.tab === tab || isOld(batch) || isOnlyTab(batch);
+    // A page's files wait in an outbox, which only the calls of `store.device` and `destroy` are sure to have counted.
+    if (tab.globals === undefined || isFinal) this.work.checkSaved(claim, isKnown);
+    else this.work.checkBatches(claim, isKnown);
   }
 
   /** Law 5. Call when the store says that members have everything, including what is not durable yet. */

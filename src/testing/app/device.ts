@@ -142,7 +142,7 @@ export class Device {
   /** The status says that no space has anything left to send. */
   get isSent(): boolean {
     const { leaf, device } = this.store.status();
-    return leaf?.onlyHere === 0 && (this.named.length === 0 || (device?.unsent === 0 && device.uncounted === 0));
+    return leaf?.onlyHere === 0 && (device === undefined || (device?.unsent === 0 && device.uncounted === 0));
   }
 
   /** Its token does not cover the space, so it will never hear that a member has a write. */
@@ -199,7 +199,7 @@ export class Device {
     const store = await (drive instanceof Drive
       ? this.#openInNode(drive, options)
       : drive.open(process, line, options));
-    store.on('error', (error) => process.scheduler.fail(thrownBy(`The store of ${who}`, error)));
+    store.on('error', (error) => this.#failed(`The store of ${who}`, error));
     this.#run = this.#runs[index] = { process, store, version, pending: new Set() };
     if (this.named.length === 0) await this.#enter(this.home, store);
     else this.home.open(store, false);
@@ -335,7 +335,7 @@ export class Device {
     this.#parts.note(`${this.#where} opens ${name}`, 'spaces opened');
     await process.run(async () => {
       const space = await this.store.space(name);
-      space.on('error', (error) => process.scheduler.fail(thrownBy(`The space ${name} of ${this.who}`, error)));
+      space.on('error', (error) => this.#failed(`The space ${name} of ${this.who}`, error));
       await this.#enter(copy, space);
     });
   }
@@ -403,6 +403,12 @@ export class Device {
     }
   }
 
+  #failed(what: string, error: unknown): void {
+    const isPassing = this.#browser?.databases.fault !== undefined && hasCode(error, ['StorageFull', 'StorageFailed']);
+    const failure = isPassing ? violation(5, `${what} stops for good: ${String(error)}`) : thrownBy(what, error);
+    this.line.process.scheduler.fail(failure);
+  }
+
   #caught(who: string, error: unknown): void {
     // A page cannot hold a file's contents back. Copy checks that no batch is dropped.
     const isFaulty = this.process.scheduler.nowMs <= this.#faultEndMs || this.#browser?.databases.fault !== undefined;
@@ -433,7 +439,7 @@ export class Device {
       if (copy.opened === undefined) continue;
       copy.collect();
       const { leaf, local } = copy.opened.data.status();
-      if (isFinal || (local?.unsent ?? leaf?.onlyHere) === 0) copy.checkSaved('its status');
+      if (isFinal || (local?.unsent ?? leaf?.onlyHere) === 0) copy.checkSaved('its status', isFinal);
     }
     if (this.named.length === 0 || this.store.status().device?.isSaved !== true) return;
     this.#parts.note(null, 'times all spaces were saved');
@@ -444,7 +450,9 @@ export class Device {
   awaitSaved(): void {
     const { process, store } = this;
     const earlier = new Set(this.batches);
+    const confirmations = this.copies.map(({ work }) => work.confirmation());
     const check = (): void => {
+      for (const confirm of confirmations) confirm();
       this.#parts.note(null, 'waits until saved');
       for (const { work } of this.copies) work.checkBatches('device.saved()', (batch) => earlier.has(batch));
     };

@@ -15,6 +15,7 @@ import { EDITED, ID } from '../../../crdts/row-layout.ts';
 import { counterValue } from '../../../crdts/types/counter.ts';
 import { amountOf, isLink, readLink, type Spans } from '../../../crdts/types/counter-links.ts';
 import { byPrecedence } from '../../../crdts/types/register.ts';
+import { restoredTime } from '../../../crdts/timestamp.ts';
 import type { Receipt } from '../../runtime/node/write.ts';
 import { hostOf, sourceOf } from '../../app/live/source.ts';
 import { isUnrecorded } from '../../app/live/unrecorded.ts';
@@ -125,7 +126,7 @@ export class Ledger {
     const source = sourceOf(store);
     return source.onWrite((touched, write) => {
       const batch = new Batch(this.#batchCount + 1, author, engineOf(store).clock.clone(), !isUnrecorded(source));
-      batch.isApplied = hostOf(store).unapplied === undefined;
+      batch.isApplied = hostOf(source.store).unapplied === undefined;
       for (const [path, before] of touched) if (path[0] !== SYSTEM) this.#add(batch, source.store, path, before);
       if (batch.writes.length === 0) return;
       this.#batchCount++;
@@ -213,7 +214,9 @@ export class Ledger {
   expected(path: Path, counts: (write: Write) => boolean): string[] {
     const writes = (this.byPath.get(path) ?? []).filter(counts);
     const replacing = isCounter(path) ? writes.filter(({ isReset }) => isReset) : writes;
-    const left = writes.filter((write) => !replacing.some(({ seen }) => seen.has(write)));
+    const left = writes.filter(
+      (write) => !replacing.some((other) => other.seen.has(write) || removesRestored(other, write)),
+    );
     if (isCounter(path)) return [textOfSum(sumOfAdditions(writes, left))];
     const entries = left.map(({ entry }) => entry).filter(({ kind }) => kind === 'live');
     if (parsePath(path).type !== 'register' || entries.length === 0) return [shown(path, entries)];
@@ -231,6 +234,16 @@ export class Ledger {
     }
     return undefined;
   }
+}
+
+/** An edit that removes a row's value also removes it where another device's undo has restored it meanwhile. */
+function removesRestored({ batch, entry, key, path, seen }: Write, restored: Write): boolean {
+  if (entry.kind !== 'ghost' || isCounter(path) || batch.author === restored.batch.author) return false;
+  return (
+    (restored.batch.verdictNumber ?? Infinity) < (batch.verdictNumber ?? 0) &&
+    batch.writes.some((write) => write.key === key && isEditedFlag(write) && write.after !== NOTHING) &&
+    [...seen].some((original) => restoredTime(original.entry.time) === restored.entry.time)
+  );
 }
 
 /** A batch's line in the story lists this many writes. */

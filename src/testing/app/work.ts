@@ -92,7 +92,13 @@ export class Work {
   /** Call when the device has nothing more to send. `isKnown` selects the batches that it can know of. */
   checkSaved(claim: string, isKnown: (batch: Batch) => boolean): void {
     this.checkBatches(claim, isKnown);
-    if (this.#batches.every(isKnown)) for (const each of this.#expectations) each.isConfirmed = true;
+    if (this.#batches.every(isKnown)) this.confirmation()();
+  }
+
+  /** Returns a function that marks the expectations until now as saved. */
+  confirmation(): () => void {
+    const expectations = [...this.#expectations];
+    return () => expectations.forEach((each) => (each.isConfirmed = true));
   }
 
   checkBatches(claim: string, isKnown: (batch: Batch) => boolean): void {

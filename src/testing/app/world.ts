@@ -249,8 +249,10 @@ export class World {
     who: string,
     { data: store }: TestedSpace,
     work: (member: AppMember) => Result,
+    tab?: Process,
   ): Promise<Awaited<Result>> {
-    const { process } = this.#first;
+    // A page's store needs the globals of its tab.
+    const process = tab?.isDead === false ? tab : this.#first.process;
     try {
       return await process.run(() => work({ store, collections: collectionsOf(store, this.#app.versions[0]) }));
     } catch (error) {
@@ -542,8 +544,13 @@ export class World {
     for (const device of devices) device.checkSaving();
     for (const check of copies.flatMap(({ undoChecks }) => undoChecks)) check.checkRefused();
     for (const { data } of this.#existing) process.run(() => checkRowsWhole(data, versions));
-    for (const { space, work, opened } of copies.filter((copy) => !copy.space.isDeleted))
-      await this.#onMember('A check of `expectSaved`', space, () => work.checkExpected(space.data, opened?.data));
+    for (const { space, work, opened, tab } of copies.filter((copy) => !copy.space.isDeleted))
+      await this.#onMember(
+        'A check of `expectSaved`',
+        space,
+        () => work.checkExpected(space.data, tab.isDead && tab.globals ? undefined : opened?.data),
+        tab,
+      );
     for (const space of this.#used) {
       const verdict = await this.#onMember('`invariant`', space, (member) => invariant?.(member));
       if (verdict !== false && typeof verdict !== 'string') continue;

@@ -18,6 +18,9 @@ const SETTINGS: [name: string, options: BoardOptions, count: number][] = [
   ['a named space', { space: 'team:7' }, 1],
   ['several spaces per device', { spaces: TEAMS }, 2],
   ['the default space of three members', { members: 3 }, 1],
+  ['two tabs, with redo and failing storage', { tabs: 2, hasRedo: true, faults: ['storage'] }, 2],
+  ['the spaces of two tabs, which may be deleted', { tabs: 2, spaces: TEAMS, faults: ['storage', 'deletedSpace'] }, 1],
+  ['the default space of two members that stop', { members: 2, faults: ['outage'] }, 1],
   ['a named space of three members', { space: 'team:7', members: 3 }, 1],
   ['several spaces per device, on four members', { spaces: TEAMS, members: 4 }, 1],
 ];
@@ -31,11 +34,19 @@ test.each(isThorough ? SETTINGS : SETTINGS.slice(0, -2))(
     const expected = ['batches accepted', 'saves of shown rows', 'times offline'];
     if (options.hasRules !== false) expected.push('batches refused');
     if (options.spaces) expected.push('spaces closed');
+    if (options.tabs) expected.push('batches forwarded', 'leaders died', 'quorums confirmed');
+    if (options.faults?.includes('outage')) expected.push('members stopped');
     if (isThorough)
       expected.push('undos of certain steps', 'crashes', 'devices lost', 'changes of rights', 'action type');
     for (const name of expected) expect(counts[name], name).toBeGreaterThan(0);
   },
 );
+
+test('a sign-out leaves no database of a space that the leader tab had open', { timeout }, async () => {
+  const options: BoardOptions = { hasUndo: false, tabs: 2, spaces: TEAMS, faults: ['storage', 'deletedSpace'] };
+  const { counts } = await boardWith().testBoard(options, { seed: 2, replay: [1, 2, 3, 4, 5, 6] });
+  expect(counts['sign-outs']).toBe(1);
+});
 
 const SEEDS_MAX = 30;
 /** With `replay`, a failing story is not shrunk. */
