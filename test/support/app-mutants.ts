@@ -160,9 +160,16 @@ export const APP_MUTANTS: readonly AppMutant[] = [
   },
   {
     law: 'Law9',
+    fault: 'a member refuses a batch without asking the rules',
+    options: VOTING,
+    seed: 1,
+    patches: [['core/replica/rules/gate', 'isSurplus ? SURPLUS : undefined', 'SURPLUS']],
+  },
+  {
+    law: 'Law1',
     fault: 'a leaf gives up its batches while a member is away',
     options: { ...VOTING, members: 2, faults: ['outage'] },
-    seed: 1,
+    seed: 3,
     patches: [['core/sync/upload/upload', 'postponed !== this.#postponed', 'false']],
   },
   {

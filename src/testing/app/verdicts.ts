@@ -32,6 +32,7 @@ export interface VerdictsParts {
 }
 
 export class Verdicts {
+  readonly usersWithNewRights = new Set<string>();
   readonly #parts: VerdictsParts;
   readonly #ledger: Ledger;
   /** The latest replica of each member. */
@@ -97,6 +98,9 @@ export class Verdicts {
   #checkRefusal(member: string, batch: Batch, judged: readonly Write[], isAllowed: ReadonlyMap<Write, boolean>): void {
     if (batch.isRefused || batch.isStored) return;
     const fail = (why: string): void => this.#parts.fail(violation(9, `${member} refuses ${batch.name}, ${why}.`));
+    // A device that has lost the right to a part of a batch has the rest refused, without the rules.
+    const hasNewRights = [...this.usersWithNewRights].some((user) => `${batch.author} `.startsWith(`${user} `));
+    if (hasNewRights && judged.length < batch.writes.length && !judged.some((write) => isAllowed.has(write))) return;
     const missing = batch.writes.find((write) => write.entry.kind === 'live' && !judged.includes(write));
     if (missing !== undefined) return fail(`without having seen its ${nameOf(missing.path)}`);
     if (batch.writes.some((write) => isAllowed.get(write) === false)) return;
@@ -151,9 +155,11 @@ export class Verdicts {
   isReplaced(write: Write): boolean {
     const later = this.#ledger.byPath.get(write.path) ?? [];
     // An addition carries only the earlier ones of its own actor.
-    const isOwn = ({ batch, entry }: Write): boolean =>
-      isCounter(write.path) ? entry.actor === write.entry.actor : batch.author === write.batch.author;
-    return !write.batch.isRefused && later.some((other) => other.isStored && other.seen.has(write) && isOwn(other));
+    const replaces = ({ batch, entry, seen }: Write): boolean =>
+      isCounter(write.path)
+        ? entry.actor === write.entry.actor && (seen.has(write) || (entry.kind === 'live' && entry.n > write.entry.n))
+        : batch.author === write.batch.author && seen.has(write);
+    return !write.batch.isRefused && later.some((other) => other.isStored && replaces(other));
   }
 
   /** Law 1, for the batches of one device, oldest first. Leave out those that were withheld. */

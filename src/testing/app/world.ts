@@ -432,6 +432,7 @@ export class World {
     const right = this.#app.spaces.get(name)?.get(user)?.[index];
     const couldRead = space.readableBy(user).length > 0;
     space.rights.set(user, right);
+    space.verdicts.usersWithNewRights.add(user);
     const isLost = space.readableBy(user).length === 0;
     this.#note(`${user} gets ${isLost ? 'no right' : `the right ${printed(right)}`} in ${name}`, 'changes of rights');
     for (const device of couldRead && isLost ? this.#devicesOf(user) : []) {
@@ -450,6 +451,7 @@ export class World {
       'changes of rights',
     );
     this.#rights.set(user, rights);
+    this.#spaces[0]?.verdicts.usersWithNewRights.add(user);
     if (isRevoked) await this.#administer((store) => store.revokeUser(user));
     for (const { process, store } of this.#devicesOf(user)) await process.run(() => store.renewToken());
   }
