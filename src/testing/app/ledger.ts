@@ -127,7 +127,8 @@ export class Ledger {
     return source.onWrite((touched, write) => {
       const batch = new Batch(this.#batchCount + 1, author, engineOf(store).clock.clone(), !isUnrecorded(source));
       batch.isApplied = hostOf(source.store).unapplied === undefined;
-      for (const [path, before] of touched) if (path[0] !== SYSTEM) this.#add(batch, source.store, path, before);
+      for (const [path, before] of touched)
+        if (path[0] !== SYSTEM) this.#add(batch, source.store, path, before, write.dots);
       if (batch.writes.length === 0) return;
       this.#batchCount++;
       this.#batches.push(batch);
@@ -135,9 +136,12 @@ export class Ledger {
     });
   }
 
-  #add(batch: Batch, store: object, path: Path, before: readonly Entry[]): void {
+  #add(batch: Batch, store: object, path: Path, before: readonly Entry[], dots: readonly Dot[]): void {
     const after = hostOf(store).entries(path);
-    const added = addedTo(before, after);
+    const isMade = ({ actor, n }: Dot): boolean => dots.some((dot) => dot.actor === actor && dot.n === n);
+    // A host shows only a summary of a large counter.
+    const stored = batch.isApplied && isCounter(path) ? engineOf(store).read(path).entries.filter(isMade) : undefined;
+    const added = addedTo(before, stored ?? after);
     const entry = added.at(-1);
     if (entry === undefined ? after.length < before.length : entry.kind === 'live' && entry.expires !== 0)
       this.#untracked.add(path);
