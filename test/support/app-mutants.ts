@@ -9,6 +9,8 @@ export interface AppMutant {
   readonly options: board.BoardOptions;
   /** A story that shows it. If stories change, the test tries the following seeds. */
   readonly seed: number;
+  /** For a fault that few whole stories show: the steps to run. */
+  readonly replay?: readonly number[];
   readonly patches: readonly Patch[];
 }
 
@@ -169,7 +171,8 @@ export const APP_MUTANTS: readonly AppMutant[] = [
     law: 'Law1',
     fault: 'a leaf gives up its batches while a member is away',
     options: { ...VOTING, members: 2, faults: ['outage'] },
-    seed: 3,
+    seed: 21,
+    replay: [3, 8, 10, 13, 14, 20, 27, 34],
     patches: [['core/sync/upload/upload', 'postponed !== this.#postponed', 'false']],
   },
   {

@@ -39,8 +39,10 @@ const STUCK_MS = 300_000;
 /** Law 3 is checked after one in this many steps, and at the end. It tries every row, which takes time. */
 const SAVING_STEPS = 3;
 
-/** How long a stopping member has for its last commit, and how long devices have to get its last event. */
+/** How long a stopping member has for its last commit. */
 const STOP_MS = 300;
+/** How long devices have to get its last event. */
+const AHEAD_MS = 3_000;
 /** A member writes and deletes it in one batch, to make an event without data. */
 const PASSING_KEY = '~testApp';
 
@@ -342,7 +344,7 @@ export class World {
           data.delete(PASSING_KEY);
         }),
       );
-      await this.#process.sleep(STOP_MS);
+      await this.#process.sleep(AHEAD_MS);
     }
     line.cut(false);
     await this.#process.sleep(STOP_MS);

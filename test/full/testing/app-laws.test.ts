@@ -55,7 +55,7 @@ const ALL_STEPS = Array.from({ length: 40 }, (_, i) => i + 1);
 test.each(APP_MUTANTS)('$law fails if $fault', { timeout }, async (mutant) => {
   const violationAt = (seed: number, active?: AppMutant): Promise<unknown> =>
     boardWith(active)
-      .testBoard(mutant.options, { seed, replay: ALL_STEPS })
+      .testBoard(mutant.options, { seed, replay: mutant.replay ?? ALL_STEPS })
       .then(
         () => undefined,
         ({ facts }: HearsayError) => facts['violation'],
