@@ -98,7 +98,7 @@ export class RowReader {
   /** Like `read`, for fields that come from anywhere. The result is not frozen. */
   decode(id: string, fields: FieldValues): StoredRow | 'leftovers' {
     const exists = fields.has(ID_SUFFIX);
-    if (!exists && fields.has(EDITED_SUFFIX)) return 'leftovers';
+    if (!exists && (fields.has(EDITED_SUFFIX) || this.#hasOnlyElements(fields))) return 'leftovers';
     const issues: Issue[] = exists ? [] : [{ field: ID, message: 'a row needs this field, set to its id' }];
     const row: { id: string; [name: string]: unknown } = { id };
     let isUsable = exists;
@@ -125,6 +125,14 @@ export class RowReader {
       problem: issues.length === 0 ? undefined : { id, issues, stored: fields.all() },
       position: typeof position === 'string' && isPosition(position) ? position : '',
     };
+  }
+
+  /** A refused removal brings its elements back, also into a row that its writer has deleted since. */
+  #hasOnlyElements(fields: FieldValues): boolean {
+    const filled = this.#columns.filter(([suffix, { type }]) =>
+      type === 'set' ? fields.elements(suffix).length > 0 : fields.has(suffix),
+    );
+    return filled.length > 0 && filled.every(([, { type }]) => type === 'set');
   }
 
   #output(id: string, column: Column, input: unknown, issues: Issue[]): unknown {

@@ -113,6 +113,10 @@ export class UndoFiles {
     return () => void this.#link.listeners.delete(listener);
   }
 
+  get reportedPaths(): Iterable<Path> {
+    return this.#reported.keys();
+  }
+
   /** Returns the changes of the write that has just ended. */
   changesIn(earlier: ReadonlyMap<Path, readonly Entry[]>): FileChange[] {
     const host = hostOf(this.#source.store);
@@ -129,7 +133,7 @@ export class UndoFiles {
 
   /** Call after each write, also if it failed. */
   endWrite(): void {
-    this.#reported.clear();
+    if (this.#reported.size > 0) this.#reported.clear();
   }
 
   keep(changes: readonly FileChange[]): void {

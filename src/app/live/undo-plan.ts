@@ -12,7 +12,7 @@ import type { Clock } from '../../../crdts/clock.ts';
 import type { Dot } from '../../../crdts/dot.ts';
 import { isPresent, removalOf } from '../../../crdts/host.ts';
 import { AT, ITEM, TO } from '../../../crdts/list-fields.ts';
-import { fieldPrefix, nameAt, type Path } from '../../../crdts/path.ts';
+import { fieldPrefix, nameAt, type Path, typeOf } from '../../../crdts/path.ts';
 import { isPosition } from '../../../crdts/positions.ts';
 import { type Entry, ofKind } from '../../../crdts/record.ts';
 import type { Edit } from '../../../crdts/records.ts';
@@ -195,8 +195,11 @@ export class Plan {
   /** Plans to restore a row that the step deleted. Returns false if its unrefused values are not known. */
   #planReturn({ prefix, paths }: Unit): boolean {
     if ([...paths].some((path) => this.#isInDoubt(this.#changes.get(path)))) return false;
+    const isEdited = exists(this.#source, prefix + EDITED_SUFFIX);
     for (const path of new Set([...paths, ...presentUnder(this.#source, prefix)])) {
       const [trace, change, entries] = [this.#stacks.traces.get(path), this.#changes.get(path), this.#entries(path)];
+      // Without an edit, an element is one that a refusal has brought back into a deleted row.
+      if (!isEdited && typeOf(path) === 'set') this.#outcomes.set(path, this.#writing(path, undefined));
       if (trace === undefined) continue;
       const before = change && visible(path, change.before, this.#nowMs);
       // The value of an edit that met the delete is written again, because another replica may be removing it as a leftover.

@@ -12,9 +12,10 @@
  * A refused change is taken out of those that followed it: after 0 → 1 (refused), the change 1 → 2 becomes 0 → 2.
  */
 import type { Clock } from '../../../crdts/clock.ts';
-import type { Dot } from '../../../crdts/dot.ts';
+import type { Actor, Dot } from '../../../crdts/dot.ts';
 import { type Path, typeOf } from '../../../crdts/path.ts';
 import { type Entry, liveEntries, ofKind } from '../../../crdts/record.ts';
+import { isEntered } from '../../../crdts/timestamp.ts';
 import { type Chain, chainOf, counterValue, isCounterPresent, readMark } from '../../../crdts/types/counter.ts';
 import { isLink } from '../../../crdts/types/counter-links.ts';
 import { appliedTime } from '../../api/store/space/draft.ts';
@@ -80,6 +81,8 @@ const hasMade = ({ made, writer }: Change, entry: Entry): boolean =>
 /** The body of an entry may be a view into a large buffer, which a history must not keep alive. */
 const copyOf = (entry: Entry): Entry => ({ ...entry, body: Uint8Array.from(entry.body) });
 
+export type IsMember = (actor: Actor) => boolean;
+
 export abstract class Trace {
   readonly path: Path;
   /** Oldest first. */
@@ -89,8 +92,11 @@ export abstract class Trace {
   /** The last change, if its batch is forgotten. It still tells whose the record is. */
   #forgotten: Change | undefined;
 
-  constructor(path: Path) {
+  readonly #isMember: IsMember;
+
+  constructor(path: Path, isMember: IsMember) {
     this.path = path;
+    this.#isMember = isMember;
   }
 
   add(writer: Writer, found: readonly Entry[], left: readonly Entry[], nowMs: number, refused?: Clock): Change {
@@ -147,6 +153,13 @@ export abstract class Trace {
     return this.changes.slice(this.changes.indexOf(change) + 1);
   }
 
+  /** Restores may share a timestamp. Unlike a copy, one may come from a leaf, and follows a tombstone (crdts/origin.ts). */
+  protected mayBeCopy(entry: Entry, entries: readonly Entry[]): boolean {
+    const previous = { actor: entry.actor, n: entry.n - 1 };
+    const isRestore = ofKind(entries, 'ghost').some((each) => isSameDot(each, previous) && !isCorrection(each));
+    return isEntered(entry) || (!isRestore && this.#isMember(entry.actor));
+  }
+
   /** Whether the unrefused changes leave the record without a live entry. */
   protected get isRemoved(): boolean {
     const last = this.changes.at(-1);
@@ -163,15 +176,14 @@ export abstract class Trace {
   protected abstract isIntact(entries: readonly Entry[], nowMs: number): boolean;
 }
 
-export const newTrace = (path: Path): Trace => (isCounter(path) ? new CounterTrace(path) : new ValueTrace(path));
+export const newTrace = (path: Path, isMember: IsMember): Trace =>
+  isCounter(path) ? new CounterTrace(path, isMember) : new ValueTrace(path, isMember);
 
 /** For a register, a flag or an element of a set. */
 class ValueTrace extends Trace {
   foreign(entries: readonly Entry[], nowMs: number): readonly Entry[] {
     return liveEntries(entries, nowMs).filter((entry) => {
-      // All restores of one value have one timestamp. Unlike a copy, each follows a tombstone (crdts/origin.ts).
-      const previous = { actor: entry.actor, n: entry.n - 1 };
-      const mayBeCopy = !ofKind(entries, 'ghost').some((each) => isSameDot(each, previous) && !isCorrection(each));
+      const mayBeCopy = (): boolean => this.mayBeCopy(entry, entries);
       return !this.changes.findLast((change) => knows(change, entry, mayBeCopy));
     });
   }
@@ -188,12 +200,14 @@ class ValueTrace extends Trace {
 }
 
 /** Whether the entry is one that the change has made or seen, or a member's copy of one. */
-function knows(change: Change, entry: Entry, mayBeCopy: boolean): boolean {
+function knows(change: Change, entry: Entry, mayBeCopy: () => boolean): boolean {
   const isIt = (known: Noted): boolean => isSameDot(known, entry) || known.pending?.hasMade(entry) === true;
   // Two devices may use one timestamp at the same moment, so a copy must have the payload too.
   const isOriginal = (known: Noted): boolean => dated(known).time === entry.time && isSameBody(known, entry);
   return (
-    hasMade(change, entry) || change.seen.some(isIt) || (mayBeCopy && [...change.seen, ...change.made].some(isOriginal))
+    hasMade(change, entry) ||
+    change.seen.some(isIt) ||
+    ([...change.seen, ...change.made].some(isOriginal) && mayBeCopy())
   );
 }
 
@@ -201,7 +215,7 @@ const isSameChain = (a: Chain, b: Chain): boolean => a.begin === b.begin && a.ac
 
 /** Additions commute, so only another writer's reset replaces a counter (crdts/types/counter.ts). */
 class CounterTrace extends Trace {
-  #tombstones: readonly Entry[] = [];
+  #observed: readonly Entry[] = [];
   /** The chains after the last correction, which may have moved this history's additions into a copy. */
   #corrected: readonly Chain[] = [];
   #isCorrectionDue = false;
@@ -225,13 +239,20 @@ class CounterTrace extends Trace {
       const isApplied = (entry: Entry): boolean => !isAmong(last.made, entry) && hasMade(last, entry);
       last.applied ??= ofKind(entries, 'live').filter(isApplied).map(copyOf)[0];
     }
-    const tombstones = ofKind(entries, 'ghost');
-    const added = tombstones.filter((entry) => !isAmong(this.#tombstones, entry) && !this.isOwn(entry));
-    this.#tombstones = tombstones.map(copyOf);
-    if (this.#isCorrectionDue || added.some(isCorrection)) this.#corrected = ofKind(entries, 'live').map(chainOf);
+    const added = entries.filter((entry) => !isAmong(this.#observed, entry) && !this.isOwn(entry));
+    const resets = ofKind(added, 'ghost').filter((entry) => !isCorrection(entry) && !isLink(entry));
+    // The tombstone of a correction may be collected before this call.
+    const gone = ofKind([...this.#observed, ...(last?.made ?? [])], 'live').filter((entry) => !isAmong(entries, entry));
+    const isCopy = ({ time }: Entry): boolean => resets.length === 0 && gone.some((each) => dated(each).time === time);
+    if (
+      this.#isCorrectionDue ||
+      added.some(isCorrection) ||
+      added.some((each) => isCopy(each) && this.mayBeCopy(each, entries))
+    )
+      this.#corrected = ofKind(entries, 'live').map(chainOf);
     this.#isCorrectionDue = false;
+    this.#observed = entries.map(copyOf);
 
-    const resets = added.filter((entry) => !isCorrection(entry) && !isLink(entry));
     if (resets.length === 0) return;
     const ownReset = this.changes.findLast((change) => !change.writer.isRefused && isReset(change));
     // A delete that runs in slices learns its dots when it ends.

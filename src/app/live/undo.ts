@@ -12,10 +12,11 @@
  */
 import type { Clock } from '../../../crdts/clock.ts';
 import { documentsAt } from '../../../crdts/chunk-path.ts';
-import type { Dot } from '../../../crdts/dot.ts';
+import type { Actor, Dot } from '../../../crdts/dot.ts';
 import { HearsayError } from '../../../crdts/error.ts';
-import { keysPrefix, nameAt, type Path, SYSTEM } from '../../../crdts/path.ts';
+import { endOfPrefix, keysPrefix, nameAt, type Path, SYSTEM } from '../../../crdts/path.ts';
 import type { Entry } from '../../../crdts/record.ts';
+import { NODES, recordOf } from '../../core/cluster/node-record.ts';
 import { SLICE_RECORDS } from '../../core/replica/removals.ts';
 import { check, checkNames, isCount } from '../../platform/system/checks.ts';
 import { BATCH_BYTES_MAX, BATCH_OPERATIONS_MAX } from '../../runtime/node/limits.ts';
@@ -172,7 +173,8 @@ export class UndoHistory {
     for (const path of unrefused(step).flatMap(pathsOf)) if (!reverted.has(path)) skipped.add(nameAt(path, 0));
     if (edits.length + changes.length === 0) {
       plan.carriedOut(step);
-      return void this.#stacks.pop(step);
+      this.#stacks.pop(step);
+      return undefined;
     }
     const keys = new Set(edits.map(({ path }) => nameAt(path, 0)));
     const earlier = this.#refusals && [...this.#stacks.dependencies(step, keys), ...plan.origins];
@@ -193,8 +195,10 @@ export class UndoHistory {
   }
 
   #written(touched: Records, write: Write): void {
-    if (this.#reverting === null && isUnrecorded(this.#source)) return;
-    if (this.#reverting === null) this.#dropRefused(touched);
+    if (this.#reverting === null) {
+      if (isUnrecorded(this.#source) || !this.#isRecorded([...touched.keys(), ...this.#files.reportedPaths])) return;
+      this.#dropRefused(touched);
+    }
     const isChanged = ([path, before]: [Path, readonly Entry[]]): boolean =>
       path[0] !== SYSTEM &&
       documentsAt(path) === null &&
@@ -211,7 +215,7 @@ export class UndoHistory {
     const reverting = this.#reverting;
     this.#reverting = null;
     const paths = [...records.keys(), ...pathsOf(contents)];
-    if (reverting === null && !paths.some((path) => isUnder(this.#prefixes, path))) return;
+    if (reverting === null && !this.#isRecorded(paths)) return;
     if (records.size > BATCH_OPERATIONS_MAX) return this.clear();
     const batch = this.#batchOf(records, contents, write, reverting !== null);
     if (reverting === null) {
@@ -246,7 +250,7 @@ export class UndoHistory {
     const changes = Array.from(new Set([...records.keys(), ...reliedOn]), (path) => {
       const after = this.#host.entries(path).map(noted);
       return this.#stacks
-        .traceAt(path)
+        .traceAt(path, this.#isMember)
         .add(writer, records.get(path)?.map(noted) ?? after, after, this.#host.nowMs(), this.#refused);
     });
     return { writer, changes, units, ...contents };
@@ -271,14 +275,24 @@ export class UndoHistory {
     if (batches.length > 0) this.#wake();
   }
 
+  readonly #isMember = (actor: Actor): boolean =>
+    [...(this.#host.context?.observed?.engine.storedRows(NODES, endOfPrefix(NODES)) ?? [])].some(([path, row]) => {
+      const record = recordOf(path.slice(NODES.length), row);
+      return record?.entry.role === 'member' && record.runs.some((run) => run.actor === actor);
+    });
+
+  #isRecorded(paths: readonly Path[]): boolean {
+    return paths.some((path) => isUnder(this.#prefixes, path));
+  }
+
   /** Checks the traces early, so that they notice a change that leaves no sign, such as an add and a later remove. */
   #changed(paths: readonly Path[] | null): void {
     if (this.#source.isDestroyed) return this.close();
     if (this.#source.isWriting) return;
     this.#files.endWrite();
-    this.#dropRefused();
     const { traces } = this.#stacks;
-    if (traces.size === 0) return;
+    if (paths?.some((path) => traces.has(path)) === false) return;
+    this.#dropRefused();
     const nowMs = this.#host.nowMs();
     for (const path of paths ?? traces.keys()) traces.get(path)?.observe(this.#host.entries(path), nowMs);
   }

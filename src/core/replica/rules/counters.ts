@@ -78,7 +78,11 @@ const marksIn = (entries: readonly Entry[]): Chains =>
   new Chains(ofKind(entries, 'ghost').flatMap(({ body }) => readMark(body)));
 
 /** An amount that must be added again. */
-type Loss = Pick<Copy, 'original' | 'generation'> & { readonly stretch: ChainSegment };
+type Loss = Pick<Copy, 'original' | 'generation'> & {
+  readonly stretch: ChainSegment;
+  /** The timestamp of the lost dot. The copy keeps it, so that an undo history can tell it from a new addition. */
+  readonly time?: number | undefined;
+};
 
 export class CounterCorrections {
   readonly #engine: Engine;
@@ -104,10 +108,12 @@ export class CounterCorrections {
     }
     // The writer subtracts what its reset names, so all must. It cannot have seen more than is held here.
     for (const chain of marksIn(added).all) if (had.has(chain)) marks.raise(chain, least(chain, had.of(chain)));
+    const times = new Map(ofKind(before, 'live').map((entry) => [entry.actor + chainOf(entry).begin, entry.time]));
     const losses = had.all.flatMap((chain) => {
       const from = hadMarks.of(chain);
       const left = above(has.of(chain), most(from, marks.of(chain)));
-      return this.#lossesOf(chain, { from, to: sum(from, above(above(chain, from), left)) });
+      const lost = this.#lossesOf(chain, { from, to: sum(from, above(above(chain, from), left)) });
+      return lost.map((loss) => ({ ...loss, time: times.get(chain.actor + chain.begin) }));
     });
     const unwanted = ofKind(added, 'live').filter((entry) => !had.has(chainOf(entry)));
     const isGone = isCounterPresent(before) && !isCounterPresent(except(entries, unwanted));
@@ -142,17 +148,20 @@ export class CounterCorrections {
     ];
   }
 
-  #copy(path: Path, loss: Loss, refused: Dot | null): void {
+  #copy(path: Path, { time, ...loss }: Loss, refused: Dot | null): void {
     this.#notes.announce([{ path, refused, ...loss }]);
     const { plus, minus } = lengthOf(loss.stretch);
-    this.#write({
-      path,
-      decide(keep, { n }) {
-        const writer = new Writer();
-        for (const number of [n, plus, minus]) writer.varint(number);
-        return { keep, kind: 'live', body: writer.finish(), expires: 0 };
+    this.#write(
+      {
+        path,
+        decide(keep, { n }) {
+          const writer = new Writer();
+          for (const number of [n, plus, minus]) writer.varint(number);
+          return { keep, kind: 'live', body: writer.finish(), expires: 0 };
+        },
       },
-    });
+      time,
+    );
   }
 
   /** Applies resets to the corrections that they had not seen, and cancels spare copies. It is idempotent. */

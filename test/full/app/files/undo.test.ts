@@ -119,6 +119,19 @@ test.each(Object.keys(DEVICES) as (keyof typeof DEVICES)[])(
   },
 );
 
+test.each(['a leader tab', 'a follower tab'] as const)(
+  '%s is not saved until the undo of a file has ended',
+  async (device) => {
+    const { member, store, files, history } = await setUp(device);
+    await files.get('a/f');
+    await files.delete('a/f');
+    await store.device.saved();
+    void history.undo();
+    await until(() => store.status().device?.isSaved === true);
+    expect(member.has('a/f')).toBe(true);
+  },
+);
+
 test('keys that were under a row before a step do not keep the row', async () => {
   const { member, store, history, settle } = await setUp('a leaf in Node');
   const definition = defineCollection('tasks', { title: '' }).under('a/');

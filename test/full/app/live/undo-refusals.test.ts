@@ -363,7 +363,7 @@ describe.each(Object.keys(DEVICES) as Device[])('on %s', { timeout: 120_000 }, (
       const { store, history, offline } = await setUp(device);
       const count = store.counter('n');
       await count.add(7);
-      const acts = { ...history, add: () => count.add(TOO_MUCH), reset: () => count.reset() };
+      const acts = { undo: history.undo, redo: history.redo, add: () => count.add(TOO_MUCH), reset: () => count.reset() };
       const [first, ...rest] = story.split(' ').map((step) => acts[step as 'add']);
       await offline(async () => {
         const spy = vi.spyOn(History.prototype, 'byteCount', 'get').mockReturnValue(2 ** 30);
@@ -808,3 +808,25 @@ test.each(['before', 'after'])("an undo %s the verdict does not restore another 
   await settle();
   expect(store.register('r').get()).toBe(2);
 });
+
+test.each(['a leaf in Node', 'a follower tab'] as const)(
+  'on %s, concurrent undos count once and hide no edit',
+  async (device) => {
+    const { member, store, history, offline } = await setUp(device);
+    const todos = todosNamed('todos');
+    const [own, other] = [collection(store, todos), collection(member, todos)];
+    await member.batch(() => [
+      member.counter('n').add(1),
+      ['1', '2'].map((id) => other.insert({ id, title: 1, votes: 5 })),
+    ]);
+    await until(() => own.get('2') !== undefined);
+    await store.counter('n').add(3);
+    const theirs = undoHistory(member);
+    await offline(async () => {
+      await Promise.all([member.counter('n').reset(), history.undo()]);
+      await Promise.all([own.delete('1'), other.delete('1'), history.undo(), theirs.undo()]);
+      await Promise.all([other.update('2', { title: 2 }), own.update('2', { title: 3 }), history.undo()]);
+    });
+    expect([member.counter('n').get(), other.get('1')?.votes, other.get('2')?.title]).toEqual([0, 5, 2]);
+  },
+);

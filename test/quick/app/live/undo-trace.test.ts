@@ -27,7 +27,7 @@ const CORRECTION = reset(MEMBER, 2, 0);
 
 /** Records the writes that lead through `states`. Returns a test of whether the last one can be undone. */
 function traceOf(type: 'counter' | 'register', states: Entry[][], refused: number[]): (entries: Entry[]) => boolean {
-  const trace = newTrace(typed(fieldPrefix('', 'n'), type));
+  const trace = newTrace(typed(fieldPrefix('', 'n'), type), (actor) => actor === MEMBER);
   const changes = states.slice(1).map((after, i) => {
     const writer = { number: i + 1, write: undefined, isReversal: false, isRefused: false };
     return trace.add(writer, states[i] as Entry[], after, 0);
@@ -47,7 +47,7 @@ test("a counter's copy may go that the next reset has cancelled", () => {
 
 test('the copy that a refused reset has left goes only by a reset of somebody else', () => {
   const canRevert = traceOf('counter', [[], [chain(LEAF, 1, 5)], [reset(LEAF, 2)]], [2]);
-  expect([[COPY, CORRECTION], [COPY], [chain(MEMBER, 9, 5)]].map(canRevert)).toEqual([true, true, false]);
+  expect([[COPY, CORRECTION], [COPY], [{ ...chain(MEMBER, 9, 5), time: 2 }]].map(canRevert)).toEqual([true, true, false]);
 });
 
 test("a value's copy may go that this tab's later delete had not seen", () => {
