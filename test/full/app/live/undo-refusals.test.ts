@@ -363,7 +363,12 @@ describe.each(Object.keys(DEVICES) as Device[])('on %s', { timeout: 120_000 }, (
       const { store, history, offline } = await setUp(device);
       const count = store.counter('n');
       await count.add(7);
-      const acts = { undo: history.undo, redo: history.redo, add: () => count.add(TOO_MUCH), reset: () => count.reset() };
+      const acts = {
+        undo: history.undo,
+        redo: history.redo,
+        add: () => count.add(TOO_MUCH),
+        reset: () => count.reset(),
+      };
       const [first, ...rest] = story.split(' ').map((step) => acts[step as 'add']);
       await offline(async () => {
         const spy = vi.spyOn(History.prototype, 'byteCount', 'get').mockReturnValue(2 ** 30);

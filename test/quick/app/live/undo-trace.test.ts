@@ -47,7 +47,11 @@ test("a counter's copy may go that the next reset has cancelled", () => {
 
 test('the copy that a refused reset has left goes only by a reset of somebody else', () => {
   const canRevert = traceOf('counter', [[], [chain(LEAF, 1, 5)], [reset(LEAF, 2)]], [2]);
-  expect([[COPY, CORRECTION], [COPY], [{ ...chain(MEMBER, 9, 5), time: 2 }]].map(canRevert)).toEqual([true, true, false]);
+  expect([[COPY, CORRECTION], [COPY], [{ ...chain(MEMBER, 9, 5), time: 2 }]].map(canRevert)).toEqual([
+    true,
+    true,
+    false,
+  ]);
 });
 
 test("a value's copy may go that this tab's later delete had not seen", () => {
