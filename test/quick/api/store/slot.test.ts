@@ -7,7 +7,7 @@ import { NOTHING } from '../../../../src/api/store/device/tally.ts';
 test.each(['held', 'lost'])('a %s space that is written while it closes is kept, and counted again', async (state) => {
   const tally = { ...NOTHING, state };
   const done = async (): Promise<void> => {};
-  const home = { checkOpen() {}, node: { keepAll() {}, flush: done } };
+  const home = { checkOpen() {}, node: { keepAll() {}, flushUnlessStalled: done } };
   const shelf = { load: async () => ({ tally: () => tally, close: async () => tally, discard: done }), erase: done };
   const slot = new Slot<Loaded>({ home, shelf, rightsIn() {}, changed() {} } as never, 'team');
   await slot.load();
