@@ -9,8 +9,6 @@ export interface AppMutant {
   readonly options: board.BoardOptions;
   /** A story that shows it. If stories change, the test tries the following seeds. */
   readonly seed: number;
-  /** For a fault that few whole stories show: the steps to run. */
-  readonly replay?: readonly number[];
   readonly patches: readonly Patch[];
 }
 
@@ -171,8 +169,7 @@ export const APP_MUTANTS: readonly AppMutant[] = [
     law: 'Law1',
     fault: 'a leaf gives up its batches while a member is away',
     options: { ...VOTING, members: 2, faults: ['outage'] },
-    seed: 21,
-    replay: [3, 8, 10, 13, 14, 20, 27, 34],
+    seed: 3,
     patches: [['core/sync/upload/upload', 'postponed !== this.#postponed', 'false']],
   },
   {

@@ -48,6 +48,12 @@ test('a sign-out leaves no database of a space that the leader tab had open', { 
   expect(counts['sign-outs']).toBe(1);
 });
 
+test('a vote is judged apart from those that a stopped member has passed only to devices', { timeout }, async () => {
+  const options: BoardOptions = { hasUndo: false, isOnlyVoting: true, members: 2, faults: ['outage'] };
+  const { counts } = await boardWith().testBoard(options, { seed: 3, runs: 1 });
+  expect(counts['members stopped']).toBeGreaterThan(0);
+});
+
 const SEEDS_MAX = 30;
 /** With `replay`, a failing story is not shrunk. */
 const ALL_STEPS = Array.from({ length: 40 }, (_, i) => i + 1);
@@ -55,7 +61,7 @@ const ALL_STEPS = Array.from({ length: 40 }, (_, i) => i + 1);
 test.each(APP_MUTANTS)('$law fails if $fault', { timeout }, async (mutant) => {
   const violationAt = (seed: number, active?: AppMutant): Promise<unknown> =>
     boardWith(active)
-      .testBoard(mutant.options, { seed, replay: mutant.replay ?? ALL_STEPS })
+      .testBoard(mutant.options, { seed, replay: ALL_STEPS })
       .then(
         () => undefined,
         ({ facts }: HearsayError) => facts['violation'],

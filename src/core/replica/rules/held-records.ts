@@ -14,17 +14,16 @@
 import { Clock, clockOf } from '../../../../crdts/clock.ts';
 import type { Dot } from '../../../../crdts/dot.ts';
 import { nameAt, type Path, SYSTEM } from '../../../../crdts/path.ts';
-import { type Entry, ofKind, type SentRecord } from '../../../../crdts/record.ts';
-import { chainBegin } from '../../../../crdts/types/counter.ts';
+import { type Entry, type SentRecord } from '../../../../crdts/record.ts';
 import { WideContext } from '../../../../crdts/wide-context.ts';
 import { isEntered } from '../../../../crdts/timestamp.ts';
 import { byDot } from './values.ts';
 import type { Core, Now } from '../../sync/core.ts';
 import type { Link } from '../../sync/link.ts';
 import { sendPostponed } from '../../sync/upload/receive.ts';
+import { endsChain } from './forwarded.ts';
 import type { Arrival, Judge, JudgeParts, Verdict } from './judge.ts';
 import { READS_MAX } from './reader.ts';
-import { type Change, isCounter } from './rule.ts';
 import { WaitingBatches } from './waiting-batches.ts';
 
 /** Bytes held for one leaf, and for all together. Each leaf may always use `HELD_BYTES_MIN`. */
@@ -359,12 +358,4 @@ export class HeldRecords {
   #sendResult(number: number, isRefused: boolean): void {
     this.#link.acknowledge(this.#core.engine.shard, number, isRefused, this.#core.batch());
   }
-}
-
-/** Whether the correction of this change would include a copy of a counter's chain. */
-function endsChain({ path, before, after }: Change): boolean {
-  if (!isCounter(path)) return false;
-  const nameOf = (entry: Entry): string => entry.actor + chainBegin(entry);
-  const kept = new Set(ofKind(after, 'live').map(nameOf));
-  return ofKind(before, 'live').some((entry) => !kept.has(nameOf(entry)));
 }

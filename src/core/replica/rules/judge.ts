@@ -20,9 +20,11 @@ import type { Grant } from '../../cluster/grants.ts';
 import type { Core, Now } from '../../sync/core.ts';
 import type { Link } from '../../sync/link.ts';
 import type { ReceiveHooks } from '../../sync/receiver.ts';
+import { lacksCause, partsOf } from './forwarded.ts';
 import type { Inquiries } from './inquiries.ts';
 import { namesFutureAdditions, UNKNOWN_ADDITIONS } from './links.ts';
 import type { PreJoinStates } from './pre-join.ts';
+import { READS_MAX } from './reader.ts';
 import type { Change, Refusal } from './rule.ts';
 import { CORRECTION_TIME, except, type PreJoinState } from './values.ts';
 
@@ -31,11 +33,19 @@ const MISSING_EVENTS_WAIT_MS = 5_000;
 
 const NOTHING = new Clock();
 
+const UNREAD = 'The write rules have read too many records for this batch.';
+
 export interface RuleEvaluator {
   readonly hasNotes: boolean;
   readonly chargedReadCount: number;
   applyTo(token: Grant | null): boolean;
-  evaluate(changes: readonly Change[], token: Grant | null, leaf?: string): Refusal | null;
+  evaluate(
+    changes: readonly Change[],
+    token: Grant | null,
+    leaf?: string,
+    earlier?: readonly Change[],
+    whole?: readonly Change[],
+  ): Refusal | null;
   mayRefuse(link: Link): boolean;
   mayBeEarly(changes: readonly Change[]): boolean;
   revert(changes: readonly Change[], refusal: Refusal, link: Link): void;
@@ -150,8 +160,9 @@ export class Judge {
 
   /** Whether the verdict may not be carried out yet. `lacking` is as for `mustWait`. */
   isPostponed({ changed, refusal }: Verdict, lacking: Clock): boolean {
-    const mayWait =
-      refusal !== null || this.#evaluator.mayBeEarly(changed) || changed.some((each) => this.mayBeCorrection(each));
+    const isUnclear = (change: Change): boolean =>
+      this.mayBeCorrection(change) || (!lacking.isEmpty && lacksCause(change));
+    const mayWait = refusal !== null || this.#evaluator.mayBeEarly(changed) || changed.some(isUnclear);
     const isCrowded = refusal !== null && !this.#evaluator.mayRefuse(this.#link);
     return (mayWait && this.mustWait(changed, lacking)) || isCrowded;
   }
@@ -188,9 +199,24 @@ export class Judge {
     const forged = changes.find((change) => namesFutureAdditions(change, this.#core.engine.clock))?.path;
     if (forged !== undefined) return { path: forged, key: nameAt(forged, 0), reason: UNKNOWN_ADDITIONS };
     const before = this.#evaluator.chargedReadCount;
-    const refusal = this.#evaluator.evaluate(changes, this.#token, this.#link.info?.node);
+    const refusal = this.#evaluateParts(changes, before + READS_MAX);
     this.#link.rewrites?.chargeReads(this.#evaluator.chargedReadCount - before);
     return refusal;
+  }
+
+  #evaluateParts(changes: readonly Change[], readsEnd: number): Refusal | null {
+    const { info, rewrites } = this.#link;
+    let earlier: readonly Change[] = [];
+    for (const part of partsOf(changes, (actor) => this.#core.identity.nodeOf(actor) === info?.node)) {
+      for (const { path, before } of earlier.length === 0 ? [] : part) {
+        if (this.#evaluator.chargedReadCount >= readsEnd) return { path, key: nameAt(path, 0), reason: UNREAD };
+        rewrites?.charge(path, before.length);
+      }
+      const refusal = this.#evaluator.evaluate(part, this.#token, info?.node, earlier, changes);
+      if (refusal !== null) return refusal;
+      earlier = earlier.concat(part);
+    }
+    return null;
   }
 
   /** Adds to each change the copies that it would remove. If it is refused, they are copied again, in its name. */

@@ -85,7 +85,7 @@ function counted(source: RecordSource, countReads: (count: number) => void): Rec
   };
 }
 
-function overlaid(base: RecordSource, records: Iterable<StoredRecord>): RecordSource {
+export function overlaid(base: RecordSource, records: Iterable<StoredRecord>): RecordSource {
   const changed = new SortedMap<readonly Entry[]>();
   for (const [path, entries] of records) changed.put(path, entries);
   return {

@@ -30,7 +30,7 @@ import { repeatedRemoval } from './late-removals.ts';
 import { Notices } from './notices.ts';
 import { bytesOf } from '../../inspect/record-bytes.ts';
 import { Usage } from './quota.ts';
-import { readerOf, READS_MAX, type RecordSource, type StoredRecord } from './reader.ts';
+import { overlaid, readerOf, READS_MAX, type RecordSource, type StoredRecord } from './reader.ts';
 import {
   type AnyRule,
   type BatchRule,
@@ -168,15 +168,24 @@ export class Rules {
     return this.#isEvaluating;
   }
 
-  /** Returns null if the whole batch is allowed. `leaf` is the id of the node that sends it. Throws `RecordDamaged`. */
-  evaluate(changes: readonly Change[], token: Grant | null, leaf?: string): Refusal | null {
+  /**
+   * Returns null if the whole batch is allowed. `leaf` is the id of the node that sends it. The `earlier` changes count
+   * as stored, and a refusal reverts `whole` (forwarded.ts). Throws `RecordDamaged`.
+   */
+  evaluate(
+    changes: readonly Change[],
+    token: Grant | null,
+    leaf?: string,
+    earlier: readonly Change[] = [],
+    whole = changes,
+  ): Refusal | null {
     try {
       const refusal =
-        (this.#rules.length === 0 ? null : this.#askRules(changes, token, leaf)) ??
-        (token?.quotaBytes === undefined ? null : this.#checkQuota(changes, token, token.quotaBytes)) ??
+        (this.#rules.length === 0 ? null : this.#askRules(changes, token, leaf, earlier)) ??
+        (token?.quotaBytes === undefined ? null : this.#checkQuota(changes.concat(earlier), token, token.quotaBytes)) ??
         this.#barriers.check(changes);
       // A refusal restores the old values, so none of them may be corrupt.
-      for (const change of refusal === null ? [] : changes)
+      for (const change of refusal === null ? [] : whole)
         readStored(change.path, () => writesOf(change, null, this.#parts.now().wallMs));
       return refusal;
     } catch (error) {
@@ -202,14 +211,19 @@ export class Rules {
   }
 
   /** ⚑ refusal-closed: only `true` allows a write. */
-  #askRules(submitted: readonly Change[], token: Grant | null, leaf: string | undefined): Refusal | null {
+  #askRules(
+    submitted: readonly Change[],
+    token: Grant | null,
+    leaf: string | undefined,
+    earlier: readonly Change[],
+  ): Refusal | null {
     if (submitted[0] === undefined) return null;
     const changes = submitted.map((each) =>
       this.hasNotes && isCounter(each.path) ? this.#counters.settled(each) : each,
     );
-    const changed = (): StoredRecord[] => changes.map(({ path, after }) => [path, after]);
+    const stored = earlier.length === 0 ? this.#records : overlaid(this.#records, recordsAfter(earlier));
     const tally = { readCount: 0 };
-    const reader = readerOf(this.#records, changed, this.#parts.now().wallMs, tally);
+    const reader = readerOf(stored, () => recordsAfter(changes), this.#parts.now().wallMs, tally);
     const isOwn = (entry: Entry): boolean =>
       this.#core.identity.nodeOf((this.originalOf(entry) ?? entry).actor) === leaf;
     let { path } = submitted[0];
@@ -367,6 +381,8 @@ export class Rules {
     return this.#notes.copyAt(entry)?.original;
   }
 }
+
+const recordsAfter = (changes: readonly Change[]): StoredRecord[] => changes.map(({ path, after }) => [path, after]);
 
 const dotOf = (entry: Entry | undefined): Dot | null =>
   entry === undefined ? null : { actor: entry.actor, n: entry.n };
