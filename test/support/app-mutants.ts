@@ -170,7 +170,7 @@ export const APP_MUTANTS: readonly AppMutant[] = [
     fault: 'a leaf gives up its batches while a member is away',
     options: { ...VOTING, members: 2, faults: ['outage'] },
     seed: 3,
-    patches: [['core/sync/upload/upload', 'postponed !== this.#postponed', 'false']],
+    patches: [['core/sync/upload/upload', 'postponed !== this.#postponed || this.#mayAwaitMember()', 'false']],
   },
   {
     law: 'Law10',

@@ -306,8 +306,6 @@ export interface ReplicaSessions {
   seenHere(): Clock;
   /** Creates a sync point. It is reached when the peers have what was here, and this replica has what they had. */
   markSync(): { isReached(): boolean };
-  /** On a leaf: whether this member has refused a write, and the refusal is not durable here yet. */
-  awaitsRefusal(member: string): boolean;
 }
 
 /** What a leaf holds, and whether its user is present. */

@@ -43,7 +43,7 @@ export class LeafRole implements RoleHooks {
     this.refusals.open();
     const { core, history, replica } = parts;
     const durable = (): number => replica.batches.durable;
-    this.outcomes = new Outcomes({ core, refusals: this.refusals, runs: history?.runs, durable });
+    this.outcomes = new Outcomes({ core, refusals: this.refusals, history, durable });
     this.#uploads = history && { history, outcomes: this.outcomes, validatingLink: null };
     if (parts.isEphemeral) this.refusals.beginAt(1_000 * Math.floor(parts.now().wallMs));
   }

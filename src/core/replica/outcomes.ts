@@ -7,7 +7,8 @@
  *        └──it is written off after a lost right (withholding.ts)──▶ withheld
  *
  * A member's clock alone does not tell, because it also contains the events that are *handed back*: refused or withheld.
- * Those are stored, and outlast a dismissal. Only the latest are kept, so an older batch may be `forgotten`.
+ * Those are stored, and outlast a dismissal. Only the latest are kept, so an older batch may be `forgotten`. So is one
+ * that was overwritten and sent without its history (src/core/sync/upload/unjudged.ts).
  */
 import type { Clock } from '../../../crdts/clock.ts';
 import type { Dot } from '../../../crdts/dot.ts';
@@ -16,7 +17,7 @@ import { SYSTEM } from '../../../crdts/path.ts';
 import type { OrderedStore } from '../../../crdts/store.ts';
 import type { WriteFailure } from '../protocol/terms.ts';
 import type { Core } from '../sync/core.ts';
-import type { OwnRuns } from '../sync/upload/own-runs.ts';
+import type { History } from '../sync/upload/history.ts';
 import type { RefusalInbox } from './refusal-inbox.ts';
 import { refusedDotsOf, RUNS_MAX, stateIn, versionIn, withheldRunsIn } from './stored-refusals.ts';
 
@@ -32,7 +33,7 @@ export const handedBackIn = (store: OrderedStore): Clock =>
 export interface OutcomesParts {
   readonly core: Core;
   readonly refusals: RefusalInbox;
-  readonly runs: OwnRuns | undefined;
+  readonly history: Pick<History, 'runs' | 'unjudged'> | null;
   /** The number of the last commit that is on disk. */
   readonly durable: () => number;
 }
@@ -97,10 +98,17 @@ export class Outcomes {
 
   /** Whether any of these events is known to be refused or withheld. It may not be reverted yet. */
   isHandedBack(dots: Clock): boolean {
-    return !this.handedBackAmong(dots).isEmpty;
+    return !this.#handedBackAmong(dots).isEmpty;
   }
 
-  handedBackAmong(dots: Clock): Clock {
+  /** Returns those of these events on which no state rests, although members have them in their clocks. */
+  withoutEffectAmong(dots: Clock): Clock {
+    const found = this.#handedBackAmong(dots);
+    if (this.#parts.history !== null) found.addAll(this.#parts.history.unjudged.among(dots));
+    return found;
+  }
+
+  #handedBackAmong(dots: Clock): Clock {
     const { refused, withheld } = this.#stored;
     const found = dots.intersect(refused);
     found.addAll(dots.intersect(withheld));
@@ -110,10 +118,10 @@ export class Outcomes {
   /** Returns why these events can never be confirmed, if that is known. */
   failureOf(dots: Clock): WriteFailure | undefined {
     const { refused, withheld, horizons } = this.#stored;
-    if (refused.isEmpty && withheld.isEmpty) return undefined;
     if (!dots.intersect(refused).isEmpty) return { type: 'refused', ...this.#parts.refusals.causeOf(dots) };
     if (!dots.intersect(withheld).isEmpty) return { type: 'withheld' };
-    const { runs } = this.#parts;
+    const { runs, unjudged } = this.#parts.history ?? {};
+    if (unjudged?.among(dots).isEmpty === false) return { type: 'forgotten' };
     const isBefore = (horizon: Dot): boolean =>
       [...dots.actors()].every((actor) => runs?.has(actor) && runs.isBefore({ actor, n: dots.max(actor) }, horizon));
     return !dots.isEmpty && horizons.some(isBefore) && !this.#isHeld(dots) ? { type: 'forgotten' } : undefined;

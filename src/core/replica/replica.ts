@@ -265,10 +265,6 @@ export class Replica implements ReplicaCore {
     return seenHere(this.#parts.core, this.#parts.tombstones);
   }
 
-  awaitsRefusal(member: string): boolean {
-    return this.outcomes?.awaitsRefusal(member) === true;
-  }
-
   markSync(): SyncMark {
     const { batches, core, replicationBacklog } = this.#parts;
     return new SyncMark(core, replicationBacklog, () => batches.durable);

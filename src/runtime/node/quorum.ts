@@ -97,7 +97,7 @@ export class Quorum {
     if (events.isEmpty && actor !== null)
       for (const { from, to } of clock.intervalsOf(actor)) events.add(actor, from, to);
     // No state rests on an event that was handed back, although a counter keeps its dot.
-    if (outcomes !== undefined) events.removeAll(outcomes.handedBackAmong(events));
+    if (outcomes !== undefined) events.removeAll(outcomes.withoutEffectAmong(events));
     events.addAll(asClock(dots));
     return events;
   }
@@ -241,7 +241,8 @@ function errorOf(failure: WriteFailure | undefined, { required, missing }: Outco
       'The write was withheld: the token has stopped allowing it. See withheldWrites.',
     );
   if (type === 'forgotten') {
-    const text = 'So many later writes were refused or withheld that the outcome of this one is no longer known.';
+    const text =
+      'The outcome of this write is not known: it was overwritten before a rule saw it, or too many later writes were refused or withheld.';
     return new HearsayError('QuorumNotReached', text, { required, acknowledged: [], missing });
   }
   if (reason === undefined) return new HearsayError('WriteRefused', 'The write was refused. See refusedWrites.');

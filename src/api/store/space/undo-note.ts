@@ -77,6 +77,7 @@ export function adoptNotes(node: Node, notes: readonly UndoNote[]): void {
       const earlier = [reverted[0], ...restored.map(({ origins }) => origins[0]?.[0])];
       history?.dependencies.add(
         first,
+        runs.at(-1)?.[2] ?? first.n,
         earlier.flatMap((each) => dotsIn(each ?? [])),
       );
     }

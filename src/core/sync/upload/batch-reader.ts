@@ -9,6 +9,9 @@
  *
  * ⚑ upload-spared: so a batch removes nothing that only a later batch had seen. That one may be refused, or never arrive.
  * ⚑ upload-forwards: another node's event is forwarded only if the record shows all that the event has replaced.
+ *
+ * For a member with rules, an event that the history has dropped counts as an event without effect in a neighbouring
+ * batch. No member has it, and the event that replaced it covers all that it had replaced.
  */
 import { Clock, dotsOf } from '../../../../crdts/clock.ts';
 import type { Dot } from '../../../../crdts/dot.ts';
@@ -18,11 +21,14 @@ import { isEntered } from '../../../../crdts/timestamp.ts';
 import type { Core } from '../core.ts';
 import type { Link } from '../link.ts';
 import { omitted, type Outbox } from '../outbox.ts';
+import { isBelow } from '../watermarks.ts';
 import type { Batch } from './format.ts';
 import { type History, type Replaced, WITHHELD_PATH } from './history.ts';
 
 /** Events read for one message, unless a single batch has more: about 20 ms. */
 const EVENTS_MAX = 4_096;
+/** No batch has more events in a row, so one ends after this many dropped ones. */
+const DROPPED_MAX = 20_000;
 /** Dots read from the index at a time. */
 const PAGE_DOTS = 128;
 /** Added to the path and payload of an event, as in `sizeOf`. */
@@ -38,6 +44,10 @@ interface Event {
 export class BatchReader {
   /** The first event that is not part of a returned batch, or the position after the last. */
   position: Dot;
+  /** The dropped events in the returned batches. */
+  readonly dropped = new Clock();
+  /** The events that may be passed over if they are dropped. */
+  readonly #overflowed: Clock;
   /** The leaf's events from `position` on. */
   readonly #later: Clock;
   readonly #core: Core;
@@ -60,6 +70,11 @@ export class BatchReader {
     this.#history = history;
     this.position = position;
     this.#later = history.runs.allFrom(position);
+    const { overflowed } = history;
+    // Only a round delivers a delete whose tombstone is pruned.
+    const mayPass =
+      link.info?.appliesRules === true && !isBelow(overflowed.intersect(this.#later), core.engine.watermarks);
+    this.#overflowed = mayPass ? overflowed : new Clock();
     this.#overtaken = link.peer.behind.contains(this.#later) ? null : new Map();
   }
 
@@ -80,7 +95,7 @@ export class BatchReader {
     if (mergedBytes > 0 && !isSplit && this.#history.dependencies.of(first) === undefined)
       this.#merge(events, mergedBytes);
     const { actor, n: from } = first;
-    const to = from + events.length - 1;
+    const to = Math.max(events.at(-1)?.entry.n ?? 0, this.dropped.max(actor));
     this.#later.remove(actor, from, to);
     const byPath = new Map<Path, Event[]>();
     for (const event of events) {
@@ -139,14 +154,26 @@ export class BatchReader {
   /** Returns the events of the batch that starts here. Returns null at a gap, also one that the batch may end with. */
   #eventsFrom({ actor, n: first }: Dot): Event[] | null {
     const events: Event[] = [];
-    for (let n = first; this.#later.has(actor, n) && this.#isLacking({ actor, n }); n++) {
+    const { dependencies } = this.#history;
+    const last = dependencies.of({ actor, n: first })?.to ?? Infinity;
+    let n = first;
+    for (; n <= last && this.#later.has(actor, n) && this.#isLacking({ actor, n }); n++) {
+      if (n > first && dependencies.of({ actor, n }) !== undefined) break;
       const event = this.#eventAt({ actor, n });
-      if (event === null) return null;
-      if (n > first && isEntered(event.entry) && event.entry.time !== events[0]?.entry.time) break;
-      events.push(event);
+      if (event === null) {
+        if (!this.#mayPass({ actor, n })) return null;
+        if (n > (events.at(-1)?.entry.n ?? first) + DROPPED_MAX) break;
+        this.dropped.add(actor, n);
+      } else if (events.length > 0 && isEntered(event.entry) && event.entry.time !== events[0]?.entry.time) break;
+      else events.push(event);
     }
-    this.#eventCount += events.length;
+    this.#eventCount += n - first;
     return events;
+  }
+
+  /** An actor's first event is its node record, without which a member takes no other. */
+  #mayPass(dot: Dot): boolean {
+    return dot.n > 1 && this.#overflowed.has(dot.actor, dot.n) && !this.#history.wasSent(dot);
   }
 
   #eventAt(dot: Dot): Event | null {

@@ -6,7 +6,10 @@
  * The upload sends a dependent batch once the earlier ones have their outcomes, and marks it if one that it depends on
  * was handed back (upload.ts). So members need no memory of refusals, and the two batches may go to different ones.
  *
- *     s d <dot> → dots      what the batch that starts with this event depends on, stored in the batch's commit
+ * An event that the history has dropped gets no verdict, and nothing tells which batch it was part of. A batch that
+ * depends on one therefore depends on all unsent events before the overflow.
+ *
+ *     s d <first dot> → last number, dots      what this batch depends on, stored in the batch's commit
  *
  * There is at most one entry for each unsent batch. It is deleted once the connected members have the batch.
  */
@@ -22,54 +25,84 @@ import type { OwnRuns } from './own-runs.ts';
 
 const DEPENDENCIES: Key = 'h\0\0sd';
 
+export interface Dependent {
+  /** The number of the batch's last event. */
+  readonly to: number;
+  readonly earlier: Clock;
+}
+
 export class Dependencies {
   readonly #store: OrderedStore;
   readonly #runs: OwnRuns;
+  readonly #inDoubt: (dots: Clock) => Clock;
   /** Null stands for a corrupt entry. */
-  readonly #all = new Map<Key, Clock | null>();
+  readonly #all = new Map<Key, Dependent | null>();
 
-  constructor(store: OrderedStore, runs: OwnRuns) {
+  /** `inDoubt` returns the events whose verdicts stand in for those of `dots` that will get none. */
+  constructor(store: OrderedStore, runs: OwnRuns, inDoubt: (dots: Clock) => Clock) {
     this.#store = store;
     this.#runs = runs;
+    this.#inDoubt = inDoubt;
     for (const [key, value] of store.range(DEPENDENCIES, endOfPrefix(DEPENDENCIES)))
       this.#all.set(
         key,
-        readChecksummed(value, (reader) => Clock.read(reader)),
+        readChecksummed(value, (reader) => ({ to: reader.varint(), earlier: Clock.read(reader) })),
       );
   }
 
   /** Call with each batch and its events. */
-  written(edits: readonly Edit[], [first]: readonly Dot[]): void {
+  written(edits: readonly Edit[], dots: readonly Dot[]): void {
+    const [first] = dots;
     if (first === undefined || edits.every(({ dependsOn }) => dependsOn === undefined)) return;
     // The edits of a large batch may all have the same list.
-    this.add(first, [...new Set(edits.map(({ dependsOn }) => dependsOn ?? []))].flat());
+    this.add(first, (dots.at(-1) as Dot).n, [...new Set(edits.map(({ dependsOn }) => dependsOn ?? []))].flat());
   }
 
-  /** Notes that the batch which starts with `first` depends on `events`. Only this leaf's earlier ones count. */
-  add(first: Dot, events: Iterable<Dot>): void {
-    const dots = new Clock();
+  /** Notes that the batch from `first` to the number `to` depends on `events`. Only this leaf's earlier ones count. */
+  add(first: Dot, to: number, events: Iterable<Dot>): void {
+    const earlier = new Clock();
     for (const dot of events)
-      if (this.#runs.has(dot.actor) && this.#runs.isBefore(dot, first)) dots.add(dot.actor, dot.n);
-    if (dots.isEmpty) return;
+      if (this.#runs.has(dot.actor) && this.#runs.isBefore(dot, first)) earlier.add(dot.actor, dot.n);
+    if (!earlier.isEmpty) this.#put(first, { to, earlier });
+  }
+
+  #put(first: Dot, { to, earlier }: Dependent): void {
+    earlier.addAll(this.#inDoubt(earlier).minus(this.#runs.allFrom(first)));
     const writer = new Writer();
-    dots.write(writer);
+    writer.varint(to);
+    earlier.write(writer);
     this.#store.put(keyOf(first), withChecksum(writer.finish()));
-    this.#all.set(keyOf(first), dots);
+    this.#all.set(keyOf(first), { to, earlier });
   }
 
   /** Returns undefined if no dependent batch starts here. After corruption, it depends on all earlier events. */
-  of(first: Dot): Clock | undefined {
-    const dots = this.#all.size === 0 ? undefined : this.#all.get(keyOf(first));
-    return dots === null ? this.#runs.allFrom(null).minus(this.#runs.allFrom(first)) : dots;
+  of(first: Dot): Dependent | undefined {
+    const dependent = this.#all.size === 0 ? undefined : this.#all.get(keyOf(first));
+    if (dependent !== null) return dependent;
+    return { to: Infinity, earlier: this.#runs.allFrom(null).minus(this.#runs.allFrom(first)) };
+  }
+
+  /** Call when the history has dropped the replaced events. */
+  overflowed(isHeld: (dot: Dot) => boolean): void {
+    for (const [key, dependent] of this.#all) {
+      if (dependent === null) continue;
+      const first = dotAt(key);
+      let { n } = first;
+      while (n <= dependent.to && !isHeld({ actor: first.actor, n })) n++;
+      if (n > dependent.to) this.#delete(key);
+      else this.#put(first, dependent);
+    }
   }
 
   forgetBefore(position: Dot): void {
-    for (const key of this.#all.keys()) {
-      if (!this.#runs.isBefore(dotOfKey(key.slice(DEPENDENCIES.length)), position)) continue;
-      this.#store.delete(key);
-      this.#all.delete(key);
-    }
+    for (const key of this.#all.keys()) if (this.#runs.isBefore(dotAt(key), position)) this.#delete(key);
+  }
+
+  #delete(key: Key): void {
+    this.#store.delete(key);
+    this.#all.delete(key);
   }
 }
 
 const keyOf = ({ actor, n }: Dot): Key => DEPENDENCIES + keyOfDot(actor, n);
+const dotAt = (key: Key): Dot => dotOfKey(key.slice(DEPENDENCIES.length));

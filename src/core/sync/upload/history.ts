@@ -6,13 +6,13 @@
  *
  *     o dot → event     an unsent event that a later one has replaced. A long payload is a difference from the later one
  *     p dot → dots      what this event replaced beside an unsent one. The earlier event's record must not remove them
- *     q     → position  the events before it are sent or forgotten. A second position ends those that were forgotten unsent
+ *     q     → position  the events before it are sent. A second position is that of the last overflow
  *
- * An event is forgotten once all connected members have it. Beyond `bytesMax`, the whole history is forgotten, and the
- * writes so far are sent by anti-entropy rounds. No write is lost, but their batches may then arrive in parts.
+ * An event is forgotten once all connected members have it. Beyond `bytesMax`, the history *overflows*: the replaced
+ * events so far are *dropped*, and the upload sends what is left of each batch. No current value is lost.
  */
 import { type Reader, Writer } from '../../../../crdts/bytes.ts';
-import { Clock, clockOf } from '../../../../crdts/clock.ts';
+import { Clock, clockOf, dotsOf } from '../../../../crdts/clock.ts';
 import { crc32 } from '../../../../crdts/crc32.ts';
 import type { Actor, Dot } from '../../../../crdts/dot.ts';
 import type { Decision, Edit } from '../../../../crdts/engine.ts';
@@ -21,11 +21,13 @@ import { type Entry, NO_BYTES, readRow, without, writeRow } from '../../../../cr
 import { dotOfKey, keyOfDot } from '../../../../crdts/records.ts';
 import type { Key } from '../../../../crdts/store.ts';
 import type { Timestamp } from '../../../../crdts/timestamp.ts';
+import { NODES } from '../../cluster/node-record.ts';
 import { readChecksummed } from '../checksummed.ts';
 import type { Core } from '../core.ts';
 import { Dependencies } from './dependencies.ts';
 import { diff, patch } from './diff.ts';
 import { OwnRuns } from './own-runs.ts';
+import { Unjudged } from './unjudged.ts';
 
 /** About 70,000 keystrokes into rows. A page holds its whole store in memory. */
 export const HISTORY_BYTES_MAX = 16 * 2 ** 20;
@@ -63,6 +65,7 @@ const writer = new Writer();
 export class History {
   readonly runs: OwnRuns;
   readonly dependencies: Dependencies;
+  readonly unjudged: Unjudged;
   readonly #core: Core;
   readonly #bytesMax: number;
   /** Null if the store has not recorded it. All events count as unsent then. */
@@ -79,7 +82,8 @@ export class History {
     this.runs = new OwnRuns(core);
     this.#core = core;
     this.#bytesMax = bytesMax;
-    this.dependencies = new Dependencies(store, this.runs);
+    this.dependencies = new Dependencies(store, this.runs, (dots) => this.#inDoubt(dots));
+    this.unjudged = new Unjudged(core.engine, this.runs);
     [this.#start, this.#overflow] = readChecksummed(store.get(START), readPositions) ?? [null, null];
     for (const [key, value] of store.range(SPARED, endOfPrefix(SPARED)))
       readChecksummed(value, (reader) => this.#spare(reader.byteStringBlob(), dotAt(key), Clock.read(reader)));
@@ -120,8 +124,45 @@ export class History {
     if (this.byteCount <= this.#bytesMax) return;
     this.#core.count('upload: history full');
     this.#core.log('warn', 'too many unsent changes; their batches may reach a member in parts');
+    this.#drop();
+  }
+
+  /** An actor's first batch needs its node record, so the replaced ones stay while they take at most half the room. */
+  #drop(): void {
+    const { store } = this.#core.engine;
+    const kept: Replaced[] = [];
+    let bytes = 0;
+    for (const [key, value] of store.range(REPLACED, SPARED)) {
+      if (!readChecksummed(value, (reader) => reader.byteStringBlob().startsWith(NODES))) continue;
+      kept.push(readChecksummed(Uint8Array.from(value), readReplaced) as Replaced);
+      bytes += key.length + value.length;
+    }
+    this.#deleteRange(REPLACED, START);
+    this.#spared.clear();
+    this.#bytes = 0;
+    for (const event of bytes > this.#bytesMax / 2 ? [] : kept) this.#putReplaced(event);
     this.#overflow = this.runs.end;
-    this.#forgetBefore(this.runs.end);
+    this.#start ??= this.runs.start;
+    this.#isStartSaved = false;
+    this.#saveStart();
+    this.dependencies.overflowed((dot) => this.#isHeld(dot));
+  }
+
+  #isHeld({ actor, n }: Dot): boolean {
+    return this.#core.engine.pathOf(actor, n) !== null;
+  }
+
+  /** The unsent events before the last overflow. Some of them are dropped. */
+  get overflowed(): Clock {
+    const { runs } = this;
+    return this.#overflow === null ? new Clock() : runs.allFrom(this.#start).minus(runs.allFrom(this.#overflow));
+  }
+
+  #inDoubt(dots: Clock): Clock {
+    const { overflowed } = this;
+    for (const dot of dotsOf(dots.intersect(overflowed)))
+      if (!this.#isHeld(dot) && this.replaced(dot) === null) return overflowed;
+    return new Clock();
   }
 
   #isUnsent(dot: Dot): boolean {
@@ -189,7 +230,9 @@ export class History {
       const lacking = runs.firstLacking(peer, this.#start);
       if (lacking !== null && first !== null && runs.isBefore(lacking, first)) first = lacking;
     }
-    if (links.length > 0) this.#forgetBefore(first);
+    // Until its notice is here, an undo may still come to depend on a refused batch by a dropped event.
+    const awaitsNotice = links.some(({ refusalDots }) => refusalDots && !this.#core.engine.clock.contains(refusalDots));
+    if (links.length > 0 && (!awaitsNotice || this.overflowed.isEmpty)) this.#forgetBefore(first);
   }
 
   #forgetBefore(position: Dot | null): void {
@@ -209,6 +252,7 @@ export class History {
     for (const path of this.#spared.keys()) this.#forgetSpared(path, isOld);
     this.dependencies.forgetBefore(position);
     this.#start = position;
+    if (this.#overflow !== null && !runs.isBefore(position, this.#overflow)) this.#overflow = null;
     this.#isStartSaved = false;
     if (this.byteCount < bytes) this.#saveStart();
   }
@@ -243,8 +287,7 @@ export class History {
 
   /** Whether this event is known to have reached a member. */
   wasSent(dot: Dot): boolean {
-    const isBefore = (position: Dot | null): boolean => position !== null && this.runs.isBefore(dot, position);
-    if (isBefore(this.#start) && !isBefore(this.#overflow)) return true;
+    if (this.#start !== null && this.runs.isBefore(dot, this.#start)) return true;
     return [...this.#core.holders.listed()].some((member) => this.#core.clockOf(member)?.has(dot.actor, dot.n));
   }
 

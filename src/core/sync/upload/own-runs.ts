@@ -78,6 +78,12 @@ export class OwnRuns {
     return a.actor === b.actor ? a.n < b.n : this.#indexOf(a.actor) < this.#indexOf(b.actor);
   }
 
+  /** The first event, or null if the leaf has never written. */
+  get start(): Dot | null {
+    const [first] = this.#runs;
+    return first === undefined ? null : { actor: first.actor, n: 1 };
+  }
+
   /** The position after the last event, or null if the leaf has never written. */
   get end(): Dot | null {
     const last = this.#runs.at(-1);

@@ -28,8 +28,8 @@ import { type History, WITHHELD_PATH } from './history.ts';
 /** Longer: a write waits longer for a member that has stopped answering. Shorter: two members judge it more often. */
 const TURN_MS = 2_000;
 /**
- * How long a batch is sent again that the member rejects without `postponed`. It exceeds a limit on records, or the
- * member is of an earlier release and does not say why.
+ * How long a batch is sent again that the member rejects without waiting for anything. It then exceeds a limit on
+ * records.
  */
 const STALL_MS = 20_000;
 /** The pause after a refusal is half the time without progress, within these bounds. */
@@ -96,6 +96,13 @@ export class Upload {
   /** Sends what it can. Returns true if pushes and rounds may go on. Throws `RecordDamaged`. */
   advance(nowMs: number): boolean {
     const { peer, info } = this.#link;
+    const isDone = this.#advance(nowMs);
+    if (this.#isOff && info?.appliesRules === true) this.#uploads.history.unjudged.add(peer.behind);
+    return isDone;
+  }
+
+  #advance(nowMs: number): boolean {
+    const { peer, info } = this.#link;
     const { runs } = this.#uploads.history;
     const outbox = this.#outbox;
     this.dueMs = Infinity;
@@ -134,12 +141,22 @@ export class Upload {
     const { refusalDots, postponed } = this.#link;
     // The member postpones refusals until the earlier notices are here, which may take long on a slow link.
     if (refusalDots !== null && !this.#core.engine.clock.contains(refusalDots)) this.#stall = this.#rejection = null;
-    if (postponed !== this.#postponed) this.#rejection = null;
+    if (postponed !== this.#postponed || this.#mayAwaitMember()) this.#rejection = null;
     this.#postponed = postponed;
     this.#rejection = waitFor(first, this.#rejection, nowMs);
     const stalledMs = nowMs - (this.#stall = waitFor(first, this.#stall, nowMs)).sinceMs;
     this.#retryMs = nowMs + Math.min(Math.max(RETRY_MS_MIN, stalledMs / 2), RETRY_MS_MAX);
     if (nowMs - this.#rejection.sinceMs >= STALL_MS) this.#turnOff('upload: stalled');
+  }
+
+  /** A member of 0.2.0 sends no `postponed`. It waits while it lacks events of others that another member may have. */
+  #mayAwaitMember(): boolean {
+    const { holders, memberLinks } = this.#core;
+    const { peer, info } = this.#link;
+    const missing = peer.behind.minus(this.#uploads.history.runs.allFrom(null));
+    const lacking = [...memberLinks].filter((link) => link.isReady && link.peer.behind.contains(missing));
+    const mayHave = (member: string): boolean => !lacking.some((link) => link.info?.node === member);
+    return info?.appliesRules === true && !missing.isEmpty && [...holders.listed()].some(mayHave);
   }
 
   #turnOff(reason: string): void {
@@ -177,7 +194,10 @@ export class Upload {
     while (!reader.isSpent) {
       const batch = reader.next(link.info?.appliesRules === true ? 0 : Math.max(1, recordsBytes - writer.byteCount));
       isGap = batch === 'gap';
-      if (typeof batch === 'object' && batch.records.length > 0) {
+      if (
+        typeof batch === 'object' &&
+        (batch.records.length > 0 || (!batch.isSplit && reader.dropped.max(batch.actor) >= batch.from))
+      ) {
         const checked = this.#afterValidation(batch, writer);
         if (checked === null && writer.batches.length === 0) return false;
         if (checked === null || !this.#mayFollow(writer.batches.at(-1), batch) || !writer.add(checked)) break;
@@ -186,6 +206,7 @@ export class Upload {
       position = reader.position;
       if (typeof batch === 'string') break;
     }
+    if (!reader.dropped.isEmpty) history.unjudged.add(reader.dropped);
     this.#position = position;
     const isLast = history.runs.firstFrom(position) === null;
     if (writer.batches.length > 0 && !this.#sendMessage(writer, isLast, nowMs))
@@ -201,7 +222,7 @@ export class Upload {
     const { history, outcomes } = this.#uploads;
     const { info, peer } = this.#link;
     const first = { actor: batch.actor, n: batch.from };
-    const earlier = history.dependencies.of(first);
+    const earlier = history.dependencies.of(first)?.earlier;
     if (earlier === undefined) return batch;
     if (outcomes.isHandedBack(earlier)) return { ...batch, isSurplus: true };
     const isLacking = !peer.hasAll(earlier);

@@ -6,7 +6,14 @@ import { WebSocket } from 'ws';
 import { refusedWrites } from '../../../../src/app/accounts/index.ts';
 import { open as openPage } from '../../../../src/browser/open.ts';
 import { collection, counter, defineCollection, field, set } from '../../../../src/app/collections/index.ts';
-import { generateKey, issueToken, type OpenOptions, type Rule, type Store } from '../../../../src/index.ts';
+import {
+  generateKey,
+  issueToken,
+  type OpenOptions,
+  type ReadingRule,
+  type Rule,
+  type Store,
+} from '../../../../src/index.ts';
 import { type UndoOptions, undoHistory } from '../../../../src/app/live/index.ts';
 import { GroupCommit } from '../../../../src/runtime/node/group-commit.ts';
 import { History } from '../../../../src/core/sync/upload/history.ts';
@@ -81,6 +88,14 @@ async function setUp(device: Device, options: UndoOptions = { groupMs: 0 }, quot
     await settle();
   };
   return { member, proxy, store, history, settle, refused, offline };
+}
+
+/** Makes the leaf drop the unsent values that it has overwritten so far. */
+async function overflowHistory(store: Store): Promise<void> {
+  const spy = vi.spyOn(History.prototype, 'byteCount', 'get').mockReturnValue(2 ** 30);
+  later(() => spy.mockRestore());
+  for (const value of [1, 2]) await store.register('filler').set(value);
+  spy.mockRestore();
 }
 
 const TOO_MUCH = 1_000_000;
@@ -351,6 +366,57 @@ describe.each(Object.keys(DEVICES) as Device[])('on %s', { timeout: 120_000 }, (
       }
     },
   );
+
+  // The set tells the rule which step it judges, because it is not asked about the overwritten ones.
+  test.each([
+    ['do! undo', 0],
+    ['do! undo redo', 0],
+    ['do! undo redo!', 0],
+    ['do undo! redo', 5],
+    ['do undo! redo undo', 5],
+    ['do! undo reset', -7],
+    ['do! undo reset!', 0],
+    ['do! undo reset! add reset', -7],
+  ])('without its upload history, "%s" changes a counter by %i, after a restart', async (story, change) => {
+    pageCount++;
+    const steps = story.split(' ');
+    const validate: ReadingRule = ({ key }, reader) =>
+      key !== 'n' || !steps[reader.set('steps').size - 1]?.endsWith('!');
+    const { member, proxy } = await openProxied({ key, validate, pace: QUICK, spaces: spacesOption() });
+    if (device === 'a named space') await member.spaces.enable({ copies: 1 });
+    const place = device === 'a follower tab' ? {} : { storage: undefined, dir: temporaryDir() };
+    const options = { ...place, join: [proxy.url], token: tokenOf('ann') };
+    const first = await DEVICES[device](options);
+    const count = first.counter('n');
+    await count.add(7);
+    await first.synced();
+    const { undo, redo } = undoHistory(first, { prefixes: ['n'] });
+    const acts = { undo, redo, do: () => count.add(5), add: () => count.add(1), reset: () => count.reset() };
+    proxy.cut();
+    for (const [at, step] of steps.entries()) {
+      await first.set('steps').add(at);
+      await acts[step.replace('!', '') as 'do']();
+    }
+    await overflowHistory(first);
+    for (const each of [first, ...tabs.splice(0)]) await each.close();
+    const store = await DEVICES[device](options);
+    proxy.mend();
+    await store.synced();
+    expect(store.counter('n').get()).toBe(7 + change);
+  });
+
+  test('without its upload history, an undo does not store the value of a refused batch', async () => {
+    const { store, history, offline } = await setUp(device);
+    const value = store.register('value');
+    await value.set(0);
+    await offline(async () => {
+      await store.batch(() => [store.register('mark').set('bad'), value.set(1)]);
+      await value.set(2);
+      await history.undo();
+      await overflowHistory(store);
+    });
+    expect(value.get()).toBe(0);
+  });
 
   test.each([
     ['add undo', 7],

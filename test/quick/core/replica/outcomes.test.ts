@@ -1,15 +1,18 @@
 /** A leaf's batch has one outcome. Quorums, dependent batches and sync points read it, and no outage changes it. */
 import { describe, expect, test } from 'vitest';
+import { Clock } from '../../../../crdts/clock.ts';
 import type { Dot } from '../../../../crdts/dot.ts';
 import type { Edit } from '../../../../crdts/engine.ts';
 import { keyPrefix, typed } from '../../../../crdts/path.ts';
 import { addToCounter } from '../../../../crdts/types/counter.ts';
 import { removeRecord, setRegister } from '../../../../crdts/types/register.ts';
 import type { Grant } from '../../../../src/core/cluster/grants.ts';
+import { decodeFrame, encodeMessage } from '../../../../src/core/protocol/codec.ts';
 import type { Level } from '../../../../src/core/protocol/terms.ts';
 import type { ReplicaOptions } from '../../../../src/core/replica/contract.ts';
 import { roleInNodeWith } from '../../../../src/core/replica/roles.ts';
 import { encodeState, REFUSAL_STATE, refusalsIn, RUNS_MAX } from '../../../../src/core/replica/stored-refusals.ts';
+import { encodeClock } from '../../../../src/core/sync/wire-clock.ts';
 import { type Sent, type WireNode, World } from '../../../support/wire.ts';
 
 /** "second" is allowed only after "first", so it is refused if the leaf sends just the values that it still holds. */
@@ -54,9 +57,9 @@ class Story extends World {
     for (let turn = 0; turn < 4; turn++) this.meet(member);
   }
 
-  restart(): void {
+  restart(options: Partial<ReplicaOptions> = {}): void {
     this.settle();
-    this.leaf = this.node('leaf', { role: 'leaf', store: this.leaf.store });
+    this.leaf = this.node('leaf', { role: 'leaf', store: this.leaf.store, ...options });
   }
 
   /** Returns a function that tells how the request has ended. */
@@ -229,6 +232,22 @@ describe('an outage changes no verdict, and the leaf knows which member it waits
     for (const node of story.nodes) expect([valuesOf(node, 'b/row'), valuesOf(node, 'b/1')]).toEqual([['second'], []]);
   });
 
+  test('if its own member is of 0.2.0, and does not say that it waits', () => {
+    const story = new Story();
+    story.cut(story.between);
+    CAUSES['a refusal needs an event of that member']?.(story);
+    for (const value of ['first', 'second']) story.write(set('row', value));
+    story.tap = ({ bytes, message }) =>
+      message?.type === 'postponed'
+        ? encodeMessage({ ...message, type: 'unsettled', dots: encodeClock(new Clock()) }, decodeFrame(bytes).number)
+        : bytes;
+    story.connect(story.leaf, story.a);
+    story.run(90_000);
+    story.connect(story.a, story.b);
+    story.run(60_000);
+    expect([valuesOf(story.a, 'row'), story.leaf.count('upload: stalled')]).toEqual([['second'], 0]);
+  });
+
   test('if that member is connected, but its messages are late', () => {
     const story = new Story();
     const deliver = story.delay(story.b, story.a);
@@ -328,6 +347,72 @@ describe('a batch that depends on another', () => {
     story.leaf.replica.regrant(ONLY_B, story.now());
     story.meetOften(member);
     expect(['b/0', 'b/1', 'b/2'].map((key) => valuesOf(member, key))).toEqual([['new'], [], ['new']]);
+  });
+});
+
+describe('after the history has overflowed', () => {
+  function overflow(story: Story): void {
+    const before = story.leaf.count('upload: history full');
+    for (let at = 0; story.leaf.count('upload: history full') === before; at++) story.write(set('typed', `v${at}`));
+  }
+
+  const CASES = [0, 1, 2].flatMap((at) => [false, true].map((restarts) => ({ at, restarts })));
+
+  test.each(CASES)('a batch shares the refusal of one that it depends on (%o)', ({ at, restarts }) => {
+    for (const mark of ['good', 'bad']) {
+      const story = new Story({ historyBytes: 2_000 });
+      const pause = (step: number): void => {
+        if (step === at) overflow(story);
+        if (restarts) story.restart({ historyBytes: 2_000 });
+      };
+      pause(0);
+      const dependsOn = story.write(set('mark', mark), add(5), set('k', 'one')).slice(-1);
+      story.write(set('k', 'two'));
+      pause(1);
+      story.write({ ...set('passing', 'undo'), dependsOn }, set('k', 'one'), set('undone', 'yes'));
+      story.write({ ...set('passing', 'redo'), dependsOn });
+      story.write(set('passing', 'last'));
+      pause(2);
+      story.meet(story.a, 6_000);
+      for (const node of [story.a, story.b, story.leaf]) {
+        const isUndone = [valuesOf(node, 'k').includes('one'), valuesOf(node, 'undone').includes('yes')];
+        expect([...isUndone, valuesOf(node, 'passing')]).toEqual([mark === 'good', mark === 'good', ['last']]);
+        expect(node.replica.engine.clock.equals(story.a.replica.engine.clock)).toBe(true);
+      }
+    }
+  });
+
+  test('later batches are judged one by one', () => {
+    const story = new Story({ historyBytes: 2_000 });
+    overflow(story);
+    const ends = ['first', 'second'].map((value) => story.ask(story.write(set('y', value))));
+    story.meet(story.a, 6_000);
+    expect([valuesOf(story.a, 'y'), ...ends.map((end) => end())]).toEqual([['second'], 'reached', 'reached']);
+  });
+
+  test('the dependencies of overwritten batches are dropped too', () => {
+    const story = new Story({ historyBytes: 2_000 });
+    let dependsOn: Dot[] = [];
+    for (let at = 0; at < 500; at++) dependsOn = story.write({ ...set('k', `v${at}`), dependsOn });
+    expect([...story.leaf.store.range('h\0\0sd', 'h\0\0se')].length).toBeLessThan(100);
+  });
+
+  function corrupt({ leaf: { store } }: Story): void {
+    for (const [key, value] of [...store.range('h\0\0o', 'h\0\0p')]) store.put(key, value.toReversed());
+  }
+
+  test.each([overflow, corrupt])('no quorum confirms a write that no rule has seen (%o)', (lose) => {
+    const story = new Story({ historyBytes: 2_000 });
+    const writes = [set('k', 'good'), set('k', 'bad'), set('x', 'bad'), set('x', 'good')].map((edit) =>
+      story.write(edit),
+    );
+    lose(story);
+    for (const member of [story.a, story.b]) {
+      const ends = writes.map((dots) => story.ask(dots));
+      story.meet(member, 6_000);
+      expect(ends.map((end) => end())).toEqual(['forgotten', 'refused', 'forgotten', 'reached']);
+      story.restart();
+    }
   });
 });
 

@@ -1,0 +1,72 @@
+/** This leaf, with members of the releases that have write rules. */
+import { mkdtempSync, rmSync } from 'node:fs';
+import { createRequire } from 'node:module';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { pathToFileURL } from 'node:url';
+import { beforeAll, describe, expect, test, vi } from 'vitest';
+import { z } from 'zod';
+import { refusedWrites } from '../../../../src/app/accounts/index.ts';
+import * as collections from '../../../../src/app/collections/index.ts';
+import { undoHistory } from '../../../../src/app/live/index.ts';
+import { History } from '../../../../src/core/sync/upload/history.ts';
+import type { open, OpenOptions, Store } from '../../../../src/index.ts';
+import { buildRelease, hasCommit } from '../../../support/released.ts';
+import { afterEachTidy, later, openStore } from '../../../support/stores.ts';
+
+afterEachTidy();
+
+const FIELDS = { title: z.string(), state: z.string().default('open') };
+const tasksOf = ({ defineCollection }: typeof collections) => defineCollection('tasks', FIELDS, { isOrdered: true });
+
+function overflowHistory(leaf: Store): void {
+  const spy = vi.spyOn(History.prototype, 'byteCount', 'get').mockReturnValue(2 ** 30);
+  for (const value of [1, 2]) void leaf.register('filler').set(value);
+  spy.mockRestore();
+}
+
+for (const [version, commit] of Object.entries({ '0.1.0c': '40cd10a', '0.2.0': 'fb126d83' }))
+  describe.skipIf(!hasCommit(commit))(`a member of ${version}`, () => {
+    let released: typeof collections & { open: typeof open };
+    beforeAll(async () => {
+      const dir = mkdtempSync(join(tmpdir(), 'hearsay-release-'));
+      buildRelease({ commit }, dir);
+      const { resolve } = createRequire(join(dir, 'package.json'));
+      const load = (name: string) => import(/* @vite-ignore */ pathToFileURL(resolve(name)).href);
+      released = { ...(await load('hearsay')), ...(await load('hearsay/collections')) };
+      return () => rmSync(dir, { recursive: true });
+    }, 180_000);
+
+    async function setUp(validate: OpenOptions['validate']): Promise<{ member: Store; leaf: Store }> {
+      const listen = { port: 0, host: '127.0.0.1' };
+      const member = await released.open({ storage: 'memory', listen, discovery: 'none', validate });
+      later(() => member.close());
+      const leaf = await openStore({ storage: 'memory', role: 'leaf', join: [member.address as string] });
+      await leaf.register('value').set(0);
+      await leaf.synced();
+      return { member, leaf };
+    }
+
+    test.each([true, false])('accepts an insert with defaults (with the history: %s)', async (hasHistory) => {
+      const tasks = tasksOf(released);
+      const { member, leaf } = await setUp(
+        version === '0.2.0' ? released.rowRules(tasks, { insert: () => true }) : released.schemaRule(tasks),
+      );
+      for (const id of 'ba') void collections.collection(leaf, tasksOf(collections)).insert({ id, title: id });
+      const written = leaf.map('tasks/a').toObject();
+      if (!hasHistory) overflowHistory(leaf);
+      await leaf.synced();
+      expect(member.map('tasks/a').toObject()).toEqual({ ...written, state: 'open' });
+      expect(refusedWrites(leaf).get()).toEqual([]);
+    });
+
+    if (version === '0.2.0')
+      test('refuses the undo that restores a refused value, without the history', async () => {
+        const { member, leaf } = await setUp(({ newValue }) => newValue !== 'bad');
+        const [value, { undo }] = [leaf.register('value'), undoHistory(leaf, { groupMs: 0 })];
+        void [leaf.batch(() => [leaf.register('mark').set('bad'), value.set(1)]), value.set(2), undo()];
+        overflowHistory(leaf);
+        await leaf.synced();
+        expect(member.register('value').get()).toBe(0);
+      });
+  });
