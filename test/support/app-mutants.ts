@@ -169,7 +169,7 @@ export const APP_MUTANTS: readonly AppMutant[] = [
     law: 'Law1',
     fault: 'a leaf gives up its batches while a member is away',
     options: { ...VOTING, members: 2, faults: ['outage'] },
-    seed: 3,
+    seed: 29,
     patches: [['core/sync/upload/upload', 'postponed !== this.#postponed || this.#mayAwaitMember()', 'false']],
   },
   {

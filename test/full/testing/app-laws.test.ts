@@ -48,9 +48,9 @@ test('a sign-out leaves no database of a space that the leader tab had open', { 
   expect(counts['sign-outs']).toBe(1);
 });
 
-test('a vote is judged apart from those that a stopped member has passed only to devices', { timeout }, async () => {
+test.each([3, 53])('votes are judged one by one while a member is away (seed %i)', { timeout }, async (seed) => {
   const options: BoardOptions = { hasUndo: false, isOnlyVoting: true, members: 2, faults: ['outage'] };
-  const { counts } = await boardWith().testBoard(options, { seed: 3, runs: 1 });
+  const { counts } = await boardWith().testBoard(options, { seed, runs: 1 });
   expect(counts['members stopped']).toBeGreaterThan(0);
 });
 

@@ -46,8 +46,7 @@ export class BatchReader {
   position: Dot;
   /** The dropped events in the returned batches. */
   readonly dropped = new Clock();
-  /** The events that may be passed over if they are dropped. */
-  readonly #overflowed: Clock;
+  readonly #passesDropped: boolean;
   /** The leaf's events from `position` on. */
   readonly #later: Clock;
   readonly #core: Core;
@@ -72,9 +71,8 @@ export class BatchReader {
     this.#later = history.runs.allFrom(position);
     const { overflowed } = history;
     // Only a round delivers a delete whose tombstone is pruned.
-    const mayPass =
+    this.#passesDropped =
       link.info?.appliesRules === true && !isBelow(overflowed.intersect(this.#later), core.engine.watermarks);
-    this.#overflowed = mayPass ? overflowed : new Clock();
     this.#overtaken = link.peer.behind.contains(this.#later) ? null : new Map();
   }
 
@@ -173,7 +171,7 @@ export class BatchReader {
 
   /** An actor's first event is its node record, without which a member takes no other. */
   #mayPass(dot: Dot): boolean {
-    return dot.n > 1 && this.#overflowed.has(dot.actor, dot.n) && !this.#history.wasSent(dot);
+    return dot.n > 1 && this.#passesDropped && !this.#history.mayBeSent(dot);
   }
 
   #eventAt(dot: Dot): Event | null {

@@ -285,9 +285,10 @@ export class History {
 
   // ---------------------------------------------------------------- reading
 
-  /** Whether this event is known to have reached a member. */
-  wasSent(dot: Dot): boolean {
-    if (this.#start !== null && this.runs.isBefore(dot, this.#start)) return true;
+  /** Whether a member may have this missing event. Only an overflow drops unsent ones, and a crash may lose `#start`. */
+  mayBeSent(dot: Dot): boolean {
+    const isBefore = (position: Dot | null): boolean => position !== null && this.runs.isBefore(dot, position);
+    if (isBefore(this.#start) || !isBefore(this.#overflow)) return true;
     return [...this.#core.holders.listed()].some((member) => this.#core.clockOf(member)?.has(dot.actor, dot.n));
   }
 

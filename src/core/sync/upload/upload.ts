@@ -249,10 +249,10 @@ export class Upload {
     const { history, outcomes } = this.#uploads;
     const gap = (this.#gap = waitFor(position, this.#gap, nowMs));
     const isJudged = this.#link.info?.appliesRules === true;
-    const wasSent = history.wasSent(position) || outcomes.isHandedBack(clockOf([position]));
+    const mayBeSent = history.mayBeSent(position) || outcomes.isHandedBack(clockOf([position]));
     if (isJudged && (nowMs < gap.sinceMs + TURN_MS || !this.#outbox.isEmpty))
       this.dueMs = this.#retryMs = nowMs + RETRY_MS_MIN;
-    else if (isJudged && wasSent && this.#askedGap !== gap) {
+    else if (isJudged && mayBeSent && this.#askedGap !== gap) {
       const { actor } = position;
       // A member of an earlier release closes the link if an actor's first batch lacks the node record.
       const from = Math.max(2, position.n);

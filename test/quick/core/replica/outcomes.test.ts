@@ -209,6 +209,13 @@ describe('an outage changes no verdict, and the leaf knows which member it waits
       story.meet(story.b);
       story.restart();
     },
+    'that member has overwritten a write, and the leaf has restarted'(story) {
+      story.write(set('y', 'mine'));
+      story.meet(story.b);
+      story.b.data.register('y').set('theirs');
+      story.meet(story.b);
+      story.restart();
+    },
     'that member may have accepted a split batch'(story) {
       story.write(set('a/1', 'new'), set('b/1', 'new'));
       story.leaf.replica.regrant(ONLY_B, story.now());
