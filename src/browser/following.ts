@@ -19,7 +19,7 @@ import type { Clock } from '../../crdts/clock.ts';
 import type { Dot } from '../../crdts/dot.ts';
 import type { Edit, Engine } from '../../crdts/engine.ts';
 import { HearsayError } from '../../crdts/error.ts';
-import { removalOf, removalsUnder } from '../../crdts/handles.ts';
+import { removalOf } from '../../crdts/handles.ts';
 import type { Lists } from '../../crdts/list-counts.ts';
 import type { Path } from '../../crdts/path.ts';
 import type { Entry } from '../../crdts/record.ts';
@@ -209,6 +209,10 @@ export class Following implements WritingHost, Successor {
     return isProvisional(dot) ? this.#pending.get(batchNumberOf(dot))?.write : undefined;
   }
 
+  get skipped(): SpaceContext['skipped'] {
+    return this.#context.skipped;
+  }
+
   get unapplied(): readonly Edit[] {
     return this.#seen.edits;
   }
@@ -233,7 +237,7 @@ export class Following implements WritingHost, Successor {
   }
 
   removeUnder(prefix: Path, demand: Demand = this.#demand): Write {
-    const edits = removalsUnder(this, prefix);
+    const edits = this.#context.skipped.removalsUnder(this, prefix);
     const isListed = this.#batch !== null || edits.length <= LISTED_REMOVALS_MAX;
     return isListed ? this.write(edits, demand) : this.#order(edits, { removeUnder: prefix }, demand);
   }
@@ -251,6 +255,7 @@ export class Following implements WritingHost, Successor {
       this.#batch = null;
       return this.#order(edits, edits.map(intentOf), demand, write, settle);
     } catch (error) {
+      this.#context.skipped.clear();
       fail(write, error as HearsayError);
       settle();
       throw error;
@@ -261,7 +266,7 @@ export class Following implements WritingHost, Successor {
 
   #order(edits: readonly Edit[], what: Order['what'], demand: Demand, existing?: Write, settled?: () => void): Write {
     if (this.#end !== undefined) throw this.#end;
-    const { w, timeoutMs, operationId, reliesOn, signal } = demand;
+    const { w, timeoutMs, operationId, reliesOn, signal } = this.#context.skipped.takeInto(demand);
     signal?.throwIfAborted();
     if (w !== undefined) requiredCount(w, this.memberCount, 'w');
     if (this.#pendingBytes > PENDING_BYTES_MAX) {

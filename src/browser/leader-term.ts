@@ -160,7 +160,7 @@ export async function openTerm(parts: TermParts): Promise<Term> {
   const home = opened.home as SpacesHome;
   const { host, node } = opened.space;
   parts.listen(store);
-  const own = (made.own = new OwnWrites(host, config.consistency, following.nextNumber));
+  const own = (made.own = new OwnWrites(host, config.consistency, following.nextNumber, following.skipped));
   const leading = (made.leading = new Leading({
     name,
     tab,

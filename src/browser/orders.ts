@@ -85,7 +85,7 @@ export class Orders {
     const dots = dotsOfRuns(result.runs);
     if (w === undefined) return { number, dots, acknowledged: [] };
     const [{ acknowledged }] = await Promise.all([
-      dots.length === 0 ? { acknowledged: [] } : this.#node.quorum.replicate(dots, { copies: w, timeoutMs }),
+      this.#node.quorum.replicate(dots, { copies: w, timeoutMs }),
       reliesOn && this.#host.write([], { w, timeoutMs, reliesOn }),
     ]);
     return { number, dots, acknowledged };

@@ -10,7 +10,6 @@
  */
 import type { Edit, Engine } from '../../crdts/engine.ts';
 import type { HearsayError } from '../../crdts/error.ts';
-import { removalsUnder } from '../../crdts/handles.ts';
 import type { Lists } from '../../crdts/list-counts.ts';
 import type { Path } from '../../crdts/path.ts';
 import type { Entry } from '../../crdts/record.ts';
@@ -20,13 +19,14 @@ import { type Receipt, Write } from '../runtime/node/write.ts';
 import type { Demand, WritingHost } from '../api/store/space/store-host.ts';
 import { LISTED_REMOVALS_MAX, shownAt, shownUnder } from './shown.ts';
 import { isOfRole, type Shown } from './tabs.ts';
+import { Skipped } from '../api/store/space/relied-on.ts';
 import { positions } from '../api/store/space/positions.ts';
 
 /** A write that another tab may have to apply. */
 export interface Kept {
   readonly number: number;
   readonly what: readonly Edit[] | { readonly removeUnder: Path };
-  readonly demand: Demand;
+  demand: Demand;
   /** What the store had before the write. Missing if it could not be read. */
   shown?: Shown | undefined;
   /** What the caller has got. */
@@ -45,6 +45,8 @@ export class OwnWrites implements WritingHost {
   readonly #host: WritingHost;
   readonly #demand: Demand;
   readonly #nextNumber: () => number;
+  /** The tab's. The host has another context. */
+  readonly #skipped: Skipped;
   /** Oldest first. */
   #kept: Kept[] = [];
   /** Frames being committed, each with the number of its last write. */
@@ -55,7 +57,8 @@ export class OwnWrites implements WritingHost {
   readonly #successor = new Promise<((kept: Kept) => Write) | null>((resolve) => (this.#end = resolve));
 
   /** `demand` is the default for writes that specify none. It must match the host's default. */
-  constructor(host: WritingHost, demand: Demand, nextNumber: () => number) {
+  constructor(host: WritingHost, demand: Demand, nextNumber: () => number, skipped = new Skipped()) {
+    this.#skipped = skipped;
     this.#demand = demand;
     this.#host = host;
     this.#nextNumber = nextNumber;
@@ -88,13 +91,16 @@ export class OwnWrites implements WritingHost {
 
   write(edits: readonly Edit[], demand?: Demand): Write {
     const composing = this.#composing;
-    if (composing === null) return this.#keep(edits, demand, () => this.#host.write(edits, demand));
+    if (composing === null)
+      return this.#keep(edits, this.#skipped.takeInto(demand ?? this.#demand), (kept) =>
+        this.#host.write(edits, kept.demand),
+      );
     composing.edits.push(...edits);
     return (composing.write = this.#host.write(edits, demand));
   }
 
   removeUnder(prefix: Path, demand?: Demand): Write {
-    if (this.#composing !== null) return this.write(removalsUnder(this, prefix), demand);
+    if (this.#composing !== null) return this.write(this.#skipped.removalsUnder(this, prefix), demand);
     return this.#keep({ removeUnder: prefix }, demand, () => this.#host.removeUnder(prefix, demand));
   }
 
@@ -107,11 +113,14 @@ export class OwnWrites implements WritingHost {
         this.#host.batch(() => {
           const result = compose();
           kept.shown = this.#shown(composing.edits);
+          kept.demand = this.#skipped.takeInto(kept.demand);
+          for (const prefix of kept.demand.reliesOn ?? []) this.#host.context?.skipped.add(prefix);
           return result;
         }, demand);
       return this.#keep(composing.edits, demand, carryOut, () => composing.write);
     } finally {
       this.#composing = null;
+      this.#skipped.clear();
     }
   }
 

@@ -10,6 +10,7 @@ import type { Edit } from '../../crdts/records.ts';
 import { Replica } from '../../crdts/replica.ts';
 import type { StepListener, WriteListener } from '../../src/app/live/source.ts';
 import type { Write } from '../../src/runtime/node/write.ts';
+import { Skipped } from '../../src/api/store/space/relied-on.ts';
 import type { AppStore } from '../../src/api/store/app-store.ts';
 
 /** Its entries never change their dots, so it need not know them. */
@@ -31,7 +32,7 @@ class ManualReplica extends Replica {
       });
     const removeUnder = (prefix: Path): Write => write(removalsUnder(host, prefix));
     Object.assign(host, {
-      context: { space: this, notes: {}, observer: this.#sourceOver(host) },
+      context: { space: this, notes: {}, skipped: new Skipped(), observer: this.#sourceOver(host) },
       write,
       removeUnder,
     });

@@ -3,7 +3,7 @@ import { HearsayError } from '../../../crdts/error.ts';
 import { removalsUnder } from '../../../crdts/host.ts';
 import { endOfName } from '../../../crdts/path.ts';
 import type { Edit } from '../../../crdts/records.ts';
-import { EDITED_SUFFIX, editOf, ID_SUFFIX, isId } from '../../../crdts/row-layout.ts';
+import { EDITED_SUFFIX, editOf, ID_SUFFIX, isId, suffixOf } from '../../../crdts/row-layout.ts';
 import { setRegister } from '../../../crdts/types/register.ts';
 import { turnOn } from '../../../crdts/types/toggle.ts';
 import { type Hub, hubOf } from '../live/hub.ts';
@@ -241,6 +241,7 @@ export class Collection<F extends Fields> {
   readonly update = (id: string, changes: Patch<F>): Write => {
     const target = this.targetOf(id);
     const edits = updateEdits(this.definition, target, changes).map((edit) => editOf(target.map, edit));
+    this.#noteSkipped(target, changes, edits);
     return this.#edit(id, edits);
   };
 
@@ -248,6 +249,7 @@ export class Collection<F extends Fields> {
   readonly resolve = (id: string, choices: Patch<F>): Write => {
     const target = this.targetOf(id);
     const edits = resolveEdits(this.#table, target, choices).map((edit) => editOf(target.map, edit));
+    this.#noteSkipped(target, choices, edits);
     return this.#edit(id, edits);
   };
 
@@ -265,6 +267,16 @@ export class Collection<F extends Fields> {
     // A row that the table has not read was never shown, and the table would never forget its readings.
     const readings = table.hasRead(id) ? table.readings : new Readings();
     return { id, map: table.pathOf(id), stored: storedIn(table.hub.source), readings };
+  }
+
+  /** The write's quorum must also cover the given values that are already stored. Of a set, that may be any element. */
+  #noteSkipped({ map }: Target, given: object, edits: readonly Edit[]): void {
+    for (const name of Object.keys(given)) {
+      const column = this.definition.columns.get(name);
+      if (column === undefined) continue;
+      const path = map + suffixOf(column.storedName, column.type);
+      if (!edits.some((edit) => edit.path === path)) this.#host.context?.skipped.add(path);
+    }
   }
 
   #edit(id: string, edits: readonly Edit[]): Write {

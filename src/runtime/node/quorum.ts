@@ -29,7 +29,7 @@ import type { Replicate, ReplicatedOptions, Replication } from './write.ts';
 type Ask = (deadlineMs: number, now: Now) => RequestId;
 
 export interface QuorumParts {
-  readonly replica: ReplicaQuorums & ReplicaReports & Pick<ReplicaData, 'engine' | 'outcomes'>;
+  readonly replica: ReplicaQuorums & ReplicaReports & Pick<ReplicaData, 'engine' | 'identity' | 'outcomes'>;
   readonly meter: Meter;
   readonly spans: Spans | null;
   readonly logger: Logger;
@@ -76,7 +76,7 @@ export class Quorum {
 
   /**
    * The quorum also covers the `earlier` events that the write relies on. If a batch has changed nothing and names none,
-   * it may repeat any write of this run, so it relies on them all.
+   * it may repeat any write of this node, so it relies on them all.
    */
   async replicateWith(dots: readonly Dot[] | Clock, earlier: Clock, options: ReplicatedOptions): Promise<Replication> {
     const { copies = 'quorum', timeoutMs = QUORUM_TIMEOUT_MS, signal, scope, sloppy } = options;
@@ -91,11 +91,10 @@ export class Quorum {
 
   #covered(dots: readonly Dot[] | Clock, earlier: Clock): readonly Dot[] | Clock {
     if (earlier.isEmpty && (dots instanceof Clock || dots.length > 0)) return dots;
-    const { engine, outcomes } = this.#replica;
-    const { actor, clock } = engine;
+    const { engine, identity, outcomes } = this.#replica;
     const events = earlier.clone();
-    if (events.isEmpty && actor !== null)
-      for (const { from, to } of clock.intervalsOf(actor)) events.add(actor, from, to);
+    for (const { actor } of earlier.isEmpty ? (identity.nodes().get(identity.node)?.runs ?? []) : [])
+      for (const { from, to } of engine.clock.intervalsOf(actor)) events.add(actor, from, to);
     // No state rests on an event that was handed back, although a counter keeps its dot.
     if (outcomes !== undefined) events.removeAll(outcomes.withoutEffectAmong(events));
     events.addAll(asClock(dots));

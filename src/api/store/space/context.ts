@@ -10,6 +10,7 @@ import type { IndexSets } from '../../../core/replica/index-sets.ts';
 import type { StoredRefusal } from '../../../core/replica/stored-refusals.ts';
 import type { Write } from '../../../runtime/node/write.ts';
 import type { SpaceFeatures } from '../features/feature.ts';
+import { Skipped } from './relied-on.ts';
 import type { UndoNote } from './undo-note.ts';
 import { Unwritten } from './unwritten.ts';
 
@@ -72,6 +73,7 @@ export function observeFromOpen(observe: (space: object) => void): void {
 
 export class SpaceContext {
   readonly notes: LeafNotes;
+  readonly skipped = new Skipped();
   readonly unwritten = new Unwritten();
   /** The `SpaceApi` that lives as long as the space. Its type cannot be named here, because space-api.ts depends on this file. */
   space: object | undefined;

@@ -5,8 +5,42 @@
 import { Clock, clockOf } from '../../../../crdts/clock.ts';
 import type { Dot } from '../../../../crdts/dot.ts';
 import type { Edit, Engine } from '../../../../crdts/engine.ts';
+import { type Host, isPresent, removalOf } from '../../../../crdts/host.ts';
 import { endOfPrefix, type Path } from '../../../../crdts/path.ts';
 import type { Entry } from '../../../../crdts/record.ts';
+
+/** The prefixes under which the write or batch that is being composed has skipped something. */
+export class Skipped {
+  readonly #prefixes = new Set<Path>();
+
+  add(prefix: Path): void {
+    this.#prefixes.add(prefix);
+  }
+
+  /** Like `removalsUnder`, and notes the prefix if it has deleted records. */
+  removalsUnder(host: Pick<Host<unknown>, 'scan'>, prefix: Path): Edit[] {
+    const edits: Edit[] = [];
+    for (const [path, entries] of host.scan(prefix, endOfPrefix(prefix))) {
+      if (isPresent(path, entries, 0)) edits.push(removalOf(path));
+      else this.add(prefix);
+    }
+    return edits;
+  }
+
+  /** Call when the write is carried out. Returns its options with the prefixes, and forgets those. */
+  takeInto<Demand extends { readonly w?: unknown; readonly reliesOn?: readonly Path[] | undefined }>(
+    demand: Demand,
+  ): Demand {
+    if (this.#prefixes.size === 0) return demand;
+    const reliesOn = [...(demand.reliesOn ?? []), ...this.#prefixes];
+    this.clear();
+    return demand.w === undefined ? demand : { ...demand, reliesOn };
+  }
+
+  clear(): void {
+    this.#prefixes.clear();
+  }
+}
 
 /** Call after `edits` have made `dots`. Returns the other events under `prefixes`, and those of the unchanged records. */
 export function reliedOn(
@@ -20,7 +54,9 @@ export function reliedOn(
     for (const { actor, n } of entries) if (!own.has(actor, n)) earlier.add(actor, n);
   };
   for (const prefix of prefixes) for (const [, { entries }] of engine.rows(prefix, endOfPrefix(prefix))) add(entries);
-  for (const { path } of edits) {
+  for (const { path, isOwnOnly } of edits) {
+    // An addition is never skipped, and its counter may be large.
+    if (isOwnOnly) continue;
     const { entries } = engine.read(path);
     if (!entries.some(({ actor, n }) => own.has(actor, n))) add(entries);
   }

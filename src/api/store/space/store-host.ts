@@ -46,9 +46,6 @@ export interface Demand {
 
 const NO_DEMAND: Demand = {};
 
-const relyingOn = (prefixes: Iterable<Path>, demand: Demand): Demand =>
-  demand.w === undefined ? demand : { ...demand, reliesOn: [...(demand.reliesOn ?? []), ...prefixes] };
-
 /** A placeholder for drafts until the node has an actor. It is never stored or sent. */
 const NOBODY = '\0\0\0\0\0\0\0\0' as Actor;
 
@@ -78,8 +75,6 @@ export class StoreHost implements Host<Write> {
   readonly #rules: ReplicaData['rules'];
   /** The `Write` that the current batch will return. */
   #batch: Write | null = null;
-  /** The prefixes under which the current batch has skipped a deleted record. */
-  readonly #skipped = new Set<Path>();
 
   /** `demand` holds the default write options. */
   constructor(node: Node, replica: ReplicaData, demand: Demand, context: SpaceContext) {
@@ -182,13 +177,12 @@ export class StoreHost implements Host<Write> {
         return this.#removeMany(prefix, withLater(this.#engine, skipped), demand);
       // Remove expired records too. Otherwise a later, longer time to live would revive their dots.
       if (isPresent(path, entries, 0)) edits.push(removalOf(path));
-      else if (skipped.length < SLICE_RECORDS) skipped.push(...entries);
+      else if (skipped.length < SLICE_RECORDS) skipped.push(...entries.slice(-SLICE_RECORDS));
       // The batch is already too large and will be refused, so stop scanning.
       if (edits.length > BATCH_OPERATIONS_MAX) break;
     }
-    if (skipped.length === 0) return this.#write(edits, demand);
-    if (this.#batch !== null) this.#skipped.add(prefix);
-    return this.#write(edits, relyingOn([prefix], demand));
+    if (skipped.length > 0) this.context.skipped.add(prefix);
+    return this.#write(edits, demand);
   }
 
   #removeMany(prefix: Path, earlier: Clock, { w, timeoutMs, signal, scope, sloppy }: Demand): Write {
@@ -222,19 +216,20 @@ export class StoreHost implements Host<Write> {
     try {
       const edits = this.#drafting.compose(compose);
       this.#batch = null;
-      return this.#carryOut(edits, relyingOn(this.#skipped, demand), write);
+      return this.#carryOut(edits, demand, write);
     } catch (error) {
+      this.context.skipped.clear();
       const never = new Commit();
       never.fail(error as HearsayError);
       write.settle(never, []);
       throw error;
     } finally {
       this.#batch = null;
-      if (this.#skipped.size > 0) this.#skipped.clear();
     }
   }
 
-  #carryOut(edits: readonly Edit[], demand: Demand, write?: Write): Write {
+  #carryOut(edits: readonly Edit[], given: Demand, write?: Write): Write {
+    const demand = this.context.skipped.takeInto(given);
     const { spans } = this.#node;
     if (spans === null) return this.#carryOutUnder(undefined, edits, demand, write);
     return spans.write(this.#node.id, edits.length, demand.scope?.traceparent, (span) =>

@@ -1,16 +1,21 @@
 /** The retry of a write that missed its quorum changes nothing, and must still wait for the quorum. */
+import 'fake-indexeddb/auto';
 import { expect, test } from 'vitest';
+import { WebSocket } from 'ws';
 import { z } from 'zod';
 import { collection, defineCollection } from '../../../../src/app/collections/index.ts';
-import type { Store } from '../../../../src/index.ts';
+import { open as openPage } from '../../../../src/browser/open.ts';
+import type { Rule, Store } from '../../../../src/index.ts';
+import { fakeLocalStorage } from '../../../support/local-storage.ts';
 import { holdersOf, openHiddenCluster } from '../../../support/spaces.ts';
-import { afterEachTidy, openStore } from '../../../support/stores.ts';
+import { afterEachTidy, later, openStore, until } from '../../../support/stores.ts';
 import { useVirtualClock } from '../../../support/virtual-clock.ts';
 
+Object.assign(globalThis, { localStorage: fakeLocalStorage(), WebSocket });
 useVirtualClock();
 afterEachTidy();
 
-const tasks = defineCollection('tasks', { title: z.string() });
+const tasks = defineCollection('tasks', { title: z.string(), note: z.string().optional() });
 
 const WRITES: Record<string, (store: Store) => PromiseLike<unknown>> = {
   key: (store) => store.delete('a'),
@@ -50,6 +55,54 @@ test.each(['member', 'leaf'] as const)('on a %s, a retry needs the same quorum',
     expect.soft(await endOf(a.with({ w: 'all', timeoutMs: 200 }).delete(key))).toBe('QuorumNotReached');
     expect(await endOf(store.with({ w: 1 }).delete(key))).toBe('reached');
   }
+});
+
+test.each(['a leaf', 'a leader tab', 'a follower tab'])(
+  'in %s, what a write skips is not confirmed before its verdict',
+  async (place) => {
+    const validate: Rule = ({ key, newValue }) => key !== 'locked' && newValue !== 'bad';
+    const member = await openStore({ storage: 'memory', listen: { port: 0 }, validate });
+    await member.batch(() => [
+      member.register('locked').set(1),
+      collection(member, tasks).insert({ id: 't', title: 'old' }),
+    ]);
+    const options = { join: [member.address as string], w: 1 };
+    const openTab = async (): Promise<Store> => {
+      const tab = await openPage({ name: place, ...options });
+      later(() => tab.close());
+      return tab;
+    };
+    if (place === 'a follower tab') await openTab();
+    const store = await (place === 'a leaf' ? openStore({ storage: 'memory', role: 'leaf', ...options }) : openTab());
+    const rows = collection(store, tasks);
+    await until(() => rows.get('t') !== undefined);
+    const ends = [
+      rows.update('t', { title: 'bad' }),
+      store.delete('locked'),
+      rows.update('t', { title: 'bad', note: 'a' }),
+      store.batch(() => [rows.update('t', { title: 'bad' }), store.register('other').set(1)]),
+      store.batch(() => [store.delete('locked'), store.register('other').set(2)]),
+      rows.update('t', { note: 'b' }),
+    ].map(endOf);
+    expect(await Promise.all(ends)).toEqual([
+      'WriteRefused',
+      'WriteRefused',
+      ...Array(3).fill('QuorumNotReached'),
+      'reached',
+    ]);
+  },
+);
+
+test('the retry of an update needs the same quorum at another member', async () => {
+  const [a, b] = (await openHiddenCluster(2, {})) as [Store, Store];
+  const store = await openStore({ storage: 'memory', join: [a, b].map(({ address }) => address as string), w: 'all' });
+  await store.synced();
+  const rows = collection(store, tasks);
+  await rows.insert({ id: 't', title: 'old' });
+  await b.close();
+  await collection(a, tasks).update('t', { title: 'new' });
+  await until(() => rows.get('t')?.title === 'new');
+  expect(await endOf(rows.update('t', { title: 'new' }))).toBe('QuorumNotReached');
 });
 
 test('a write that relies on a refused one is neither confirmed nor reported as refused', async () => {
