@@ -101,6 +101,6 @@ export function endsChain({ path, before, after }: Change): boolean {
   return ofKind(before, 'live').some((entry) => !kept.has(chainNameOf(entry)));
 }
 
-/** Whether a counter shows the effect of an event that was not sent with it (⚑ upload-forwards). */
+/** Whether a counter shows the effect of an event that was not sent with it (src/core/sync/upload/batch-reader.ts). */
 export const lacksCause = (change: Change): boolean =>
   isCounter(change.path) && change.added.length > 0 && !change.added.some(isReset) && endsChain(change);

@@ -22,6 +22,7 @@ import type { Link } from '../../sync/link.ts';
 import type { ReceiveHooks } from '../../sync/receiver.ts';
 import { lacksCause, partsOf } from './forwarded.ts';
 import type { Inquiries } from './inquiries.ts';
+import { addRepeatedRemovals } from './late-removals.ts';
 import { namesFutureAdditions, UNKNOWN_ADDITIONS } from './links.ts';
 import type { PreJoinStates } from './pre-join.ts';
 import { READS_MAX } from './reader.ts';
@@ -146,6 +147,8 @@ export class Judge {
       // A record that changes nothing must not leave causal context, which would remove values that arrive later.
       return after !== seen;
     });
+    const records = batch.map(({ record }) => record);
+    addRepeatedRemovals(this.#core, this.#link.info?.node ?? '', records, changes);
     const changed = this.#followed([...changes.values()], batch);
     try {
       return { all, batch, changed, refusal: this.#refusalOf(changed, reason) };

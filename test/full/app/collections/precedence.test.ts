@@ -21,7 +21,13 @@ const rowsOf = (store: Store) => collection(store, days);
 async function setUp(hasRules: boolean) {
   const lock = { isOn: false };
   const allow = (): boolean => !lock.isOn;
-  const validate = hasRules ? rowRules(days, { insert: allow, update: allow, delete: allow }) : undefined;
+  const validate = hasRules
+    ? rowRules(days, {
+        insert: allow,
+        update: ({ before, after }) => allow() && (after.tags.includes('fixed') || !before.tags.includes('fixed')),
+        delete: allow,
+      })
+    : undefined;
   const { member, proxy } = await openProxied({ key, pace: QUICK, ...(validate && { validate }) });
   const as = (user: string) => ({ token: issueToken(key, { user, write: [''] }) });
   const [ann, bob] = [await openLeaf(`ws://127.0.0.1:${member.port}`, as('ann')), await openLeaf(proxy.url, as('bob'))];
@@ -103,4 +109,16 @@ test('a refused insert stores nothing, and hands back only what was entered', as
         .sort(),
     )
     .toEqual(['id', 'mood']);
+});
+
+test('a rule is asked about the removal of a value that has been restored meanwhile', async () => {
+  const { ann, bob, proxy, settle, expectRow } = await setUp(true);
+  await rowsOf(ann).insert({ id: 'a', text: 'old', tags: ['fixed'] });
+  await settle();
+  proxy.cut();
+  await rowsOf(bob).update('a', { tags: { remove: ['fixed'] } });
+  await deleteAndRestore(ann);
+  await ann.synced();
+  await expectRow({ tags: ['fixed'] });
+  expect(refusedWrites(bob).get()).not.toEqual([]);
 });
