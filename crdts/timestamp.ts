@@ -17,11 +17,12 @@
  * - If our own wall clock jumps far ahead and is then corrected, our timestamps go back with it. Otherwise this replica
  *   would win every conflict until the wall clock had caught up.
  *
- * Two ranges in 1970, which no store's clock issues, mark the values that nobody has entered (origin.ts). They hold whole
- * milliseconds. Being early, they also lose on releases that know no ranks:
+ * Some timestamps in 1970 are reserved for the values that nobody has entered (origin.ts). Being early, they also lose
+ * on releases that know no ranks. A clock that was never set passes through that year, so only the counts from 500 to
+ * 999 of each millisecond are reserved, and clocks skip those. They are numbered as *slots*, which hold milliseconds:
  *
- *     DEFAULT     2 × 2^42 − 1 − the time of the insert     so a second insert changes nothing
- *     RESTORED    2 × 2^42 + the time of the original       so restores keep the order of their originals
+ *     DEFAULT     2^42 − 1 − the time of the insert     so a second insert changes nothing
+ *     RESTORED    2^42 + the time of the original       so restores keep the order of their originals
  *
  * Source: Kulkarni, Demirbas et al., *Logical physical clocks* (2014), §4; bounded as in §5.
  */
@@ -45,27 +46,36 @@ export const DEFAULT = 1;
 export const RESTORED = 2;
 export const ENTERED = 3;
 
-/** The length of a rank's range. Milliseconds fit until 2109. */
+/** The slots of one rank. Milliseconds fit until 2109. */
 const RANGE = 2 ** 42;
+/** The slots in one millisecond: its upper half. */
+const HALF = 500;
+/** The millisecond of the first slot. */
+const START_MS = 4e9;
 
-export const rankOf = (time: Timestamp): number =>
-  time >= ENTERED * RANGE || time < RANGE ? ENTERED : Math.floor(time / RANGE);
+const timeAt = (slot: number): Timestamp => (START_MS + Math.floor(slot / HALF)) * 1000 + HALF + (slot % HALF);
+
+const slotOf = (time: Timestamp): number => (Math.floor(time / 1000) - START_MS) * HALF + (time % HALF);
+
+const [FIRST_DEFAULT, FIRST_RESTORED, SLOTS_END] = [timeAt(0), timeAt(RANGE), timeAt(2 * RANGE)];
+
+export function rankOf(time: Timestamp): number {
+  if (time >= SLOTS_END || time < FIRST_DEFAULT || time % 1000 < HALF) return ENTERED;
+  return time < FIRST_RESTORED ? DEFAULT : RESTORED;
+}
 
 export const isEntered = ({ time }: { readonly time: Timestamp }): boolean => rankOf(time) === ENTERED;
 
-const STOP_MS = Math.floor(RANGE / 1000) - 2 * LEAD_MAX_MS;
-
-/** Stops a wall clock that is not set just before the two ranges, until it has passed them. */
-export const outsideRanges = (wallMs: number): number =>
-  Math.floor(wallMs) * 1000 < ENTERED * RANGE ? Math.min(wallMs, STOP_MS) : wallMs;
-
 const offsetOf = (time: Timestamp): number => Math.min(wallMsOf(time), RANGE - 1);
 
-export const defaultTime = (time: Timestamp): Timestamp => RESTORED * RANGE - 1 - offsetOf(time);
+export const defaultTime = (time: Timestamp): Timestamp => timeAt(RANGE - 1 - offsetOf(time));
 
 /** A default stays a default, and restoring twice is like restoring once. */
 export const restoredTime = (original: Timestamp): Timestamp =>
-  rankOf(original) === ENTERED ? RESTORED * RANGE + offsetOf(original) : original;
+  rankOf(original) === ENTERED ? timeAt(RANGE + offsetOf(original)) : original;
+
+/** Returns the previous timestamp of the same rank. */
+export const justBefore = (time: Timestamp): Timestamp => time - (rankOf(time - 1) === rankOf(time) ? 1 : HALF + 1);
 
 export class HybridTime {
   #last: Timestamp = 0;
@@ -77,6 +87,7 @@ export class HybridTime {
   next(wallMs: number): Timestamp {
     this.#dropLead(wallMs);
     this.#last = Math.min(Math.max(Math.floor(wallMs) * 1000, this.#last + 1), NUMBERS_END - 1);
+    if (rankOf(this.#last) !== ENTERED) this.#last += 1000 - (this.#last % 1000);
     return this.#last;
   }
 
@@ -99,5 +110,5 @@ export class HybridTime {
 export function wallMsOf(time: Timestamp): number {
   const rank = rankOf(time);
   if (rank === ENTERED) return Math.floor(time / 1000);
-  return rank === RESTORED ? time - RESTORED * RANGE : RESTORED * RANGE - 1 - time;
+  return rank === RESTORED ? slotOf(time) - RANGE : RANGE - 1 - slotOf(time);
 }

@@ -59,7 +59,7 @@ export function namedDot({ identity, nowMs }: Subject, { actor, n, time }: Dot &
   };
 }
 
-export const isAhead = (time: Timestamp, nowMs: number): boolean => time > (nowMs + AHEAD_MAX_MS) * 1000;
+export const isAhead = (time: Timestamp, nowMs: number): boolean => wallMsOf(time) > nowMs + AHEAD_MAX_MS;
 
 /** Returns a node's display name, or null if it is unknown. */
 export const nameOf = (identity: Identity, node: string | null): string | null =>

@@ -12,7 +12,7 @@ import { isCorruptionError } from '../../../crdts/engine.ts';
 import { HearsayError } from '../../../crdts/error.ts';
 import { type Path, SYSTEM } from '../../../crdts/path.ts';
 import type { Row, SentRecord } from '../../../crdts/record.ts';
-import { wallMsOf } from '../../../crdts/timestamp.ts';
+import { isEntered, wallMsOf } from '../../../crdts/timestamp.ts';
 import type { Hello } from '../protocol/messages.ts';
 import { isJoining } from '../sync/joining-round.ts';
 import type { Link } from '../sync/link.ts';
@@ -206,7 +206,7 @@ export class Events implements ComponentEvents {
     const { core, links, now, roleHooks, writing } = this.#parts;
     let latest = 0;
     for (const { path, entries } of records) {
-      for (const { time } of entries) latest = Math.max(latest, time);
+      for (const entry of entries) if (isEntered(entry)) latest = Math.max(latest, entry.time);
       if (path.startsWith(SYSTEM)) this.#noticeActor(link);
     }
     links.forward(core, records, link, now.monoMs);

@@ -13,7 +13,7 @@ import type { Edit } from '../../../crdts/engine.ts';
 import { type Path, SYSTEM } from '../../../crdts/path.ts';
 import { ofKind, pushed, without } from '../../../crdts/record.ts';
 import type { TimedValue } from '../../../crdts/records.ts';
-import { HybridTime, isEntered, outsideRanges } from '../../../crdts/timestamp.ts';
+import { HybridTime } from '../../../crdts/timestamp.ts';
 import { eventsOf } from '../../../crdts/origin.ts';
 import type { WriterId } from '../cluster/identity.ts';
 import type { Core, Now } from '../sync/core.ts';
@@ -117,10 +117,10 @@ export class Writing {
 
   /** Observes a remote timestamp, so that later writes get later ones. Returns false if it is too far ahead. */
   observe(time: number): boolean {
-    return !isEntered({ time }) || this.#time.observe(time, this.#wallMs);
+    return this.#time.observe(time, this.#wallMs);
   }
 
   get #wallMs(): number {
-    return outsideRanges(this.#parts.now().wallMs);
+    return this.#parts.now().wallMs;
   }
 }

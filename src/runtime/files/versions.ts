@@ -9,6 +9,7 @@
 import type { Edit } from '../../../crdts/engine.ts';
 import { HearsayError } from '../../../crdts/error.ts';
 import { type Entry, liveEntries } from '../../../crdts/record.ts';
+import { justBefore } from '../../../crdts/timestamp.ts';
 import { encodeValue, registerConflicts } from '../../../crdts/types/register.ts';
 import { descriptionsAmong, type FileDescription, type Succession, VERSIONS_MAX } from '../../core/protocol/files.ts';
 import { descriptionPath, fileIn } from './records.ts';
@@ -40,7 +41,7 @@ export function addVersion(
   return {
     path: descriptionPath(key),
     // Writing the winner again instead would bring it back after a concurrent delete.
-    ...(isLoser && kept.length > 0 && { time: Math.max(...kept.map(({ time }) => time), 2) - 1 }),
+    ...(isLoser && kept.length > 0 && { time: justBefore(Math.max(...kept.map(({ time }) => time), 2)) }),
     decide: (seen) => ({ keep: keptOf(seen), kind: 'live', body, expires: 0 }),
   };
 }

@@ -9,7 +9,15 @@ import { eventsOf, LINKS_MAX } from '../../../crdts/origin.ts';
 import { type Entry, join, ofKind } from '../../../crdts/record.ts';
 import type { Edit } from '../../../crdts/records.ts';
 import { restoreCounter, restoreValue, takeBack } from '../../../crdts/restore.ts';
-import { defaultTime, HybridTime, isEntered, outsideRanges, restoredTime, wallMsOf } from '../../../crdts/timestamp.ts';
+import {
+  defaultTime,
+  HybridTime,
+  isEntered,
+  justBefore,
+  rankOf,
+  restoredTime,
+  wallMsOf,
+} from '../../../crdts/timestamp.ts';
 import { addToCounter, counterValue, resetCounter } from '../../../crdts/types/counter.ts';
 import { isLink } from '../../../crdts/types/counter-links.ts';
 import { registerConflicts, registerValue, removeRecord, setRegister } from '../../../crdts/types/register.ts';
@@ -152,10 +160,32 @@ describe('a field', () => {
     expect(registerConflicts(real([['edit', 'edit and undo'], ['edit']]), 0)).toEqual(['1.0', '0.0']);
   });
 
-  test('no clock issues a lower rank, and the lower ranks keep their time', () => {
-    for (const ms of [0, 5e9, 1e10, 2e12])
-      expect(isEntered({ time: new HybridTime().next(outsideRanges(ms)) })).toBe(true);
-    expect([defaultTime(NOW), restoredTime(NOW)].map(wallMsOf)).toEqual([NOW / 1000, NOW / 1000]);
+  /** A clock that was never set, on each day of its first year. */
+  const UNSET_MS = Array.from({ length: 365 }, (_, day) => day * 86_400_001);
+
+  test('no clock issues a lower rank, or stops', () => {
+    for (const ms of [...UNSET_MS, 2e12]) {
+      const clock = new HybridTime();
+      const times = Array.from({ length: 1_100 }, () => clock.next(ms));
+      expect(times.every((time, i) => isEntered({ time }) && time > (times[i - 1] ?? 0))).toBe(true);
+      expect(wallMsOf(times[0]!)).toBe(ms);
+    }
+  });
+
+  test('what an earlier release has written with an unset clock keeps its order and its conflicts', () => {
+    const entries = UNSET_MS.flatMap(
+      (ms, day) => new Device(`${day}`, ms * 1000 + day).write(setRegister('title', ms, 0)).title,
+    );
+    expect(registerConflicts(entries, 0)).toEqual(UNSET_MS.toReversed());
+  });
+
+  test('the lower ranks keep their time, and every rank has an earlier timestamp', () => {
+    for (const ms of [...UNSET_MS.slice(1), ...Array.from({ length: 1_000 }, (_, i) => NOW / 1000 + i)]) {
+      const times = [defaultTime(ms * 1000), restoredTime(ms * 1000), ms * 1000];
+      expect(times.map(wallMsOf)).toEqual([ms, ms, ms]);
+      expect(times.map((time) => justBefore(time) < time && rankOf(justBefore(time)))).toEqual([1, 2, 3]);
+    }
+    expect([defaultTime(NOW), restoredTime(NOW)]).toEqual([9_196_093_022_603, 16_396_093_022_604]);
   });
 });
 
