@@ -56,7 +56,7 @@ import { SharedContexts } from './shared-contexts.ts';
 import type { OrderedStore } from './store.ts';
 import { StoredClock } from './stored-clock.ts';
 import { StoredMap, type ValueCodec } from './stored-map.ts';
-import { counterValue } from './types/counter.ts';
+import { counterValue, unlinkedValue } from './types/counter.ts';
 import type { WideContext } from './wide-context.ts';
 
 export { type Decision, type Edit, type HeldDot, keyOfNumber, numberOfKey } from './records.ts';
@@ -220,7 +220,7 @@ export class Engine extends Records {
   #checked(bytes: Uint8Array, path: Path): Row | null {
     return unlessMalformed(() => {
       const row = this.counters.rowOf(path, bytes, UNGUARDED);
-      refuseUnless(counterValue(row.entries) === row.head.value, 'a counter');
+      refuseUnless(unlinkedValue(row.entries) === row.head.value, 'a counter');
       return row;
     });
   }

@@ -8,7 +8,8 @@
  *     n path m actor     the part of the reset tombstones that lists the actor's chains
  *
  * The value is a sum over actors, so an addition updates it from the `l` and `m` keys of one actor, and a read needs
- * only the head. A change to the tombstones rewrites all keys.
+ * only the head and the tombstones. A change to the tombstones rewrites all keys. The head's value ignores links
+ * (types/counter-links.ts), because earlier releases compute and check it too. A read adds their effect.
  *
  * It is still one record. `entries` returns all of its dots, and fingerprints, backups and peers see no difference.
  * Every change writes the head last.
@@ -29,7 +30,7 @@ import {
   writeRow,
 } from './record.ts';
 import type { OrderedStore } from './store.ts';
-import { chainBegin, counterValue, partsOfMark, summaryOf } from './types/counter.ts';
+import { chainBegin, counterValue, partsOfMark, readMark, summaryOf, unlinkedValue } from './types/counter.ts';
 import { isLink } from './types/counter-links.ts';
 
 /** The first byte of a head. A plain row starts with 0, 1 or 2. */
@@ -113,7 +114,19 @@ export class SplitRow implements Row {
 
   get summary(): readonly Entry[] {
     const { value, liveCount, checksum } = this.head;
-    return summaryOf(value, liveCount > 0, checksum) ?? this.entries;
+    return summaryOf(value + this.#effectOfLinks(), liveCount > 0, checksum) ?? this.entries;
+  }
+
+  /** Links change only the shares of the actors that they name. */
+  #effectOfLinks(): bigint {
+    if (this.head.tombstones.isEmpty) return 0n;
+    const ghosts = this.tombstones();
+    return this.#guarded(() => {
+      const named = byActor(ghosts.filter(isLink).flatMap(({ body }) => readMark(body)));
+      if (named.size === 0) return 0n;
+      const entries = ghosts.concat([...named.keys()].flatMap((actor) => this.liveOf(actor)));
+      return counterValue(entries) - unlinkedValue(entries);
+    });
   }
 
   tombstones(): readonly Entry[] {
@@ -127,7 +140,7 @@ export class SplitRow implements Row {
   /** Returns what these live dots of one actor add to the value. */
   shareOf(actor: Actor, live: readonly Entry[]): bigint {
     const body = this.#store.get(`${this.#prefix}m${actor}`) ?? NO_BYTES;
-    return this.#guarded(() => counterValue([...live, { actor, n: 0, time: 0, kind: 'ghost', expires: 0, body }]));
+    return this.#guarded(() => unlinkedValue([...live, { actor, n: 0, time: 0, kind: 'ghost', expires: 0, body }]));
   }
 
   /** Returns the work of changing the live dots of these actors, as a number of dots. */
@@ -191,17 +204,12 @@ export class LargeCounters {
     return new SplitRow(head, this.#store, this.#parts + path, guarded);
   }
 
-  /** Returns true if the record is a large counter whose value can be computed by actor. A link spans actors. */
+  /** Returns true if the record is a large counter whose value can be computed. */
   #isLarge(path: Path, { entries }: Row): boolean {
     let chains = 0;
     for (const { kind, body } of entries) chains += kind === 'live' ? 1 : body.length / MARKED_CHAIN_BYTES;
     try {
-      return (
-        chains >= this.splitMin &&
-        isCounterPath(path) &&
-        !entries.some(isLink) &&
-        typeof counterValue(entries) === 'bigint'
-      );
+      return chains >= this.splitMin && isCounterPath(path) && typeof counterValue(entries) === 'bigint';
     } catch {
       return false;
     }
@@ -272,7 +280,7 @@ export class LargeCounters {
       for (const { body } of parts) writer.bytes(body);
       this.#store.put(`${this.#parts}${path}m${actor}`, writer.finish());
     }
-    const head = { value: counterValue(entries), liveCount: live.length, checksum: checksumOf(entries), tombstones };
+    const head = { value: unlinkedValue(entries), liveCount: live.length, checksum: checksumOf(entries), tombstones };
     this.#putHead(path, { ...head, mayHideReset: true }, causalContext);
   }
 

@@ -42,8 +42,11 @@ const chainsOf = (entries: readonly Entry[]): Chain[] => ofKind(entries, 'live')
 const marksOf = (entries: readonly Entry[]): Chain[] => ofKind(entries, 'ghost').flatMap(({ body }) => readMark(body));
 
 /** Returns the exact value, or 0n if the counter does not exist. */
-export function counterValue(entries: readonly Entry[]): bigint {
-  if (entries.some(isLink)) return sumOf(spansOf(entries));
+export const counterValue = (entries: readonly Entry[]): bigint =>
+  entries.some(isLink) ? sumOf(spansOf(entries)) : unlinkedValue(entries);
+
+/** Returns the value with every undo counted in full, as earlier releases read it. It is a sum over actors. */
+export function unlinkedValue(entries: readonly Entry[]): bigint {
   const seen = greatest(marksOf(entries));
   let value = 0n;
   for (const [key, { plus, minus }] of greatest(chainsOf(entries))) {
@@ -53,6 +56,10 @@ export function counterValue(entries: readonly Entry[]): bigint {
   return value;
 }
 
+const SUMMARY = '\xff'.repeat(8) as Actor;
+
+export const isSummary = ({ actor }: Entry): boolean => actor === SUMMARY;
+
 /**
  * Returns one dot that reads like a whole counter with this value, or null if the value does not fit one dot. `name`
  * distinguishes the states of the counter.
@@ -60,7 +67,7 @@ export function counterValue(entries: readonly Entry[]): bigint {
 export function summaryOf(value: bigint, isPresent: boolean, name: number): Entry[] | null {
   const amount = Number(value);
   if (!Number.isSafeInteger(amount)) return null;
-  const actor = '\xff'.repeat(8) as Actor;
+  const actor = SUMMARY;
   const body = isPresent ? bodyOf(grown({ actor, begin: 1, plus: 0, minus: 0 }, amount)) : NO_BYTES;
   return [{ actor, n: name, time: 0, kind: isPresent ? 'live' : 'ghost', expires: 0, body }];
 }

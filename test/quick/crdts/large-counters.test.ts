@@ -9,6 +9,9 @@ import { Engine } from '../../../crdts/engine.ts';
 import { MemoryStore } from '../../../crdts/memory.ts';
 import { keyPrefix, typed } from '../../../crdts/path.ts';
 import { type Entry, readRecords, type SentRecord, writeRecords } from '../../../crdts/record.ts';
+import { eventsOf } from '../../../crdts/origin.ts';
+import { restoreCounter, takeBack } from '../../../crdts/restore.ts';
+import type { Edit } from '../../../crdts/records.ts';
 import { addToCounter, counterValue, isCounterPresent, resetCounter } from '../../../crdts/types/counter.ts';
 
 const PATH = typed(keyPrefix('visits'), 'counter');
@@ -34,6 +37,11 @@ function counterOf(count: number, splitMin: number): Engine {
   return engine;
 }
 
+function undo(engine: Engine, edits: readonly Edit[]): void {
+  for (const edit of edits)
+    for (const event of eventsOf(edit, 1, () => engine.read(PATH).entries)) engine.apply(...event);
+}
+
 const at = fc.nat(2);
 const step = fc.oneof(
   {
@@ -42,6 +50,7 @@ const step = fc.oneof(
   },
   { weight: 4, arbitrary: fc.tuple(fc.constantFrom('push', 'sync'), at, at) },
   { weight: 3, arbitrary: fc.tuple(fc.constantFrom('reset', 'restart', 'drop'), at, at) },
+  { weight: 3, arbitrary: fc.tuple(fc.constantFrom('restore', 'take back'), at, at) },
 );
 
 describe('a split counter', () => {
@@ -55,6 +64,11 @@ describe('a split counter', () => {
             if (mine.actor === null || what === 'restart') mine.begin(actorOf(i));
             if (what === 'add') mine.apply(addToCounter(PATH, other), 1);
             if (what === 'reset') mine.apply(resetCounter(PATH), 1);
+            if (what === 'restore') undo(mine, [resetCounter(PATH), ...restoreCounter(PATH, mine.read(PATH).entries)]);
+            if (what === 'take back') {
+              const dot = mine.apply(addToCounter(PATH, 3), 1)!;
+              undo(mine, [takeBack(PATH, 3, mine.storedEntry(PATH, dot)!)]);
+            }
             if (what === 'drop') for (const { actor, n } of mine.tombstones(1)) mine.dropTombstone(actor, n);
             if (what === 'push' || what === 'sync') {
               const row = theirs.read(PATH);
@@ -74,6 +88,18 @@ describe('a split counter', () => {
         }
       }),
     );
+  });
+
+  it('stays split after two restores, with the head that an earlier release computes', () => {
+    const [mine, theirs] = [40, 41].map((i) => {
+      const engine = counterOf(40, 32);
+      engine.begin(actorOf(i));
+      undo(engine, [resetCounter(PATH), ...restoreCounter(PATH, engine.read(PATH).entries)]);
+      return engine;
+    }) as [Engine, Engine];
+    mine.merge([{ path: PATH, entries: theirs.read(PATH).entries, causalContext: null }], theirs.clock);
+    const row = mine.storedRow(PATH);
+    expect([row?.head?.value, counterValue(row?.summary ?? [])]).toEqual([80n, 40n]);
   });
 
   it('is made from the row of an earlier release by the next addition', () => {
