@@ -109,10 +109,10 @@ export class Orders {
   #withhold(tab: string, { number, what, shown }: Order): void {
     const removals = (prefix: Path): Edit[] => shown?.paths?.map(removalOf) ?? removalsUnder(this.#host, prefix);
     const edits = 'removeUnder' in what ? removals(what.removeUnder) : what.map(editOf);
-    for (const [index, { path, decide }] of edits.entries()) {
+    for (const [index, { path, decide, origin }] of edits.entries()) {
       const dot = provisionalDot(tab, number, index);
       const { kind = 'ghost', body = NO_BYTES, expires = 0 } = decide([], dot) ?? {};
-      if (!path.startsWith(SYSTEM))
+      if (!path.startsWith(SYSTEM) && origin !== 'default')
         putWithheld(this.#engine.store, path, { ...dot, time: 0, kind, body, expires }, FINAL);
     }
   }

@@ -22,7 +22,7 @@ import { type Path, SYSTEM } from '../../../crdts/path.ts';
 import { type Entry, writeRow } from '../../../crdts/record.ts';
 import { dotOfKey, keyOfDot } from '../../../crdts/records.ts';
 import type { OrderedStore } from '../../../crdts/store.ts';
-import { isEntered } from '../../../crdts/timestamp.ts';
+import { DEFAULT, isEntered, rankOf } from '../../../crdts/timestamp.ts';
 import { pathOfNode } from '../cluster/node-record.ts';
 import type { Core } from '../sync/core.ts';
 import type { Link } from '../sync/link.ts';
@@ -177,7 +177,10 @@ function keep(engine: Engine, dot: HeldDot, state: number): boolean {
   // The tombstone before a restored value is no delete (crdts/origin.ts).
   const next = entry.kind === 'ghost' && engine.storedEntry(dot.path, { actor: dot.actor, n: dot.n + 1 });
   if (next && !isEntered(next)) return false;
-  putWithheld(engine.store, dot.path, entry, state);
+  // An insert's default is nobody's work, so it is not listed. One that an undo has restored follows a tombstone.
+  const isDefault = rankOf(entry.time) === DEFAULT && !engine.storedEntry(dot.path, { actor: dot.actor, n: dot.n - 1 });
+  if (isDefault) engine.store.put(key, Uint8Array.of(DELIVERED));
+  else putWithheld(engine.store, dot.path, entry, state);
   return true;
 }
 

@@ -4,6 +4,7 @@ import { describe, expect, test, vi } from 'vitest';
 import { WebSocket } from 'ws';
 import { refusedWrites } from '../../../../src/app/accounts/index.ts';
 import { WITHHELD_LISTED_MAX, withheldWrites } from '../../../../src/app/accounts/withheld.ts';
+import { collection, defineCollection } from '../../../../src/app/collections/index.ts';
 import { open as openPage } from '../../../../src/browser/open.ts';
 import { generateKey, type OpenOptions, type Store } from '../../../../src/index.ts';
 import { sourceOf } from '../../../../src/app/live/source.ts';
@@ -57,6 +58,19 @@ describe.each([
     const leaf = await device({ join, token: await tokenFor(['user:1/']) });
     await leaf.synced();
     expect([[...leaf.keys()], listed(leaf)]).toEqual([['user:1/name'], []]);
+  });
+
+  test('lists only the entered values of an insert, and removes its defaults too', async () => {
+    const [{ join, tokenFor }, device] = [await cluster(), newDevice()];
+    let leaf = await device();
+    await collection(leaf, defineCollection('days', { text: '', mood: 0 })).insert({ id: 'a', mood: 4 });
+    await leaf.close();
+    leaf = await device({ join, token: await tokenFor(['user:1/']) });
+    await leaf.synced();
+    expect([...leaf.keys(), ...listed(leaf)]).toEqual([
+      ['days/a', 'a'],
+      ['days/a', 4],
+    ]);
   });
 
   test('sends what it wrote before sign-in where the token allows it, and lists the rest until dismissed', async () => {
