@@ -25,7 +25,7 @@ import {
   readMark,
   type Totals,
 } from '../../../../crdts/types/counter.ts';
-import { isLink } from '../../../../crdts/types/counter-links.ts';
+import { isLink, type Span, type Spans, spansOf, sumOf } from '../../../../crdts/types/counter-links.ts';
 import { type Copy, isSameDot, type Notes, type ChainSegment, type Write } from './notes.ts';
 import type { Change } from './rule.ts';
 import { byDot, CORRECTION_TIME, except } from './values.ts';
@@ -127,6 +127,7 @@ export class CounterCorrections {
   #copyLinks(path: Path, before: readonly Entry[], refused: Dot | null): void {
     const link = before.filter(isLink).sort(byDot).at(-1);
     if (link === undefined) return;
+    this.settle(path);
     const lost = Number(counterValue(before) - counterValue(this.#engine.read(path).entries));
     if (lost === 0) return;
     const stretch = { from: ZERO, to: sum(ZERO, above({ plus: lost, minus: -lost }, ZERO)) };
@@ -172,10 +173,13 @@ export class CounterCorrections {
 
   /** Returns the change with what `settle` would add. A reset of an original changes nothing else. */
   settled(change: Change): Change {
-    const [reset] = ofKind(change.added, 'ghost').filter((ghost) => !isLink(ghost));
+    const [reset] = ofKind(change.added, 'ghost');
     if (reset === undefined) return change;
     const { raised, unwanted } = this.#dueIn(change.after, change.added);
-    return { ...change, after: [...except(change.after, unwanted), { ...reset, body: bodyOf(raised) }] };
+    return {
+      ...change,
+      after: [...except(change.after, unwanted), { ...reset, time: CORRECTION_TIME, body: bodyOf(raised) }],
+    };
   }
 
   /** A reset in `evaluated` counts even if another member has refused it. */
@@ -199,9 +203,10 @@ export class CounterCorrections {
         byDot(firstDotOf(a), firstDotOf(b)),
     );
     const cancelled: Chain[] = [];
+    const spans = copies.length > 0 && entries.some(isLink) ? spansOf(entries) : null;
     for (const [at, [chain, copy]] of copies.entries()) {
       const isSpare = copies.slice(0, at).some(([, other]) => overlaps(copy, other));
-      const amount = isSpare ? lengthOf(copy.stretch) : resetOf(copy, resets);
+      const amount = isSpare ? lengthOf(copy.stretch) : withUndone(copy, resetOf(copy, resets), spans);
       if (amount === null) continue;
       due.raise(chain, amount);
       if (sizeOf(above(chain, amount)) === 0) cancelled.push(chain);
@@ -251,8 +256,27 @@ function resetOf({ original, stretch, refused }: Copy & Loss, resets: readonly E
   // A reset does not list the chains of its own actor, or those that their actor has followed with a newer one.
   const isAfter = ({ actor, n }: Dot): boolean => actor === original.actor && n > original.n;
   if (others.some(isAfter) || marks.all.map(firstDotOf).some(isAfter)) return lengthOf(stretch);
+  // The writer of the refused reset had seen all of it, perhaps in an earlier copy.
+  if (others.some(({ actor, n }) => actor === refused?.actor && n > refused.n)) return lengthOf(stretch);
   const seen = least(above(marks.of({ actor: original.actor, begin: original.n }), stretch.from), lengthOf(stretch));
   return sizeOf(seen) > 0 ? seen : null;
+}
+
+/** Adds to the `reset` part of a copy what undos have cancelled in its original, where that had no effect. */
+function withUndone(
+  { original: { actor, n }, stretch }: Loss,
+  reset: Totals | null,
+  spans: Spans | null,
+): Totals | null {
+  if (spans === null) return reset;
+  const from = sum(stretch.from, reset ?? ZERO);
+  const undoneOf = (side: keyof Totals, total: number): number => {
+    const counted: Span[] = [[actor, n, total, from[side], stretch.to[side]]];
+    const without = (cancelled: readonly Span[]): number => Math.abs(Number(sumOf({ counted, cancelled })));
+    return without(spans.counted) - without([...spans.counted, ...spans.cancelled]);
+  };
+  const undone = { plus: undoneOf('plus', 0), minus: undoneOf('minus', 1) };
+  return sizeOf(undone) === 0 ? reset : sum(reset ?? ZERO, undone);
 }
 
 /** Returns the length of the union of the stretches, as far as it lies above `floor`. */
