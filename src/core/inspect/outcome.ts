@@ -15,10 +15,18 @@
 import type { Actor } from '../../../crdts/dot.ts';
 import type { ParsedPath } from '../../../crdts/path.ts';
 import { type Entry, expiryOf, isExpired, liveEntries, ofKind } from '../../../crdts/record.ts';
-import { type Chain, chainOf, counterValue, partsOfMark, readMark } from '../../../crdts/types/counter.ts';
+import {
+  type Chain,
+  chainOf,
+  counterValue,
+  partsOfMark,
+  readMark,
+  unlinkedValue,
+} from '../../../crdts/types/counter.ts';
+import { isLink } from '../../../crdts/types/counter-links.ts';
 import { byPrecedence } from '../../../crdts/types/register.ts';
 import { isOff, isOn } from '../../../crdts/types/toggle.ts';
-import { DEFAULT, rankOf, wallMsOf } from '../../../crdts/timestamp.ts';
+import { DEFAULT, rankOf, RESTORED, wallMsOf } from '../../../crdts/timestamp.ts';
 import type { Outcome } from './reports.ts';
 import { duration } from './subject.ts';
 
@@ -52,14 +60,22 @@ export function outcomesOf(
   nameOf: (actor: Actor) => string,
 ): DotOutcome[] {
   const isSurvived = entries.some(({ kind }) => kind === 'live');
-  const tombstones = ofKind(entries, 'ghost').map((entry) => tombstoneOutcome(entry, isSurvived, nameOf));
+  const restores = new Set(entries.filter(({ time }) => rankOf(time) <= RESTORED).map(({ actor, n }) => actor + n));
+  const isUndo = (entry: Entry): boolean =>
+    type === 'counter' ? isLink(entry) : restores.has(entry.actor + (entry.n + 1));
+  const tombstones = ofKind(entries, 'ghost').map(
+    (entry): DotOutcome =>
+      isUndo(entry)
+        ? { entry, outcome: 'remembered', why: `an undo: the next write of ${nameOf(entry.actor)} reverts a change` }
+        : tombstoneOutcome(entry, isSurvived, nameOf),
+  );
   const live = isExpired(entries, nowMs) ? expiredOutcomes(entries, nowMs) : liveOutcomes(type, entries, nowMs);
   return [...live, ...tombstones];
 }
 
 function liveOutcomes(type: ParsedPath['type'], entries: readonly Entry[], nowMs: number): DotOutcome[] {
   if (type === 'register') return registerOutcomes(entries, nowMs);
-  if (type === 'counter') return counterOutcomes(entries);
+  if (type === 'counter') return withLinks(counterOutcomes(entries), entries);
   return toggleOutcomes(type, entries, nowMs);
 }
 
@@ -177,7 +193,7 @@ function counterOutcomes(entries: readonly Entry[]): DotOutcome[] {
     // A chain's totals only grow, so its latest dot has the greatest.
     const [latest, ...copies] = dots.toSorted((a, b) => b.n - a.n) as [Entry, ...Entry[]];
     const whole = counterValue(dots);
-    const sum = counterValue([...marks, ...dots]);
+    const sum = unlinkedValue([...marks, ...dots]);
     const { plus, minus } = chainOf(latest);
     const totals = minus === 0 ? `${plus} added` : `${plus} added, ${minus} subtracted`;
     const why = sum === whole ? totals : `${totals}; a reset cancelled ${whole - sum}, which leaves ${sum}`;
@@ -193,7 +209,20 @@ function counterOutcomes(entries: readonly Entry[]): DotOutcome[] {
   });
 }
 
+/** Undos may overlap with each other or with a reset. The latest one shows the difference, so that the sums add up. */
+function withLinks(outcomes: DotOutcome[], entries: readonly Entry[]): DotOutcome[] {
+  const links = new Set(entries.filter(isLink).map(({ actor, n }) => actor + (n + 1)));
+  const [last] = outcomes
+    .filter(({ entry }) => links.has(keyOf(chainOf(entry))))
+    .sort((a, b) => byPrecedence(a.entry, b.entry));
+  const twice = last === undefined ? 0n : unlinkedValue(entries) - counterValue(entries);
+  if (last === undefined || twice === 0n) return outcomes;
+  const sum = (last.sum ?? 0n) - twice;
+  const why = `${last.why}; undos would count ${twice} twice, which leaves ${sum}`;
+  return outcomes.map((each) => (each === last ? { ...last, why, sum } : each));
+}
+
 /** Returns the chains that a reset had seen. */
-export function marksOf({ body }: Entry): Chain[] {
-  return readMark(body);
+export function marksOf(entry: Entry): Chain[] {
+  return isLink(entry) ? [] : readMark(entry.body);
 }
