@@ -47,6 +47,9 @@ export interface Edit {
   readonly replaces?: ReadonlySet<string>;
   /** On a leaf: earlier events of this device. If one is refused or withheld, the edit's whole batch is refused. */
   readonly dependsOn?: readonly Dot[];
+  /** These tell another tab that the edit is an `addValue` or a `writeTombstone` (types/register.ts). */
+  readonly isBeside?: true;
+  readonly isTombstone?: true;
   /** Set if nobody has entered the value: it is a default, restores the value of that time, or undoes counting (origin.ts). */
   readonly origin?: 'default' | { readonly time: Timestamp } | Spans;
 }

@@ -7,13 +7,22 @@ import type { Entry } from './record.ts';
 import type { Edit } from './records.ts';
 import { addToCounter, chainOf, isCounterPresent } from './types/counter.ts';
 import { type Span, spansOf, sumOf } from './types/counter-links.ts';
-import { overwrite } from './types/register.ts';
+import { addValue, overwrite } from './types/register.ts';
 
 /** Writes a live dot of a register, flag or set element again, in place of all dots seen. */
 export const restoreValue = (path: Path, { body, expires, time }: Entry): Edit => ({
   ...overwrite(path, body, expires),
   origin: { time },
 });
+
+/** Like `restoreValue`, for a further value of a conflict. It keeps the dots seen. */
+export const restoreRival = (path: Path, { body, expires, time }: Entry): Edit => ({
+  ...addValue(path, body, expires),
+  origin: { time },
+});
+
+/** Every read parses a link. A restore of more spans is a plain addition. */
+const SPANS_MAX = 1_024;
 
 const AMOUNT_MAX = BigInt(Number.MAX_SAFE_INTEGER);
 
@@ -29,7 +38,9 @@ export function restoreCounter(path: Path, removed: readonly Entry[]): Edit[] {
     left -= amount;
   } while (left !== 0n);
   // A link describes one dot.
-  return edits.length === 1 && origin.counted.length > 0 ? [{ ...edits[0]!, origin }] : edits;
+  return edits.length === 1 && origin.counted.length > 0 && origin.counted.length + origin.cancelled.length <= SPANS_MAX
+    ? [{ ...edits[0]!, origin }]
+    : edits;
 }
 
 /** Subtracts an addition of `amount`, unless a concurrent reset removes it. `added` is the dot that it has left. */

@@ -77,6 +77,20 @@ export const overwrite = (path: Path, body: Uint8Array, expires: number): Edit =
   decide: () => ({ keep: [], kind: 'live', body, expires }),
 });
 
+/** Adds a live dot beside those seen, as a concurrent write would. */
+export const addValue = (path: Path, body: Uint8Array, expires: number): Edit => ({
+  path,
+  isBeside: true,
+  decide: (keep) => ({ keep, kind: 'live', body, expires }),
+});
+
+/** Replaces all dots seen with a tombstone, even if none is live, and even where off wins. */
+export const writeTombstone = (path: Path): Edit => ({
+  path,
+  isTombstone: true,
+  decide: () => ({ keep: [], kind: 'ghost', body: NO_BYTES, expires: 0 }),
+});
+
 /** The default delete: replaces all dots seen with a tombstone. Creates no event if there is no live dot. */
 export const removeRecord = (path: Path): Edit => ({
   path,

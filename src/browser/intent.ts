@@ -9,7 +9,7 @@ import { removalOf } from '../../crdts/handles.ts';
 import { type Path, typeOf } from '../../crdts/path.ts';
 import { replaceChunks } from '../../crdts/types/chunks.ts';
 import { addToCounter, chainOf } from '../../crdts/types/counter.ts';
-import { overwrite } from '../../crdts/types/register.ts';
+import { addValue, overwrite, writeTombstone } from '../../crdts/types/register.ts';
 
 /** The fields of an edit that travel unchanged. They must survive JSON (rescue.ts). Earlier releases ignore them. */
 type Attributes = Omit<Edit, 'path' | 'decide' | 'row' | 'isOwnOnly' | 'replaces'>;
@@ -64,9 +64,10 @@ function operationOf({ path, decide, replaces }: Edit): Operation {
   return { path, amount: plus - minus };
 }
 
-function plainEditOf(intent: Operation): Edit {
-  const { path } = intent;
+function plainEditOf(intent: Intent): Edit {
+  const { path, attributes } = intent;
   if ('replaces' in intent) return replaceChunks(path, intent.replaces, intent.body);
   if ('amount' in intent) return addToCounter(path, intent.amount);
-  return 'body' in intent ? overwrite(path, intent.body, intent.expires) : removalOf(path);
+  if ('body' in intent) return (attributes?.isBeside ? addValue : overwrite)(path, intent.body, intent.expires);
+  return attributes?.isTombstone ? writeTombstone(path) : removalOf(path);
 }

@@ -90,7 +90,11 @@ export class UndoModel {
     const values = { title: n, [`tag ${n}`]: n };
     if (verb === 'insert') return add({ writes: { ...removing(now), id: 1, ...values }, votes: 2 ** n });
     if (verb === 'edit') return add({ writes: { ...removing(now, 'tag'), ...values }, votes: 2 ** n });
-    if (verb === 'delete') return add({ writes: removing(now), votes: 0 });
+    if (verb === 'delete') {
+      // A refusal must not bring a field back into the deleted row.
+      const unjudged = this.#all.filter(({ isJudged }) => !isJudged).map(({ writes }) => writes);
+      return add({ writes: removing(Object.assign({}, now, ...unjudged)), votes: 0 });
+    }
     for (const step of this.stack(user, verb)) {
       const effect = this.#reversal(step, now);
       if (effect !== undefined) return add(effect, step);

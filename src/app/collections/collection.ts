@@ -25,6 +25,7 @@ import { liveLoadedRows, type LoadedRows } from './loaded-rows.ts';
 import { ManualOrder, type Placement, unordered } from './order.ts';
 import type { Page } from './page-cursor.ts';
 import { liveCount, LiveQuery, type Query, Sorted } from './query.ts';
+import { deleteOnLeaf } from './row-delete.ts';
 import { keyOfQuery } from './query-key.ts';
 import {
   type CountOptions,
@@ -256,8 +257,11 @@ export class Collection<F extends Fields> {
     this.#edit(id, after === id || !this.#table.exists(id) ? [] : this.#place(id, after));
 
   /** Deletes a row with all its fields, also those that the schema does not know. It wins over a concurrent update. */
-  readonly delete = (id: string): Write =>
-    isId(id) ? this.#host.removeUnder(this.#table.pathOf(id)) : this.#host.write([]);
+  readonly delete = (id: string): Write => {
+    if (!isId(id)) return this.#host.write([]);
+    const map = this.#table.pathOf(id);
+    return this.#table.hub.source.isLeaf ? deleteOnLeaf(this.#host, map) : this.#host.removeUnder(map);
+  };
 
   /** Internal. */
   targetOf(id: string): Target {

@@ -14,6 +14,7 @@ import type { Edit, Engine } from '../../../crdts/engine.ts';
 import { HearsayError } from '../../../crdts/error.ts';
 import { endOfPrefix, keyRange, type Path } from '../../../crdts/path.ts';
 import { type Entry, expiryOf } from '../../../crdts/record.ts';
+import { isSummary } from '../../../crdts/types/counter.ts';
 import type { Write } from '../../runtime/node/write.ts';
 import { isEvictionPending } from '../../core/replica/holding.ts';
 import { type Observed, type Observer, observeFromOpen, type SpaceContext } from '../../api/store/space/context.ts';
@@ -23,6 +24,7 @@ import { idle, type Timer } from '../../platform/system/timers.ts';
 import { ConsistentView, type Records } from './consistent-view.ts';
 import { reportErrors } from './live.ts';
 import { hook } from './record-hooks.ts';
+import { withWhole } from './undo-counters.ts';
 import { awaitsFirstSync } from './first-sync.ts';
 
 /** `paths` is null if any path may have changed. It is empty if only `isLoading` or `isSettled` has. */
@@ -57,6 +59,7 @@ observeFromOpen(sourceOf);
 
 export class Source implements Observer {
   readonly store: SpaceApi;
+  readonly isLeaf: boolean;
   readonly #host: WritingHost;
   readonly #view: ConsistentView;
   readonly #stepListeners = new Set<StepListener>();
@@ -91,7 +94,8 @@ export class Source implements Observer {
     this.#view = new ConsistentView(this.#host);
     store.on('closing', () => this.#close());
     store.on('caughtUp', () => this.#advance(this.#view.hasUnreported));
-    const { state } = store.status();
+    const { state, leaf } = store.status();
+    this.isLeaf = leaf !== undefined;
     if (state !== 'open') this.#state = state === 'failed' ? 'failed' : 'closed';
     else {
       if (this.#isEmpty) this.#firstDataMs = performance.now();
@@ -245,14 +249,21 @@ export class Source implements Observer {
       for (const [path, entries] of this.#host.scan(what, endOfPrefix(what))) {
         touched.push(path);
         if (!before.has(path)) before.set(path, entries);
+        this.#noteReplaced(path, before);
       }
       return;
     }
-    for (const { path } of what) {
+    for (const { path, isOwnOnly } of what) {
       touched.push(path);
       // A step needs only the paths.
       if (!before.has(path)) before.set(path, this.#writeListeners.size > 0 ? this.#host.entries(path) : UNREAD);
+      if (!isOwnOnly) this.#noteReplaced(path, before);
     }
+  }
+
+  #noteReplaced(path: Path, before: Map<Path, readonly Entry[]>): void {
+    const entries = this.#writeListeners.size > 0 ? before.get(path) : undefined;
+    if (entries?.some(isSummary)) before.set(path, withWhole(entries, this.#engine.read(path)));
   }
 
   pathsChanged(paths: readonly Path[] | null): void {

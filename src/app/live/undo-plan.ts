@@ -16,17 +16,18 @@ import { fieldPrefix, nameAt, type Path, typeOf } from '../../../crdts/path.ts';
 import { isPosition } from '../../../crdts/positions.ts';
 import { type Entry, ofKind } from '../../../crdts/record.ts';
 import type { Edit } from '../../../crdts/records.ts';
-import { restoreCounter, restoreValue, takeBack } from '../../../crdts/restore.ts';
+import { restoreCounter, restoreRival, restoreValue, takeBack } from '../../../crdts/restore.ts';
 import { EDITED_SUFFIX } from '../../../crdts/row-layout.ts';
-import { addToCounter, counterValue, isCounterPresent } from '../../../crdts/types/counter.ts';
-import { decodeValue, registerValue } from '../../../crdts/types/register.ts';
+import { addToCounter, counterValue, isCounterPresent, isSummary } from '../../../crdts/types/counter.ts';
+import { decodeValue, registerValue, rivals, writeTombstone } from '../../../crdts/types/register.ts';
 import { turnOn } from '../../../crdts/types/toggle.ts';
 import { type DeletedDocument, deleteDocumentAgain, restoreDocument } from './deleted-documents.ts';
 import { hostOf, type Source } from './source.ts';
+import { expanded } from './undo-counters.ts';
 import { type FileChange, fileIn } from './undo-files.ts';
 import type { Stacks } from './undo-stacks.ts';
 import { changesOf, isEffective, isSame, type Step, unrefused, valueIn, visible } from './undo-step.ts';
-import { type Change, dated, isCounter, isReset } from './undo-trace.ts';
+import { type Change, dated, isCounter, isReset, type Noted } from './undo-trace.ts';
 import {
   exists,
   fieldsOf,
@@ -136,11 +137,21 @@ export class Plan {
     // Taking back a write uncovers those that were concurrent with it.
     const foreign = trace.foreign(entries, this.#nowMs);
     const value = foreign.length > 0 ? visible(path, foreign, this.#nowMs) : valueIn(path, before, this.#nowMs);
-    return isSame(value, visible(path, entries, this.#nowMs)) ? { value, edits: [] } : this.#writing(path, value);
+    return isSame(value, visible(path, entries, this.#nowMs))
+      ? { value, edits: [] }
+      : this.#writing(path, value, foreign.length > 0 ? foreign : before);
   }
 
-  #writing(path: Path, value: Entry | undefined): Outcome {
-    return { value, edits: [value === undefined ? removalOf(path) : restoreValue(path, dated(value, this.#nowMs))] };
+  /** If `value` has won a conflict among `entries`, the other values return too. */
+  #writing(path: Path, value: Entry | undefined, entries: readonly Entry[] = []): Outcome {
+    // Where off wins, an off would beat a concurrent on that somebody has entered.
+    if (value === undefined)
+      return { value, edits: [typeOf(path).endsWith('wins') ? writeTombstone(path) : removalOf(path)] };
+    const isValue = (entry: Entry): boolean => !this.#isRefused(entry) && fileIn(path, [entry], 0) === undefined;
+    const losers = typeOf(path) === 'register' ? rivals(entries, this.#nowMs).slice(1).filter(isValue) : [];
+    // The winner is written last, and so wins a tie again.
+    const values = [...losers.reverse(), value].map((entry) => dated(entry, this.#nowMs));
+    return { value, edits: values.map((entry, i) => (i === 0 ? restoreValue : restoreRival)(path, entry)) };
   }
 
   // ---------------------------------------------------------------- rows and items
@@ -203,9 +214,11 @@ export class Plan {
       if (trace === undefined) continue;
       const before = change && visible(path, change.before, this.#nowMs);
       // The value of an edit that met the delete is written again, because another replica may be removing it as a leftover.
-      const edited = visible(path, trace.foreign(entries, this.#nowMs), this.#nowMs);
+      const foreign = trace.foreign(entries, this.#nowMs);
+      const edited = visible(path, foreign, this.#nowMs);
       if (change !== undefined && edited === undefined) this.#restored.push(change);
-      if (!isCounter(path)) this.#outcomes.set(path, this.#writing(path, edited ?? before));
+      if (!isCounter(path))
+        this.#outcomes.set(path, this.#writing(path, edited ?? before, edited ? foreign : change?.before));
       else {
         // This history has left something in the deleted row only if a refusal has misled it.
         const isLeft =
@@ -285,7 +298,7 @@ const isPartOf = ({ isRow, prefix }: Unit, { start }: DeletedDocument): boolean 
 
 /** Returns the edits that add `sum` to a counter. They name the additions that the change has reset, as far as those have dots. */
 function restoring({ trace: { path }, seen }: Change, sum: bigint): Edit[] {
-  const named = seen.filter(({ pending }) => pending === undefined);
+  const named = expanded(seen).filter((entry: Noted) => entry.pending === undefined && !isSummary(entry));
   const [edits, rest] = [restoreCounter(path, named), sum - counterValue(named)];
   return rest === 0n && edits.length > 0 ? edits : [...edits, ...additions(path, rest)];
 }

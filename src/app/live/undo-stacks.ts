@@ -11,7 +11,7 @@
 import type { Dot } from '../../../crdts/dot.ts';
 import { nameAt, type Path } from '../../../crdts/path.ts';
 import { type Batch, bytesOf, hasEffect, type Step, typesOn, unrefused } from './undo-step.ts';
-import { type IsMember, newTrace, type Trace, type Writer } from './undo-trace.ts';
+import { type Lookups, newTrace, type Trace, type Writer } from './undo-trace.ts';
 
 /** About an hour of typing without a connection. */
 const SPARE_BATCHES_MAX = 10_000;
@@ -42,8 +42,8 @@ export class Stacks {
   }
 
   /** Creates the trace if there is none. A batch with a change of it must be added next. */
-  traceAt(path: Path, isMember: IsMember): Trace {
-    const trace = this.traces.get(path) ?? newTrace(path, isMember);
+  traceAt(path: Path, lookups: Lookups): Trace {
+    const trace = this.traces.get(path) ?? newTrace(path, lookups);
     this.traces.set(path, trace);
     this.#tracesByKey.set(nameAt(path, 0), this.tracesOf(nameAt(path, 0)).add(trace));
     return trace;

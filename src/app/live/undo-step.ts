@@ -10,6 +10,7 @@ import { type Entry, expiryOf, liveEntries } from '../../../crdts/record.ts';
 import { isCounterPresent } from '../../../crdts/types/counter.ts';
 import { byPrecedence, decodeValue } from '../../../crdts/types/register.ts';
 import type { DeletedDocument } from './deleted-documents.ts';
+import { expanded } from './undo-counters.ts';
 import { type FileChange, fileIn } from './undo-files.ts';
 import { type Change, isCounter, isSameBody, type Writer } from './undo-trace.ts';
 import type { Unit } from './undo-units.ts';
@@ -88,7 +89,10 @@ function isTyping({ trace: { path }, before, after }: Change): boolean {
 export function bytesOf({ changes, files, documents }: Batch): number {
   let bytes = files.length * FILE_CHANGE_BYTES;
   for (const { trace, seen, made } of changes)
-    bytes += [...seen, ...made].reduce((sum, { body }) => sum + body.length, CHANGE_BYTES + trace.path.length);
+    bytes += [...expanded(seen), ...made].reduce(
+      (sum, { body }) => sum + body.length,
+      CHANGE_BYTES + trace.path.length,
+    );
   for (const { path, entry } of documents.flatMap(({ parts }) => parts)) bytes += path.length + entry.body.length;
   return bytes;
 }

@@ -14,12 +14,20 @@
 import type { Clock } from '../../../crdts/clock.ts';
 import type { Actor, Dot } from '../../../crdts/dot.ts';
 import { type Path, typeOf } from '../../../crdts/path.ts';
-import { type Entry, liveEntries, ofKind } from '../../../crdts/record.ts';
+import { type Entry, liveEntries, ofKind, type Row } from '../../../crdts/record.ts';
 import { isEntered } from '../../../crdts/timestamp.ts';
-import { type Chain, chainOf, counterValue, isCounterPresent, readMark } from '../../../crdts/types/counter.ts';
+import {
+  type Chain,
+  chainOf,
+  counterValue,
+  isCounterPresent,
+  isSummary,
+  readMark,
+} from '../../../crdts/types/counter.ts';
 import { isLink } from '../../../crdts/types/counter-links.ts';
 import { appliedTime } from '../../api/store/space/draft.ts';
 import type { Write } from '../../runtime/node/write.ts';
+import { narrowed } from './undo-counters.ts';
 
 /** One write of a history. */
 export interface Writer {
@@ -42,7 +50,7 @@ export interface Change {
   /** The entries that the batch found, and those that it added. */
   readonly seen: readonly Noted[];
   readonly made: readonly Noted[];
-  /** For an addition that was pending: its entry in the store, if reads have shown that. */
+  /** For an addition that was pending, or to a large counter: its entry in the store, if reads have shown that. */
   applied?: Entry | undefined;
   /** The live entries in `seen` that others wrote, such as another tab, unless they were known to be refused. */
   readonly inherited: readonly Noted[];
@@ -81,7 +89,11 @@ const hasMade = ({ made, writer }: Change, entry: Entry): boolean =>
 /** The body of an entry may be a view into a large buffer, which a history must not keep alive. */
 const copyOf = (entry: Entry): Entry => ({ ...entry, body: Uint8Array.from(entry.body) });
 
-export type IsMember = (actor: Actor) => boolean;
+/** What a trace looks up in the store. */
+export interface Lookups {
+  readonly isMember: (actor: Actor) => boolean;
+  readonly read: (path: Path) => Row;
+}
 
 export abstract class Trace {
   readonly path: Path;
@@ -92,11 +104,11 @@ export abstract class Trace {
   /** The last change, if its batch is forgotten. It still tells whose the record is. */
   #forgotten: Change | undefined;
 
-  readonly #isMember: IsMember;
+  protected readonly lookups: Lookups;
 
-  constructor(path: Path, isMember: IsMember) {
+  constructor(path: Path, lookups: Lookups) {
     this.path = path;
-    this.#isMember = isMember;
+    this.lookups = lookups;
   }
 
   add(writer: Writer, found: readonly Entry[], left: readonly Entry[], nowMs: number, refused?: Clock): Change {
@@ -105,7 +117,9 @@ export abstract class Trace {
     const [seen, after] = [found.map(copyOf), left.map(copyOf)];
     const made = after.filter((entry) => !isAmong(seen, entry));
     const [from, total] = isCounter(this.path) ? [counterValue(seen), counterValue(after)] : [0n, 0n];
-    const inherited = ofKind(seen, 'live').filter((entry) => !refused?.has(entry.actor, entry.n) && !this.isOwn(entry));
+    const inherited = ofKind(seen, 'live').filter(
+      (entry) => !isSummary(entry) && !refused?.has(entry.actor, entry.n) && !this.isOwn(entry),
+    );
     const past = { seen, inherited, overtakenUpTo: this.overtakenUpTo };
     const change = { trace: this, writer, ...past, made, before: seen, after, amount: total - from, total };
     this.changes.push(change);
@@ -157,7 +171,7 @@ export abstract class Trace {
   protected mayBeCopy(entry: Entry, entries: readonly Entry[]): boolean {
     const previous = { actor: entry.actor, n: entry.n - 1 };
     const isRestore = ofKind(entries, 'ghost').some((each) => isSameDot(each, previous) && !isCorrection(each));
-    return isEntered(entry) || (!isRestore && this.#isMember(entry.actor));
+    return isEntered(entry) || (!isRestore && this.lookups.isMember(entry.actor));
   }
 
   /** Whether the unrefused changes leave the record without a live entry. */
@@ -176,8 +190,8 @@ export abstract class Trace {
   protected abstract isIntact(entries: readonly Entry[], nowMs: number): boolean;
 }
 
-export const newTrace = (path: Path, isMember: IsMember): Trace =>
-  isCounter(path) ? new CounterTrace(path, isMember) : new ValueTrace(path, isMember);
+export const newTrace = (path: Path, lookups: Lookups): Trace =>
+  isCounter(path) ? new CounterTrace(path, lookups) : new ValueTrace(path, lookups);
 
 /** For a register, a flag or an element of a set. */
 class ValueTrace extends Trace {
@@ -233,9 +247,10 @@ class CounterTrace extends Trace {
     }
   }
 
-  observe(entries: readonly Entry[]): void {
+  observe(shown: readonly Entry[]): void {
+    const entries = narrowed(shown, () => this.lookups.read(this.path), this.#ownActors);
     const last = this.changes.at(-1);
-    if (last?.made[0]?.pending) {
+    if (last?.made.some((entry) => entry.pending || isSummary(entry))) {
       const isApplied = (entry: Entry): boolean => !isAmong(last.made, entry) && hasMade(last, entry);
       last.applied ??= ofKind(entries, 'live').filter(isApplied).map(copyOf)[0];
     }
@@ -266,8 +281,13 @@ class CounterTrace extends Trace {
 
   protected isIntact(entries: readonly Entry[]): boolean {
     this.observe(entries);
-    return this.isRemoved || this.#ownChains(entries).length > 0;
+    return this.isRemoved || this.#ownChains(this.#observed).length > 0;
   }
+
+  readonly #ownActors = (): Actor[] =>
+    [...this.#corrected, ...this.changes.flatMap(({ writer }) => writer.write?.currentDots[0] ?? [])].map(
+      ({ actor }) => actor,
+    );
 
   /** Returns the chains that hold this history's additions. Another tab may have extended them. */
   #ownChains(entries: readonly Entry[]): Chain[] {

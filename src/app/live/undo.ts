@@ -15,7 +15,7 @@ import { documentsAt } from '../../../crdts/chunk-path.ts';
 import type { Actor, Dot } from '../../../crdts/dot.ts';
 import { HearsayError } from '../../../crdts/error.ts';
 import { endOfPrefix, keysPrefix, nameAt, type Path, SYSTEM } from '../../../crdts/path.ts';
-import type { Entry } from '../../../crdts/record.ts';
+import { EMPTY_ROW, type Entry, type Row } from '../../../crdts/record.ts';
 import { NODES, recordOf } from '../../core/cluster/node-record.ts';
 import { SLICE_RECORDS } from '../../core/replica/removals.ts';
 import { check, checkNames, isCount } from '../../platform/system/checks.ts';
@@ -250,7 +250,7 @@ export class UndoHistory {
     const changes = Array.from(new Set([...records.keys(), ...reliedOn]), (path) => {
       const after = this.#host.entries(path).map(noted);
       return this.#stacks
-        .traceAt(path, this.#isMember)
+        .traceAt(path, { isMember: this.#isMember, read: this.#read })
         .add(writer, records.get(path)?.map(noted) ?? after, after, this.#host.nowMs(), this.#refused);
     });
     return { writer, changes, units, ...contents };
@@ -274,6 +274,8 @@ export class UndoHistory {
       trace.observe(earlier?.get(trace.path) ?? this.#host.entries(trace.path), this.#host.nowMs());
     if (batches.length > 0) this.#wake();
   }
+
+  readonly #read = (path: Path): Row => this.#host.context?.observed?.engine.read(path) ?? EMPTY_ROW;
 
   readonly #isMember = (actor: Actor): boolean =>
     [...(this.#host.context?.observed?.engine.storedRows(NODES, endOfPrefix(NODES)) ?? [])].some(([path, row]) => {

@@ -5,6 +5,7 @@ import { describe, expect, test, vi } from 'vitest';
 import type { Engine } from '../../../crdts/engine.ts';
 import type { Entry } from '../../../crdts/record.ts';
 import { setRegister } from '../../../crdts/types/register.ts';
+import { undoHistory } from '../../../src/app/live/index.ts';
 import { hostOf } from '../../../src/app/live/source.ts';
 import { withheldWrites } from '../../../src/app/accounts/index.ts';
 import { open } from '../../../src/browser/open.ts';
@@ -80,6 +81,16 @@ describe('after the leader has closed without answering', () => {
     expect(await writes.accepted).toMatchObject({ dots: [expect.any(String)], acknowledged: [expect.any(String)] });
     await expect((await writes.refused).replicated()).rejects.toMatchObject({ code: 'WriteRefused' });
     expect(follower.counter('a').get()).toBe(1);
+  });
+
+  test('undo does not subtract a refused addition', async () => {
+    const { follower, withoutAnswer } = await setUp();
+    await follower.counter('n').add(10);
+    const { undo } = undoHistory(follower, { prefixes: ['n'] });
+    const { writes } = await withoutAnswer(() => follower.counter('n').add(490));
+    await writes;
+    await follower.synced();
+    expect([undo(), follower.counter('n').get()]).toEqual([undefined, 10]);
   });
 
   test('a rejected write stays rejected', async () => {

@@ -93,7 +93,7 @@ function changeOf(type: ParsedPath['type'], entry: Entry, element?: Value): Pick
 }
 
 /** The dots that no member is known to have (src/runtime/leaves/unsent-writes.ts), or null if the store does not say. */
-function unsentIn(store: OrderedStore): Clock | null {
+export function unsentIn(store: OrderedStore): Clock | null {
   const bytes = store.get(UNSENT_KEY);
   if (bytes === undefined) return null;
   const reader = new Reader(bytes);
