@@ -16,11 +16,12 @@ export function namesFutureAdditions({ after, added }: Change, clock: Clock): bo
   const chains = greatest(ofKind(after, 'live').map(chainOf));
   return links.some((link) => {
     const { counted, cancelled } = readLink(link);
-    return [...counted, ...cancelled].some(([actor, begin, total, , to]) => {
+    return [...counted, ...cancelled].some(([actor, begin, total, , to], at) => {
       const chain = chains.get(chainKey({ actor, begin }));
       if (chain !== undefined) return to > (total % 2 === 0 ? chain.plus : chain.minus);
-      // Actors are random, so nobody can name one that has not written yet.
-      return actor !== link.actor && clock.max(actor) > 0 && begin > clock.max(actor);
+      if (actor === link.actor) return begin >= link.n;
+      // Rules see the whole amount that is restored in an unknown writer's name, but nothing of what is cancelled.
+      return (at >= counted.length || clock.max(actor) > 0) && begin > clock.max(actor);
     });
   });
 }
