@@ -27,6 +27,7 @@ export {
   type RowDelete,
   type RowInsert,
   type RowRequest,
+  type RowRestore,
   type RowRules,
   rowRules,
   type RowRulesOptions,

@@ -7,7 +7,7 @@ import { type Entry, ofKind } from '../../../crdts/record.ts';
 import { EDITED_SUFFIX, ID_SUFFIX, ORDER_SUFFIX, suffixOf } from '../../../crdts/row-layout.ts';
 import { byPrecedence, decodeValue } from '../../../crdts/types/register.ts';
 import type { SpaceReader, StoredRecord } from '../../core/replica/rules/reader.ts';
-import type { Change } from '../../core/replica/rules/rule.ts';
+import type { Change, RestoreOf } from '../../core/replica/rules/rule.ts';
 import { except } from '../../core/replica/rules/values.ts';
 import { type Column, defineCollection, type Definition } from './definition.ts';
 import { recordsOf } from './read-rows.ts';
@@ -91,7 +91,22 @@ export class ProposedRow {
 
   /** See `RowUpdate.changed`. */
   get changed(): string[] {
-    const paths = this.changes.map(({ path }) => path).filter((path) => path !== this.#map + EDITED_SUFFIX);
+    return this.#namesOf(this.changes);
+  }
+
+  /**
+   * Returns undefined unless the batch restores the row, or only keys that were deleted with it. `others` names what it
+   * writes under the row besides.
+   */
+  restoreBy(restoreOf: RestoreOf): { isExact: boolean; others: string[] } | undefined {
+    const restores = this.changes.flatMap(({ path }) => restoreOf(path, this.#map) ?? []);
+    const others = this.changes.filter(({ path }) => restoreOf(path, this.#map) === undefined);
+    if (restores.length === 0 || others.some(({ path }) => path.startsWith(this.#map))) return undefined;
+    return { isExact: restores.every(({ isExact }) => isExact), others: this.#namesOf(others) };
+  }
+
+  #namesOf(changes: readonly Change[]): string[] {
+    const paths = changes.map(({ path }) => path).filter((path) => path !== this.#map + EDITED_SUFFIX);
     return [...new Set(paths.map((path) => this.#nameOf(path)))];
   }
 

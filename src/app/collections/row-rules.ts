@@ -12,6 +12,8 @@
  * function could judge its values, and they would become part of the next row with that id. A second `id` outlives a
  * concurrent delete, which is why writing it needs the right to insert.
  *
+ * `restore` is asked first about a row that returns (src/core/replica/rules/restores.ts). It can only allow more.
+ *
  * Known limit: a member judges against its own copy. Batches that two members accept at the same time are both kept.
  */
 import { HearsayError } from '../../../crdts/error.ts';
@@ -43,6 +45,11 @@ export interface RowInsert<F extends Fields> extends RowRequest {
   readonly after: Row<F>;
 }
 
+export interface RowRestore<F extends Fields> extends RowInsert<F> {
+  /** False if an edit has met the delete, and the row differs from what the member had before that delete. */
+  readonly isExact: boolean;
+}
+
 export interface RowDelete<F extends Fields> extends RowRequest {
   /** If the stored row does not fit the schema, an invalid field has its default, or is undefined. */
   readonly before: Row<F>;
@@ -61,6 +68,11 @@ export interface RowRules<F extends Fields> {
   readonly insert?: ((request: RowInsert<F>) => boolean | string) | undefined;
   readonly update?: ((request: RowUpdate<F>) => boolean | string) | undefined;
   readonly delete?: ((request: RowDelete<F>) => boolean | string) | undefined;
+  /**
+   * Asked if the user brings back a row that they have deleted, or its documents and files. Unless it allows that, the
+   * other functions decide.
+   */
+  readonly restore?: ((request: RowRestore<F>) => boolean | string) | undefined;
 }
 
 export interface RowRulesOptions {
@@ -68,7 +80,7 @@ export interface RowRulesOptions {
   readonly isUnderAnyPrefix?: boolean | undefined;
 }
 
-const PARTICIPLES = { insert: 'inserted', update: 'changed', delete: 'deleted' } as const;
+const PARTICIPLES = { insert: 'inserted', update: 'changed', delete: 'deleted', restore: 'restored' } as const;
 const NO_CLAIMS: AppClaims = Object.freeze({});
 
 /**
@@ -91,10 +103,11 @@ export function rowRules<F extends Fields>(
     if (!Object.hasOwn(PARTICIPLES, name) || (rule !== undefined && typeof rule !== 'function'))
       throw new HearsayError(
         'InvalidOption',
-        `Invalid row rule ${name}. Pass the functions insert, update and delete.`,
+        `Invalid row rule ${name}. Pass the functions insert, update, delete and restore.`,
       );
   const decoder = new RowDecoder(definition);
   return {
+    needsRestores: rules.restore !== undefined,
     judgeBatch(batch) {
       const rows = proposedRows(decoder, batch.changes, batch.reader, isUnderAnyPrefix);
       return new RowChecker(definition, rules as RowRules<Fields>, batch).questions(rows);
@@ -137,7 +150,7 @@ class RowChecker {
     let answer: unknown;
     for (const row of rows) {
       answer = this.#check(row);
-      if (answer !== false && typeof answer !== 'string') break;
+      if (!isRefusal(answer)) break;
     }
     return answer;
   }
@@ -161,9 +174,27 @@ class RowChecker {
   }
 
   #checkOutcome(row: ProposedRow, after: RowState): unknown {
-    const { before, idChange } = row;
+    const { before } = row;
     const issues = before === null ? after.issues : row.columns.flatMap((column) => newIssues(column, before, after));
     if (issues.length > 0) return `Invalid row for ${this.#definition.name}: ${describe(issues)}.`;
+    const asRestore = this.#checkRestore(row, after);
+    if (!isRefusal(asRestore)) return asRestore;
+    const answer = this.#checkWrite(row, after);
+    return isRefusal(answer) ? asRestore || answer : answer;
+  }
+
+  /** Returns false if it is no restore. Other writes under the row are judged as if they came in the next batch. */
+  #checkRestore(row: ProposedRow, { row: after }: RowState): unknown {
+    const { restoreOf } = this.#batch;
+    const restore = this.#rules.restore && restoreOf && row.restoreBy(restoreOf);
+    if (restore === undefined) return false;
+    const answer = this.#ask('restore', row, { after, isExact: restore.isExact });
+    if (answer !== true || restore.others.length === 0) return answer;
+    return this.#ask('update', row, { before: after, after, changed: restore.others });
+  }
+
+  #checkWrite(row: ProposedRow, after: RowState): unknown {
+    const { before, idChange } = row;
     if (before !== null) {
       const answer = this.#ask('update', row, { before: before.row, after: after.row, changed: row.changed });
       if (answer !== true || idChange === undefined || isRemoval(idChange)) return answer;
@@ -171,14 +202,18 @@ class RowChecker {
     return this.#ask('insert', row, { after: after.row });
   }
 
-  #ask(operation: keyof typeof PARTICIPLES, { prefix, id }: ProposedRow, rows: Partial<RowUpdate<Fields>>): unknown {
+  #ask(operation: keyof typeof PARTICIPLES, { prefix, id }: ProposedRow, rows: Partial<AnyRequest>): unknown {
     const rule = this.#rules[operation];
     if (rule === undefined) return `The rows of ${this.#definition.name} cannot be ${PARTICIPLES[operation]}.`;
     const { token, space, reader } = this.#batch;
     const request = { user: token?.user ?? null, claims: token?.claims ?? NO_CLAIMS, token, space, prefix, id, reader };
-    return rule({ ...request, ...rows } as RowUpdate<Fields>);
+    return rule({ ...request, ...rows } as AnyRequest);
   }
 }
+
+type AnyRequest = RowUpdate<Fields> & RowRestore<Fields>;
+
+const isRefusal = (answer: unknown): boolean => answer === false || typeof answer === 'string';
 
 const questionAbout = ({ changes }: ProposedRow, ask: () => unknown): Question => ({
   path: (changes[0] as Change).path,

@@ -78,7 +78,7 @@ export class MemberRole implements RoleHooks {
     this.#core = core;
     this.journal = journalOf(parts);
     const corrupt = (path: Path): void => parts.contents.guard.corrupt(path);
-    this.rules = new Rules({ core, now, links, writing, corrupt, shown: parts.shown }, rules);
+    this.rules = new Rules({ core, now, links, writing, corrupt, hash: parts.hash, shown: parts.shown }, rules);
     this.founding = new Founding(parts.replica);
     this.expiryTurns = new ExpiryTurns(core);
     this.wallClock = new WallClock(core);
@@ -235,6 +235,7 @@ export class MemberRole implements RoleHooks {
   written(dots: readonly Dot[], trace?: Uint8Array, client?: string): void {
     const user = userNamedIn(client);
     if (user !== undefined) this.#authors.requested(dots, user, this.#parts.now().wallMs);
+    this.rules.restores?.written(dots);
     if (trace !== undefined && dots.length > 0) this.#sendTrace(dots, trace);
   }
 

@@ -24,6 +24,7 @@ import type { Inquiries } from './inquiries.ts';
 import { namesFutureAdditions, UNKNOWN_ADDITIONS } from './links.ts';
 import type { PreJoinStates } from './pre-join.ts';
 import type { Change, Refusal } from './rule.ts';
+import type { Restores } from './restores.ts';
 import { CORRECTION_TIME, except, type PreJoinState } from './values.ts';
 
 /** The least wait for events that all members lack. Their writer may be another leaf, which sends them again. */
@@ -33,6 +34,7 @@ const NOTHING = new Clock();
 
 export interface RuleEvaluator {
   readonly hasNotes: boolean;
+  readonly restores: Pick<Restores, 'accepting'> | null;
   readonly chargedReadCount: number;
   applyTo(token: Grant | null): boolean;
   evaluate(changes: readonly Change[], token: Grant | null, leaf?: string): Refusal | null;
@@ -162,6 +164,7 @@ export class Judge {
     const { receiveHooks } = this.#parts;
     if (refusal !== null) this.#evaluator.revert(changed, refusal, this.#link);
     else {
+      this.#evaluator.restores?.accepting(changed, this.#token);
       for (const { record, ahead, covered, wide } of batch) {
         const coverage = either(ahead, covered);
         const preJoinState = this.#evaluator.hasNotes ? this.#preJoinStates.of(record, coverage) : null;

@@ -32,18 +32,31 @@ export interface ProposedWrite {
   readonly newValue: Value | undefined;
   /** The wall clock time at which the value expires, if it has a time to live. */
   readonly expiresMs?: number;
+  /**
+   * The member has verified that the batch brings back exactly what this user last deleted under this key. It is never
+   * set unless a rule has `needsRestores`.
+   */
+  readonly isRestore?: true;
 }
 
 /** Returns true to allow the write. Returns false, or the reason as text, to refuse it. It must be synchronous. */
-export type Rule = (write: ProposedWrite) => boolean | string;
+export type Rule = {
+  (write: ProposedWrite): boolean | string;
+  /** Set it to true to get `isRestore`. Members then keep a note about each delete. */
+  needsRestores?: boolean;
+};
 
 /** A rule that also reads the space that it judges, as it is before the write's batch. */
-export type ReadingRule = (write: ProposedWrite, reader: SpaceReader) => boolean | string;
+export type ReadingRule = {
+  (write: ProposedWrite, reader: SpaceReader): boolean | string;
+  needsRestores?: boolean;
+};
 
 /** A rule that judges several records together. `rowRules` in `hearsay/collections` returns one. */
 export interface BatchRule {
   /** Internal. Yields questions about the batch. The first answer that is not `true` refuses it. */
   judgeBatch(batch: ProposedBatch): Iterable<Question>;
+  readonly needsRestores?: boolean;
 }
 
 /** What the option `validate` takes. */
@@ -60,7 +73,20 @@ export interface ProposedBatch {
   readonly reader: SpaceReader;
   /** Whether the leaf that sends the batch wrote this stored value. False for an HTTP client. */
   readonly isOwn: (entry: Entry) => boolean;
+  /** Undefined unless a rule has `needsRestores`. */
+  readonly restoreOf?: RestoreOf | undefined;
 }
+
+/** See restores.ts. */
+export interface Restore {
+  readonly isExact: boolean;
+}
+
+/**
+ * Returns undefined unless the change at `path` is part of a restore. With the path of a row's map, it must also have
+ * been deleted with that row, which this batch or an earlier one has restored.
+ */
+export type RestoreOf = (path: Path, row?: Path) => Restore | undefined;
 
 export interface Question {
   /** The record that a refusal names. */
@@ -116,12 +142,14 @@ export function writesOf({ path, before, after, added }: Change, token: Grant | 
  * Like `writesOf`, for rules. Throws `RecordDamaged`. A write that replaces a corrupt value heals it, so then only reading
  * its `oldValue` throws.
  */
-export function proposedWrites(change: Change, { token, space, reader }: ProposedBatch): ProposedWrite[] {
+export function proposedWrites(change: Change, { token, space, reader, restoreOf }: ProposedBatch): ProposedWrite[] {
   const { path, before, after } = change;
+  const facts = {
+    ...(space !== undefined && { space }),
+    ...(restoreOf?.(path)?.isExact && { isRestore: true as const }),
+  };
   const read = (each: Change): ProposedWrite[] =>
-    readStored(path, () => writesOf(each, token, reader.records.nowMs())).map((write) =>
-      space === undefined ? write : { ...write, space },
-    );
+    readStored(path, () => writesOf(each, token, reader.records.nowMs())).map((write) => Object.assign(write, facts));
   try {
     return read(change);
   } catch (error) {

@@ -42,6 +42,7 @@ import {
   type Refusal,
   writesOf,
 } from './rule.ts';
+import { Restores } from './restores.ts';
 import { Unsettled } from './unsettled.ts';
 import { type AddAll, except, type PreJoinState, ValueCorrections } from './values.ts';
 
@@ -60,6 +61,7 @@ const FAILED = 'A write rule failed. The log of the member has the error.';
 export interface RulesParts {
   readonly core: Core;
   readonly now: () => Now;
+  readonly hash: (bytes: Uint8Array) => Uint8Array;
   readonly links: Pick<Links, 'parking' | 'to'>;
   readonly writing: { readonly apply: Write; readonly addAll: AddAll; ensureActor(): void };
   /** See `RemovalNotes.shown`. */
@@ -72,6 +74,8 @@ export class Rules {
   /** The reads of all rules so far, without the free ones. */
   chargedReadCount = 0;
   readonly inquiries: Inquiries;
+  /** Null unless a rule needs them. */
+  readonly restores: Restores | null;
   readonly #core: Core;
   readonly #parts: RulesParts;
   readonly #rules: readonly AnyRule[];
@@ -118,6 +122,9 @@ export class Rules {
         link.send({ type: 'refusal', shard: core.engine.shard, dots: encodeClock(dots) }, core.batch()),
     });
     this.#barriers = new DocumentBarriers(core, write, wallMs);
+    this.restores = rules.some((rule) => rule.needsRestores)
+      ? new Restores({ engine: core.engine, write, wallMs, hash: parts.hash, records: this.#records })
+      : null;
     this.#usage = new Usage(core.engine);
     this.#unsettled = new Unsettled(core, (node) => parts.links.to(node));
     this.inquiries = new Inquiries(core, now);
@@ -133,6 +140,7 @@ export class Rules {
   /** Call for every change to a record. */
   changed(path: Path, before: Row, after: Row): void {
     this.#reported.delete(path);
+    this.restores?.changed(path, before, after);
     if (path[0] !== SYSTEM) this.#usage.changed(path, before.entries, after.entries);
     else if (isNote(path)) this.#hasNotes = true;
     else if (path.startsWith(NOTICES)) this.#notices.changed(path, after);
@@ -213,9 +221,11 @@ export class Rules {
     const isOwn = (entry: Entry): boolean =>
       this.#core.identity.nodeOf((this.originalOf(entry) ?? entry).actor) === leaf;
     let { path } = submitted[0];
+    const restoreOf = this.restores?.in(changes, token, reader);
+    const batch = { token, space: this.#core.space?.name, changes, reader, isOwn, restoreOf };
     this.#isEvaluating = true;
     try {
-      for (const question of this.#questionsOf({ token, space: this.#core.space?.name, changes, reader, isOwn })) {
+      for (const question of this.#questionsOf(batch)) {
         ({ path } = question);
         const reason = unlessCorrupt(() => reasonIn(question.ask()));
         if (reason !== null) return { path, key: nameAt(path, 0), reason };

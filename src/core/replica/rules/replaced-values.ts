@@ -1,0 +1,62 @@
+/**
+ * Remembers the digests of the values that edits have replaced in rows. A delete may arrive after such an edit without
+ * having seen it, and its undo then writes a value that no member holds any more (restores.ts):
+ *
+ *     the title is "a"      Bob: "b"      Ann, offline: deletes the row, and undoes that, which writes "a"
+ *
+ * A leaf's tombstone names the timestamp of the value that it saw (../writing.ts), so that is the key for the lookup.
+ * The key also has the dots of the row's id, so a value never passes for one of a later row with the same id.
+ *
+ * Each member sees the edits itself, so the table is local. It has fixed slots and needs no sweep: a new value takes the
+ * place of an arbitrary old one. A slot that is lost or corrupt matches nothing.
+ */
+import { fromByteString, toByteString } from '../../../../crdts/bytes.ts';
+import { documentsAt } from '../../../../crdts/chunk-path.ts';
+import type { Engine } from '../../../../crdts/engine.ts';
+import type { Path } from '../../../../crdts/path.ts';
+import { type Entry, namesOf, ofKind } from '../../../../crdts/record.ts';
+import { EDITED_SUFFIX, ID_SUFFIX } from '../../../../crdts/row-layout.ts';
+import type { Key } from '../../../../crdts/store.ts';
+import { unitOf } from './delete-notes.ts';
+import { type Digest, DIGEST_BYTES, type Digests } from './digests.ts';
+import { isCounter } from './rule.ts';
+import { except } from './values.ts';
+
+/** Followed by two bytes, so there are 65,536 slots of 32 bytes. */
+const SLOTS: Key = 'h\0\0y';
+
+const slotOf = (name: Digest): Key => SLOTS + name.slice(0, 2);
+
+/** Tells a row from earlier ones with its id. `id` is the record of that field. Empty if the row does not exist. */
+export const incarnationOf = (id: readonly Entry[]): string => [...namesOf(ofKind(id, 'live'))].sort().join();
+
+export class ReplacedValues {
+  readonly #engine: Engine;
+  readonly #digests: Digests;
+
+  constructor(engine: Engine, digests: Digests) {
+    this.#engine = engine;
+    this.#digests = digests;
+  }
+
+  /** Call for every change to a user's record. */
+  changed(path: Path, before: readonly Entry[], after: readonly Entry[]): void {
+    const unit = unitOf(path);
+    if (before.length === 0 || !unit.endsWith('m') || path === unit + EDITED_SUFFIX) return;
+    if (isCounter(path) || documentsAt(path) !== null) return;
+    const incarnation = incarnationOf(this.#engine.storedRow(unit + ID_SUFFIX)?.entries ?? []);
+    if (incarnation === '') return;
+    for (const entry of except(ofKind(before, 'live'), after)) {
+      const name = this.#digests.of(path, incarnation, String(entry.time));
+      this.#engine.store.put(slotOf(name), fromByteString(name + this.#digests.ofValue(path, entry)));
+    }
+  }
+
+  /** Returns the digest of the replaced value that had this timestamp. */
+  find(path: Path, incarnation: string, time: number): Digest | undefined {
+    const name = this.#digests.of(path, incarnation, String(time));
+    const stored = this.#engine.store.get(slotOf(name));
+    const slot = stored?.length === 2 * DIGEST_BYTES ? toByteString(stored) : '';
+    return slot.startsWith(name) ? slot.slice(DIGEST_BYTES) : undefined;
+  }
+}

@@ -1,0 +1,250 @@
+/**
+ * Tells the rules which writes are *restores*: they bring back what the same user has deleted.
+ *
+ * A device chooses its timestamps and links, so they prove nothing. Instead, a member that accepts a delete notes the
+ * digests of what it removes from each unit (delete-notes.ts). A batch restores a unit if its user has an open note,
+ * it writes only noted values, and it leaves none out. Any accepted write spends the note. In doubt, it is no restore.
+ *
+ * A restore is *exact* if the unit reads as it did here before the delete. Only a row's may be otherwise, because its
+ * device may not have seen the latest edits (replaced-values.ts), whose leftovers anybody may remove.
+ *
+ * Known limit: a member cannot tell whether a device has really missed an edit. So the rule learns what is not exact.
+ */
+import { toByteString } from '../../../../crdts/bytes.ts';
+import { readStored } from '../../../../crdts/corruption.ts';
+import type { Dot } from '../../../../crdts/dot.ts';
+import { type Engine, isCorruptionError } from '../../../../crdts/engine.ts';
+import { endOfPrefix, type Path, SYSTEM } from '../../../../crdts/path.ts';
+import { type Entry, namesOf, ofKind, type Row } from '../../../../crdts/record.ts';
+import { EDITED_SUFFIX, ID_SUFFIX } from '../../../../crdts/row-layout.ts';
+import { isEntered } from '../../../../crdts/timestamp.ts';
+import { counterValue } from '../../../../crdts/types/counter.ts';
+import { encodeValue } from '../../../../crdts/types/register.ts';
+import { userOf } from '../../cluster/fair-share.ts';
+import type { Grant } from '../../cluster/grants.ts';
+import { DELETE_NOTES, type DeleteNote, DeleteNotes, type DeleteNotesParts, unitOf } from './delete-notes.ts';
+import { type Digest, Digests } from './digests.ts';
+import type { RecordSource, SpaceReader, StoredRecord } from './reader.ts';
+import { incarnationOf, ReplacedValues } from './replaced-values.ts';
+import { type Change, isCounter, type Restore, type RestoreOf } from './rule.ts';
+import { except } from './values.ts';
+
+/** A unit with more records or values gets no note. A note then stays below the limit for a value. */
+const VALUES_MAX = 10_000;
+
+export interface RestoresParts extends DeleteNotesParts {
+  readonly hash: (bytes: Uint8Array) => Uint8Array;
+  readonly records: RecordSource;
+}
+
+/** What one batch does to one unit. */
+interface UnitChange {
+  readonly unit: Path;
+  readonly changes: Change[];
+}
+
+type Contents = Omit<DeleteNote, 'batch' | 'user'>;
+
+type Verified = Restore & { readonly note: DeleteNote };
+
+export class Restores {
+  readonly #engine: Engine;
+  readonly #records: RecordSource;
+  readonly #digests: Digests;
+  readonly #notes: DeleteNotes;
+  readonly #replaced: ReplacedValues;
+
+  constructor(parts: RestoresParts) {
+    this.#engine = parts.engine;
+    this.#records = parts.records;
+    this.#digests = new Digests(parts.hash, parts.wallMs);
+    this.#notes = new DeleteNotes(parts, this.#digests);
+    this.#replaced = new ReplacedValues(parts.engine, this.#digests);
+  }
+
+  // ---------------------------------------------------------------- verifying
+
+  /** Returns the answers for one batch. Each unit is verified when it is first asked about. */
+  in(changes: readonly Change[], token: Grant | null, { records }: SpaceReader): RestoreOf {
+    const units = unitsOf(changes);
+    const answers = new Map<Path, Verified | undefined>();
+    const verified = (unit: Path): Verified | undefined => {
+      const change = units.get(unit);
+      if (change !== undefined && !answers.has(unit)) answers.set(unit, this.#verify(change, token, records));
+      return answers.get(unit);
+    };
+    return (path, row) => {
+      const restore = verified(unitOf(path));
+      if (restore === undefined || row === undefined) return restore;
+      const ofRow = verified(row)?.note;
+      const origin = ofRow?.kind === 'row' ? ofRow : this.#restoredFrom(row, records);
+      return origin?.batch === restore.note.batch ? restore : undefined;
+    };
+  }
+
+  /** Returns the note of the delete whose restore has created the stored row. */
+  #restoredFrom(row: Path, stored: RecordSource): DeleteNote | undefined {
+    const incarnation = this.#digests.of(incarnationOf(stored.entries(row + ID_SUFFIX)));
+    return this.#notes.of(row).find(({ kind, state }) => kind === 'spent' && state === incarnation);
+  }
+
+  #verify({ unit, changes }: UnitChange, token: Grant | null, stored: RecordSource): Verified | undefined {
+    const note = this.#notes.of(unit).find(({ kind, user }) => kind !== 'spent' && user === this.#userOf(token));
+    if (note === undefined || !changes.some(addsValue)) return undefined;
+    const values = new Set(note.values);
+    if (!changes.every((change) => readStored(change.path, () => this.#isAmong(values, change)))) return undefined;
+    const written = changes.map(({ path, after }): StoredRecord => [path, after]);
+    if (note.kind === 'values') {
+      const isExact = !changes.some(removesValue) && this.#digests.ofState(written) === note.state;
+      return isExact ? { note, isExact } : undefined;
+    }
+    const leftovers = hasValue(stored.entries(unit + ID_SUFFIX)) ? undefined : fieldsOf(unit, stored);
+    if (leftovers === undefined) return undefined;
+    const fields = [...new Map([...leftovers, ...written])].filter(([, entries]) => hasValue(entries));
+    const paths = new Set(fields.map(([path]) => this.#digests.of(path)));
+    if (!note.paths.every((path) => paths.has(path))) return undefined;
+    return { note, isExact: this.#digests.ofState(fields) === note.state };
+  }
+
+  /** An undo also writes the value of an edit that has met the delete, which the record still holds. */
+  #isAmong(values: ReadonlySet<Digest>, { path, before, after, added }: Change): boolean {
+    if (isCounter(path)) {
+      const amounts = [counterValue(after), counterValue(after) - counterValue(before)];
+      return !hasValue(after) || amounts.some((amount) => values.has(this.#digests.ofAmount(path, amount)));
+    }
+    const held = new Set(this.#valuesIn(path, before));
+    return this.#valuesIn(path, added).every((value) => values.has(value) || held.has(value));
+  }
+
+  // ---------------------------------------------------------------- noting
+
+  /** Call for every change to a record. */
+  changed(path: Path, before: Row, after: Row): void {
+    if (path[0] !== SYSTEM) this.#replaced.changed(path, before.entries, after.entries);
+    else if (path.startsWith(DELETE_NOTES)) this.#notes.changed(before, after);
+  }
+
+  /** Call before a leaf's allowed batch is joined. */
+  accepting(all: readonly Change[], token: Grant | null): void {
+    let batch: Digest | undefined;
+    for (const change of unitsOf(all).values()) {
+      const { unit, changes } = change;
+      const id = changes.find(({ path }) => path === unit + ID_SUFFIX);
+      if (changes.some(addsValue)) {
+        const restore = id && unlessDamaged(() => this.#verify(change, token, this.#records));
+        if (id && restore) this.#spend(unit, restore.note, incarnationOf(id.after));
+        else this.#overwritten(unit, id !== undefined);
+      } else if (changes.some(removesValue)) {
+        const isRow = id !== undefined && hasValue(id.before) && !hasValue(id.after);
+        // Removing a deleted row's leftovers must not replace its note.
+        if (!isRow && this.#notes.of(unit).some(({ kind }) => kind === 'row')) continue;
+        const contents = unlessDamaged(() => (isRow ? this.#ofRow(change, id.before) : this.#ofValues(changes)));
+        batch ??= this.#digests.of([...namesOf(all.flatMap(({ added }) => added))].sort().join());
+        if (contents === undefined || contents.values.length > VALUES_MAX) this.#overwritten(unit, true);
+        else this.#notes.put(unit, { ...contents, batch, user: this.#userOf(token) });
+      }
+    }
+  }
+
+  /** Call after this member has written for its program, an HTTP client or the upload of a file. */
+  written(dots: readonly Dot[]): void {
+    const units = new Map<Path, boolean>();
+    for (const dot of dots) {
+      const path = this.#engine.pathOf(dot.actor, dot.n);
+      if (path === null || path[0] === SYSTEM) continue;
+      const unit = unitOf(path);
+      units.set(unit, units.get(unit) === true || path === unit + ID_SUFFIX);
+    }
+    for (const [unit, hasId] of units) this.#overwritten(unit, hasId);
+  }
+
+  /** A row's note outlasts the edits that meet its delete. */
+  #overwritten(unit: Path, hasId: boolean): void {
+    const note = this.#notes.of(unit).find(({ kind }) => kind === 'values' || (kind === 'row' && hasId));
+    if (note !== undefined) this.#spend(unit, note, 'none');
+  }
+
+  #spend(unit: Path, note: DeleteNote, incarnation: string): void {
+    this.#notes.put(unit, { ...note, kind: 'spent', state: this.#digests.of(incarnation), values: [], paths: [] });
+  }
+
+  #ofValues(changes: readonly Change[]): Contents {
+    const deleted = changes.filter(removesValue).map(({ path, before }): StoredRecord => [path, before]);
+    const values = deleted.flatMap(([path, entries]) => this.#valuesIn(path, entries));
+    return { kind: 'values', state: this.#digests.ofState(deleted), values, paths: [] };
+  }
+
+  /** `id` is the record of the row's id before the delete. */
+  #ofRow({ unit, changes }: UnitChange, id: readonly Entry[]): Contents | undefined {
+    const fields = fieldsOf(unit, this.#records);
+    if (fields === undefined) return undefined;
+    const incarnation = incarnationOf(id);
+    const held = fields.flatMap(([path, entries]) => this.#valuesIn(path, entries));
+    const seen = changes.flatMap((change) => readStored(change.path, () => this.#seenBy(change, incarnation)));
+    // The device cannot bring back a field that an edit has added without its knowledge.
+    const isEdited = hasValue(this.#records.entries(unit + EDITED_SUFFIX));
+    const deleted = new Set(changes.map(({ path }) => path));
+    const known = fields.filter(([path, entries]) => !isEdited || deleted.has(path) || isInsertedWith(id, entries));
+    return {
+      kind: 'row',
+      state: this.#digests.ofState(fields),
+      values: [...new Set([...held, ...seen])],
+      paths: known.map(([path]) => this.#digests.of(path)),
+    };
+  }
+
+  /** Returns what the device has deleted, if an edit had got here first. */
+  #seenBy({ path, before, after, added }: Change, incarnation: string): Digest | [] {
+    if (isCounter(path)) return this.#digests.ofAmount(path, counterValue(before) - counterValue(after));
+    return this.#replaced.find(path, incarnation, added.at(-1)?.expires ?? 0) ?? [];
+  }
+
+  #valuesIn(path: Path, entries: readonly Entry[]): Digest[] {
+    if (isCounter(path)) return [readStored(path, () => this.#digests.ofAmount(path, counterValue(entries)))];
+    return ofKind(entries, 'live').map((entry) => this.#digests.ofValue(path, entry));
+  }
+
+  #userOf(token: Grant | null): Digest {
+    return this.#digests.of(toByteString(encodeValue(JSON.stringify(userOf(token)))));
+  }
+}
+
+const hasValue = (entries: readonly Entry[]): boolean => entries.some(({ kind }) => kind === 'live');
+
+const addsValue = ({ added }: Change): boolean => hasValue(added);
+
+const removesValue = ({ before, after }: Change): boolean => hasValue(except(before, after));
+
+/** Whether a value is from the batch that wrote the row's id. Defaults and restored values have no batch's timestamp. */
+const isInsertedWith = (id: readonly Entry[], entries: readonly Entry[]): boolean =>
+  ofKind(entries, 'live').some((entry) =>
+    id.some(({ actor, time }) => actor === entry.actor && (time === entry.time || !isEntered(entry))),
+  );
+
+/** Leaves out `~edited`, which every undo turns on. */
+function unitsOf(changes: readonly Change[]): Map<Path, UnitChange> {
+  const units = new Map<Path, UnitChange>();
+  for (const change of changes) {
+    const unit = unitOf(change.path);
+    if (change.path === unit + EDITED_SUFFIX) continue;
+    if (units.get(unit)?.changes.push(change) === undefined) units.set(unit, { unit, changes: [change] });
+  }
+  return units;
+}
+
+/** Returns a row's records that have a value, or undefined if there are too many. */
+function fieldsOf(row: Path, source: RecordSource): StoredRecord[] | undefined {
+  const records: StoredRecord[] = [];
+  for (const record of source.scan(row, endOfPrefix(row))) if (records.push(record) > VALUES_MAX) return undefined;
+  return records.filter(([path, entries]) => hasValue(entries) && path !== row + EDITED_SUFFIX);
+}
+
+/** The batch is allowed, so a corrupt record must not stop it. */
+function unlessDamaged<Result>(read: () => Result): Result | undefined {
+  try {
+    return read();
+  } catch (error) {
+    if (isCorruptionError(error)) return undefined;
+    throw error;
+  }
+}
