@@ -4,21 +4,37 @@
  *
  * A row that has `~edited` and no `id` was deleted, unless `id` has yet to arrive. So fields are removed only while the
  * store is settled: it then has every cause of the edit, which includes the insert.
+ *
+ * A leaf finds its lost edits by these fields (src/core/replica/lost-edits.ts). So a row with a leaf's values is left to
+ * that leaf, which removes it once they are handed back. The leaf may never return, so this has a time limit.
  */
 import { isPresent, removalsUnder } from '../../../crdts/host.ts';
-import type { Path } from '../../../crdts/path.ts';
+import { endOfPrefix, type Path } from '../../../crdts/path.ts';
 import { EDITED_SUFFIX, ID_SUFFIX } from '../../../crdts/row-layout.ts';
+import { wallMsOf } from '../../../crdts/timestamp.ts';
+import type { Observed } from '../../api/store/space/context.ts';
+import { refusalsOf } from '../../api/store/space/refusals.ts';
+import { dotOfId, timeOf } from '../../core/cluster/notices.ts';
+import { editsIn, lostEditsAt } from '../../core/replica/lost-rows.ts';
 import { hostOf, type Source } from '../live/source.ts';
 import { unrecorded } from '../live/unrecorded.ts';
-import { soon } from '../../platform/system/timers.ts';
+import { idle, soon } from '../../platform/system/timers.ts';
 
 /** Rows per turn of the event loop. */
 const ROWS_MAX = 100;
+/** How long after an edit its values are left to their writer. */
+const KEEP_MS = 30 * 86_400_000;
+/** An older edit may have just been uploaded, and its writer needs time to get the delete. */
+const GRACE_MS = 60_000;
 
 export class Leftovers {
   readonly #source: Source;
   /** The paths of the rows' maps. */
   readonly #maps = new Set<Path>();
+  /** The rows whose values this leaf is about to hand back. */
+  readonly #unlisted = new Set<Path>();
+  /** The rows with old values of other leaves, and whether their grace period is over. */
+  readonly #old = new Map<Path, boolean>();
   #isScheduled = false;
 
   constructor(source: Source) {
@@ -55,10 +71,52 @@ export class Leftovers {
     const host = hostOf(this.#source.store);
     const has = (suffix: Path): boolean => isPresent(map + suffix, host.entries(map + suffix), 0);
     try {
-      if (has(EDITED_SUFFIX) && !has(ID_SUFFIX))
+      if (has(EDITED_SUFFIX) && !has(ID_SUFFIX) && this.#mayRemove(map))
         unrecorded(this.#source, () => host.write(removalsUnder(host, map))).catch(() => {});
     } catch {
       // The store is closed or may only read. Another replica removes the fields.
     }
+    if (this.#old.get(map) === true) this.#old.delete(map);
+  }
+
+  /** If the answer is about to change, the row is added again then. */
+  #mayRemove(map: Path): boolean {
+    const host = hostOf(this.#source.store);
+    const observed = host.context?.observed as Observed;
+    const { engine, identity } = observed;
+    const own = lostEditsAt(engine.store, map);
+    if (own?.some(({ isListed }) => !isListed)) return this.#awaitListing(map);
+    const listed = new Set(own?.map(({ id }) => id));
+    const mayBeOfLeaf = (id: string): boolean =>
+      identity === undefined
+        ? observed.isMirror === true
+        : identity.nodes().get(identity.nodeOf(dotOfId(id)[0]) ?? '')?.entry.role !== 'member';
+    const others = [...engine.rows(map, endOfPrefix(map))]
+      .flatMap(([path, { entries }]) => editsIn(path, entries))
+      .filter(({ id }) => !listed.has(id) && mayBeOfLeaf(id));
+    if (others.some(({ id }) => wallMsOf(timeOf(id)) > host.nowMs() - KEEP_MS)) return false;
+    return others.length === 0 || (this.#old.get(map) ?? this.#awaitGrace(map));
+  }
+
+  #awaitListing(map: Path): false {
+    if (this.#unlisted.size === 0) {
+      const stop = refusalsOf(hostOf(this.#source.store).context).subscribe(() => {
+        stop();
+        for (const each of this.#unlisted) this.add(each);
+        this.#unlisted.clear();
+      });
+    }
+    this.#unlisted.add(map);
+    return false;
+  }
+
+  #awaitGrace(map: Path): false {
+    const end = (): void => {
+      this.#old.set(map, true);
+      this.add(map);
+    };
+    this.#old.set(map, false);
+    idle(setTimeout(end, GRACE_MS));
+    return false;
   }
 }

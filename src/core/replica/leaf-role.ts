@@ -1,4 +1,5 @@
 /** The role of a leaf (role.ts). It serves nobody. It uploads its batches, keeps the refused ones, and reuses a writer id. */
+import type { Path } from '../../../crdts/path.ts';
 import type { SentRecord } from '../../../crdts/record.ts';
 import type { WriterId } from '../cluster/identity.ts';
 import type { Journal } from '../inspect/journal.ts';
@@ -8,6 +9,7 @@ import type { Link } from '../sync/link.ts';
 import { type ReceiveHooks, Receiver } from '../sync/receiver.ts';
 import { Sender } from '../sync/sender.ts';
 import type { Uploads } from '../sync/upload/upload.ts';
+import { LostEdits } from './lost-edits.ts';
 import type { Monitor, MonitorParts } from './monitor.ts';
 import { Outcomes } from './outcomes.ts';
 import { OwnWriterId } from './own-writer-id.ts';
@@ -33,6 +35,7 @@ export class LeafRole implements RoleHooks {
   protected readonly answers: typeof Answers | null = null;
   readonly #core: Core;
   readonly #uploads: Uploads | null;
+  readonly #lostEdits: LostEdits;
   readonly #writerId: OwnWriterId;
 
   constructor(parts: RoleParts, journal: Journal | null) {
@@ -46,6 +49,7 @@ export class LeafRole implements RoleHooks {
     this.outcomes = new Outcomes({ core, refusals: this.refusals, runs: history?.runs, durable });
     this.#uploads = history && { history, outcomes: this.outcomes, validatingLink: null };
     if (parts.isEphemeral) this.refusals.beginAt(1_000 * Math.floor(parts.now().wallMs));
+    this.#lostEdits = new LostEdits(parts, this.refusals, this.outcomes);
   }
 
   newLeaving(): null {
@@ -80,6 +84,14 @@ export class LeafRole implements RoleHooks {
     this.refusals.joined(records);
   }
 
+  changed(path: Path): void {
+    this.#lostEdits.changed(path);
+  }
+
+  advance(): void {
+    this.#lostEdits.advance();
+  }
+
   setAway(isAway: boolean): void {
     if (isAway) this.#writerId.leave();
     else for (const link of this.#core.links.values()) this.#writerId.ask(link);
@@ -112,6 +124,5 @@ export class LeafRole implements RoleHooks {
   linkAccepted(): void {}
   actorBegun(): void {}
   closed(): void {}
-  changed(): void {}
   makeBase(): void {}
 }

@@ -9,7 +9,7 @@
  * A member's clock alone does not tell, because it also contains the events that are *handed back*: refused or withheld.
  * Those are stored, and outlast a dismissal. Only the latest are kept, so an older batch may be `forgotten`.
  */
-import type { Clock } from '../../../crdts/clock.ts';
+import { Clock } from '../../../crdts/clock.ts';
 import type { Dot } from '../../../crdts/dot.ts';
 import { isCorruptionError } from '../../../crdts/engine.ts';
 import { SYSTEM } from '../../../crdts/path.ts';
@@ -46,6 +46,8 @@ interface Stored {
 }
 
 export class Outcomes {
+  /** Edits of deleted rows that are about to be handed back (lost-edits.ts). They count as unsaved until then. */
+  readonly unlisted = new Clock();
   readonly #parts: OutcomesParts;
   readonly #core: Core;
   #cached: Stored | undefined;
@@ -81,7 +83,7 @@ export class Outcomes {
     };
   }
 
-  /** Returns the events that `of` calls pending, or undefined while no member's clock tells. */
+  /** Returns the events that `of` calls pending and the unlisted ones, or undefined while no member's clock tells. */
   pending(): Clock | undefined {
     const { refusals, durable } = this.#parts;
     let pending: Clock | undefined;
@@ -92,6 +94,7 @@ export class Outcomes {
       undecided.addAll(peer.behind);
       pending = pending?.intersect(undecided) ?? undecided;
     }
+    pending?.addAll(this.unlisted);
     return pending;
   }
 

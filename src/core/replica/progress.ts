@@ -51,6 +51,7 @@ export class Progress {
       for (const peer of links.parking?.busy ?? []) this.#advanceLink(peer, isSilent, now);
     }
     if (core.role === 'leaf') parts.holding.advance(now);
+    parts.roleHooks.advance?.();
     parts.requests.advance(parts.batches.durable, now);
   }
 

@@ -20,8 +20,9 @@ import type { Dot } from '../../../crdts/dot.ts';
 import { type Edit, type Engine, isCorruptionError } from '../../../crdts/engine.ts';
 import { HearsayError } from '../../../crdts/error.ts';
 import { isPresent, removalOf } from '../../../crdts/handles.ts';
-import { endOfPrefix, type Path } from '../../../crdts/path.ts';
+import { endOfName, endOfPrefix, type Path } from '../../../crdts/path.ts';
 import type { Row, SentRecord } from '../../../crdts/record.ts';
+import { EDITED_SUFFIX } from '../../../crdts/row-layout.ts';
 import { type Claim, FairShare, OWNER_USER } from '../cluster/fair-share.ts';
 import { RemovalNotes } from './removal-notes.ts';
 
@@ -100,7 +101,7 @@ export class Removals {
   }
 
   /** Like `settle`, for records from a peer. Skips records that are corrupt here. */
-  settleRecords(records: readonly SentRecord[]): void {
+  settleRecords(records: readonly Pick<SentRecord, 'path'>[]): void {
     if (this.isIdle) return;
     for (const { path } of records) {
       try {
@@ -142,12 +143,17 @@ export class Removals {
       if (path >= start) count = sliceRecords;
     }
     this.#carryOut(progress, edits);
-    if (count === sliceRecords) return;
+    if (count === sliceRecords) return this.#unmarkRow(progress.at);
     this.notes.delete(id);
     this.#progress.delete(id);
     (this.#claims.get(id) ?? this.#resumed).release(1);
     this.#claims.delete(id);
     over({ removal: id, events: progress.events, damagedCount: progress.damagedCount });
+  }
+
+  /** With `~edited` and without `id`, the rest of a row would pass for edits that the delete has not seen (lost-edits.ts). */
+  #unmarkRow(path: Path): void {
+    this.settleRecords([{ path: path.slice(0, endOfName(path, 0) + 1) + EDITED_SUFFIX }]);
   }
 
   #progressOf(id: RemovalId): Progress {

@@ -48,7 +48,8 @@ export interface RoleParts {
   readonly replica: FoundingParts & {
     readonly requests: Requests;
     readonly roster: Roster;
-    readonly batches: { readonly durable: number };
+    readonly batches: { readonly durable: number; isDirty: boolean };
+    readonly reach: { holds(path: Path): boolean };
     readonly linkTimers: { isAdvanceDue: boolean };
   };
   readonly shown: RulesParts['shown'];
@@ -120,6 +121,8 @@ export interface RoleHooks extends Pick<Core, 'assign' | 'inPathOrder' | 'packBa
   written?(dots: readonly Dot[], trace?: Uint8Array, client?: string): void;
   /** Creates a base for the clock if one is due. */
   makeBase(now: Now): void;
+  /** Called after most events, and before each commit. */
+  advance?(): void;
   sweep(now: Now): void;
   /** See `LeafControls.setAway`. */
   setAway(isAway: boolean): void;

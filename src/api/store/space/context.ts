@@ -6,6 +6,7 @@ import type { Dot } from '../../../../crdts/dot.ts';
 import type { Edit, Engine } from '../../../../crdts/engine.ts';
 import type { Path } from '../../../../crdts/path.ts';
 import type { Key } from '../../../../crdts/store.ts';
+import type { Identity } from '../../../core/cluster/identity.ts';
 import type { IndexSets } from '../../../core/replica/index-sets.ts';
 import type { StoredRefusal } from '../../../core/replica/stored-refusals.ts';
 import type { Write } from '../../../runtime/node/write.ts';
@@ -34,6 +35,8 @@ export interface Observed {
   readonly isDoubtful?: boolean;
   /** The replica has changes that are not in a commit yet. */
   readonly isDirty?: boolean;
+  /** Absent for a mirror. */
+  readonly identity?: Identity;
   /** A member's write rules. */
   readonly rules?: { readonly isJudging: boolean } | undefined;
 }
