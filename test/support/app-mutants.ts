@@ -64,6 +64,13 @@ export const APP_MUTANTS: readonly AppMutant[] = [
   },
   {
     law: 'Law5',
+    fault: 'a leaf does not hand back its edit of a deleted row',
+    options: { isOnlyEditing: true, hasRules: false, hasUndo: false },
+    seed: 2,
+    patches: [['core/replica/lost-edits', 'this.#touched.add(map)', 'null']],
+  },
+  {
+    law: 'Law5',
     fault: 'a member refuses a batch without a notice',
     options: { hasUndo: false },
     seed: 1,

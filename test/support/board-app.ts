@@ -155,12 +155,28 @@ export interface BoardOptions extends Pick<AppTestOptions, 'tabs' | 'faults' | '
   readonly hasUndo?: boolean;
   /** Users only vote, so a refused step is often the latest one. */
   readonly isOnlyVoting?: boolean;
+  /** Users only edit and delete cards, so the two often meet. */
+  readonly isOnlyEditing?: boolean;
 }
 
 type Runs = Pick<AppTestOptions, 'seed' | 'runs' | 'steps' | 'replay'>;
 
+const EDITING: Partial<AppTestOptions<Current, Editor, Previous>> = {
+  previous: undefined,
+  actions: Object.fromEntries(
+    Object.entries(rowActions).filter(([name]) => ['rename', 'vote', 'tag', 'remove'].includes(name)),
+  ),
+  setup: ({ collections }) =>
+    Promise.all(['a', 'b', 'c', 'd'].map((id) => collections.cards.insert({ id, title: id, author: 'ann', votes: 1 }))),
+};
+
 export const testBoard = (options: BoardOptions, runs: Runs): Promise<AppTestReport> =>
-  testApp({ ...boardApp(options), ...(options.isOnlyVoting && { actions: { vote }, previous: undefined }), ...runs });
+  testApp({
+    ...boardApp(options),
+    ...(options.isOnlyVoting && { actions: { vote }, previous: undefined }),
+    ...(options.isOnlyEditing && EDITING),
+    ...runs,
+  });
 
 export function boardApp({
   space,

@@ -12,12 +12,14 @@ import type { Value } from '../../../crdts/value.ts';
 import { refusedWrites } from '../../app/accounts/refused.ts';
 import { withheldWrites } from '../../app/accounts/withheld.ts';
 import { dotOfId } from '../../core/cluster/notices.ts';
+import { ROW_DELETED } from '../../core/replica/lost-edits.ts';
 import { WITHHELD } from '../../core/replica/withholding.ts';
 import type { Space } from '../../api/store/space/space-api.ts';
 import type { Store } from '../../api/store/store.ts';
 import { keyOfId } from '../../api/store/space/withheld-items.ts';
+import { isHiddenByDelete, mayLackRow } from './deleted-rows.ts';
 import { violation } from './laws.ts';
-import type { Batch, Write } from './ledger.ts';
+import type { Batch, Ledger, Write } from './ledger.ts';
 import type { IsKept } from './options.ts';
 import { isCounter, isDocument, nameOf, NOTHING, textOfBody } from './values.ts';
 import type { Verdicts } from './verdicts.ts';
@@ -25,6 +27,7 @@ import type { Verdicts } from './verdicts.ts';
 interface Item {
   readonly key: string;
   readonly value: Value | undefined;
+  readonly reason?: string;
 }
 
 interface Expectation {
@@ -108,6 +111,21 @@ export class Work {
       const fate = batch.isRefused ? 'was refused' : 'is on no member';
       const text = `The device of ${this.#user} will send nothing more, says ${claim}. But ${batch.name} ${fate}, and ${nameOf(lost.path)} was not handed back.`;
       throw violation(5, text);
+    }
+  }
+
+  /** Call in the end, if the device has the space open. */
+  checkDeletedRows(ledger: Ledger): void {
+    // A device that loses the right to read a row never gets its delete.
+    const hasNewRights = [...this.#verdicts.usersWithNewRights].some((user) => `${this.#user} `.startsWith(`${user} `));
+    for (const write of this.#batches.flatMap(({ writes }) => writes)) {
+      if (hasNewRights || !isHiddenByDelete(ledger, write) || this.#isHandedBack(write)) continue;
+      throw violation(5, `${write.batch.name} edits a deleted row, but ${nameOf(write.path)} was not handed back.`);
+    }
+    for (const [{ reason }, dot] of this.#items) {
+      const write = reason === ROW_DELETED ? ledger.writeOf(dot) : undefined;
+      if (write === undefined || write.isRefused || mayLackRow(ledger, write)) continue;
+      throw violation(5, `${nameOf(write.path)} of ${write.batch.name} was handed back, but met no delete.`);
     }
   }
 

@@ -546,6 +546,8 @@ export class World {
     const divergence = this.#divergence();
     if (divergence !== undefined) throw violation(1, `In the end, ${divergence}.`);
     for (const device of devices) device.checkSaving();
+    for (const { space, work, opened } of devices.flatMap((device) => device.copies))
+      if (opened !== undefined && !space.isDeleted) work.checkDeletedRows(space.ledger);
     for (const check of copies.flatMap(({ undoChecks }) => undoChecks)) check.checkRefused();
     for (const { data } of this.#existing) process.run(() => checkRowsWhole(data, versions));
     for (const { space, work, opened, tab } of copies.filter((copy) => !copy.space.isDeleted))

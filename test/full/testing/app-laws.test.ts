@@ -42,6 +42,10 @@ test.each(isThorough ? SETTINGS : SETTINGS.slice(0, -2))(
   },
 );
 
+test('every law holds if edits meet deletes without rules', { timeout }, async () => {
+  await boardWith().testBoard({ isOnlyEditing: true, hasRules: false }, { seed: SEED * 1_000, runs: runs(2) });
+});
+
 test('a sign-out leaves no database of a space that the leader tab had open', { timeout }, async () => {
   const options: BoardOptions = { hasUndo: false, tabs: 2, spaces: TEAMS, faults: ['storage', 'deletedSpace'] };
   const { counts } = await boardWith().testBoard(options, { seed: 2, replay: [1, 2, 3, 4, 5, 6] });

@@ -1,0 +1,39 @@
+/** Law 5 for rows: finds in the ledger the accepted edits that a delete has hidden. Call when nothing is in transit. */
+import { ORDER } from '../../../crdts/row-layout.ts';
+import { isEntered } from '../../../crdts/timestamp.ts';
+import { type Batch, isEditedFlag, isRowId, type Ledger, type Write } from './ledger.ts';
+import { isCounter, isDocument, NOTHING } from './values.ts';
+
+/** Whether this is a user's last value for a field of a row that was deleted before it arrived, and has stayed so. */
+export function isHiddenByDelete(ledger: Ledger, write: Write): boolean {
+  const { batch, entry, fields, key, path } = write;
+  const isValue = entry.kind === 'live' && isEntered(entry) && !isEditedFlag(write) && fields[0] !== ORDER;
+  if (!isValue || isDocument(path) || !batch.isAccepted || !isUpdateOf(batch, key)) return false;
+  const ids = idsOf(ledger, key).filter((id) => id.batch.isStored);
+  const isEarlier = (id: Write): boolean => (id.batch.verdictNumber ?? Infinity) < (batch.verdictNumber ?? 0);
+  const deletes = ids.filter((id) => id.after === NOTHING && id.batch.isAccepted && isEarlier(id));
+  if (deletes.length === 0 || ids.some((id) => id.after !== NOTHING && !deletes.some(({ seen }) => seen.has(id))))
+    return false;
+  const all = ledger.byPath.get(path) ?? [];
+  if (all.some((other) => other.seen.has(write) && !isCleanUp(other))) return false;
+  if (!isCounter(path)) return true;
+  const isReset = (added: Write): boolean =>
+    all.some((other) => other.isReset && !other.batch.isRefused && !isCleanUp(other) && other.seen.has(added));
+  const chain = all.filter((other) => other.entry.actor === entry.actor && !other.batch.isRefused && !isReset(other));
+  return chain.reduce((sum, { amount }) => sum + amount, 0n) !== 0n;
+}
+
+/** Whether the row may have been missing under this write: by a delete that had not seen it, or by a failed insert. */
+export function mayLackRow(ledger: Ledger, write: Write): boolean {
+  const removes = ({ writes }: Batch): boolean => writes.some(({ seen }) => seen.has(write));
+  return idsOf(ledger, write.key).some(({ after, batch }) => (after === NOTHING ? !removes(batch) : !batch.isAccepted));
+}
+
+const idsOf = ({ batches }: Ledger, key: string): Write[] =>
+  batches.flatMap(({ writes }) => writes.filter((write) => write.key === key && isRowId(write)));
+
+const isUpdateOf = ({ writes }: Batch, key: string): boolean =>
+  writes.some((write) => write.key === key && isEditedFlag(write) && write.after !== NOTHING);
+
+const isCleanUp = ({ batch, key }: Write): boolean =>
+  !batch.isRecorded && !isUpdateOf(batch, key) && !batch.intended.some(isRowId);
