@@ -11,8 +11,10 @@ import type { LedStore } from './leading.ts';
 import { storeClosed } from '../platform/storage/refusals.ts';
 import { isOfRole, isTaken } from './tabs.ts';
 import type { StoreLocation } from './store-location.ts';
+import type { StallLimit } from './stall-limit.ts';
 
 export interface CallParts {
+  readonly limit: StallLimit['limit'];
   readonly location: () => StoreLocation;
   readonly following: () => Following;
   readonly failure: () => HearsayError | undefined;
@@ -61,10 +63,11 @@ export class LeaderCalls {
 
   notes(): LeafNotes {
     const here = (): LeafNotes => (this.#parts.location().here as Term).host.context.notes;
+    const { limit } = this.#parts;
     return {
-      forget: (...values) => this.onLeader(() => here().forget(...values), 'forget', {}, ...values),
+      forget: (...values) => limit(this.onLeader(() => here().forget(...values), 'forget', {}, ...values)),
       changeRefusals: (...values) =>
-        this.onLeader(() => here().changeRefusals(...values), 'changeRefusals', {}, ...values),
+        limit(this.onLeader(() => here().changeRefusals(...values), 'changeRefusals', {}, ...values)),
       noteUndos: (notes) => this.onLeader(() => here().noteUndos(notes), 'noteUndos', {}, notes),
       pendingWriteOf: (dot) => this.#parts.following().pendingWriteOf(dot),
       sendUndoNote: (note, stored) => this.#parts.following().attachUndoNote(note, stored),

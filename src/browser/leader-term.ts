@@ -195,6 +195,7 @@ export async function openTerm(parts: TermParts): Promise<Term> {
       // The store failed here or in the former leader, whose report may only just have arrived.
       const failure = parts.failure();
       if (failure !== undefined) throw failure;
+      if (parts.isOver()) throw storeClosed();
     } catch (error) {
       if (isTaken(error)) leading.taken();
       leading.end(parts.failure());

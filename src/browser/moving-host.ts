@@ -20,6 +20,8 @@ export class MovingHost implements WritingHost {
   isClosed = false;
   /** Called before each write. */
   onWrite = (): void => {};
+  /** See `Write.limit`. */
+  limit: Write['limit'];
   /** Refuses a write by throwing. */
   guard = (): void => {};
   /** Above 0 while a batch is being composed. */
@@ -73,11 +75,11 @@ export class MovingHost implements WritingHost {
   readonly positions = positions;
 
   write(edits: readonly Edit[], demand?: Demand): Write {
-    return this.context.aroundWrite(edits, () => this.#writing.write(edits, demand));
+    return this.context.aroundWrite(edits, () => this.#limited(this.#writing.write(edits, demand)));
   }
 
   removeUnder(prefix: Path, demand?: Demand): Write {
-    return this.context.aroundWrite(prefix, () => this.#writing.removeUnder(prefix, demand));
+    return this.context.aroundWrite(prefix, () => this.#limited(this.#writing.removeUnder(prefix, demand)));
   }
 
   batch(compose: () => unknown, demand?: Demand): Write {
@@ -89,6 +91,11 @@ export class MovingHost implements WritingHost {
         this.batchDepth--;
       }
     };
-    return this.context.aroundWrite(null, () => this.#writing.batch(counted, demand));
+    return this.context.aroundWrite(null, () => this.#limited(this.#writing.batch(counted, demand)));
+  }
+
+  #limited(write: Write): Write {
+    write.limit = this.limit;
+    return write;
   }
 }

@@ -16,7 +16,7 @@
  * of each tab's last applied write (orders.ts).
  *
  * Known limit: `localStorage` holds about 5 MB per site. If the writes do not all fit, the oldest are copied and the
- * rest are left out.
+ * rest are left out. The browser then asks the user before it leaves the page.
  */
 import { fromByteString, toByteString } from '../../crdts/bytes.ts';
 import type { StoreId } from '../platform/storage/indexeddb/indexeddb-frames.ts';
@@ -58,6 +58,8 @@ export class Rescue {
   /** True between `pagehide` and `pageshow`. */
   #isGone = false;
   #isScheduled = false;
+  /** True once the last copy must stay, whatever becomes of the writes in this tab. */
+  #hasLeft = false;
 
   constructor(parts: RescueParts) {
     this.#parts = parts;
@@ -73,11 +75,12 @@ export class Rescue {
     return `${prefixOf(this.#parts.name)}${this.#parts.tab} ${this.#copyCount}`;
   }
 
-  readonly #onEvent = ({ type }: Event): void => {
+  readonly #onEvent = (event: Event): void => {
+    const { type } = event;
     if (type.startsWith('page')) this.#isGone = type === 'pagehide';
     this.#isLeaving = true;
     soon(() => (this.#isLeaving = false));
-    this.#copy();
+    if (this.#copy() > 0 && type === 'beforeunload') event.preventDefault();
   };
 
   /** Call this with each write. All writes of one event handler share a copy. */
@@ -90,11 +93,19 @@ export class Rescue {
     });
   };
 
-  #copy(): void {
+  /** Leaves the pending writes to a leader, because this tab closes the store. Returns how many do not fit. */
+  leave(): number {
+    const lostCount = this.#copy();
+    this.#hasLeft = true;
+    return lostCount;
+  }
+
+  /** Returns how many writes do not fit. */
+  #copy(): number {
     const { tab, storeId, pending, flush } = this.#parts;
     this.#remove();
     const orders = pending();
-    if (orders.length === 0) return;
+    if (orders.length === 0) return 0;
     const count = ++this.#copyCount;
     const lines = [JSON.stringify([storeId(), tab])];
     let length = 0;
@@ -112,10 +123,11 @@ export class Rescue {
       () => count === this.#copyCount && this.#remove(),
       () => count === this.#copyCount && !this.#isGone && this.#remove(),
     );
+    return orders.length - (lines.length - 1);
   }
 
   #remove(): void {
-    if (this.hasCopied) remove(this.#key);
+    if (this.hasCopied && !this.#hasLeft) remove(this.#key);
   }
 
   /** Called when this tab closes the store. */

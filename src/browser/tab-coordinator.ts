@@ -6,6 +6,7 @@
  *     leader-listener.ts   handles the leader's messages
  *     leader-calls.ts      routes calls to the leader
  *     rescue.ts            saves the pending writes when the page is closed
+ *     stall-limit.ts       ends the app's waits if the storage stalls for long
  *     termination.ts       handles failure and destruction
  *
  * The tabs also share connection-options.ts, tab-sign-in.ts and tab-status.ts.
@@ -39,9 +40,21 @@ import { LeaderListener } from './leader-listener.ts';
 import { type Elsewhere, StoreLocation } from './store-location.ts';
 import { flushUnlessStalled } from './stalled-flush.ts';
 import type { TabWork } from './tab-work.ts';
+import { closedInStall, StallLimit } from './stall-limit.ts';
+import { isRetrying } from '../platform/storage/stall.ts';
 
 export class TabCoordinator {
+  readonly #stallLimit: StallLimit = new StallLimit({
+    stall: () => {
+      const failure = this.hasStatus && !this.#isOver ? this.#status.read().failure : null;
+      return failure?.isRetrying && failure.space === undefined ? failure : undefined;
+    },
+    hasPending: () => this.hasPending,
+    overdue: (error) => this.emitter.emitSafely('error', error),
+  });
+  readonly limit = this.#stallLimit.limit;
   readonly #calls: LeaderCalls = new LeaderCalls({
+    limit: this.limit,
     location: () => this.#location,
     following: () => this.#following,
     failure: () => this.failure,
@@ -125,7 +138,11 @@ export class TabCoordinator {
       },
       flush: () => this.flush(),
     });
-    this.host.onWrite = this.#rescue.writing;
+    this.host.limit = this.limit;
+    this.host.onWrite = () => {
+      this.#rescue.writing();
+      this.#stallLimit.watch();
+    };
     this.#signIn = new TabSignIn({
       config,
       tab: this.#tab,
@@ -227,6 +244,11 @@ export class TabCoordinator {
   /** True while the leader has not answered a write of this tab. */
   get hasOrders(): boolean {
     return this.failure === undefined && this.#following.orders.length > 0;
+  }
+
+  /** True while a write of this tab may be only in memory. */
+  get hasPending(): boolean {
+    return this.hasOrders || (this.failure === undefined && !this.#isOver && Boolean(this.#location.own?.kept.length));
   }
 
   /** Set while this tab leads. */
@@ -382,14 +404,15 @@ export class TabCoordinator {
 
   /**
    * Waits until this tab's writes are durable, and then closes. The leader may be closing too, so this tab stays in the
-   * election until then.
+   * election until then. If the storage stalls for long, it leaves the writes like a page that is closed, and rejects.
    */
   async close(): Promise<void> {
     this.#stopWatchingPage();
     const hadFailed = this.failure !== undefined;
     try {
-      await flushUnlessStalled(this, () => !this.hasOrders && !this.#location.own?.kept.length);
+      await this.limit(flushUnlessStalled(this, () => !this.hasPending));
     } catch (error) {
+      if (isRetrying(error)) throw closedInStall(error as HearsayError, this.#rescue.leave());
       // An earlier failure has already been reported.
       if (!hadFailed) throw error;
     } finally {

@@ -59,7 +59,7 @@ export class TabSpace implements SpaceBackend {
   async flush(): Promise<void> {
     if (this.#tabs.elsewhere === null) this.#tabs.open();
     this.emitter.emitSafely('flushing');
-    await this.#tabs.flush();
+    await this.#tabs.limit(this.#tabs.flush());
   }
 
   async refresh(key: string, options: RefreshOptions): Promise<Replication> {
@@ -70,7 +70,7 @@ export class TabSpace implements SpaceBackend {
 
   /** Open documents apply what has arrived before the caller continues. */
   async #announceCaughtUp<Result>(arrival: Promise<Result>): Promise<Result> {
-    const result = await arrival;
+    const result = await this.#tabs.limit(arrival);
     this.emitter.emitSafely('caughtUp');
     return result;
   }
@@ -84,7 +84,7 @@ export class TabSpace implements SpaceBackend {
 
   async sessionToken(): Promise<string> {
     await this.flush();
-    return this.#tabs.onLeader(async (store) => (await store.session()).token(), 'sessionToken');
+    return this.#tabs.limit(this.#tabs.onLeader(async (store) => (await store.session()).token(), 'sessionToken'));
   }
 
   /**
@@ -153,7 +153,7 @@ export class TabSpace implements SpaceBackend {
   }
 
   async ready(options: SyncedOptions): Promise<void> {
-    return this.#tabs.onLeader((store, remaining) => store.ready(remaining), 'ready', options);
+    return this.#tabs.limit(this.#tabs.onLeader((store, remaining) => store.ready(remaining), 'ready', options));
   }
 
   status(): StoreStatus {

@@ -11,7 +11,8 @@ export interface StoreEvents {
   /**
    * The store has failed (`StorageFailed`, `StorageFull`, or in a browser `StorageCleared`). Every write that was not
    * yet durable is lost; `facts.lost` counts those that were not awaited. Without a listener, the error becomes a
-   * process warning. A browser's storage that is full or away is retried instead, and shows in `status().failure`.
+   * process warning. The store stays open in two cases. With `facts.space`, only that space of a leaf has failed. With
+   * `facts.isRetrying`, a browser's storage has been full or away for 5 s, and the writes are kept.
    */
   error: [error: HearsayError];
   /** A node of another cluster announced itself on the local network. */

@@ -3,6 +3,7 @@
  * connected, and whether it has synced since it connected.
  */
 import type { StoreStatus } from '../../api/types/status.ts';
+import { throughStalls } from '../../platform/storage/stall.ts';
 
 /** `connecting`: the store has members to sync with and reaches none. `disconnected`: the provider was told to disconnect, or is closed. */
 export type ConnectionStatus = 'connecting' | 'connected' | 'disconnected';
@@ -22,7 +23,7 @@ function synced(store: ConnectionStore, { sync, links }: StoreStatus): Promise<v
   if (sync === 'in sync' && !links.some(({ role }) => role === 'member')) return Promise.resolve();
   const latest = waits.get(store);
   if (latest !== undefined && (!latest.isOver || sync === 'in sync')) return latest.promise;
-  const wait = { promise: store.synced().finally(() => (wait.isOver = true)), isOver: false };
+  const wait = { promise: throughStalls(() => store.synced()).finally(() => (wait.isOver = true)), isOver: false };
   waits.set(store, wait);
   return wait.promise;
 }

@@ -11,6 +11,7 @@ import type { KeeperDeletes } from './keeper-deletes.ts';
 import type { KeeperReader } from './keeper-reader.ts';
 import { codeOf, type Keep, type KeeperRefusals } from './keeper-refusals.ts';
 import type { DocumentStore, Library } from './library.ts';
+import { isRetrying } from '../../platform/storage/stall.ts';
 
 /** More refused changes than this are merged into one. */
 const UNWRITTEN_MAX = 8;
@@ -178,17 +179,20 @@ export class KeeperWriter {
       if (this.#writingCount === 0 && this.#unwritten.length === 0) this.#parts.refusals.allSaved();
     };
     const wasDetached = this.#parts.deletes.isDetached;
-    const done = write.then(
-      () => durable(),
-      (error: Error) => {
-        if (codeOf(error) === 'QuorumNotReached') return durable(error);
-        this.#writingCount--;
-        if (isNew) this.#unwritten.push(bytes);
-        this.#parts.deletes.isDetached ||= wasDetached;
-        this.#refused(error);
-      },
-    );
-    this.waitFor(done);
+    const wait = (): void => this.waitFor(write.then(() => durable(), failed));
+    const failed = (error: Error): void => {
+      // The store keeps the write, so only `saved` must end.
+      if (isRetrying(error)) {
+        this.#failure = { error };
+        return wait();
+      }
+      if (codeOf(error) === 'QuorumNotReached') return durable(error);
+      this.#writingCount--;
+      if (isNew) this.#unwritten.push(bytes);
+      this.#parts.deletes.isDetached ||= wasDetached;
+      this.#refused(error);
+    };
+    wait();
   }
 
   #refused(error: Error): void {

@@ -19,6 +19,7 @@ import type { SpaceContext } from '../../api/store/space/context.ts';
 import { type Refusals, refusalsOf, type StoredRefusal } from '../../api/store/space/refusals.ts';
 import { keyOfId, withheldIn, type WithheldWrite } from '../../api/store/space/withheld-items.ts';
 import type { DocumentStore } from './library.ts';
+import { throughStalls } from '../../platform/storage/stall.ts';
 
 const contextOf = (store: DocumentStore): SpaceContext | undefined =>
   (store as unknown as { host?: { context?: SpaceContext } }).host?.context;
@@ -31,7 +32,7 @@ const spaceOf = (store: DocumentStore) => store as unknown as { status(): StoreS
 export function onceCommitted(store: DocumentStore, then: () => void): void {
   if (contextOf(store)?.observed?.isDirty !== true) return then();
   Promise.resolve()
-    .then(() => spaceOf(store).flush())
+    .then(() => throughStalls(() => spaceOf(store).flush()))
     .then(then, () => {});
 }
 

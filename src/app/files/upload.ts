@@ -16,6 +16,7 @@ import type { Level } from '../../core/protocol/terms.ts';
 import type { SpaceApi } from '../../api/store/space/space-api.ts';
 import { BLOCK_CHUNKS, blockCountOf, blockOf, chunksOf, type Contents, type Hasher, sizeOf } from './blocks.ts';
 import type { Members, Wait } from './members.ts';
+import { throughStalls } from '../../platform/storage/stall.ts';
 
 /** The interval between polls for a pending description, and the number of polls between requests to the member. */
 const POLL_MS = 10;
@@ -176,7 +177,7 @@ export async function described(
     const { isCurrent } = await members.attempt(id.key, wait, (ask) => ask({ ...id, type: 'current' }));
     if (isCurrent !== true) return;
   }
-  await store.flush();
+  await throughStalls(() => store.flush());
 }
 
 /** Frees the chunks of an upload that will not finish. If that fails, the member frees them later. */

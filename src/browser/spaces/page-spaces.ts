@@ -29,6 +29,7 @@ import { TabCopies } from './tab-copies.ts';
 import type { TabCopy } from './tab-copy.ts';
 import { flushUnlessStalled } from '../stalled-flush.ts';
 import type { SpaceWork, TabWork } from '../tab-work.ts';
+import { StallLimit } from '../stall-limit.ts';
 
 type Method = 'open' | 'keep' | 'list' | 'drop' | 'saved';
 
@@ -59,6 +60,13 @@ export class PageSpaces implements SpacesOfTab {
   readonly #channel: BroadcastChannel;
   /** The copies that the app has had. */
   readonly #seen = new WeakSet<TabCopy>();
+  /** For waits that any space can hold up. */
+  readonly #stallLimit = new StallLimit({
+    stall: () => {
+      const { failure } = this.#parts.tabs.status();
+      return failure?.isRetrying && failure;
+    },
+  });
 
   constructor(parts: PageSpacesParts) {
     const { config, tabs, dial, featuresOf } = parts;
@@ -70,12 +78,13 @@ export class PageSpaces implements SpacesOfTab {
       equip: (context, space, name) => featuresOf(context, dialOf(context), name, space),
       leaderless: this.#keep,
       workChanged: this.#work.update,
+      failed: (error) => tabs.failure ?? tabs.emitter.emitSafely('error', error),
     }));
     this.#channel = new BroadcastChannel(`hearsay: ${config.name} (spaces)`);
     this.#channel.onmessage = this.#answerRoll;
     // A store that has failed has no leader, so its spaces have none either.
-    tabs.emitter.on('error', (error) => {
-      for (const copy of this.#copies) copy.tabs.fail(error);
+    tabs.emitter.on('error', () => {
+      if (tabs.failure !== undefined) for (const copy of this.#copies) copy.tabs.fail(tabs.failure);
     });
   }
 
@@ -89,7 +98,7 @@ export class PageSpaces implements SpacesOfTab {
     this.#uses.add(use);
     const release = (): void => void this.#release(use);
     try {
-      if (!isLoaded) await this.#call('open', [this.#id, name]);
+      if (!isLoaded) await this.#parts.tabs.limit(this.#call('open', [this.#id, name]));
       this.#checkOpen();
       const copy = (use.copy = this.#copies.acquire(name));
       await copy.begin();
@@ -110,7 +119,8 @@ export class PageSpaces implements SpacesOfTab {
   }
 
   async #release(use: Use): Promise<void> {
-    // The copy's last writes need a leader.
+    // The copy's last writes need a leader. In a stall, they outlast the handle.
+    if (use.copy?.tabs.hasPending) await use.copy.tabs.flush().catch(() => {});
     if (use.copy !== undefined) await this.#copies.release(use.copy);
     this.#uses.delete(use);
     this.#keep();
@@ -119,7 +129,7 @@ export class PageSpaces implements SpacesOfTab {
   readonly device: Device = {
     list: async () => {
       await this.#flushAll();
-      return this.#call('list', []);
+      return this.#parts.tabs.limit(this.#call('list', []));
     },
     drop: async (name, { isForced } = {}) => {
       checkSpaceName(name);
@@ -132,7 +142,7 @@ export class PageSpaces implements SpacesOfTab {
     saved: async (options = {}) => {
       checkWait(options);
       await this.#flushAll();
-      await this.#call('saved', [], options);
+      await this.#stallLimit.limit(this.#call('saved', [], options));
     },
   };
 

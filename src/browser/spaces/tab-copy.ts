@@ -3,7 +3,7 @@
  * `open({ space })`. The app's handles use it, and in the store's leader so does the list of spaces (led-copy.ts).
  */
 import { HearsayError } from '../../../crdts/error.ts';
-import { type ConnectedSpace, connectSpace, type DeviceHome } from '../../api/store/device/connected-space.ts';
+import { type ConnectedSpace, connectSpace, type DeviceHome, inSpace } from '../../api/store/device/connected-space.ts';
 import type { SpaceFeatures } from '../../api/store/features/feature.ts';
 import { closedError, type SharedCopy } from '../../api/store/features/space-handle.ts';
 import type { SpaceContext } from '../../api/store/space/context.ts';
@@ -26,6 +26,8 @@ export interface TabCopyParts {
   readonly leaderless: () => void;
   /** The copy's unwritten work has changed. */
   readonly workChanged: () => void;
+  /** Called with the copy's `error` events, once it is open. */
+  readonly failed: (error: HearsayError) => void;
 }
 
 export class TabCopy implements SharedCopy {
@@ -46,7 +48,7 @@ export class TabCopy implements SharedCopy {
   #home: DeviceHome | undefined;
   #begun: Promise<void> | undefined;
 
-  constructor(name: string, { config: ofStore, equip, leaderless, workChanged }: TabCopyParts) {
+  constructor(name: string, { config: ofStore, equip, leaderless, workChanged, failed }: TabCopyParts) {
     this.name = name;
     this.storedName = nameInSpace(ofStore.name, name);
     const config: Config = {
@@ -66,6 +68,7 @@ export class TabCopy implements SharedCopy {
     this.space = new TabSpace(config, this.tabs);
     const { context } = this.tabs.host;
     context.unwritten.changed = workChanged;
+    this.tabs.emitter.on('error', (error) => this.tabs.hasStatus && failed(inSpace(name, error)));
     context.features = equip(context, name, this.storedName);
     this.api = context.space = new SpaceApi(this.space);
   }
@@ -85,11 +88,11 @@ export class TabCopy implements SharedCopy {
     const { emitter } = this.tabs;
     let end = (): void => {};
     const ended = new Promise<never>((_, reject) => {
-      end = () => reject(this.tabs.failure ?? closedError(this.name));
+      end = () => void (this.isUsable || reject(this.tabs.failure ?? closedError(this.name)));
     });
     emitter.on('stopped', end);
     emitter.on('error', end);
-    if (!this.isUsable) end();
+    end();
     try {
       return await Promise.race([ended, work]);
     } finally {

@@ -88,6 +88,8 @@ export class Write implements PromiseLike<Receipt> {
   successor?: ((error: HearsayError) => Promise<Receipt>) | undefined;
   /** Internal, for browsers. */
   names?: BatchNames | undefined;
+  /** Internal, for browsers: ends a wait for this write early. */
+  limit?: ((wait: Promise<Receipt>) => Promise<Receipt>) | undefined;
   #replicate: Replicate;
   #replication: Promise<Replication> | undefined;
 
@@ -143,15 +145,25 @@ export class Write implements PromiseLike<Receipt> {
   /**
    * Rejects with `StorageFailed` or `StorageFull` if the commit fails. The write is then lost, and no peer has it. With
    * `w`, also rejects like `Receipt.replicated`.
+   *
+   * In a page, the error can have `facts.isRetrying`. The write is then kept: await it again, and do not repeat it.
    */
   // oxlint-disable-next-line unicorn/no-thenable -- being awaited is what it is for
   then<Kept = Receipt, Lost = never>(
     onDurable?: ((receipt: Receipt) => Kept | PromiseLike<Kept>) | null,
     onFailed?: ((error: HearsayError) => Lost | PromiseLike<Lost>) | null,
   ): Promise<Kept | Lost> {
+    if (this.limit === undefined) return this.#then(onDurable, onFailed);
+    return this.limit(this.#then()).then(onDurable, onFailed);
+  }
+
+  #then<Kept = Receipt, Lost = never>(
+    onDurable?: ((receipt: Receipt) => Kept | PromiseLike<Kept>) | null,
+    onFailed?: ((error: HearsayError) => Lost | PromiseLike<Lost>) | null,
+  ): Promise<Kept | Lost> {
     // A batch ends in the turn in which it began.
     if (this.#commit === undefined)
-      return (this.#settled ?? Promise.resolve()).then(() => this.then(onDurable, onFailed));
+      return (this.#settled ?? Promise.resolve()).then(() => this.#then(onDurable, onFailed));
     if (!this.#isAwaited) {
       this.#isAwaited = true;
       this.#commit.count('awaited');

@@ -20,6 +20,7 @@ import type { TestedSpace } from './tested-space.ts';
 import { UndoCheck } from './undo.ts';
 import { dataOf, nameOf } from './values.ts';
 import { Work } from './work.ts';
+import { throughStalls } from '../../platform/storage/stall.ts';
 
 export interface CopyParts {
   readonly space: TestedSpace;
@@ -118,7 +119,7 @@ export class Copy {
       this.forwarded.written(batch);
       if (batch.isRecorded) this.work.add(batch);
       this.tabs.get(tab)?.undo?.written(batch);
-      write
+      throughStalls(() => write)
         .then(
           (receipt) => this.#resolved(batch, receipt),
           (error: unknown) => this.#rejected(batch, error),

@@ -20,6 +20,7 @@ import { Process } from './scheduler.ts';
 import type { TestedSpace } from './tested-space.ts';
 import type { UndoCheck } from './undo.ts';
 import { dataOf, nameOf } from './values.ts';
+import { isRetrying } from '../../platform/storage/stall.ts';
 
 /** The errors with which a correct store may answer a correct app. The user sees them, so no work is lost silently. */
 const EXPECTED = [
@@ -404,6 +405,8 @@ export class Device {
   }
 
   #failed(what: string, error: unknown): void {
+    // Copy checks that the writes are kept.
+    if (isRetrying(error)) return this.#parts.note(`${what} reports a long stall`, 'long stalls');
     const isPassing = this.#browser?.databases.fault !== undefined && hasCode(error, ['StorageFull', 'StorageFailed']);
     const failure = isPassing ? violation(5, `${what} stops for good: ${String(error)}`) : thrownBy(what, error);
     this.line.process.scheduler.fail(failure);
@@ -412,7 +415,7 @@ export class Device {
   #caught(who: string, error: unknown): void {
     // A page cannot hold a file's contents back. Copy checks that no batch is dropped.
     const isFaulty = this.process.scheduler.nowMs <= this.#faultEndMs || this.#browser?.databases.fault !== undefined;
-    if (hasCode(error, isFaulty ? [...EXPECTED, 'StorageFull', 'StorageFailed'] : EXPECTED))
+    if (hasCode(error, isFaulty || isRetrying(error) ? [...EXPECTED, 'StorageFull', 'StorageFailed'] : EXPECTED))
       this.#parts.note(`${who} fails with ${error.code}`, `errors ${error.code}`);
     else this.line.process.scheduler.fail(thrownBy(who, error));
   }

@@ -13,6 +13,7 @@ import { openProxied } from '../../support/files.ts';
 import { fakeLocalStorage } from '../../support/local-storage.ts';
 import { FakeLocks } from '../../support/locks.ts';
 import { afterEachTidy, later, until } from '../../support/stores.ts';
+import { STALL_CHECK_MS } from '../../../src/browser/stall-limit.ts';
 
 Object.assign(globalThis, { localStorage: fakeLocalStorage(), WebSocket });
 vi.stubGlobal('navigator', { locks: new FakeLocks() });
@@ -29,7 +30,7 @@ async function setUp(memberOptions: OpenOptions = {}) {
   const name = `saved ${++pageCount}.`;
   const newTab = async (options: OpenOptions = {}): Promise<Store> => {
     const tab = await open({ name, join: [proxy.url], token, ...options });
-    later(() => tab.close());
+    later(() => (tab.status().state === 'closed' ? undefined : tab.close()));
     return tab;
   };
   const databases = async (): Promise<unknown[]> =>
@@ -92,6 +93,76 @@ describe.each(['StorageFull', 'StorageFailed'] as const)('during %s', (code) => 
     await Promise.all([...writes, follower.device.saved()]);
     expect([member, await member.space('team')].map((each) => each.counter('n').get())).toEqual([1, 1]);
   });
+});
+
+/** Makes a stall look long. Nothing else may wait for a timeout meanwhile. */
+function hurry(): void {
+  const real = setTimeout;
+  const quick = (run: () => void, ms?: number): unknown => real(run, ms === STALL_CHECK_MS ? 10 : ms);
+  vi.spyOn(globalThis, 'setTimeout').mockImplementation(quick as typeof setTimeout);
+}
+
+describe.each([
+  ['leader', 'default'],
+  ['leader', 'named'],
+  ['follower', 'default'],
+  ['follower', 'named'],
+])('when the storage stays full, in the %s and a %s space', (role, kind) => {
+  const kept = { code: 'StorageFull', facts: { isRetrying: true } };
+  const spaceOf = async (store: Store) => (kind === 'named' ? store.space('team') : store);
+  async function setUpFull() {
+    const { member, newTab } = await setUp();
+    const first = await newTab();
+    const tab = role === 'leader' ? first : await newTab();
+    const space = await spaceOf(tab);
+    await Promise.all([space.synced(), tab.device.saved()]);
+    hurry();
+    return { theirs: await spaceOf(member), first, tab, space, newTab, fault: FAULTS.StorageFull() };
+  }
+
+  test('waits reject, the store emits one error, and the edits are stored later', async () => {
+    const { theirs, tab, space, fault } = await setUpFull();
+    const errors: unknown[] = [];
+    tab.on('error', (error) => errors.push(error));
+    const provider = new HearsayProvider(space, 'doc', new Y.Doc());
+    provider.doc.getText().insert(0, 'x');
+    const write = space.counter('n').add(1);
+    const waits = [write, space.flush(), space.synced(), tab.device.saved(), provider.saved()];
+    await Promise.all(waits.map((wait) => expect(wait).rejects.toMatchObject(kept)));
+    await expect(write).rejects.toMatchObject(kept);
+    expect(errors).toMatchObject([kept]);
+    expect([space.counter('n').get(), space.status().state]).toEqual([1, 'open']);
+    fault.mockRestore();
+    await until(() => tab.status().failure === null && space.status().failure === null);
+    await Promise.all([write, provider.saved(), tab.device.saved()]);
+    expect([theirs.counter('n').get(), theirs.has('doc')]).toEqual([1, true]);
+  });
+
+  test('close() rejects, and the next visit applies the edit once', async () => {
+    const { theirs, first, tab, space, newTab, fault } = await setUpFull();
+    void space.counter('n').add(1);
+    if (space !== tab) await expect(space.close()).rejects.toMatchObject(kept);
+    if (first !== tab) await first.close();
+    await expect(tab.close()).rejects.toMatchObject({ ...kept, facts: { isRetrying: true, lost: 0 } });
+    fault.mockRestore();
+    await (await newTab()).device.saved();
+    expect(theirs.counter('n').get()).toBe(1);
+  });
+});
+
+test('the failure of a space is an error of its store, which stays usable', async () => {
+  const { newTab } = await setUp();
+  const tabs = [await newTab(), await newTab()] as const;
+  const team = await tabs[1].space('team');
+  const errors = tabs.map((tab) => new Promise((resolve) => tab.on('error', resolve)));
+  const { put } = IDBObjectStore.prototype;
+  vi.spyOn(IDBObjectStore.prototype, 'put').mockImplementation(function (this: IDBObjectStore, ...values) {
+    if (this.transaction.db.name.includes('"team"')) throw new Error('broken');
+    return put.apply(this, values);
+  });
+  void team.counter('n').add(1);
+  for (const error of errors) expect(await error).toMatchObject({ code: 'StorageFailed', facts: { space: 'team' } });
+  await (await tabs[1].space('team2')).counter('n').add(1);
 });
 
 test('over the quota, tabs open, read, drop a space and sign out', async () => {

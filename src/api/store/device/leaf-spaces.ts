@@ -9,7 +9,7 @@ import { SpaceHandle } from '../features/space-handle.ts';
 import { isComposing } from '../space/drafting.ts';
 import type { LocalSpace } from '../space/local-space.ts';
 import type { SpacesFeature } from '../store.ts';
-import { type ConnectedSpace, connectSpace, type DeviceHome } from './connected-space.ts';
+import { type ConnectedSpace, connectSpace, type DeviceHome, inSpace } from './connected-space.ts';
 import { DeviceSpaces } from './device-spaces.ts';
 import type { Loaded, Shelf } from './shelf.ts';
 
@@ -48,7 +48,14 @@ export function leafSpaces(leaf: LeafHome, storages: SpaceStorages | undefined):
     ...place,
     load: async (name, changed) => {
       const { storage, dir } = await place.open(name);
-      return connectSpace(home, name, storage, { dir, changed, guard });
+      const connected = await connectSpace(home, name, storage, { dir, changed, guard });
+      const { emitter } = connected.space;
+      emitter.on('error', (error) => {
+        if (emitter.count('error') === 1 && home.space.emitter.count('error') === 0) home.platform.warn(error);
+        // The space may be failing inside the state machine, which a listener must not call.
+        queueMicrotask(() => home.space.emitter.emitSafely('error', inSpace(name, error)));
+      });
+      return connected;
     },
   });
   home.space.node.guard = () => guard(home.space);

@@ -10,6 +10,7 @@ import { hostOf, type Source } from '../../live/source.ts';
 import { SETS_MAX, sweep, today } from './catalog.ts';
 import { Keeper } from './keeper.ts';
 import type { Layout } from './layout.ts';
+import { throughStalls } from '../../../platform/storage/stall.ts';
 
 const upkeeps = new WeakMap<Source, Upkeep>();
 
@@ -104,7 +105,7 @@ export class Upkeep {
   async #run(): Promise<void> {
     try {
       while (!this.#source.isClosed && this.#step()) {
-        await this.#source.store.flush();
+        await throughStalls(() => this.#source.store.flush());
         await new Promise<void>(soon);
       }
     } catch {

@@ -149,7 +149,7 @@ describe('the copy in localStorage', () => {
   });
 
   /** Leaves a page with these pending writes. Returns the items of a `localStorage` that takes `quota` characters. */
-  function leave(whats: readonly Order['what'][], quota: number): Record<string, string> {
+  function leave(whats: readonly Order['what'][], quota: number, event = new Event('pagehide')): Record<string, string> {
     const items = fakeLocalStorage(quota);
     const page = new EventTarget();
     vi.stubGlobal('localStorage', items);
@@ -157,7 +157,7 @@ describe('the copy in localStorage', () => {
     const orders = whats.map((what, i) => ({ number: i + 1, what, w: 2, timeoutMs: 1, operationId: undefined }));
     const never = new Promise<void>(() => {});
     void new Rescue({ name: 'x', tab: 'a', storeId: () => 'born', pending: () => orders, flush: () => never });
-    page.dispatchEvent(new Event('pagehide'));
+    page.dispatchEvent(event);
     return items;
   }
 
@@ -183,6 +183,13 @@ describe('the copy in localStorage', () => {
     leave(Array(8).fill([{ path, body, expires: 0 }]), 1_000);
     expect(rescued('x', 'born', 'b')[0]?.orders.map(({ number }) => number)).toEqual([1, 2]);
     expect(warn).toHaveBeenCalledOnce();
+  });
+
+  test.each([1, 8])('makes the browser ask the user only if not all of %i writes fit', (count) => {
+    vi.spyOn(console, 'warn').mockImplementation(() => {});
+    const event = new Event('beforeunload', { cancelable: true });
+    leave(Array(count).fill([{ path, body, expires: 0 }]), 1_000, event);
+    expect(event.defaultPrevented).toBe(count === 8);
   });
 
   test.each(['[[', 'null', '[["born","a"],null]'])('is removed when it is corrupt: %s', (text) => {
