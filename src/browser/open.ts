@@ -73,6 +73,10 @@ export async function openOn(page: Platform, options: OpenOptions): Promise<Stor
     };
   const storedName = spaces?.nameInSpace(name, space) ?? name;
   const onDemand = (load: () => Promise<LoadedSpaces>): SpacesFeature => (spaces ? LEAF_SPACES : spacesOnDemand(load));
+  const markWritten = (): void => {
+    spaces?.setWrittenMark(storedName);
+    tabs.work?.announceMark();
+  };
   const openHere = async (
     kept: Storage,
     { isOpen, connectionOptions, relay, warn = page.warn, ...parts }: Parameters<OpenStore>[1],
@@ -108,7 +112,7 @@ export async function openOn(page: Platform, options: OpenOptions): Promise<Stor
         };
       },
     });
-    if (storage === null) spaces?.markWrites(storedName, opened.space);
+    if (storage === null) spaces?.markWrites(opened.space, markWritten);
     return { ...opened, home };
   };
   if (storage !== null) {
@@ -125,9 +129,10 @@ export async function openOn(page: Platform, options: OpenOptions): Promise<Stor
     return () => new PageSpaces({ config, tabs, dial, featuresOf });
   };
   const features = { ...featuresOf(context, dial, storedName, space), spaces: onDemand(tabs.loadSpaces) };
-  const backend = new TabStore(shared, tabs, features);
+  const backend = new TabStore(shared, tabs, features, name);
   const store = (context.space = new Store(backend));
   await backend.start(seal);
+  spaces?.tallySpace(storedName, tabs, markWritten);
   void seal?.guardViews(shared.name, features.agreement);
   context.opened();
   return store;

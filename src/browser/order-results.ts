@@ -21,7 +21,8 @@ import type { DotRuns, SerializedError } from './tabs.ts';
 /** Followed by the tab's name, a space and the order's number. The value is an `OrderResult` as JSON. */
 const RESULTS: Key = 'h\0\0b';
 
-export type Addition = readonly [path: Path, dot: Dot, amount: number];
+/** `total` is that of the chain afterwards: of its additions, or of its subtractions if the amount is negative. */
+export type Addition = readonly [path: Path, dot: Dot, amount: number, total: number];
 
 /** With neither `runs` nor `error`, the result is unknown, and so is that of each earlier order that has none. */
 export interface OrderResult {

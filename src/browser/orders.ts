@@ -32,6 +32,9 @@ import {
 } from './order-results.ts';
 import { ShownValues } from './shown.ts';
 import { type Done, errorOf, type Order, serializeError } from './tabs.ts';
+import { chainOf } from '../../crdts/types/counter.ts';
+import { BATCH_OPERATIONS_MAX } from '../runtime/node/limits.ts';
+import { Cancelled } from './cancelled.ts';
 
 /**
  * Maximum number of tabs whose progress marks are kept. A tab that closes normally removes its mark. Each mark adds
@@ -60,6 +63,7 @@ export class Orders {
   readonly #marks: Marks;
   readonly #engine: Engine;
   readonly #results = new Map<string, OrderResults>();
+  readonly #cancelled = new Cancelled();
   /** A tab may have lost its mark and still have results. */
   #isSweepDue = true;
 
@@ -146,7 +150,7 @@ export class Orders {
   #write(order: Order, results: OrderResults): Applied {
     const { number, what, shown, since = 0, w, timeoutMs, operationId, reliesOn } = order;
     const demand = { w, timeoutMs, operationId, reliesOn };
-    const made = { dots: new Clock(), additions: [] as Addition[] };
+    const made = { dots: new Clock(), additions: [] as Addition[], cancelled: this.#cancelled };
     const values = shown && results.areKnownSince(since) ? new ShownValues(shown, since, results, made) : undefined;
     if ('removeUnder' in what) return this.#remove(order, what.removeUnder, values, demand);
     const dots: Dot[] = [];
@@ -165,7 +169,10 @@ export class Orders {
         if (decision === null || dots[index] !== undefined) return decision;
         dots[index] = dot;
         made.dots.add(dot.actor, dot.n);
-        if ('amount' in intent) made.additions.push([intent.path, dot, intent.amount]);
+        if ('amount' in intent) {
+          const { plus, minus } = chainOf({ ...decision, ...dot, time: 0 });
+          made.additions.push([intent.path, dot, intent.amount, intent.amount < 0 ? minus : plus]);
+        }
         return decision;
       };
       return { ...edit, decide };
@@ -191,7 +198,7 @@ export class Orders {
     const isShown = ({ path }: Edit): boolean =>
       this.#engine.read(path).entries.every((entry) => values?.has(path, entry) !== false);
     // The store removes so many records over several commits, so this one cannot hold their dots.
-    if (removals.length > size && removals.every(isShown))
+    if (removals.length > Math.max(size, BATCH_OPERATIONS_MAX) && removals.every(isShown))
       return { writes: [host.removeUnder(prefix, demand)], result: { number } };
     // Where "off" wins, a removal would also beat an element that the tab has never shown.
     const isKnown = ({ path }: Edit): boolean =>

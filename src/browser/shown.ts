@@ -6,9 +6,6 @@
  *
  * The tab had shown the dots that the order lists, and its own earlier orders (order-results.ts). If the dots of those
  * are unknown, the order replaces everything, because it must replace them.
- *
- * Known weakness: all tabs add to one chain of a counter, and resets of a chain cancel its greatest totals. If two tabs
- * each add and reset, and neither has seen the other's addition, the smaller addition can survive.
  */
 import type { Clock } from '../../crdts/clock.ts';
 import type { Dot } from '../../crdts/dot.ts';
@@ -22,6 +19,7 @@ import { SLICE_RECORDS } from '../core/replica/removals.ts';
 import { isProvisional } from '../api/store/space/provisional.ts';
 import { type Addition, clockOfRuns, type OrderResults, toRuns } from './order-results.ts';
 import type { Shown } from './tabs.ts';
+import { Cancelled } from './cancelled.ts';
 
 /** Up to this many records, a removal is one batch, and its order lists them. A larger one names its prefix. */
 export const LISTED_REMOVALS_MAX = SLICE_RECORDS;
@@ -59,6 +57,8 @@ function shownIn(records: Records): Shown {
 export interface Made {
   readonly dots: Clock;
   readonly additions: readonly Addition[];
+  /** By all orders that this leader has applied. */
+  readonly cancelled: Cancelled;
 }
 
 /** What one order may replace. */
@@ -106,27 +106,26 @@ export class ShownValues {
 
   /** Leaves the record as the join of the reset and the unseen additions would. */
   #reset(path: Path, entries: readonly Entry[], unseen: readonly Entry[]): Decision | null {
-    const keep = entries.filter((entry) => entry.kind === 'ghost' || unseen.includes(entry));
+    const keep = new Set(entries.filter((entry) => entry.kind === 'ghost' || unseen.includes(entry)));
     const chains = ofKind(entries, 'live').flatMap((entry) => {
       const chain = chainOf(entry);
       if (!unseen.includes(entry)) return chain;
-      const { plus, minus } = this.#totalsOf(path, entry);
+      const { plus, minus } = this.#totalsOf(path, entry, this.#made?.cancelled);
+      if (plus === chain.plus && minus === chain.minus) keep.delete(entry);
       return plus + minus === 0 ? [] : { ...chain, plus, minus };
     });
-    return chains.length === 0 ? null : { keep, kind: 'ghost', body: markOf(chains), expires: 0 };
+    return chains.length === 0 ? null : { keep: [...keep], kind: 'ghost', body: markOf(chains), expires: 0 };
   }
 
-  /** Returns how much of this entry's chain the tab had shown. */
-  #totalsOf(path: Path, entry: Entry): Totals {
-    const { actor, begin, ...totals } = chainOf(entry);
-    const listed = this.#chains.get(path)?.find((chain) => chain.actor === actor && chain.begin === begin);
-    let { plus, minus } = listed ?? { plus: 0, minus: 0 };
-    const additions = [...this.#results.additionsSince(this.#since, path), ...(this.#made?.additions ?? [])];
-    for (const [at, dot, amount] of additions) {
-      if (at !== path || dot.actor !== actor || dot.n < begin || dot.n > entry.n) continue;
-      if (amount > 0) plus += amount;
-      else minus -= amount;
-    }
-    return { plus: Math.min(plus, totals.plus), minus: Math.min(minus, totals.minus) };
+  /** Adds what the tab had shown of this entry's chain to `cancelled`, and returns the totals there. */
+  #totalsOf(path: Path, entry: Entry, cancelled = new Cancelled()): Totals {
+    const chain = chainOf(entry);
+    const { actor, begin } = chain;
+    const listed = this.#chains.get(path)?.find((each) => each.actor === actor && each.begin === begin);
+    const additions = [...this.#results.additionsSince(this.#since, path), ...(this.#made?.additions ?? [])].filter(
+      ([at, dot]) => at === path && dot.actor === actor && dot.n >= begin && dot.n <= entry.n,
+    );
+    const { plus, minus } = cancelled.add(chain, listed ?? { plus: 0, minus: 0 }, additions);
+    return { plus: Math.min(plus, chain.plus), minus: Math.min(minus, chain.minus) };
   }
 }

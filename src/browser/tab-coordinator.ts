@@ -77,6 +77,8 @@ export class TabCoordinator {
   spaces: SpacesOfTab | undefined;
   /** The work of all tabs. A named space has none of its own. */
   work: TabWork | undefined;
+  /** Adds what the leader's status lacks. */
+  completeStatus = (status: StoreStatus): StoreStatus => this.spaces?.statusWith(status) ?? status;
   readonly #config: Config;
   readonly #openStore: OpenStore;
   readonly #tab = Array.from(crypto.getRandomValues(new Uint8Array(6)), (byte) => (byte % 36).toString(36)).join('');
@@ -157,7 +159,7 @@ export class TabCoordinator {
       isDestroyed,
       release: (failure) => this.#release(failure),
       report: (failure) => {
-        this.#statusChanged();
+        this.statusChanged();
         this.emitter.emitSafely('error', failure);
       },
       close: () => {
@@ -194,7 +196,7 @@ export class TabCoordinator {
       location: this.#location,
       election: this.#election,
       options: this.#options,
-      statusChanged: this.#statusChanged,
+      statusChanged: this.statusChanged,
     });
     this.#stopWatchingPage = watchPageLifecycle(this.#election, () => this.#location.here);
   }
@@ -325,7 +327,7 @@ export class TabCoordinator {
 
   #arrived(term: Term): void {
     this.#forwardStatus();
-    this.#statusChanged();
+    this.statusChanged();
     // The former leader reported newer connection options while the store was opening.
     if (!term.hasLatestOptions()) this.#election.yield();
   }
@@ -382,17 +384,16 @@ export class TabCoordinator {
   // ---------------------------------------------------------------- status and closing
 
   status(): StoreStatus {
-    const status = this.#status.read();
-    return this.spaces?.statusWith(status) ?? status;
+    return this.completeStatus(this.#status.read());
   }
 
   /** Listens to the store's status only while the app does, because that checks all links in every turn. */
   #forwardStatus(): void {
-    this.store?.off('status', this.#statusChanged);
-    if (this.emitter.count('status') > 0) this.store?.on('status', this.#statusChanged);
+    this.store?.off('status', this.statusChanged);
+    if (this.emitter.count('status') > 0) this.store?.on('status', this.statusChanged);
   }
 
-  readonly #statusChanged = (): void => {
+  readonly statusChanged = (): void => {
     this.#wakeBegin?.();
     if (this.emitter.count('status') > 0) this.emitter.emitSafely('status', this.status());
     this.#signIn.report();

@@ -18,12 +18,13 @@ export class TabStore implements StoreBackend {
   readonly #config: Config;
   readonly #tabs: TabCoordinator;
 
-  constructor(config: Config, tabs: TabCoordinator, features: StoreFeatures) {
+  /** `name` is the one that the app gave. With `space`, that of `config` is longer. */
+  constructor(config: Config, tabs: TabCoordinator, features: StoreFeatures, name: string) {
     this.space = new TabSpace(config, tabs);
     this.features = tabs.host.context.features = features;
     this.#config = config;
     this.#tabs = tabs;
-    tabs.work = new TabWork(config.name, () => [['', tabs], ...(tabs.spaces?.work() ?? [])]);
+    tabs.work = new TabWork(name, () => [[config.space ?? '', tabs], ...(tabs.spaces?.work() ?? [])], config.space);
     tabs.unwritten.changed = tabs.work.update;
   }
 

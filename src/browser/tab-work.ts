@@ -6,10 +6,13 @@
  * causes no report, because the write itself reaches the leader as soon. Tabs of 0.2.0 take no part.
  */
 import type { Unwritten } from '../api/store/space/unwritten.ts';
-import { soon } from '../platform/system/timers.ts';
+import { idle, soon, type Timer } from '../platform/system/timers.ts';
+import { WorkLock } from './work-lock.ts';
 
-/** A tab that does not answer in this time has crashed or is frozen. It counts again from its next report. */
+/** A tab that does not answer in this time has crashed or hangs. Its lock then tells whether it is busy. */
 const ANSWER_MS = 2_000;
+/** How often a busy tab is asked whether it still exists. */
+const PROBE_MS = 10_000;
 
 /** One space as this tab has it. See `TabCoordinator`. */
 export interface SpaceWork {
@@ -27,11 +30,18 @@ interface Report {
   /** With `asks`: the tabs first write their unwritten work. */
   readonly mustWrite?: boolean;
   readonly answers?: string;
+  /** The tab has set a written mark (written-mark.ts). */
+  readonly hasMarked?: true;
 }
 
 export class TabWork {
   /** Called when `busy` has changed. */
   changed = (): void => {};
+  /** Called when another tab has set a written mark. */
+  marked = (): void => {};
+  readonly #only: string | undefined;
+  readonly #lock: WorkLock;
+  #probe: Timer | undefined;
   readonly #tab = crypto.getRandomValues(new Uint32Array(2)).join('-');
   readonly #channel: BroadcastChannel;
   readonly #spaces: () => (readonly [name: string, work: SpaceWork])[];
@@ -43,18 +53,22 @@ export class TabWork {
   #isReportDue = false;
   #isClosed = false;
 
-  /** `spaces` returns those that this tab has open. The default space is ''. */
-  constructor(name: string, spaces: () => (readonly [name: string, work: SpaceWork])[]) {
+  /** `spaces` returns those that this tab has open. The default space is ''. With `only`, this tab ignores the others. */
+  constructor(name: string, spaces: () => (readonly [name: string, work: SpaceWork])[], only?: string) {
+    this.#only = only;
+    this.#lock = new WorkLock(`hearsay: ${name} (work) `);
     this.#spaces = spaces;
     this.#channel = new BroadcastChannel(`hearsay: ${name} (work)`);
     this.#channel.onmessage = ({ data }) => this.#received(data as Report);
     globalThis.addEventListener?.('pagehide', this.#leave);
+    globalThis.addEventListener?.('pageshow', this.update);
     this.#send({ busy: [], asks: this.#tab });
+    void this.#readLocks(new Set());
   }
 
   /** The spaces that are busy in any tab. */
   get busy(): string[] {
-    return [...new Set([...this.#reports.values()].flat())];
+    return [...new Set([...this.#reports.values()].flat())].filter((name) => name === (this.#only ?? name));
   }
 
   /** The spaces that have unwritten work in this tab, reported or not. */
@@ -87,8 +101,7 @@ export class TabWork {
       const end = (): void => {
         clearTimeout(timer);
         this.#listeners.delete(listen);
-        for (const tab of silent) this.#note({ tab, busy: null });
-        resolve();
+        resolve(this.#readLocks(silent));
       };
       const listen = ({ tab, busy, answers }: Report): void => {
         if (answers === asks || busy === null) silent.delete(tab);
@@ -101,7 +114,23 @@ export class TabWork {
     });
   }
 
+  /** Takes the reports of the silent tabs, and of those that have never answered, from their locks. */
+  async #readLocks(silent: ReadonlySet<string>): Promise<void> {
+    const heard = new Set([...this.#reports.keys()].filter((tab) => !silent.has(tab)));
+    const listen = ({ tab }: Report): void => void heard.add(tab);
+    this.#listeners.add(listen);
+    const holders = await this.#lock.holders();
+    this.#listeners.delete(listen);
+    for (const tab of [...silent, ...holders.keys()])
+      if (!heard.has(tab)) this.#note({ tab, busy: holders.get(tab) ?? null });
+  }
+
+  announceMark(): void {
+    this.#send({ busy: this.reportedHere, hasMarked: true });
+  }
+
   #received(report: Report): void {
+    if (report.hasMarked) this.marked();
     this.#note(report);
     if (report.asks !== undefined) this.#report({ answers: report.asks }, report.mustWrite);
     for (const listener of [...this.#listeners]) listener(report);
@@ -129,6 +158,7 @@ export class TabWork {
   #send(fields: Omit<Report, 'tab'>): void {
     if (this.#isClosed) return;
     const report = { ...fields, tab: this.#tab };
+    this.#lock.hold(this.#tab, report.busy ?? []);
     this.#channel.postMessage(report);
     this.#note(report);
   }
@@ -138,6 +168,12 @@ export class TabWork {
     if (busy === null) this.#reports.delete(tab);
     else this.#reports.set(tab, busy);
     if (JSON.stringify(this.busy) !== before) this.changed();
+    if (tab === this.#tab || !busy?.length || this.#isClosed) return;
+    const probe = (): void => {
+      this.#probe = undefined;
+      if (this.busy.length > 0) void this.gather(false);
+    };
+    this.#probe ??= idle(setTimeout(probe, PROBE_MS));
   }
 
   readonly #leave = (): void => this.#send({ busy: null });
@@ -145,6 +181,8 @@ export class TabWork {
   close(): void {
     this.#leave();
     this.#isClosed = true;
+    clearTimeout(this.#probe);
+    globalThis.removeEventListener?.('pageshow', this.update);
     globalThis.removeEventListener?.('pagehide', this.#leave);
     this.#channel.close();
   }

@@ -15,10 +15,10 @@ export function setWrittenMark(name: string): void {
   }
 }
 
-/** Sets the mark now, and whenever the space begins to have unsent writes. */
-export function markWrites(name: string, space: LocalSpace): void {
+/** Calls `markWritten` now, and whenever the space begins to have unsent writes. */
+export function markWrites(space: LocalSpace, markWritten: () => void): void {
   const mark = (): void => {
-    if (!space.context.isDestroyed) setWrittenMark(name);
+    if (!space.context.isDestroyed) markWritten();
   };
   let hadUnsent = false;
   const moved = (): boolean => {

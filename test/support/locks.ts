@@ -48,6 +48,10 @@ export class FakeLocks {
     });
   }
 
+  async query(): Promise<{ held: { name: string }[] }> {
+    return { held: Array.from(this.#held.keys(), (name) => ({ name })) };
+  }
+
   #grant(name: string, request: Request): void {
     this.#held.set(name, request);
     void Promise.resolve(request.granted({ name })).then(() => {

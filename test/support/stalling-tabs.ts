@@ -40,8 +40,8 @@ class StallingChannel {
     if (this.#scope?.[direction]?.push(deliver) === undefined) deliver();
   }
 
-  postMessage(message: { readonly type?: string }): void {
-    if (message.type !== undefined && message.type === this.#scope?.lost) return;
+  postMessage(message: { readonly type?: string } | null): void {
+    if (message?.type !== undefined && message.type === this.#scope?.lost) return;
     this.#pass('outgoing', () => this.#real.postMessage(message));
   }
 

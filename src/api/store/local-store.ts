@@ -75,6 +75,7 @@ class LocalStore implements StoreBackend {
     for (const feature of [features.files, features.agreement, features.spaces, features.feeds])
       if (feature) space.attach(feature);
     leafSpace?.attachTo(space);
+    if (leafSpace) space.attach(leafSpace.tallying(space));
     this.space = space;
     this.features = space.context.features = features;
     this.#services = services;

@@ -5,7 +5,7 @@ import type { SignInStatus } from '../../runtime/leaves/sign-in.ts';
 import type { PeersStatus } from '../../runtime/mesh/network.ts';
 import type { NodeState } from '../../runtime/node/node.ts';
 import type { SpaceStatus } from '../../runtime/spaces/leaves/space-leaf.ts';
-import type { DeviceStatus, StoreFailure, Tally } from './device.ts';
+import type { DeviceStatus, StoreFailure, Tally, UnsavedCounts } from './device.ts';
 
 export interface StoreStatus extends Omit<ReplicaStatus, 'sync'>, SpacesStatus {
   /**
@@ -53,6 +53,8 @@ export interface SpacesStatus {
   readonly device?: DeviceStatus;
   /** Only for a space from a leaf's `store.space`: its part of `device`, without the files in a page's outbox. Absent if it has failed. */
   readonly local?: Tally;
+  /** Only for a store that was opened with `space`: its work that is on no member, from all tabs. */
+  readonly unsaved?: UnsavedCounts;
   /** Only for a leaf's named space: whether the leaf reaches it, and why not. */
   readonly space?: SpaceStatus;
   /** Members only, while spaces are enabled: the connected leaves of spaces. They are not among `links`. */

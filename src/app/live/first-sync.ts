@@ -6,6 +6,10 @@ export const FIRST_DATA_MS = 3_000;
 /** How long it waits while a member is dialled or linked, but no sync has begun. All holders of a space may be down. */
 export const FIRST_CONTACT_MS = 30_000;
 
+/** No dial begins before there is a token, so that time does not count as waited. The call has a time limit of its own. */
+export const awaitsToken = ({ signIn, peers }: StoreStatus): boolean =>
+  signIn?.isPending === true && peers.targets.length > 0;
+
 export function awaitsFirstSync(status: StoreStatus, waitedMs: number): boolean {
   const { isReady, sync, links, peers, failure, signIn, space } = status;
   if (isReady && sync !== 'catching up') return false;

@@ -23,7 +23,7 @@ import { idle, type Timer } from '../../platform/system/timers.ts';
 import { ConsistentView, type Records } from './consistent-view.ts';
 import { reportErrors } from './live.ts';
 import { hook } from './record-hooks.ts';
-import { awaitsFirstSync } from './first-sync.ts';
+import { awaitsFirstSync, awaitsToken } from './first-sync.ts';
 
 /** `paths` is null if any path may have changed. It is empty if only `isLoading` or `isSettled` has. */
 export type StepListener = (paths: readonly Path[] | null) => void;
@@ -353,7 +353,9 @@ export class Source implements Observer {
 
   #awaitsFirstData(shown: readonly Path[] | null, nowMs: number): boolean {
     if ((this.#view.wait.isLoading || shown?.length !== 0) && !this.#isEmpty) return false;
-    return awaitsFirstSync(this.store.status(), nowMs - (this.#firstDataMs ?? 0));
+    const status = this.store.status();
+    if (awaitsToken(status)) this.#firstDataMs = nowMs;
+    return awaitsFirstSync(status, nowMs - (this.#firstDataMs ?? 0));
   }
 
   #notify<News extends unknown[]>(listeners: ReadonlySet<(...news: News) => void>, ...news: News): void {

@@ -65,8 +65,11 @@ export function useStatus(select?: (status: LiveStatus) => unknown): unknown {
 }
 
 /** A member has no `device`, nor has a store that was opened with `space`. A page has none until it has begun to count. */
-const isSaved = ({ device, leaf, space, failure }: LiveStatus): boolean =>
-  failure === null && (device?.isSaved ?? (leaf === undefined || (space !== undefined && leaf.onlyHere === 0)));
+function isSaved({ device, leaf, local, unsaved = local, failure }: LiveStatus): boolean {
+  if (failure !== null) return false;
+  if (unsaved !== undefined) return unsaved.unsent + unsaved.withheld + unsaved.refused === 0;
+  return device?.isSaved ?? leaf === undefined;
+}
 
 /**
  * Returns true while members have everything that the user wrote: in the store and in all its spaces, open or closed, from

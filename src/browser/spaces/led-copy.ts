@@ -15,8 +15,8 @@ import type { TabCopies } from './tab-copies.ts';
 import type { TabCopy } from './tab-copy.ts';
 import { Uploads } from './uploads.ts';
 
-/** Includes the writes that a follower has not passed on yet. A leader that has used `open({ space })` has no tally. */
-export function tallyIn({ local = NOTHING, leaf }: StoreStatus): Tally {
+/** Includes the writes that a follower has not passed on yet. A leader that has used `open({ space })` reports `unsaved`. */
+export function tallyIn({ unsaved, local = { ...NOTHING, ...unsaved }, leaf }: StoreStatus): Tally {
   return local.state === 'held' ? { ...local, unsent: leaf?.onlyHere ?? 0 } : local;
 }
 

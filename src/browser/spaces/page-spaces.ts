@@ -141,6 +141,8 @@ export class PageSpaces implements SpacesOfTab {
     },
     saved: async (options = {}) => {
       checkWait(options);
+      // A leader of 0.2.0 does not ask for this.
+      for (const [, { unwritten }] of [['', this.#parts.tabs] as const, ...this.work()]) unwritten.write();
       await this.#flushAll();
       await this.#stallLimit.limit(this.#call('saved', [], options));
     },
@@ -218,7 +220,14 @@ export class PageSpaces implements SpacesOfTab {
       this.#channel.postMessage(null);
       queueMicrotask(this.#answerRoll);
     };
-    const leader = new SpacesLeader({ name: config.name, home, copies: this.#copies, work: this.#work, callRoll });
+    const leader = new SpacesLeader({
+      name: config.name,
+      home,
+      copies: this.#copies,
+      work: this.#work,
+      callRoll,
+      recover: () => this.#parts.tabs.recover(),
+    });
     const started = leader.start();
     started.catch(() => {});
     this.#leaders.set(home, { leader, started });

@@ -36,6 +36,8 @@ export interface SpacesLeaderParts {
   readonly home: SpacesHome;
   readonly copies: TabCopies;
   readonly work: TabWork;
+  /** See `TabCoordinator.recover`. */
+  readonly recover: () => Promise<void>;
   /** Asks all tabs, including this one, to call `keep`. */
   readonly callRoll: () => void;
 }
@@ -79,16 +81,18 @@ export class SpacesLeader {
     this.#homeUploads = new Uploads(name, context.space as SpaceApi, context.features.files, changed);
     const tick = (): void => {
       this.#callRoll();
-      // A busy tab may have crashed.
-      if (work.busy.length > 0) void work.gather(false);
-      if (this.#outside.marked().length > 0) this.#lookAround();
+      this.#checkMarks();
     };
+    work.marked = this.#checkMarks;
+    // This also tells of the writes that a tab leaves, and of the marks of earlier releases.
+    globalThis.addEventListener?.('storage', this.#onStorage);
     const timer = idle(setInterval(tick, ROLL_CALL_MS));
     // The token may be the first to name the user.
     if (home.signIn?.status.user === null) home.signIn.follow({ renewed: this.#lookAround });
     emitter.on('stopped', () => {
       clearInterval(timer);
-      work.changed = () => {};
+      work.changed = work.marked = () => {};
+      globalThis.removeEventListener?.('storage', this.#onStorage);
       this.#homeUploads.close();
     });
   }
@@ -109,6 +113,21 @@ export class SpacesLeader {
     this.#busy.splice(0, this.#busy.indexOf(busy));
     this.device.recheck([]);
   }
+
+  readonly #onStorage = (event: Event): void => {
+    const { key, newValue } = event as StorageEvent;
+    if (newValue === null || !key?.startsWith('hearsay: ')) return;
+    this.#checkMarks();
+    void Promise.all([this.#parts.recover(), this.#recountLoaded()]);
+  };
+
+  readonly #checkMarks = (): void => {
+    const marked = this.#outside.marked();
+    if (marked.length === 0) return;
+    // The others may belong to another user, which takes a while to find out.
+    this.device.recheck(this.device.names().filter((space) => marked.includes(space)));
+    this.#lookAround();
+  };
 
   /** Counts the spaces again that were written without the list. */
   async #findOutsideWrites(): Promise<void> {

@@ -26,7 +26,7 @@ export class Uploads {
   #isUploading = false;
   #counted: Promise<void> = Promise.resolve();
 
-  /** `name` is that of the space's database. Call `recount` next. */
+  /** `name` is that of the space's database. Without `files`, it only counts. Call `recount` next. */
   constructor(name: string, space: SpaceApi, files: FilesFeature | undefined, changed: () => void) {
     this.#name = name;
     this.#space = space;
@@ -51,7 +51,7 @@ export class Uploads {
       clearTimeout(this.#retry);
       if (this.#entries === UNKNOWN) return void (this.#retry = idle(setTimeout(() => void this.recount(), RETRY_MS)));
       const { unsent, withheld } = countUploads(this.#entries, false);
-      if (unsent + withheld > 0 && !this.#isUploading) void this.#upload();
+      if (unsent + withheld > 0 && this.#files !== undefined && !this.#isUploading) void this.#upload();
     }));
   }
 

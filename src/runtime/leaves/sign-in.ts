@@ -53,6 +53,8 @@ export interface SignInStatus {
   readonly reason: string | null;
   /** Why the provider's JWT was not exchanged, such as the check that it failed. Absent for any other reason. */
   readonly detail?: string;
+  /** Present until the token function has given its first result. */
+  readonly isPending?: true;
   /** The user whose data the store holds, or null if none was ever named. */
   readonly user: string | null;
   /** The id of the current token, or null while there is none. */
@@ -172,6 +174,7 @@ export class SignIn {
       isNeeded: this.#isNeeded,
       reason: this.#reason,
       ...(this.#detail !== undefined && { detail: this.#detail }),
+      ...(this.#config.fetchToken && (this.#token ?? this.#reason) === null && { isPending: true }),
       user: this.#user ?? null,
       tokenId: claims?.id ?? null,
       expiresMs: claims?.expiresMs ?? null,

@@ -10,12 +10,13 @@ import { withheldWrites } from '../../../src/app/accounts/index.ts';
 import { open } from '../../../src/browser/open.ts';
 import { resultKeysExcept } from '../../../src/browser/order-results.ts';
 import { intentOf } from '../../../src/browser/intent.ts';
-import { type Done, type Order, tabChannel } from '../../../src/browser/tabs.ts';
+import { type Done, leaderChannel, type Order, tabChannel } from '../../../src/browser/tabs.ts';
 import { generateKey, issueToken, type OpenOptions, type Store } from '../../../src/index.ts';
 import { openIndexedDb } from '../../../src/platform/storage/indexeddb/indexeddb.ts';
 import { FakeLocks } from '../../support/locks.ts';
 import { enter, Scope, stallingGlobals } from '../../support/stalling-tabs.ts';
 import { afterEachTidy, later, openStore, until } from '../../support/stores.ts';
+import { undoHistory } from '../../../src/app/live/index.ts';
 
 Object.assign(globalThis, stallingGlobals());
 vi.stubGlobal('navigator', { locks: new FakeLocks() });
@@ -36,12 +37,12 @@ async function newTab(options: OpenOptions): Promise<[Store, Scope]> {
   return [tab, scope];
 }
 
-/** Two tabs, and a member that refuses the value 500. */
+/** Two tabs, and a member that refuses the values 500 and 510. */
 async function setUp(more: OpenOptions = {}) {
   const member = await openStore({
     storage: 'memory',
     listen: { port: 0 },
-    validate: ({ newValue }) => newValue !== 500,
+    validate: ({ newValue }) => newValue !== 500 && newValue !== 510,
   });
   const name = `orders ${++count}`;
   const options = { name, join: [member.address as string], ...more };
@@ -93,14 +94,74 @@ describe('after the leader has closed without answering', () => {
     expect(await writes).toBe('OutsideInterests');
   });
 
-  test('no quorum confirms a write whose dots are unknown', async () => {
+  test.each(['before', 'after'])('an undo %s that does not subtract a refused addition', async (when) => {
+    const { member, follower, withoutAnswer } = await setUp();
+    await follower.with({ w: 1 }).counter('n').add(10);
+    const history = undoHistory(follower);
+    await withoutAnswer(() => {
+      void follower.counter('n').add(500);
+      if (when === 'before') void history.undo();
+    });
+    await follower.synced();
+    while (history.canUndo.get()) await history.undo();
+    await follower.synced();
+    expect([member, follower].map((each) => each.counter('n').get())).toEqual([10, 10]);
+  });
+
+  test('a delete of many records has its dots', async () => {
     const { follower, withoutAnswer } = await setUp();
     await follower.batch(() => {
       for (let i = 0; i < 300; i++) void follower.set('s').add(i);
     });
     const { writes } = await withoutAnswer(() => follower.delete('s'));
-    await expect((await writes).replicated()).rejects.toMatchObject({ code: 'QuorumNotReached' });
+    expect((await writes).dots).toHaveLength(300);
+    await (await writes).replicated();
   });
+
+  test('no quorum confirms a write whose dots are unknown', async () => {
+    const { follower, ofFollower } = await setUp();
+    ofFollower.lost = 'write';
+    const write = follower.register('a').set(1);
+    // A leader of 0.2.0 answers a repeated order like this.
+    const name = `orders ${count}`;
+    const channel = leaderChannel(name, ({ tab }) =>
+      channel.send({ type: 'done', leader: 'old', tab, done: [{ number: 1, isRepeated: true }] }),
+    );
+    later(() => channel.close());
+    await expect((await write).replicated()).rejects.toMatchObject({ code: 'QuorumNotReached' });
+  });
+});
+
+test.each([0, 8])('two tabs that add and reset cancel both additions, beside an unseen %i', async (unseen) => {
+  const { name, leader, follower, ofFollower } = await setUp();
+  await leader.counter('n').add(1);
+  const [other, ofOther] = await newTab({ name });
+  await arrival(leader, follower);
+  ofFollower.incoming = [];
+  ofOther.incoming = [];
+  void follower.counter('n').add(2);
+  void other.counter('n').add(4);
+  await until(() => leader.counter('n').get() === 7);
+  if (unseen > 0) void leader.counter('n').add(unseen);
+  const resets = [follower, other].map((tab) => tab.counter('n').reset());
+  for (const scope of [ofFollower, ofOther]) scope.release('incoming');
+  await Promise.all(resets);
+  expect([leader.counter('n').get(), leader.has('n')]).toEqual([unseen, unseen > 0]);
+});
+
+test('a silent tab with unwritten work keeps the device unsaved, also for a later tab', async () => {
+  const { name, follower, ofFollower } = await setUp();
+  const release = hostOf(follower).context?.unwritten.hold();
+  ofFollower.incoming = [];
+  const [tab] = await newTab({ name });
+  await Promise.all([
+    expect(tab.device.saved({ timeoutMs: 50 })).rejects.toMatchObject({ code: 'Timeout' }),
+    until(() => tab.status().device?.unsent === 1),
+  ]);
+  expect(tab.status().device?.isSaved).toBe(false);
+  ofFollower.release('incoming');
+  release?.();
+  await tab.device.saved();
 });
 
 test.each(['leader', 'follower'] as const)('a write of the %s knows its entries at every moment', async (role) => {

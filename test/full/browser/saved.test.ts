@@ -14,6 +14,7 @@ import { fakeLocalStorage } from '../../support/local-storage.ts';
 import { FakeLocks } from '../../support/locks.ts';
 import { afterEachTidy, later, until } from '../../support/stores.ts';
 import { STALL_CHECK_MS } from '../../../src/browser/stall-limit.ts';
+import { liveStatus } from '../../../src/app/live/index.ts';
 
 Object.assign(globalThis, { localStorage: fakeLocalStorage(), WebSocket });
 vi.stubGlobal('navigator', { locks: new FakeLocks() });
@@ -155,7 +156,7 @@ test('the failure of a space is an error of its store, which stays usable', asyn
   const tabs = [await newTab(), await newTab()] as const;
   const team = await tabs[1].space('team');
   const errors = tabs.map((tab) => new Promise((resolve) => tab.on('error', resolve)));
-  const { put } = IDBObjectStore.prototype;
+  const put = Reflect.get(IDBObjectStore.prototype, 'put');
   vi.spyOn(IDBObjectStore.prototype, 'put').mockImplementation(function (this: IDBObjectStore, ...values) {
     if (this.transaction.db.name.includes('"team"')) throw new Error('broken');
     return put.apply(this, values);
@@ -243,4 +244,48 @@ test.each(['option', 'closed'])('a revoked token that omits a space removes its 
   const after = await newTab({ ...options, token: next });
   if (how === 'option') await until(() => !after.has('x'));
   else await eventually(async () => expect(await databases()).toHaveLength(1));
+});
+
+describe.each(['leader', 'follower'])('in a %s that was opened with `space`', (role) => {
+  async function setUpSpace(options?: OpenOptions) {
+    const { member, newTab } = await setUp(options);
+    const home = await newTab();
+    await home.device.saved();
+    const first = await newTab({ space: 'team' });
+    const tab = role === 'leader' ? first : await newTab({ space: 'team' });
+    await tab.synced();
+    const status = liveStatus(tab);
+    later(status.subscribe(() => {}));
+    const shows = (counts: object): Promise<void> =>
+      eventually(() => expect(status.get().unsaved).toMatchObject(counts));
+    await shows({ unsent: 0, refused: 0 });
+    return { member, home, first, tab, shows };
+  }
+
+  test('the status counts a refusal, and a disconnected document of any tab', async () => {
+    const { home, first, tab, shows } = await setUpSpace({ validate: ({ key }) => key !== 'x' });
+    const provider = new HearsayProvider(first, 'doc', new Y.Doc());
+    provider.disconnect();
+    provider.doc.getText().insert(0, 'x');
+    await shows({ unsent: 1 });
+    await until(() => home.status().device?.isSaved === false);
+    await home.device.saved();
+    await tab.register('x').set(1);
+    await shows({ unsent: 0, refused: 1 });
+  });
+
+  test.each(['file', 'write'])('the status counts an unsent %s, and so does that of the device', async (kind) => {
+    // The store must not depend on its periodic look.
+    const real = setInterval;
+    const rare = (run: () => void, ms: number): unknown => real(run, ms === 10_000 ? 1e9 : ms);
+    vi.spyOn(globalThis, 'setInterval').mockImplementation(rare as typeof setInterval);
+    const { member, home, tab, shows } = await setUpSpace();
+    await home.device.saved();
+    await member.close();
+    await (kind === 'file' ? filesOf(tab).put('file', new Uint8Array(10)) : tab.register('x').set(1));
+    expect(tab.status().unsaved?.unsent).toBe(1);
+    await shows({ unsent: 1 });
+    await until(() => home.status().device?.unsent === 1);
+    expect(await home.device.list()).toMatchObject([{ unsent: 1 }]);
+  });
 });

@@ -14,6 +14,9 @@ import type { Storage } from '../../../platform/storage/contract.ts';
 import type { Network, NetworkOptions } from '../../../runtime/mesh/network.ts';
 import type { ReplicaOptions } from '../../../core/replica/contract.ts';
 import type { LocalSpace } from '../space/local-space.ts';
+import { Tallier } from '../device/tally.ts';
+import type { Feature } from './feature.ts';
+import type { StoreStatus } from '../../types/status.ts';
 
 /** How such a store differs from that of a leaf in the default space. */
 export interface LeafSpace {
@@ -25,6 +28,8 @@ export interface LeafSpace {
   /** Call when the sign-in status has changed, once the network exists. */
   signInChanged(): void;
   attachTo(space: LocalSpace): void;
+  /** Returns the feature that adds `status().unsaved`. */
+  tallying(space: LocalSpace): Feature;
   /** Returns the network that `create` makes, with connections that lead to the space. */
   network(options: NetworkOptions, create: (options: NetworkOptions) => Network): Network;
 }
@@ -52,8 +57,25 @@ export async function leafSpaceOf(name: string | undefined, storage: Storage): P
       space.attach({ status: () => ({ space: leaf.status }) });
       space.node.keep(LEAF_SPACE_KEY, encodeUtf8(name));
     },
+    tallying,
     network: (options, create) => leaf.network(options, create),
   };
+}
+
+function tallying(space: LocalSpace): Feature {
+  const tallier = new Tallier(space);
+  const status = (): Pick<StoreStatus, 'unsaved'> => {
+    const tally = tallier.read();
+    return tally ? { unsaved: { unsent: tally.unsent, withheld: tally.withheld, refused: tally.refused } } : {};
+  };
+  let reported = '';
+  const moved = (isWatched: boolean): boolean => {
+    const before = reported;
+    tallier.moved();
+    reported = isWatched ? JSON.stringify(status()) : '';
+    return isWatched && reported !== before;
+  };
+  return { status, moved };
 }
 
 function bind(storage: Storage, wanted: string | undefined): void {

@@ -1,7 +1,7 @@
 /** The view behind live values, on real stores in Node. For tabs, see test/full/browser/live-tabs.test.ts. */
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { afterEach, expect, test, vi } from 'vitest';
-import type { OpenOptions, Store } from '../../../../src/index.ts';
+import { generateKey, issueToken, type OpenOptions, type Store } from '../../../../src/index.ts';
 import { WAIT_MS } from '../../../../src/app/live/cause-wait.ts';
 import { hostOf, Source, sourceOf } from '../../../../src/app/live/source.ts';
 import { openLmdb } from '../../../../src/platform/storage/lmdb/lmdb.ts';
@@ -9,7 +9,7 @@ import { FaultStorage } from '../../../support/fault-storage.ts';
 import { afterEachTidy, openStore, QUICK, temporaryDir, until } from '../../../support/stores.ts';
 import { stepsOf, viewOf } from '../../../support/live-view.ts';
 import { startValve, type Valve, writeWithGap } from '../../../support/valve.ts';
-import { FIRST_DATA_MS } from '../../../../src/app/live/first-sync.ts';
+import { FIRST_CONTACT_MS, FIRST_DATA_MS } from '../../../../src/app/live/first-sync.ts';
 import { type AddressInfo, createServer, type Socket } from 'node:net';
 import { once } from 'node:events';
 
@@ -186,6 +186,23 @@ test('an empty store is loading while its first dial is slow, and until that fai
   socket.destroy();
   expect(isLoading).toBe(true);
   await until(() => !source.isLoading);
+});
+
+test('an empty store is loading for as long as its token function takes', async () => {
+  skipper();
+  const key = generateKey();
+  const member = await openStore({ storage: 'memory', key, listen: { host: '127.0.0.1', port: 0 } });
+  let give = (_: string): void => {};
+  const token = new Promise<string>((resolve) => (give = resolve));
+  const join = [member.address as string];
+  const source = sourceOf(await openStore({ storage: 'memory', role: 'leaf', join, token: () => token }));
+  skippedMs += FIRST_CONTACT_MS;
+  source.pathsChanged([]);
+  await Promise.resolve();
+  expect(source.isLoading).toBe(true);
+  give(issueToken(key, { user: 'ann', write: [''] }));
+  await until(() => !source.isLoading);
+  expect(source.store.isReady).toBe(true);
 });
 
 test('a dropped prefix disappears in one step, and the store is not settled half way', async () => {

@@ -149,7 +149,11 @@ describe('the copy in localStorage', () => {
   });
 
   /** Leaves a page with these pending writes. Returns the items of a `localStorage` that takes `quota` characters. */
-  function leave(whats: readonly Order['what'][], quota: number, event = new Event('pagehide')): Record<string, string> {
+  function leave(
+    whats: readonly Order['what'][],
+    quota: number,
+    event = new Event('pagehide'),
+  ): Record<string, string> {
     const items = fakeLocalStorage(quota);
     const page = new EventTarget();
     vi.stubGlobal('localStorage', items);
