@@ -6,6 +6,7 @@
  *     leader-listener.ts   handles the leader's messages
  *     leader-calls.ts      routes calls to the leader
  *     rescue.ts            saves the pending writes when the page is closed
+ *     stall-limit.ts       ends the app's waits if the storage stalls for long
  *     termination.ts       handles failure and destruction
  *
  * The tabs also share connection-options.ts, tab-sign-in.ts and tab-status.ts.
@@ -39,9 +40,21 @@ import { LeaderListener } from './leader-listener.ts';
 import { type Elsewhere, StoreLocation } from './store-location.ts';
 import { flushUnlessStalled } from './stalled-flush.ts';
 import type { TabWork } from './tab-work.ts';
+import { closedInStall, StallLimit } from './stall-limit.ts';
+import { isRetrying } from '../platform/storage/stall.ts';
 
 export class TabCoordinator {
+  readonly #stallLimit: StallLimit = new StallLimit({
+    stall: () => {
+      const failure = this.hasStatus && !this.#isOver ? this.#status.read().failure : null;
+      return failure?.isRetrying && failure.space === undefined ? failure : undefined;
+    },
+    hasPending: () => this.hasPending,
+    overdue: (error) => this.emitter.emitSafely('error', error),
+  });
+  readonly limit = this.#stallLimit.limit;
   readonly #calls: LeaderCalls = new LeaderCalls({
+    limit: this.limit,
     location: () => this.#location,
     following: () => this.#following,
     failure: () => this.failure,
@@ -64,6 +77,8 @@ export class TabCoordinator {
   spaces: SpacesOfTab | undefined;
   /** The work of all tabs. A named space has none of its own. */
   work: TabWork | undefined;
+  /** Adds what the leader's status lacks. */
+  completeStatus = (status: StoreStatus): StoreStatus => this.spaces?.statusWith(status) ?? status;
   readonly #config: Config;
   readonly #openStore: OpenStore;
   readonly #tab = Array.from(crypto.getRandomValues(new Uint8Array(6)), (byte) => (byte % 36).toString(36)).join('');
@@ -125,7 +140,11 @@ export class TabCoordinator {
       },
       flush: () => this.flush(),
     });
-    this.host.onWrite = this.#rescue.writing;
+    this.host.limit = this.limit;
+    this.host.onWrite = () => {
+      this.#rescue.writing();
+      this.#stallLimit.watch();
+    };
     this.#signIn = new TabSignIn({
       config,
       tab: this.#tab,
@@ -140,7 +159,7 @@ export class TabCoordinator {
       isDestroyed,
       release: (failure) => this.#release(failure),
       report: (failure) => {
-        this.#statusChanged();
+        this.statusChanged();
         this.emitter.emitSafely('error', failure);
       },
       close: () => {
@@ -177,7 +196,7 @@ export class TabCoordinator {
       location: this.#location,
       election: this.#election,
       options: this.#options,
-      statusChanged: this.#statusChanged,
+      statusChanged: this.statusChanged,
     });
     this.#stopWatchingPage = watchPageLifecycle(this.#election, () => this.#location.here);
   }
@@ -227,6 +246,11 @@ export class TabCoordinator {
   /** True while the leader has not answered a write of this tab. */
   get hasOrders(): boolean {
     return this.failure === undefined && this.#following.orders.length > 0;
+  }
+
+  /** True while a write of this tab may be only in memory. */
+  get hasPending(): boolean {
+    return this.hasOrders || (this.failure === undefined && !this.#isOver && Boolean(this.#location.own?.kept.length));
   }
 
   /** Set while this tab leads. */
@@ -303,7 +327,7 @@ export class TabCoordinator {
 
   #arrived(term: Term): void {
     this.#forwardStatus();
-    this.#statusChanged();
+    this.statusChanged();
     // The former leader reported newer connection options while the store was opening.
     if (!term.hasLatestOptions()) this.#election.yield();
   }
@@ -360,17 +384,16 @@ export class TabCoordinator {
   // ---------------------------------------------------------------- status and closing
 
   status(): StoreStatus {
-    const status = this.#status.read();
-    return this.spaces?.statusWith(status) ?? status;
+    return this.completeStatus(this.#status.read());
   }
 
   /** Listens to the store's status only while the app does, because that checks all links in every turn. */
   #forwardStatus(): void {
-    this.store?.off('status', this.#statusChanged);
-    if (this.emitter.count('status') > 0) this.store?.on('status', this.#statusChanged);
+    this.store?.off('status', this.statusChanged);
+    if (this.emitter.count('status') > 0) this.store?.on('status', this.statusChanged);
   }
 
-  readonly #statusChanged = (): void => {
+  readonly statusChanged = (): void => {
     this.#wakeBegin?.();
     if (this.emitter.count('status') > 0) this.emitter.emitSafely('status', this.status());
     this.#signIn.report();
@@ -382,14 +405,15 @@ export class TabCoordinator {
 
   /**
    * Waits until this tab's writes are durable, and then closes. The leader may be closing too, so this tab stays in the
-   * election until then.
+   * election until then. If the storage stalls for long, it leaves the writes like a page that is closed, and rejects.
    */
   async close(): Promise<void> {
     this.#stopWatchingPage();
     const hadFailed = this.failure !== undefined;
     try {
-      await flushUnlessStalled(this, () => !this.hasOrders && !this.#location.own?.kept.length);
+      await this.limit(flushUnlessStalled(this, () => !this.hasPending));
     } catch (error) {
+      if (isRetrying(error)) throw closedInStall(error as HearsayError, this.#rescue.leave());
       // An earlier failure has already been reported.
       if (!hadFailed) throw error;
     } finally {

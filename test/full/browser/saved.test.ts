@@ -13,6 +13,8 @@ import { openProxied } from '../../support/files.ts';
 import { fakeLocalStorage } from '../../support/local-storage.ts';
 import { FakeLocks } from '../../support/locks.ts';
 import { afterEachTidy, later, until } from '../../support/stores.ts';
+import { STALL_CHECK_MS } from '../../../src/browser/stall-limit.ts';
+import { liveStatus } from '../../../src/app/live/index.ts';
 
 Object.assign(globalThis, { localStorage: fakeLocalStorage(), WebSocket });
 vi.stubGlobal('navigator', { locks: new FakeLocks() });
@@ -29,7 +31,7 @@ async function setUp(memberOptions: OpenOptions = {}) {
   const name = `saved ${++pageCount}.`;
   const newTab = async (options: OpenOptions = {}): Promise<Store> => {
     const tab = await open({ name, join: [proxy.url], token, ...options });
-    later(() => tab.close());
+    later(() => (tab.status().state === 'closed' ? undefined : tab.close()));
     return tab;
   };
   const databases = async (): Promise<unknown[]> =>
@@ -92,6 +94,76 @@ describe.each(['StorageFull', 'StorageFailed'] as const)('during %s', (code) => 
     await Promise.all([...writes, follower.device.saved()]);
     expect([member, await member.space('team')].map((each) => each.counter('n').get())).toEqual([1, 1]);
   });
+});
+
+/** Makes a stall look long. Nothing else may wait for a timeout meanwhile. */
+function hurry(): void {
+  const real = setTimeout;
+  const quick = (run: () => void, ms?: number): unknown => real(run, ms === STALL_CHECK_MS ? 10 : ms);
+  vi.spyOn(globalThis, 'setTimeout').mockImplementation(quick as typeof setTimeout);
+}
+
+describe.each([
+  ['leader', 'default'],
+  ['leader', 'named'],
+  ['follower', 'default'],
+  ['follower', 'named'],
+])('when the storage stays full, in the %s and a %s space', (role, kind) => {
+  const kept = { code: 'StorageFull', facts: { isRetrying: true } };
+  const spaceOf = async (store: Store) => (kind === 'named' ? store.space('team') : store);
+  async function setUpFull() {
+    const { member, newTab } = await setUp();
+    const first = await newTab();
+    const tab = role === 'leader' ? first : await newTab();
+    const space = await spaceOf(tab);
+    await Promise.all([space.synced(), tab.device.saved()]);
+    hurry();
+    return { theirs: await spaceOf(member), first, tab, space, newTab, fault: FAULTS.StorageFull() };
+  }
+
+  test('waits reject, the store emits one error, and the edits are stored later', async () => {
+    const { theirs, tab, space, fault } = await setUpFull();
+    const errors: unknown[] = [];
+    tab.on('error', (error) => errors.push(error));
+    const provider = new HearsayProvider(space, 'doc', new Y.Doc());
+    provider.doc.getText().insert(0, 'x');
+    const write = space.counter('n').add(1);
+    const waits = [write, space.flush(), space.synced(), tab.device.saved(), provider.saved()];
+    await Promise.all(waits.map((wait) => expect(wait).rejects.toMatchObject(kept)));
+    await expect(write).rejects.toMatchObject(kept);
+    expect(errors).toMatchObject([kept]);
+    expect([space.counter('n').get(), space.status().state]).toEqual([1, 'open']);
+    fault.mockRestore();
+    await until(() => tab.status().failure === null && space.status().failure === null);
+    await Promise.all([write, provider.saved(), tab.device.saved()]);
+    expect([theirs.counter('n').get(), theirs.has('doc')]).toEqual([1, true]);
+  });
+
+  test('close() rejects, and the next visit applies the edit once', async () => {
+    const { theirs, first, tab, space, newTab, fault } = await setUpFull();
+    void space.counter('n').add(1);
+    if (space !== tab) await expect(space.close()).rejects.toMatchObject(kept);
+    if (first !== tab) await first.close();
+    await expect(tab.close()).rejects.toMatchObject({ ...kept, facts: { isRetrying: true, lost: 0 } });
+    fault.mockRestore();
+    await (await newTab()).device.saved();
+    expect(theirs.counter('n').get()).toBe(1);
+  });
+});
+
+test('the failure of a space is an error of its store, which stays usable', async () => {
+  const { newTab } = await setUp();
+  const tabs = [await newTab(), await newTab()] as const;
+  const team = await tabs[1].space('team');
+  const errors = tabs.map((tab) => new Promise((resolve) => tab.on('error', resolve)));
+  const put = Reflect.get(IDBObjectStore.prototype, 'put');
+  vi.spyOn(IDBObjectStore.prototype, 'put').mockImplementation(function (this: IDBObjectStore, ...values) {
+    if (this.transaction.db.name.includes('"team"')) throw new Error('broken');
+    return put.apply(this, values);
+  });
+  void team.counter('n').add(1);
+  for (const error of errors) expect(await error).toMatchObject({ code: 'StorageFailed', facts: { space: 'team' } });
+  await (await tabs[1].space('team2')).counter('n').add(1);
 });
 
 test('over the quota, tabs open, read, drop a space and sign out', async () => {
@@ -172,4 +244,48 @@ test.each(['option', 'closed'])('a revoked token that omits a space removes its 
   const after = await newTab({ ...options, token: next });
   if (how === 'option') await until(() => !after.has('x'));
   else await eventually(async () => expect(await databases()).toHaveLength(1));
+});
+
+describe.each(['leader', 'follower'])('in a %s that was opened with `space`', (role) => {
+  async function setUpSpace(options?: OpenOptions) {
+    const { member, newTab } = await setUp(options);
+    const home = await newTab();
+    await home.device.saved();
+    const first = await newTab({ space: 'team' });
+    const tab = role === 'leader' ? first : await newTab({ space: 'team' });
+    await tab.synced();
+    const status = liveStatus(tab);
+    later(status.subscribe(() => {}));
+    const shows = (counts: object): Promise<void> =>
+      eventually(() => expect(status.get().unsaved).toMatchObject(counts));
+    await shows({ unsent: 0, refused: 0 });
+    return { member, home, first, tab, shows };
+  }
+
+  test('the status counts a refusal, and a disconnected document of any tab', async () => {
+    const { home, first, tab, shows } = await setUpSpace({ validate: ({ key }) => key !== 'x' });
+    const provider = new HearsayProvider(first, 'doc', new Y.Doc());
+    provider.disconnect();
+    provider.doc.getText().insert(0, 'x');
+    await shows({ unsent: 1 });
+    await until(() => home.status().device?.isSaved === false);
+    await home.device.saved();
+    await tab.register('x').set(1);
+    await shows({ unsent: 0, refused: 1 });
+  });
+
+  test.each(['file', 'write'])('the status counts an unsent %s, and so does that of the device', async (kind) => {
+    // The store must not depend on its periodic look.
+    const real = setInterval;
+    const rare = (run: () => void, ms: number): unknown => real(run, ms === 10_000 ? 1e9 : ms);
+    vi.spyOn(globalThis, 'setInterval').mockImplementation(rare as typeof setInterval);
+    const { member, home, tab, shows } = await setUpSpace();
+    await home.device.saved();
+    await member.close();
+    await (kind === 'file' ? filesOf(tab).put('file', new Uint8Array(10)) : tab.register('x').set(1));
+    expect(tab.status().unsaved?.unsent).toBe(1);
+    await shows({ unsent: 1 });
+    await until(() => home.status().device?.unsent === 1);
+    expect(await home.device.list()).toMatchObject([{ unsent: 1 }]);
+  });
 });
