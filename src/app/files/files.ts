@@ -346,7 +346,7 @@ export class Files {
 
   /**
    * Returns the files in this browser that waiting will not save: a member has refused them, or their space is lost or
-   * deleted. `get` returns their contents. They count in `status().device.withheld`. In Node, the list is empty.
+   * deleted. `get` with their `file` returns their contents. They count in `status().device.withheld`. In Node, the list is empty.
    */
   async withheld(): Promise<FileInfo[]> {
     this.#closed.signal.throwIfAborted();

@@ -1,7 +1,7 @@
 /** The parts of `hearsay/files` that only a page with a persistent store has: its outbox and its cache. */
 import { onRights, rightsOf } from '../live/rights.ts';
 import { live } from '../live/values.ts';
-import { descriptionsAmong, type FileDescription } from '../../core/protocol/files.ts';
+import type { FileDescription } from '../../core/protocol/files.ts';
 import type { SpaceApi } from '../../api/store/space/space-api.ts';
 import { BLOCK_BYTES, type Contents, type Hasher } from './blocks.ts';
 import { Cache } from './cache.ts';
@@ -113,10 +113,9 @@ export class PageFiles {
     await this.uploader.changed();
   }
 
-  /** Lists an earlier file again, and queues it like an upload. By default it replaces only the winner. */
-  async restore(key: string, description: FileDescription, seen?: readonly string[]): Promise<void> {
-    const winner = descriptionsAmong([this.#parts.store.register(key).get()]);
-    await this.#outbox.restore(key, description, seen ?? winner.map(({ file }) => file));
+  /** Lists an earlier file again, and queues it like an upload. */
+  async restore(key: string, description: FileDescription, seen: readonly string[]): Promise<void> {
+    await this.#outbox.restore(key, description, seen);
     await this.uploader.changed();
   }
 

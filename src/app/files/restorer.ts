@@ -10,24 +10,28 @@
  * the leaf remembers the file (src/app/live/written-back.ts) until a member has said whether it has the contents.
  */
 import { hasCode } from '../../../crdts/error.ts';
+import { keyPrefix, typed } from '../../../crdts/path.ts';
 import { live } from '../live/values.ts';
 import { hostOf, sourceOf } from '../live/source.ts';
-import type { FileKeeper } from '../live/undo-files.ts';
+import { type FileKeeper, removalOfFiles } from '../live/undo-files.ts';
 import { unrecorded } from '../live/unrecorded.ts';
 import { forgetWrittenBack, reportLost, type WrittenBack, writtenBackIn } from '../live/written-back.ts';
 import {
   CANCELLED_IDS_MAX,
+  type ContentsId,
   descriptionIn,
+  descriptionsAmong,
   type FileDescription,
   KEEP_OTHERS_BYTES_MAX,
   KEEP_OTHERS_MAX,
+  REPLACES_MAX,
 } from '../../core/protocol/files.ts';
 import type { SpaceApi } from '../../api/store/space/space-api.ts';
 import { idle } from '../../platform/system/timers.ts';
 import { gone, isGone, type Members, type Wait } from './members.ts';
 import { nameOf } from './page-database.ts';
 import type { PageFiles } from './page-files.ts';
-import { described, idOf, restoreOnMember } from './upload.ts';
+import { described, hasVersion, idOf, restoreOnMember } from './upload.ts';
 
 /** Files that wait for a member to keep them: as many as one step can delete. Beyond that, the oldest is not kept. */
 const PENDING_KEEPS_MAX = 10_000;
@@ -61,6 +65,8 @@ interface Call {
   readonly version: FileDescription | undefined;
   /** The files that this call and those before it may have brought back. */
   readonly files: readonly string[];
+  /** The files that they take the place of. */
+  readonly replaces: readonly string[];
   readonly controller: AbortController;
   readonly ended: Promise<unknown>;
   /** Stops counting the call as unwritten work. */
@@ -211,13 +217,13 @@ export class Restorer implements FileKeeper {
     const { store, members, page, closed } = this.#parts;
     const { key, description } = file;
     const [id, wait] = [idOf(key, description), { timeoutMs: 0, signal: closed }];
-    const isListed = (): boolean => this.current(key)?.file === description.file;
+    const isListed = (): boolean => this.current(key)?.file === description.file || this.#isConflict(id);
     const isLost = isListed() && (await this.#keepOnMember(key, description, 0).then(() => false, isGone));
     const hasContents = isLost && (await page?.cache.has(key, description));
     if (!isListed()) return forgetWrittenBack(store, file);
     // A member that may lag behind does not call contents gone, so only a read proves that they exist.
     if (!isLost) await members.attempt(key, wait, (ask) => ask({ ...id, type: 'hashes' }));
-    else if (hasContents) await this.restore(key, description);
+    else if (hasContents) await this.restore(key, description, description);
     else {
       await reportLost(store, file, gone(key).message);
       try {
@@ -230,16 +236,21 @@ export class Restorer implements FileKeeper {
     await forgetWrittenBack(store, file);
   }
 
+  #isConflict({ key, file }: ContentsId): boolean {
+    return descriptionsAmong(this.#parts.store.register(key).conflicts().slice(1)).some((each) => each.file === file);
+  }
+
   // ---------------------------------------------------------------- bringing back
 
   /** A later call for the same key takes over, and this one then resolves. */
-  restore(key: string, version: FileDescription | undefined): Promise<void> {
+  restore(key: string, version: FileDescription | undefined, replaced = this.current(key)): Promise<void> {
     const earlier = this.#calls.get(key);
     earlier?.controller.abort();
     const controller = new AbortController();
     const wait = { timeoutMs: Number.POSITIVE_INFINITY, signal: controller.signal };
     const description = version && { ...version, storedMs: this.#parts.nextMs(key) };
     const files = [...new Set([version?.file ?? [], earlier?.files ?? []].flat())].slice(0, CANCELLED_IDS_MAX);
+    const replaces = [...new Set([replaced?.file ?? [], earlier?.replaces ?? []].flat())].slice(0, REPLACES_MAX);
     const release = hostOf(this.#parts.store).context?.unwritten.hold();
     const run = async (): Promise<void> => {
       try {
@@ -248,7 +259,7 @@ export class Restorer implements FileKeeper {
         this.#parts.closed.throwIfAborted();
         await (description === undefined
           ? this.#remove(key, files, wait)
-          : this.#restoreContents(key, description, wait));
+          : this.#restoreContents(key, description, replaces, wait));
       } catch (error) {
         if (this.#calls.get(key)?.controller === controller) throw error;
       } finally {
@@ -257,14 +268,19 @@ export class Restorer implements FileKeeper {
       }
     };
     const done = run();
-    this.#calls.set(key, { version, files, controller, release, ended: done.catch(() => {}) });
+    this.#calls.set(key, { version, files, replaces, controller, release, ended: done.catch(() => {}) });
     return done;
   }
 
-  async #restoreContents(key: string, description: FileDescription, wait: Wait): Promise<void> {
+  async #restoreContents(
+    key: string,
+    description: FileDescription,
+    replaces: readonly string[],
+    wait: Wait,
+  ): Promise<void> {
     const { store, members, page } = this.#parts;
     if (page === undefined) {
-      await restoreOnMember(store, members, key, description, wait);
+      await restoreOnMember(store, members, key, description, wait, replaces);
       return described(store, live(store.register(key)), members, idOf(key, description), wait);
     }
     const hasContents = await page.cache.has(key, description);
@@ -274,15 +290,15 @@ export class Restorer implements FileKeeper {
       if (isGone(error) || !hasCode(error, ['FileUnavailable'])) throw error;
     }
     wait.signal.throwIfAborted();
-    await page.restore(key, description);
+    await page.restore(key, description, replaces);
     if (hasContents) return;
     wait.signal.throwIfAborted();
     (this.#calls.get(key) as Call).isQueued = true;
     this.#calls.get(key)?.release?.();
     // Only a member can tell whether the file is back.
     await page.uploader.emptied(key, wait.signal, () => {});
-    const listed = this.#parts.listed(key);
-    if (listed?.file !== description.file && (listed?.storedMs ?? 0) < description.storedMs) throw gone(key);
+    const isOvertaken = (this.#parts.listed(key)?.storedMs ?? 0) >= description.storedMs;
+    if (!isOvertaken && !hasVersion(store, idOf(key, description))) throw gone(key);
   }
 
   async #remove(key: string, files: readonly string[], wait: Wait): Promise<void> {
@@ -290,9 +306,11 @@ export class Restorer implements FileKeeper {
     if (page !== undefined) {
       const pending = await page.delete(key);
       // The upload may have finished in the meantime.
-      const stored = descriptionIn(store.register(key).get());
-      if (stored !== undefined && [...pending, ...files].includes(stored.file) && !wait.signal.aborted)
-        await unrecorded(sourceOf(store), () => store.register(key).delete());
+      const isOwn = ({ file }: FileDescription): boolean => pending.includes(file) || files.includes(file);
+      if (descriptionsAmong(store.register(key).conflicts()).some(isOwn) && !wait.signal.aborted) {
+        const [host, path] = [hostOf(store), typed(keyPrefix(key), 'register')];
+        await unrecorded(sourceOf(store), () => host.write([removalOfFiles(path, host.entries(path), isOwn)]));
+      }
       return;
     }
     const [file] = files;

@@ -32,6 +32,7 @@ export interface Outgoing {
   readonly description: FileDescription;
   /** See `Succession`. */
   readonly replaces: readonly string[] | undefined;
+  readonly isLoser?: boolean | undefined;
   readonly hashes: Uint8Array;
   readonly blockAt: (index: number) => Promise<Uint8Array>;
 }
@@ -72,7 +73,7 @@ export async function upload(
 }
 
 function send(members: Members, outgoing: Outgoing, wait: Wait, sent: (bytes: number) => void): Promise<void> {
-  const { key, description, replaces, hashes, blockAt } = outgoing;
+  const { key, description, replaces, isLoser, hashes, blockAt } = outgoing;
   const id = idOf(key, description);
   return members.attempt(key, wait, async (ask) => {
     const { count = 0 } = await ask({ ...id, type: 'begin', description, replaces }, hashes);
@@ -89,7 +90,7 @@ function send(members: Members, outgoing: Outgoing, wait: Wait, sent: (bytes: nu
       if (writes.push(write) === REQUESTS_MAX) await awaitOldest();
     }
     while (writes.length > 0) await awaitOldest();
-    await ask({ ...id, type: 'commit', description, replaces });
+    await ask({ ...id, type: 'commit', description, replaces, isLoser });
   });
 }
 
@@ -128,13 +129,13 @@ export function restoreOnMember(
   key: string,
   description: FileDescription,
   wait: Wait,
-  replaces?: readonly string[],
+  replaces: readonly string[] | undefined,
 ): Promise<void> {
   return members.find(key, wait, async (ask) => {
     // Earlier writes may make room in the quota, or create what a rule looks for.
     if (store.status().leaf) await store.synced({ timeoutMs: EARLIER_WRITES_MS, signal: wait.signal }).catch(() => {});
     try {
-      return await ask({ ...idOf(key, description), type: 'restore', description, replaces });
+      return await ask({ ...idOf(key, description), type: 'restore', description, replaces, isLoser: true });
     } catch (error) {
       // A member of an earlier release lacks the request. Another member may have it, or the page the contents.
       if (hasCode(error, ['InvalidRequest'])) return { isGone: true };
@@ -161,7 +162,11 @@ export const onceChosen = (
   },
 });
 
-/** After an upload, resolves when `value` is the description, or the member reports that it is outdated. */
+/** Whether the key describes the file, as its winner or as a conflict. */
+export const hasVersion = (store: SpaceApi, { key, file }: ContentsId): boolean =>
+  descriptionsAmong(store.register(key).conflicts()).some((version) => version.file === file);
+
+/** After an upload, resolves when `value` is the description, or when the file is a conflict or has been replaced. */
 export async function described(
   store: SpaceApi,
   value: Shown,
@@ -173,8 +178,8 @@ export async function described(
   for (let polls = 1; descriptionIn(value.get())?.file !== id.file && performance.now() < untilMs; polls++) {
     await pause(POLL_MS, wait.signal);
     if (polls % POLLS_PER_REQUEST !== 0) continue;
-    const { isCurrent } = await members.attempt(id.key, wait, (ask) => ask({ ...id, type: 'current' }));
-    if (isCurrent !== true) return;
+    const { isCurrent, isListed } = await members.attempt(id.key, wait, (ask) => ask({ ...id, type: 'current' }));
+    if (isCurrent !== true && (isListed !== true || hasVersion(store, id))) return;
   }
   await store.flush();
 }

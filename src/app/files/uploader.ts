@@ -8,8 +8,9 @@ import { HearsayError, hasCode } from '../../../crdts/error.ts';
 import { unlessAborted } from '../../platform/system/abort.ts';
 import { spaceDeleted } from '../../core/cluster/space-name.ts';
 import { share } from '../live/sharing.ts';
+import { reportLost } from '../live/written-back.ts';
 import type { SpaceApi } from '../../api/store/space/space-api.ts';
-import { isGone, type Members, type Wait } from './members.ts';
+import { gone, isGone, type Members, type Wait } from './members.ts';
 import { idsOf, isShown, type Outbox, type Upload } from './outbox.ts';
 import { HASH_LIST } from './page-database.ts';
 import { abandon, described, idOf, onceChosen, restoreOnMember, type Shown, upload } from './upload.ts';
@@ -208,7 +209,10 @@ export class Uploader {
       return outbox.discard(name, entry);
     }
     if (state === 'waiting') {
-      if (!(await this.#send(entry, running, wait))) return outbox.discard(name, entry);
+      if (!(await this.#send(entry, running, wait))) {
+        await reportLost(store, { key, description, atMs: description.storedMs }, gone(key).message);
+        return outbox.discard(name, entry);
+      }
       await outbox.committed(entry);
     }
     await described(
@@ -237,8 +241,12 @@ export class Uploader {
     const blockAt = (index: number): Promise<Uint8Array> => outbox.blockAt(name, index);
     try {
       const hashes = description.size === 0 ? new Uint8Array(0) : await blockAt(HASH_LIST);
-      await upload(store, members, { key, description, replaces: seen, hashes, blockAt }, wait, (bytes) =>
-        this.#progressed(running, bytes, description.size),
+      await upload(
+        store,
+        members,
+        { key, description, replaces: seen, isLoser: isRestored, hashes, blockAt },
+        wait,
+        (bytes) => this.#progressed(running, bytes, description.size),
       );
     } catch (error) {
       if (wait.signal.aborted) abandon(members, idOf(key, description), closed);

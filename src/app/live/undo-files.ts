@@ -7,10 +7,11 @@
  */
 import { removalOf } from '../../../crdts/host.ts';
 import { endOfName, keyPrefix, nameAt, type Path, typed, typeOf } from '../../../crdts/path.ts';
-import { type Entry, liveEntries } from '../../../crdts/record.ts';
+import { type Entry, liveEntries, namesOf, ofKind } from '../../../crdts/record.ts';
 import type { Edit } from '../../../crdts/records.ts';
-import { registerValue, setRegister } from '../../../crdts/types/register.ts';
-import { descriptionIn, type FileDescription } from '../../core/protocol/files.ts';
+import { replaceChunks } from '../../../crdts/types/chunks.ts';
+import { decodeValue, registerValue, setRegister } from '../../../crdts/types/register.ts';
+import { descriptionIn, descriptionsAmong, type FileDescription } from '../../core/protocol/files.ts';
 import { hostOf, type Source } from './source.ts';
 import { isUnrecorded } from './unrecorded.ts';
 import { noteWrittenBack, type WrittenBack } from './written-back.ts';
@@ -81,6 +82,13 @@ export function fileIn(path: Path, entries: readonly Entry[], nowMs: number): Ve
 /** A value of another size need not be decoded. */
 const DESCRIPTION_BYTES_MIN = 96;
 const DESCRIPTION_BYTES_MAX = 2_000;
+
+/** Leaves the concurrent values of other writers. */
+export function removalOfFiles(path: Path, entries: readonly Entry[], isOwn: (file: FileDescription) => boolean): Edit {
+  const live = ofKind(entries, 'live');
+  const own = live.filter(({ body }) => descriptionsAmong([decodeValue(body)]).some(isOwn));
+  return own.length === live.length ? removalOf(path) : replaceChunks(path, namesOf(own));
+}
 
 /** How to revert a step. */
 export interface Reversal {
@@ -157,10 +165,10 @@ export class UndoFiles {
       const hasOtherValue = stored === undefined && liveEntries(entries, nowMs).length > 0 && !edited.has(path);
       if (hasOtherValue || (keeper === undefined ? stored : keeper.current(key))?.file !== after?.file) continue;
       if (before === undefined) {
-        if (!edited.has(path)) edits.push(removalOf(path));
+        if (!edited.has(path)) edits.push(removalOfFiles(path, entries, (each) => each.file === after?.file));
         restored.push(file);
       } else if (keeper ? after === undefined && keeper.takeBackDelete(key, before) : this.#isUnfreed(atMs, nowMs)) {
-        edits.push(setRegister(path, before, 0));
+        edits.push({ ...setRegister(path, before, 0), origin: { time: Math.floor(atMs) * 1_000 } });
         writtenBack.push({ key, description: before, atMs: nowMs });
       } else if (keeper === undefined) continue;
       else restored.push(file);

@@ -78,7 +78,7 @@ export interface ContentsId {
 export interface Succession {
   /** The ids of the files that the writer had seen. Any other stays as a conflict. If absent, all are replaced. */
   readonly replaces?: readonly string[] | undefined;
-  /** The file loses against those that stay, whatever its `storedMs`. */
+  /** An undo or a choice brings no new contents, so it loses against the files that stay, whatever its `storedMs`. */
   readonly isLoser?: boolean | undefined;
 }
 
@@ -108,6 +108,8 @@ export interface FileAnswer {
   readonly count?: number;
   /** For `current`: whether the key describes this file, as its winner. */
   readonly isCurrent?: boolean;
+  /** For `current`: whether the key describes it at all. Earlier versions omit it. */
+  readonly isListed?: boolean;
   /** For `keep` and `restore`: the member does not have the contents. */
   readonly isGone?: boolean;
   /** For `keep` with `others`, instead of `isGone`: whether the request's own file and each of the others is kept. */

@@ -21,6 +21,10 @@ export interface ExportedItem {
 
 export const isContents = ({ type }: ExportedItem): boolean => type === 'file-hashes' || type === 'file-chunk';
 
+/** Whether the item is the last one of a file that has lost to a concurrent value. */
+export const endsLoser = ({ type, value }: ExportedItem): boolean =>
+  type === 'file-hashes' && descriptionIn(value) !== undefined && (value as { isLoser?: unknown }).isLoser === true;
+
 /** Whether the item is the description of a file. A `FileInfo` that an app has stored under another key is not. */
 export const isFileItem = ({ key, type, fields, value }: ExportedItem): boolean =>
   type === 'register' &&

@@ -18,7 +18,7 @@ import { isPresent } from '../../../crdts/handles.ts';
 import { endOfPrefix, keysPrefix, type Path, parsePath } from '../../../crdts/path.ts';
 import { type Entry, expiryOf, type Row } from '../../../crdts/record.ts';
 import { counterValue } from '../../../crdts/types/counter.ts';
-import { registerConflicts, registerValue } from '../../../crdts/types/register.ts';
+import { registerValue, rivals } from '../../../crdts/types/register.ts';
 import type { Value } from '../../../crdts/value.ts';
 import type { Snapshot } from '../../platform/storage/contract.ts';
 import { bothOf } from '../../core/cluster/prefixes.ts';
@@ -81,8 +81,16 @@ export async function* exportedItems(
         !isFileItem(item) || (files && contentsOf !== undefined && (yield* contentsOf(engine, item, signal)));
       yield isWhole ? item : { ...item, lacksContents: true };
       if (!files || contentsOf === undefined || item.type !== 'register' || each.length === 1) continue;
-      for (const value of registerConflicts(each, nowMs).slice(1))
-        if (isFileItem({ ...item, value })) yield* contentsOf(engine, { ...item, value }, signal, true);
+      for (const loser of rivals(each, nowMs)
+        .slice(1)
+        .map((entry) => itemAt(path, [entry], nowMs)))
+        if (isFileItem(loser) && !(yield* contentsOf(engine, loser, signal, true)))
+          yield {
+            ...loser,
+            type: 'file-hashes',
+            value: { ...(loser.value as object), isLoser: true },
+            lacksContents: true,
+          };
     }
     for (const { body } of stored) bytes += body.length;
     if (++count < STEP && bytes < STEP_BYTES) continue;

@@ -23,7 +23,7 @@ import type { FileContents } from '../files/contents.ts';
 import { type RecordReader, readerOf, storedContents, versionAt } from '../files/stored-contents.ts';
 import { nextTurn } from '../node/turns.ts';
 import type { ImportResult } from '../../core/replica/import-items.ts';
-import { type ExportedItem, isContents, isFileItem } from '../../core/replica/exported-item.ts';
+import { endsLoser, type ExportedItem, isContents, isFileItem } from '../../core/replica/exported-item.ts';
 
 /** Yields the items that precede the description `item`. Returns false if the contents are missing or corrupt. */
 export async function* contentItems(
@@ -60,7 +60,7 @@ interface Target {
   readonly records: RecordReader;
   has(key: string, description: FileDescription): boolean;
   describe(key: string, description: FileDescription): Promise<boolean>;
-  addLoser(key: string, description: FileDescription): Promise<boolean>;
+  addLoser(key: string, description: FileDescription, expires?: number): Promise<boolean>;
 }
 
 /**
@@ -77,7 +77,7 @@ export async function importWithFiles(
   const contents = items.filter((item) => isContents(item) && isLive(item));
   // The chunks are started in order, and share commits.
   let chunks: Promise<void>[] = [];
-  for (const item of contents) {
+  for (const item of contents.filter((each) => !endsLoser(each))) {
     if (item.type === 'file-hashes') {
       await allOf(chunks);
       chunks = [];
@@ -105,13 +105,10 @@ export async function importWithFiles(
       else written++;
     }
   }
-  for (const { key, value } of contents.filter(endsLoser))
-    if (!(await target.addLoser(key, descriptionIn(value) as FileDescription))) skippedFiles.push(key);
+  for (const { key, value, expiresMs } of contents.filter(endsLoser))
+    if (!(await target.addLoser(key, descriptionIn(value) as FileDescription, expiresMs))) skippedFiles.push(key);
   return { written, unchanged, expired, ...(skippedFiles.length > 0 && { skippedFiles }) };
 }
-
-const endsLoser = ({ type, value }: ExportedItem): boolean =>
-  type === 'file-hashes' && (value as { isLoser?: unknown }).isLoser === true;
 
 const isKeyRegister = ({ type, fields }: ExportedItem): boolean => type === 'register' && !fields?.length;
 

@@ -156,11 +156,11 @@ export class FileTransfer {
   }
 
   /** Like `describe`, but lists the file as a conflict of what the key holds. */
-  async addLoser(key: string, description: FileDescription): Promise<boolean> {
+  async addLoser(key: string, description: FileDescription, expires = 0): Promise<boolean> {
     const isListed = versionAt(this.records, key, description.file) !== undefined;
     if (isListed && storedContents(this.records, key, description) !== undefined) return true;
     try {
-      await this.ask({ ...idOf(key, description), type: 'commit', description, replaces: [], isLoser: true });
+      await this.ask({ ...idOf(key, description), type: 'addLoser', description, expires });
       return true;
     } catch (error) {
       if (hasCode(error, ['FileUnavailable', 'InvalidRequest'])) return false;
@@ -176,7 +176,7 @@ export class FileTransfer {
     return this.has(id.key, description);
   }
 
-  /** A member drops an upload that is older than the key's file. */
+  /** An upload that is older than the key's file would lose. */
   #later(key: string, description: FileDescription): FileDescription {
     const currentMs = descriptionAt(this.records, key)?.storedMs ?? -1;
     return { ...description, storedMs: Math.max(description.storedMs, Math.min(currentMs + 1, MS_MAX)) };

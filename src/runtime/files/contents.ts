@@ -62,6 +62,14 @@ export type Asker = Grant | null | undefined;
 
 type Upload = ContentsId & Succession;
 
+/** Ends the upload of an import or a move, and replaces nothing. Only the member's own program can ask for it. */
+interface LoserRequest extends ContentsId {
+  readonly type: 'addLoser';
+  readonly description: FileDescription;
+  /** 0 for never. */
+  readonly expires: number;
+}
+
 export class FileContents {
   readonly #node: Node;
   readonly #engine: Engine;
@@ -81,7 +89,7 @@ export class FileContents {
    * Applies the write rules and the quota, but does not check permissions. Throws `FileUnavailable` if this member lacks
    * the contents or has discarded the upload, `WriteRefused`, `InvalidRequest`, and the errors of a read or write.
    */
-  async ask(request: FileRequest, bytes: Uint8Array = NO_BYTES, asker?: Asker): Promise<FileAnswer> {
+  async ask(request: FileRequest | LoserRequest, bytes: Uint8Array = NO_BYTES, asker?: Asker): Promise<FileAnswer> {
     if (this.#node.state !== 'open') throw this.#node.failure ?? storeClosed();
     switch (request.type) {
       case 'begin':
@@ -91,6 +99,9 @@ export class FileContents {
         return {};
       case 'commit':
         await this.#commit(request, descriptionIn(request.description) as FileDescription, asker);
+        return {};
+      case 'addLoser':
+        await this.#addLoser(request);
         return {};
       case 'keep':
         if (request.others !== undefined) {
@@ -127,7 +138,10 @@ export class FileContents {
         await this.#cancel(request, request.deletes, asker);
         return {};
       case 'current':
-        return { isCurrent: this.#descriptionAt(request.key)?.file === request.file };
+        return {
+          isCurrent: this.#descriptionAt(request.key)?.file === request.file,
+          isListed: this.#isListed(request.key, request.file),
+        };
       case 'hashes':
         return { bytes: this.#find(request, hashListPath) };
       case 'read':
@@ -158,7 +172,9 @@ export class FileContents {
     if (this.#headerOf(copy)?.state === 'removing') await this.remove(copy);
     const known = this.#headerOf(copy);
     if (known?.state === 'committed') return this.#storedCount(copy, count);
-    if (description !== undefined && !this.#isReplaced(id, description)) this.#checkedEdit(id, description, asker);
+    // An import gives its file a later time at the commit, so it is not known yet what stays.
+    const isUndecided = description && asker === undefined && this.#isOutdated(key, description);
+    if (description && !isUndecided && !this.#isReplaced(id, description)) this.#checkedEdit(id, description, asker);
     const header: Header = known ?? {
       key,
       file,
@@ -212,22 +228,22 @@ export class FileContents {
     return (this.#descriptionAt(key)?.storedMs ?? 0) > storedMs;
   }
 
-  /** Whether the upload is dropped: the writer of a later file had seen it, or its own writer knows no conflicts. */
-  #isReplaced({ key, file, replaces, isLoser }: Upload, description: FileDescription): boolean {
-    if (isLoser === true || !this.#isOutdated(key, description)) return false;
-    if (replaces === undefined) return true;
+  /** Whether the upload is dropped: the writer of a later file had seen it, or neither writer knows conflicts. */
+  #isReplaced({ key, file, replaces }: Upload, description: FileDescription): boolean {
     return this.#versionsAt(key)
       .filter(({ storedMs }) => storedMs > description.storedMs)
-      .flatMap((version) => this.#committedCopies({ ...version, key }))
-      .some((copy) => this.#headerOf(copy)?.replaces?.includes(file));
+      .flatMap((version) => this.#committedCopies({ ...version, key }).map((copy) => this.#uploadAt(copy)))
+      .some((later) => later.file === file || (later.replaces?.includes(file) ?? replaces === undefined));
   }
 
   /** Returns the edit that describes the file. Throws `WriteRefused`. */
-  #checkedEdit({ key, replaces, isLoser }: Upload, description: FileDescription, asker: Asker): Edit {
+  #checkedEdit(id: Upload, description: FileDescription, asker: Asker): Edit {
+    const { key, isLoser = false, replaces = this.#isOutdated(key, description) ? [] : undefined } = id;
     const { entries } = this.#engine.read(descriptionPath(key));
+    const rival = versionsIn(entries).find(({ file }) => file !== id.file && replaces?.includes(file) === false);
     const edit = addVersion(key, entries, description, {
       replaces,
-      isLoser: isLoser || this.#isOutdated(key, description),
+      isLoser: rival !== undefined && (isLoser || rival.storedMs > description.storedMs),
     });
     this.#checkRules(edit, asker);
     return edit;
@@ -271,8 +287,8 @@ export class FileContents {
   async #commit(id: Upload, description: FileDescription, asker: Asker): Promise<void> {
     const copy = this.#ownCopy(id);
     const header = this.#uploadAt(copy);
-    // A retry must not bring back a file that was deleted after the first commit. An import may.
-    if (header.state === 'committed' && id.isLoser !== true) return this.#node.flush();
+    // A retry must not bring back a file that was deleted after the first commit.
+    if (header.state === 'committed') return this.#node.flush();
     this.#checkSize(copy, header, description);
     if (this.#isReplaced(id, description)) return this.remove(copy);
     let describe: Edit;
@@ -280,11 +296,21 @@ export class FileContents {
       // Other writes may have used up the quota since the upload began.
       describe = this.#checkedEdit(id, description, asker);
     } catch (error) {
-      if (hasCode(error, ['WriteRefused']) && header.state === 'uploading') await this.remove(copy);
+      if (hasCode(error, ['WriteRefused'])) await this.remove(copy);
       throw error;
     }
     await this.#describe(id, describe, description, asker);
     this.#allowance.committed(copy);
+  }
+
+  /** Unlike a commit, it also lists contents that are left from before a delete. */
+  async #addLoser({ description, expires, ...id }: LoserRequest): Promise<void> {
+    const copy = this.#ownCopy(id);
+    this.#checkSize(copy, this.#uploadAt(copy), description);
+    const { entries } = this.#engine.read(descriptionPath(id.key));
+    const edit = addVersion(id.key, entries, description, { replaces: [], isLoser: true }, expires);
+    this.#checkRules(edit, undefined);
+    await this.#describe({ ...id, replaces: [] }, edit, description, undefined);
   }
 
   #checkSize(copy: Path, { count }: Header, { size }: FileDescription): void {
@@ -297,12 +323,12 @@ export class FileContents {
   /** The member writes the description, and notes whose it is (cluster/authors.ts). */
   #describe(id: Upload, describe: Edit, { size, storedMs }: FileDescription, asker: Asker): Promise<void> {
     const copy = this.#ownCopy(id);
-    const { replaces = [] } = id;
+    const { replaces } = id;
     const committed: Header = {
       ...this.#uploadAt(copy),
       size,
       storedMs,
-      ...(replaces.length > 0 && { replaces }),
+      ...(replaces && { replaces }),
       state: 'committed',
     };
     const edits = [describe, setRegister(copy, committed, 0)];
@@ -336,14 +362,15 @@ export class FileContents {
    * its owner may be freeing it at this moment.
    */
   async #restore(request: Upload, description: FileDescription, asker: Asker): Promise<boolean> {
-    // An undo concerns the winner alone.
+    // The undo of an earlier release does not say what it has seen, and concerns the winner alone.
     const winner = this.#descriptionAt(request.key);
     const id = { ...request, replaces: request.replaces ?? (winner === undefined ? [] : [winner.file]) };
     const own = this.#ownCopy(id);
     const copies = this.#committedCopies(id);
     if (copies.length === 0) return false;
+    const isDropped = request.replaces ? this.#isReplaced(id, description) : this.#isOutdated(id.key, description);
     if (!copies.includes(own)) {
-      if (this.#isOutdated(id.key, description)) return true;
+      if (isDropped) return true;
       const stored = await this.#begin(id, this.#find(id, hashListPath), description, asker);
       for (let index = stored; index < chunkCountOf(description.size); index++)
         await this.#home.limits.turns.run(() =>
@@ -359,7 +386,7 @@ export class FileContents {
     const header = this.#uploadAt(own);
     this.#checkSize(own, header, description);
     // A retry must not bring back a file that was deleted after the first restore.
-    if (header.storedMs === description.storedMs || this.#isOutdated(id.key, description)) await this.#node.flush();
+    if (header.storedMs === description.storedMs || isDropped) await this.#node.flush();
     else await this.#describe(id, this.#checkedEdit(id, description, asker), description, asker);
     return true;
   }
@@ -371,8 +398,10 @@ export class FileContents {
   async replicated(key: string, description: FileDescription, options: ReplicatedOptions): Promise<Replication> {
     let dots: Clock | undefined;
     await this.#home.limits.turns.run(async () => {
-      const isListed = this.#versionsAt(key).some(({ file }) => file === description.file);
-      const current = !isListed && this.#isOutdated(key, description) ? this.#descriptionAt(key) : description;
+      const current =
+        !this.#isListed(key, description.file) && this.#isOutdated(key, description)
+          ? this.#descriptionAt(key)
+          : description;
       for (const copy of current ? this.#committedCopies({ ...current, key }) : [])
         dots ??= await dotsOfCopy(this.#engine, copy);
     });
@@ -440,6 +469,10 @@ export class FileContents {
 
   #versionsAt(key: string): FileDescription[] {
     return versionsIn(this.#engine.read(descriptionPath(key)).entries);
+  }
+
+  #isListed(key: string, file: string): boolean {
+    return this.#versionsAt(key).some((version) => version.file === file);
   }
 
   #has(path: Path): boolean {

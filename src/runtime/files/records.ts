@@ -38,7 +38,7 @@ export type Header = {
   readonly size?: number;
   /** The `storedMs` of the description that was last written. Absent before the commit, and from earlier versions. */
   readonly storedMs?: number;
-  /** The files that this one has replaced. One of them whose upload ends later is no conflict. */
+  /** The files that this one has replaced. One of them whose upload ends later is no conflict. Absent if unknown. */
   readonly replaces?: readonly string[];
   readonly state: 'uploading' | 'committed' | 'removing';
 };

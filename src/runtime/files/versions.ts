@@ -23,6 +23,7 @@ export function addVersion(
   entries: readonly Entry[],
   description: FileDescription,
   { replaces, isLoser = false }: Succession,
+  expires = 0,
 ): Edit {
   const nowMs = Date.now();
   const keptOf = (seen: readonly Entry[]): Entry[] =>
@@ -41,6 +42,6 @@ export function addVersion(
     path: descriptionPath(key),
     // Writing the winner again instead would bring it back after a concurrent delete.
     ...(isLoser && kept.length > 0 && { time: Math.max(...kept.map(({ time }) => time), 2) - 1 }),
-    decide: (seen) => ({ keep: keptOf(seen), kind: 'live', body, expires: 0 }),
+    decide: (seen) => ({ keep: keptOf(seen), kind: 'live', body, expires }),
   };
 }

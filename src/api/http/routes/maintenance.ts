@@ -2,7 +2,7 @@
 import { setImmediate } from 'node:timers/promises';
 import { HearsayError } from '../../../../crdts/error.ts';
 import type { Value } from '../../../../crdts/value.ts';
-import type { ExportedItem } from '../../../runtime/backup/export.ts';
+import { endsLoser, type ExportedItem } from '../../../core/replica/exported-item.ts';
 import { importKeepingExpiry, importKeepingTypes } from '../data/table-import.ts';
 import { storedFilesOf } from '../data/transfer.ts';
 import { downloadsOf } from '../downloads.ts';
@@ -267,8 +267,10 @@ async function* lines(version: number, items: AsyncIterable<ExportedItem>): Asyn
       const isContents = item.type.startsWith('file-');
       if (lacksContents) files.withoutContents++;
       else if (isContents) files.lines++;
-      else if (followsContents) files.whole++;
-      followsContents = isContents;
+      if (!lacksContents && (isContents ? endsLoser(item) : followsContents)) files.whole++;
+      followsContents = isContents && !endsLoser(item);
+      // An older release would refuse a losing file without its hashes.
+      if (lacksContents && isContents) continue;
       text += `${JSON.stringify(toJson(item as unknown as Value))}\n`;
       count++;
       if (text.length < CHUNK_CHARS) continue;

@@ -1,16 +1,19 @@
 /** Files that are stored under one key concurrently. */
 import 'fake-indexeddb/auto';
 import { writeFile } from 'node:fs/promises';
-import { expect, test, vi } from 'vitest';
+import { describe, expect, test, vi } from 'vitest';
 import { WebSocket } from 'ws';
 import { Client } from '../../../../src/api/client/index.ts';
+import { refusedActions } from '../../../../src/app/accounts/index.ts';
 import { filesOf } from '../../../../src/app/files/index.ts';
+import { undoHistory } from '../../../../src/app/live/index.ts';
 import { open } from '../../../../src/browser/open.ts';
 import { type ExportedItem, type OpenOptions, restore, type Space, type Store } from '../../../../src/index.ts';
 import { eventually } from '../../../support/eventually.ts';
 import { contentsOf, fileRecordsIn, openLeaf, openMember, openProxied } from '../../../support/files.ts';
 import { fakeLocalStorage } from '../../../support/local-storage.ts';
-import { afterEachTidy, later, temporaryDir } from '../../../support/stores.ts';
+import { startProxy } from '../../../support/proxy.ts';
+import { afterEachTidy, later, QUICK, temporaryDir, until } from '../../../support/stores.ts';
 
 Object.assign(globalThis, { localStorage: fakeLocalStorage(), WebSocket });
 afterEachTidy();
@@ -31,6 +34,20 @@ async function swept(member: Store, count: number): Promise<void> {
   await put(member, 'probe', 'probe');
   await filesOf(member).delete('probe');
   await eventually(() => expect(fileRecordsIn(member)).toHaveLength(3 * count));
+}
+
+/** Resolves once any further file is a later one. */
+const tick = (nowMs = Date.now()) => vi.waitUntil(() => Date.now() > nowMs + 5, { interval: 1 });
+
+async function settled(store: Store): Promise<void> {
+  await filesOf(store).uploaded();
+  await store.synced();
+}
+
+async function exported(store: Store): Promise<ExportedItem[]> {
+  const items: ExportedItem[] = [];
+  for await (const item of store.export()) items.push(item);
+  return items;
 }
 
 let pageCount = 0;
@@ -107,8 +124,7 @@ test('a losing file survives a restart and a backup, and a leaf in Node can choo
 
 test('an export has the losing file, and importing it twice lists it once', async () => {
   const { member } = await setUp('member');
-  const items: ExportedItem[] = [];
-  for await (const item of member.export()) items.push(item);
+  const items = await exported(member);
   const target = await openMember();
   for (const item of items) await target.import([item]);
   expect(await target.import(items)).toEqual({ written: 0, unchanged: 1, expired: 0 });
@@ -149,4 +165,122 @@ test('choosing the winner fails if a rule refuses it, and otherwise shows at onc
   isLocked = false;
   await files.resolve('p/a', file);
   expect(files.conflicts('p/a').get()).toEqual([]);
+});
+
+test('a choice whose contents were freed meanwhile is listed as refused', async () => {
+  const { member, proxy, tab } = await setUp('page');
+  const [own, other] = filesOf(tab).conflicts('p/a').get();
+  proxy.cut();
+  await filesOf(member).resolve('p/a', own!.file);
+  await swept(member, 1);
+  await filesOf(tab).resolve('p/a', other!.file);
+  proxy.mend();
+  await settled(tab);
+  await eventually(() => expect(refusedActions(tab).get()).toHaveLength(1));
+  expect(await read(tab)).toBe('page');
+});
+
+test('a choice holds beside a later file whose writer had seen neither', async () => {
+  const { member, proxy, tab } = await setUp('page');
+  const link = await startProxy(member.port as number);
+  later(() => link.close());
+  link.cut();
+  proxy.cut();
+  const third = await open({ name: `conflicts ${++pageCount}`, join: [link.url] });
+  later(() => third.close());
+  await filesOf(tab).resolve('p/a', filesOf(tab).conflicts('p/a').get()[1]!.file);
+  await tick();
+  await put(third, 'third');
+  link.mend();
+  await filesOf(third).uploaded();
+  proxy.mend();
+  await settled(tab);
+  expect(await rivals(member)).toEqual(['third', 'member']);
+});
+
+test("undoing a put leaves somebody else's losing file", async () => {
+  const { member, proxy, tab } = await setUp('page');
+  const history = undoHistory(tab);
+  proxy.cut();
+  await put(member, 'theirs', 'b');
+  await tick();
+  await put(tab, 'mine', 'b');
+  proxy.mend();
+  await settled(tab);
+  expect(await rivals(tab, 'b')).toEqual(['mine', 'theirs']);
+  await history.undo();
+  await settled(tab);
+  expect([await read(member, undefined, 'b'), await rivals(member, 'b')]).toEqual(['theirs', []]);
+});
+
+describe.each(['a page', 'Node'])('in %s', (place) => {
+  test.each(['put', 'delete', 'unsent delete'])("an undone %s loses against somebody else's file", async (step) => {
+    const { member, proxy } = await openProxied({ pace: QUICK });
+    await put(member, 'base');
+    const name = `conflicts ${++pageCount}`;
+    const leaf = await (place === 'Node' ? openLeaf(proxy.url) : open({ name, join: [proxy.url] }));
+    later(() => leaf.close());
+    await settled(leaf);
+    const history = undoHistory(leaf);
+    if (step === 'put') await put(leaf, 'mine');
+    if (step === 'delete') await filesOf(leaf).delete('p/a');
+    await settled(leaf);
+    proxy.cut();
+    await until(() => leaf.status().links.length === 0);
+    if (step === 'unsent delete') await filesOf(leaf).delete('p/a');
+    await put(member, 'theirs');
+    await tick();
+    const undone = history.undo();
+    proxy.mend();
+    await undone;
+    await settled(leaf);
+    expect(await rivals(member)).toEqual(['theirs', 'base']);
+  });
+});
+
+const summaryOf = async (member: Store): Promise<unknown> => {
+  const text = await (await fetch(`http://127.0.0.1:${member.port}/v1/export`)).text();
+  return JSON.parse(text.trim().split('\n').at(-1) as string).files;
+};
+
+test('an export counts a losing file, and an import keeps its own expiry', async () => {
+  const { member } = await setUp('member');
+  expect(await summaryOf(member)).toMatchObject({ whole: 2, withoutContents: 0 });
+  const expiresMs = Date.now() + 3_600_000;
+  const items = (await exported(member)).map((item, index) => (index < 3 ? item : { ...item, expiresMs }));
+  const target = await openMember();
+  await target.import(items);
+  expect(await exported(target)).toEqual(items);
+});
+
+test('an export and its import report a losing file that has no contents', async () => {
+  const { member, proxy } = await openProxied();
+  const leaf = await openLeaf(proxy.url);
+  proxy.cut();
+  await put(member, 'elsewhere', 'b');
+  await leaf.register('p/a').set(member.register('b').get()!);
+  await tick();
+  await put(member, 'whole');
+  proxy.mend();
+  await leaf.synced();
+  expect(await summaryOf(member)).toMatchObject({ whole: 2, withoutContents: 1 });
+  const target = await openMember();
+  expect(await target.import(await exported(member))).toMatchObject({ skippedFiles: ['p/a'] });
+  expect(await read(target)).toBe('whole');
+});
+
+test('a file that an offline undo wrote back is no conflict if its contents were freed', async () => {
+  const { member, proxy } = await openProxied();
+  await put(member, 'base');
+  const leaf = await openLeaf(proxy.url);
+  const history = undoHistory(leaf);
+  proxy.cut();
+  await until(() => leaf.status().links.length === 0);
+  await filesOf(leaf).delete('p/a');
+  await history.undo();
+  await put(member, 'theirs');
+  await swept(member, 1);
+  proxy.mend();
+  await leaf.synced();
+  await eventually(async () => expect([await read(member), await rivals(member)]).toEqual(['theirs', []]));
 });

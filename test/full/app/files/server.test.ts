@@ -1,6 +1,7 @@
 /** The checks that a member makes on file connections, with requests that `hearsay/files` itself would not send. */
 import { expect, test } from 'vitest';
 import { FileConnection } from '../../../../src/app/files/connection.ts';
+import { filesOf } from '../../../../src/app/files/index.ts';
 import { generateKey, type Store, type TokenOptions } from '../../../../src/index.ts';
 import { parseToken } from '../../../../src/platform/auth/token.ts';
 import { encodeFileMessage } from '../../../../src/core/protocol/file-messages.ts';
@@ -135,4 +136,54 @@ test.each([
   );
   await eventually(() => expect(code).toBe(expected));
   expect(member.status().state).toBe('open');
+});
+
+test.each([
+  ['an earlier release', {}],
+  ['a restore', { replaces: [], isLoser: true }],
+])('the late upload of %s stays as a conflict, and its retry revives nothing', async (_, succession) => {
+  const member = await openMember({ pace: QUICK });
+  const ask = await connect(member);
+  const { file } = await filesOf(member).put(id.key, chunk);
+  await ask({ ...id, type: 'begin', description }, hashes);
+  await ask({ ...id, type: 'write', index: 0 }, chunk);
+  await ask({ ...commit, ...succession });
+  expect(member.register(id.key).conflicts()).toMatchObject([{ file }, description]);
+  await member.delete(id.key);
+  expect([await ask({ ...commit, ...succession }), member.register(id.key).get()]).toEqual(['ok', undefined]);
+});
+
+test('of any three concurrent puts and choices, in any order, every put stays, and otherwise the latest choice', async () => {
+  const member = await openMember({ pace: QUICK });
+  const ask = await connect(member);
+  const kinds = ['put', 'a', 'b'];
+  const stories = kinds.flatMap((x) => kinds.flatMap((y) => kinds.map((z) => [x, y, z])));
+  for (const story of stories)
+    for (const order of ['012', '021', '102', '120', '201', '210']) {
+      const key = `${story} ${order}`;
+      const send = async (type: string, name: string, storedMs: number, seen: string): Promise<void> => {
+        const [file, ...replaces] = [name, ...seen].map((digit) => digit.repeat(32));
+        const request = { ...id, key, file, replaces, description: { ...description, file, name, storedMs } };
+        if (type === 'commit') {
+          await ask({ ...request, type: 'begin' }, hashes);
+          await ask({ ...request, type: 'write', index: 0 }, chunk);
+        }
+        expect(await ask({ ...request, type, isLoser: type === 'restore' })).toBe('ok');
+      };
+      await send('commit', 'a', 1, '');
+      await send('commit', 'b', 2, '');
+      // The position in the story is the time.
+      for (const at of [...order].map(Number))
+        await (story[at] === 'put' ? send('commit', `${at}`, 3 + at, 'ab') : send('restore', story[at]!, 3 + at, 'ab'));
+      const names = member
+        .register(key)
+        .conflicts()
+        .map((value) => (value as typeof description).name);
+      const puts = story.flatMap((kind, at) => (kind === 'put' ? `${at}` : []));
+      expect(names[0], key).toBe(puts.at(-1) ?? story[2]);
+      const chosen = names.filter((name) => !puts.includes(name));
+      expect(names, key).toEqual(expect.arrayContaining(puts));
+      // A put replaces a choice that arrives before it. One that arrives after it may stay as a conflict.
+      expect(['', ...story], key).toContain(chosen.join());
+    }
 });
