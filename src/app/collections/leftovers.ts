@@ -12,7 +12,6 @@ import { isPresent, removalsUnder } from '../../../crdts/host.ts';
 import { endOfPrefix, type Path } from '../../../crdts/path.ts';
 import { EDITED_SUFFIX, ID_SUFFIX } from '../../../crdts/row-layout.ts';
 import { wallMsOf } from '../../../crdts/timestamp.ts';
-import type { Observed } from '../../api/store/space/context.ts';
 import { refusalsOf } from '../../api/store/space/refusals.ts';
 import { dotOfId, timeOf } from '../../core/cluster/notices.ts';
 import { editsIn, lostEditsAt } from '../../core/replica/lost-rows.ts';
@@ -82,15 +81,14 @@ export class Leftovers {
   /** If the answer is about to change, the row is added again then. */
   #mayRemove(map: Path): boolean {
     const host = hostOf(this.#source.store);
-    const observed = host.context?.observed as Observed;
+    const observed = host.context?.observed;
+    if (observed === undefined) return true;
     const { engine, identity } = observed;
     const own = lostEditsAt(engine.store, map);
     if (own?.some(({ isListed }) => !isListed)) return this.#awaitListing(map);
     const listed = new Set(own?.map(({ id }) => id));
     const mayBeOfLeaf = (id: string): boolean =>
-      identity === undefined
-        ? observed.isMirror === true
-        : identity.nodes().get(identity.nodeOf(dotOfId(id)[0]) ?? '')?.entry.role !== 'member';
+      identity?.nodes().get(identity.nodeOf(dotOfId(id)[0]) ?? '')?.entry.role !== 'member';
     const others = [...engine.rows(map, endOfPrefix(map))]
       .flatMap(([path, { entries }]) => editsIn(path, entries))
       .filter(({ id }) => !listed.has(id) && mayBeOfLeaf(id));
