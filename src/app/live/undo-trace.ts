@@ -250,7 +250,7 @@ class CounterTrace extends Trace {
   observe(shown: readonly Entry[]): void {
     const entries = narrowed(shown, () => this.lookups.read(this.path), this.#ownActors);
     const last = this.changes.at(-1);
-    if (last?.made.some((entry) => entry.pending || isSummary(entry))) {
+    if (last?.made.some((entry) => entry.pending !== undefined || isSummary(entry))) {
       const isApplied = (entry: Entry): boolean => !isAmong(last.made, entry) && hasMade(last, entry);
       last.applied ??= ofKind(entries, 'live').filter(isApplied).map(copyOf)[0];
     }

@@ -17,7 +17,6 @@ import { openIndexedDb } from '../../../src/platform/storage/indexeddb/indexeddb
 import { FakeLocks } from '../../support/locks.ts';
 import { enter, Scope, stallingGlobals } from '../../support/stalling-tabs.ts';
 import { afterEachTidy, later, openStore, until } from '../../support/stores.ts';
-import { undoHistory } from '../../../src/app/live/index.ts';
 
 Object.assign(globalThis, stallingGlobals());
 vi.stubGlobal('navigator', { locks: new FakeLocks() });
