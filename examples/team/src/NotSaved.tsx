@@ -72,8 +72,8 @@ function NotSavedInSpace() {
           )}
         </div>
       ))}
-      {unsentFiles.map(({ key, name }) => (
-        <button key={key} className="link" onClick={() => run(async () => download((await files.get(key))!))}>
+      {unsentFiles.map(({ key, name, file }) => (
+        <button key={key} className="link" onClick={() => run(async () => download((await files.get(key, { file }))!))}>
           Download {name}
         </button>
       ))}
