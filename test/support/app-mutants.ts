@@ -152,6 +152,19 @@ export const APP_MUTANTS: readonly AppMutant[] = [
     patches: [['browser/tab-status', 'local.unsent + count', 'local.unsent']],
   },
   {
+    law: 'Law5',
+    fault: "the leader tab ignores a follower's removals",
+    options: { hasUndo: false, hasRules: false, tabs: 2 },
+    seed: 1,
+    patches: [
+      [
+        'browser/orders',
+        '{ ...edit, decide }',
+        "{ ...edit, decide: (...all) => (edit.decide(...all)?.kind === 'ghost' ? null : decide(...all)) }",
+      ],
+    ],
+  },
+  {
     law: 'Law8',
     fault: 'the next leader tab answers a repeated write without its dots',
     options: { ...VOTING, tabs: 2 },

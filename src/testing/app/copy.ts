@@ -2,6 +2,7 @@
 import type { Engine } from '../../../crdts/engine.ts';
 import { hasCode } from '../../../crdts/error.ts';
 import { keyRange, parsePath } from '../../../crdts/path.ts';
+import { ofKind } from '../../../crdts/record.ts';
 import { refusedWrites } from '../../app/accounts/refused.ts';
 import { withheldWrites } from '../../app/accounts/withheld.ts';
 import { collection } from '../../app/collections/collection.ts';
@@ -18,7 +19,7 @@ import { checkReceipt } from './receipts.ts';
 import type { Process } from './scheduler.ts';
 import type { TestedSpace } from './tested-space.ts';
 import { UndoCheck } from './undo.ts';
-import { dataOf, nameOf } from './values.ts';
+import { dataOf, isDocument, nameOf, NOTHING } from './values.ts';
 import { Work } from './work.ts';
 import { throughStalls } from '../../platform/storage/stall.ts';
 
@@ -129,6 +130,7 @@ export class Copy {
   }
 
   async #resolved(batch: Batch, receipt: Receipt): Promise<void> {
+    this.#checkRemovals(batch);
     if (!batch.isApplied) {
       const lost = batch.intended.find(({ entry }) => entry.kind === 'live');
       if (lost === undefined || this.forwarded.mayBeRepeat(batch))
@@ -139,6 +141,17 @@ export class Copy {
     // A quorum hastens the sync, so some batches go without one.
     if (batch.number % 3 !== 0)
       this.#parts.note(null, `quorums ${await checkReceipt(batch, receipt, this.space.verdicts)}`);
+  }
+
+  /** A write may go without an event only if the values that its tab had are gone anyway. */
+  #checkRemovals(batch: Batch): void {
+    const idle = batch.intended.filter((write) => !batch.isApplied || !batch.writes.includes(write));
+    const engine = idle.length === 0 || this.forwarded.mayBeRepeat(batch) ? undefined : this.#parts.disk()?.read();
+    for (const { path, seen, after } of idle.filter((write) => !isDocument(write.path))) {
+      const left = ofKind(engine?.read(path).entries ?? [], 'live').map((entry) => this.space.ledger.writeOf(entry));
+      if (after === NOTHING && left.some((write) => write !== undefined && seen.has(write)))
+        throw violation(5, `The store acknowledged ${batch.name}, but no leader tab has removed ${nameOf(path)}.`);
+    }
   }
 
   #rejected(batch: Batch, error: unknown): void {

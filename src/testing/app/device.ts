@@ -1,5 +1,5 @@
 /** A device in `testApp`, from one user's sign-in to their sign-out: the app that runs on it, with a real leaf. */
-import { hasCode } from '../../../crdts/error.ts';
+import { HearsayError, hasCode } from '../../../crdts/error.ts';
 import { Positions } from '../../../crdts/positions.ts';
 import type { OpenOptions } from '../../runtime/options/options.ts';
 import { openIn } from '../../api/store/open-in.ts';
@@ -34,7 +34,6 @@ const EXPECTED = [
   'QuorumNotReached',
   'Timeout',
   'StorageClosed',
-  'SpaceDeleted',
 ] as const;
 
 /** A leader tab that is to die at a message does so after this time at the latest. */
@@ -415,7 +414,10 @@ export class Device {
   #caught(who: string, error: unknown): void {
     // A page cannot hold a file's contents back. Copy checks that no batch is dropped.
     const isFaulty = this.process.scheduler.nowMs <= this.#faultEndMs || this.#browser?.databases.fault !== undefined;
-    if (hasCode(error, isFaulty || isRetrying(error) ? [...EXPECTED, 'StorageFull', 'StorageFailed'] : EXPECTED))
+    const expected = this.named.some(({ space }) => space.isDeleted)
+      ? ([...EXPECTED, 'SpaceDeleted'] as const)
+      : EXPECTED;
+    if (hasCode(error, isFaulty || isRetrying(error) ? [...expected, 'StorageFull', 'StorageFailed'] : expected))
       this.#parts.note(`${who} fails with ${error.code}`, `errors ${error.code}`);
     else this.line.process.scheduler.fail(thrownBy(who, error));
   }
@@ -462,7 +464,9 @@ export class Device {
     void process.run(() =>
       store.device
         .saved()
-        .then(check, () => {})
+        .then(check, (error: unknown) => {
+          if (!(error instanceof HearsayError)) throw error;
+        })
         .catch((error: unknown) => process.scheduler.fail(error)),
     );
   }

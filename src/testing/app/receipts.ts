@@ -1,5 +1,5 @@
 /** Law 8. Asks the receipt of a batch for a quorum, and compares the answer with what members have. */
-import { hasCode } from '../../../crdts/error.ts';
+import { HearsayError, hasCode } from '../../../crdts/error.ts';
 import type { Receipt } from '../../runtime/node/write.ts';
 import { violation } from './laws.ts';
 import type { Batch } from './ledger.ts';
@@ -22,6 +22,7 @@ export async function checkReceipt(batch: Batch, receipt: Receipt, verdicts: Ver
       return 'confirmed';
     },
     (error: unknown) => {
+      if (!(error instanceof HearsayError)) throw error;
       if (!hasCode(error, ['WriteRefused'])) return 'not reached';
       if (!batch.isRefused)
         throw violation(8, `A receipt says that ${batch.name} was refused, but no member did that.`);

@@ -32,7 +32,8 @@ export interface VerdictsParts {
 }
 
 export class Verdicts {
-  readonly usersWithNewRights = new Set<string>();
+  /** Each change of rights, with the key prefixes that the user may certainly write after it. */
+  readonly newRights: { readonly user: string; readonly write: readonly string[] }[] = [];
   readonly #parts: VerdictsParts;
   readonly #ledger: Ledger;
   /** The latest replica of each member. */
@@ -99,14 +100,23 @@ export class Verdicts {
     if (batch.isRefused || batch.isStored) return;
     const fail = (why: string): void => this.#parts.fail(violation(9, `${member} refuses ${batch.name}, ${why}.`));
     // A device that has lost the right to a part of a batch has the rest refused, without the rules.
-    const hasNewRights = [...this.usersWithNewRights].some((user) => `${batch.author} `.startsWith(`${user} `));
-    if (hasNewRights && judged.length < batch.writes.length && !judged.some((write) => isAllowed.has(write))) return;
+    const unsent = batch.writes.filter((write) => !judged.includes(write));
+    const isSplit = this.newRights.some(
+      ({ user, write }) =>
+        `${batch.author} `.startsWith(`${user} `) &&
+        unsent.some(({ key }) => !write.some((prefix) => key.startsWith(prefix))),
+    );
+    if (isSplit && !judged.some((write) => isAllowed.has(write))) return;
     const missing = batch.writes.find((write) => write.entry.kind === 'live' && !judged.includes(write));
     if (missing !== undefined) return fail(`without having seen its ${nameOf(missing.path)}`);
     if (batch.writes.some((write) => isAllowed.get(write) === false)) return;
     const mayDepend = !batch.isRecorded || batch.writes.some(({ path }) => isDocument(path));
+    const keys = new Set(batch.intended.map(({ key }) => key));
     const isCause = (other: Batch): boolean =>
-      other.author === batch.author && other.number < batch.number && !other.isAccepted;
+      other.author === batch.author &&
+      other.number < batch.number &&
+      !other.isAccepted &&
+      other.intended.some(({ key }) => keys.has(key));
     if (!mayDepend || !this.#ledger.batches.some(isCause)) fail('although no rule does');
   }
 

@@ -117,7 +117,7 @@ export class Work {
   /** Call in the end, if the device has the space open. */
   checkDeletedRows(ledger: Ledger): void {
     // A device that loses the right to read a row never gets its delete.
-    const hasNewRights = [...this.#verdicts.usersWithNewRights].some((user) => `${this.#user} `.startsWith(`${user} `));
+    const hasNewRights = this.#verdicts.newRights.some(({ user }) => `${this.#user} `.startsWith(`${user} `));
     for (const write of this.#batches.flatMap(({ writes }) => writes)) {
       if (hasNewRights || !isHiddenByDelete(ledger, write) || this.#isHandedBack(write)) continue;
       throw violation(5, `${write.batch.name} edits a deleted row, but ${nameOf(write.path)} was not handed back.`);

@@ -9,6 +9,7 @@ import type { Authorize } from '../../runtime/spaces/rights/authorize.ts';
 import { type Environment, openIn } from '../../api/store/open-in.ts';
 import { replacePositions } from '../../api/store/space/positions.ts';
 import type { Store } from '../../api/store/store.ts';
+import { accessFrom } from '../../runtime/spaces/rights/authorize.ts';
 import { SimulationFailure } from '../kit/failure.ts';
 import { Random } from '../kit/random.ts';
 import type * as Page from './browser/browser.ts';
@@ -434,7 +435,7 @@ export class World {
     const right = this.#app.spaces.get(name)?.get(user)?.[index];
     const couldRead = space.readableBy(user).length > 0;
     space.rights.set(user, right);
-    space.verdicts.usersWithNewRights.add(user);
+    space.verdicts.newRights.push({ user, write: accessFrom(right).write });
     const isLost = space.readableBy(user).length === 0;
     this.#note(`${user} gets ${isLost ? 'no right' : `the right ${printed(right)}`} in ${name}`, 'changes of rights');
     for (const device of couldRead && isLost ? this.#devicesOf(user) : []) {
@@ -453,7 +454,8 @@ export class World {
       'changes of rights',
     );
     this.#rights.set(user, rights);
-    this.#spaces[0]?.verdicts.usersWithNewRights.add(user);
+    const write = this.#app.space === undefined ? (rights.write ?? []) : [];
+    this.#spaces[0]?.verdicts.newRights.push({ user, write });
     if (isRevoked) await this.#administer((store) => store.revokeUser(user));
     for (const { process, store } of this.#devicesOf(user)) await process.run(() => store.renewToken());
   }

@@ -160,9 +160,9 @@ test('of any three concurrent puts and choices, in any order, every put stays, a
   const stories = kinds.flatMap((x) => kinds.flatMap((y) => kinds.map((z) => [x, y, z])));
   for (const story of stories)
     for (const order of ['012', '021', '102', '120', '201', '210']) {
-      const key = `${story} ${order}`;
+      const key = `${story.join()} ${order}`;
       const send = async (type: string, name: string, storedMs: number, seen: string): Promise<void> => {
-        const [file, ...replaces] = [name, ...seen].map((digit) => digit.repeat(32));
+        const [file, ...replaces] = [name, ...seen.split('')].map((digit) => digit.repeat(32));
         const request = { ...id, key, file, replaces, description: { ...description, file, name, storedMs } };
         if (type === 'commit') {
           await ask({ ...request, type: 'begin' }, hashes);
@@ -173,7 +173,7 @@ test('of any three concurrent puts and choices, in any order, every put stays, a
       await send('commit', 'a', 1, '');
       await send('commit', 'b', 2, '');
       // The position in the story is the time.
-      for (const at of [...order].map(Number))
+      for (const at of Array.from(order, Number))
         await (story[at] === 'put' ? send('commit', `${at}`, 3 + at, 'ab') : send('restore', story[at]!, 3 + at, 'ab'));
       const names = member
         .register(key)
