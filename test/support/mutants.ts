@@ -1243,7 +1243,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     rule: 'upload-first',
     without: 'a replaced event is kept',
-    failure: 'HalfSent',
+    failure: 'Misjudged',
     ruled: 3,
     isUploading: true,
     patches: [
