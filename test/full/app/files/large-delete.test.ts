@@ -40,7 +40,7 @@ async function deleteMany(count: number, device: string, received = (request: Fi
     request,
     ...rest
   ) {
-    return ask.call(this, received(request), ...rest);
+    return ask.call(this, request.type === 'addLoser' ? request : received(request), ...rest);
   });
   await store.batch(() => keys.map((each) => store.delete(each)));
   await eventually(() => expect(keptCountIn(member)).toBe(count));
