@@ -154,6 +154,7 @@ async function differencesIn(all: readonly Action[][], isPrompt: boolean, inTabs
     }
     const shown = users.map((store) => new Promise<void>((resolve) => wakes.set(store, resolve)));
     await Promise.all([member.register('round').set(++round), ...shown]);
+    // The first `synced()` may have left a view loading, and that shows the round before its causes.
     await Promise.all(users.map((store) => store.synced()));
   };
   const differences: string[] = [];
