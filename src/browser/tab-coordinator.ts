@@ -41,7 +41,7 @@ import { type Elsewhere, StoreLocation } from './store-location.ts';
 import { flushUnlessStalled } from './stalled-flush.ts';
 import type { TabWork } from './tab-work.ts';
 import { closedInStall, StallLimit } from './stall-limit.ts';
-import { isRetrying } from '../platform/storage/stall.ts';
+import { isRetrying } from '../platform/system/stalled-waits.ts';
 
 export class TabCoordinator {
   readonly #stallLimit: StallLimit = new StallLimit({

@@ -3,7 +3,7 @@
  * connected, and whether it has synced since it connected.
  */
 import type { StoreStatus } from '../../api/types/status.ts';
-import { throughStalls } from '../../platform/storage/stall.ts';
+import { throughStalls } from '../../platform/system/stalled-waits.ts';
 
 /** `connecting`: the store has members to sync with and reaches none. `disconnected`: the provider was told to disconnect, or is closed. */
 export type ConnectionStatus = 'connecting' | 'connected' | 'disconnected';

@@ -11,7 +11,7 @@ import type { KeeperDeletes } from './keeper-deletes.ts';
 import type { KeeperReader } from './keeper-reader.ts';
 import { codeOf, type Keep, type KeeperRefusals } from './keeper-refusals.ts';
 import type { DocumentStore, Library } from './library.ts';
-import { isRetrying } from '../../platform/storage/stall.ts';
+import { isRetrying } from '../../platform/system/stalled-waits.ts';
 
 /** More refused changes than this are merged into one. */
 const UNWRITTEN_MAX = 8;

@@ -19,7 +19,7 @@ import type { SpaceContext } from '../../api/store/space/context.ts';
 import { type Refusals, refusalsOf, type StoredRefusal } from '../../api/store/space/refusals.ts';
 import { keyOfId, withheldIn, type WithheldWrite } from '../../api/store/space/withheld-items.ts';
 import type { DocumentStore } from './library.ts';
-import { throughStalls } from '../../platform/storage/stall.ts';
+import { throughStalls } from '../../platform/system/stalled-waits.ts';
 
 const contextOf = (store: DocumentStore): SpaceContext | undefined =>
   (store as unknown as { host?: { context?: SpaceContext } }).host?.context;

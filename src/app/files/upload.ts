@@ -16,7 +16,7 @@ import type { Level } from '../../core/protocol/terms.ts';
 import type { SpaceApi } from '../../api/store/space/space-api.ts';
 import { BLOCK_CHUNKS, blockCountOf, blockOf, chunksOf, type Contents, type Hasher, sizeOf } from './blocks.ts';
 import type { Members, Wait } from './members.ts';
-import { throughStalls } from '../../platform/storage/stall.ts';
+import { throughStalls } from '../../platform/system/stalled-waits.ts';
 
 /** The interval between polls for a pending description, and the number of polls between requests to the member. */
 const POLL_MS = 10;

@@ -21,7 +21,7 @@ import type { TestedSpace } from './tested-space.ts';
 import { UndoCheck } from './undo.ts';
 import { dataOf, isDocument, nameOf, NOTHING } from './values.ts';
 import { Work } from './work.ts';
-import { throughStalls } from '../../platform/storage/stall.ts';
+import { throughStalls } from '../../platform/system/stalled-waits.ts';
 
 export interface CopyParts {
   readonly space: TestedSpace;

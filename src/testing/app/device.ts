@@ -20,7 +20,7 @@ import { Process } from './scheduler.ts';
 import type { TestedSpace } from './tested-space.ts';
 import type { UndoCheck } from './undo.ts';
 import { dataOf, nameOf } from './values.ts';
-import { isRetrying } from '../../platform/storage/stall.ts';
+import { isRetrying } from '../../platform/system/stalled-waits.ts';
 
 /** The errors with which a correct store may answer a correct app. The user sees them, so no work is lost silently. */
 const EXPECTED = [

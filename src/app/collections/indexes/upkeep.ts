@@ -10,7 +10,7 @@ import { hostOf, type Source } from '../../live/source.ts';
 import { SETS_MAX, sweep, today } from './catalog.ts';
 import { Keeper } from './keeper.ts';
 import type { Layout } from './layout.ts';
-import { throughStalls } from '../../../platform/storage/stall.ts';
+import { throughStalls } from '../../../platform/system/stalled-waits.ts';
 
 const upkeeps = new WeakMap<Source, Upkeep>();
 
