@@ -34,7 +34,7 @@
  * Source: DeCandia et al., *Dynamo* (2007), §4.5 (R, W, N) and §5 (read repair).
  */
 import type { Effect, Now, Outcome, PathRange, RequestId, WriteFailure } from '../protocol/terms.ts';
-import { Clock, clockOf, dotsOf } from '../../../crdts/clock.ts';
+import { Clock, clockOf } from '../../../crdts/clock.ts';
 import type { Dot } from '../../../crdts/dot.ts';
 import { HearsayError } from '../../../crdts/error.ts';
 import { keyRange } from '../../../crdts/path.ts';
@@ -323,22 +323,19 @@ export class Requests {
 
   /** On a leaf: a member reports that `node` has these dots durably. */
   held(node: string, dots: Clock): void {
-    const clock = { has: dots.has.bind(dots), hasAll: dots.contains.bind(dots) };
     for (const pending of this.#writes.values())
-      if (pending.missing.has(node) && this.#acknowledge(pending, node, clock)) this.#settleWrite(pending);
+      if (pending.missing.has(node) && this.#acknowledge(pending, node, dots)) this.#settleWrite(pending);
   }
 
   #acknowledge(
     pending: PendingWrite,
     node: string,
-    clock: Pick<PeerClock, 'has' | 'hasAll'> | undefined = this.#parts.clockOf(node),
+    clock: Pick<PeerClock, 'has' | 'contains'> | undefined = this.#parts.clockOf(node),
   ): boolean {
     if (clock === undefined || node === this.#core.identity.node) return false;
     const { dots } = pending;
-    if (dots instanceof Clock && !clock.hasAll(dots)) return false;
-    // `hasAll` passes over dots that the local clock lacks, such as those of a withheld write.
-    const unchecked = dots instanceof Clock ? [...dotsOf(dots.minus(this.#core.engine.clock))] : dots;
-    if (!unchecked.every(({ actor, n }) => clock.has(actor, n))) return false;
+    if (!(dots instanceof Clock ? clock.contains(dots) : dots.every(({ actor, n }) => clock.has(actor, n))))
+      return false;
     pending.missing.delete(node);
     pending.acknowledged.add(node);
     return true;

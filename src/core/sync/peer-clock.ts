@@ -51,6 +51,11 @@ export class PeerClock implements DotSet {
     return this.behind.intersect(noted).isEmpty;
   }
 
+  /** Like `hasAll`, for any dots. A leaf's clock lacks some of its own writes after it has added a prefix. */
+  contains(dots: Clock): boolean {
+    return this.hasAll(dots) && (this.#mine.contains(dots) || this.ahead.contains(dots.minus(this.#mine)));
+  }
+
   /** Records that the local clock has gained these dots. */
   learned(actor: Actor, from: number, to: number): void {
     if (from < to) for (const gap of gapsIn(this.ahead, actor, from, to)) this.behind.add(actor, gap.from, gap.to);

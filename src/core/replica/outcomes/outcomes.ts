@@ -66,7 +66,7 @@ export class Outcomes {
     const marks = new Map<string, (durable: number) => boolean>();
     const hasDecided = (member: string): boolean => {
       const peer = this.#core.clockOf(member);
-      if (!peer?.hasAll(dots) || !refusals.unsettledAt(peer).intersect(dots).isEmpty) return false;
+      if (!peer?.contains(dots) || !refusals.unsettledAt(peer).intersect(dots).isEmpty) return false;
       const mark = marks.get(member) ?? refusals.mark(member);
       marks.set(member, mark);
       return mark(durable());

@@ -1,6 +1,6 @@
 /** A leaf's batch has one outcome. Quorums, dependent batches and sync points read it, and no outage changes it. */
 import { describe, expect, test } from 'vitest';
-import { Clock } from '../../../../crdts/clock.ts';
+import { Clock, clockOf } from '../../../../crdts/clock.ts';
 import type { Dot } from '../../../../crdts/dot.ts';
 import type { Edit } from '../../../../crdts/engine.ts';
 import { MemoryStore } from '../../../../crdts/memory.ts';
@@ -72,7 +72,7 @@ class Story extends World {
   }
 
   /** Returns a function that tells how the request has ended. */
-  ask(dots: Dot[], copies: Level = 'one'): () => string | undefined {
+  ask(dots: Dot[] | Clock, copies: Level = 'one'): () => string | undefined {
     const id = this.leaf.replica.awaitCopies(dots, copies, this.monoMs + 60_000, this.now());
     return () => {
       const outcome = this.leaf.outcomes.find(({ request }) => request === id);
@@ -196,6 +196,25 @@ describe('a quorum', () => {
     const late = writes.map((dots) => story.ask(dots));
     story.meet(story.b);
     expect(late.map((end) => end())).toEqual(expected);
+  });
+
+  test('does not confirm a withheld write while a member that is down delays the write-off', () => {
+    const story = new Story();
+    story.cut(story.between);
+    const dots = clockOf(story.write(set('a/1', 'new')));
+    story.leaf.replica.regrant(ONLY_B, story.now());
+    // A new prefix rolls the leaf's clock back, so that it lacks the write too.
+    story.leaf.replica.regrant({ ...ONLY_B, prefixes: ['b/', 'c/'] }, story.now());
+    expect(story.leaf.replica.engine.clock.contains(dots)).toBe(false);
+    const end = story.ask(dots);
+    const outcome = story.leaf.replica.outcomes?.watch(dots);
+    const link = story.connect(story.leaf, story.a);
+    story.run(3_000);
+    expect([end(), outcome?.()]).toEqual([undefined, 'pending']);
+    story.cut(link);
+    story.connect(story.a, story.b);
+    story.meetOften(story.a);
+    expect([end(), outcome?.()]).toEqual(['withheld', 'withheld']);
   });
 });
 
