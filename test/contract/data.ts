@@ -1,7 +1,7 @@
 /** The contract of the data API. A client's reads are asynchronous and a store's are not, so each is awaited. */
 import { expect } from 'vitest';
 import { eventually } from '../support/eventually.ts';
-import { all, awaited, bothRead, type Feature, failureOf, NEEDS_REPLICA, type Scene } from './feature.ts';
+import { all, awaited, bothRead, type Feature, failureOf, type Scene } from './feature.ts';
 
 const keysOf = async ({ local, remote, p }: Scene, options = {}): Promise<string[]> =>
   local ? [...local.keys(p, options)] : (await all(remote.keys(p, options))).map(({ key }) => key);
@@ -84,12 +84,15 @@ export const DATA: readonly Feature[] = [
   },
   {
     name: 'Batches',
-    gaps: [NEEDS_REPLICA],
     async check(scene) {
-      const { here, p } = scene;
-      await here.batch(() => [here.register(p).set(1), here.counter(p).add(Number(here.register(p).get()))]);
-      const failing = (): unknown =>
-        here.batch(() => [here.counter(p).add(5), here.register('k'.repeat(5_000)).set(1)]);
+      const { here, remote, p } = scene;
+      const write = (amount: number, key: string): unknown =>
+        remote?.batch([
+          { key: p, type: 'counter', op: 'add', amount },
+          { key, op: 'set', value: 1 },
+        ]) ?? here.batch(() => [here.counter(p).add(amount), here.register(key).set(here.counter(p).get())]);
+      await write(1, p);
+      const failing = (): unknown => write(5, p + 'k'.repeat(5_000));
       expect(await failureOf(failing)).toBe('PathTooLong');
       await bothRead(scene, (space) => [space.register(p).get(), space.counter(p).get()], [1, 1]);
     },

@@ -79,6 +79,7 @@ export {
   type TokenOptions,
 } from './client.ts';
 export type { SpacesSummary } from '../../core/spaces/summary.ts';
+export type { BatchOperation, RowOperation } from './batch.ts';
 export type { ShardedKeys } from './sharded.ts';
 export type { BackupOptions, ListOptions, RemoteSession, RemoteSpace, ReportPage } from './space.ts';
 export type { Placement, RemoteSpaces, SpaceChange, SpaceLocation, SpaceNames } from './spaces.ts';

@@ -59,8 +59,8 @@ export class SessionRequests implements Requests {
   }
 
   async #ask<Answer extends object>(method: string, path: string, options: SendOptions): Promise<Answer> {
-    // Only the key, document and row routes support sessions.
-    const headers = /^\/v1\/(keys\/|documents\/|rows)/.test(path)
+    // Only the key, document, row and batch routes support sessions.
+    const headers = /^\/v1\/(keys\/|documents\/|rows|batch$)/.test(path)
       ? { [SESSION_HEADER]: this.#token ?? NEW_SESSION }
       : {};
     try {

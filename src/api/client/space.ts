@@ -17,6 +17,7 @@ import type {
 } from '../../core/inspect/reports.ts';
 import type { Copies, ExportedItem, ImportResult, ListedKey, Page, Resolution, Written } from '../types/responses.ts';
 import type { AgreedKey, HeldLock, LeaseHandle, LockOptions, Queue } from '../../runtime/coordination/coordination.ts';
+import { type BatchOperation, sendBatch } from './batch.ts';
 import { lazyHandle, loaded } from './coordinating.ts';
 import { eventsOf, type ServerEvent } from './events.ts';
 import { RemoteFiles } from './files.ts';
@@ -30,6 +31,7 @@ import {
   RemotePlace,
   type RemoteRegister,
   type RemoteSet,
+  type WriteOptions,
 } from './places.ts';
 import {
   type CallOptions,
@@ -39,7 +41,7 @@ import {
   type Requests,
   SessionRequests,
 } from './requests.ts';
-import { ClientError, type SendOptions, truncated } from './http.ts';
+import { type SendOptions, truncated } from './http.ts';
 import { RemoteRows } from './rows.ts';
 import type { Sender } from './sender.ts';
 import { ask } from './waits.ts';
@@ -101,6 +103,11 @@ export class RemoteSession extends Keys {
   get token(): string | undefined {
     return this.#requests.token;
   }
+
+  /** Like `RemoteSpace.batch`, in this session. */
+  batch(operations: readonly BatchOperation[], options?: WriteOptions): Promise<Written> {
+    return sendBatch(this.#requests, operations, options);
+  }
 }
 
 export interface ListOptions extends PageOptions, CallOptions {
@@ -151,12 +158,12 @@ export class RemoteSpace extends Keys {
     return new RemoteSession(new SessionRequests(this.#sender, token));
   }
 
-  /** Throws `InvalidOption`, for code that was written for a store. A batch runs synchronously on a local copy. */
-  batch(_compose: never): never {
-    throw new ClientError(
-      'InvalidOption',
-      'A client has no batches. Each request writes one key. Use a map, import(), or a leaf from open().',
-    );
+  /**
+   * Applies up to 1,000 operations in order and atomically, in one request. If one fails, nothing is written, and the
+   * error's `facts.operation` is its index. Unlike a store's `batch`, it takes no function (`InvalidOption`).
+   */
+  batch(operations: readonly BatchOperation[], options?: WriteOptions): Promise<Written> {
+    return sendBatch(new PlainRequests(this.#sender), operations, options);
   }
 
   // ---------------------------------------------------------------- listing and watching

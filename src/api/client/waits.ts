@@ -31,7 +31,7 @@ export const SESSION_HEADER = 'hearsay-session';
 export const NEW_SESSION = 'new';
 
 /** The routes whose writes take an idempotency key. */
-const KEY_PATH = /^\/v1\/(spaces\/[^/]+\/)?(keys|rows)\//;
+const KEY_PATH = /^\/v1\/(spaces\/[^/]+\/)?(keys\/|rows\/|batch$)/;
 /** Leaving, enabling spaces and deleting a space. Repeating them does nothing more. */
 const IDEMPOTENT_PATH = /^\/v1\/(leave|spaces(\/[^/]+)?)$/;
 

@@ -7,6 +7,7 @@ import { AGREED_ROUTES } from './routes/agreed.ts';
 import { AGREEMENT_ROUTES } from './routes/agreement.ts';
 import { GATEWAY_ROUTES } from './routes/agreement-gateway.ts';
 import { BACKUP_ROUTES, forUsers, MAINTENANCE_ROUTES, NODE_BACKUP_ROUTES } from './routes/maintenance.ts';
+import { BATCH_ROUTE } from './routes/batch.ts';
 import { CALL_ROUTE } from './routes/call.ts';
 import { CLUSTER_ROUTES } from './routes/cluster.ts';
 import { FEED_ROUTES } from './routes/feeds.ts';
@@ -42,6 +43,7 @@ const DATA_ROUTES = [
   ...KEY_ROUTES,
   RESOLVE_ROUTE,
   ...ROW_ROUTES,
+  BATCH_ROUTE,
   ...FILE_ROUTES,
   ...INSPECT_ROUTES,
   ...MAINTENANCE_ROUTES.map(forUsers),
@@ -52,6 +54,7 @@ export const ROUTES: readonly Route[] = [
   ...KEY_ROUTES,
   RESOLVE_ROUTE,
   ...ROW_ROUTES,
+  BATCH_ROUTE,
   ...FILE_ROUTES,
   ...AGREED_ROUTES,
   ...AGREEMENT_ROUTES,

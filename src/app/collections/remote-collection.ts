@@ -10,12 +10,13 @@
  */
 import { HearsayError } from '../../../crdts/error.ts';
 import { Positions } from '../../../crdts/positions.ts';
-import { editOf, type FieldEdit, isId } from '../../../crdts/row-layout.ts';
+import { editOf, type FieldEdit, ID, isId } from '../../../crdts/row-layout.ts';
+import type { RowOperation } from '../../api/client/batch.ts';
 import type { ReadOptions, WriteOptions } from '../../api/client/places.ts';
 import type { RemoteRows, RowWritten } from '../../api/client/rows.ts';
 import type { Written } from '../../api/types/responses.ts';
 import type { Definition } from './definition.ts';
-import { idToInsert, insertEdits, updateEdits } from './edits.ts';
+import { idToInsert, insertEdits, invalidRow, updateEdits } from './edits.ts';
 import type { Fields, Input, Patch, Row } from './fields.ts';
 import { followersOf, type Placed, type Placement, unknownRow, unordered } from './order.ts';
 import { type Page, pageOf } from './page-cursor.ts';
@@ -96,22 +97,47 @@ export class RemoteCollection<F extends Fields> {
     values: Input<F>,
     { after, ...options }: Placement & WriteOptions = {},
   ): Promise<Written & { readonly id: string }> => {
-    const { definition } = this;
-    const { id, isProvided } = idToInsert(definition, values);
-    const edits = this.#checked(id, insertEdits(definition, this.#table.pathOf(id), values));
-    if (options.idempotencyKey !== undefined && !isProvided)
+    if (options.idempotencyKey !== undefined && !idToInsert(this.definition, values).isProvided)
       throw new HearsayError(
         'InvalidOption',
         'An insert with an idempotencyKey needs an id. Pass the same one each time.',
       );
+    const { id, key, edits = [], positions: placed } = await this.toInsert(values, { after, ...waitOf(options) });
+    return { ...(await this.#rows.insert(key, edits, { ...options, positions: placed })), id };
+  };
+
+  /** Validates a new row, and returns its insert as an operation for `client.batch`. It writes nothing. */
+  readonly toInsert = async (
+    values: Input<F>,
+    { after, ...options }: Placement & ListOptions = {},
+  ): Promise<RowOperation & { readonly id: string }> => {
+    const { definition } = this;
+    const { id } = idToInsert(definition, values);
+    const edits = this.#checked(id, insertEdits(definition, this.#table.pathOf(id), values));
     if (after !== undefined && !definition.isOrdered) throw unordered(definition);
-    const rows = this.#rows;
     const placed = definition.isOrdered
-      ? this.#place(await this.#table.order(rows, waitOf(options)), id, after).map((each) =>
+      ? this.#place(await this.#table.order(this.#rows, options), id, after).map((each) =>
           after === undefined ? { ...each, isDefault: true } : each,
         )
       : undefined;
-    return { ...(await rows.insert(this.#table.keyOf(id), edits, { ...options, positions: placed })), id };
+    return { id, key: this.#table.keyOf(id), type: 'row', op: 'insert', edits, positions: placed };
+  };
+
+  /**
+   * Reads the row, and returns its update as an operation for `client.batch`. It writes nothing, and does not see the
+   * other operations of that batch. Throws `NotFound` if there is no such row.
+   */
+  readonly toUpdate = async (id: string, changes: Patch<F>, options?: ReadOptions): Promise<RowOperation> => {
+    const target = await this.#table.target(this.#rows, id, options);
+    if (!target.exists) throw new HearsayError('NotFound', `${this.definition.name} has no row ${id}.`, { id });
+    const edits = this.#checked(id, updateEdits(this.definition, target, changes));
+    return { id, key: this.#table.keyOf(id), type: 'row', op: 'update', edits };
+  };
+
+  /** Returns the delete of a row as an operation for `client.batch`. It writes nothing. Throws `InvalidRow` for an invalid id. */
+  readonly toDelete = (id: string): RowOperation => {
+    if (!isId(id)) throw invalidRow(this.definition, [{ field: ID, message: 'expected text without a slash' }]);
+    return { id, key: this.#table.keyOf(id), type: 'row', op: 'delete' };
   };
 
   /** Changes the given fields in one batch, as `Collection.update` does. The result has `isMissing` if there is no such row. */

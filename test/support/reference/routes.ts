@@ -25,7 +25,7 @@ Each route lists its own [error codes](docs/reference/ERRORS.md). These are not 
 
 /** The sections, each with the first path segments after `/v1` of its routes. */
 const SECTIONS: Readonly<Record<string, string>> = {
-  Keys: 'keys watch documents copies resolve',
+  Keys: 'keys batch watch documents copies resolve',
   Rows: 'rows',
   Files: 'files',
   Spaces: 'spaces space-changes reauthorize placement',

@@ -11,7 +11,7 @@ import { fromJson, type Json, parseJson, toJson } from '../json.ts';
 import { type AskedType, removeKind } from './kinds.ts';
 import { invalidRequest } from '../request.ts';
 import type { Body } from '../route.ts';
-import { integer, NUMBER, object, oneOf, orNull, type Schema, TEXT } from '../schema.ts';
+import { integer, NUMBER, object, oneOf, orNull, type Schema, table, TEXT } from '../schema.ts';
 
 export const TYPES = Object.keys(TYPE_BYTES) as readonly TypeName[];
 
@@ -36,6 +36,10 @@ export const PUT_BODY = object({
     ...orNull(NUMBER),
     description:
       'Time to live in milliseconds, greater than 0, or null for none. Default: none, but unchanged fields of a map keep differing ones.',
+  },
+  'types?': {
+    ...table(oneOf('register', 'counter', 'set')),
+    description: 'With `type=map`: the types of fields of the value, such as {"votes": "counter"}.',
   },
 });
 
@@ -186,6 +190,10 @@ export function operate(place: Place<Writes>, type: AskedType, body: Body): Writ
   throw invalidRequest(`A ${type} has no operation ${JSON.stringify(op) ?? 'in the body'}. "op" is ${known}.`);
 }
 
+/** See `Route.isBlind`. */
+export const isBlindOperation = (type: AskedType | undefined, body: Body): boolean =>
+  body['op'] === 'add' && (type === 'counter' || type === 'set');
+
 function refuseDocument(type: AskedType): void {
   if (type === 'document')
     throw invalidRequest('HTTP can only read or delete a document. Edit it through its library (Yjs, Automerge).');
@@ -256,7 +264,7 @@ const bias = (type: TypeName): BiasOption => (type.endsWith('-wins') ? { wins: '
 const ttlOf = (body: Body): TtlOption => ({ ttlMs: (body['ttlMs'] ?? undefined) as number | undefined });
 
 /** Rejects fields that belong to other operations. */
-function checkFields(body: Body, known: readonly string[]): void {
+export function checkFields(body: Body, known: readonly string[]): void {
   const foreign = Object.keys(body).find((name) => !known.includes(name));
   if (foreign !== undefined)
     throw invalidRequest(`'${foreign}' does not apply to this operation. Allowed fields: ${known.join(', ')}.`);

@@ -5,9 +5,10 @@
  * Replacing deletes the other data that this node has seen in ordinary fields. It leaves the lists and documents in the
  * map, and a field that another node writes concurrently survives.
  */
+import { HearsayError } from '../../../../crdts/error.ts';
 import type { Place } from '../../../../crdts/handles.ts';
 import { expiryAt, groupsIn, type Host, readRecord } from '../../../../crdts/host.ts';
-import { endOfName, fieldPrefix, nameAt, type Path, typed } from '../../../../crdts/path.ts';
+import { endOfName, fieldPrefix, nameAt, type Path, type TypeName, typed } from '../../../../crdts/path.ts';
 import { expiryOf, liveEntries } from '../../../../crdts/record.ts';
 import { EDITED, EDITED_SUFFIX, ID, ID_SUFFIX, ORDER } from '../../../../crdts/row-layout.ts';
 import { setRegister } from '../../../../crdts/types/register.ts';
@@ -18,7 +19,7 @@ import type { BatchingHost, Writes } from '../../types/api-store.ts';
 import { fromAnswer } from '../json.ts';
 import { invalidRequest } from '../request.ts';
 import type { Body } from '../route.ts';
-import { Assignment, type Fields, holds, isFields, isReadable, thingsAt, tooMany, typeAt } from './assignment.ts';
+import { Assignment, type Fields, holds, isFields, isReadable, mismatch, thingsAt, tooMany, typeAt } from './assignment.ts';
 import { ColumnTypes, idIn } from './column-types.ts';
 import { sharedExpiry } from './expiry.ts';
 import { type AskedType, storedType } from './kinds.ts';
@@ -34,7 +35,9 @@ export function putMap(place: Place<Writes>, body: Body, isMerged: boolean): Wri
   const columns = new ColumnTypes(host);
   // A counter cannot expire.
   const hasColumns = !expires && isFields(given) && (isMerged || ID in given) && hasOwnId(host, map, given[ID]);
-  const typeOfNew = hasColumns ? columns.typeFor.bind(columns, nameAt(map, 0)) : undefined;
+  const named = namedTypes(host, map, given, body);
+  const typeOfNew = (field: string, value: Value): TypeName =>
+    named.get(field) ?? (hasColumns ? columns.typeFor(nameAt(map, 0), field, value) : 'register');
   const options = { isMerged, isStrict: isRow, typeOfNew };
   const assignment = new Assignment(host, { ...options, expires });
   const isList = Array.isArray(given) && assignment.fits(map, given);
@@ -51,6 +54,27 @@ export function putMap(place: Place<Writes>, body: Body, isMerged: boolean): Wri
     if (wasExpiring) new Assignment(host, { ...options, expires: 0 }).map(map, value, spared);
     if (isRow || isMarked) host.write([turnOn(map + EDITED_SUFFIX, expires ?? 0)]);
   }, assignment.compared);
+}
+
+/** Returns the `types` of the given fields. Throws `InvalidRequest`, or `TypeMismatch` if a value or a stored field disagrees. */
+function namedTypes(host: Host<Writes>, map: Path, given: Value, { types = {} }: Body): Map<string, TypeName> {
+  const named = new Map<string, TypeName>();
+  for (const [field, type] of Object.entries(types as Readonly<Record<string, unknown>>)) {
+    if (type !== 'register' && type !== 'counter' && type !== 'set')
+      throw invalidRequest("Each value of 'types' must be register, counter or set.");
+    if (!isFields(given) || !Object.hasOwn(given, field)) continue;
+    const [key, value] = [nameAt(map, 0), given[field]];
+    const isInteger = typeof value === 'bigint' || Number.isSafeInteger(value);
+    if (type === 'set' ? !Array.isArray(value) : type === 'counter' && !isInteger)
+      throw mismatch(key, field, type, "'types' gives it that type.");
+    const other = thingsAt(host, fieldPrefix(map, field)).find((thing) => typeAt(thing) !== type);
+    if (other !== undefined) {
+      const text = `The field ${JSON.stringify(field)} of ${JSON.stringify(key)} is a ${typeAt(other)}, not a ${type}. To change its type, delete it first.`;
+      throw new HearsayError('TypeMismatch', text, { key, field });
+    }
+    named.set(field, type);
+  }
+  return named;
 }
 
 /** Merges an object into a guest copy, which has nothing to compare it with. Each property becomes a register. */

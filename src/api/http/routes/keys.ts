@@ -1,9 +1,7 @@
 /** Data routes: read, write, list, watch, and report which members hold a key. */
 import { HearsayError } from '../../../../crdts/error.ts';
 import type { Place } from '../../../../crdts/handles.ts';
-import { kindOfName } from '../../../../crdts/map-kinds.ts';
 import type { TypeName } from '../../../../crdts/path.ts';
-import { EDITED } from '../../../../crdts/row-layout.ts';
 import { Refusal } from '../../../core/quorum/operations.ts';
 import { documentsAt } from '../data/document-reader.ts';
 import type { Writes, Written } from '../../types/api-store.ts';
@@ -37,7 +35,7 @@ import {
   operate,
   placeAt,
   PUT_BODY,
-  put,
+  isBlindOperation,
   isContainer,
   isSet,
   readOne,
@@ -47,7 +45,7 @@ import {
   VALUE,
 } from '../data/values.ts';
 import { watchEvents } from '../streams/watching.ts';
-import { putMap, putMapBlindly, putUnchanged } from '../data/whole-map.ts';
+import { isBlindPut, type Put, putValue } from '../data/put.ts';
 
 /** Parameters that select a value within a key. */
 export const PLACE_PARAMETERS = {
@@ -247,8 +245,8 @@ export const KEY_ROUTES: readonly Route[] = [
     body: { ...PUT_BODY, description: 'The whole response of a GET is also accepted.' },
     unwrap: unwrapRead,
     codes: [...WRITE_CODES, ...VALUE_CODES, 'InvalidAmount', 'TypeMismatch'],
-    isBlind: isBlindPut,
-    handle: (call) => change(call, (place, type) => write(place, type, call)),
+    isBlind: (call) => isBlindPut(putOf(call)),
+    handle: (call) => change(call, (place) => putValue(place, putOf(call), call.isHint === true)),
   },
   {
     ...WRITE,
@@ -265,7 +263,7 @@ export const KEY_ROUTES: readonly Route[] = [
     summary: 'Add to a counter or set, remove from a set, or change a list',
     body: OPERATION_BODY,
     codes: [...WRITE_CODES, ...VALUE_CODES, 'InvalidAmount', 'ItemUnknown'],
-    isBlind: ({ query, body }) => body['op'] === 'add' && ['counter', 'set'].includes(query.text('type') ?? ''),
+    isBlind: ({ query, body }) => isBlindOperation(query.text<AskedType>('type'), body),
     handle: (call) => change(call, applyOperation),
   },
   {
@@ -498,30 +496,13 @@ function changeOnce({ query, headers, body }: Call, place: Place<Writes>, act: A
   }
 }
 
-function write(place: Place<Writes>, asked: AskedType | undefined, { query, body, isHint }: Call): Change {
-  const type = asked ?? 'register';
-  if (query.has('merge') && type !== 'map') throw invalidRequest("'merge' needs type=map.");
+function putOf({ query, body }: Call): Put {
   if (query.has('ttlMs') && !query.flag('raw')) throw invalidRequest("Without 'raw', put 'ttlMs' in the body.");
-  // The schema's alternatives are not validated.
-  if (typeof (body['ttlMs'] ?? 0) !== 'number') throw invalidRequest("'ttlMs' must be a number or null.");
-  const withTtl = query.has('ttlMs') ? { ...body, ttlMs: query.number('ttlMs') } : body;
-  if (type === 'map')
-    return { type, written: isHint ? putMapBlindly(place, withTtl) : putMap(place, withTtl, query.flag('merge')) };
-  return (isHint ? undefined : putUnchanged(place, asked, withTtl)) ?? { type, written: put(place, type, withTtl) };
-}
-
-/**
- * A flag can be set blindly only to the side that wins. Without `merge`, a map loses its other fields. An object with
- * internal fields was read from a row, list or document, whose types only a holder knows.
- */
-function isBlindPut({ query, body }: Call): boolean {
-  const type = query.text<AskedType>('type') ?? 'register';
-  if (type === 'flag' || type === 'flag-disable-wins') return body['value'] === (type === 'flag');
-  if (type !== 'map') return type === 'register';
-  return (
-    query.flag('merge') &&
-    Object.keys(body['value'] ?? {}).every((name) => name !== EDITED && kindOfName(name) === 'map')
-  );
+  return {
+    type: query.text<AskedType>('type'),
+    body: query.has('ttlMs') ? { ...body, ttlMs: query.number('ttlMs') } : body,
+    isMerged: query.has('merge') ? query.flag('merge') : undefined,
+  };
 }
 
 function applyOperation(place: Place<Writes>, type: AskedType | undefined, body: Body): Change {

@@ -2,27 +2,10 @@
  * The routes behind a client's collections. The node knows how a row is stored, but not its schema, which the client
  * applies. The test for the row's existence and the write are one synchronous step, and the write is one batch.
  */
-import { HearsayError } from '../../../../crdts/error.ts';
-import { groupsIn, type Host, isPresent, readRecord } from '../../../../crdts/host.ts';
-import type { Path } from '../../../../crdts/path.ts';
-import { isPosition } from '../../../../crdts/positions.ts';
-import type { Edit } from '../../../../crdts/records.ts';
-import {
-  EDITED_SUFFIX,
-  editOf,
-  type FieldEdit,
-  ID,
-  ID_SUFFIX,
-  isId,
-  ORDER_SUFFIX,
-} from '../../../../crdts/row-layout.ts';
-import { setRegister } from '../../../../crdts/types/register.ts';
-import { turnOn } from '../../../../crdts/types/toggle.ts';
 import { Refusal } from '../../../core/quorum/operations.ts';
-import { overLeftovers } from '../../../core/replica/outcomes/lost-rows.ts';
-import type { ApiPlaces, Writes } from '../../types/api-store.ts';
 import { CONTENT_PARAMETERS, PAGE_PARAMETERS } from '../data/listing.ts';
 import { listRows, readRow } from '../data/row-reading.ts';
+import { EDITS, editsOf, MISSING, POSITIONS, rowWriteOf } from '../data/row-writing.ts';
 import { TYPE, VALUE } from '../data/values.ts';
 import {
   DEMAND_CODES,
@@ -36,11 +19,8 @@ import {
   WRITE_PARAMETERS,
   writing,
 } from '../demands.ts';
-import { fromJson } from '../json.ts';
-import { invalidRequest } from '../request.ts';
-import { type Answer, type Body, type Call, json, type Route } from '../route.ts';
+import { type Answer, type Call, json, type Route } from '../route.ts';
 import { BOOLEAN, ID as NODE_ID, list, object, oneOf, TEXT } from '../schema.ts';
-import { checkKey } from '../server/callers.ts';
 import { pageOf, receiptOf, VALUE_CODES, WRITE_CODES } from './keys.ts';
 
 const FIELD = { field: { schema: list(TEXT), description: 'Only this field. Repeat it for several. Default: all.' } };
@@ -54,16 +34,6 @@ const ROW = object(
   },
   { title: 'Row', description: 'A map, with one item per field and type. A value that is too large is left out.' },
 );
-
-const EDIT = object({
-  field: TEXT,
-  type: oneOf('register', 'counter', 'set'),
-  op: oneOf('set', 'delete', 'add', 'remove'),
-  'value?': VALUE,
-  'isDefault?': { ...BOOLEAN, description: 'In an insert: any concurrent value of this register wins.' },
-});
-
-const OPS = { register: ['set', 'delete'], counter: ['add'], set: ['add', 'remove'] };
 
 const READ_CODES = [...DEMAND_CODES, 'InvalidValue', 'OutsideInterests', 'PathTooLong', 'RecordDamaged'];
 
@@ -127,11 +97,8 @@ export const ROW_ROUTES: readonly Route[] = [
     body: object(
       {
         op: oneOf('insert', 'update'),
-        edits: list(EDIT),
-        'positions?': {
-          ...list(object({ id: TEXT, position: TEXT, 'isDefault?': BOOLEAN })),
-          description: 'New places in the manual order, for this row and others of its collection.',
-        },
+        edits: EDITS,
+        'positions?': POSITIONS,
       },
       { examples: [{ op: 'update', edits: [{ field: 'votes', type: 'counter', op: 'add', value: 1 }] }] },
     ),
@@ -150,19 +117,8 @@ export const ROW_ROUTES: readonly Route[] = [
   },
 ];
 
-interface RowWrite {
-  readonly isInsert: boolean;
-  /** The key up to its last slash. */
-  readonly collection: string;
-  readonly id: string;
-  readonly edits: readonly FieldEdit[];
-  readonly positions: readonly { readonly id: string; readonly position: string; readonly isDefault?: boolean }[];
-}
-
-const MISSING = new HearsayError('NotFound', 'There is no such row.');
-
 function write(call: Call): Promise<Answer> {
-  const request = requestOf(call);
+  const request = rowWriteOf(call.part, call.body, call.caller);
   return writing(call, async (places) => {
     const key = call.part;
     const host = places.key(key)['host'];
@@ -178,55 +134,3 @@ function write(call: Call): Promise<Answer> {
   });
 }
 
-/** Throws `InvalidRequest`, `InvalidValue`, `NotPermitted`. */
-function requestOf({ part: key, body, caller }: Call): RowWrite {
-  const slash = key.lastIndexOf('/');
-  const [collection, id] = [key.slice(0, slash), key.slice(slash + 1)];
-  if (slash < 1 || !isId(id)) throw invalidRequest('The key of a row is its collection, a slash and its id.');
-  const positions = (body['positions'] ?? []) as RowWrite['positions'];
-  for (const each of positions) {
-    if (!isId(each.id) || !isPosition(each.position))
-      throw invalidRequest("Each item of 'positions' needs an id without a slash, and a valid position.");
-    checkKey(caller, `${collection}/${each.id}`, true);
-  }
-  const edits = (body['edits'] as readonly Body[]).map(fieldEditOf);
-  if (edits.some(({ op, isDefault }) => isDefault && (op !== 'set' || body['op'] !== 'insert')))
-    throw invalidRequest("'isDefault' applies only to a register that an insert sets.");
-  return { isInsert: body['op'] === 'insert', collection, id, edits, positions };
-}
-
-function fieldEditOf(json: Body): FieldEdit {
-  const { field, type, op } = json as unknown as FieldEdit;
-  if (field === ID || field.startsWith('~')) throw invalidRequest("'id' and fields that start with ~ are reserved.");
-  if (!OPS[type].includes(op)) throw invalidRequest(`The 'op' of a ${type} must be ${OPS[type].join(' or ')}.`);
-  if ('value' in json === (op === 'delete')) throw invalidRequest("Every 'op' except delete needs a 'value'.");
-  if (type === 'counter' && typeof json['value'] !== 'number') throw invalidRequest('A counter takes a number.');
-  return (op === 'delete' ? json : { ...json, value: fromJson(json['value']) }) as unknown as FieldEdit;
-}
-
-/** Returns the batch that a store's collection writes, or one `Refusal`. */
-function editsOf(places: ApiPlaces, host: Host<Writes>, request: RowWrite): Edit[] {
-  const { isInsert, collection, id, positions } = request;
-  const mapOf = (each: string): Path => places.key(`${collection}/${each}`).map().path;
-  const has = (path: Path): boolean => readRecord(host, path, (entries, nowMs) => isPresent(path, entries, nowMs));
-  const map = mapOf(id);
-  const edits = request.edits.map((edit) => editOf(map, edit));
-  const changed = new Set(edits.length > 0 ? [map] : []);
-  for (const { id: other, position, isDefault } of positions) {
-    if (other !== id && !has(mapOf(other) + ID_SUFFIX)) continue;
-    const edit = setRegister(mapOf(other) + ORDER_SUFFIX, position, 0);
-    edits.push(isDefault && isInsert ? { ...edit, origin: 'default' } : edit);
-    changed.add(mapOf(other));
-  }
-  if (!isInsert) {
-    if (!has(map + ID_SUFFIX)) return [new Refusal(map + EDITED_SUFFIX, MISSING)];
-    return edits.concat(Array.from(changed, (each) => turnOn(each + EDITED_SUFFIX, 0)));
-  }
-  // A map without an id is kept too, unless it is what an edit of a deleted row has left behind.
-  const hasData = !groupsIn(host, map, ({ length }) => length).next().done;
-  if (has(map + ID_SUFFIX) || (hasData && !has(map + EDITED_SUFFIX))) {
-    const error = new HearsayError('RowExists', `${collection} already has a row ${id}. Use update().`, { id });
-    return [new Refusal(map + ID_SUFFIX, error)];
-  }
-  return overLeftovers(host, map, [setRegister(map + ID_SUFFIX, id, 0), ...edits]);
-}

@@ -211,6 +211,7 @@ export class StoreHost implements Host<Write> {
   #compose(compose: () => unknown, demand: Demand): Write {
     if (this.#batch !== null) {
       this.#drafting.compose(compose);
+      for (const prefix of demand.reliesOn ?? []) this.context.skipped.add(prefix);
       return this.#batch;
     }
     const write = new Write(this.#node.quorum.replicate);

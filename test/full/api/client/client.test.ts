@@ -588,6 +588,7 @@ describe('the routes', () => {
     'GET /v1/rows': (c) => all(c.rows.pages('t/')),
     'GET /v1/rows/{key}': (c) => c.rows.get('a'),
     'POST /v1/rows/{key}': (c) => c.rows.update('a', []),
+    'POST /v1/batch': (c) => c.batch([{ key: 'a', op: 'set', value: 1n }]),
     'POST /v1/digests': (c) => c.recordDigests([0]),
     'GET /v1/find': (c) => c.find({ what: 'large' }),
     'POST /v1/verify': (c) => expect(all(c.verify())).rejects.toThrow('has no report'),

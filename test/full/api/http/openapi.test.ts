@@ -133,6 +133,8 @@ const REQUESTS: readonly (readonly [request: string, status: number, body?: obje
   ['POST /v1/rows/t%2F1', 200, { op: 'insert', edits: [{ field: 'a', type: 'set', op: 'add', value: 1 }] }],
   ['POST /v1/rows/t%2F1', 409, { op: 'insert', edits: [] }],
   ['POST /v1/rows/t%2F2?w=all', 200, { op: 'update', edits: [] }],
+  ['POST /v1/batch?w=all', 200, { operations: [{ key: 'batch', op: 'delete' }] }],
+  ['POST /v1/batch', 409, { operations: [{ key: 't/1', type: 'row', op: 'insert', edits: [] }] }],
   ['GET /v1/rows/t%2F1?field=a', 200],
   ['GET /v1/rows?prefix=t/&shallow', 200],
   ['POST /v1/digests', 200, {}],

@@ -51,6 +51,7 @@ const REQUESTS: readonly (readonly [request: string, status: number, body?: obje
   ['POST /rows/t%2F1', 200, { op: 'update', edits: [] }],
   ['GET /rows/t%2F1', 200],
   ['GET /rows', 200],
+  ['POST /batch', 200, { operations: [{ key: 'b', op: 'set', value: 2 }] }],
   ['DELETE /keys/b', 200],
   ['GET /explain/a', 200],
   ['GET /pending', 200],

@@ -1,0 +1,73 @@
+/** Sends several operations in one request, which the node applies atomically (src/api/http/routes/batch.ts). */
+import type { FieldEdit } from '../../../crdts/row-layout.ts';
+import type { Value } from '../../../crdts/value.ts';
+import { toJson } from '../http/json.ts';
+import type { TypeName, Written } from '../types/responses.ts';
+import { ClientError } from './http.ts';
+import type { TtlOption, WriteOptions } from './places.ts';
+import type { Requests } from './requests.ts';
+import type { RowWriteOptions } from './rows.ts';
+
+/** One write of a batch, as in the HTTP API. `fields` is the path through nested maps under the key. */
+export type BatchOperation =
+  | RowOperation
+  | ({ readonly key: string; readonly fields?: readonly string[] | undefined } & (
+      | ({ readonly op: 'set'; readonly type?: 'register'; readonly value: Value } & TtlOption)
+      | ({ readonly op: 'set'; readonly type: 'flag' | 'flag-disable-wins'; readonly value: boolean } & TtlOption)
+      | ({
+          readonly op: 'set';
+          readonly type: 'map';
+          readonly value: Value;
+          readonly merge?: boolean;
+          readonly types?: Readonly<Record<string, 'register' | 'counter' | 'set'>>;
+        } & TtlOption)
+      | { readonly op: 'delete'; readonly type?: TypeName | 'list' | 'document' }
+      | { readonly op: 'add'; readonly type: 'counter'; readonly amount?: number }
+      | ({ readonly op: 'add'; readonly type: 'set' | 'set-remove-wins'; readonly value: Value } & TtlOption)
+      | { readonly op: 'remove'; readonly type: 'set' | 'set-remove-wins'; readonly value: Value }
+      | ({ readonly op: 'insert'; readonly type: 'list'; readonly value: Value; readonly index?: number } & TtlOption)
+      | { readonly op: 'move'; readonly type: 'list'; readonly index: number; readonly to: number }
+      | { readonly op: 'move'; readonly type: 'list'; readonly id: string; readonly after: string | null }
+      | { readonly op: 'remove'; readonly type: 'list'; readonly index: number; readonly count?: number }
+      | { readonly op: 'remove'; readonly type: 'list'; readonly id: string }
+    ));
+
+/** A write of a row. A collection's `toInsert`, `toUpdate` and `toDelete` return one. */
+export interface RowOperation extends Pick<RowWriteOptions, 'positions'> {
+  readonly key: string;
+  readonly type: 'row';
+  readonly op: 'insert' | 'update' | 'delete';
+  readonly edits?: readonly FieldEdit[];
+  /** The row's id, which is also the end of `key`. It is not sent. */
+  readonly id?: string;
+}
+
+export async function sendBatch(
+  requests: Requests,
+  operations: readonly BatchOperation[],
+  { w, sloppy, timeoutMs, idempotencyKey, signal }: WriteOptions = {},
+): Promise<Written> {
+  return requests.ask<Written>('POST', '/v1/batch', {
+    query: { w, sloppy, timeoutMs },
+    headers: idempotencyKey === undefined ? {} : { 'idempotency-key': idempotencyKey },
+    body: { operations: checked(operations).map(jsonOf) },
+    waitMs: timeoutMs,
+    signal,
+  });
+}
+
+function checked(operations: readonly BatchOperation[]): readonly BatchOperation[] {
+  if (Array.isArray(operations) && operations.every((each) => typeof each?.op === 'string')) return operations;
+  throw new ClientError(
+    'InvalidOption',
+    "A client's batch takes an array of operations, such as [{ key, op: 'set', value }]. Await toInsert() and toUpdate().",
+  );
+}
+
+function jsonOf(operation: BatchOperation): object {
+  if (operation.type !== 'row') return withJsonValue(operation);
+  return { ...operation, id: undefined, edits: operation.edits?.map(withJsonValue) };
+}
+
+const withJsonValue = (item: { readonly op: string; readonly value?: Value | undefined }): object =>
+  item.value === undefined ? item : { ...item, value: toJson(item.value) };

@@ -1,0 +1,102 @@
+/**
+ * The operations of `POST /v1/batch`. Each runs the code of the route that does the same to a single key.
+ *
+ *     { op: "set" }                            PUT /v1/keys/{key}
+ *     { op: "add", "remove", "insert", … }     POST /v1/keys/{key}
+ *     { op: "delete" }                         DELETE /v1/keys/{key}
+ *     { type: "row" }                          POST /v1/rows/{key}
+ *
+ * To add a kind of operation, add its fields to `OPERATION` and a case to `stepOf`.
+ */
+import type { ApiPlaces } from '../../types/api-store.ts';
+import { invalidRequest } from '../request.ts';
+import type { Body, Call } from '../route.ts';
+import { BOOLEAN, list, object, oneOf, type Schema, TEXT } from '../schema.ts';
+import { checkKey } from '../server/callers.ts';
+import type { AskedType } from './kinds.ts';
+import { isBlindPut, putValue } from './put.ts';
+import { EDITS, editsOf, POSITIONS, rowWriteOf } from './row-writing.ts';
+import {
+  checkFields,
+  isBlindOperation,
+  OPERATION_BODY,
+  operate,
+  placeAt,
+  PUT_BODY,
+  remove,
+  TYPES,
+} from './values.ts';
+
+export const OPERATION: Schema = {
+  ...object(
+    {
+      key: TEXT,
+      'fields?': { ...list(TEXT), description: 'The path through nested maps under the key.' },
+      'type?': oneOf(...TYPES, 'list', 'document', 'row'),
+      ...optional(OPERATION_BODY),
+      ...optional(PUT_BODY),
+      'merge?': BOOLEAN,
+      'edits?': EDITS,
+      'positions?': POSITIONS,
+      op: oneOf('set', 'delete', 'add', 'remove', 'insert', 'move', 'update'),
+    },
+    { title: 'Operation' },
+  ),
+};
+
+function optional({ properties = {} }: Schema): Record<string, Schema> {
+  const fields = Object.entries(properties).filter(([name]) => name !== 'op');
+  return Object.fromEntries(fields.map(([name, schema]) => [`${name}?`, schema]));
+}
+
+/** A validated operation that the caller may perform. */
+export interface Step {
+  /** See `Route.isBlind`. */
+  readonly isBlind: boolean;
+  /** Runs inside the batch, so it is synchronous and reads what earlier steps wrote. An error cancels the batch. */
+  readonly apply: (places: ApiPlaces) => unknown;
+}
+
+/** `operation` must match `OPERATION`. Throws `InvalidRequest`, `InvalidValue`, `NotPermitted`. */
+export function stepOf(operation: Body, { caller, isHint = false }: Pick<Call, 'caller' | 'isHint'>): Step {
+  const { key, fields = [], type, ...body } = operation as Operation;
+  checkKey(caller, key, true);
+  const address = { key, fields };
+  if (type === 'row') {
+    if (fields.length > 0) throw invalidRequest("A row takes 'edits', not 'fields'.");
+    return body['op'] === 'delete' ? stepOf({ key, type: 'map', ...body }, { caller }) : rowStep(key, body, caller);
+  }
+  switch (body['op']) {
+    case 'set': {
+      checkFields(body, ['op', 'value', 'ttlMs', 'merge', 'types']);
+      if (!('value' in body)) throw invalidRequest(`{"op": "set"} needs a 'value'.`);
+      const put = { type, body, isMerged: body['merge'] as boolean | undefined };
+      return { isBlind: isBlindPut(put), apply: (places) => putValue(placeAt(places, address), put, isHint) };
+    }
+    case 'delete':
+      checkFields(body, ['op']);
+      return { isBlind: false, apply: (places) => remove(placeAt(places, address), type) };
+    default:
+      if (type === undefined) throw invalidRequest("This operation needs a 'type': counter, set, list or row.");
+      return { isBlind: isBlindOperation(type, body), apply: (places) => operate(placeAt(places, address), type, body) };
+  }
+}
+
+type Operation = Body & {
+  readonly key: string;
+  readonly fields?: readonly string[];
+  readonly type?: AskedType | 'row';
+};
+
+function rowStep(key: string, body: Body, caller: Call['caller']): Step {
+  if (body['op'] !== 'insert' && body['op'] !== 'update')
+    throw invalidRequest("The 'op' of a row must be insert, update or delete.");
+  checkFields(body, ['op', 'edits', 'positions']);
+  if (!('edits' in body)) throw invalidRequest("An insert or update of a row needs 'edits'.");
+  const write = rowWriteOf(key, body, caller);
+  const apply = (places: ApiPlaces): unknown => {
+    const host = places.key(key)['host'];
+    return host.write(editsOf(places, host, write));
+  };
+  return { isBlind: false, apply };
+}

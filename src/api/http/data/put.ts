@@ -1,0 +1,48 @@
+/** Sets the value of a place, for a `PUT` and for `{ op: "set" }` in a batch. */
+import type { Place } from '../../../../crdts/handles.ts';
+import { kindOfName } from '../../../../crdts/map-kinds.ts';
+import { EDITED } from '../../../../crdts/row-layout.ts';
+import type { Writes } from '../../types/api-store.ts';
+import { invalidRequest } from '../request.ts';
+import type { Body } from '../route.ts';
+import type { AskedType } from './kinds.ts';
+import { put } from './values.ts';
+import { putMap, putMapBlindly, putUnchanged } from './whole-map.ts';
+
+export interface Put {
+  /** Default: a register. */
+  readonly type: AskedType | undefined;
+  /** Has the fields of `PUT_BODY`. */
+  readonly body: Body;
+  readonly isMerged: boolean | undefined;
+}
+
+/** Returns the write, and the type that it addressed. For `isHint`, see `Call`. */
+export function putValue(
+  place: Place<Writes>,
+  { type: asked, body, isMerged }: Put,
+  isHint: boolean,
+): { type: AskedType; written: Writes } {
+  const type = asked ?? 'register';
+  if (isMerged !== undefined && type !== 'map') throw invalidRequest("'merge' needs type=map.");
+  if ('types' in body && type !== 'map') throw invalidRequest("'types' needs type=map.");
+  // The schema's alternatives are not validated.
+  if (typeof (body['ttlMs'] ?? 0) !== 'number') throw invalidRequest("'ttlMs' must be a number or null.");
+  if (type === 'map')
+    return { type, written: isHint ? putMapBlindly(place, body) : putMap(place, body, isMerged === true) };
+  return (isHint ? undefined : putUnchanged(place, asked, body)) ?? { type, written: put(place, type, body) };
+}
+
+/**
+ * A flag can be set blindly only to the side that wins. Without `merge`, a map loses its other fields. An object with
+ * internal fields was read from a row, list or document, whose types only a holder knows.
+ */
+export function isBlindPut({ type = 'register', body, isMerged }: Put): boolean {
+  if (type === 'flag' || type === 'flag-disable-wins') return body['value'] === (type === 'flag');
+  if (type !== 'map') return type === 'register';
+  return (
+    isMerged === true &&
+    !('types' in body) &&
+    Object.keys(body['value'] ?? {}).every((name) => name !== EDITED && kindOfName(name) === 'map')
+  );
+}

@@ -1,0 +1,45 @@
+/**
+ * Limits what one HTTP batch reads. A batch is one synchronous step, and each of its operations may compare or scan a
+ * large map without writing anything. The limit on its writes therefore does not bound how long it blocks the node.
+ */
+import { overLimit } from '../../../../crdts/error.ts';
+import { Place } from '../../../../crdts/handles.ts';
+import { endOfPrefix, keyPrefix } from '../../../../crdts/path.ts';
+import type { Entry } from '../../../../crdts/record.ts';
+import type { RowHost } from '../../../core/replica/outcomes/lost-rows.ts';
+import type { ApiPlaces, BatchingHost } from '../../types/api-store.ts';
+
+/** As for the write rules of one batch. */
+const READS_MAX = 200_000;
+/** A record counts once more for each of these in its values. */
+const READ_BYTES = 1_024;
+
+/** Returns the places of `host`. They throw `BatchTooLarge` once they have read too much. */
+export function withReadBudget(host: BatchingHost & Pick<RowHost, 'context'>): ApiPlaces {
+  let count = 0;
+  const counted = (entries: readonly Entry[]): readonly Entry[] => {
+    count += entries.reduce((sum, { body }) => sum + Math.floor(body.length / READ_BYTES), 1);
+    if (count <= READS_MAX) return entries;
+    throw overLimit('BatchTooLarge', 'The number of records that the batch reads', READS_MAX, 'split the batch');
+  };
+  const limited: typeof host = {
+    entries: (path) => counted(host.entries(path)),
+    *scan(start, end, reverse) {
+      for (const [path, entries] of host.scan(start, end, reverse)) yield [path, counted(entries)];
+    },
+    removeUnder(prefix) {
+      for (const _ of limited.scan(prefix, endOfPrefix(prefix)));
+      return host.removeUnder!(prefix);
+    },
+    write: (edits) => host.write(edits),
+    batch: (compose, reliesOn) => host.batch(compose, reliesOn),
+    nowMs: () => host.nowMs(),
+    check: (options, name) => host.check?.(options, name),
+    positions: host.positions!,
+    context: host.context,
+    get lists() {
+      return host.lists;
+    },
+  };
+  return { key: (key) => new Place(limited, keyPrefix(key)) };
+}
