@@ -79,8 +79,18 @@ export type ErrorCode =
   | 'ValueTooDeep'
   /** Key, fields and element together exceed 1 KiB encoded. Remedy: Shorten them. */
   | 'PathTooLong'
-  /** A counter cannot add this amount. Remedy: Pass an integer within ±(2^53 − 1). */
+  /** A counter or stock cannot use this amount. Remedy: Pass an integer within ±(2^53 − 1); for a stock, from 0. */
   | 'InvalidAmount'
+  /**
+   * The stock has less than the amount, as far as this replica knows. Nothing was taken. `facts` has `wanted` and `left`.
+   * Remedy: Take less, or add to the stock.
+   */
+  | 'SoldOut'
+  /**
+   * The stock has enough, but other replicas hold it. Nothing was taken. `facts` has `wanted`, `left`, `share` and `holders`.
+   * Remedy: Have one of the holders give its share to this replica.
+   */
+  | 'ShareTooSmall'
   /** The time to live (TTL) is invalid. Remedy: Pass a positive number of milliseconds. */
   | 'InvalidTtl'
   /** The batch exceeds 10,000 operations or 8 MiB. Remedy: Split it. */

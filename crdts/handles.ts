@@ -38,6 +38,8 @@ import {
 
 import type { Entry } from './record.ts';
 import type { Edit } from './records.ts';
+import { StockHandle } from './stock.ts';
+import { isStockField } from './stock-path.ts';
 import { addToCounter, counterValue, resetCounter } from './types/counter.ts';
 import { registerConflicts, registerValue, removeRecord, setRegister } from './types/register.ts';
 import { isOn, turnOn } from './types/toggle.ts';
@@ -251,6 +253,11 @@ export class Place<W> {
     return new CounterHandle(this.host, typed(this.prefix, 'counter'));
   }
 
+  /** Returns the stock at this place. A stock is stored in the map at the same place. */
+  stock(): StockHandle<W> {
+    return new StockHandle(this.host, typed(this.prefix, 'map'));
+  }
+
   /** Returns the flag at this place. `options.wins` selects the enable-wins (default) or the disable-wins flag. */
   flag(options?: BiasOption): FlagHandle<W> {
     return new FlagHandle(
@@ -398,7 +405,7 @@ export class MapHandle<W> extends Handle<W> {
   }
 
   /**
-   * Returns the whole map as a plain object. Registers become their values, counters numbers, flags booleans, maps
+   * Returns the whole map as a plain object. Registers become their values, counters and stocks numbers, flags booleans, maps
    * objects, and sets and lists arrays. If a field holds several types, each type after the first appears as `name
    * (type)`.
    */
@@ -407,12 +414,16 @@ export class MapHandle<W> extends Handle<W> {
   }
 }
 
+/** The field under which a whole map shows the amount of its stock, if it has other fields too. */
+const STOCK = '~stock';
+
 function fieldsIn<W>(host: Host<W>, map: Path): Map<string, Value> {
   const fields = new Map<string, Value>();
   for (const [path, entries] of groupsIn(host, map, (each) => endOfName(each, map.length) + 1)) {
     const name = nameIn(path, map);
     const type = lastTypeOf(path);
-    fields.set(fields.has(name) ? `${name} (${type})` : name, wholeValue(host, path, type, entries));
+    if (type === 'flag' && isStockField(name)) fields.set(STOCK, new StockHandle(host, map).get());
+    else fields.set(fields.has(name) ? `${name} (${type})` : name, wholeValue(host, path, type, entries));
   }
   return fields;
 }
@@ -441,7 +452,10 @@ function thingAt<W>(host: Host<W>, path: Path, entries: readonly Entry[]): Thing
 
 /** `known`: the current dots of the record at `path`, if the caller has them. */
 function wholeValue<W>(host: Host<W>, path: Path, type: TypeName, known: readonly Entry[] | undefined): Value {
-  if (type === 'map') return valueOfFields(fieldsIn(host, path));
+  if (type === 'map') {
+    const fields = fieldsIn(host, path);
+    return (fields.size === 1 ? fields.get(STOCK) : undefined) ?? valueOfFields(fields);
+  }
   if (type.startsWith('set')) return [...new SetHandle(host, path)];
   return readStored(path, () => {
     const entries = known ?? host.entries(path);
@@ -488,6 +502,11 @@ export class Handles<W> {
   /** Returns the counter under `key`: an integer that counts all concurrent additions. */
   counter(key: string): CounterHandle<W> {
     return this.key(key).counter();
+  }
+
+  /** Returns the stock under `key`: a counter that never falls below zero, also offline. */
+  stock(key: string): StockHandle<W> {
+    return this.key(key).stock();
   }
 
   /** Returns the flag under `key`: a boolean. By default, `enable` wins over a concurrent `disable`. */

@@ -9,6 +9,7 @@ import { endOfPrefix, type Path, typeOf } from './path.ts';
 import type { Positions } from './positions.ts';
 import { type Entry, liveEntries } from './record.ts';
 import type { Edit } from './records.ts';
+import { isLedgerPath } from './stock-path.ts';
 import { resetCounter } from './types/counter.ts';
 import { removeRecord } from './types/register.ts';
 import { isOn, turnOffPermanently } from './types/toggle.ts';
@@ -36,6 +37,16 @@ export interface Host<W> {
   readonly positions?: Positions;
   /** Cached item counts of lists. Without the cache, every query recounts. */
   readonly lists?: Lists | undefined;
+  /** Without it, stocks can only be read. */
+  readonly stocks?: StockKeeper | undefined;
+}
+
+/** What a stock's handle needs to know about its replica (stock.ts). */
+export interface StockKeeper {
+  /** The id under which the replica holds shares. No other replica may use it. */
+  readonly holder: string;
+  /** Returns the holder whose share the replica's additions raise. Default: its own. */
+  receiver?(): string | undefined;
 }
 
 export interface TtlOption {
@@ -72,10 +83,12 @@ export const readRecord = <Result>(
 ): Result => readStored(path, () => read(host.entries(path), host.nowMs()));
 
 /**
- * Returns true if the record is present by the rule of its type. Throws `RecordDamaged` if the path has no valid type.
+ * Returns true if the record is present by the rule of its type. A stock's ledger never is, so no listing shows it and
+ * no delete removes it (stock-ledger.ts). Throws `RecordDamaged` if the path has no valid type.
  */
 export function isPresent(path: Path, entries: readonly Entry[], nowMs: number): boolean {
   const type = readStored(path, () => typeOf(path));
+  if (type === 'counter' && isLedgerPath(path)) return false;
   return type === 'register' || type === 'counter' ? liveEntries(entries, nowMs).length > 0 : isOn(entries, nowMs);
 }
 

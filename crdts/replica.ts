@@ -13,7 +13,7 @@
 import { fromByteString, Reader, refuseUnless, Writer } from './bytes.ts';
 import { checkRecord } from './check.ts';
 import { Clock } from './clock.ts';
-import type { Actor } from './dot.ts';
+import { type Actor, formatActor } from './dot.ts';
 import { HearsayError } from './error.ts';
 import { Handles } from './handles.ts';
 import { PATH_BYTES_MAX } from './path.ts';
@@ -53,6 +53,7 @@ export class Replica extends Handles<void> {
       nowMs,
       positions: new Positions(fromByteString(actor)),
       lists: mine.lists,
+      stocks: { holder: formatActor(actor) },
     });
     this.#records = mine;
     this.#time = time;

@@ -51,6 +51,7 @@ export type {
   Thing,
   TtlOption,
 } from '../crdts/handles.ts';
+export type { StockHandle } from '../crdts/stock.ts';
 export type { AppStore } from './api/store/app-store.ts';
 export type { OrderedStore, RangeOptions } from '../crdts/store.ts';
 export type { Storable, Value } from '../crdts/value.ts';

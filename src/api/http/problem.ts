@@ -13,6 +13,8 @@ import { HearsayError } from '../../../crdts/error.ts';
 /** The expected error codes, explained in docs/reference/ERRORS.md. Any other code is a bug and gives 500. */
 const STATUS_OF_CODE: Readonly<Record<string, number>> = {
   InvalidAmount: 400,
+  SoldOut: 409,
+  ShareTooSmall: 409,
   InvalidClock: 400,
   InvalidCursor: 400,
   InvalidItem: 400,

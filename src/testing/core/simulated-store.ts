@@ -3,6 +3,7 @@ import type { Actor } from '../../../crdts/dot.ts';
 import type { Edit } from '../../../crdts/engine.ts';
 import { HearsayError } from '../../../crdts/error.ts';
 import { Handles, type Host } from '../../../crdts/handles.ts';
+import type { StockKeeper } from '../../../crdts/host.ts';
 import type { Lists } from '../../../crdts/list-counts.ts';
 import type { Path } from '../../../crdts/path.ts';
 import type { Positions } from '../../../crdts/positions.ts';
@@ -63,6 +64,10 @@ class BatchingHost implements Host<void> {
 
   get lists(): Lists | undefined {
     return this.#drafting.draft === null ? this.#host.lists : this.#drafting.draft.lists;
+  }
+
+  get stocks(): StockKeeper | undefined {
+    return this.#host.stocks;
   }
 
   nowMs(): number {

@@ -72,6 +72,9 @@ export class Writes {
       get lists() {
         return (node.core as Replica | null)?.engine.lists;
       },
+      get stocks() {
+        return { holder: node.id };
+      },
       entries: (path) => engine.read(path).entries,
       *scan(start, end, reverse) {
         for (const [path, { entries }] of engine.records(start, end, reverse)) yield [path, entries];

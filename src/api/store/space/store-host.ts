@@ -7,7 +7,7 @@ import type { Actor, Dot } from '../../../../crdts/dot.ts';
 import type { Edit, Engine } from '../../../../crdts/engine.ts';
 import { HearsayError } from '../../../../crdts/error.ts';
 import { type Host, isPresent, removalOf } from '../../../../crdts/handles.ts';
-import type { BiasOption, TtlOption } from '../../../../crdts/host.ts';
+import type { BiasOption, StockKeeper, TtlOption } from '../../../../crdts/host.ts';
 import type { Lists } from '../../../../crdts/list-counts.ts';
 import { endOfPrefix, type Path } from '../../../../crdts/path.ts';
 import type { Entry } from '../../../../crdts/record.ts';
@@ -54,6 +54,7 @@ export type WritingHost = Pick<
   'entries' | 'scan' | 'revision' | 'lists' | 'nowMs' | 'check' | 'positions' | 'write' | 'removeUnder' | 'batch'
 > & {
   readonly context?: SpaceContext | undefined;
+  readonly stocks?: StockKeeper | undefined;
   /** True for a closed handle of a space. Other handles may still write to the space. */
   readonly isClosed?: boolean;
   /** In a follower tab: the edits that reads show although the mirror lacks them. */
@@ -142,6 +143,10 @@ export class StoreHost implements Host<Write> {
   }
 
   readonly positions = positions;
+
+  get stocks(): StockKeeper {
+    return { holder: this.#node.id };
+  }
 
   /** True while the function of this store's `batch()` runs. */
   get isBatching(): boolean {

@@ -117,6 +117,10 @@ class DemandingHost implements Host<Write> {
 
   readonly positions = positions;
 
+  get stocks(): WritingHost['stocks'] {
+    return this.#store.stocks;
+  }
+
   write(edits: readonly Edit[]): Write {
     return this.#store.write(edits, this.#demand);
   }

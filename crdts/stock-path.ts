@@ -1,0 +1,70 @@
+/**
+ * Builds and recognises the paths of a stock (stock-ledger.ts). The key or field that holds a stock is a map, so members
+ * of earlier releases store and sync it. In the notation of path.ts, with the holders A and B:
+ *
+ *     text(teapot) m text(~stock:1) f         generation 1 is open. A stock exists while it has an open generation.
+ *     text(teapot) m text(~stock:1:A+) c      what A has added
+ *     text(teapot) m text(~stock:1:A-) c      what A has taken
+ *     text(teapot) m text(~stock:1:A>B) c     what A has given to B
+ *     text(teapot) m text(~stock:1:A<B) c     what A has reclaimed from B, which was lost
+ *     text(teapot) m text(~stock:1:A!B) c     what A has paid of B's overdraft
+ *
+ * The counters are the *ledger*. Each only grows, and only the holder that it names first writes it.
+ */
+import { fieldPrefix, type Path, typed } from './path.ts';
+
+/** Prefix of every field name of a stock. */
+const FIELDS = '~stock:';
+
+/** The same prefix as it appears in a path, after the text tag. */
+const MARK = `0${FIELDS}`;
+
+export const GENERATION_MAX = 999_999_999;
+
+const OPEN = /^([1-9]\d{0,8})\0f$/;
+const LINE = /^([1-9]\d{0,8}):([0-9a-f]{1,32})(?:([+-])|([<>!])([0-9a-f]{1,32}))\0c$/;
+
+/** Names one counter of a ledger. */
+export interface Line {
+  readonly generation: number;
+  readonly writer: string;
+  readonly sign: '+' | '-' | '>' | '<' | '!';
+  /** Empty for `+` and `-`. */
+  readonly other: string;
+}
+
+/** Whether this can name a holder: 1 to 32 hexadecimal digits in lower case, such as a node id. */
+export const isHolder = (id: unknown): id is string => typeof id === 'string' && /^[0-9a-f]{1,32}$/.test(id);
+
+export const isStockField = (name: string): boolean => name.startsWith(FIELDS);
+
+/** Returns the prefix of all records of the stock in the map at `map`. */
+export const stockPrefix = (map: Path): Path => map + MARK;
+
+export const openPath = (map: Path, generation: number): Path => typed(fieldPrefix(map, FIELDS + generation), 'flag');
+
+export const linePath = (map: Path, { generation, writer, sign, other }: Line): Path =>
+  typed(fieldPrefix(map, `${FIELDS}${generation}:${writer}${sign}${other}`), 'counter');
+
+/** A record of a stock: a line of its ledger, or else the flag of a generation. */
+export interface StockRecord {
+  /** The path of the map that holds the stock. */
+  readonly map: Path;
+  readonly generation: number;
+  readonly line: Line | null;
+}
+
+/** Returns null for any other path. That is quick, because it runs for every counter in a scan. */
+export function stockRecordAt(path: Path): StockRecord | null {
+  const start = path.lastIndexOf('\0', path.length - 3) + 2;
+  if (start === 1 || path[start - 1] !== 'm' || !path.startsWith(MARK, start)) return null;
+  const [map, rest] = [path.slice(0, start), path.slice(start + MARK.length)];
+  const [, opened] = OPEN.exec(rest) ?? [];
+  if (opened !== undefined) return { map, generation: Number(opened), line: null };
+  const [, digits, writer, own, shared, other = ''] = LINE.exec(rest) ?? [];
+  if (writer === undefined) return null;
+  const generation = Number(digits);
+  return { map, generation, line: { generation, writer, sign: (own ?? shared) as Line['sign'], other } };
+}
+
+export const isLedgerPath = (path: Path): boolean => Boolean(stockRecordAt(path)?.line);
