@@ -14,7 +14,13 @@ export {
 export { type AgreementTestOptions, testAgreement, type TestProcess } from './agreement/test-agreement.ts';
 export type { AppAction, AppDevice, AppMember, AppTestOptions, AppVersion, UserRights } from './app/options.ts';
 export { type AppTestReport, testApp } from './app/test-app.ts';
-export { type Action, type ConvergenceOptions, type TestStore, testConvergence } from './core/convergence.ts';
+export {
+  type Action,
+  type ConvergenceOptions,
+  type ConvergenceReport,
+  type TestStore,
+  testConvergence,
+} from './core/convergence.ts';
 export { SimulationFailure } from './kit/failure.ts';
 export { PROFILE_NAMES, type ProfileName } from './core/profiles.ts';
 export { randomSchedule } from './core/random-schedule.ts';

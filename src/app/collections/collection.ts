@@ -69,11 +69,11 @@ function cached<Owner extends object, Item>(
 /** Returns the collection over HTTP, for a `Client`, one of its spaces or a session. Throws `InvalidOption`. */
 export function collection<F extends Fields>(client: Remote, definition: Definition<F>): RemoteCollection<F>;
 /**
- * Returns the collection in `store`, which may be a view or a session. It reads no rows yet, and is the same object for
+ * Returns the collection in `store`, which may be a view, a session or the store of a `testConvergence` action. It reads no rows yet, and is the same object for
  * the same arguments. From this call on, writes update its indexes. Throws `InvalidOption`.
  */
-export function collection<F extends Fields>(store: AppStore<Write>, definition: Definition<F>): Collection<F>;
-export function collection(store: AppStore<Write> | Remote, definition: Definition): object {
+export function collection<F extends Fields>(store: AppStore, definition: Definition<F>): Collection<F>;
+export function collection(store: AppStore | Remote, definition: Definition): object {
   if (!(definition?.columns instanceof Map))
     throw new HearsayError('InvalidOption', 'collection() takes a store and the result of defineCollection().');
   if (isRemote(store))

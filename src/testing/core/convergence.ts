@@ -16,30 +16,36 @@
  * the same value and that the invariant holds. The store is real; only time, the network and disks are simulated. A
  * failing run is shrunk to as few steps as possible, and the error lists them.
  *
+ * Each run draws its own weights for the actions, and leaves some out. With equal weights, a delivery of 5 always outruns
+ * sales of 1, and no run ever sells the last item. See Groce et al., *Swarm testing* (2012).
+ *
  * Replicas can converge on a state that is wrong for the app, such as two valid writes that conflict. Only the
  * invariant can detect that.
  */
 import { isCorruptionError } from '../../../crdts/engine.ts';
 import { HearsayError } from '../../../crdts/error.ts';
 import { type Path, parsePath } from '../../../crdts/path.ts';
+import { stockRecordAt } from '../../../crdts/stock-path.ts';
 import type { Storable, Value } from '../../../crdts/value.ts';
 import { encodeValue } from '../../../crdts/types/register.ts';
 import type { AppStore } from '../../api/store/app-store.ts';
 import { toJson } from '../../api/http/json.ts';
 import type { Cluster } from './cluster.ts';
 import { failure, SimulationFailure } from '../kit/failure.ts';
+import { rest } from './invariants.ts';
 import { type ProfileName, PROFILES } from './profiles.ts';
 import { randomSchedule } from './random-schedule.ts';
 import { Random } from '../kit/random.ts';
 import { runSchedule, takeStep } from './run.ts';
 import type { Schedule, Step } from './schedule.ts';
 import { shrink } from './shrink.ts';
+import { withIdsOf } from './simulated-context.ts';
 import type { SimulatedNode } from './simulated-node.ts';
 import { SimulatedStore } from './simulated-store.ts';
 
 /**
- * The store that an action receives: one simulated replica with handles and batches. Writes are synchronous. Declare an
- * app's own functions with `AppStore`, which fits both this store and the one from `open`.
+ * The store that an action receives: one simulated replica with handles and batches, which `collection` also accepts.
+ * Writes are synchronous. Declare an app's own functions with `AppStore`, which fits both this store and the one from `open`.
  */
 export type TestStore = AppStore<void>;
 
@@ -52,6 +58,8 @@ export type Action = (store: TestStore, random: Random) => unknown;
 export interface ConvergenceOptions<T extends Storable<T>> {
   /** The actions by name. The names appear in the trace of a failure. */
   readonly actions: Readonly<Record<string, Action>>;
+  /** Writes the initial data, synchronously. It runs on one replica, and all have its writes before the first action. */
+  readonly setup?: Action | undefined;
   /** Reads your app's state. Results are compared by their canonical encoding, so they must be storable values. */
   readonly read: (store: TestStore) => T;
   /** Checks the converged value. If the invariant is violated, return false or, better, a message. */
@@ -66,13 +74,25 @@ export interface ConvergenceOptions<T extends Storable<T>> {
   readonly profile?: ProfileName | undefined;
 }
 
+export interface ConvergenceReport {
+  readonly runs: number;
+  /** The seed of the first run. */
+  readonly seed: number;
+  /** The actions that wrote nothing in any run. Unless they only read, the test has not covered them. */
+  readonly idleActions: readonly string[];
+}
+
 const RUNS = 200;
+
+/** An action's weight in a run is one of these. */
+const WEIGHTS = [0, 1, 1, 4, 16];
 
 /** The maximum number of runs spent on shrinking, which take about a second. */
 const TRIES_MAX = 500;
 
 const OPTIONS: ReadonlySet<string> = new Set<keyof ConvergenceOptions<Value>>([
   'actions',
+  'setup',
   'read',
   'invariant',
   'replicas',
@@ -90,7 +110,11 @@ function checkOptions<T extends Storable<T>>(
   options: ConvergenceOptions<T>,
   { runs, seed, replicas, profile }: Drawn,
 ): void {
-  const { actions, read, invariant } = options;
+  const { actions, setup, read, invariant } = options;
+  refuse(
+    'collections' in options,
+    'testConvergence needs no option collections. Call collection(store, definition) in an action, `setup` or `read`.',
+  );
   const unknown = Object.keys(options).find((name) => !OPTIONS.has(name));
   refuse(
     unknown !== undefined,
@@ -107,7 +131,10 @@ function checkOptions<T extends Storable<T>>(
     `Unknown profile ${profile}. Choose one of ${Object.keys(PROFILES).join(', ')}.`,
   );
   refuse(Object.keys(actions ?? {}).length === 0, 'testConvergence needs at least one action.');
-  for (const [name, given] of Object.entries({ ...actions, read, invariant: invariant ?? read }))
+  for (const [name, given] of [
+    ...Object.entries(actions),
+    ...Object.entries({ read, setup: setup ?? read, invariant: invariant ?? read }),
+  ])
     refuse(typeof given !== 'function', `\`${name}\` must be a function.`);
 }
 
@@ -120,24 +147,33 @@ interface Drawn {
 }
 
 /**
- * Runs the test and returns the number of runs and the first seed. Throws `NotConverged` with the seed and the trace of
+ * Runs the test. After several runs, it warns on the console of actions that never wrote anything. Throws `NotConverged` with the seed and the trace of
  * the first failing run. An error from an action, `read` or the invariant is rethrown, with the seed and the trace
  * added to its message.
  */
-export function testConvergence<T extends Storable<T>>(options: ConvergenceOptions<T>): { runs: number; seed: number } {
+export function testConvergence<T extends Storable<T>>(options: ConvergenceOptions<T>): ConvergenceReport {
   const { runs = RUNS, seed = Math.floor(Math.random() * 2 ** 31), replicas = 3, profile = 'mixed' } = options;
   checkOptions(options, { runs, seed, replicas, profile });
   const names = Object.keys(options.actions);
+  const idle = new Set(names);
   for (let i = 0; i < runs; i++) {
     const schedule = scheduleFor(seed + i, replicas, profile, names);
-    const found = runOnce(schedule, options);
+    const found = runOnce(schedule, options, { wrote: (name) => idle.delete(name) });
     if (found === null) continue;
     const text = storyOf(schedule, found, options);
     throw found.code === THROWN
       ? withMessage(found.cause, text)
       : new HearsayError('NotConverged', text, { seed: seed + i });
   }
-  return { runs, seed };
+  const idleActions = [...idle];
+  // A single run leaves actions out on purpose.
+  if (runs > 1 && idle.size > 0) {
+    const list = idleActions.map((name) => JSON.stringify(name)).join(', ');
+    console.warn(
+      `testConvergence: ${list} wrote nothing in ${runs} runs. Check the conditions, or add data in \`setup\`.`,
+    );
+  }
+  return { runs, seed, idleActions };
 }
 
 /** The failure code for errors thrown by the app's functions. */
@@ -177,7 +213,7 @@ function storyOf<T extends Storable<T>>(
   const story: string[] = [];
   // Indented lines describe internal events, which mean nothing to an app.
   const tell = (line: string): unknown => line.startsWith(' ') || story.push(`  ${line}`);
-  const last = runOnce(shrunk, options, tell) ?? found;
+  const last = runOnce(shrunk, options, { tell }) ?? found;
   const { seed } = schedule;
   const text = [
     `${last.message} (seed ${seed})`,
@@ -201,14 +237,16 @@ function isSameError(one: unknown, other: unknown): boolean {
  * because the app does not expect partial replicas.
  */
 function scheduleFor(seed: number, replicas: number, profile: ProfileName, names: readonly string[]): Schedule {
-  const { steps, ...rest } = randomSchedule(seed, profile, replicas);
+  const { steps, ...others } = randomSchedule(seed, profile, replicas);
   const random = Random.of(seed, 7);
+  const weights = weightsFor(seed, names);
   const actions = steps.flatMap((step): Step[] => {
     switch (step.do) {
       case 'write':
       case 'quorum-write': {
         const { node } = step;
-        return [{ do: 'write', node, ops: [{ op: 'insert', at: random.pick(names), element: random.int(2 ** 31) }] }];
+        const at = random.weighted(weights);
+        return [{ do: 'write', node, ops: [{ op: 'insert', at, element: random.int(2 ** 31) }] }];
       }
       case 'age':
         return [
@@ -219,18 +257,33 @@ function scheduleFor(seed: number, replicas: number, profile: ProfileName, names
         return [step];
     }
   });
-  return { ...rest, steps: actions };
+  return { ...others, steps: actions };
+}
+
+function weightsFor(seed: number, names: readonly string[]): Record<string, number> {
+  const random = Random.of(seed, 8);
+  for (;;) {
+    const weights = names.map((name) => [name, random.pick(WEIGHTS)] as const);
+    if (weights.some(([, weight]) => weight > 0)) return Object.fromEntries(weights);
+  }
+}
+
+interface Listeners {
+  readonly tell?: (line: string) => unknown;
+  /** Called with the name of an action that has written something. */
+  readonly wrote?: (name: string) => unknown;
 }
 
 /** Returns the failure, or null if the run passed. */
 function runOnce<T extends Storable<T>>(
   schedule: Schedule,
   options: ConvergenceOptions<T>,
-  tell?: (line: string) => unknown,
+  { tell, wrote }: Listeners = {},
 ): SimulationFailure | null {
   const play = (cluster: Cluster): void => {
+    if (options.setup !== undefined) setUp(cluster, options.setup, schedule.seed);
     schedule.steps.forEach((step, i) => {
-      if (step.do === 'write') act(cluster, step, i, options);
+      if (step.do === 'write') act(cluster, step, i, options, wrote);
       else takeStep(cluster, step, i);
     });
   };
@@ -238,30 +291,49 @@ function runOnce<T extends Storable<T>>(
   return runSchedule(schedule, { play, check, tell }).failure;
 }
 
+function setUp(cluster: Cluster, setup: Action, seed: number): void {
+  const node = cluster.nodes[0] as SimulatedNode;
+  const store = new SimulatedStore(cluster.writes, node);
+  try {
+    const result = ofApp(() => withIdsOf(0, () => setup(store, Random.of(seed, 9))));
+    if (result instanceof Promise) result.catch(() => {});
+    refuse(result instanceof Promise, '`setup` must be synchronous, but it returned a promise.');
+  } finally {
+    store.end();
+    cluster.tell?.(`${node.name} runs the set-up, and all replicas receive it.`);
+  }
+  rest(cluster);
+}
+
 function act<T extends Storable<T>>(
   cluster: Cluster,
   { node: index, ops: [action] }: Extract<Step, { do: 'write' }>,
   at: number,
   { actions }: ConvergenceOptions<T>,
+  wrote: Listeners['wrote'],
 ): void {
   const node = cluster.nodes[index % cluster.nodes.length] as SimulatedNode;
   if (action?.op !== 'insert' || node.core === null || node.isLeaving || node.isClone) return;
   if (cluster.processes.isPaused(node)) return;
-  const store = new SimulatedStore(cluster.writes.hostOf(node));
+  const store = new SimulatedStore(cluster.writes, node);
   try {
-    ofApp(() => (actions[action.at] as Action)(store, new Random(Number(action.element))));
+    ofApp(() => withIdsOf(at + 1, () => (actions[action.at] as Action)(store, new Random(Number(action.element)))));
   } catch (error) {
     // Reading or writing a corrupt record is expected to throw. An app would retry later.
     if (!cluster.disasters.hasLostRecords || !isCorruptionError((error as SimulationFailure).cause)) throw error;
   } finally {
-    const written = [...store.end()].map(placeText).join(', ') || 'nothing';
+    const paths = [...store.end()];
+    if (paths.length > 0) wrote?.(action.at);
+    const written = [...new Set(paths.map(placeText))].join(', ') || 'nothing';
     cluster.tell?.(`${at + 1}. ${node.name} does "${action.at}", which writes ${written}`);
   }
 }
 
 /** Names a record in the app's terms: `set seats "ann"`, `register user:1.name`. */
 function placeText(path: Path): string {
+  const stock = stockRecordAt(path);
   const { key, fields, type, element } = parsePath(path);
+  if (stock !== null) return `stock ${[key, ...fields.slice(0, -1)].join('.')}`;
   const place = `${type} ${[key, ...fields].join('.')}`;
   return element === undefined ? place : `${place} ${textOf(element)}`;
 }
@@ -277,8 +349,13 @@ function checkAgreement<T extends Storable<T>>(cluster: Cluster, { read, invaria
   const readAll = cluster.nodes
     .filter((node) => !cluster.membership.isOut(node))
     .map((node) => {
-      const value = ofApp(() => read(new SimulatedStore(cluster.writes.hostOf(node))));
-      return { name: node.name, value, encoded: encoded(value) };
+      const store = new SimulatedStore(cluster.writes, node);
+      try {
+        const value = ofApp(() => read(store));
+        return { name: node.name, value, encoded: encoded(value) };
+      } finally {
+        store.end();
+      }
     });
   const [first, ...others] = readAll;
   if (first === undefined) return;

@@ -1,15 +1,21 @@
 /** The store that `testConvergence` passes to actions. An app's functions run on it as on the store from `open`. */
-import type { Actor } from '../../../crdts/dot.ts';
+import type { Actor, Dot } from '../../../crdts/dot.ts';
 import type { Edit } from '../../../crdts/engine.ts';
 import { HearsayError } from '../../../crdts/error.ts';
 import { Handles, type Host } from '../../../crdts/handles.ts';
-import type { StockKeeper } from '../../../crdts/host.ts';
+import { removalsUnder, type StockKeeper } from '../../../crdts/host.ts';
 import type { Lists } from '../../../crdts/list-counts.ts';
 import type { Path } from '../../../crdts/path.ts';
 import type { Positions } from '../../../crdts/positions.ts';
 import type { Entry } from '../../../crdts/record.ts';
 import type { AppStore } from '../../api/store/app-store.ts';
+import type { SpaceContext } from '../../api/store/space/context.ts';
 import { Drafting } from '../../api/store/space/drafting.ts';
+import type { Replica } from '../../core/replica/replica.ts';
+import type { Write } from '../../runtime/node/write.ts';
+import { simulatedContext } from './simulated-context.ts';
+import type { SimulatedNode } from './simulated-node.ts';
+import type { Writes } from './writes.ts';
 
 /** A placeholder actor for drafting a batch. The real write uses the replica's own actor. */
 const NOBODY = '\0\0\0\0\0\0\0\0' as Actor;
@@ -17,11 +23,11 @@ const NOBODY = '\0\0\0\0\0\0\0\0' as Actor;
 export class SimulatedStore extends Handles<void> implements AppStore<void> {
   readonly #host: BatchingHost;
 
-  /** `host`: reads and writes at a simulated replica. */
-  constructor(host: Host<void>) {
-    const batching = new BatchingHost(host);
-    super(batching);
-    this.#host = batching;
+  /** `node` must be running. The store serves one call of the app, and `end` must follow. */
+  constructor(writes: Writes, node: SimulatedNode) {
+    const host = new BatchingHost(writes, node);
+    super(host);
+    this.#host = host;
   }
 
   batch(compose: (store: this) => unknown): void {
@@ -30,28 +36,44 @@ export class SimulatedStore extends Handles<void> implements AppStore<void> {
 
   /** Rejects further writes, which would belong to no step of the schedule. Returns the paths written so far. */
   end(): ReadonlySet<Path> {
-    this.#host.isOver = true;
+    this.#host.end();
     return this.#host.written;
   }
 }
 
+/** Stands for the result of a write, to which a collection adds the id of a new row. */
+const WRITTEN = {} as Write;
+
 class BatchingHost implements Host<void> {
-  readonly #host: Host<void>;
+  #host: Host<void>;
+  #apply: (edits: readonly Edit[]) => readonly Dot[];
   readonly #drafting: Drafting;
+  /** The paths of the batches that changed something. */
   readonly written = new Set<Path>();
-  isOver = false;
+  #isOver = false;
 
   readonly positions: Positions;
+  readonly context: SpaceContext;
 
-  constructor(host: Host<void>) {
-    this.#host = host;
-    this.positions = host.positions as Positions;
+  constructor(writes: Writes, node: SimulatedNode) {
+    this.#host = writes.hostOf(node);
+    this.#apply = writes.write.bind(writes, node);
+    this.positions = this.#host.positions as Positions;
+    this.context = simulatedContext(this, (node.core as Replica).indexSets);
     this.#drafting = new Drafting({
-      entries: (path) => host.entries(path),
-      scan: (start, end, reverse) => host.scan(start, end, reverse),
+      entries: (path) => this.#host.entries(path),
+      scan: (start, end, reverse) => this.#host.scan(start, end, reverse),
       nextDot: () => ({ actor: NOBODY, n: 1 }),
-      lists: () => host.lists,
+      lists: () => this.#host.lists,
     });
+  }
+
+  end(): void {
+    this.#isOver = true;
+    this.context.showEmpty();
+    // A collection has queued microtasks, which run only after the whole test. They must not keep each cluster alive.
+    this.#host = { entries: () => [], scan: () => [], write() {}, nowMs: Date.now, stocks: this.#host.stocks };
+    this.#apply = () => [];
   }
 
   entries(path: Path): readonly Entry[] {
@@ -74,24 +96,32 @@ class BatchingHost implements Host<void> {
     return this.#host.nowMs();
   }
 
-  write(edits: readonly Edit[]): void {
-    this.#refuseWhenOver();
-    if (this.#drafting.draft === null) this.#carryOut(edits);
-    else this.#drafting.add(edits);
+  write(edits: readonly Edit[]): Write {
+    return this.#around(edits, () => (this.#drafting.draft ? this.#drafting.add(edits) : this.#carryOut(edits)));
   }
 
-  batch(compose: () => unknown): void {
+  removeUnder(prefix: Path): Write {
+    return this.write(removalsUnder(this, prefix));
+  }
+
+  batch(compose: () => unknown): Write {
+    return this.#around(null, () => this.#carryOut(this.#drafting.compose(compose)));
+  }
+
+  #around(edits: readonly Edit[] | null, run: () => void): Write {
     this.#refuseWhenOver();
-    this.#carryOut(this.#drafting.compose(compose));
+    return this.context.aroundWrite(edits, () => {
+      run();
+      return WRITTEN;
+    });
   }
 
   #carryOut(edits: readonly Edit[]): void {
-    for (const { path } of edits) this.written.add(path);
-    this.#host.write(edits);
+    if (this.#apply(edits).length > 0) for (const { path } of edits) this.written.add(path);
   }
 
   #refuseWhenOver(): void {
-    if (!this.isOver) return;
+    if (!this.#isOver) return;
     const text =
       'An action of testConvergence wrote after it had returned. Actions must be synchronous and must not await anything.';
     throw new HearsayError('InvalidOption', text, { option: 'actions' });

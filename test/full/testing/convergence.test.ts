@@ -1,7 +1,8 @@
 /** `testConvergence` as an app's author uses it: with the app's own functions, and with useful failure reports. */
-import { describe, expect, test } from 'vitest';
+import { describe, expect, onTestFinished, test, vi } from 'vitest';
+import { collection, counter, defineCollection, set } from '../../../src/app/collections/index.ts';
 import { type AppStore, open } from '../../../src/index.ts';
-import { type ConvergenceOptions, testConvergence, type TestStore } from '../../../src/testing/index.ts';
+import { type ConvergenceOptions, type Random, testConvergence, type TestStore } from '../../../src/testing/index.ts';
 import { type ProfileName, PROFILES } from '../../../src/testing/core/profiles.ts';
 import { runs, SEED } from '../../support/effort.ts';
 
@@ -18,10 +19,39 @@ const book = <W>(store: AppStore<W>, guest: string): W =>
 const booking = {
   actions: {
     book: (store, random) => book(store, random.pick(['ann', 'bob', 'eve'])),
-    look: (store) => store.set('seat').size,
   },
   read: (store) => ({ seated: [...store.set<string>('seat')], booked: store.counter('booked').get() }),
 } satisfies ConvergenceOptions<{ seated: string[]; booked: number }>;
+
+const orders = defineCollection(
+  'orders',
+  { item: '', lines: counter(), tags: set<string>() },
+  { isOrdered: true, indexes: ['item'] },
+);
+
+const shop = {
+  setup: (store: TestStore) => collection(store, orders).insert({ id: 'first', item: 'tea' }),
+  actions: {
+    order: (store: TestStore) =>
+      store.batch(() => {
+        const rows = collection(store, orders);
+        const { id } = rows.insert({ item: 'cup' });
+        rows.update(id, { lines: { add: 1 }, tags: ['new'] });
+        expect(rows.get(id)).toEqual({ id, item: 'cup', lines: 1, tags: ['new'] });
+      }),
+    change: (store: TestStore, random: Random) => {
+      const rows = collection(store, orders);
+      const cups = rows.query({ where: { item: 'cup' } });
+      const { length } = cups.get();
+      if (length === 0) return;
+      const { id } = random.pick(cups.get());
+      if (random.chance(0.5)) return void rows.move(id, { after: null });
+      rows.delete(id);
+      expect(cups.get()).toHaveLength(length - 1);
+    },
+  },
+  read: (store: TestStore) => collection(store, orders).query().get(),
+};
 
 const messageOf = (act: () => unknown): string => {
   try {
@@ -44,6 +74,8 @@ describe('a vacuous test', () => {
     ['a misspelt profile', { actions, read, profile: 'partition' as never }],
     ['no function to read', { actions, read: undefined as never }],
     ['an action that is not a function', { actions: { add: 3 as never }, read }],
+    ['an asynchronous set-up', { actions, read, setup: async () => {} }],
+    ['a set-up that is not a function', { actions, read, setup: {} as never }],
     ['an asynchronous invariant', { actions, read, invariant: (async () => false) as never }],
     [
       'a read function that returns nothing',
@@ -54,7 +86,77 @@ describe('a vacuous test', () => {
   });
 });
 
+describe('a shop that gets deliveries of 5', () => {
+  const sell = (store: TestStore): void => {
+    if (store.counter('teapots').get() > 0) store.counter('teapots').subtract(1);
+  };
+
+  test('oversells with a counter, within the default runs of any seed', () => {
+    for (let i = 0; i < runs(3); i++) {
+      const attempt = (): unknown =>
+        testConvergence({
+          actions: { deliver: (store) => store.counter('teapots').add(5), sell },
+          read: (store) => store.counter('teapots').get(),
+          invariant: (left) => left >= 0 || 'Oversold',
+          seed: SEED + 1_000 * i,
+        });
+      expect(attempt).toThrow('Oversold');
+    }
+  });
+
+  test('does not oversell with a stock', () => {
+    const { idleActions } = testConvergence({
+      actions: {
+        deliver: (store) => store.batch(() => [store.stock('teapots').add(5), store.counter('left').add(5)]),
+        sell: (store) =>
+          store.stock('teapots').share > 0 &&
+          store.batch(() => [store.stock('teapots').take(1), store.counter('left').subtract(1)]),
+      },
+      read: (store) => ({ stock: store.stock('teapots').get(), left: store.counter('left').get() }),
+      invariant: ({ stock, left }) => stock === left,
+      seed: SEED,
+      runs: runs(30),
+    });
+    expect(idleActions).toEqual([]);
+  });
+});
+
 describe('testConvergence', () => {
+  test('runs collections, and every replica has the set-up before its first action', () => {
+    const look = (store: TestStore): void => {
+      expect(collection(store, orders).get('first')).toMatchObject({ item: 'tea' });
+      store.counter('looks').add(1);
+    };
+    const report = testConvergence({ ...shop, actions: { ...shop.actions, look }, runs: 20, seed: SEED });
+    expect(report).toEqual({ runs: 20, seed: SEED, idleActions: [] });
+  });
+
+  test('repeats a failure with the same generated ids', () => {
+    const fail = (): unknown => testConvergence({ ...shop, invariant: (rows) => rows.length < 3, seed: 1 });
+    const message = messageOf(fail);
+    expect(message).toMatch(
+      /A runs the set-up.+\n {2}1\. \w does "order".+\n {2}2\. \w does "order".+\n {2}All faults/,
+    );
+    expect(messageOf(fail)).toBe(message);
+  });
+
+  test('reports the actions that never wrote anything', () => {
+    const warn = vi.spyOn(console, 'warn').mockImplementation(() => {});
+    onTestFinished(() => warn.mockRestore());
+    const { idleActions } = testConvergence({
+      actions: {
+        ...booking.actions,
+        refund: (store) => store.counter('paid').get() > 0 && store.counter('paid').subtract(1),
+        cancel: (store) => store.set('seat').remove('nobody'),
+      },
+      read: booking.read,
+      runs: 10,
+      seed: SEED,
+    });
+    expect(idleActions).toEqual(['refund', 'cancel']);
+    expect(warn.mock.calls).toEqual([[expect.stringContaining('"refund", "cancel" wrote nothing in 10 runs')]]);
+  });
+
   test('accepts the functions that an app uses with its store, including batches', async () => {
     const store = await open({ storage: 'memory' });
     await book(store, 'ann');
@@ -142,6 +244,7 @@ describe('testConvergence', () => {
     'passes a correct app under any disk and membership faults: %s',
     (profile) => {
       for (const replicas of [1, 3, 4]) testConvergence({ ...booking, profile, replicas, runs: runs(4), seed: SEED });
+      testConvergence({ ...shop, profile, runs: runs(1), seed: SEED });
     },
   );
 

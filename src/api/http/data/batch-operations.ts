@@ -16,16 +16,7 @@ import { checkKey } from '../server/callers.ts';
 import type { AskedType } from './kinds.ts';
 import { isBlindPut, putValue } from './put.ts';
 import { EDITS, editsOf, POSITIONS, rowWriteOf } from './row-writing.ts';
-import {
-  checkFields,
-  isBlindOperation,
-  OPERATION_BODY,
-  operate,
-  placeAt,
-  PUT_BODY,
-  remove,
-  TYPES,
-} from './values.ts';
+import { checkFields, isBlindOperation, OPERATION_BODY, operate, placeAt, PUT_BODY, remove, TYPES } from './values.ts';
 
 export const OPERATION: Schema = {
   ...object(
@@ -78,7 +69,10 @@ export function stepOf(operation: Body, { caller, isHint = false }: Pick<Call, '
       return { isBlind: false, apply: (places) => remove(placeAt(places, address), type) };
     default:
       if (type === undefined) throw invalidRequest("This operation needs a 'type': counter, set, list or row.");
-      return { isBlind: isBlindOperation(type, body), apply: (places) => operate(placeAt(places, address), type, body) };
+      return {
+        isBlind: isBlindOperation(type, body),
+        apply: (places) => operate(placeAt(places, address), type, body),
+      };
   }
 }
 

@@ -36,6 +36,7 @@ export function withReadBudget(host: BatchingHost & Pick<RowHost, 'context'>): A
     nowMs: () => host.nowMs(),
     check: (options, name) => host.check?.(options, name),
     positions: host.positions!,
+    stocks: host.stocks,
     context: host.context,
     get lists() {
       return host.lists;

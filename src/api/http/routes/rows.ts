@@ -133,4 +133,3 @@ function write(call: Call): Promise<Answer> {
     }
   });
 }
-
