@@ -16,9 +16,6 @@
  * the same value and that the invariant holds. The store is real; only time, the network and disks are simulated. A
  * failing run is shrunk to as few steps as possible, and the error lists them.
  *
- * Each run draws its own weights for the actions, and leaves some out. With equal weights, a delivery of 5 always outruns
- * sales of 1, and no run ever sells the last item. See Groce et al., *Swarm testing* (2012).
- *
  * Replicas can converge on a state that is wrong for the app, such as two valid writes that conflict. Only the
  * invariant can detect that.
  */
@@ -42,6 +39,7 @@ import { shrink } from './shrink.ts';
 import { withIdsOf } from './simulated-context.ts';
 import type { SimulatedNode } from './simulated-node.ts';
 import { SimulatedStore } from './simulated-store.ts';
+import { Swarm } from './swarm.ts';
 
 /**
  * The store that an action receives: one simulated replica with handles and batches, which `collection` also accepts.
@@ -83,9 +81,6 @@ export interface ConvergenceReport {
 }
 
 const RUNS = 200;
-
-/** An action's weight in a run is one of these. */
-const WEIGHTS = [0, 1, 1, 4, 16];
 
 /** The maximum number of runs spent on shrinking, which take about a second. */
 const TRIES_MAX = 500;
@@ -232,21 +227,22 @@ function isSameError(one: unknown, other: unknown): boolean {
 }
 
 /**
- * Generates a random schedule in which every write stands for an app action. The write's operation holds the action's
+ * Generates a random schedule in which app actions replace the writes. The write's operation holds the action's
  * name and its own seed, so the action gets the same random numbers when other steps are removed. There are no leaves,
  * because the app does not expect partial replicas.
  */
 function scheduleFor(seed: number, replicas: number, profile: ProfileName, names: readonly string[]): Schedule {
   const { steps, ...others } = randomSchedule(seed, profile, replicas);
   const random = Random.of(seed, 7);
-  const weights = weightsFor(seed, names);
+  const swarm = new Swarm(Random.of(seed, 8), names);
   const actions = steps.flatMap((step): Step[] => {
     switch (step.do) {
       case 'write':
       case 'quorum-write': {
         const { node } = step;
-        const at = random.weighted(weights);
-        return [{ do: 'write', node, ops: [{ op: 'insert', at, element: random.int(2 ** 31) }] }];
+        return swarm
+          .next()
+          .map((at) => ({ do: 'write', node, ops: [{ op: 'insert', at, element: random.int(2 ** 31) }] }));
       }
       case 'age':
         return [
@@ -258,14 +254,6 @@ function scheduleFor(seed: number, replicas: number, profile: ProfileName, names
     }
   });
   return { ...others, steps: actions };
-}
-
-function weightsFor(seed: number, names: readonly string[]): Record<string, number> {
-  const random = Random.of(seed, 8);
-  for (;;) {
-    const weights = names.map((name) => [name, random.pick(WEIGHTS)] as const);
-    if (weights.some(([, weight]) => weight > 0)) return Object.fromEntries(weights);
-  }
 }
 
 interface Listeners {

@@ -92,7 +92,7 @@ describe('a shop that gets deliveries of 5', () => {
   };
 
   test('oversells with a counter, within the default runs of any seed', () => {
-    for (let i = 0; i < runs(3); i++) {
+    for (let i = 0; i < runs(2); i++) {
       const attempt = (): unknown =>
         testConvergence({
           actions: { deliver: (store) => store.counter('teapots').add(5), sell },

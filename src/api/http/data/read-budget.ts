@@ -9,8 +9,8 @@ import type { Entry } from '../../../../crdts/record.ts';
 import type { RowHost } from '../../../core/replica/outcomes/lost-rows.ts';
 import type { ApiPlaces, BatchingHost } from '../../types/api-store.ts';
 
-/** As for the write rules of one batch. */
-const READS_MAX = 200_000;
+/** Ten for each record that a batch may write. */
+const READS_MAX = 100_000;
 /** A record counts once more for each of these in its values. */
 const READ_BYTES = 1_024;
 
