@@ -18,6 +18,7 @@ import {
   type ClusterKey,
   generateKey,
   HearsayError,
+  keyInUse,
   loadKey,
   nearby,
   openReadOnly,
@@ -94,17 +95,18 @@ export async function credentialsOf(options: CredentialOptions, env = process.en
       'Add --role leaf, or start a member with the cluster key.',
     );
   }
-  const provided = await keyFromOptions(options, env);
-  const saved = existsSync(keyFileOf(options.dir)) ? keyIn(keyFileOf(options.dir)) : undefined;
-  if (provided !== undefined && saved !== undefined && provided.text() !== saved.text()) throw otherKey(options.dir);
   const { dir, join: urls = [] } = options;
+  const provided = await keyFromOptions(options, env);
+  const saved = existsSync(keyFileOf(dir)) ? keyIn(keyFileOf(dir)) : undefined;
+  // After a rotation, a supervisor may still pass the first key.
+  if (provided && saved && keyInUse(dir, provided).text() !== keyInUse(dir, saved).text()) throw otherKey(dir);
   // With --join, an interrupted attempt to create a cluster is not resumed.
   const isBegun = existsSync(foundingFileOf(dir)) && (options.new === true || urls.length === 0);
   const key = provided ?? saved ?? (isBegun ? keyIn(foundingFileOf(dir)) : undefined);
   if (key !== undefined) {
     if (isBegun || (options.new === true && !(await holdsStore(dir))))
       return founding(dir, key, provided === undefined);
-    return { ...NOTHING, key, ...(saved === undefined && { keep: () => keepKey(dir, key) }) };
+    return { ...NOTHING, key, ...(saved === undefined && { keep: () => keepKey(dir, keyInUse(dir, key)) }) };
   }
   if (options.keyNeeded === undefined && options.new !== true) return NOTHING;
   return foundCluster(options, options.keyNeeded ?? '--new');

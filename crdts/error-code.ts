@@ -483,6 +483,11 @@ export type ErrorCode =
   | 'KeyFileNotWritable'
   /** The key file exists, and is never overwritten. Remedy: Use another path. */
   | 'KeyFileExists'
+  /**
+   * The cluster key was not changed on every member: one is missing, the old key is still needed, or the supplied key is
+   * not new. Remedy: See `hearsay key status`, and repeat the command.
+   */
+  | 'KeyChangeRefused'
   /** The two nodes have different keys, or the token is from another cluster. Remedy: Check the key or token. */
   | 'WrongKey'
   /**

@@ -157,6 +157,9 @@ export type { FunctionCall, ServerFunction, ServerFunctions } from './runtime/op
 export type { Backend } from './api/store/app-backend.ts';
 export type { Invitation } from './platform/auth/invitation.ts';
 export { type KeySource, loadKey, saveKey } from './platform/auth/key-file.ts';
+export { keyInUse } from './platform/auth/keyring-file.ts';
+export type { KeyStatus, MemberKeys } from './runtime/keys/rotation.ts';
+export type { LockedOut } from './runtime/keys/token-uses.ts';
 export type { ContentsOptions, Inspector } from './api/store/space/inspector.ts';
 export type { Log, Logger } from './runtime/node/logger.ts';
 export type { MeshStatus } from './runtime/mesh/mesh.ts';

@@ -1,6 +1,14 @@
 /** The cluster commands: listing, inviting and removing members, and managing keys and tokens. */
 import { type Client, ClientError, type ListedToken, type Member, type Status } from '../../src/api/client/index.ts';
-import { generateKey, type Invitation, loadKey, saveKey, type SpaceRight } from '../../src/index.ts';
+import {
+  type ClusterKey,
+  generateKey,
+  type Invitation,
+  keyInUse,
+  loadKey,
+  saveKey,
+  type SpaceRight,
+} from '../../src/index.ts';
 import { connect, type NodeAddress, parseNodeUrl } from '../client.ts';
 import { confirm } from '../confirm.ts';
 import { inviteLine, keyFileOf } from '../credentials.ts';
@@ -135,7 +143,7 @@ async function statusAt(address: NodeAddress): Promise<Status> {
 
 function keyIn(dir: string): ReturnType<typeof loadKey> {
   try {
-    return loadKey({ file: keyFileOf(dir) });
+    return keyInUse(dir, loadKey({ file: keyFileOf(dir) }) as ClusterKey);
   } catch (error) {
     const isMissing = /ENOENT|ENOTDIR/.test(String((error as Error).message));
     if (isMissing) return undefined;

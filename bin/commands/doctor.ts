@@ -23,6 +23,7 @@ import { keyFileOf } from '../credentials.ts';
 import { EXIT, type Failure, failureOf } from '../failure.ts';
 import { oneLine, paint, print, printJson } from '../output.ts';
 import { isLoopbackHost } from '../platform.ts';
+import { keyStatusOf, summaryOf } from './key.ts';
 
 export interface DoctorOptions extends NodeOptions {
   readonly dir: string;
@@ -56,7 +57,7 @@ export async function doctor({ json, dir, lan, ...options }: DoctorOptions, vers
     ['packages', () => checkPackages()],
     ['open files', () => diagnosed('open files')],
     ['directory', () => [...checkDirectory(home), ...diagnosed('directory')]],
-    ['keys', () => checkKeys(home)],
+    ['keys', async () => [...checkKeys(home), ...(status === null ? [] : await checkRotation(options))]],
     ['node', async () => (status === null ? [await checkAbsence(refusal, options.url)] : diagnosed('node'))],
     ['clocks', () => diagnosed('clocks')],
     ['members', () => checkMembers(status, diagnosed('members'))],
@@ -211,6 +212,14 @@ function checkKeys(dir: string): Found[] {
     found.push(warning(`${name} is set, so every program started from this shell can read it.`, todo));
   }
   return found.length === 0 ? [skipped('No cluster key found. Without one, a node listens only on loopback.')] : found;
+}
+
+/** Reports an unfinished rotation. A node without a key, an earlier release and a token below `admin` tell nothing. */
+async function checkRotation(options: NodeOptions): Promise<Found[]> {
+  const status = await keyStatusOf(connect(options)).catch(() => undefined);
+  if (status === undefined || status.phase === 'single') return [];
+  const { text, todo } = summaryOf(status);
+  return [warning(text, todo ?? 'See: hearsay key status')];
 }
 
 // ---------------------------------------------------------------- the node

@@ -3,11 +3,13 @@ import type { NodeOptions } from '../source.ts';
 import { type Command, Option } from 'commander';
 import { parseCount, parseDuration, parseTimeout } from '../arguments.ts';
 import type { InviteOptions, IssueOptions, RemoveOptions, TokenOptions } from '../commands/cluster.ts';
+import type { ReplaceOptions, RetireOptions, RotateOptions } from '../commands/key.ts';
 import type { LeaveOptions } from '../commands/leave.ts';
 import { usageFailure } from '../failure.ts';
-import { examples, readOnlyCommand, nodeCommand } from './common.ts';
+import { examples, readOnlyCommand, nodeCommand, withDir } from './common.ts';
 
 const cluster = () => import('../commands/cluster.ts');
+const key = () => import('../commands/key.ts');
 
 export function defineCluster(program: Command): void {
   nodeCommand(program, 'invite', 'Print the commands that join another machine to the cluster.')
@@ -69,10 +71,12 @@ member and takes its slots back.`,
     .addHelpText('after', examples('hearsay leave', 'hearsay leave --timeout 10m'))
     .action(async (options: LeaveOptions) => (await import('../commands/leave.ts')).leave(options));
 
-  program
+  const keyCommands = program
     .command('key')
-    .description('Create cluster keys.')
-    .addHelpText('after', examples('hearsay key create new.key'))
+    .description('Create a cluster key, or replace the key of a running cluster.')
+    .addHelpText('after', examples('hearsay key create new.key', 'hearsay key status'));
+
+  keyCommands
     .command('create')
     .description('Create a cluster key, to start nodes with or to replace a leaked key.')
     .argument('[file]', 'a new file, readable only by you; default: print the key')
@@ -87,6 +91,38 @@ the key of a cluster.`,
     .action(async (file: string | undefined, options: { readonly json?: boolean }) =>
       (await cluster()).createKey(file, options),
     );
+
+  nodeCommand(keyCommands, 'status', 'Show the keys of every member, and whom retiring the old key would lock out.')
+    .addHelpText('after', examples('hearsay key status', 'hearsay key status --json'))
+    .action(async (options: NodeOptions) => (await key()).keyStatus(options));
+
+  nodeCommand(keyCommands, 'rotate', 'Give the members a new key, and switch to it when all have it.')
+    .option('--timeout <duration>', 'how long to wait for missing members, up to 60m; default: 10s', parseTimeout(60))
+    .addHelpText(
+      'after',
+      `
+The old key works until "hearsay key retire". Until then, this command resumes
+the same rotation, on any member. Whoever has the old key can learn the new
+one, so use "hearsay key replace" after a theft.`,
+    )
+    .addHelpText('after', examples('hearsay key rotate', 'hearsay key rotate --timeout 5m'))
+    .action(async (options: RotateOptions) => (await key()).rotateKey(options));
+
+  nodeCommand(keyCommands, 'retire', 'End the old key after a rotation, with its tokens and connections.')
+    .option('--yes', 'do not ask for confirmation if that locks out devices or clients')
+    .addHelpText('after', examples('hearsay key retire', 'hearsay key retire --yes'))
+    .action(async (options: RetireOptions) => (await key()).retireKey(options));
+
+  withDir(nodeCommand(keyCommands, 'replace', 'After a theft: give this member a new key, and end all others at once.'))
+    .argument('[file]', 'the file from "hearsay key create"; default: prompt for the key')
+    .addHelpText(
+      'after',
+      `
+Run it on each member's machine, as the user that runs the member. All tokens
+stop working. With --dir, a stopped member takes the key at its next start.`,
+    )
+    .addHelpText('after', examples('hearsay key replace new.key', 'hearsay key replace new.key --dir ./.hearsay'))
+    .action(async (file: string | undefined, options: ReplaceOptions) => (await key()).replaceKey(file, options));
 
   const tokenCommands = program
     .command('token')
@@ -143,6 +179,11 @@ docs/lan/SECURITY.md.`,
       ),
     )
     .action(async (user: string, options: IssueOptions) => (await cluster()).issueToken(user, options));
+
+  nodeCommand(tokenCommands, 'exchange', 'During a key rotation, print the given token for the new key.')
+    .addHelpText('after', '\nIt has the same id, rights and expiry. Devices exchange their tokens themselves.')
+    .addHelpText('after', examples('hearsay token exchange --token-file old.token > new.token'))
+    .action(async (options: NodeOptions) => (await key()).exchangeToken(options));
 
   nodeCommand(tokenCommands, 'list', 'List the tokens, without their secrets.')
     .addHelpText('after', examples('hearsay token list', 'hearsay token list --json'))

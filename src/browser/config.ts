@@ -42,7 +42,7 @@ export function checkOptions(options: OpenOptions, token: Token | null): Config 
     name: checkName(name),
     role,
     listen: null,
-    key: null,
+    keyring: null,
     token,
     discovery: null,
     swarm: null,

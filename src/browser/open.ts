@@ -91,6 +91,7 @@ export async function openOn(page: Platform, options: OpenOptions): Promise<Stor
       platform: { ...platform, warn },
       leafSpace: isBound ? await (await import('./space.ts')).leafSpaceOf(config.space, kept) : null,
       SignIn: seal?.SignIn,
+      primitives: seal?.browserPrimitives,
       equip: (local, signIn) => {
         const dial = dialOf(() => current(own, true), signIn);
         // The app reaches these only if the browser does not keep the store.

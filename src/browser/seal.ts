@@ -13,6 +13,7 @@ export { SignIn, userOf } from '../runtime/leaves/sign-in.ts';
 export { checkAllSent, destroyStore } from '../api/store/destroying.ts';
 export { destroyPage, guardViews } from './erase.ts';
 export { invitedToken } from './invitation.ts';
+export { browserPrimitives };
 export { TokenRelay } from './token-relay.ts';
 
 /** Wraps `dial` for a `Mesh`, so that each connection authenticates with `token` and is encrypted. */

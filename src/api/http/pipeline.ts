@@ -101,11 +101,16 @@ export class Pipeline {
   readonly slots = new Slots();
   readonly #parts: PipelineParts;
   readonly #context: Context;
+  /** The verified token of each slot. In a named space, the slot's own caller has only the rights there. */
+  readonly #tokens = new WeakMap<Slot, object>();
   #tokenTimer: NodeJS.Timeout | undefined;
   #isClosing = false;
 
   constructor(parts: PipelineParts) {
     this.#parts = parts;
+    parts.admission.authority?.keyring.onChange(() => {
+      for (const slot of this.slots.all()) if (this.#hasKeyEnded(this.#tokens.get(slot))) slot.abort(keyEnded());
+    });
     const { leave, metrics, invitations, userTokens, spaces } = parts;
     this.#context = {
       store: parts.store,
@@ -118,6 +123,10 @@ export class Pipeline {
       spaces,
       isClosing: () => this.#isClosing,
     };
+  }
+
+  #hasKeyEnded(token: object | null | undefined): boolean {
+    return !!token && this.#parts.admission.authority?.keyring.hasEnded(token) === true;
   }
 
   get isClosing(): boolean {
@@ -151,6 +160,7 @@ export class Pipeline {
     const query = new Query(target.query, route.query);
     checkPrefix(caller, route, part, query);
     if (listed !== undefined && (visit.request !== null || isForwarded)) this.#letIn(visit, route, caller);
+    if (known.token !== null && visit.slot !== undefined) this.#tokens.set(visit.slot, known.token);
     if (route.isUserExport && caller.token?.user !== undefined) this.slots.holdExport(visit.slot as Slot);
     if (visit.turn !== undefined) await this.#waitFor(visit.turn, visit);
     const { headers, signal, requestId, traceparent, responseHeaders, slot } = visit;
@@ -160,6 +170,8 @@ export class Pipeline {
     if (sent !== undefined && 'bytes' in sent && slot !== undefined) this.slots.holdBody(slot, sent.bytes.length);
     // `authorize` may have taken the right away while the body arrived.
     if (listed === undefined) signal().throwIfAborted();
+    // A client can hold back its body until the key has been replaced, and would then get a token of the new one.
+    if (this.#hasKeyEnded(known.token)) throw keyEnded();
     const decoded = sent === undefined ? {} : 'json' in sent ? sent.json : decodeBody(sent);
     const unwrapped = route.unwrap?.(decoded, query.text('type'));
     const body = unwrapped?.body ?? decoded;
@@ -277,6 +289,9 @@ export const closing = (facts?: { readonly hasRun: false }): HearsayError =>
     'The node is shutting down. Use another node. Completed writes are kept and will replicate.',
     facts,
   );
+
+const keyEnded = (): HearsayError =>
+  new HearsayError('TokenRefused', 'The cluster key of the token has ended during the request. Get a new token.');
 
 /** The retry learns whether the right is lost, or the app has only failed to answer. */
 function rightsChanged({ method }: Route, space: string): HearsayError {

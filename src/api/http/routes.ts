@@ -9,6 +9,7 @@ import { GATEWAY_ROUTES } from './routes/agreement-gateway.ts';
 import { BACKUP_ROUTES, forUsers, MAINTENANCE_ROUTES, NODE_BACKUP_ROUTES } from './routes/maintenance.ts';
 import { CALL_ROUTE } from './routes/call.ts';
 import { CLUSTER_ROUTES } from './routes/cluster.ts';
+import { CLUSTER_KEY_ROUTES } from './routes/cluster-key.ts';
 import { FEED_ROUTES } from './routes/feeds.ts';
 import { FILE_ROUTES } from './routes/files.ts';
 import { INSPECT_ROUTES } from './routes/inspect.ts';
@@ -61,6 +62,7 @@ export const ROUTES: readonly Route[] = [
   RIGHTS_ROUTE,
   ...USAGE_ROUTES,
   ...USER_TOKEN_ROUTES,
+  ...CLUSTER_KEY_ROUTES,
   SIGN_IN_ROUTE,
   ...INVITATION_ROUTES,
   CALL_ROUTE,

@@ -6,6 +6,7 @@ import { HearsayError } from '../../../crdts/error.ts';
 import type { ListedToken } from '../../core/cluster/tokens.ts';
 import type { Invitation } from '../../platform/auth/invitation.ts';
 import type { IssueOptions } from '../../platform/auth/issuer.ts';
+import type { Primitives } from '../../platform/auth/primitives.ts';
 import type { Token } from '../../platform/auth/token.ts';
 import type { SignIn } from '../../runtime/leaves/sign-in.ts';
 import type { Network, NetworkOptions } from '../../runtime/mesh/network.ts';
@@ -24,7 +25,9 @@ export interface StoreParts extends Omit<SpaceParts, 'space' | 'grant' | 'readin
   readonly leafSpace: LeafSpace | null;
   /** The class that holds the token. Undefined without the options `token` and `user`. A page loads it on demand. */
   readonly SignIn: typeof SignIn | undefined;
-  /** Called when `status().signIn` may have changed. `renewed` is set once the token function has supplied a token. */
+  /** With these, `SignIn` keeps exchanged tokens. */
+  readonly primitives?: Primitives | undefined;
+  /** Called when `status().signIn` may have changed. `renewed` is set once the token is not the one of the options. */
   readonly signInChanged?: ((renewed: Token | null) => void) | undefined;
   /** Creates the features and services for the new default space. */
   readonly equip: (
@@ -69,7 +72,8 @@ class LocalStore implements StoreBackend {
 
   constructor(parts: StoreParts) {
     const { config, storage, leafSpace } = parts;
-    const signIn = (this.#signIn = parts.SignIn && new parts.SignIn(config, storage, leafSpace?.rightsOf));
+    const signIn = (this.#signIn =
+      parts.SignIn && new parts.SignIn(config, storage, leafSpace?.rightsOf, parts.primitives));
     const space = new LocalSpace({ ...parts, space: leafSpace?.options, grant: signIn?.claims }, this.#asOwner());
     const { features, ...services } = parts.equip(space, signIn);
     for (const feature of [features.files, features.agreement, features.spaces, features.feeds])

@@ -9,6 +9,7 @@ import { hex } from '../../core/protocol/terms.ts';
 import { roleInNodeWith } from '../../core/replica/roles.ts';
 import { createToken } from '../../platform/auth/issuer.ts';
 import { derive } from '../../platform/auth/key.ts';
+import { nodePrimitives } from '../../platform/auth/node-primitives.ts';
 import type { Storage } from '../../platform/storage/contract.ts';
 import { eraseLmdb, finishErasure } from '../../platform/storage/lmdb/erase.ts';
 import { openLmdb } from '../../platform/storage/lmdb/lmdb.ts';
@@ -113,7 +114,7 @@ export async function openIn(environment: Environment, options: OpenOptions): Pr
   const [limits, withAuthorize] = splitSpaces(withSpaces);
   const [rights, others] = splitAuthorize(withAuthorize);
   const checked = checkOptions(others);
-  const { key, dir, role, logger } = checked;
+  const { keyring, dir, role, logger } = checked;
   if (oidc !== undefined && [oidc].flat().some(({ identify }) => (identify ?? rights.authorize) === undefined))
     logger.warn({}, 'users who sign in get no rights; grant them with identify or authorize');
   // The working directory may change before `destroy`.
@@ -230,11 +231,12 @@ export async function openIn(environment: Environment, options: OpenOptions): Pr
       config,
       storage,
       platform,
-      founding: key === null ? undefined : hex(derive(key.sealPsk, 'hearsay cluster 1', 16)),
+      founding: keyring === null ? undefined : hex(derive(keyring.current.sealPsk, 'hearsay cluster 1', 16)),
       leafSpace:
         config.space !== undefined || isBound
           ? await (await environment.loadLeaf()).leafSpaceOf(config.space, storage)
           : null,
+      primitives: nodePrimitives,
       SignIn: (options.token ?? options.user) === undefined ? undefined : SignIn,
       equip,
     });
@@ -276,9 +278,10 @@ function listen(
     spaceLeaves: () => member?.spaces.leaves.links() ?? [],
     links: () => node.status().links,
     arrivalOf: (link) => peers.arrivals.of(link),
-    isRevoked: (_, token) => isRevoked(replica.engine, token),
+    isRevoked: (_, token) => config.keyring?.hasEnded(token) === true || isRevoked(replica.engine, token),
+    keys: peers.keys,
   });
-  const carriers = channels && new CarrierServer(node, channels, config.key, config.logger);
+  const carriers = channels && new CarrierServer(node, channels, config.keyring, config.logger);
   space.emitter.on('closing', () => carriers?.close());
   return environment.serve(parts, {
     where: config.listen,
@@ -293,20 +296,20 @@ function listen(
 const serverFor = ({ features }: LocalSpace, url: string | undefined): ReturnType<ServerFor> =>
   features.map((feature) => feature.serverFor?.(url)).find((each) => each !== undefined);
 
-function issuerOf({ node, config: { key } }: LocalSpace): Issuer {
+function issuerOf({ node, config: { keyring } }: LocalSpace): Issuer {
   return {
     createToken: (claims) => {
-      if (key !== null) return createToken(key, claims);
+      if (keyring !== null) return createToken(keyring.current, claims);
       throw new HearsayError('KeyMissing', 'Cannot create a token without a cluster key. Set the option key.');
     },
-    issueToken: (options) => new UserTokens(node, key).issue(options),
-    revokeUser: (user) => new UserTokens(node, key).revoke(user),
+    issueToken: (options) => new UserTokens(node, keyring).issue(options),
+    revokeUser: (user) => new UserTokens(node, keyring).revoke(user),
   };
 }
 
 /**
  * Returns the config with the saved name, whether the store is a leaf's copy of a named space, and the code for a member's
- * spaces if it has any. Closes the storage if it cannot be read.
+ * spaces if it has any. Loads the saved keys. Closes the storage if it cannot be read.
  */
 async function readSaved(
   environment: Environment,
@@ -314,6 +317,7 @@ async function readSaved(
   storage: Storage,
 ): Promise<[Config, boolean, SpacesParts['preloaded']]> {
   try {
+    if (config.dir !== null) config.keyring?.load(resolve(config.dir));
     const name = (config.isNameGiven === true ? undefined : savedName(storage)) ?? config.name;
     return [{ ...config, name }, storage.get(LEAF_SPACE_KEY) !== undefined, await environment.preloadSpaces(storage)];
   } catch (error) {

@@ -35,12 +35,16 @@ export class PageAdmission {
   #known: readonly AddressedMember[] = [];
   #isOfKnown: (origin: string) => boolean;
 
-  constructor({ key, addresses, logger }: Config, cors: readonly string[], members: () => readonly AddressedMember[]) {
-    this.#pages = { origins: cors, isOfCluster: this.isOfCluster, hasKey: key !== null };
+  constructor(
+    { keyring, addresses, logger }: Config,
+    cors: readonly string[],
+    members: () => readonly AddressedMember[],
+  ) {
+    this.#pages = { origins: cors, isOfCluster: this.isOfCluster, hasKey: keyring !== null };
     this.#logger = logger;
     this.#members = members;
     this.#self = { role: 'member', status: 'up', addresses: addresses ?? [] };
-    this.#isOfKnown = clusterOrigins([this.#self], key !== null);
+    this.#isOfKnown = clusterOrigins([this.#self], keyring !== null);
   }
 
   /** Whether a member may have served a page of this origin. */

@@ -49,10 +49,12 @@ export async function serve(
   { where, config, hasRules, oidc, functions, accept }: ServingOptions,
 ): Promise<Served> {
   const { host, port, connectionsMax, tls, cors, serve: dir } = where;
-  const { logger, key } = config;
+  const { logger, keyring } = config;
   const { engine } = node.subject();
   const meter = new HttpMeter();
-  const invitations = dir === null || key === null ? undefined : new Invitations();
+  const invitations = dir === null || keyring === null ? undefined : new Invitations();
+  // Whoever had the old key may have made an invitation.
+  keyring?.onChange((isReplaced) => isReplaced && invitations?.clear());
   let consolePort: number | undefined;
   let consoleFiles: Promise<ConsoleFiles> | undefined;
   const pages = new PageAdmission(config, cors, () => node.members());
@@ -63,10 +65,10 @@ export async function serve(
     metrics,
     cors,
     isOfCluster: pages.isOfCluster,
-    files: dir === null ? undefined : await filesIn(dir, key !== null, () => consolePort),
-    loadConsole: () => (consoleFiles ??= loadConsole(key !== null)),
-    authority: key === null ? undefined : { key, isRevoked: (_, token) => isRevoked(engine, token) },
-    userTokens: new UserTokens(node, key),
+    files: dir === null ? undefined : await filesIn(dir, keyring !== null, () => consolePort),
+    loadConsole: () => (consoleFiles ??= loadConsole(keyring !== null)),
+    authority: keyring === null ? undefined : { keyring, isRevoked: (_, token) => isRevoked(engine, token) },
+    userTokens: new UserTokens(node, keyring),
     oidc,
     leave,
     invitations,
@@ -85,7 +87,7 @@ export async function serve(
     answerOther: (request, socket, head) => answerWithoutUpgrade(server, request, socket, head),
     upgradeOther: watchSockets(api),
     connectionsMax: Math.min(connectionsMax, Math.floor(PEERS_SHARE * openFilesMax())),
-    hasUsers: key !== null,
+    hasUsers: keyring !== null,
   });
   const listening = await listen(server, { host, port });
   const servers = [server];

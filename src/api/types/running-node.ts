@@ -7,6 +7,8 @@ import type { Gateway } from '../../runtime/coordination/gateway.ts';
 import type { Grant } from '../../core/cluster/grants.ts';
 import type { LinkId, LinkStatus } from '../../core/protocol/terms.ts';
 import type { FeedGateway, FeedsOperator } from '../../runtime/feed/contract.ts';
+import type { Keyring } from '../../runtime/keys/keyring.ts';
+import type { KeyRotation } from '../../runtime/keys/rotation.ts';
 import type { Arrival, ListedLink } from '../../runtime/mesh/arrivals.ts';
 import type { ApiSpaces } from './api-spaces.ts';
 import type { ApiStore } from './api-store.ts';
@@ -20,6 +22,8 @@ export interface RunningNode {
   readonly gateway?: (() => Promise<Gateway>) | undefined;
   /** The same for a named space. `grant` only limits the number of spaces. */
   readonly gatewayIn?: ((space: string, grant: Grant | undefined) => Gateway) | undefined;
+  /** Undefined without a cluster key. */
+  readonly keys?: { readonly keyring: Keyring; readonly rotation: KeyRotation } | undefined;
   /** Undefined on a leaf. */
   readonly spaces?: ApiSpaces | undefined;
   readonly feeds?: (FeedGateway & FeedsOperator) | undefined;

@@ -80,6 +80,11 @@ export class Invitations {
     return () => void (this.#open = [...this.#open, used].slice(-INVITATIONS_MAX));
   }
 
+  /** Invalidates all codes. */
+  clear(): void {
+    this.#open = [];
+  }
+
   #triesOf(from: string, nowMs: number): Tries {
     const tries = this.#tries.get(from);
     return tries !== undefined && nowMs - tries.sinceMs < TRIES_MS ? tries : { sinceMs: nowMs, count: 0 };

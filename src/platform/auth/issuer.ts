@@ -8,6 +8,7 @@ import { ClusterKey, parseKey } from './key.ts';
 import { nodePrimitives } from './node-primitives.ts';
 import {
   decodeClaims,
+  encodeClaims,
   invalidToken,
   newClaims,
   parseToken,
@@ -155,6 +156,15 @@ export function checkUser(user: unknown): void {
 /** Returns the secret pre-shared key for a handshake with a leaf that presents these claims, valid or not. */
 export const pskOfClaims = (key: ClusterKey, claimBytes: Uint8Array): Uint8Array =>
   pskOf(nodePrimitives, secretOf(key, claimBytes));
+
+/** Returns the secret that a token with these claims has under `key`. */
+export const secretFor = (key: ClusterKey, claims: TokenClaims): Uint8Array => secretOf(key, encodeClaims(claims));
+
+/** Whether the token was created with `key`. Throws `InvalidToken`. */
+export function isTokenOf(key: ClusterKey, text: string): boolean {
+  const token = parseToken(text);
+  return token.hasSecret(nodePrimitives, secretOf(key, token.claimBytes));
+}
 
 /** The inputs for checking revocation and expiry. */
 export interface TokenCheck {

@@ -53,7 +53,7 @@ export function loadKeyFile(file: string): ClusterKey {
 }
 
 /** Checks and reads through one descriptor, because the path could be replaced between the two steps. */
-function readPrivately(file: string): string {
+export function readPrivately(file: string, bytesMax: number = FILE_BYTES_MAX): string {
   let descriptor: number | undefined;
   try {
     // O_NONBLOCK avoids waiting for a writer if the path is a pipe.
@@ -61,9 +61,9 @@ function readPrivately(file: string): string {
     const stats = fstatSync(descriptor);
     if (!stats.isFile()) throw unreadable(file, 'it is not a regular file');
     if (process.platform !== 'win32' && (stats.mode & 0o077) !== 0) throw exposed(file, stats.mode & 0o777);
-    const buffer = Buffer.alloc(FILE_BYTES_MAX + 1);
+    const buffer = Buffer.alloc(bytesMax + 1);
     const length = readSync(descriptor, buffer, 0, buffer.length, 0);
-    if (length > FILE_BYTES_MAX) throw unreadable(file, `it has more than ${FILE_BYTES_MAX} bytes, but a key has 47`);
+    if (length > bytesMax) throw unreadable(file, `it has more than ${bytesMax} bytes, but a key has 47`);
     return asciiOf(buffer.subarray(0, length));
   } catch (error) {
     throw error instanceof HearsayError ? error : unreadable(file, (error as Error).message, error);
@@ -77,9 +77,14 @@ function readPrivately(file: string): string {
  * is set, throws `KeyFileExists` instead of destroying an existing key. Also throws `KeyFileNotWritable`.
  */
 export function saveKey(file: string, key: ClusterKey, { replace = false }: { replace?: boolean } = {}): void {
+  savePrivately(file, key.text(), replace);
+}
+
+/** Like `saveKey`, for any line of text. */
+export function savePrivately(file: string, line: string, replace: boolean): void {
   const draft = `${file}.${randomBytes(6).toString('hex')}.tmp`;
   try {
-    writeDurably(draft, `${key.text()}\n`);
+    writeDurably(draft, `${line}\n`);
     if (replace) renamePathNow(draft, file);
     else publish(draft, file);
     syncDirectoryNow(dirname(file));

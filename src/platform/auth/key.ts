@@ -7,7 +7,7 @@
  * label, so none reveals anything about another. The labels, and what they yield:
  *
  *     hearsay seal 1         the pre-shared key of the handshake (transport/seal.ts)
- *     hearsay discovery 1    8 bytes that identify the cluster in announcements; not secret
+ *     hearsay discovery 1    8 bytes that identify the key, also in announcements; not secret
  *     hearsay token 1        the key from which token secrets are derived (token.ts)
  */
 import { HearsayError } from '../../../crdts/error.ts';
@@ -29,6 +29,8 @@ export class ClusterKey {
   readonly tokenKey: Uint8Array;
   /** Internal: identifies the cluster. It is not secret and grants no access. */
   readonly discoveryTag: Uint8Array;
+  /** Names the key in `hearsay key status` and in logs: 16 hexadecimal digits. It is not secret. */
+  readonly id: string;
 
   /** Copies `bytes`, which must have length `KEY_BYTES`. */
   constructor(bytes: Uint8Array) {
@@ -37,6 +39,7 @@ export class ClusterKey {
     this.sealPsk = derive(bytes, 'hearsay seal 1', KEY_BYTES);
     this.tokenKey = derive(bytes, 'hearsay token 1', KEY_BYTES);
     this.discoveryTag = derive(bytes, 'hearsay discovery 1', DISCOVERY_TAG_BYTES);
+    this.id = Buffer.from(this.discoveryTag).toString('hex');
     hide(this, 'ClusterKey');
   }
 

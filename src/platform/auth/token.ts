@@ -78,7 +78,7 @@ export const TOKEN_PREFIXES_MAX = 100;
 /** The size limit of the encoded claims. It bounds unauthenticated input and keeps a token short enough to paste. */
 export const CLAIMS_BYTES_MAX = 4096;
 
-const SECRET_BYTES = 32;
+export const SECRET_BYTES = 32;
 const PREFIX = 'ht1_';
 const TEXT_CHARS_MAX = PREFIX.length + Math.ceil(((CLAIMS_BYTES_MAX + SECRET_BYTES) * 4) / 3);
 /** The year 9999, in s. */
@@ -246,7 +246,8 @@ function readUserClaims(reader: Reader, prefixes: readonly string[]): UserClaims
   };
 }
 
-function encodeClaims(claims: TokenClaims): Uint8Array {
+/** The inverse of `decodeClaims`. */
+export function encodeClaims(claims: TokenClaims): Uint8Array {
   const { id, mode, expiresMs, prefixes, writable = [], user, issuedMs = 0, quotaBytes = -1 } = claims;
   const { spaces = claims.spacesMax === undefined ? [] : [{ name: '', mode: 'read' } as SpaceRight] } = claims;
   const writer = new Writer();

@@ -7,7 +7,9 @@ import { EPHEMERAL_BYTES } from './noise.ts';
 
 /** The handshake and frame versions that this build supports. */
 export const VERSION_MIN = 1;
-export const VERSION_MAX = 1;
+export const VERSION_MAX = 2;
+/** From this version on, a connection also carries notices (sealed.ts). */
+export const VERSION_NOTICES = 2;
 
 /** Every handshake message begins with `hsl`. Protocol messages are msgpack arrays and never do. */
 export const MAGIC = Uint8Array.of(0x68, 0x73, 0x6c);

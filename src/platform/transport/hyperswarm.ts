@@ -32,6 +32,7 @@ export interface HyperswarmModule {
 export interface Hyperswarm {
   on(name: 'connection', listener: (stream: NoiseStream, peer: { readonly client: boolean }) => void): unknown;
   join(topic: Uint8Array, role: SwarmRole): { refresh(role: SwarmRole): Promise<unknown> };
+  leave(topic: Uint8Array): Promise<unknown>;
   destroy(options?: { readonly force: boolean }): Promise<void>;
 }
 
@@ -63,6 +64,8 @@ export interface Swarm {
   readonly connectionCount: number;
   /** Repeats the announcement and lookup now, after a sleep or an address change. Errors are ignored. */
   refresh(): void;
+  /** Uses the topics of these secrets from now on. Open connections stay. */
+  setSecrets(secrets: readonly Uint8Array[]): void;
   /** Stops accepting connections, drops the open ones and withdraws the announcement. Never rejects. Idempotent. */
   close(): Promise<void>;
 }
@@ -97,7 +100,16 @@ export async function joinSwarm(options: SwarmOptions): Promise<Swarm> {
     };
   });
   const role = { server: true, client: true };
-  const topic = hyperswarm.join(topicOf(secret), role);
+  /** By the topic in hexadecimal. */
+  const topics = new Map<string, ReturnType<Hyperswarm['join']>>();
+  const setSecrets = (secrets: readonly Uint8Array[]): void => {
+    if (closing !== undefined) return;
+    const wanted = new Map(secrets.map(topicOf).map((topic) => [Buffer.from(topic).toString('hex'), topic]));
+    for (const name of topics.keys())
+      if (!wanted.has(name) && topics.delete(name)) hyperswarm.leave(Buffer.from(name, 'hex')).catch(() => {});
+    for (const [name, topic] of wanted) if (!topics.has(name)) topics.set(name, hyperswarm.join(topic, role));
+  };
+  setSecrets([secret]);
   const close = async (): Promise<void> => {
     let timer: NodeJS.Timeout | undefined;
     const late = new Promise<'late'>((resolve) => (timer = setTimeout(resolve, WITHDRAW_MS, 'late')));
@@ -110,8 +122,9 @@ export async function joinSwarm(options: SwarmOptions): Promise<Swarm> {
       return open.size;
     },
     refresh() {
-      if (closing === undefined) topic.refresh(role).catch(() => {});
+      if (closing === undefined) for (const topic of topics.values()) topic.refresh(role).catch(() => {});
     },
+    setSecrets,
     close: () => (closing ??= close()),
   };
 }

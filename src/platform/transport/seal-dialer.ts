@@ -29,6 +29,7 @@ import {
   OUTCOMES,
   VERSION_MAX,
   VERSION_MIN,
+  VERSION_NOTICES,
   versionOf,
 } from './handshake-messages.ts';
 import { Initiator } from './noise.ts';
@@ -42,9 +43,15 @@ export interface SealSelf {
   readonly cluster: Uint8Array;
 }
 
+/** The part of a `ClusterKey` that the handshake needs. */
+interface SealKey {
+  readonly sealPsk: Uint8Array;
+  readonly discoveryTag: Uint8Array;
+}
+
 export type Credentials =
-  /** `key` is the part of a `ClusterKey` that the handshake needs. */
-  | { readonly kind: 'member'; readonly key: { readonly sealPsk: Uint8Array; readonly discoveryTag: Uint8Array } }
+  /** A function returns several keys. The dialer proves the one that the listener's hint names. */
+  | { readonly kind: 'member'; readonly key: SealKey | (() => readonly SealKey[]) }
   | { readonly kind: 'leaf'; readonly token: Token };
 
 export interface SealDialOptions {
@@ -69,10 +76,11 @@ export function sealAsDialer(
   const { primitives, credentials, self, handshakeTimeoutMs } = options;
   const handshake = new Handshake(connection, refused, handshakeTimeoutMs);
   handshake.expect((challenge) => {
-    const problem = problemWithChallenge(challenge, options);
-    if (problem !== undefined) return handshake.refuse(problem, SENT_CODES[problem]);
-    const open = openPart(credentials);
-    const initiator = new Initiator(primitives, pskOf(options), concat([challenge, open]));
+    const terms = termsOf(challenge, options);
+    if (typeof terms === 'string') return handshake.refuse(terms, SENT_CODES[terms]);
+    const { version, psk, keyTag } = terms;
+    const open = openPart(credentials, version);
+    const initiator = new Initiator(primitives, psk, concat([challenge, open]));
     handshake.send(concat([open, initiator.write(self().node)]));
     handshake.expect((answer) => {
       if (!isPart(answer, ANSWER) || answer.length !== ANSWER_BYTES) return handshake.refuse('Malformed');
@@ -83,7 +91,9 @@ export function sealAsDialer(
       handshake.send(read.keys.sealer.seal([]));
       const node = Uint8Array.from(read.payload.subarray(0, NODE_BYTES));
       handshake.finish();
-      opened(new Sealed(connection, read.keys, { kind: 'member', node }));
+      opened(
+        new Sealed(connection, read.keys, { kind: 'member', node }, { keyTag, hasNotices: version >= VERSION_NOTICES }),
+      );
     });
   });
   return { cancel: () => handshake.abandon() };
@@ -104,13 +114,15 @@ export function sealedDial(
   };
 }
 
-function problemWithChallenge(
+/** Reads the challenge. Returns what to prove, or why the handshake cannot succeed. */
+function termsOf(
   bytes: Uint8Array,
   { primitives, credentials, self }: SealDialOptions,
-): HandshakeCode | undefined {
+): HandshakeCode | { readonly version: number; readonly psk: Uint8Array; readonly keyTag?: Uint8Array } {
   if (!isPart(bytes, CHALLENGE)) return looksUnsealed(bytes) ? 'KeyUnexpected' : 'Malformed';
   const [versionMin = 0, versionMax = 0] = bytes.subarray(HEAD_BYTES);
-  if (versionOf(versionMin, versionMax) === undefined) return 'VersionMismatch';
+  const version = versionOf(versionMin, versionMax);
+  if (version === undefined) return 'VersionMismatch';
   if (bytes.length !== CHALLENGE_BYTES) return 'Malformed';
   const nonce = bytes.subarray(HEAD_BYTES + 2, HEAD_BYTES + 2 + NONCE_BYTES);
   const keyHint = bytes.subarray(-2 * HINT_BYTES, -HINT_BYTES);
@@ -121,19 +133,19 @@ function problemWithChallenge(
   const isOtherCluster =
     cluster.length > 0 && !primitives.isEqual(clusterHint, NO_HINT) && !isHint(clusterHint, cluster);
   // A leaf cannot check the key hint. If a member's key matches, the hello deals with a different cluster id.
-  if (credentials.kind === 'leaf') return isOtherCluster ? 'ClusterMismatch' : undefined;
-  if (isHint(keyHint, credentials.key.discoveryTag)) return undefined;
+  if (credentials.kind === 'leaf')
+    return isOtherCluster ? 'ClusterMismatch' : { version, psk: credentials.token.sealPsk(primitives) };
+  const keys = typeof credentials.key === 'function' ? credentials.key() : [credentials.key];
+  const key = keys.find(({ discoveryTag }) => isHint(keyHint, discoveryTag));
+  if (key !== undefined) return { version, psk: key.sealPsk, keyTag: key.discoveryTag };
   return isOtherCluster ? 'ClusterMismatch' : 'WrongKey';
 }
 
 /** Builds the unencrypted part of the proof. */
-function openPart(credentials: Credentials): Uint8Array {
+function openPart(credentials: Credentials, version: number): Uint8Array {
   const isLeaf = credentials.kind === 'leaf';
   const claims = isLeaf ? credentials.token.claimBytes : new Uint8Array(0);
   const kind = isLeaf ? LEAF : MEMBER;
-  const fixed = [PROOF, VERSION_MIN, VERSION_MAX, VERSION_MAX, kind, claims.length >> 8, claims.length & 0xff];
+  const fixed = [PROOF, VERSION_MIN, VERSION_MAX, version, kind, claims.length >> 8, claims.length & 0xff];
   return concat([MAGIC, Uint8Array.from(fixed), claims]);
 }
-
-const pskOf = ({ primitives, credentials }: SealDialOptions): Uint8Array =>
-  credentials.kind === 'leaf' ? credentials.token.sealPsk(primitives) : credentials.key.sealPsk;

@@ -41,6 +41,7 @@ import {
   OUTCOMES,
   VERSION_MAX,
   VERSION_MIN,
+  VERSION_NOTICES,
   versionOf,
 } from './handshake-messages.ts';
 import { Responder } from './noise.ts';
@@ -54,7 +55,8 @@ import { type Proven, Sealed, type SealedConnection } from './sealed.ts';
 const HALF_OPEN_MAX = 4_096;
 
 export interface SealListenerOptions {
-  readonly key: ClusterKey;
+  /** A function returns all accepted keys. The challenge hints at the first. */
+  readonly key: ClusterKey | (() => readonly ClusterKey[]);
   readonly self: () => SealSelf;
   readonly isRevoked: TokenCheck['isRevoked'];
   /** Returns the wall-clock time, for token expiry. */
@@ -122,10 +124,26 @@ export class SealListener {
     this.#halfOpen.delete(handshake);
   }
 
+  #keys(): readonly ClusterKey[] {
+    const { key } = this.#options;
+    return typeof key === 'function' ? key() : [key];
+  }
+
+  /** Finds the key with which the proof was made. */
+  #read(challenge: Uint8Array, open: Uint8Array, sealed: Uint8Array): [ClusterKey, Responder, Uint8Array] | undefined {
+    for (const key of this.#keys()) {
+      const psk = open[KIND_AT] === LEAF ? pskOfClaims(key, open.subarray(PROOF_OPEN_BYTES)) : key.sealPsk;
+      const responder = new Responder(nodePrimitives, psk, concat([challenge, open]));
+      const payload = responder.read(sealed);
+      if (payload !== undefined) return [key, responder, payload];
+    }
+    return undefined;
+  }
+
   #challenge(): Uint8Array {
     const { cluster } = this.#options.self();
     const nonce = nodePrimitives.randomBytes(NONCE_BYTES);
-    const keyHint = hint(nodePrimitives, this.#options.key.discoveryTag, nonce);
+    const keyHint = hint(nodePrimitives, (this.#keys()[0] as ClusterKey).discoveryTag, nonce);
     const clusterHint = cluster.length === 0 ? NO_HINT : hint(nodePrimitives, cluster, nonce);
     return concat([MAGIC, Uint8Array.of(CHALLENGE, VERSION_MIN, VERSION_MAX), nonce, keyHint, clusterHint]);
   }
@@ -133,14 +151,13 @@ export class SealListener {
   #proven(connection: Connection, handshake: Handshake, challenge: Uint8Array, proof: Uint8Array): void {
     const problem = problemWithProof(proof);
     if (problem !== undefined) return handshake.refuse(problem, SENT_CODES[problem]);
-    const { key, self } = this.#options;
+    const { self } = this.#options;
     const open = proof.subarray(0, -PROOF_SEALED_BYTES);
     const isLeaf = open[KIND_AT] === LEAF;
     const claimBytes = open.subarray(PROOF_OPEN_BYTES);
-    const psk = isLeaf ? pskOfClaims(key, claimBytes) : key.sealPsk;
-    const responder = new Responder(nodePrimitives, psk, concat([challenge, open]));
-    const payload = responder.read(proof.subarray(-PROOF_SEALED_BYTES));
-    if (payload === undefined) return handshake.refuse('WrongKey');
+    const read = this.#read(challenge, open, proof.subarray(-PROOF_SEALED_BYTES));
+    if (read === undefined) return handshake.refuse('WrongKey');
+    const [key, responder, payload] = read;
     // From here on, the peer is known to hold the secret, and its proof is not a replay.
     const node = Uint8Array.from(payload);
     const proven = isLeaf ? this.#checkClaims(claimBytes, node) : ({ kind: 'member', node } as const);
@@ -153,7 +170,8 @@ export class SealListener {
       if (answer.keys.opener.open(confirmation)?.length !== 0) return handshake.refuse('WrongKey');
       handshake.finish();
       this.#forget(handshake);
-      const sealed = new Sealed(connection, answer.keys, proven);
+      const hasNotices = (open[KIND_AT - 1] as number) >= VERSION_NOTICES;
+      const sealed = new Sealed(connection, answer.keys, proven, { keyTag: key.discoveryTag, hasNotices });
       const refuse = (): void => sealed.close(...TOO_MANY);
       if (connection.admit?.(proven.kind === 'leaf' ? userOf(proven.claims) : null, refuse) === false) return refuse();
       this.#openedCount++;

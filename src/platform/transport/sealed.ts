@@ -8,6 +8,9 @@
  * The close code and reason travel in a final encrypted frame, because anyone on the network path could forge those of
  * the underlying transport. A close without that frame is reported as `Lost`. The exception is a code that the
  * transport can detect by itself, such as `TooSlow`, which is passed through.
+ *
+ * A *notice* is a message about keys or tokens, which the connection's user never sees. Its length is preceded by
+ * `NOTICE`, an encoding of zero that no length has.
  */
 import { TAG_BYTES } from '../auth/primitives.ts';
 import type { TokenClaims } from '../auth/token.ts';
@@ -36,7 +39,25 @@ export type Proven =
  */
 export interface SealedConnection extends Connection {
   readonly proven: Proven;
+  readonly session: Session;
+  /** Called with each notice. */
+  onNotice: ((bytes: Uint8Array) => void) | undefined;
+  /** Called just before `onClose`, which belongs to the connection's user. */
+  onEnd: (() => void) | undefined;
+  /** Like `send`. It needs `session.hasNotices`. */
+  sendNotice(bytes: Uint8Array): void;
 }
+
+/** What the handshake has settled. */
+export interface Session {
+  /** The same at both ends, and unique to this connection. */
+  readonly hash: Uint8Array;
+  /** The discovery tag of the cluster key that authenticated it. Undefined on a leaf. */
+  readonly keyTag: Uint8Array | undefined;
+  readonly hasNotices: boolean;
+}
+
+const NOTICE = Uint8Array.of(0x80, 0);
 
 /** Close codes that a transport can detect by itself. */
 const TRANSPORTS: ReadonlySet<string> = new Set(['Lost', 'BadMessage', 'TooSlow', 'Refused']);
@@ -44,6 +65,7 @@ const TRANSPORTS: ReadonlySet<string> = new Set(['Lost', 'BadMessage', 'TooSlow'
 export class Sealed implements SealedConnection {
   readonly remote: string;
   readonly proven: Proven;
+  readonly session: Session;
   readonly #inner: Connection;
   readonly #sealer: Sealer;
   readonly #opener: Opener;
@@ -55,8 +77,11 @@ export class Sealed implements SealedConnection {
   onMessage: (bytes: Uint8Array) => void = () => {};
   onProgress: (() => void) | undefined;
   onClose: (code: string, reason: string) => void = () => {};
+  onNotice: ((bytes: Uint8Array) => void) | undefined;
+  onEnd: (() => void) | undefined;
 
-  constructor(inner: Connection, { sealer, opener }: Keys, proven: Proven) {
+  constructor(inner: Connection, { sealer, opener, hash }: Keys, proven: Proven, terms: Omit<Session, 'hash'>) {
+    this.session = { ...terms, hash };
     this.remote = inner.remote;
     this.proven = proven;
     this.#inner = inner;
@@ -66,6 +91,7 @@ export class Sealed implements SealedConnection {
     inner.onProgress = () => this.onProgress?.();
     inner.onClose = (code, reason) => {
       this.#end ??= endWithoutSeal(code, reason);
+      this.onEnd?.();
       this.onClose(this.#end.code, this.#end.reason);
     };
   }
@@ -82,6 +108,13 @@ export class Sealed implements SealedConnection {
     if (this.#waiting.length === 0) queueMicrotask(() => this.#flush());
     this.#waiting.push(length, bytes);
     this.#waitingBytes += length.length + bytes.length;
+  }
+
+  sendNotice(bytes: Uint8Array): void {
+    if (bytes.length > SEALED_MESSAGE_BYTES_MAX - NOTICE.length) throw messageTooLong(bytes, SEALED_MESSAGE_BYTES_MAX);
+    this.#flush();
+    this.#waiting = [NOTICE, encodeLength(bytes.length), bytes];
+    this.#flush();
   }
 
   close(code: string, reason: string): void {
@@ -113,6 +146,8 @@ export class Sealed implements SealedConnection {
 
   #deliver(content: Uint8Array): void {
     for (let at = 0; at < content.length && this.#end === undefined; ) {
+      const isNotice = this.session.hasNotices && content[at] === NOTICE[0] && content[at + 1] === NOTICE[1];
+      if (isNotice) at += NOTICE.length;
       let length = 0;
       for (let scale = 1; scale <= 128 ** 2; scale *= 128) {
         const byte = content[at++] ?? 0;
@@ -121,7 +156,9 @@ export class Sealed implements SealedConnection {
       }
       // The frame is authentic but malformed.
       if (at + length > content.length) return this.close('BadMessage', 'a message length exceeds its frame');
-      this.onMessage(content.subarray(at, (at += length)));
+      const message = content.subarray(at, (at += length));
+      if (isNotice) this.onNotice?.(message);
+      else this.onMessage(message);
     }
   }
 }

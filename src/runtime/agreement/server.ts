@@ -1,9 +1,9 @@
 /** Serves the agreement connections of leaves on a member (src/core/protocol/agreement-leaf.ts). */
-import type { ClusterKey } from '../../platform/auth/key.ts';
 import type { Gateway } from '../coordination/gateway.ts';
 import { AGREEMENT_QUERY } from '../../core/protocol/agreement-leaf.ts';
 import { AgreementSession, memberLimits, type SessionParts, type SessionSpaces } from './session.ts';
 import { FeatureServer } from '../leaves/feature-server.ts';
+import type { Keyring } from '../keys/keyring.ts';
 import type { Logger } from '../node/logger.ts';
 import type { Node } from '../node/node.ts';
 
@@ -16,7 +16,7 @@ const CHECK_MS = 5_000;
 export const asksForAgreement = (url = ''): boolean => new URLSearchParams(url.split('?', 2)[1]).has(AGREEMENT_QUERY);
 
 export class AgreementServer extends FeatureServer {
-  constructor(node: Node, gateway: Gateway, spaces: SessionSpaces, key: ClusterKey | null, logger: Logger) {
+  constructor(node: Node, gateway: Gateway, spaces: SessionSpaces, keyring: Keyring | null, logger: Logger) {
     const parts: SessionParts = {
       node,
       gateway,
@@ -26,7 +26,7 @@ export class AgreementServer extends FeatureServer {
       nowMs: () => performance.now(),
       refusalOf: (grant) => this.refusalOf(grant),
     };
-    super(node, key, logger, {
+    super(node, keyring, logger, {
       connectionsMax: CONNECTIONS_MAX,
       tooMany: 'Too many agreement connections.',
       checkMs: CHECK_MS,

@@ -1,8 +1,8 @@
 /** Accepts the file connections of leaves on a member, from its port and from members that relay them. session.ts serves each. */
-import type { ClusterKey } from '../../platform/auth/key.ts';
 import type { Channel } from '../../core/spaces/contract.ts';
 import type { Connection } from '../../platform/transport/contract.ts';
 import { FeatureServer } from '../leaves/feature-server.ts';
+import type { Keyring } from '../keys/keyring.ts';
 import type { Logger } from '../node/logger.ts';
 import type { Node } from '../node/node.ts';
 import { decodeVisitor } from '../spaces/leaves/relay.ts';
@@ -18,7 +18,7 @@ export interface FileServerParts {
   /** Those of the default space. */
   readonly contents: FileContents;
   readonly spaces: () => FilesInSpaces;
-  readonly key: ClusterKey | null;
+  readonly keyring: Keyring | null;
   readonly logger: Logger;
 }
 
@@ -27,7 +27,7 @@ export class FileServer extends FeatureServer {
   readonly #relayed = new WeakMap<Connection, string>();
 
   constructor(parts: FileServerParts) {
-    super(parts.node, parts.key, parts.logger, {
+    super(parts.node, parts.keyring, parts.logger, {
       connectionsMax: CONNECTIONS_MAX,
       tooMany: 'Too many file transfers.',
       open: (connection, grant, ended) =>

@@ -1,6 +1,6 @@
 /** Accepts the connections that hold only channels (transport/carriers.ts). Their channels count like those of a link. */
-import type { ClusterKey } from '../../platform/auth/key.ts';
 import { CARRIER_QUERY, CARRIER_WINDOW_BYTES } from '../../platform/transport/channels.ts';
+import type { Keyring } from '../keys/keyring.ts';
 import type { Logger } from '../node/logger.ts';
 import type { Node } from '../node/node.ts';
 import type { ChannelServer } from './channel-server.ts';
@@ -13,8 +13,8 @@ const CHECK_MS = 10_000;
 export const asksForCarrier = (url = ''): boolean => new URLSearchParams(url.split('?', 2)[1]).has(CARRIER_QUERY);
 
 export class CarrierServer extends FeatureServer {
-  constructor(node: Node, server: ChannelServer, key: ClusterKey | null, logger: Logger) {
-    super(node, key, logger, {
+  constructor(node: Node, server: ChannelServer, keyring: Keyring | null, logger: Logger) {
+    super(node, keyring, logger, {
       connectionsMax: server.channelsMax,
       tooMany: 'Too many connections for the files and agreed keys of spaces.',
       checkMs: CHECK_MS,

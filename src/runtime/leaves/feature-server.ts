@@ -8,9 +8,9 @@
 import type { HearsayError } from '../../../crdts/error.ts';
 import { FairShare, userOf } from '../../core/cluster/fair-share.ts';
 import type { Grant } from '../../core/cluster/grants.ts';
-import type { ClusterKey } from '../../platform/auth/key.ts';
 import { idle, type Timer } from '../../platform/system/timers.ts';
 import type { Connection } from '../../platform/transport/contract.ts';
+import type { Keyring } from '../keys/keyring.ts';
 import type { Logger } from '../node/logger.ts';
 import type { Node } from '../node/node.ts';
 import { LeafAdmission } from './leaf-admission.ts';
@@ -42,10 +42,10 @@ export class FeatureServer {
   readonly #sessions = new Set<FeatureSession>();
   #timer: Timer | undefined;
 
-  constructor(node: Node, key: ClusterKey | null, logger: Logger, kind: SessionKind) {
+  constructor(node: Node, keyring: Keyring | null, logger: Logger, kind: SessionKind) {
     this.#kind = kind;
     this.#room = new FairShare(kind.connectionsMax);
-    this.#admission = new LeafAdmission(node, key, logger, (connection, grant) => this.serve(connection, grant));
+    this.#admission = new LeafAdmission(node, keyring, logger, (connection, grant) => this.serve(connection, grant));
   }
 
   /** Takes ownership of the connection. */

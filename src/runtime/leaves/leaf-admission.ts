@@ -4,12 +4,12 @@
  */
 import { HearsayError } from '../../../crdts/error.ts';
 import { refusalOf, type TokenCheck } from '../../platform/auth/issuer.ts';
-import type { ClusterKey } from '../../platform/auth/key.ts';
 import type { Grant } from '../../core/cluster/grants.ts';
 import { isRevoked } from '../../core/cluster/revocations.ts';
 import { unhex } from '../../core/protocol/terms.ts';
 import type { Connection } from '../../platform/transport/contract.ts';
 import { SealListener } from '../../platform/transport/seal.ts';
+import type { Keyring } from '../keys/keyring.ts';
 import type { Logger } from '../node/logger.ts';
 import type { Node } from '../node/node.ts';
 import { provenOf } from './proven.ts';
@@ -23,18 +23,21 @@ export class LeafAdmission {
   /** Null without a cluster key. */
   readonly #listener: SealListener | null;
 
-  constructor(node: Node, key: ClusterKey | null, logger: Logger, serve: Serve) {
+  constructor(node: Node, keyring: Keyring | null, logger: Logger, serve: Serve) {
     const { engine } = node.subject();
     this.#isRevoked = (_, token) => isRevoked(engine, token);
     this.#opened = (connection) => serve(connection, provenOf(connection)?.grant);
     this.#listener =
-      key &&
+      keyring &&
       new SealListener({
-        key,
+        key: () => keyring.all(),
         self: () => ({ node: unhex(node.id), cluster: unhex(node.cluster ?? '') }),
         isRevoked: this.#isRevoked,
         nowMs: Date.now,
-        opened: this.#opened,
+        opened: (connection) => {
+          keyring.connections.add(connection);
+          this.#opened(connection);
+        },
         refused: (error) => logger.warn({ code: error.code, ...error.facts }, error.message),
       });
   }

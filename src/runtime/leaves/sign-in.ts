@@ -5,6 +5,9 @@
  * The store saves the token's claims and its user, but never its secret. The claims let it check writes while offline.
  * A secret on disk would outlive the app's own session.
  *
+ * While the cluster key is rotated, a member sends the same token under the new key. That one is saved, but encrypted under
+ * the app's token (exchanged-tokens.ts).
+ *
  * Only a member decides that a token has expired, because the device's clock may be wrong. That clock is used only to
  * renew early.
  *
@@ -14,10 +17,13 @@ import { writableOf } from '../../core/cluster/grants.ts';
 import { decodeUtf8 } from '../../../crdts/bytes.ts';
 import { HearsayError } from '../../../crdts/error.ts';
 import type { OrderedStore } from '../../../crdts/store.ts';
+import { EXCHANGES_MAX, latestToken, linkTo } from '../../platform/auth/exchanged-tokens.ts';
 import { isJwt } from '../../platform/auth/jwt.ts';
-import { parseToken, type Token, type TokenClaims } from '../../platform/auth/token.ts';
+import type { Primitives } from '../../platform/auth/primitives.ts';
+import { parseToken, SECRET_BYTES, type Token, type TokenClaims } from '../../platform/auth/token.ts';
 import { idle, type Timer } from '../../platform/system/timers.ts';
 import type { Connection, Dial, DialOnce } from '../../platform/transport/contract.ts';
+import type { SealedConnection } from '../../platform/transport/sealed.ts';
 import { backoffMs, withJitter } from '../../core/cluster/backoff.ts';
 import { type Node, now } from '../node/node.ts';
 import type { Config, TokenFunction } from '../options/options.ts';
@@ -69,6 +75,13 @@ export interface SignInStatus {
 interface Saved {
   readonly user?: string | undefined;
   readonly claims?: TokenClaims | undefined;
+  readonly exchanges?: Exchanges | undefined;
+}
+
+/** The links from the token with this id to its successors. */
+interface Exchanges {
+  readonly id: string;
+  readonly links: readonly string[];
 }
 
 function savedIn(storage: OrderedStore): Saved {
@@ -88,7 +101,7 @@ export function userOf(storage: OrderedStore, ...named: readonly (string | undef
 export interface SignInEvents {
   /**
    * `status` has changed. `needed` is the status if sign-in has just become necessary. `renewed` is the current token if it
-   * came from the function.
+   * came from the function or from an exchange.
    */
   readonly changed: (needed: SignInStatus | false, renewed: Token | null) => void;
   /** There is a new token, so members that refused the old one should be dialled again. */
@@ -107,6 +120,8 @@ export class SignIn {
   readonly #config: Config;
   readonly #storage: OrderedStore;
   readonly #rightsOf: (claims: TokenClaims) => TokenClaims;
+  readonly #primitives: Primitives | undefined;
+  #exchanges: Exchanges | undefined;
   #node!: Node;
   #events!: SignInEvents;
   #token: Token | null;
@@ -138,12 +153,19 @@ export class SignIn {
   readonly #followers = new Set<TokenFollower>();
 
   /** `rightsOf` returns what the claims allow in the store's space. Throws `UserMismatch`. */
-  constructor(config: Config, storage: OrderedStore, rightsOf = (claims: TokenClaims): TokenClaims => claims) {
+  constructor(
+    config: Config,
+    storage: OrderedStore,
+    rightsOf = (claims: TokenClaims): TokenClaims => claims,
+    primitives?: Primitives,
+  ) {
     const { token, user } = config;
     this.#config = config;
     this.#storage = storage;
     this.#rightsOf = rightsOf;
-    this.#token = token;
+    this.#primitives = primitives;
+    this.#exchanges = savedIn(storage).exchanges;
+    this.#token = token && this.#latest(token);
     this.#user = userOf(storage, user, token?.claims.user);
     this.#claims = token?.claims ?? (config.fetchToken && savedIn(storage).claims);
   }
@@ -191,6 +213,8 @@ export class SignIn {
     await node.flushUnlessStalled();
     if (this.#token === null || this.#leftMs <= 0) this.#callIn(0);
     else this.#plan();
+    // The other tabs of a page know only the app's token.
+    if (this.#token !== this.#config.token) this.#report(false, null);
     globalThis.addEventListener?.('online', this.#onOnline);
   }
 
@@ -217,7 +241,7 @@ export class SignIn {
   };
 
   #save(): void {
-    const text = JSON.stringify({ user: this.#user, claims: this.#claims } satisfies Saved);
+    const text = JSON.stringify({ user: this.#user, claims: this.#claims, exchanges: this.#exchanges } satisfies Saved);
     if (text !== JSON.stringify(savedIn(this.#storage))) this.#node.keep(KEY, new TextEncoder().encode(text));
   }
 
@@ -295,7 +319,7 @@ export class SignIn {
       isExchanging = text !== null && isJwt(text);
       if (isExchanging) text = await redeemJwt(text as string, this.#config.join, signal);
       const token = text === null ? null : parseToken(text);
-      end(() => this.#take(token));
+      end(() => this.#take(token && this.#latest(token)));
     } catch (error) {
       end(() => this.#failed(error, isExchanging ? (error as Error).message : undefined));
     }
@@ -340,6 +364,44 @@ export class SignIn {
     this.#report(false, null);
   }
 
+  // ---------------------------------------------------------------- a new cluster key
+
+  #linksOf({ claims }: Token): readonly string[] {
+    return this.#exchanges?.id === claims.id ? this.#exchanges.links : [];
+  }
+
+  #latest(token: Token): Token {
+    return this.#primitives === undefined ? token : latestToken(this.#primitives, token, this.#linksOf(token));
+  }
+
+  /** `proved` is the token of the connection's handshake. */
+  #acceptExchanges(connection: SealedConnection, proved: Token): void {
+    const primitives = this.#primitives;
+    if (primitives === undefined) return;
+    let known = proved;
+    connection.onNotice = (bytes) => {
+      const token = this.#token as Token;
+      if (this.#state === 'stopped' || bytes.length !== SECRET_BYTES || token.claims !== proved.claims) return;
+      const secret = Uint8Array.from(bytes);
+      if (!token.hasSecret(primitives, secret)) {
+        // Another member has sent a different token, which may be the later one. A new handshake shows that.
+        if (token !== known) return connection.close('PrefixesChanged', 'This leaf has a new token.');
+        if (this.#linksOf(token).length >= EXCHANGES_MAX) return;
+        this.#exchanges = { id: token.claims.id, links: [...this.#linksOf(token), linkTo(primitives, token, secret)] };
+        this.#token = this.#latest(token);
+        this.#save();
+        this.#report(this.#isNeeded, this.#reason, this.#detail);
+      }
+      known = this.#token as Token;
+      // The operator is told of a device that would lose the token at its next start. A failed commit is reported elsewhere.
+      if (this.#config.storage !== 'memory')
+        this.#node.flush().then(
+          () => connection.sendNotice(secret),
+          () => {},
+        );
+    };
+  }
+
   // ---------------------------------------------------------------- dialling
 
   /** Returns a function that dials with the current token, or waits for the first one. Undefined if there will be none. */
@@ -377,10 +439,12 @@ export class SignIn {
     if (token !== this.#token) return connection.close('PrefixesChanged', 'This leaf has a new token.');
     const { onClose } = connection;
     this.#connections.add(connection);
+    this.#acceptExchanges(connection as SealedConnection, token);
     connection.onClose = (code, reason) => {
       this.#connections.delete(connection);
       onClose(code, reason);
-      this.#ended(token, code);
+      // An exchanged token has the same claims, and expires or is revoked with this one.
+      this.#ended(token.claims === this.#token?.claims ? this.#token : token, code);
     };
     // A revocation is final, although this member has not heard of it yet. Other refusals may be one member's mistake.
     const refusal = this.#refusal;

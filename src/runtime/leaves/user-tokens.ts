@@ -19,6 +19,7 @@ import { checkUser, type IssueOptions, issueUserToken } from '../../platform/aut
 import type { ClusterKey } from '../../platform/auth/key.ts';
 import type { Token } from '../../platform/auth/token.ts';
 import { cutoffOf, setCutoff } from '../../core/cluster/revocations.ts';
+import type { Keyring } from '../keys/keyring.ts';
 import type { Node } from '../node/node.ts';
 
 /** How far an issuer's wall clock may differ from this member's. A revocation takes twice as long. */
@@ -27,12 +28,12 @@ const SKEW_MS = 1_000;
 export class UserTokens {
   readonly #node: Node;
   readonly #engine: Engine;
-  readonly #key: ClusterKey | null;
+  readonly #keyring: Keyring | null;
 
-  constructor(node: Node, key: ClusterKey | null) {
+  constructor(node: Node, keyring: Keyring | null) {
     this.#node = node;
     this.#engine = node.subject().engine;
-    this.#key = key;
+    this.#keyring = keyring;
   }
 
   /** Throws `InvalidToken`, `KeyMissing`. */
@@ -53,7 +54,7 @@ export class UserTokens {
   }
 
   #keyFor(action: string): ClusterKey {
-    if (this.#key !== null) return this.#key;
+    if (this.#keyring !== null) return this.#keyring.current;
     throw new HearsayError('KeyMissing', `Cannot ${action} without a cluster key. Use a member that has the key.`);
   }
 }

@@ -22,6 +22,8 @@ import type { joinSwarm } from '../../platform/transport/hyperswarm.ts';
 import { REDIAL_CAP_MS } from '../../platform/transport/redial.ts';
 import { SealListener, type SealSelf, sealAsDialer, sealedDial, unsealed } from '../../platform/transport/seal.ts';
 import type { dialWebSocket } from '../../platform/transport/ws.ts';
+import type { Keyring } from '../keys/keyring.ts';
+import { KeyRotation } from '../keys/rotation.ts';
 import type { Lanes } from './lanes.ts';
 import { Arrivals } from './arrivals.ts';
 import { LATE_DIAL_MS } from './dialler.ts';
@@ -49,6 +51,8 @@ export interface LinkUsers {
 
 export class Peers implements Network {
   readonly arrivals = new Arrivals();
+  /** Undefined without a cluster key. */
+  readonly keys: { readonly keyring: Keyring; readonly rotation: KeyRotation } | undefined;
   readonly #config: Config;
   readonly #node: Node;
   readonly #logger: Logger;
@@ -66,7 +70,7 @@ export class Peers implements Network {
 
   constructor(options: NetworkOptions, dialSocket: typeof dialWebSocket, users: LinkUsers) {
     const { config, node } = options;
-    const { key, role, isWan, logger } = config;
+    const { keyring, role, isWan, logger } = config;
     this.#options = options;
     this.#users = users;
     this.#config = config;
@@ -92,16 +96,28 @@ export class Peers implements Network {
     });
     const { engine } = node.subject();
     this.#listener =
-      key === null
+      keyring === null
         ? null
         : new SealListener({
-            key,
+            key: () => keyring.all(),
             self: () => this.#self(),
             isRevoked: (_, token) => isRevoked(engine, token),
             nowMs: Date.now,
-            opened: (connection) => this.#accepted(connection),
+            opened: (connection) => {
+              keyring.connections.add(connection);
+              this.#accepted(connection);
+            },
             refused: (error) => logger.warn({ code: error.code, ...error.facts }, error.message),
           });
+    this.keys = keyring === null ? undefined : { keyring, rotation: new KeyRotation(keyring, node, config.name, dial) };
+    keyring?.onChange((isReplaced) => this.#keysChanged(keyring, isReplaced));
+  }
+
+  #keysChanged(keyring: Keyring, isReplaced: boolean): void {
+    this.#swarm?.setSecrets(keyring.all().map(({ sealPsk }) => sealPsk));
+    // The members that have the supplied key already have been refusing this one, and are dialled rarely.
+    if (isReplaced && !this.#isStopped) this.#addressesChanged();
+    else this.#announce();
   }
 
   start(): void {
@@ -116,9 +132,20 @@ export class Peers implements Network {
 
   dialAs(node: Node): DialOnce {
     const dialSocket = this.#dialSocket;
-    const { key } = this.#config;
+    const { keyring } = this.#config;
     const self = (): SealSelf => this.#self(node);
-    if (key !== null) return sealedDial(dialSocket, { credentials: { kind: 'member', key }, self });
+    if (keyring !== null) {
+      const dial = sealedDial(dialSocket, { credentials: { kind: 'member', key: () => keyring.all() }, self });
+      return (url, opened, failed) =>
+        dial(
+          url,
+          (connection) => {
+            keyring.connections.add(connection);
+            opened(connection);
+          },
+          failed,
+        );
+    }
     return (
       this.#options.signIn?.dialling((token) =>
         sealedDial(dialSocket, { credentials: { kind: 'leaf', token }, self }),
@@ -189,15 +216,15 @@ export class Peers implements Network {
   }
 
   async #discover(): Promise<void> {
-    const { key, discovery } = this.#config;
-    if (key === null) return;
+    const { keyring, discovery } = this.#config;
+    if (keyring === null) return;
     // Load on demand: apps that embed a leaf do not need multicast.
     const { openMdns } = await import('../../platform/discovery/mdns.ts');
     this.#discovery = openMdns({
       port: discovery?.port,
-      tag: tagOf(key.discoveryTag),
+      tag: keyring.current.id,
       events: {
-        seen: (sighting, isOurs) => this.#seen(sighting, isOurs),
+        seen: (sighting, isOurs) => this.#seen(sighting, isOurs || keyring.has(sighting.tag)),
         gone: (node) => this.mesh.forgetSighting(node),
         changed: () => this.#machine?.poll(),
         warned: (error) => {
@@ -237,38 +264,42 @@ export class Peers implements Network {
 
   /** Advertises this node's addresses to the mesh, the members and the LAN. */
   #announce(): void {
-    const { role, addresses, key, name } = this.#config;
+    const { role, addresses, keyring, name } = this.#config;
     const listening = this.#listening;
     if (listening === null || this.#isStopped) return;
     const { host, port, isTls } = listening;
     const urls = addresses ?? ownUrls(host, port, isTls, networkInterfaces());
     this.mesh.setOwnAddresses(urls);
     if (role === 'member') this.#node.announce(urls);
-    if (key !== null) {
-      const tag = tagOf(key.discoveryTag);
+    if (keyring !== null) {
+      const tag = keyring.current.id;
       this.#discovery?.announce({ port, isTls, tag, node: this.#node.id, name, version: 1 });
     }
   }
 
   async joinSwarm(): Promise<void> {
-    const { swarm, key } = this.#config;
-    if (swarm === null || key === null) return;
+    const { swarm, keyring } = this.#config;
+    if (swarm === null || keyring === null) return;
     const { joinSwarm: join } = await import('../../platform/transport/hyperswarm.ts');
     this.#swarm = await join({
-      secret: key.sealPsk,
+      secret: keyring.current.sealPsk,
       ...(swarm.bootstrap !== undefined && { bootstrap: swarm.bootstrap }),
       accept: (connection, isDialer) => (isDialer ? this.#proveTo(connection) : this.accept(connection)),
     });
+    this.#swarm.setSecrets(keyring.all().map(({ sealPsk }) => sealPsk));
     this.#seek();
   }
 
   #proveTo(connection: Connection): void {
-    const { key } = this.#config;
-    if (key === null) return;
+    const { keyring } = this.#config;
+    if (keyring === null) return;
     sealAsDialer(
       connection,
-      { credentials: { kind: 'member', key }, self: () => this.#self() },
-      (sealed) => this.#connect(sealed, true, null),
+      { credentials: { kind: 'member', key: () => keyring.all() }, self: () => this.#self() },
+      (sealed) => {
+        keyring.connections.add(sealed);
+        this.#connect(sealed, true, null);
+      },
       (error) => this.#logger.debug({ code: error.code }, error.message),
     );
   }
@@ -276,10 +307,15 @@ export class Peers implements Network {
   // ---------------------------------------------------------------- status and shutdown
 
   status(): PeersStatus {
+    const discovery = this.#discovery?.status;
+    const sightings = discovery?.sightings.map((each) => ({
+      ...each,
+      isOurs: this.#config.keyring?.has(each.tag) === true,
+    }));
     return {
       ...this.mesh.status(),
       refusedProofs: this.#listener === null ? null : Object.fromEntries(this.#listener.refusedCounts),
-      discovery: this.#discovery?.status ?? null,
+      discovery: discovery && sightings ? { ...discovery, sightings } : null,
       swarmConnections: this.#swarm?.connectionCount ?? null,
     };
   }
@@ -294,5 +330,3 @@ export class Peers implements Network {
     await Promise.all([this.#users.spaces?.stop(), this.#discovery?.stop(), this.#swarm?.close()]);
   }
 }
-
-const tagOf = (tag: Uint8Array): string => Buffer.from(tag).toString('hex');

@@ -15,6 +15,7 @@ import { parseToken } from '../../platform/auth/token.ts';
 import { NAME_CHARS_MAX } from '../../core/protocol/messages.ts';
 import type { Role } from '../../core/protocol/terms.ts';
 import { check, hasMethods, invalid, isCount, isList, isText } from '../../platform/system/checks.ts';
+import { Keyring } from '../keys/keyring.ts';
 import {
   checkName,
   checkOptionNames,
@@ -47,7 +48,7 @@ export function checkOptions(options: OpenOptions): Config {
   }
   check('role', role, role === 'member' || role === 'leaf', "'member' or 'leaf'");
   const shared = checkShared(options, role);
-  const network = checkNetwork(options, role);
+  const network = checkNetwork(options, role, shared.logger);
   if (shared.space !== undefined) {
     checkSpaceName(shared.space);
     check('space', shared.space, role === 'leaf', "omitted unless role is 'leaf': members use store.space()");
@@ -69,7 +70,8 @@ export function checkOptions(options: OpenOptions): Config {
 function checkNetwork(
   options: OpenOptions,
   role: Role,
-): Pick<Config, 'listen' | 'key' | 'token' | 'discovery' | 'swarm' | 'addresses'> {
+  logger: Config['logger'],
+): Pick<Config, 'listen' | 'keyring' | 'token' | 'discovery' | 'swarm' | 'addresses'> {
   const { key, token, swarm, addresses } = options;
   const discovery = checkDiscovery(options.discovery ?? 'none');
   check('key', '(hidden)', key === undefined || typeof key === 'string' || key instanceof ClusterKey, 'a cluster key');
@@ -107,7 +109,7 @@ function checkNetwork(
     check('swarm', swarm, key !== undefined, 'omitted unless key is set: peers use the key to find each other');
   return {
     listen,
-    key: typeof key === 'string' ? parseKey(key) : (key ?? null),
+    keyring: key === undefined ? null : new Keyring(typeof key === 'string' ? parseKey(key) : key, logger),
     token: typeof token === 'string' ? parseToken(token) : null,
     discovery,
     swarm: swarm === undefined ? null : checkSwarm(swarm),

@@ -7,6 +7,7 @@ import { type DETECTOR_PRESETS, type DetectorOptions, detectorOptions } from '..
 import type { Durability, Storage } from '../../platform/storage/contract.ts';
 import { syncUrl } from '../../platform/transport/sync-url.ts';
 import type { ClusterKey } from '../../platform/auth/key.ts';
+import type { Keyring } from '../keys/keyring.ts';
 import type { Token } from '../../platform/auth/token.ts';
 import type { JournalBounds } from '../../core/inspect/journal.ts';
 import type { OidcOptions } from '../leaves/oidc/options.ts';
@@ -82,7 +83,7 @@ export interface OpenOptions {
   /**
    * Members only: the cluster key, as an `hk1_…` string or the result of `parseKey`. With a key, every link is
    * encrypted and peers must authenticate. Required to listen on an address that other machines can reach. Default:
-   * none; links are unencrypted.
+   * none; links are unencrypted. After the key has been rotated, a member uses the successor that it has saved in `dir`.
    */
   readonly key?: string | ClusterKey | undefined;
   /**
@@ -246,7 +247,7 @@ export interface Config {
   readonly cluster: string | undefined;
   readonly join: readonly string[];
   readonly listen: ListenConfig | null;
-  readonly key: ClusterKey | null;
+  readonly keyring: Keyring | null;
   readonly token: Token | null;
   readonly fetchToken: TokenFunction | undefined;
   readonly user: string | undefined;

@@ -13,18 +13,18 @@
  */
 import type { IncomingMessage } from 'node:http';
 import { HearsayError } from '../../../../crdts/error.ts';
-import { refusalOf, type TokenCheck, verifyToken } from '../../../platform/auth/issuer.ts';
-import type { ClusterKey } from '../../../platform/auth/key.ts';
+import { refusalOf, type TokenCheck } from '../../../platform/auth/issuer.ts';
 import type { TokenClaims } from '../../../platform/auth/token.ts';
 import { writableOf } from '../../../core/cluster/grants.ts';
 import { grantIn } from '../../../core/cluster/space-grants.ts';
+import type { Keyring } from '../../../runtime/keys/keyring.ts';
 import { isForeignPage, isOnThisMachine, isOwnHost, isProxied, originOf } from './browsers.ts';
 import type { Query } from '../request.ts';
 import { type Caller, type Needs, NEEDS, type Route } from '../route.ts';
 
 /** Verifies this cluster's tokens and knows which ones are revoked. */
 export interface Authority {
-  readonly key: ClusterKey;
+  readonly keyring: Keyring;
   readonly isRevoked: TokenCheck['isRevoked'];
 }
 
@@ -87,9 +87,9 @@ function bearerOf({ headers: { authorization } }: IncomingMessage): string | und
 function callerWith(text: string, authority: Authority | null): Caller {
   if (authority === null)
     throw refused('This node has no cluster key to verify it with. Connect from the same machine, without a token.');
-  const { key, isRevoked } = authority;
+  const { keyring, isRevoked } = authority;
   try {
-    return callerAs(verifyToken(text, key, { isRevoked, nowMs: Date.now() }));
+    return callerAs(keyring.verify(text, { isRevoked, nowMs: Date.now() }));
   } catch (error) {
     if (error instanceof HearsayError && error.code === 'InvalidToken') throw refused(error.message);
     throw error;
@@ -116,7 +116,8 @@ export function callerFor(caller: Caller, { scope, path }: Route, space: string 
     const grant = grantIn(token, space);
     return grant === null ? undefined : callerAs(grant);
   }
-  if (token.prefixes.length > 0 || scope !== undefined || path === '/v1/rights') return caller;
+  if (token.prefixes.length > 0 || scope !== undefined || path === '/v1/rights' || path === '/v1/token-exchange')
+    return caller;
   throw new HearsayError('NotPermitted', 'The token covers only named spaces. Use the routes under /v1/spaces/.');
 }
 

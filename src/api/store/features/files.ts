@@ -19,13 +19,13 @@ export interface MemberFiles extends FilesFeature {
 }
 
 export function memberFiles({ node, config, emitter }: LocalSpace): MemberFiles {
-  const { key, pace, logger } = config;
+  const { keyring, pace, logger } = config;
   const limits = new FileLimits();
   const home = defaultHome(node, limits);
   const contents = new FileContents(home);
   const stopSweeping = new FileSweeper(home, contents, pace, logger).repeat();
   let named: FilesInSpaces;
-  const server = new FileServer({ node, contents, spaces: () => named, key, logger });
+  const server = new FileServer({ node, contents, spaces: () => named, keyring, logger });
   emitter.on('closing', () => {
     stopSweeping();
     server.close();

@@ -1,5 +1,5 @@
 /** Sign-in with OpenID Connect on a member: takes the option `oidc`, and starts the exchange of tokens. */
-import type { ClusterKey } from '../../../platform/auth/key.ts';
+import type { Keyring } from '../../../runtime/keys/keyring.ts';
 import { check } from '../../../platform/system/checks.ts';
 import { OidcExchange } from '../../../runtime/leaves/oidc/exchange.ts';
 import { checkOidc, type Providers } from '../../../runtime/leaves/oidc/options.ts';
@@ -25,7 +25,7 @@ export function splitOidc(options: OpenOptions): [oidc: Providers | undefined, o
 /** `dir` is null for a store without a directory, which saves no keys. The exchange stops when the store closes. */
 export function startExchange(options: Providers, space: LocalSpace, dir: string | null): OidcExchange {
   const { node, config, emitter } = space;
-  const exchange = new OidcExchange(options, { node, key: config.key as ClusterKey, logger: config.logger, dir });
+  const exchange = new OidcExchange(options, { node, keyring: config.keyring as Keyring, logger: config.logger, dir });
   emitter.on('closing', () => exchange.close());
   return exchange;
 }

@@ -23,7 +23,7 @@ export interface RunningAgreement {
 
 export function runAgreement(space: LocalSpace, vote: LoadedVote, spaces: () => MemberSpaces): RunningAgreement {
   const { node, storage } = space;
-  const { key, isWan, logger } = space.config;
+  const { keyring, isWan, logger } = space.config;
   const driver = new Driver({ node, store: storage, vote, isWan, logger });
   const gateway = new MemberGateway(driver, node);
   const operator = new Operator(driver, node, logger);
@@ -37,7 +37,7 @@ export function runAgreement(space: LocalSpace, vote: LoadedVote, spaces: () => 
     gatewayIn: (name, grant) => gateways.in(name, grant),
     grantIn: (token, name, follow) => spaces().rights.grant(token, name, follow),
   };
-  const server = new AgreementServer(node, gateway, inSpaces, key, logger);
+  const server = new AgreementServer(node, gateway, inSpaces, keyring, logger);
   space.emitter.on('flushing', () => driver.saveView());
   return {
     gateway,

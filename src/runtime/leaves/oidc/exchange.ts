@@ -16,10 +16,10 @@ import { HearsayError } from '../../../../crdts/error.ts';
 import type { AppClaims } from '../../../core/cluster/grants.ts';
 import { isRevoked, USER_TOKEN_MS_MAX } from '../../../core/cluster/revocations.ts';
 import { createToken, issueUserToken, isUser } from '../../../platform/auth/issuer.ts';
-import type { ClusterKey } from '../../../platform/auth/key.ts';
 import type { Token } from '../../../platform/auth/token.ts';
 import { abortWith, unlessAborted } from '../../../platform/system/abort.ts';
 import { RateLimit } from '../../mesh/rate-limit.ts';
+import type { Keyring } from '../../keys/keyring.ts';
 import type { Logger } from '../../node/logger.ts';
 import type { Node } from '../../node/node.ts';
 import {
@@ -48,7 +48,7 @@ const KEYS_FILE = 'oidc-keys.json';
 
 export interface ExchangeParts {
   readonly node: Node;
-  readonly key: ClusterKey;
+  readonly keyring: Keyring;
   /** Where the providers' keys are saved. They are not in the store, so that a restore cannot bring a withdrawn key back. */
   readonly dir: string | null;
   readonly logger: Logger;
@@ -167,7 +167,7 @@ export class OidcExchange {
   }
 
   #issue(provided: Verifying.Verified, defaultUser: string, identity: Identity, skewMs: number): Token {
-    const { key } = this.#parts;
+    const key = this.#parts.keyring.current;
     const { user = defaultUser, claims = defaultClaimsOf(provided) } = identity;
     const nowMs = Date.now();
     const issuedMs = Math.floor(Math.min(provided.iat * 1_000, nowMs));

@@ -27,7 +27,7 @@ export function doubtServer(node: Node, rights: SpaceRights, config: Config): Fe
           if (grant === null || spaces.some((space) => grantIn(grant, space) !== null))
             channel.close(ASK_AGAIN, 'A space may have been deleted.');
     });
-  return new FeatureServer(node, config.key, config.logger, {
+  return new FeatureServer(node, config.keyring, config.logger, {
     connectionsMax: config.listen?.connectionsMax ?? CONNECTIONS_DEFAULT,
     tooMany: 'Too many leaves are waiting for changes of their rights.',
     open: (channel, grant, ended) => {

@@ -54,7 +54,7 @@ export function lostSpacesServer(node: Node, spaces: MemberSpaces, config: Confi
 
   spaces.onTunnel('deleted', (tunnel) => serve(tunnel, async (names) => lookUp(spaces, names).losses));
 
-  const server: FeatureServer = new FeatureServer(node, config.key, config.logger, {
+  const server: FeatureServer = new FeatureServer(node, config.keyring, config.logger, {
     connectionsMax: QUESTIONS_MAX,
     tooMany: 'Too many leaves are asking about their spaces.',
     open: (channel, grant, ended) => {

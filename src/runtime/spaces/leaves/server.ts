@@ -85,13 +85,15 @@ export class SpaceLeafServer {
     this.#spaces = spaces;
     this.#config = config;
     this.#tunnels = new FairShare(config.listen?.connectionsMax ?? CONNECTIONS_DEFAULT);
-    this.#admission = new LeafAdmission(node, config.key, config.logger, (connection) => this.#admitted(connection));
+    this.#admission = new LeafAdmission(node, config.keyring, config.logger, (connection) =>
+      this.#admitted(connection),
+    );
     spaces.onTunnel('leaf', (tunnel, header) => this.#tunnelled(tunnel, header));
   }
 
   /** Takes ownership of a connection from the port. */
   accept(connection: Connection): void {
-    if (this.#config.key !== null) return this.#admission.accept(connection);
+    if (this.#config.keyring !== null) return this.#admission.accept(connection);
     connection.send(Uint8Array.of(NO_KEY));
     this.#admitted(unsealed(connection));
   }

@@ -254,6 +254,12 @@ describe('responses match the document', () => {
 const CHECKED_ELSEWHERE = new Set<string>([
   'GET /metrics',
   'POST /v1/verify',
+  // test/full/runtime/keys/rotation.test.ts
+  'GET /v1/cluster-key',
+  'POST /v1/cluster-key/rotate',
+  'POST /v1/cluster-key/retire',
+  'POST /v1/cluster-key/replace',
+  'POST /v1/token-exchange',
   // test/full/api/http/functions.test.ts
   'POST /v1/call',
   // test/full/api/http/invitations.test.ts

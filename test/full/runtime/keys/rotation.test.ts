@@ -1,0 +1,375 @@
+/** Rotating and replacing the cluster key, with members, leaves and tabs in this process, over real sockets and disks. */
+import 'fake-indexeddb/auto';
+import { once } from 'node:events';
+import { mkdirSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import { type IncomingMessage, request } from 'node:http';
+import { join } from 'node:path';
+import { expect, test, vi } from 'vitest';
+import { WebSocket } from 'ws';
+import { documentOf } from '../../../../src/api/http/openapi.ts';
+import { ROUTES } from '../../../../src/api/http/routes.ts';
+import { filesOf } from '../../../../src/app/files/index.ts';
+import { open as openPage } from '../../../../src/browser/open.ts';
+import {
+  type ClusterKey,
+  generateKey,
+  issueToken,
+  keyInUse,
+  type KeyStatus,
+  type OpenOptions,
+  saveKey,
+  type Store,
+} from '../../../../src/index.ts';
+import { parseToken } from '../../../../src/platform/auth/token.ts';
+import { TokenUses } from '../../../../src/runtime/keys/token-uses.ts';
+import { Contract, type Document } from '../../../support/contract.ts';
+import { eventually } from '../../../support/eventually.ts';
+import { fakeLocalStorage } from '../../../support/local-storage.ts';
+import { FakeLocks } from '../../../support/locks.ts';
+import { afterEachTidy, later, openStore, temporaryDir, until } from '../../../support/stores.ts';
+
+Object.assign(globalThis, { localStorage: fakeLocalStorage(), WebSocket });
+vi.stubGlobal('navigator', { locks: new FakeLocks() });
+afterEachTidy();
+
+const first = generateKey();
+const contract = new Contract(documentOf(ROUTES) as unknown as Document);
+
+interface Member {
+  store: Store;
+  readonly dir: string;
+  readonly log: string[];
+  /** Starts it again with the first key, on the same port. */
+  start(): Promise<void>;
+}
+
+async function startMember(name: string, options: OpenOptions = {}): Promise<Member> {
+  const dir = temporaryDir();
+  const log: string[] = [];
+  const note = (fields: object, text: string): void => void log.push(`${text} ${JSON.stringify(fields)}`);
+  const logger = { debug: note, info: note, warn: note, error: note };
+  const start = (port: number): Promise<Store> =>
+    openStore({
+      dir,
+      name,
+      key: first,
+      durability: 'relaxed',
+      logger,
+      ...options,
+      listen: { ...options.listen, port },
+    });
+  const store = await start(0);
+  const member: Member = {
+    store,
+    dir,
+    log,
+    start: async () => void (member.store = await start(store.port as number)),
+  };
+  return member;
+}
+
+async function startCluster(): Promise<[Member, Member, Member]> {
+  const ann = await startMember('ann');
+  const bob = await startMember('bob', { join: [urlOf(ann)] });
+  const cem = await startMember('cem', { join: [urlOf(ann), urlOf(bob)] });
+  const isJoined = ({ store }: Member): boolean =>
+    store.status().members.filter(({ status }) => status === 'up').length === 3 && store.status().links.length === 2;
+  await until(() => [ann, bob, cem].every(isJoined));
+  return [ann, bob, cem];
+}
+
+const urlOf = ({ store }: Member): string => store.address as string;
+
+/** Also checks the response against the OpenAPI document. */
+async function call<Answer = KeyStatus>(member: Member, route: string, body?: object, token?: string) {
+  const method = body === undefined ? 'GET' : 'POST';
+  const response = await fetch(`${urlOf(member)}/v1/${route}`, {
+    method,
+    headers: {
+      'content-type': 'application/json',
+      connection: 'close',
+      ...(token && { authorization: `Bearer ${token}` }),
+    },
+    ...(body && { body: JSON.stringify(body) }),
+  });
+  const json = (await response.json()) as Answer & { readonly code?: string };
+  const answered = { status: response.status, type: response.headers.get('content-type') ?? '', json };
+  expect(contract.mismatchOf(contract.operationOf(method, `/v1/${route}`), answered)).toBeUndefined();
+  return json;
+}
+
+const rotate = (member: Member) => call(member, 'cluster-key/rotate', {});
+const retire = (member: Member, isForced = false) => call(member, 'cluster-key/retire', { isForced });
+const lockedOut = async (member: Member): Promise<string[]> =>
+  (await call(member, 'cluster-key')).lockedOut.map(({ kind, name }) => `${kind} ${name}`).toSorted();
+const nobodyLockedOut = (member: Member) => eventually(async () => expect(await lockedOut(member)).toEqual([]));
+
+function replace(member: Member, key: ClusterKey) {
+  saveKey(join(member.dir, 'cluster.supplied'), key);
+  return call<{ isChanged: boolean }>(member, 'cluster-key/replace', {});
+}
+
+const openLeaf = (member: Member, dir: string, token: OpenOptions['token']): Promise<Store> =>
+  openStore({ dir, role: 'leaf', durability: 'relaxed', token, join: [urlOf(member)] });
+
+const bytesIn = (dir: string, except = /^$/): string =>
+  readdirSync(dir)
+    .filter((name) => !except.test(name) && statSync(join(dir, name)).isFile())
+    .map((name) => readFileSync(join(dir, name), 'latin1'))
+    .join();
+
+/** The text of a key or token, and the last 32 of its bytes. */
+const formsOf = (text: string): string[] => [
+  text.slice(-40),
+  Buffer.from(text.slice(4), 'base64url').subarray(-32).toString('latin1'),
+];
+
+test('two operators rotate at once, while writes reach all members and no link closes', async () => {
+  const members = await startCluster();
+  const [ann, bob, cem] = members;
+  await ann.store.register('n').set(0);
+  const linksOf = (): unknown => members.map(({ store }) => store.status().links.map(({ link }) => link));
+  const links = linksOf();
+  let isDone = false;
+  let count = 0;
+  const writing = (async () => {
+    while (!isDone) await cem.store.with({ w: 'all' }).register('n').set(++count);
+  })();
+  for (let round = 0; round < 2; round++) {
+    await Promise.all([rotate(ann), rotate(bob)]);
+    expect(await rotate(cem)).toMatchObject({ phase: 'switched' });
+    expect(await retire(bob)).toMatchObject({ phase: 'single' });
+  }
+  isDone = true;
+  await writing;
+  expect(count).toBeGreaterThan(1);
+  expect(linksOf()).toEqual(links);
+  const key = keyInUse(ann.dir, first);
+  expect(members.map(({ dir }) => keyInUse(dir, first).id)).toEqual([key.id, key.id, key.id]);
+  expect(key.id).not.toBe(first.id);
+
+  const backup = await (await fetch(`${urlOf(ann)}/v1/backup`)).arrayBuffer();
+  const seen = [
+    Buffer.from(backup).toString('latin1'),
+    ...members.flatMap(({ log, dir }) => [...log, bytesIn(dir, /^cluster\./)]),
+  ].join();
+  for (const form of formsOf(key.text())) expect(seen.includes(form)).toBe(false);
+  expect(bytesIn(ann.dir).includes(first.text())).toBe(false);
+
+  const stale = await startMember('stale', { join: [urlOf(ann)] });
+  await until(() => stale.log.some((line) => line.includes('WrongKey')));
+  await startMember('dan', { key, join: [urlOf(ann)] }).then(({ store }) => until(() => store.has('n')));
+});
+
+test('a rotation names a missing member, and another member resumes it after restarts with the first key', async () => {
+  const [ann, bob, cem] = await startCluster();
+  await cem.store.close();
+  const begun = await rotate(ann);
+  expect(begun.phase).toBe('spreading');
+  expect(begun.members.filter(({ problem }) => problem !== null)).toMatchObject([{ name: 'cem', current: null }]);
+  expect(await retire(ann, true)).toMatchObject({ code: 'KeyChangeRefused' });
+  await ann.store.close();
+  await Promise.all([ann.start(), cem.start()]);
+  await eventually(async () => expect(await rotate(cem)).toMatchObject({ phase: 'switched', key: begun.key }));
+  await eventually(async () => expect(await retire(cem)).toMatchObject({ phase: 'single', key: begun.key }));
+  await bob.store.close();
+  await bob.start();
+  await bob.store.with({ w: 'all', timeoutMs: 30_000 }).register('after').set(1);
+  expect(await call(bob, 'status', undefined, issueToken(first, { user: 'u', read: [''] }))).toMatchObject({
+    code: 'TokenRefused',
+  });
+});
+
+test('a member that cannot save the key holds the rotation up, and says why', async () => {
+  const [ann, bob] = await startCluster();
+  const obstacle = join(bob.dir, 'cluster.keyring');
+  mkdirSync(obstacle);
+  const { members } = await rotate(ann);
+  expect(members.map(({ current }) => current)).toEqual([first.id, first.id, first.id]);
+  expect(members.find(({ name }) => name === 'bob')?.problem).toContain('Cannot write the key');
+  rmSync(obstacle, { recursive: true });
+  expect(await rotate(ann)).toMatchObject({ phase: 'switched' });
+});
+
+test('a leaf keeps its exchanged token through restarts and rotations, and it can still be revoked', async () => {
+  const ann = await startMember('ann');
+  await ann.store.spaces.enable();
+  const token = await ann.store.issueToken({ user: 'u', write: ['u/'], spaces: [{ name: 's', mode: 'write' }] });
+  const dir = temporaryDir();
+  for (const [round, given] of [token, () => token, token].entries()) {
+    const leaf = await openLeaf(ann, dir, given);
+    const space = await leaf.space('s');
+    await Promise.all([leaf.synced(), space.synced()]);
+    await rotate(ann);
+    await nobodyLockedOut(ann);
+    await retire(ann);
+    await filesOf(leaf).put(`u/file${round}`, new Uint8Array(3));
+    await Promise.all([space.register('k').set(round), filesOf(leaf).uploaded(), space.synced()]);
+    await leaf.close();
+  }
+  const { id, expiresMs } = parseToken(token).claims;
+  const leaf = await openLeaf(ann, dir, token);
+  await leaf.synced();
+  expect(leaf.status().signIn).toMatchObject({ tokenId: id, expiresMs, write: ['u/'], reason: null });
+  await ann.store.revokeToken(id);
+  await until(() => leaf.status().signIn?.reason === 'TokenRevoked');
+});
+
+test('retiring names whom it would lock out, and those devices lose nothing', async () => {
+  const serve = temporaryDir();
+  writeFileSync(join(serve, 'index.html'), '');
+  const ann = await startMember('ann', { listen: { port: 0, serve } });
+  const create = (name: string): Promise<string> => ann.store.createToken({ name, mode: 'write' });
+  const [late, away, script, memory] = [
+    await create('late'),
+    await create('away'),
+    await create('script'),
+    await create('memory'),
+  ];
+  await ann.store.revokeToken(parseToken(await create('revoked')).claims.id);
+  const [lateDir, awayDir] = [temporaryDir(), temporaryDir()];
+  for (const [name, dir, token] of [
+    ['late', lateDir, late],
+    ['away', awayDir, away],
+  ] as const) {
+    const offline = await openStore({ dir, role: 'leaf', token });
+    await offline.register(name).set(1);
+    await offline.close();
+  }
+  const { code } = ann.store.createInvitation();
+  await rotate(ann);
+  await call(ann, 'status', undefined, script);
+  await (await openStore({ storage: 'memory', role: 'leaf', token: memory, join: [urlOf(ann)] })).synced();
+  await call(ann, 'status', undefined, issueToken(first, { user: 'u', read: [''] }));
+  expect(await lockedOut(ann)).toEqual([
+    'backend u',
+    'device memory',
+    'http script',
+    'http u',
+    'unseen away',
+    'unseen late',
+  ]);
+  expect(await retire(ann)).toMatchObject({ code: 'KeyChangeRefused' });
+
+  await openLeaf(ann, lateDir, late);
+  const exchanged = (await call<{ token: string }>(ann, 'token-exchange', {}, script)).token;
+  expect(parseToken(exchanged).claims).toEqual(parseToken(script).claims);
+  await call(ann, 'status', undefined, exchanged);
+  await eventually(async () =>
+    expect(await lockedOut(ann)).toEqual(['backend u', 'device memory', 'http u', 'unseen away']),
+  );
+  const lateNow = (await call<{ token: string }>(ann, 'token-exchange', {}, late)).token;
+  for (const form of [late, lateNow].flatMap(formsOf)) expect(bytesIn(lateDir).includes(form)).toBe(false);
+
+  await retire(ann, true);
+  expect(await call(ann, 'status', undefined, script)).toMatchObject({ code: 'TokenRefused' });
+  expect(await call(ann, 'status', undefined, exchanged)).toMatchObject({ name: 'ann' });
+  const refused = await openLeaf(ann, awayDir, away);
+  await until(() => refused.status().signIn?.reason === 'WrongKey');
+  await refused.close();
+  await openLeaf(ann, awayDir, (await call<{ token: string }>(ann, 'invitations/redeem', { code })).token);
+  await until(() => ann.store.has('late') && ann.store.has('away'));
+});
+
+test('all tabs of a page use the exchanged token, also after a reload with the old one', async () => {
+  const ann = await startMember('ann');
+  const token = await ann.store.createToken({ name: 'tablet', mode: 'write' });
+  const newTab = async (): Promise<Store> => {
+    const tab = await openPage({ name: 'rotation', join: [urlOf(ann)], token });
+    later(() => tab.close());
+    return tab;
+  };
+  for (const round of [1, 2, 3]) {
+    const [leader, follower] = [await newTab(), await newTab()];
+    await filesOf(follower).put(`before${round}`, new Uint8Array(round));
+    await filesOf(follower).uploaded();
+    await rotate(ann);
+    await nobodyLockedOut(ann);
+    await retire(ann);
+    await filesOf(follower).put(`after${round}`, new Uint8Array(round + 10));
+    await filesOf(follower).uploaded();
+    await leader.close();
+    await follower.register('round').set(round);
+    await until(() => ann.store.register('round').get() === round);
+    await follower.close();
+  }
+});
+
+test('after a replacement, the old key and its tokens get nothing, and devices send their work with new tokens', async () => {
+  const [ann, bob, stolen] = await startCluster();
+  const token = await ann.store.createToken({ name: 'till', mode: 'write' });
+  const dir = temporaryDir();
+  const till = await openStore({ dir, role: 'leaf', token });
+  await till.register('sale').set(1);
+  const page = await openLeaf(ann, temporaryDir(), () => ann.store.issueToken({ user: 'u', write: ['u/'] }));
+  await page.synced();
+  await rotate(stolen);
+  expect(await replace(ann, keyInUse(ann.dir, first))).toMatchObject({ code: 'KeyChangeRefused' });
+
+  const key = generateKey();
+  await bob.store.close();
+  expect(await replace(ann, key)).toMatchObject({ isChanged: true });
+  expect(await replace(ann, key)).toMatchObject({ isChanged: false });
+  saveKey(join(bob.dir, 'cluster.supplied'), key);
+  await bob.start();
+  await ann.store.with({ w: 2, timeoutMs: 30_000 }).register('secret').set(1);
+  expect((await rotate(stolen)).members.map(({ current }) => current !== null)).toEqual([true, false, false]);
+  expect(stolen.store.has('secret')).toBe(false);
+  expect(bytesIn(stolen.dir).includes(key.text())).toBe(false);
+  expect(await call(ann, 'token-exchange', {}, token)).toMatchObject({ code: 'TokenRefused' });
+  await stolen.store.close();
+
+  till.join(urlOf(ann));
+  await until(() => till.status().signIn?.reason === 'WrongKey');
+  await till.close();
+  await openLeaf(ann, dir, await ann.store.createToken({ name: 'till', mode: 'write' }));
+  await page.register('u/note').set(1);
+  await until(() => bob.store.has('sale') && bob.store.has('u/note'));
+});
+
+test('a replacement ends the streams, unfinished requests, tickets and invitations of the old key', async () => {
+  const serve = temporaryDir();
+  writeFileSync(join(serve, 'index.html'), '');
+  const ann = await startMember('ann', { listen: { port: 0, serve } });
+  const token = await ann.store.createToken({ name: 'admin', mode: 'admin' });
+  const headers = { authorization: `Bearer ${token}`, 'content-type': 'application/json' };
+  const { code } = ann.store.createInvitation();
+  const { ticket } = await call<{ ticket: string }>(ann, 'backup-tickets', {}, token);
+  const watch = await fetch(`${urlOf(ann)}/v1/watch`, { headers });
+  const slow = request(`${urlOf(ann)}/v1/tokens`, { method: 'POST', headers: { ...headers, expect: '100-continue' } });
+  await once(slow, 'continue');
+
+  await replace(ann, generateKey());
+  slow.end(JSON.stringify({ name: 'late', mode: 'admin' }));
+  const [response] = (await once(slow, 'response')) as [IncomingMessage];
+  expect(response.resume().statusCode).toBe(401);
+  await watch.text();
+  expect(await call(ann, 'invitations/redeem', { code })).toMatchObject({ code: 'InvitationRefused' });
+  expect(await call(ann, `backup-download?ticket=${ticket}`)).toMatchObject({ code: 'TokenRefused' });
+});
+
+test('a corrupt keyring stops the start, with an error that does not quote it', async () => {
+  const ann = await startMember('ann');
+  await rotate(ann);
+  await ann.store.close();
+  const file = join(ann.dir, 'cluster.keyring');
+  writeFileSync(file, readFileSync(file, 'utf8').slice(0, -9));
+  await expect(ann.start()).rejects.toMatchObject({
+    code: 'KeyFileUnreadable',
+    message: expect.not.stringContaining('hk1_'),
+  });
+});
+
+test('the uses of many tokens are read in pages that fit into a message', () => {
+  const uses = new TokenUses();
+  const claims = { mode: 'read', expiresMs: 1, prefixes: [], user: '"'.repeat(255) } as const;
+  for (let i = 0; i < 1_000; i++) uses.note('device', { ...claims, id: String(i) }, true);
+  const ids = new Set<string>();
+  for (let after: string | undefined = ''; after !== undefined; ) {
+    const page = uses.page(after);
+    expect(JSON.stringify(page).length).toBeLessThan(60_000);
+    for (const { id } of page.items) ids.add(id);
+    after = page.next;
+  }
+  expect(ids.size).toBe(1_000);
+});
