@@ -105,6 +105,8 @@ export class Identity {
   hasSpaces = false;
   /** Set by the platform while the store has spaces from a backup, and spaces are not enabled. */
   hasRestoredSpaces = false;
+  /** Set by the platform once the cluster key has changed. A new member then derives another id, and must not impose it. */
+  isRekeyed?: boolean;
   /** Set by the platform when the user names a node to join (replica/links/founding.ts). */
   isJoining?: boolean;
   readonly #engine: Engine;
@@ -207,7 +209,7 @@ export class Identity {
    * Such a store may join another cluster.
    */
   get isLone(): boolean {
-    const isBound = this.hasSpaces || this.#hasAdopted || this.#options.cluster !== undefined;
+    const isBound = this.hasSpaces || this.isRekeyed || this.#hasAdopted || this.#options.cluster !== undefined;
     return !isBound && this.#nodes.countUpToTwo <= (this.isKnown ? 1 : 0);
   }
 

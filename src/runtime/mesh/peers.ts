@@ -111,9 +111,17 @@ export class Peers implements Network {
           });
     this.keys = keyring === null ? undefined : { keyring, rotation: new KeyRotation(keyring, node, config.name, dial) };
     keyring?.onChange((isReplaced) => this.#keysChanged(keyring, isReplaced));
+    this.#keepCluster();
+  }
+
+  /** The leaves of a sole member would be stranded if it took the cluster id that a new member derives from the new key. */
+  #keepCluster(): void {
+    const hasSwitched = (this.#config.keyring?.sinceMs ?? 0) > 0;
+    if (hasSwitched && this.#node.cluster !== null) this.#node.subject().identity.isRekeyed = true;
   }
 
   #keysChanged(keyring: Keyring, isReplaced: boolean): void {
+    this.#keepCluster();
     this.#swarm?.setSecrets(keyring.all().map(({ sealPsk }) => sealPsk));
     // The members that have the supplied key already have been refusing this one, and are dialled rarely.
     if (isReplaced && !this.#isStopped) this.#addressesChanged();

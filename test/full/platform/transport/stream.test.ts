@@ -277,6 +277,21 @@ if (HyperDht !== undefined) {
       for await (const { sync } of other.watchStatus()) if (sync === 'in sync') break;
     });
 
+    test('a node that gets a second secret meets the nodes that have only that one', async () => {
+      const bootstrap = await openTable();
+      const [old, next] = [new Uint8Array(32).fill(1), new Uint8Array(32).fill(2)];
+      const join = (secret: Uint8Array): Promise<Swarm> => joinSwarm({ secret, bootstrap, accept: () => {} });
+      const [rotated, joiner] = await Promise.all([join(old), join(next)]);
+      undo.push(() => Promise.all([rotated.close(), joiner.close()]));
+      rotated.setSecrets([old, next]);
+      rotated.setSecrets([next]);
+      const hasMet = (): void => {
+        joiner.refresh();
+        expect(joiner.connectionCount).toBe(1);
+      };
+      await vi.waitFor(hasMet, { timeout: 60_000, interval: 500 });
+    });
+
     test('two nodes with one secret meet, a third with another does not, and messages flow both ways', async () => {
       const bootstrap = await openTable();
       const met: { probe: Probe; isDialer: boolean }[] = [];

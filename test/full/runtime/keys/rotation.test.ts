@@ -180,6 +180,19 @@ test('a rotation names a missing member, and another member resumes it after res
   });
 });
 
+test('a sole member keeps its cluster id when another joins with the new key', async () => {
+  // The node ids, which are random, would otherwise decide.
+  for (let round = 0; round < 4; round++) {
+    const ann = await startMember('ann');
+    const reader = await openLeaf(ann, temporaryDir(), await ann.store.createToken({ name: 'sign', mode: 'read' }));
+    await reader.synced();
+    await rotate(ann);
+    const bob = await startMember('bob', { key: keyInUse(ann.dir, first), join: [urlOf(ann)] });
+    await bob.store.ready();
+    expect(bob.store.status().cluster).toBe(reader.status().cluster);
+  }
+});
+
 test('a member that cannot save the key holds the rotation up, and says why', async () => {
   const [ann, bob] = await startCluster();
   const obstacle = join(bob.dir, 'cluster.keyring');

@@ -10,9 +10,9 @@ import { refusedWrites } from '../../../../src/app/accounts/index.ts';
 import * as collections from '../../../../src/app/collections/index.ts';
 import { undoHistory } from '../../../../src/app/live/index.ts';
 import { History } from '../../../../src/core/sync/upload/history.ts';
-import type { open, OpenOptions, Store } from '../../../../src/index.ts';
+import { generateKey, type KeyStatus, type open, type OpenOptions, type Store } from '../../../../src/index.ts';
 import { buildRelease, hasCommit } from '../../../support/released.ts';
-import { afterEachTidy, later, openStore } from '../../../support/stores.ts';
+import { afterEachTidy, later, openStore, temporaryDir, until } from '../../../support/stores.ts';
 
 afterEachTidy();
 
@@ -58,6 +58,33 @@ for (const [version, commit] of Object.entries({ '0.1.0c': '40cd10a', '0.2.0': '
       await leaf.synced();
       expect(member.map('tasks/a').toObject()).toEqual({ ...written, state: 'open' });
       expect(refusedWrites(leaf).get()).toEqual([]);
+    });
+
+    test('holds up a key rotation, while a leaf of its release works until the old key is retired', async () => {
+      const key = generateKey().text();
+      const member = await openStore({ dir: temporaryDir(), key, listen: { port: 0 } });
+      const peers = [member.address as string];
+      const post = async (step: string, body = {}): Promise<KeyStatus> => {
+        const request = { method: 'POST', headers: { 'content-type': 'application/json' }, body: JSON.stringify(body) };
+        return (await (await fetch(`${member.address}/v1/cluster-key/${step}`, request)).json()) as KeyStatus;
+      };
+      const old = await released.open({ storage: 'memory', key, join: peers });
+      later(() => old.close());
+      const token = await member.createToken({ name: 'till', mode: 'write' });
+      const leaf = await released.open({ storage: 'memory', role: 'leaf', token, join: peers });
+      later(() => leaf.close());
+      await old.register('a').set(1);
+      await until(() => leaf.has('a') && member.status().members.filter(({ status }) => status === 'up').length >= 2);
+      const problem = 'runs an earlier release; upgrade it';
+      expect(await post('rotate')).toMatchObject({ phase: 'spreading', members: [{ problem: null }, { problem }] });
+      await member.with({ w: 2 }).register('b').set(1);
+      await old.close();
+      await member.remove(old.status().node, { isForced: true });
+      expect(await post('rotate')).toMatchObject({ phase: 'switched', lockedOut: [{ kind: 'device', name: 'till' }] });
+      await leaf.register('c').set(1);
+      await until(() => member.has('c'));
+      await post('retire', { isForced: true });
+      await until(() => leaf.status().signIn?.reason === 'WrongKey');
     });
 
     if (version === '0.2.0')
