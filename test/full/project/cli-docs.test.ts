@@ -5,7 +5,7 @@
  * The examples run against a cluster of ann (the node that is asked, port 7717), bob (whose URL they write with port
  * 7718) and cem, which is killed before it is removed. Their working directory has only ann's `./.hearsay`.
  */
-import { mkdtempSync, rmSync } from 'node:fs';
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
@@ -108,6 +108,8 @@ describe('its examples', () => {
     ).slice(1);
     if (/^hearsay queue (extend|n?ack)/.test(command)) args[4] = claimToken;
     if (name === 'members remove') await nodes.cem.stop('SIGKILL');
+    if (name === 'token exchange')
+      writeFileSync(join(scratch, 'old.token'), (await run(['token', 'create', 'old', '--url', nodes.ann.url])).out);
     if (name === 'mirror') {
       // The cluster has no agreement yet, and a single member needs none.
       const [postgres, node] = await Promise.all([startPostgres(), startNode(['--dir', join(scratch, 'mirrored')])]);

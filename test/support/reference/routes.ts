@@ -33,6 +33,7 @@ const SECTIONS: Readonly<Record<string, string>> = {
   'Agreed keys, leases and queues': 'agreed leases queues agreement',
   Inspection: 'explain pending clock differences compare digests find',
   'Cluster and node': 'status members topology leave leaves usage doctor healthz readyz metrics openapi.json',
+  'The cluster key': 'cluster-key token-exchange',
   'Tokens and users': 'tokens rights user-tokens sign-in invitations call',
   Maintenance: 'verify export import backup backup-tickets backup-download',
 };

@@ -2,7 +2,7 @@
 import { Duplex, duplexPair } from 'node:stream';
 import { createRequire } from 'node:module';
 import fc from 'fast-check';
-import { afterEach, describe, expect, test } from 'vitest';
+import { afterEach, describe, expect, test, vi } from 'vitest';
 import { type Connection, type DialOnce, MESSAGE_BYTES_MAX } from '../../../../src/platform/transport/contract.ts';
 import {
   type HyperswarmModule,

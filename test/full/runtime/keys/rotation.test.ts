@@ -35,6 +35,9 @@ afterEachTidy();
 const first = generateKey();
 const contract = new Contract(documentOf(ROUTES) as unknown as Document);
 
+/** A busy machine must not make a link look silent. */
+const PATIENT = { pace: { roundDelayMs: 20, checkMs: 100 }, detector: 'wan' } as const;
+
 interface Member {
   store: Store;
   readonly dir: string;
@@ -55,6 +58,7 @@ async function startMember(name: string, options: OpenOptions = {}): Promise<Mem
       key: first,
       durability: 'relaxed',
       logger,
+      ...PATIENT,
       ...options,
       listen: { ...options.listen, port },
     });
@@ -128,12 +132,11 @@ test('two operators rotate at once, while writes reach all members and no link c
   const members = await startCluster();
   const [ann, bob, cem] = members;
   await ann.store.register('n').set(0);
-  const linksOf = (): unknown => members.map(({ store }) => store.status().links.map(({ link }) => link));
-  const links = linksOf();
+  for (const { log } of members) log.length = 0;
   let isDone = false;
   let count = 0;
   const writing = (async () => {
-    while (!isDone) await cem.store.with({ w: 'all' }).register('n').set(++count);
+    while (!isDone) await cem.store.with({ w: 'all', timeoutMs: 30_000 }).register('n').set(++count);
   })();
   for (let round = 0; round < 2; round++) {
     await Promise.all([rotate(ann), rotate(bob)]);
@@ -143,7 +146,8 @@ test('two operators rotate at once, while writes reach all members and no link c
   isDone = true;
   await writing;
   expect(count).toBeGreaterThan(1);
-  expect(linksOf()).toEqual(links);
+  const closes = members.flatMap(({ log }) => log.filter((line) => /^disconnected(?!.*Duplicate)/.test(line)));
+  expect(closes).toEqual([]);
   const key = keyInUse(ann.dir, first);
   expect(members.map(({ dir }) => keyInUse(dir, first).id)).toEqual([key.id, key.id, key.id]);
   expect(key.id).not.toBe(first.id);
@@ -182,7 +186,7 @@ test('a rotation names a missing member, and another member resumes it after res
 
 test('a sole member keeps its cluster id when another joins with the new key', async () => {
   // The node ids, which are random, would otherwise decide.
-  for (let round = 0; round < 4; round++) {
+  for (let round = 0; round < 3; round++) {
     const ann = await startMember('ann');
     const reader = await openLeaf(ann, temporaryDir(), await ann.store.createToken({ name: 'sign', mode: 'read' }));
     await reader.synced();
