@@ -2,7 +2,7 @@
 import { Duplex, duplexPair } from 'node:stream';
 import { createRequire } from 'node:module';
 import fc from 'fast-check';
-import { afterEach, describe, expect, test } from 'vitest';
+import { afterEach, describe, expect, test, vi } from 'vitest';
 import { type Connection, type DialOnce, MESSAGE_BYTES_MAX } from '../../../../src/platform/transport/contract.ts';
 import {
   type HyperswarmModule,
@@ -275,6 +275,21 @@ if (HyperDht !== undefined) {
       undo.push(() => Promise.all([one.close(), other.close()]));
       for await (const { members } of one.watchStatus()) if (members.length === 2) break;
       for await (const { sync } of other.watchStatus()) if (sync === 'in sync') break;
+    });
+
+    test('a node that gets a second secret meets the nodes that have only that one', async () => {
+      const bootstrap = await openTable();
+      const [old, next] = [new Uint8Array(32).fill(1), new Uint8Array(32).fill(2)];
+      const join = (secret: Uint8Array): Promise<Swarm> => joinSwarm({ secret, bootstrap, accept: () => {} });
+      const [rotated, joiner] = await Promise.all([join(old), join(next)]);
+      undo.push(() => Promise.all([rotated.close(), joiner.close()]));
+      rotated.setSecrets([old, next]);
+      rotated.setSecrets([next]);
+      const hasMet = (): void => {
+        joiner.refresh();
+        expect(joiner.connectionCount).toBe(1);
+      };
+      await vi.waitFor(hasMet, { timeout: 60_000, interval: 500 });
     });
 
     test('two nodes with one secret meet, a third with another does not, and messages flow both ways', async () => {
