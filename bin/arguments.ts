@@ -121,6 +121,14 @@ export function parseDuration(text: string): number {
   throw new InvalidArgumentError('It must be at most 1000000d. For no expiry, omit --ttl.');
 }
 
+/** Converts a size such as `500MB` or `1.5 GiB` to bytes. */
+export function parseSize(text: string): number {
+  const [, number, letter = '', binary] = /^(\d+(?:\.\d+)?) ?([kmgt])(i)?b?$/.exec(text.toLowerCase()) ?? [];
+  const bytes = Math.round(Number(number) * (binary ? 1_024 : 1_000) ** ('kmgt'.indexOf(letter) + 1));
+  if (bytes > 0 && Number.isSafeInteger(bytes)) return bytes;
+  throw new InvalidArgumentError('It must be a number with a unit, such as 500MB or 20GB.');
+}
+
 /** Returns a parser for a timeout between 1 ms and `minutesMax` minutes. */
 export function parseTimeout(minutesMax: number): (text: string) => number {
   return (text) => {

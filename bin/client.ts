@@ -18,6 +18,13 @@ export interface NodeAddress {
   readonly tokenFile?: string;
 }
 
+/** Returns a client whose requests all read this backup of the node. */
+export function connectToBackup({ url, tokenFile }: NodeAddress, backup: string, silenceMs: number): Client {
+  const fetch: Fetch = (target, init) =>
+    overNodeHttp(`${target}${target.includes('?') ? '&' : '?'}backup=${backup}`, init);
+  return new Client(parseNodeUrl(url), { fetch, token: tokenOf(tokenFile), silenceMs });
+}
+
 export function connect({ url, tokenFile }: NodeAddress): Client {
   return new Client(parseNodeUrl(url), { fetch: overNodeHttp, token: tokenOf(tokenFile) });
 }
@@ -41,7 +48,7 @@ function tokenOf(file: string | undefined, env = process.env): string | undefine
 
 /** A stream or a long wait has its own connection, so that it does not hold up the other requests of a command in the shell. */
 const STREAM =
-  /\/v1\/(spaces\/[^/]+\/)?(watch|verify|backup|export|files\/.+|move|leave|feed-sessions.*|agreement\/(watch|wait))$/;
+  /\/v1\/(spaces\/[^/]+\/)?(watch|verify|backups?|undelete|export|files\/.+|move|leave|feed-sessions.*|agreement\/(watch|wait))$/;
 
 const overNodeHttp: Fetch = (target, { method, headers, body, signal }) => {
   const url = new URL(target);

@@ -8,7 +8,8 @@
 import { setImmediate } from 'node:timers/promises';
 import { Client, type Fetch, type Query, type RemoteSpace, type SendOptions } from '../src/api/client/index.ts';
 import { counted } from '../src/api/diagnosis/text.ts';
-import { connect, type NodeAddress } from './client.ts';
+import { type At, BACKUP_WAIT_MS, backupAt, backupText } from './backup-at.ts';
+import { connect, connectToBackup, type NodeAddress } from './client.ts';
 import { jsonText } from './controls.ts';
 import { EXIT, Failure } from './failure.ts';
 import { shellQuote } from './format.ts';
@@ -18,6 +19,8 @@ import { shellSession } from './shell/session.ts';
 export interface SourceOptions extends NodeAddress {
   /** Read this data directory instead of contacting a node. */
   readonly dir?: string;
+  /** Read one of the node's backups. */
+  readonly at?: At | undefined;
   /** Absent or empty for the default space. */
   readonly space?: string | undefined;
 }
@@ -41,7 +44,18 @@ export interface Source extends AsyncDisposable {
   ): Promise<Answer>;
 }
 
-export async function sourceOf({ dir, space, ...node }: SourceOptions): Promise<Source> {
+/** A command may open its source several times, and must read one backup. */
+const backups = new WeakMap<At, string>();
+
+export async function sourceOf({ dir, space, at, ...node }: SourceOptions): Promise<Source> {
+  if (at !== undefined) {
+    if (!backups.has(at)) {
+      const backup = await backupAt(dataOf(connect(node), space), at);
+      note(`Reading the backup ${backupText(backup)}.`);
+      backups.set(at, backup.id);
+    }
+    return sourceOver(connectToBackup(node, backups.get(at) as string, BACKUP_WAIT_MS), space, async () => {});
+  }
   if (dir === undefined) return sourceOver(connect(node), space, async () => {});
   const opened = shellSession()?.opened;
   if (opened?.dir === dir) return sourceOver(opened.client, space, async () => {});
@@ -72,8 +86,8 @@ export async function checkHolder({ client }: Source, space: string | undefined)
 }
 
 /** For commands that read a whole store. On a leaf they cover one space, so this names the others. */
-export async function noteLeafSpaces({ client }: Source, { dir, space }: SourceOptions): Promise<void> {
-  if (space) return;
+export async function noteLeafSpaces({ client }: Source, { dir, space, at }: SourceOptions): Promise<void> {
+  if (space || at) return;
   // The token may not allow the request.
   const count = (await client.status().catch(() => undefined))?.device?.spaces ?? 0;
   if (count === 0) return;

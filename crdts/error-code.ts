@@ -423,6 +423,14 @@ export type ErrorCode =
    * Remedy: Pass the full backup, then each incremental one in order.
    */
   | 'BackupOrder'
+  /** The node takes no backups by itself. Remedy: Start a member with `--backups`, or the option `backups`. */
+  | 'BackupsOff'
+  /** The directory of backups cannot be written or read. Remedy: Check the directory and its disk. */
+  | 'BackupFailed'
+  /** The member has no backup from that time, or with that id. Remedy: Choose one from `hearsay backups list`. */
+  | 'BackupMissing'
+  /** The space did not exist yet, or the member did not hold it. Remedy: Use a later backup, or another member. */
+  | 'BackupLacksSpace'
   /** The directory to restore into is not empty. Remedy: Use an empty one. */
   | 'DirectoryInUse'
   // Operators: Members and voters

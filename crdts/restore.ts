@@ -6,7 +6,7 @@ import type { Path } from './path.ts';
 import type { Entry } from './record.ts';
 import type { Edit } from './records.ts';
 import { addToCounter, chainOf, isCounterPresent } from './types/counter.ts';
-import { type Span, spansOf, sumOf } from './types/counter-links.ts';
+import { type Span, type Spans, spansOf, sumOf } from './types/counter-links.ts';
 import { addValue, overwrite } from './types/register.ts';
 
 /** Writes a live dot of a register, flag or set element again, in place of all dots seen. */
@@ -41,6 +41,19 @@ export function restoreCounter(path: Path, removed: readonly Entry[]): Edit[] {
   return edits.length === 1 && origin.counted.length > 0 && origin.counted.length + origin.cancelled.length <= SPANS_MAX
     ? [{ ...edits[0]!, origin }]
     : edits;
+}
+
+/** Adds the counted spans, in as many links as they need. Those that the counter has already do not count again. */
+export function restoreSpans(path: Path, origin: Spans): Edit[] {
+  const { counted, cancelled } = origin;
+  if (counted.length === 0) return [];
+  const amount = Number(sumOf(origin));
+  if (counted.length === 1 || (counted.length <= SPANS_MAX && Number.isSafeInteger(amount)))
+    return [{ ...addToCounter(path, amount), origin }];
+  const half = counted.length >> 1;
+  return [counted.slice(0, half), counted.slice(half)].flatMap((part) =>
+    restoreSpans(path, { counted: part, cancelled }),
+  );
 }
 
 /** Subtracts an addition of `amount`, unless a concurrent reset removes it. `added` is the dot that it has left. */

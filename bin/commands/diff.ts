@@ -13,7 +13,7 @@ import type {
   RecordDigest,
   RecordDigests,
 } from '../../src/api/client/index.ts';
-import { EXIT } from '../failure.ts';
+import { EXIT, usageFailure } from '../failure.ts';
 import { isAddress, urlOfNode } from '../members.ts';
 import { note, oneLine, print, printJson } from '../output.ts';
 import { Progress } from '../progress.ts';
@@ -44,10 +44,18 @@ interface Both {
 }
 
 export async function diff(
-  firstPlace: string,
-  secondPlace: string,
-  { json, deep, ...options }: DiffOptions,
+  firstPlace: string | undefined,
+  secondPlace: string | undefined,
+  { json, deep, at, ...options }: DiffOptions,
 ): Promise<void> {
+  if (at !== undefined) {
+    if (secondPlace !== undefined || isDirectory(firstPlace ?? ''))
+      throw usageFailure('--at compares one running member with its own backup.', 'Name one member, or none.');
+    const url = firstPlace === undefined ? options.url : await urlOfNode(firstPlace, options);
+    return (await import('./backups.ts')).diffWithBackup({ ...options, url, at, json: json === true });
+  }
+  if (firstPlace === undefined || secondPlace === undefined)
+    throw usageFailure('diff needs two nodes.', 'To compare one node with its backup, add --at.');
   // A name beside a URL means a member of that node's cluster.
   const url = [firstPlace, secondPlace].find((place) => !isDirectory(place) && isAddress(place)) ?? options.url;
   await using firstSource = await sourceAt(firstPlace, { ...options, url });

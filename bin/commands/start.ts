@@ -60,6 +60,11 @@ export interface StartOptions extends OidcFlags {
   readonly swarm?: boolean;
   readonly durability: 'strict' | 'relaxed';
   readonly journal?: number;
+  readonly backups?: string;
+  /** ms */
+  readonly backupEvery?: number;
+  readonly backupKeep?: number;
+  readonly backupSize?: number;
   readonly rules?: string;
   readonly authorize?: string;
   readonly backend?: string;
@@ -148,6 +153,8 @@ function settingsOf(flags: StartOptions): Settings {
   if (flags.consolePort === flags.port && flags.port !== 0)
     throw usageFailure('--console-port must differ from --port.');
   if (flags.lanPort !== undefined && flags.lan !== true) throw usageFailure('--lan-port requires --lan.');
+  if (flags.backups === undefined && (flags.backupEvery ?? flags.backupKeep ?? flags.backupSize) !== undefined)
+    throw usageFailure('--backup-every, --backup-keep and --backup-size require --backups.', 'Pass it a directory.');
   // Check this early, before a cluster is created for the app.
   if (flags.serve !== undefined && !isFolder(flags.serve)) {
     throw usageFailure(
@@ -186,6 +193,10 @@ function storeOptions(options: Settings, { key, token, isFounding }: Credentials
     role,
     durability,
     journal: journal === undefined ? undefined : { entries: journal },
+    backups:
+      options.backups === undefined
+        ? undefined
+        : { dir: options.backups, everyMs: options.backupEvery, keepMs: options.backupKeep, bytesMax: options.backupSize },
     logger,
     pace,
     key,

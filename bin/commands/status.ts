@@ -5,6 +5,7 @@
  */
 import { stripVTControlCharacters } from 'node:util';
 import type { Link, Member, Status, Target, Usage } from '../../src/api/client/index.ts';
+import { backupsProblemOf, backupsText } from '../../src/api/diagnosis/backups.ts';
 import * as diagnosis from '../../src/api/diagnosis/diagnosis.ts';
 import { agreementFacts, agreementProblemsOf } from '../agreement-text.ts';
 import { FEED_HEAD, feedRows } from '../feeds-text.ts';
@@ -38,6 +39,7 @@ export function statusLines(status: StatusWithUsage, rows = 0, columns = 80): st
     ...clockTroubleOf(status),
     ...agreementProblemsOf(status),
     ...spacesProblemLines(status),
+    ...backupsProblemLines(status),
   ];
   const top = [...problems.map((text) => paint(`! ${text}`, 'red')), ...facts(factsOf(status))];
   const others = othersOf(members);
@@ -74,6 +76,11 @@ export function statusLines(status: StatusWithUsage, rows = 0, columns = 80): st
   return lines;
 }
 
+function backupsProblemLines({ backups }: Status): string[] {
+  const problem = backups && backupsProblemOf(backups);
+  return problem === undefined ? [] : [oneLine(problem.join(' '))];
+}
+
 /** Counts the screen rows that the lines take up, including wrapping and ignoring colour codes. */
 const rowsOf = (lines: readonly string[], columns: number): number =>
   lines.reduce((sum, line) => sum + Math.max(1, Math.ceil(stripVTControlCharacters(line).length / (columns || 80))), 0);
@@ -104,6 +111,7 @@ function factsOf(status: StatusWithUsage): (readonly [string, string])[] {
       : [['peers', summary(links)] as const, ['network', networkText(status)] as const]),
     ...agreementFacts(status),
     ...spacesFacts(status),
+    ...(status.backups === undefined ? [] : [['backups', backupsText(status.backups)] as const]),
     ...(status.blockedBy.length === 0
       ? []
       : [['deletes', `tombstones are kept until they reach ${blockers(status)}`] as const]),

@@ -1,6 +1,7 @@
 /** Options and help text that several command definitions share. */
 import { type Command, Option } from 'commander';
 import { collect, parseCount, parseLevel, parseTimeout, URL_DEFAULT } from '../arguments.ts';
+import { parseAt } from '../backup-at.ts';
 import { usageFailure } from '../failure.ts';
 
 export const TYPES = [
@@ -60,6 +61,12 @@ export function withDir(command: Command): Command {
       );
     });
 }
+
+/** The option that chooses one of the backups that a member takes by itself. */
+export const atOption = (what = 'read'): Option =>
+  new Option('--at <time>', `${what} the member's last backup before this time, such as "2 hours ago", or with this id`)
+    .argParser(parseAt)
+    .conflicts(['dir', 'r', 'session', 'deep']);
 
 /** Adds `--space`. An empty HEARSAY_SPACE means the default space. */
 export function withSpace(command: Command): Command {

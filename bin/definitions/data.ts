@@ -3,7 +3,7 @@ import type { Command } from 'commander';
 import { parseCount, parseDuration } from '../arguments.ts';
 import type { GetOptions, PlaceOptions } from '../commands/data.ts';
 import type { WriteOptions } from '../commands/write.ts';
-import { examples, FLAGS, placeCommand, SETS, TYPES, VALUES, withDir, withPages, withR, withW } from './common.ts';
+import { atOption, examples, FLAGS, placeCommand, SETS, TYPES, VALUES, withDir, withPages, withR, withW } from './common.ts';
 
 const write = () => import('../commands/write.ts');
 
@@ -73,6 +73,7 @@ export function defineData(program: Command): void {
       'items',
     ),
   )
+    .addOption(atOption())
     .option('--all-versions', 'print all concurrent values with their writer and time, the winner first')
     .option('--has <element>', 'print whether the set contains this element; exit code 1 if it does not')
     .option('--string', 'treat the element as a string, even if it is valid JSON')
@@ -94,6 +95,7 @@ With --type, they read as false, 0 and empty.`,
         'hearsay get user:1 --type map --limit 10 --after name',
         'hearsay get todo --type list --limit 10',
         'hearsay get cart --r quorum',
+        'hearsay get cart --at "2 hours ago"',
         'hearsay get greeting --all-versions',
       ),
     )

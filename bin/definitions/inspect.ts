@@ -6,7 +6,7 @@ import type { DiffOptions } from '../commands/diff.ts';
 import type { ExplainOptions } from '../commands/explain.ts';
 import type { FindOptions } from '../commands/find.ts';
 import type { PendingOptions } from '../commands/pending.ts';
-import { examples, readOnlyCommand, nodeCommand, TYPES, withSpace } from './common.ts';
+import { atOption, examples, readOnlyCommand, nodeCommand, TYPES, withSpace } from './common.ts';
 
 const COUNT_MAX = 1_000_000_000;
 
@@ -42,14 +42,15 @@ export function defineWhy(program: Command): void {
   withSpace(
     nodeCommand(program, 'diff', 'List the records that differ between two nodes, and the events each one lacks.'),
   )
-    .argument('<url>')
-    .argument('<other>', 'two member names, ids or URLs, or data directories written as ./path or /path')
+    .argument('[url]')
+    .argument('[other]', 'two member names, ids or URLs, or data directories written as ./path or /path')
     .option(
       '-n, --limit <records>',
       'print at most this many records per node; default: 1000',
       parseCount(1, COUNT_MAX),
     )
     .option('--all', 'print every record that differs')
+    .addOption(atOption('compare one node with'))
     .option('--deep', 'compare stored contents instead of clocks; use it if you suspect disk corruption')
     .addHelpText(
       'after',
@@ -58,6 +59,9 @@ A node is a URL, a directory (./path), or a member's name or id, as in "hearsay
 diff kitchen cellar". Names are looked up at the other argument's URL, or else
 at --url.
 
+With --at, name one node or none. The values that have changed since its backup
+are listed.
+
 A leaf first brings its clock up to date, for at most 3 s. If it reaches no
 member, or is given as a directory, writes outside its prefixes may be listed.`,
     )
@@ -65,6 +69,7 @@ member, or is given as a directory, writes outside its prefixes may be listed.`,
       'after',
       examples(
         'hearsay diff kitchen cellar',
+        'hearsay diff --at "yesterday 18:00"',
         'hearsay diff http://127.0.0.1:7717 http://127.0.0.1:7718',
         'hearsay diff nas.lan:7717 laptop.lan:7717 --token-file ./admin --json',
         'hearsay diff ./restored http://127.0.0.1:7717',
@@ -72,7 +77,7 @@ member, or is given as a directory, writes outside its prefixes may be listed.`,
       ),
     )
     .addHelpText('after', '\nExits with code 1 if the nodes differ.')
-    .action(async (url: string, other: string, options: DiffOptions) =>
+    .action(async (url: string | undefined, other: string | undefined, options: DiffOptions) =>
       (await import('../commands/diff.ts')).diff(url, other, options),
     );
 

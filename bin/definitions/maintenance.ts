@@ -2,13 +2,15 @@
 import { type Command, InvalidArgumentError, Option } from 'commander';
 import { collect, parseCount } from '../arguments.ts';
 import type { BackupOptions } from '../commands/backup.ts';
+import type { UndeleteOptions } from '../commands/backups.ts';
 import type { CompactOptions } from '../commands/compact.ts';
 import type { DoctorOptions } from '../commands/doctor.ts';
 import type { ExportOptions } from '../commands/export.ts';
 import type { ImportOptions } from '../commands/import.ts';
 import type { RestoreOptions } from '../commands/restore.ts';
 import type { VerifyOptions } from '../commands/verify.ts';
-import { examples, readOnlyCommand, nodeCommand, withSpace } from './common.ts';
+import type { NodeOptions } from '../source.ts';
+import { atOption, examples, readOnlyCommand, nodeCommand, withSpace } from './common.ts';
 
 /** `restore` checks the range. */
 function parsePart(text: string): [number, number] {
@@ -77,6 +79,35 @@ standard output.`,
       (await import('../commands/backup.ts')).backup(file, options),
     );
 
+  const backups = program.command('backups').description('List or take the backups of a member that has --backups.');
+  withSpace(nodeCommand(backups, 'list', 'List the backups that can be read and restored, oldest first.'))
+    .addHelpText('after', examples('hearsay backups list'))
+    .action(async (options: NodeOptions) => (await import('../commands/backups.ts')).listBackups(options));
+  withSpace(nodeCommand(backups, 'now', 'Take a backup at once, such as before a risky change.'))
+    .addHelpText('after', examples('hearsay backups now'))
+    .action(async (options: NodeOptions) => (await import('../commands/backups.ts')).takeBackup(options));
+
+  withSpace(nodeCommand(program, 'undelete', 'Bring back deleted keys from a backup, and keep later changes.'))
+    .argument('<prefix>', 'bring back the keys with this prefix; "" for all keys')
+    .addOption(atOption('use'))
+    .option('--parts', 'also bring back fields, elements, items and reset counts of keys that exist')
+    .option('--dry-run', 'only show what would be done')
+    .option('-y, --yes', 'do not ask for confirmation')
+    .addHelpText(
+      'after',
+      `
+Without --at, it uses the backup before the latest delete under the prefix. It
+shows its plan first, and is safe to repeat. The exit code is 1 if the backup
+lacks the contents of a file. See docs/lan/BACKUP.md.`,
+    )
+    .addHelpText(
+      'after',
+      examples('hearsay undelete products/', 'hearsay undelete user:1 --parts --at "2 hours ago" --dry-run'),
+    )
+    .action(async (prefix: string, options: UndeleteOptions) =>
+      (await import('../commands/backups.ts')).undelete(prefix, options),
+    );
+
   program
     .command('restore')
     .description('Create a data directory from a full backup and its incremental backups.')
@@ -106,6 +137,7 @@ standard output.`,
     .argument('[prefix]', 'export only keys with this prefix; default: all keys', '')
     .option('-o, --out <file>', 'write to this file')
     .addOption(new Option('--format <format>', 'default: jsonl').choices(['jsonl', 'csv']))
+    .addOption(atOption())
     .option('--no-files', 'leave out the contents of files')
     .addHelpText(
       'after',

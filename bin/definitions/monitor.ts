@@ -5,7 +5,7 @@ import { parseCount, parseInterval } from '../arguments.ts';
 import type { ListOptions } from '../commands/data.ts';
 import type { TopOptions } from '../commands/top.ts';
 import type { WatchOptions } from '../commands/watch.ts';
-import { examples, readOnlyCommand, nodeCommand, withPages, withSpace } from './common.ts';
+import { atOption, examples, readOnlyCommand, nodeCommand, withPages, withSpace } from './common.ts';
 
 export function defineMonitor(program: Command): void {
   readOnlyCommand(program, 'status', 'Show the state of the node, its peers and their replication lag.')
@@ -26,6 +26,7 @@ export function defineMonitor(program: Command): void {
     'keys',
   )
     .argument('[prefix]', 'default: all keys', '')
+    .addOption(atOption())
     .option('--keys', 'print only the keys, one per line')
     .option('--sizes', 'print the record count and approximate size of each key instead of its value')
     .addHelpText(

@@ -1,6 +1,6 @@
 /** Definitions of `start`, `demo`, `simulate` and `completion`, which need no running node. */
 import { Argument, type Command, Option } from 'commander';
-import { parseCount, parseWeight, parseSpace, PORT_DEFAULT } from '../arguments.ts';
+import { parseCount, parseDuration, parseSize, parseWeight, parseSpace, PORT_DEFAULT } from '../arguments.ts';
 import type { Shell } from '../commands/completion.ts';
 import type { DemoOptions } from '../commands/demo.ts';
 import type { SimulateOptions } from '../commands/simulate.ts';
@@ -85,6 +85,10 @@ export function defineNode(program: Command): void {
         .choices(['strict', 'relaxed'])
         .default('strict'),
     )
+    .option('--backups <directory>', 'members: take backups into this directory, for --at and undelete')
+    .option('--backup-every <duration>', 'the time between backups; default: 1h', parseDuration)
+    .option('--backup-keep <duration>', 'how far back the backups reach; default: 7d', parseDuration)
+    .option('--backup-size <size>', 'the most that backups take, such as 20GB; default: a quarter of the disk', parseSize)
     .option('--rules <file>', 'members: a JavaScript or TypeScript module with write rules for leaves and HTTP clients')
     .option('--authorize <file>', 'members: a module whose function authorize says what a user may do in a space')
     .addOption(

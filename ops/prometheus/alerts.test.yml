@@ -239,3 +239,20 @@ tests:
         exp_alerts:
           - exp_labels: { severity: ticket, job: hearsay, feed: mailer }
             exp_annotations: { summary: "The change feed mailer is 20m 0s behind" }
+
+  - name: backups
+    interval: 1m
+    input_series:
+      - series: hearsay_backup_overdue{instance="ann"}
+        values: "0x30"
+      - series: hearsay_backup_failing{instance="ann"}
+        values: "1x30"
+      # A retry has succeeded.
+      - series: hearsay_backup_failing{instance="bob"}
+        values: "1x5 0x25"
+    alert_rule_test:
+      - eval_time: 20m
+        alertname: HearsayBackupOverdue
+        exp_alerts:
+          - exp_labels: { severity: ticket, instance: ann }
+            exp_annotations: { summary: "The backups of ann fail or are overdue" }

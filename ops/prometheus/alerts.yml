@@ -195,3 +195,9 @@ groups:
         labels: { severity: ticket }
         annotations:
           summary: "The change feed {{ $labels.feed }} is {{ $value | humanizeDuration }} behind"
+      - alert: HearsayBackupOverdue
+        expr: hearsay_backup_overdue == 1 or hearsay_backup_failing == 1
+        for: 15m
+        labels: { severity: ticket }
+        annotations:
+          summary: "The backups of {{ $labels.instance }} fail or are overdue"

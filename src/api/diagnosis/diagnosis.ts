@@ -7,6 +7,7 @@
  */
 import type { AgreementReport } from '../../runtime/coordination/operator.ts';
 import type { Status } from '../types/responses.ts';
+import { backupsProblemOf, backupsText } from './backups.ts';
 import { bytesText, counted } from './text.ts';
 import { spacesProblemsOf } from './spaces.ts';
 
@@ -50,6 +51,7 @@ export function diagnose({ status, disk, openFilesMax }: NodeFacts, quote: Quote
     members: status === null ? [] : checkMemberVersions(status),
     agreement: status === null ? [] : checkAgreement(status, quote),
     spaces: status === null ? [] : checkSpaces(status, quote),
+    backups: status?.backups === undefined ? [] : [checkBackups(status.backups, quote)],
     'sign-in':
       status?.oidc === undefined
         ? []
@@ -81,6 +83,11 @@ function checkDisk({ freeBytes, totalBytes }: NonNullable<NodeFacts['disk']>): F
   const text = `The disk has ${bytesText(freeBytes)} free of ${bytesText(totalBytes)}.`;
   if (freeBytes >= FREE_BYTES_LEAST) return good(text);
   return bad(text, 'Free some space. A store on a full disk rejects writes.');
+}
+
+function checkBackups(backups: NonNullable<Status['backups']>, quote: Quote): Found {
+  const problem = backupsProblemOf(backups);
+  return problem === undefined ? good(`Backups: ${backupsText(backups)}.`) : bad(problem[0], quote(problem[1]));
 }
 
 // ---------------------------------------------------------------- sign-in

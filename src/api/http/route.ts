@@ -64,7 +64,7 @@ export interface Route {
 }
 
 /** Whether a data route changes data. The other POST routes only inspect it. */
-export const isWrite = ({ needs, path }: Route): boolean => needs === 'write' || /\/(import|move)$/.test(path);
+export const isWrite = ({ needs, path }: Route): boolean => needs === 'write' || /\/(import|move|undelete)$/.test(path);
 
 export type AnswerShape =
   | { readonly type: 'json'; readonly schema: Schema; readonly headers?: Parameters }

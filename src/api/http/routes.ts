@@ -7,6 +7,7 @@ import { AGREED_ROUTES } from './routes/agreed.ts';
 import { AGREEMENT_ROUTES } from './routes/agreement.ts';
 import { GATEWAY_ROUTES } from './routes/agreement-gateway.ts';
 import { BACKUP_ROUTES, forUsers, MAINTENANCE_ROUTES, NODE_BACKUP_ROUTES } from './routes/maintenance.ts';
+import { HISTORY_ROUTES, withBackup } from './routes/backups.ts';
 import { CALL_ROUTE } from './routes/call.ts';
 import { CLUSTER_ROUTES } from './routes/cluster.ts';
 import { FEED_ROUTES } from './routes/feeds.ts';
@@ -46,7 +47,8 @@ const DATA_ROUTES = [
   ...INSPECT_ROUTES,
   ...MAINTENANCE_ROUTES.map(forUsers),
   ...BACKUP_ROUTES,
-];
+  ...HISTORY_ROUTES,
+].map(withBackup);
 
 export const ROUTES: readonly Route[] = [
   ...KEY_ROUTES,
@@ -68,6 +70,7 @@ export const ROUTES: readonly Route[] = [
   ...NODE_ROUTES,
   ...MAINTENANCE_ROUTES,
   ...NODE_BACKUP_ROUTES,
+  ...HISTORY_ROUTES,
   ...SPACES_ROUTES,
   ...FEED_ROUTES,
   ...DATA_ROUTES.map(inSpace),
@@ -76,7 +79,7 @@ export const ROUTES: readonly Route[] = [
   ...[...AGREED_ROUTES, ...GATEWAY_ROUTES].map(agreedInSpace),
   inSpace(MOVE_ROUTE),
   DOCUMENT_ROUTE,
-];
+].map(withBackup);
 
 interface Pattern {
   readonly segments: readonly string[];

@@ -28,6 +28,7 @@ import { SignIn } from '../../runtime/leaves/sign-in.ts';
 import { UserTokens } from '../../runtime/leaves/user-tokens.ts';
 import type { Lanes } from '../../runtime/mesh/lanes.ts';
 import { Peers } from '../../runtime/mesh/peers.ts';
+import { splitBackups } from '../../runtime/options/backups.ts';
 import { checkOptions } from '../../runtime/options/config.ts';
 import type { Config, OpenOptions } from '../../runtime/options/options.ts';
 import { CONNECTIONS_DEFAULT } from '../../runtime/spaces/leaves/server.ts';
@@ -37,6 +38,7 @@ import type { LeafSpaces, SpaceStorages } from './device/leaf-spaces.ts';
 import { type MemberAgreement, memberAgreement } from './features/agreement.ts';
 import { type ServerFunctions, splitFunctions } from '../../runtime/options/functions.ts';
 import { splitAuthorize } from './features/authorize-options.ts';
+import type { MemberBackups } from './features/backups.ts';
 import { diskSpaces } from './features/disk-spaces.ts';
 import { type MemberFeeds, memberFeeds } from './features/feeds.ts';
 import { memberFiles } from './features/files.ts';
@@ -103,6 +105,7 @@ interface MemberFeatures extends StoreFeatures {
   readonly agreement: MemberAgreement;
   readonly spaces: MemberSpacesFeature;
   readonly feeds: MemberFeeds;
+  readonly backups: MemberBackups | undefined;
 }
 
 /** Like `open`, in the given environment. */
@@ -111,7 +114,8 @@ export async function openIn(environment: Environment, options: OpenOptions): Pr
   const [functions, withRules] = splitFunctions(withFunctions);
   const [rules, withSpaces] = splitRules(withRules);
   const [limits, withAuthorize] = splitSpaces(withSpaces);
-  const [rights, others] = splitAuthorize(withAuthorize);
+  const [rights, withBackups] = splitAuthorize(withAuthorize);
+  const [backups, others] = splitBackups(withBackups);
   const checked = checkOptions(others);
   const { key, dir, role, logger } = checked;
   if (oidc !== undefined && [oidc].flat().some(({ identify }) => (identify ?? rights.authorize) === undefined))
@@ -128,6 +132,7 @@ export async function openIn(environment: Environment, options: OpenOptions): Pr
         return environment.loadDial();
       });
   const leafCode = role === 'leaf' ? await environment.loadLeaf() : undefined;
+  const backupsCode = backups && (await import('./features/backups.ts'));
   const storage = await openStorage(environment, checked);
   const [config, isBound, preloaded] = await readSaved(environment, checked, storage);
   const vote = await loadVote(role === 'member' ? home : null);
@@ -184,7 +189,9 @@ export async function openIn(environment: Environment, options: OpenOptions): Pr
         agreement,
         spaces,
         feeds: memberFeeds(space, spaces.operator, agreement, limits.feed),
+        backups: backups && backupsCode?.memberBackups(space, backups),
       };
+      if (member.backups) space.attach(member.backups);
     } else {
       const onDisk = home === null ? undefined : () => environment.directories.spaces(home, space);
       [features, leaf] = leafCode.equipLeaf(space, { platform, signIn, dial, peers: () => peers, onDisk });
@@ -214,6 +221,7 @@ export async function openIn(environment: Environment, options: OpenOptions): Pr
           agreement: member?.agreement.operator.status(),
           spaces: member?.spaces.observe(),
           feeds: member?.feeds.operator.list(),
+          backups: member?.backups?.operator.status(),
         }))();
       },
       destroy: (parts, how) =>
@@ -242,6 +250,7 @@ export async function openIn(environment: Environment, options: OpenOptions): Pr
       await store.close();
       throw error;
     });
+    if (member?.backups) await member.backups.start();
     space.context.opened();
     return store;
   } catch (error) {
@@ -273,6 +282,7 @@ function listen(
     gatewayIn: member?.agreement.running?.gatewayIn,
     spaces: member?.spaces.operator,
     feeds: member?.feeds.gateway,
+    backups: member?.backups?.operator,
     spaceLeaves: () => member?.spaces.leaves.links() ?? [],
     links: () => node.status().links,
     arrivalOf: (link) => peers.arrivals.of(link),

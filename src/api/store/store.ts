@@ -7,6 +7,7 @@ import { HearsayError } from '../../../crdts/error.ts';
 import type { ListedToken } from '../../core/cluster/tokens.ts';
 import type { Invitation } from '../../platform/auth/invitation.ts';
 import type { IssueOptions } from '../../platform/auth/issuer.ts';
+import type { BackupsOperator } from '../../runtime/backup/history/contract.ts';
 import type { AgreementOperator } from '../../runtime/coordination/operator.ts';
 import type { FeedsOperator, OpenFeed } from '../../runtime/feed/contract.ts';
 import type { SpacesOperator, SpacesWait } from '../../runtime/spaces/operator.ts';
@@ -43,6 +44,8 @@ export interface FeedsFeature extends Feature {
 export interface StoreFeatures extends SpaceFeatures {
   /** Members only. */
   readonly feeds?: FeedsFeature;
+  /** Only with the option `backups`. */
+  readonly backups?: (Feature & { readonly operator: BackupsOperator }) | undefined;
   readonly agreement: AgreementFeature;
   readonly spaces: SpacesFeature;
 }
@@ -117,6 +120,13 @@ export class Store extends SpaceApi {
   /** Members only: lists the feeds with their lag, and deletes them. */
   get feeds(): FeedsOperator {
     return feedsOf(this.#backend).operator;
+  }
+
+  /** Lists the backups that this member takes by itself, and takes one at once. Throws `BackupsOff` without the option. */
+  get backups(): BackupsOperator {
+    const { backups } = this.#backend.features;
+    if (backups !== undefined) return backups.operator;
+    throw new HearsayError('BackupsOff', 'Open a member with the option backups.');
   }
 
   // ---------------------------------------------------------------- connections

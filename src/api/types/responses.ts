@@ -9,6 +9,7 @@ import type { ListedToken as StoreToken } from '../../core/cluster/tokens.ts';
 import type { Topology as StoreTopology } from '../../core/inspect/topology.ts';
 import type { MemberReport } from '../../core/replica/contract.ts';
 import type { ClockTrouble } from '../../core/replica/checks/wall-clock.ts';
+import type { BackupsStatus } from '../../runtime/backup/history/contract.ts';
 import type { FeedStatus } from '../../runtime/feed/contract.ts';
 import type { SpacesSummary } from '../../core/spaces/summary.ts';
 import type { DiscoveryStatus, Sighting as NodeSighting } from '../../platform/discovery/contract.ts';
@@ -145,6 +146,8 @@ export interface Status extends CommonStatus {
   readonly spaces?: SpacesSummary;
   /** The change feeds visible to the caller. Omitted if the list is empty. */
   readonly feeds?: readonly FeedStatus[];
+  /** Present if the member takes backups by itself. User tokens do not see it. */
+  readonly backups?: BackupsStatus;
   /** The number of leaves that `leaves()` lists. Present with `spaces`, except on older nodes. */
   readonly leafCount?: number;
   readonly role: 'member' | 'leaf';

@@ -8,6 +8,7 @@ import type { Grant } from '../../core/cluster/grants.ts';
 import type { LinkId, LinkStatus } from '../../core/protocol/terms.ts';
 import type { FeedGateway, FeedsOperator } from '../../runtime/feed/contract.ts';
 import type { Arrival, ListedLink } from '../../runtime/mesh/arrivals.ts';
+import type { ApiBackups } from './api-backups.ts';
 import type { ApiSpaces } from './api-spaces.ts';
 import type { ApiStore } from './api-store.ts';
 
@@ -23,6 +24,8 @@ export interface RunningNode {
   /** Undefined on a leaf. */
   readonly spaces?: ApiSpaces | undefined;
   readonly feeds?: (FeedGateway & FeedsOperator) | undefined;
+  /** Undefined without the option `backups`. */
+  readonly backups?: ApiBackups | undefined;
   /** The links of leaves to named spaces, oldest first. */
   readonly spaceLeaves?: (() => readonly ListedLink[]) | undefined;
 }

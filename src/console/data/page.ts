@@ -18,11 +18,13 @@ import { byName } from './text.ts';
 
 type Key = Listed & { readonly key: string };
 
+const UndeleteDialog = lazy(async () => (await import('./undelete.ts')).UndeleteDialog);
 const Table = lazy(async () => (await import('./table/table.ts')).Table);
 
 export function DataPage({ params }: PageProps): VNode {
-  const { space, rights, canWrite } = useSession();
+  const { space, rights, canWrite, isAdmin } = useSession();
   const [isCreating, setCreating] = useState(false);
+  const [isUndeleting, setUndeleting] = useState(false);
   const view = params['view'] === 'table' ? 'table' : undefined;
   const place = view ? undefined : placeOf(params);
   // One watch serves the list and the open value, so the prefix must cover its key.
@@ -59,6 +61,7 @@ export function DataPage({ params }: PageProps): VNode {
         <a class="button" href=${hrefOf('data', { prefix: prefix || undefined })} aria-current=${!view || undefined}>Keys</a>
         <a class="button" href=${hrefOf('data', { view: 'table', prefix: tablePrefix || undefined })} aria-current=${!!view || undefined}>Table</a>
       </nav>
+      ${isAdmin && html`<button onClick=${() => setUndeleting(true)}>Undelete</button>`}
       ${canWrite() ? html`<button class="primary" onClick=${() => setCreating(true)}>New key</button>` : html`<span class="muted">Your token cannot write.</span>`}
     <//>
     <div class="data-panes">
@@ -74,6 +77,7 @@ export function DataPage({ params }: PageProps): VNode {
       </section>
       ${place && html`<${Detail} key=${hrefTo(place)} place=${place} prefix=${prefix} changes=${changes} />`}
     </div>
+    ${isUndeleting && html`<${UndeleteDialog} prefix=${prefix} onClose=${() => setUndeleting(false)} />`}
     ${
       isCreating &&
       html`<${CreateDialog} prefix=${prefix} onCreated=${(made: Place) => location.assign(hrefTo(made))} onClose=${() => setCreating(false)} />`

@@ -10,6 +10,7 @@
  * `hearsay_peers_unlisted`). Except for the names of members and feeds, nothing that a client or a peer chooses becomes a label.
  */
 import { AGREEMENT } from './metrics/agreement.ts';
+import { BACKUPS } from './metrics/backups.ts';
 import { FEEDS } from './metrics/feeds.ts';
 import type { Metric } from './metrics/metric.ts';
 import { API, NETWORK } from './metrics/network.ts';
@@ -27,6 +28,7 @@ export const METRICS_BY_PART: ReadonlyMap<string, readonly Metric[]> = new Map([
   ['Discovery and connections', NETWORK],
   ['HTTP API', API],
   ['Storage', STORAGE],
+  ['Backups (only if the member takes them by itself)', BACKUPS],
   ['Agreement (only while it is on)', AGREEMENT],
   ['Spaces (only once they are enabled)', SPACES],
   ['Change feeds (only if there are any)', FEEDS],

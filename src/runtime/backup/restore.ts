@@ -198,7 +198,7 @@ export async function backupInfo(file: string): Promise<BackupInfo> {
 
 const withoutSums = ({ sums: _, ...rest }: HeaderSpaces): BackupSpaces => rest;
 
-async function headerIn(file: string): Promise<BackupHeader> {
+export async function headerIn(file: string): Promise<BackupHeader> {
   await refuseCutOff(file);
   for await (const piece of readBackup(chunksOf(file), file)) if (piece.type === 'header') return piece.header;
   throw new HearsayError('BackupBroken', `${file} is empty. Use another backup.`, { file });

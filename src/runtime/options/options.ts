@@ -10,6 +10,7 @@ import type { ClusterKey } from '../../platform/auth/key.ts';
 import type { Token } from '../../platform/auth/token.ts';
 import type { JournalBounds } from '../../core/inspect/journal.ts';
 import type { OidcOptions } from '../leaves/oidc/options.ts';
+import type { BackupsOptions } from './backups.ts';
 import type { ServerFunctions } from './functions.ts';
 import type { Authorize } from '../spaces/rights/authorize.ts';
 import type { AnyRule } from '../../core/replica/rules/rule.ts';
@@ -171,6 +172,8 @@ export interface OpenOptions {
    * only trusted code may make. Give every member the same ones. Needs `key`.
    */
   readonly functions?: ServerFunctions | undefined;
+  /** Members only: takes backups on a schedule, for `--at` and `hearsay undelete` (docs/lan/BACKUP.md). Default: none. */
+  readonly backups?: BackupsOptions | undefined;
   /** How long an answer of `authorize` is used, up to one hour. Default: 5 minutes. */
   readonly authorizeCacheMs?: number | undefined;
   /** How long a member waits for an answer of `authorize`, up to one minute. Default: 10 s. */

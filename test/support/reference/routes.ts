@@ -34,7 +34,7 @@ const SECTIONS: Readonly<Record<string, string>> = {
   Inspection: 'explain pending clock differences compare digests find',
   'Cluster and node': 'status members topology leave leaves usage doctor healthz readyz metrics openapi.json',
   'Tokens and users': 'tokens rights user-tokens sign-in invitations call',
-  Maintenance: 'verify export import backup backup-tickets backup-download',
+  Maintenance: 'verify export import backup backup-tickets backup-download backups backup-changes undelete',
 };
 
 function sectionOf({ path }: Route): string {

@@ -1,4 +1,5 @@
 /** The status of agreement as a caller may see it. */
+import { runningNodeOf } from '../../types/running-node.ts';
 import type { Status } from '../../types/responses.ts';
 import { spacesStatusOf } from '../routes/spaces.ts';
 import type { AgreementReport } from '../../../runtime/coordination/operator.ts';
@@ -50,11 +51,13 @@ export function statusOf(call: Call): Status {
   // The provider's errors name internal addresses, which are not for an app's users.
   const oidc = call.caller.token?.user === undefined ? call.context.oidc?.status : undefined;
   const feeds = own.state === 'open' ? visibleFeeds(call) : [];
+  const backups = call.caller.token?.user === undefined ? runningNodeOf(call.store)?.backups?.status() : undefined;
   const status = {
     ...own,
     ...spacesStatusOf(call, own.state),
     ...oidc,
     ...(feeds.length > 0 && { feeds }),
+    ...(backups && { backups }),
   };
   const agreement = reportOf(call, status);
   const isSilent = agreement === undefined || (agreement.state === 'off' && agreement.failure === null);

@@ -2,6 +2,7 @@
 import { HearsayError } from '../../../../crdts/error.ts';
 import { parseToken, TOKEN_MODES, type TokenMode } from '../../../platform/auth/token.ts';
 import { REPORT, statusOf } from '../agreement/report.ts';
+import { BACKUPS_STATUS } from './backups.ts';
 import { FEED_STATUS } from '../feeds/shapes.ts';
 import { type Answer, type Call, json, type Route } from '../route.ts';
 import {
@@ -144,6 +145,7 @@ const STATUS: Schema = object(
     'agreement?': REPORT,
     'spaces?': SPACES_SUMMARY,
     'feeds?': list(FEED_STATUS),
+    'backups?': BACKUPS_STATUS,
     'oidc?': PROVIDER_STATUS,
     'oidcProviders?': list(PROVIDER_STATUS),
     'leafCount?': {

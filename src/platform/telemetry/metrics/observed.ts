@@ -45,6 +45,14 @@ export interface Observed {
   readonly spaces?: ObservedSpaces | undefined;
   /** Absent on a leaf. */
   readonly feeds?: readonly ObservedFeed[] | undefined;
+  readonly backups?: ObservedBackups | undefined;
+}
+
+interface ObservedBackups {
+  readonly ageMs: number | null;
+  readonly bytes: number;
+  readonly isOverdue: boolean;
+  readonly isFailing: boolean;
 }
 
 export interface ObservedFeed {

@@ -263,6 +263,11 @@ const CHECKED_ELSEWHERE = new Set<string>([
   'POST /v1/sign-in',
   // test/full/api/http/operator.test.ts
   'GET /v1/backup-download',
+  // test/full/runtime/backup/undelete.test.ts
+  'GET /v1/backups',
+  'POST /v1/backups',
+  'GET /v1/backup-changes',
+  'POST /v1/undelete',
   // test/full/api/http/agreed.test.ts
   ...ROUTES.filter(({ path }) => /^\/v1\/(agree|leases|queues)/.test(path)).map(
     (each) => `${each.method} ${each.path}`,

@@ -1,0 +1,118 @@
+/** The commands on the backups that a member takes by itself: `backups list`, `backups now`, `diff --at` and `undelete`. */
+import type { BackupChanges, KeptBackup, KeyCount, Undeleted } from '../../src/api/client/index.ts';
+import { counted } from '../../src/api/diagnosis/text.ts';
+import { type At, BACKUP_WAIT_MS, backupAt, backupsOf, backupText, secondText } from '../backup-at.ts';
+import { confirm } from '../confirm.ts';
+import { EXIT, Failure } from '../failure.ts';
+import { bytesText, exactCountText } from '../format.ts';
+import { note, oneLine, print, printJson, table } from '../output.ts';
+import { placeText, rowsText, valueText } from '../records.ts';
+import { type NodeOptions, sourceOf } from '../source.ts';
+import { warnOfWildcards } from '../wildcards.ts';
+
+const WAIT = { waitMs: BACKUP_WAIT_MS };
+
+export async function listBackups({ json, ...options }: NodeOptions): Promise<void> {
+  await using source = await sourceOf(options);
+  const backups = await backupsOf(source.data);
+  if (json) for (const backup of backups) await printJson(backup);
+  else if (backups.length === 0) note('No backups yet.');
+  else {
+    const rows = backups.map(({ id, createdMs, bytes, file }) => [
+      id.slice(0, 8),
+      secondText(createdMs),
+      bytesText(bytes),
+      oneLine(file),
+    ]);
+    for (const line of table(['BACKUP', 'TAKEN', 'SIZE', 'FILE'], rows)) await print(line);
+  }
+}
+
+export async function takeBackup({ json, ...options }: NodeOptions): Promise<void> {
+  await using source = await sourceOf(options);
+  const backup = await source.ask<KeptBackup>('POST', '/v1/backups', {}, {}, WAIT);
+  await (json ? printJson(backup) : print(`${oneLine(backup.file)}: ${bytesText(backup.bytes)}`));
+}
+
+export interface ChangesOptions extends NodeOptions {
+  readonly at: At;
+  readonly limit?: number;
+  readonly all?: boolean;
+}
+
+/** `hearsay diff --at`. */
+export async function diffWithBackup({ at, json, limit = 1_000, all, ...options }: ChangesOptions): Promise<void> {
+  await using source = await sourceOf(options);
+  const backup = await backupAt(source.data, at);
+  note(`Comparing with the backup ${backupText(backup)}.`);
+  const sideText = (side: BackupChanges['items'][number]['now']): string => (side ? valueText(side) : '(absent)');
+  const rows: string[][] = [];
+  let count = 0;
+  for (let after: string | null | undefined; after !== null; ) {
+    const page: BackupChanges = await source.ask('GET', '/v1/backup-changes', { backup: backup.id, after }, undefined, WAIT);
+    for (const item of page.items) {
+      if (++count > limit && !all) continue;
+      if (json) await printJson(item);
+      else rows.push([placeText(item as Parameters<typeof placeText>[0]), item.type, sideText(item.before), sideText(item.now)]);
+    }
+    after = page.next;
+  }
+  for (const line of rowsText(['WHERE', 'TYPE', 'THEN', 'NOW'], rows)) await print(line);
+  const more = count > limit && !all ? ` The first ${exactCountText(limit)} are shown; add --all for the rest.` : '';
+  note(count === 0 ? 'No value has changed.' : `${counted(count, 'record has', 'records have')} changed.${more}`);
+  if (count > 0) process.exitCode = EXIT.failed;
+}
+
+export interface UndeleteOptions extends NodeOptions {
+  readonly at?: At;
+  readonly parts?: boolean;
+  readonly dryRun?: boolean;
+  readonly yes?: boolean;
+}
+
+export async function undelete(prefix: string, flags: UndeleteOptions): Promise<void> {
+  const { at, parts, dryRun, yes, json, ...options } = flags;
+  await using source = await sourceOf(options);
+  const ask = (backup: KeptBackup | undefined, isDryRun: boolean): Promise<Undeleted> =>
+    source.ask('POST', '/v1/undelete', {}, { prefix, backup: backup?.id, parts, dryRun: isDryRun }, WAIT);
+  const plan = await ask(at && (await backupAt(source.data, at)), true);
+  if (plan.backup === null && (await backupsOf(source.data)).length === 0)
+    throw new Failure(EXIT.failed, 'BackupMissing', 'The member has no backup yet.', { hint: 'See: hearsay status' });
+  if (!json) for (const line of planLines(plan, parts === true)) await print(line);
+  if (plan.restored.count === 0) warnOfWildcards(prefix, 'hearsay undelete');
+  let result = plan;
+  if (!dryRun && plan.backup !== null) {
+    if (!yes && plan.restored.count > 0) await confirm('An undelete', 'undelete');
+    // With nothing left to restore, this still closes an interrupted undelete.
+    if (yes || plan.restored.count > 0) result = { ...(await ask(plan.backup, false)), earlier: plan.earlier };
+    if (!json && plan.restored.count > 0) await print(`Brought back ${restoredText(result)}.`);
+  }
+  if (json) await printJson({ ...result, isDryRun: dryRun === true });
+  if (result.withoutContents.count > 0) process.exitCode = EXIT.failed;
+}
+
+const restoredText = ({ restored, files }: Undeleted): string =>
+  `${counted(restored.count, 'key')}${files > 0 ? `, including ${counted(files, 'file')}` : ''}`;
+
+function planLines(plan: Undeleted, withParts: boolean): string[] {
+  const { backup, restored, kept, withoutContents, earlier } = plan;
+  const section = (title: string, { count, keys }: KeyCount): string[] => [
+    ...(count > 0 ? [title] : []),
+    ...keys.map((key) => `  ${oneLine(key)}`),
+    ...(count > keys.length ? [`  and ${exactCountText(count - keys.length)} more`] : []),
+  ];
+  const parts = withParts ? '' : ' For fields or elements of keys that exist, add --parts.';
+  return [
+    ...(backup === null
+      ? [`Nothing to bring back: the backups show no ${earlier.length > 0 ? 'new ' : ''}delete under this prefix.${parts}`]
+      : [`Backup: ${backupText(backup)}`, ...(restored.count === 0 ? ['Nothing to bring back.'] : [])]),
+    ...section(`To bring back ${restoredText(plan)}:`, restored),
+    ...section(`To leave ${counted(kept.count, 'existing key')} with parts missing; --parts brings those back:`, kept),
+    ...section(`The backup lacks the contents of ${counted(withoutContents.count, 'file')}:`, withoutContents),
+    ...(earlier.length > 0 ? ['Earlier deletes, which stay unless you choose their backup:'] : []),
+    ...earlier.map(
+      ({ backup: { id, createdMs }, count }) =>
+        `  --at ${id.slice(0, 8)}   ${counted(count, 'key')} deleted after ${secondText(createdMs)}`,
+    ),
+  ];
+}

@@ -1,0 +1,75 @@
+/** The backups that a member takes by itself, and what is read from them. It is loaded only with the option `backups`. */
+import { resolve } from 'node:path';
+import { keysPrefix } from '../../../../crdts/path.ts';
+import { changesBetween } from '../../../runtime/backup/history/changes.ts';
+import type { Undeleted } from '../../../runtime/backup/history/contract.ts';
+import { Schedule } from '../../../runtime/backup/history/schedule.ts';
+import { chooseBackup, KeyTally, Undelete } from '../../../runtime/backup/history/undelete.ts';
+import type { BackupsConfig } from '../../../runtime/options/backups.ts';
+import type { ApiBackups } from '../../types/api-backups.ts';
+import type { LocalSpace } from '../space/local-space.ts';
+import { BackupCopies } from './backup-copies.ts';
+import type { Feature } from './feature.ts';
+
+export interface MemberBackups extends Feature {
+  readonly operator: ApiBackups;
+  /** Call once the store is open. */
+  start(): Promise<void>;
+}
+
+export function memberBackups(local: LocalSpace, options: BackupsConfig): MemberBackups {
+  const config = { ...options, dir: resolve(options.dir) };
+  const schedule: Schedule = new Schedule({
+    config,
+    node: () => local.node.id,
+    logger: local.config.logger,
+    backup: (each) => local.backup(each),
+    isReady: () => local.isReady,
+    tidy: () => copies.drop(),
+  });
+  const copies = new BackupCopies(schedule, config.dir);
+
+  const undelete: ApiBackups['undelete'] = async ({ space, target }, asked) => {
+    const { prefix, withParts = false, isDryRun = false, signal } = asked;
+    const start = keysPrefix(prefix);
+    await schedule.list();
+    const choose = (closing: AbortSignal): Promise<Pick<Undeleted, 'backup' | 'earlier'>> =>
+      chooseBackup(schedule.shelf, target, { start, space, withParts, signal: AbortSignal.any([signal, closing]) });
+    const chosen = asked.backup === undefined ? await schedule.inTurn(choose) : undefined;
+    const [id, earlier] = [asked.backup ?? chosen?.backup?.id, chosen?.earlier ?? []];
+    const none = new KeyTally();
+    if (id === undefined) return { backup: null, restored: none, files: 0, kept: none, withoutContents: none, earlier };
+    const { backup, engine: source, release } = await copies.open(id, space);
+    try {
+      const done = await new Undelete({ backup, source, target, prefix, withParts, isDryRun, signal }).run();
+      if (!isDryRun) local.config.logger.info({ space, file: backup.file, keys: done.restored.count }, 'undeleted');
+      return { ...done, earlier };
+    } finally {
+      release();
+    }
+  };
+
+  return {
+    start: () => schedule.start(),
+    close: () =>
+      schedule
+        .close()
+        .then(() => copies.drop(true))
+        .catch((error: unknown) => local.config.logger.warn({ error }, 'cannot remove the copy of a backup')),
+    operator: {
+      status: () => schedule.status(),
+      list: () => schedule.list(),
+      take: () => schedule.take(),
+      open: (id, space) => copies.open(id, space),
+      changes: async (id, { space, target }, prefix, after) => {
+        const { engine, release } = await copies.open(id, space);
+        try {
+          return changesBetween(engine, target.node.subject().engine, prefix, after);
+        } finally {
+          release();
+        }
+      },
+      undelete,
+    },
+  };
+}

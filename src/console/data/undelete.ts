@@ -1,0 +1,101 @@
+/** The dialog that brings back deleted keys from a backup. It shows the node's plan before anything is written. */
+import type { VNode } from 'preact';
+import { useState } from 'preact/hooks';
+import type { KeptBackup, KeyCount, Undeleted } from '../../api/client/index.ts';
+import { Dialog } from '../dialog.ts';
+import { formatAgo, formatCount, plural } from '../format.ts';
+import { html } from '../html.ts';
+import { usePoll } from '../poll.ts';
+import { useSession } from '../session.ts';
+import { ErrorNotice, Loading } from '../states.ts';
+import { typedIn } from './forms.ts';
+import { Name } from './parts.ts';
+
+/** The node sends nothing while it unpacks a backup. */
+const waitMs = 3_600_000;
+
+const takenText = ({ createdMs }: KeptBackup): string =>
+  `${new Date(createdMs).toLocaleString()} (${formatAgo(createdMs)})`;
+
+export function UndeleteDialog({ prefix, onClose }: { readonly prefix: string; readonly onClose: () => void }): VNode {
+  const { space } = useSession();
+  const [chosen, setChosen] = useState('');
+  const [parts, setParts] = useState(false);
+  const [outcome, setOutcome] = useState<Undeleted | Error | 'running'>();
+  const ask = async (backup: string | undefined, dryRun: boolean, signal?: AbortSignal): Promise<Undeleted> =>
+    (await space.request<Undeleted>('POST', '/v1/undelete', { body: { prefix, backup, parts, dryRun }, waitMs, signal }))
+      .json;
+  const { data: backups } = usePoll(
+    async (signal) => (await space.request<{ items: KeptBackup[] }>('GET', '/v1/backups', { waitMs, signal })).json.items,
+    null,
+  );
+  const { data: plan, error } = usePoll((signal) => ask(chosen || undefined, true, signal), null, [chosen, parts]);
+  const run = (): void => {
+    setOutcome('running');
+    ask(plan?.backup?.id, false).then(setOutcome, setOutcome);
+  };
+  const done = typeof outcome === 'object' && 'restored' in outcome ? outcome : undefined;
+  const isRunning = outcome === 'running';
+  const form = html`<p>
+      Brings back the missing keys${prefix !== '' && html` that begin with <span class="mono"><${Name} text=${prefix} /></span>`}.
+      Later changes stay.
+    </p>
+    <label class="stack">Backup
+      <select aria-label="Backup" disabled=${isRunning} onChange=${(event: Event) => setChosen(typedIn(event))}>
+        <option value="">The one before the latest delete</option>
+        ${backups?.toReversed().map((backup) => html`<option value=${backup.id}>${takenText(backup)}</option>`)}
+      </select>
+    </label>
+    <label class="row">
+      <input type="checkbox" checked=${parts} disabled=${isRunning} onChange=${() => setParts(!parts)} />
+      Also parts of keys that exist
+    </label>
+    <${ErrorNotice} error=${outcome instanceof Error ? outcome : error} />
+    ${plan ? html`<${Plan} plan=${plan} />` : !error && html`<${Loading} />`}`;
+  return html`<${Dialog} title="Undelete" onClose=${onClose}>
+    <div class="stack">
+      ${
+        done
+          ? html`<p class="notice info" role="status">Brought back ${plural(done.restored.count, 'key')}.</p>
+            <${Keys} title="Files whose contents the backup lacks" of=${done.withoutContents} />`
+          : form
+      }
+    </div>
+    <form method="dialog" class="actions">
+      <button>${done || isRunning ? 'Close' : 'Cancel'}</button>
+      ${
+        !done &&
+        html`<button type="button" class="primary" disabled=${isRunning || !plan?.restored.count} onClick=${run}>
+          ${isRunning ? 'Working…' : 'Bring back'}
+        </button>`
+      }
+    </form>
+  <//>`;
+}
+
+function Plan({ plan }: { readonly plan: Undeleted }): VNode {
+  const { backup, restored, kept, withoutContents, earlier } = plan;
+  return html`<div class="stack" role="status">
+    ${backup && html`<p class="muted">From the backup that ${backup.member} took on ${takenText(backup)}.</p>`}
+    ${restored.count === 0 && html`<p>Nothing to bring back.</p>`}
+    <${Keys} title="Keys to bring back" of=${restored} />
+    <${Keys} title="Keys that exist and stay without their removed parts" of=${kept} />
+    <${Keys} title="Files whose contents the backup lacks" of=${withoutContents} />
+    ${earlier.map(
+      (each) => html`<p class="muted small">
+        Earlier: ${plural(each.count, 'key')} deleted after the backup of ${takenText(each.backup)}.
+      </p>`,
+    )}
+  </div>`;
+}
+
+function Keys({ title, of: { count, keys } }: { readonly title: string; readonly of: KeyCount }): VNode | null {
+  if (count === 0) return null;
+  return html`<div>
+    <strong>${title}: ${formatCount(count)}</strong>
+    <ul class="undelete-keys mono small" aria-label=${title} tabindex="0">
+      ${keys.map((key) => html`<li><${Name} text=${key} /></li>`)}
+      ${count > keys.length && html`<li class="muted">and ${formatCount(count - keys.length)} more</li>`}
+    </ul>
+  </div>`;
+}

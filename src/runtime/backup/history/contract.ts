@@ -1,0 +1,88 @@
+/** What a member reports about the backups that it takes by itself, and about what they bring back. */
+import type { Value } from '../../../../crdts/value.ts';
+
+export interface KeptBackup {
+  /** 32 hexadecimal digits. */
+  readonly id: string;
+  /** The name of its file in the directory of backups. */
+  readonly file: string;
+  /** The name of the member that took it. */
+  readonly member: string;
+  readonly createdMs: number;
+  readonly bytes: number;
+  /** An incremental backup needs those before it, back to the last full one. */
+  readonly isIncremental: boolean;
+}
+
+export interface BackupsStatus {
+  readonly everyMs: number;
+  /** The number and total size of the backups that can be restored. */
+  readonly count: number;
+  readonly bytes: number;
+  /** When the oldest of them was taken. Null if there is none. */
+  readonly oldestMs: number | null;
+  /** The age of the last good backup. Null if there is none. */
+  readonly ageMs: number | null;
+  /** Whether the last good backup, or else the start of the node, is more than two intervals and a minute ago. */
+  readonly isOverdue: boolean;
+  /** Whether the latest attempt has failed. */
+  readonly isFailing: boolean;
+  /** The last failure since the node started, or null. */
+  readonly failure: { readonly code: string; readonly message: string; readonly atMs: number } | null;
+}
+
+export interface BackupsOperator {
+  status(): BackupsStatus;
+  /** Lists the backups that can be restored, oldest first. */
+  list(): Promise<KeptBackup[]>;
+  /** Takes a backup at once. It has all earlier writes. Throws `BackupFailed`, `StorageFull` or `RecordDamaged`. */
+  take(): Promise<KeptBackup>;
+}
+
+export interface UndeleteOptions {
+  readonly prefix: string;
+  /** The id of a backup. Default: the one before the latest delete under the prefix. */
+  readonly backup?: string | undefined;
+  /** Also brings back what is missing inside keys that exist. */
+  readonly withParts?: boolean | undefined;
+  readonly isDryRun?: boolean | undefined;
+  readonly signal?: AbortSignal | undefined;
+}
+
+export interface KeyCount {
+  readonly count: number;
+  /** The first 20. */
+  readonly keys: readonly string[];
+}
+
+/** What an undelete has done, or would do. */
+export interface Undeleted {
+  /** Null if no backup has anything to bring back. */
+  readonly backup: KeptBackup | null;
+  /** The keys that come back, or get parts back. */
+  readonly restored: KeyCount;
+  /** How many of them are files. */
+  readonly files: number;
+  /** The keys that exist and stay as they are, although they lack parts that the backup has. */
+  readonly kept: KeyCount;
+  /** The files that cannot come back, because the backup lacks their contents. */
+  readonly withoutContents: KeyCount;
+  /** Up to 10 backups before earlier deletes, newest first, each with the number of keys that are still missing. */
+  readonly earlier: readonly { readonly backup: KeptBackup; readonly count: number }[];
+}
+
+/** A record whose value differs from that in a backup. */
+export interface BackupChange {
+  readonly key: string;
+  readonly fields: readonly string[];
+  readonly type: string;
+  readonly element?: Value;
+  /** Null if the record is absent. A value of more than 1 kB is given by its size. */
+  readonly before: { readonly value?: Value; readonly valueBytes?: number } | null;
+  readonly now: BackupChange['before'];
+}
+
+export interface BackupChanges {
+  readonly items: readonly BackupChange[];
+  readonly next: string | null;
+}

@@ -1,0 +1,112 @@
+/**
+ * Decides what an undelete brings back. docs/lan/BACKUP.md#what-counts-as-missing has the rules for users.
+ *
+ * A key was deleted if it has lost all records that it had, whatever was added to it since. A row of a collection was
+ * deleted if it has lost its `id`, which only an insert writes. What is absent inside any other key is taken for an edit.
+ *
+ * The edits are those of an undo (crdts/restore.ts). A restored value loses to any concurrent write, and a restored counter
+ * names the additions that it brings back. So two members may restore the same record.
+ */
+import { toByteString } from '../../../../crdts/bytes.ts';
+import { documentOf, markerPath } from '../../../../crdts/chunk-path.ts';
+import type { Edit, Engine } from '../../../../crdts/engine.ts';
+import { isPresent } from '../../../../crdts/host.ts';
+import { endOfName, endOfPrefix, nameAt, type Path, TYPE_BYTES, typeOf } from '../../../../crdts/path.ts';
+import { type Entry, expiryOf, ofKind } from '../../../../crdts/record.ts';
+import { restoreCounter, restoreRival, restoreSpans, restoreValue } from '../../../../crdts/restore.ts';
+import { EDITED_SUFFIX, ID_SUFFIX } from '../../../../crdts/row-layout.ts';
+import { replaceChunks } from '../../../../crdts/types/chunks.ts';
+import { type Span, spansOf } from '../../../../crdts/types/counter-links.ts';
+import { registerValue, rivals } from '../../../../crdts/types/register.ts';
+import { PendingRemovals } from '../../../core/replica/data/pending-removals.ts';
+import type { RecordReader } from '../../files/stored-contents.ts';
+
+/** Reads whole records, and hides what a large delete has yet to remove. Use it within one turn. */
+export function recordsOf(engine: Engine): RecordReader {
+  const removed = new PendingRemovals(engine);
+  return {
+    entries: (path) => removed.seen(path, engine.read(path).entries),
+    *scan(start, end) {
+      for (const [path, { entries }] of engine.records(start, end)) yield [path, removed.seen(path, entries)];
+    },
+  };
+}
+
+/** The prefix of the key that has this record. */
+export const keyOf = (path: Path): Path => path.slice(0, endOfName(path, 0));
+
+export const idPathOf = (key: Path): Path => key + TYPE_BYTES.map + ID_SUFFIX;
+
+/** `leftover` is what a write has left of a row that was deleted. */
+export function kindOf(key: Path, read: RecordReader['entries']): 'row' | 'leftover' | 'plain' {
+  const id = registerValue(read(idPathOf(key)), 0);
+  if (typeof id === 'string' && nameAt(key, 0).endsWith(`/${id}`)) return 'row';
+  const edited = key + TYPE_BYTES.map + EDITED_SUFFIX;
+  return id === undefined && isPresent(edited, read(edited), 0) ? 'leftover' : 'plain';
+}
+
+/** Whether a record had data and still has. A counter must still have some of the same additions. */
+export function survives(path: Path, before: readonly Entry[], now: readonly Entry[]): boolean {
+  if (!isPresent(path, before, 0) || !isPresent(path, now, 0)) return false;
+  if (before === now || typeOf(path) !== 'counter') return true;
+  const { counted } = spansOf(before);
+  return counted.length === 0 || counted.some(holderOf(now));
+}
+
+/** Whether the key of the record at `path` has become one of another type. */
+export const isRetyped = (live: RecordReader, path: Path): boolean =>
+  !hasData(live, path.slice(0, keyOf(path).length + 1)) && hasData(live, keyOf(path));
+
+/** Whether the key of `path`, which is a present record of the backup, was deleted since. */
+export function wasDeleted(path: Path, backup: RecordReader, live: RecordReader): boolean {
+  const key = keyOf(path);
+  if (isRetyped(live, path)) return false;
+  if (kindOf(key, (each) => backup.entries(each)) === 'row') return !hasData(live, idPathOf(key));
+  for (const [each, now] of live.scan(key, endOfPrefix(key)))
+    if (isPresent(each, now, 0) && survives(each, backup.entries(each), now)) return false;
+  return true;
+}
+
+/** Expired data counts: nobody has deleted it. */
+export function hasData(records: RecordReader, prefix: Path): boolean {
+  for (const [path, entries] of records.scan(prefix, endOfPrefix(prefix))) if (isPresent(path, entries, 0)) return true;
+  return false;
+}
+
+/**
+ * Returns the edits that bring back what the present record `before` has and `live` lacks. Unless the key `isMissing`, a
+ * document that exists gets nothing, because its compaction removes chunks too.
+ */
+export function editsFor(path: Path, before: readonly Entry[], live: RecordReader, isMissing: boolean): Edit[] {
+  const now = live.entries(path);
+  const type = typeOf(path);
+  if (type === 'counter') return counterEdits(path, before, now);
+  const document = documentOf(path);
+  if (document !== null) {
+    if (!isMissing && hasData(live, markerPath(document, 'root'))) return [];
+    const known = new Set(ofKind(now, 'live').map(({ body }) => toByteString(body)));
+    return ofKind(before, 'live')
+      .filter(({ body }) => known.size < known.add(toByteString(body)).size)
+      .map(({ body }) => replaceChunks(path, new Set(), body));
+  }
+  if (isPresent(path, now, 0)) return [];
+  const values = rivals(before, 0).slice(0, type === 'register' ? undefined : 1);
+  // The record lives as long as its longest-lived dot, which need not be among these.
+  const expires = expiryOf(before);
+  return values.map((entry, at) => (at === 0 ? restoreValue : restoreRival)(path, { ...entry, expires }));
+}
+
+function counterEdits(path: Path, before: readonly Entry[], now: readonly Entry[]): Edit[] {
+  const { counted, cancelled } = spansOf(before);
+  if (counted.length === 0) return isPresent(path, now, 0) ? [] : restoreCounter(path, before);
+  const isHeld = holderOf(now);
+  return restoreSpans(path, { counted: counted.filter((span) => !isHeld(span)), cancelled });
+}
+
+/** Returns a function that tells whether the counter has all additions of a span. */
+function holderOf(counter: readonly Entry[]): (span: Span) => boolean {
+  const totalOf = ([actor, begin, total]: Span): string => `${actor} ${begin} ${total}`;
+  const byTotal = new Map<string, Span[]>();
+  for (const span of spansOf(counter).counted) byTotal.set(totalOf(span), [...(byTotal.get(totalOf(span)) ?? []), span]);
+  return (span) => byTotal.get(totalOf(span))?.some(([, , , from, to]) => from <= span[3] && span[4] <= to) === true;
+}

@@ -1,0 +1,246 @@
+/**
+ * Brings back what a backup has under a prefix and a space lacks now. missing.ts decides what that is.
+ *
+ * A key is judged and written in one turn and one batch, so it is whole or still missing after an interruption. A key that
+ * is too large for that, or has a file, gets a *mark* until it is complete. It counts as missing while it has the mark.
+ *
+ * A *note* remembers the backup that was last used for a prefix. Without it, repeating the command would find the
+ * delete before the mistake, and undo that too. Marks and notes are system records, so other members see them.
+ */
+import type { Edit, Engine } from '../../../../crdts/engine.ts';
+import { isPresent } from '../../../../crdts/host.ts';
+import { endOfPrefix, keysPrefix, nameAt, type Path, TYPE_BYTES } from '../../../../crdts/path.ts';
+import { type Entry, expiryOf } from '../../../../crdts/record.ts';
+import { restoreRival, restoreValue } from '../../../../crdts/restore.ts';
+import { decodeValue, registerValue, removeRecord, rivals, setRegister } from '../../../../crdts/types/register.ts';
+import { descriptionIn, type FileDescription } from '../../../core/protocol/files.ts';
+import { MOVE_NOTES } from '../../../core/replica/data/expiry.ts';
+import { isFileItem } from '../../../core/replica/data/exported-item.ts';
+import { hashOf } from '../../files/records.ts';
+import { type RecordReader, storedContents } from '../../files/stored-contents.ts';
+import { nextTurn } from '../../node/turns.ts';
+import type { FileTransfer } from '../file-transfer.ts';
+import type { KeptBackup, Undeleted } from './contract.ts';
+import { deletesIn, isLost, type Search, type Traced } from './deletes.ts';
+import { editsFor, hasData, isRetyped, keyOf, kindOf, recordsOf, wasDeleted } from './missing.ts';
+import type { Shelf } from './shelf.ts';
+
+/** A batch ends with the record that reaches one of these. A restored value takes two events. */
+const BATCH_RECORDS = 1_000;
+const BATCH_BYTES = 2 ** 20;
+const KEYS_LISTED = 20;
+const EARLIER_LISTED = 10;
+const NOTE_MS = 365 * 86_400_000;
+
+const systemPath = (kind: string, name: Path): Path => `${MOVE_NOTES}${kind}${hashOf(name).toString('hex', 0, 16)}`;
+const markOf = (key: Path): Path => systemPath('uk', key);
+const noteOf = (start: Path): Path => systemPath('up', start);
+
+type Note = { readonly id: string; readonly createdMs: number; readonly isDone: boolean };
+
+const liveOf = ({ node }: FileTransfer): RecordReader => recordsOf(node.subject().engine);
+
+const isMarked = (live: RecordReader, key: Path): boolean =>
+  registerValue(live.entries(markOf(key)), Date.now()) !== undefined;
+
+/** Finds the backup before the latest delete whose data is still missing, and those before some earlier ones. */
+export async function chooseBackup(
+  shelf: Shelf,
+  target: FileTransfer,
+  search: Search,
+): Promise<Pick<Undeleted, 'backup' | 'earlier'>> {
+  const note = registerValue(liveOf(target).entries(noteOf(search.start)), Date.now()) as Note | undefined;
+  const unfinished = shelf.chains.flat().find(({ backup }) => note?.isDone === false && backup.id === note.id);
+  if (unfinished !== undefined) return { backup: unfinished.backup, earlier: [] };
+  const afterMs = note !== undefined && note.createdMs <= Date.now() ? note.createdMs : -Infinity;
+  let chosen: KeptBackup | null = null;
+  const earlier: Undeleted['earlier'][number][] = [];
+  for await (const deletes of deletesIn(shelf, search)) {
+    for (const { backup, untilMs, lost } of deletes) {
+      const count = await countMissing(target, lost, search.withParts);
+      if (count === 0) continue;
+      if (chosen === null && earlier.length === 0 && untilMs > afterMs) chosen = backup;
+      else earlier.push({ backup, count });
+    }
+    if (chosen !== null || earlier.length > 0) break;
+  }
+  return { backup: chosen, earlier: earlier.slice(0, EARLIER_LISTED) };
+}
+
+async function countMissing(target: FileTransfer, keys: readonly Traced[], withParts: boolean): Promise<number> {
+  let count = 0;
+  for (let at = 0; at < keys.length; at += BATCH_RECORDS) {
+    const live = liveOf(target);
+    for (const key of keys.slice(at, at + BATCH_RECORDS)) {
+      const [path] = key[0] as Row;
+      const isMissing = isLost(key, (each) => live.entries(each), withParts) && (withParts || !isRetyped(live, path));
+      if (isMissing || isMarked(live, keyOf(path))) count++;
+    }
+    await nextTurn();
+  }
+  return count;
+}
+
+export class KeyTally {
+  count = 0;
+  readonly keys: string[] = [];
+  #last: Path | undefined;
+
+  /** Keys are added in order. */
+  add(key: Path): void {
+    if (key !== this.#last && ++this.count <= KEYS_LISTED) this.keys.push(nameAt(key, 0));
+    this.#last = key;
+  }
+}
+
+export interface UndeleteParts {
+  readonly backup: KeptBackup;
+  /** The space in that backup. */
+  readonly source: Engine;
+  readonly target: FileTransfer;
+  readonly prefix: string;
+  readonly withParts: boolean;
+  readonly isDryRun: boolean;
+  readonly signal: AbortSignal;
+}
+
+type Row = readonly [Path, readonly Entry[]];
+
+/** A key that is being restored. */
+interface Current {
+  readonly key: Path;
+  readonly state: 'missing' | 'exists' | 'leftover';
+  isMarked: boolean;
+}
+
+export class Undelete {
+  readonly #parts: UndeleteParts;
+  readonly #source: RecordReader;
+  readonly #restored = new KeyTally();
+  readonly #kept = new KeyTally();
+  readonly #withoutContents = new KeyTally();
+  #files = 0;
+  #current: Current | undefined;
+
+  constructor(parts: UndeleteParts) {
+    this.#parts = parts;
+    this.#source = recordsOf(parts.source);
+  }
+
+  /** Throws the errors of a write, or the signal's reason. It is safe to repeat. */
+  async run(): Promise<Omit<Undeleted, 'earlier'>> {
+    const { backup, target, prefix, isDryRun, signal } = this.#parts;
+    const start = keysPrefix(prefix);
+    const note = (isDone: boolean): Edit =>
+      setRegister(noteOf(start), { id: backup.id, createdMs: backup.createdMs, isDone }, Date.now() + NOTE_MS);
+    await this.#write([note(false)]);
+    for (let from: Path | undefined = start; from !== undefined; await nextTurn()) {
+      signal.throwIfAborted();
+      const [rows, next] = this.#read(from, endOfPrefix(start));
+      await this.#restore(rows, next);
+      from = next;
+    }
+    await this.#write([note(true)]);
+    if (!isDryRun && target.w !== undefined) await target.replicated({ copies: target.w, signal });
+    const [restored, kept, withoutContents] = [this.#restored, this.#kept, this.#withoutContents];
+    return { backup, restored, files: this.#files, kept, withoutContents };
+  }
+
+  /** Returns the present records of one batch, and the path of the next record. */
+  #read(from: Path, end: Path): [Row[], Path | undefined] {
+    const rows: Row[] = [];
+    let [count, bytes] = [0, 0];
+    for (const [path, entries] of this.#source.scan(from, end)) {
+      if (count >= BATCH_RECORDS || bytes >= BATCH_BYTES) return [rows, path];
+      count += Math.max(1, entries.length);
+      if (!isPresent(path, entries, Date.now())) continue;
+      // A store may reuse the memory of what it has returned.
+      rows.push([path, entries.map((entry) => ({ ...entry, body: Uint8Array.from(entry.body) }))]);
+      for (const { body } of entries) bytes += path.length + body.length;
+    }
+    return [rows, undefined];
+  }
+
+  async #restore(rows: readonly Row[], next: Path | undefined): Promise<void> {
+    const { target, withParts } = this.#parts;
+    let live = liveOf(target);
+    const edits: Edit[] = [];
+    const mark = (current: Current): void => {
+      if (current.state !== 'missing' || current.isMarked) return;
+      current.isMarked = true;
+      edits.push(setRegister(markOf(current.key), true, Date.now() + NOTE_MS));
+    };
+    const finish = (): void => {
+      if (this.#current?.isMarked) edits.push(removeRecord(markOf(this.#current.key)));
+      this.#current = undefined;
+    };
+    for (const [path, entries] of rows) {
+      const key = keyOf(path);
+      if (this.#current?.key !== key) finish();
+      const current = (this.#current ??= this.#judge(path, live));
+      const own = current.state === 'leftover' ? [] : editsFor(path, entries, live, current.state === 'missing');
+      if (own.length === 0) continue;
+      if (current.state === 'exists' && !withParts) this.#kept.add(key);
+      else if (rivals(entries, 0).some((entry) => fileIn(path, entry) !== undefined)) {
+        mark(current);
+        await this.#write(edits.splice(0));
+        await this.#restoreFile(path, entries);
+        live = liveOf(target);
+      } else {
+        edits.push(...own);
+        this.#restored.add(key);
+      }
+    }
+    if (this.#current !== undefined && next?.startsWith(this.#current.key)) mark(this.#current);
+    else finish();
+    await this.#write(edits);
+  }
+
+  #judge(path: Path, live: RecordReader): Current {
+    const key = keyOf(path);
+    if (isMarked(live, key)) return { key, state: 'missing', isMarked: true };
+    if (kindOf(key, (each) => this.#source.entries(each)) === 'leftover')
+      return { key, state: 'leftover', isMarked: false };
+    return { key, state: wasDeleted(path, this.#source, live) ? 'missing' : 'exists', isMarked: false };
+  }
+
+  /** Restores a register that has a file among its values. */
+  async #restoreFile(path: Path, entries: readonly Entry[]): Promise<void> {
+    const { target, isDryRun, signal } = this.#parts;
+    const key = nameAt(path, 0);
+    const [winner, ...losers] = rivals(entries, 0) as [Entry, ...Entry[]];
+    const [file, expires] = [fileIn(path, winner), expiryOf(entries)];
+    const send = async (each: FileDescription): Promise<boolean> => {
+      const contents = storedContents(this.#source, key, each);
+      if (contents === undefined) this.#withoutContents.add(keyOf(path));
+      else if (!isDryRun) await target.send(key, each, contents, { signal });
+      return contents !== undefined;
+    };
+    if (file !== undefined && !(await send(file))) return;
+    if (!isDryRun) {
+      // The key may have been written meanwhile. The sweeper then frees the contents.
+      if (hasData(liveOf(target), path)) return;
+      if (file !== undefined && !((await target.describe(key, file)) && target.has(key, file)))
+        return this.#withoutContents.add(keyOf(path));
+      // This sets the expiry time and the exact description, and lets a concurrent upload win.
+      await this.#write([restoreValue(path, { ...winner, expires })]);
+    }
+    this.#restored.add(keyOf(path));
+    if (file !== undefined) this.#files++;
+    for (const entry of losers) {
+      const loser = fileIn(path, entry);
+      if (loser === undefined) await this.#write([restoreRival(path, entry)]);
+      else if ((await send(loser)) && !isDryRun) await target.addLoser(key, loser, expires);
+    }
+  }
+
+  async #write(edits: readonly Edit[]): Promise<void> {
+    if (edits.length > 0 && !this.#parts.isDryRun) await this.#parts.target.node.write(edits);
+  }
+}
+
+function fileIn(path: Path, { body }: Entry): FileDescription | undefined {
+  if (path !== keyOf(path) + TYPE_BYTES.register) return undefined;
+  const value = decodeValue(body);
+  return isFileItem({ key: nameAt(path, 0), type: 'register', value }) ? descriptionIn(value) : undefined;
+}

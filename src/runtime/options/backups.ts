@@ -1,0 +1,47 @@
+/** The option `backups`: where and how often a member backs itself up. */
+import { check, checkNames, isCount, isText } from '../../platform/system/checks.ts';
+
+export interface BackupsOptions {
+  /** The directory of the backups, preferably on another disk. It is created if necessary. Several members may share it. */
+  readonly dir: string;
+  /** The time between backups, at least one second. Default: one hour. */
+  readonly everyMs?: number | undefined;
+  /** How far back the backups reach, at most 5,000 times `everyMs`. Default: 7 days, or that maximum. */
+  readonly keepMs?: number | undefined;
+  /** The most bytes that this member's backups may take. Default: a quarter of the disk. */
+  readonly bytesMax?: number | undefined;
+}
+
+export interface BackupsConfig {
+  readonly dir: string;
+  readonly everyMs: number;
+  readonly keepMs: number;
+  readonly bytesMax: number | undefined;
+}
+
+/** Each backup is a file, and the directory is listed for every backup. */
+export const BACKUPS_MAX = 5_000;
+const HOUR_MS = 3_600_000;
+
+interface Options {
+  readonly backups?: BackupsOptions | undefined;
+  readonly role?: unknown;
+}
+
+/** Returns the option with its defaults, and the other options. Throws `InvalidOption`. */
+export function splitBackups<All extends Options>(options: All): [BackupsConfig | undefined, All] {
+  if (typeof options !== 'object' || options === null || !('backups' in options)) return [undefined, options];
+  const { backups, ...others } = options;
+  if (backups === undefined) return [undefined, others as All];
+  check('backups', backups, typeof backups === 'object' && backups !== null, "an object such as { dir: './backups' }");
+  check('backups', '(an object)', options.role !== 'leaf', 'omitted for a leaf. Back up a member');
+  checkNames(backups, ['dir', 'everyMs', 'keepMs', 'bytesMax']);
+  const { dir, everyMs = HOUR_MS, keepMs = Math.min(168 * HOUR_MS, BACKUPS_MAX * everyMs), bytesMax } = backups;
+  check('backups.dir', dir, isText(dir) && dir !== '' && !dir.includes('\0'), 'the path of a directory');
+  check('backups.everyMs', everyMs, isCount(everyMs, 1_000, 8_760 * HOUR_MS), 'from one second to one year, in ms');
+  const range = 'from 1 ms to 5,000 times the time between backups';
+  check('backups.keepMs', keepMs, isCount(keepMs, 1, BACKUPS_MAX * everyMs), range);
+  const isSize = bytesMax === undefined || isCount(bytesMax, 1, Number.MAX_SAFE_INTEGER);
+  check('backups.bytesMax', bytesMax, isSize, 'a positive number of bytes');
+  return [{ dir, everyMs, keepMs, bytesMax }, others as All];
+}
