@@ -49,11 +49,23 @@ export async function diffWithBackup({ at, json, limit = 1_000, all, ...options 
   const rows: string[][] = [];
   let count = 0;
   for (let after: string | null | undefined; after !== null; ) {
-    const page: BackupChanges = await source.ask('GET', '/v1/backup-changes', { backup: backup.id, after }, undefined, WAIT);
+    const page: BackupChanges = await source.ask(
+      'GET',
+      '/v1/backup-changes',
+      { backup: backup.id, after },
+      undefined,
+      WAIT,
+    );
     for (const item of page.items) {
       if (++count > limit && !all) continue;
       if (json) await printJson(item);
-      else rows.push([placeText(item as Parameters<typeof placeText>[0]), item.type, sideText(item.before), sideText(item.now)]);
+      else
+        rows.push([
+          placeText(item as Parameters<typeof placeText>[0]),
+          item.type,
+          sideText(item.before),
+          sideText(item.now),
+        ]);
     }
     after = page.next;
   }
@@ -104,7 +116,9 @@ function planLines(plan: Undeleted, withParts: boolean): string[] {
   const parts = withParts ? '' : ' For fields or elements of keys that exist, add --parts.';
   return [
     ...(backup === null
-      ? [`Nothing to bring back: the backups show no ${earlier.length > 0 ? 'new ' : ''}delete under this prefix.${parts}`]
+      ? [
+          `Nothing to bring back: the backups show no ${earlier.length > 0 ? 'new ' : ''}delete under this prefix.${parts}`,
+        ]
       : [`Backup: ${backupText(backup)}`, ...(restored.count === 0 ? ['Nothing to bring back.'] : [])]),
     ...section(`To bring back ${restoredText(plan)}:`, restored),
     ...section(`To leave ${counted(kept.count, 'existing key')} with parts missing; --parts brings those back:`, kept),

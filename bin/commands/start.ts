@@ -196,7 +196,12 @@ function storeOptions(options: Settings, { key, token, isFounding }: Credentials
     backups:
       options.backups === undefined
         ? undefined
-        : { dir: options.backups, everyMs: options.backupEvery, keepMs: options.backupKeep, bytesMax: options.backupSize },
+        : {
+            dir: options.backups,
+            everyMs: options.backupEvery,
+            keepMs: options.backupKeep,
+            bytesMax: options.backupSize,
+          },
     logger,
     pace,
     key,

@@ -3,7 +3,19 @@ import type { Command } from 'commander';
 import { parseCount, parseDuration } from '../arguments.ts';
 import type { GetOptions, PlaceOptions } from '../commands/data.ts';
 import type { WriteOptions } from '../commands/write.ts';
-import { atOption, examples, FLAGS, placeCommand, SETS, TYPES, VALUES, withDir, withPages, withR, withW } from './common.ts';
+import {
+  atOption,
+  examples,
+  FLAGS,
+  placeCommand,
+  SETS,
+  TYPES,
+  VALUES,
+  withDir,
+  withPages,
+  withR,
+  withW,
+} from './common.ts';
 
 const write = () => import('../commands/write.ts');
 

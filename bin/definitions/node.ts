@@ -88,7 +88,11 @@ export function defineNode(program: Command): void {
     .option('--backups <directory>', 'members: take backups into this directory, for --at and undelete')
     .option('--backup-every <duration>', 'the time between backups; default: 1h', parseDuration)
     .option('--backup-keep <duration>', 'how far back the backups reach; default: 7d', parseDuration)
-    .option('--backup-size <size>', 'the most that backups take, such as 20GB; default: a quarter of the disk', parseSize)
+    .option(
+      '--backup-size <size>',
+      'the most that backups take, such as 20GB; default: a quarter of the disk',
+      parseSize,
+    )
     .option('--rules <file>', 'members: a JavaScript or TypeScript module with write rules for leaves and HTTP clients')
     .option('--authorize <file>', 'members: a module whose function authorize says what a user may do in a space')
     .addOption(

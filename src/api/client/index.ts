@@ -65,7 +65,13 @@ export type {
   RowChange,
   RowFeedOptions,
 } from '../../runtime/feed/contract.ts';
-export type { BackupChanges, BackupsStatus, KeptBackup, KeyCount, Undeleted } from '../../runtime/backup/history/contract.ts';
+export type {
+  BackupChanges,
+  BackupsStatus,
+  KeptBackup,
+  KeyCount,
+  Undeleted,
+} from '../../runtime/backup/history/contract.ts';
 export type { RemoteFeeds } from './feeds.ts';
 export { fromJson, type Json, parseJson, toJson } from '../http/json.ts';
 export type { Value } from '../../../crdts/value.ts';

@@ -23,10 +23,16 @@ export function UndeleteDialog({ prefix, onClose }: { readonly prefix: string; r
   const [parts, setParts] = useState(false);
   const [outcome, setOutcome] = useState<Undeleted | Error | 'running'>();
   const ask = async (backup: string | undefined, dryRun: boolean, signal?: AbortSignal): Promise<Undeleted> =>
-    (await space.request<Undeleted>('POST', '/v1/undelete', { body: { prefix, backup, parts, dryRun }, waitMs, signal }))
-      .json;
+    (
+      await space.request<Undeleted>('POST', '/v1/undelete', {
+        body: { prefix, backup, parts, dryRun },
+        waitMs,
+        signal,
+      })
+    ).json;
   const { data: backups } = usePoll(
-    async (signal) => (await space.request<{ items: KeptBackup[] }>('GET', '/v1/backups', { waitMs, signal })).json.items,
+    async (signal) =>
+      (await space.request<{ items: KeptBackup[] }>('GET', '/v1/backups', { waitMs, signal })).json.items,
     null,
   );
   const { data: plan, error } = usePoll((signal) => ask(chosen || undefined, true, signal), null, [chosen, parts]);

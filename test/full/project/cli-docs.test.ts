@@ -68,7 +68,7 @@ describe('its examples', () => {
     scratch = mkdtempSync(join(tmpdir(), 'hearsay-cli-docs-'));
     const start = (name: string, dir: string, ...args: string[]): Promise<StartedNode> =>
       startNode(['--dir', join(scratch, dir), '--name', name, '--pace', 'fast', ...args], { env });
-    const ann = await start('ann', '.hearsay', '--new');
+    const ann = await start('ann', '.hearsay', '--new', '--backups', join(scratch, 'backups'));
     const [bob, cem] = [await start('bob', 'bob', '--join', ann.url), await start('cem', 'cem', '--join', ann.url)];
     nodes = { ann, bob, cem };
     for (;;) {

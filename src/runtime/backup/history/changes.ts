@@ -6,7 +6,8 @@ import type { Engine } from '../../../../crdts/engine.ts';
 import { HearsayError } from '../../../../crdts/error.ts';
 import { isPresent } from '../../../../crdts/host.ts';
 import { keyRange, type Path, parsePath, typeOf } from '../../../../crdts/path.ts';
-import type { Entry } from '../../../../crdts/record.ts';
+import { Ledger } from '../../../../crdts/stock-ledger.ts';
+import { stockRecordAt } from '../../../../crdts/stock-path.ts';
 import { counterValue } from '../../../../crdts/types/counter.ts';
 import { decodeValue, encodeValue, rivals } from '../../../../crdts/types/register.ts';
 import type { RecordReader } from '../../files/stored-contents.ts';
@@ -25,9 +26,12 @@ export function changesBetween(backup: Engine, live: Engine, prefix: string, aft
   const [old, current] = [recordsOf(backup), recordsOf(live)];
   const paths = [...new Set([...pathsIn(old, from, end), ...pathsIn(current, from, end)])].sort();
   const items = paths.slice(0, PAGE_RECORDS).flatMap((path): BackupChange[] => {
-    const [before, now] = [encoded(path, old.entries(path)), encoded(path, current.entries(path))];
+    const [before, now] = [encoded(path, old), encoded(path, current)];
     if (before === null ? now === null : now !== null && Buffer.compare(before, now) === 0) return [];
-    return [{ ...parsePath(path), before: shown(before), now: shown(now) }];
+    const place = parsePath(path);
+    // A stock's flag stands for its amount.
+    const asStock = stockRecordAt(path) && { fields: place.fields.slice(0, -1), type: 'stock' };
+    return [{ ...place, ...asStock, before: shown(before), now: shown(now) }];
   });
   const next = paths[PAGE_RECORDS];
   return { items, next: next === undefined ? null : Buffer.from(next, 'latin1').toString('base64url') };
@@ -39,12 +43,14 @@ function pathsIn(records: RecordReader, from: Path, end: Path): Path[] {
   return paths;
 }
 
-function encoded(path: Path, entries: readonly Entry[]): Uint8Array | null {
+function encoded(path: Path, records: RecordReader): Uint8Array | null {
+  const entries = records.entries(path);
   if (!isPresent(path, entries, Date.now())) return null;
   const type = typeOf(path);
   if (type === 'register') return Uint8Array.from(rivals(entries, 0)[0]?.body ?? []);
-  if (type !== 'counter') return encodeValue(true);
-  const total = counterValue(entries);
+  const stock = stockRecordAt(path);
+  if (type !== 'counter' && stock === null) return encodeValue(true);
+  const total = stock === null ? counterValue(entries) : new Ledger(records, stock.map).amount;
   return encodeValue(Number.isSafeInteger(Number(total)) ? Number(total) : total);
 }
 

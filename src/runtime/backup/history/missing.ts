@@ -107,6 +107,7 @@ function counterEdits(path: Path, before: readonly Entry[], now: readonly Entry[
 function holderOf(counter: readonly Entry[]): (span: Span) => boolean {
   const totalOf = ([actor, begin, total]: Span): string => `${actor} ${begin} ${total}`;
   const byTotal = new Map<string, Span[]>();
-  for (const span of spansOf(counter).counted) byTotal.set(totalOf(span), [...(byTotal.get(totalOf(span)) ?? []), span]);
+  for (const span of spansOf(counter).counted)
+    byTotal.set(totalOf(span), [...(byTotal.get(totalOf(span)) ?? []), span]);
   return (span) => byTotal.get(totalOf(span))?.some(([, , , from, to]) => from <= span[3] && span[4] <= to) === true;
 }

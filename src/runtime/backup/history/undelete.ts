@@ -33,8 +33,8 @@ const EARLIER_LISTED = 10;
 const NOTE_MS = 365 * 86_400_000;
 
 const systemPath = (kind: string, name: Path): Path => `${MOVE_NOTES}${kind}${hashOf(name).toString('hex', 0, 16)}`;
-const markOf = (key: Path): Path => systemPath('uk', key);
-const noteOf = (start: Path): Path => systemPath('up', start);
+const markOf = (key: Path): Path => systemPath('bk', key);
+const noteOf = (start: Path): Path => systemPath('bp', start);
 
 type Note = { readonly id: string; readonly createdMs: number; readonly isDone: boolean };
 

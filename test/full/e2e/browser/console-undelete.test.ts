@@ -1,0 +1,25 @@
+/** The console's undelete in Chromium, on a real node. */
+import { describe, expect, test } from 'vitest';
+import { consoleBrowser, hasChromium, openNode } from '../../../support/console.ts';
+import { temporaryDir } from '../../../support/stores.ts';
+
+const browser = consoleBrowser();
+const MARKUP = 'p/<img src=x onerror=alert(1)>';
+
+describe.skipIf(!hasChromium)('undelete in the console', { timeout: 60_000 }, () => {
+  test('it shows its plan, with keys as text, and writes only when told to', async () => {
+    const node = await openNode({ backups: { dir: temporaryDir() } });
+    const keys = [MARKUP, 'p/tea', 'other'];
+    for (const key of keys) await node.register(key).set(1);
+    await node.backups.take();
+    for (const key of keys) await node.register(key).delete();
+    const page = await browser.open(node, { hash: '#/data?prefix=p%2F' });
+    await page.getByRole('button', { name: 'Undelete' }).click();
+    await page.getByRole('list', { name: 'Keys to bring back' }).getByText(MARKUP).waitFor();
+    await page.screenshot({ path: '/tmp/w/backups-shot.png' }); // SHOT
+    expect([...node.keys('')]).toEqual([]);
+    await page.getByRole('button', { name: 'Bring back' }).click();
+    await page.getByText('Brought back 2 keys.').waitFor();
+    expect([...node.keys('')]).toEqual([MARKUP, 'p/tea']);
+  });
+});

@@ -1,0 +1,48 @@
+/** `--at` and `hearsay undelete`, on a node that is killed after the mistake. */
+import { join } from 'node:path';
+import { expect, test } from 'vitest';
+import { Client } from '../../../../src/api/client/index.ts';
+import { run, startNode } from '../../../support/cli-process.ts';
+import { afterEachTidy, later, temporaryDir } from '../../../support/stores.ts';
+
+afterEachTidy();
+
+test('an operator reads the past and undoes a delete', { timeout: 120_000 }, async () => {
+  const home = temporaryDir();
+  const start = async () => {
+    const flags = ['--backups', join(home, 'backups'), '--backup-every', '2h', '--backup-size', '1GB'];
+    const node = await startNode(['--dir', join(home, 'data'), '--name', 'ann', ...flags]);
+    later(() => node.stop('SIGKILL'));
+    return node;
+  };
+  let node = await start();
+  const hearsay = (...args: string[]) => run(args, { env: { HEARSAY_URL: node.url } });
+  const client = new Client(node.url);
+  await client.register('p/tea').set(3);
+  const { id, createdMs } = JSON.parse((await hearsay('backups', 'now', '--json')).out) as Record<string, string>;
+  await client.register('p/tea').delete();
+  await node.stop('SIGKILL');
+  node = await start();
+
+  const [short, named] = [
+    String(id).slice(0, 8),
+    expect.stringContaining(`backup ${String(id).slice(0, 8)}, taken by ann`),
+  ];
+  const at = ['--at', new Date(Number(createdMs)).toISOString()];
+  expect(await hearsay('get', 'p/tea', ...at)).toMatchObject({ code: 0, out: '3\n', err: named });
+  expect(await hearsay('ls', '--keys', '--at', short)).toMatchObject({ out: 'p/tea\n', err: named });
+  expect(await hearsay('export', '--at', 'now')).toMatchObject({ out: expect.stringContaining('"p/tea"'), err: named });
+  expect(await hearsay('diff', ...at)).toMatchObject({
+    code: 1,
+    out: expect.stringMatching(/p\/tea.*3.*absent/),
+    err: named,
+  });
+  const tooEarly = await hearsay('get', 'p/tea', '--at', '2 hours ago');
+  expect(tooEarly).toMatchObject({ code: 1, out: '', err: expect.stringContaining('The oldest is') });
+
+  expect(await hearsay('undelete', 'p/')).toMatchObject({ code: 2, out: expect.stringContaining('  p/tea\n') });
+  expect((await hearsay('undelete', 'p/', '--yes')).out).toContain('Brought back 1 key.');
+  expect((await hearsay('undelete', 'p/', '--yes')).out).toContain('Nothing to bring back');
+  expect(await new Client(node.url).register('p/tea').get()).toBe(3);
+  expect((await hearsay('status')).out).toMatch(/backups +the last good one is .* old; \d kept/);
+});

@@ -1,0 +1,127 @@
+/** The backups that a member takes by itself: their schedule, retention, limits and status. */
+import { randomBytes } from 'node:crypto';
+import { copyFileSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { afterEach, expect, test, vi } from 'vitest';
+import { Client } from '../../../../src/api/client/index.ts';
+import { type BackupsOptions, type KeptBackup, open, restore, type Store } from '../../../../src/index.ts';
+import { afterEachTidy, openStore, temporaryDir, until } from '../../../support/stores.ts';
+
+const disk = vi.hoisted(() => ({ freeBytes: undefined as number | undefined }));
+vi.mock('node:fs/promises', async (original) => {
+  const real = await original<typeof import('node:fs/promises')>();
+  const statfs = async (path: string): Promise<object> =>
+    disk.freeBytes === undefined ? real.statfs(path) : { bsize: 1, blocks: 1e9, bavail: disk.freeBytes };
+  return { ...real, statfs };
+});
+
+afterEachTidy();
+afterEach(() => {
+  vi.useRealTimers();
+  disk.freeBytes = undefined;
+});
+
+const HOUR_MS = 3_600_000;
+
+async function member(backups: BackupsOptions, dir = temporaryDir()): Promise<Store> {
+  const store = await openStore({ dir, durability: 'relaxed', listen: { port: 0, console: false }, backups });
+  await until(() => store.backups.status().count > 0 || store.backups.status().isFailing);
+  return store;
+}
+
+function takeAfter(store: Store, ms: number): Promise<KeptBackup> {
+  vi.setSystemTime(Date.now() + ms);
+  return store.backups.take();
+}
+
+const kindsOf = async (store: Store): Promise<string> =>
+  (await store.backups.list()).map(({ isIncremental }) => (isIncremental ? 'i' : 'F')).join('');
+
+test('backups are taken unasked, also after the wall clock is set back, and restore', async () => {
+  const dir = temporaryDir();
+  const store = await member({ dir, everyMs: 1_000 });
+  await store.register('a').set(1);
+  vi.setSystemTime(Date.now() - 1_000 * HOUR_MS);
+  await until(() => store.backups.status().count >= 2);
+  const files = (await store.backups.list()).map(({ file }) => join(dir, file));
+  const restored = temporaryDir();
+  await restore({ dir: restored, files });
+  expect((await openStore({ dir: restored })).register('a').get()).toBe(1);
+  expect(await store.metrics()).toMatch(/^hearsay_backup_age_seconds \d/m);
+});
+
+test('old chains go, a jump of the clock expires nothing at once, and foreign files stay', async () => {
+  const dir = temporaryDir();
+  const store = await member({ dir, keepMs: 4 * HOUR_MS });
+  const first = (await store.backups.list())[0] as KeptBackup;
+  const neighbour = ((await (await member({ dir })).backups.list())[0] as KeptBackup).file;
+  const [copy, lookalike] = [`copy-of-${first.file}`, first.file.replace('-000001-', '-000000-')];
+  copyFileSync(join(dir, first.file), join(dir, copy));
+  copyFileSync(join(dir, neighbour), join(dir, lookalike));
+  for (let i = 0; i < 5; i++) await takeAfter(store, HOUR_MS);
+  expect(await kindsOf(store)).toBe('FiFiFi');
+  await takeAfter(store, 10_000 * HOUR_MS);
+  expect(await kindsOf(store)).toBe('FiFiF');
+  const names = readdirSync(dir);
+  expect(names).not.toContain(first.file);
+  expect(names).toEqual(expect.arrayContaining([copy, lookalike, neighbour]));
+});
+
+test('at the size limit the oldest chains go, but never the last one', async () => {
+  const dir = temporaryDir();
+  const store = await member({ dir, keepMs: 2 * HOUR_MS, bytesMax: 250_000 });
+  await store.register('a').set(randomBytes(100_000));
+  for (let i = 0; i < 4; i++) await store.backups.take();
+  expect(await kindsOf(store)).toBe('FF');
+  const last = (await store.backups.list()).at(-1);
+  await store.register('b').set(randomBytes(200_000));
+  await expect(store.backups.take()).rejects.toMatchObject({ code: 'StorageFull' });
+  expect((await store.backups.list()).at(-1)).toEqual(last);
+  expect(readdirSync(dir).filter((name) => name.endsWith('.part'))).toEqual([]);
+});
+
+test('a nearly full disk fails the backup without costing history, and status, doctor and metrics say so', async () => {
+  const store = await member({ dir: temporaryDir(), keepMs: 2 * HOUR_MS });
+  await store.backups.take();
+  disk.freeBytes = 5e7;
+  await expect(store.backups.take()).rejects.toThrow('too full');
+  const client = new Client(store.address as string);
+  expect((await client.status()).backups).toMatchObject({
+    count: 2,
+    isFailing: true,
+    failure: { code: 'StorageFull' },
+  });
+  expect((await client.doctor()).items).toContainEqual(expect.objectContaining({ check: 'backups', state: 'bad' }));
+  expect(await store.metrics()).toMatch(/^hearsay_backup_failing 1/m);
+  disk.freeBytes = undefined;
+  await store.backups.take();
+  expect(store.backups.status()).toMatchObject({ count: 3, isFailing: false, isOverdue: false });
+});
+
+test('a restart removes what a kill has left, and continues no chain that is corrupt or incomplete', async () => {
+  const [dir, data] = [temporaryDir(), temporaryDir()];
+  const before = await member({ dir }, data);
+  await before.register('a').set('x'.repeat(1_000));
+  const { file } = await before.backups.take();
+  await before.close();
+  const bytes = readFileSync(join(dir, file));
+  writeFileSync(join(dir, file), bytes.fill(7, bytes.length - 400, bytes.length - 399));
+  const part = `${file.slice(0, 16)}-0123456789abcdef.part`;
+  writeFileSync(join(dir, part), 'hearsay backup 1\n');
+  const store = await member({ dir }, data);
+  expect(readdirSync(dir)).not.toContain(part);
+  await store.backups.take();
+  const kept = await store.backups.list();
+  expect(kept.map((each) => each.file)).not.toContain(file);
+  await restore({ dir: temporaryDir(), files: kept.map((each) => join(dir, each.file)) });
+  rmSync(join(dir, kept[0]?.file as string));
+  expect(await store.backups.take()).toMatchObject({ isIncremental: false });
+});
+
+test('a node starts although its directory of backups is unusable, and refuses invalid options', async () => {
+  const dir = join(temporaryDir(), 'file');
+  writeFileSync(dir, '');
+  expect((await member({ dir })).backups.status()).toMatchObject({ ageMs: null, failure: { code: 'BackupFailed' } });
+  for (const backups of [{ dir: '' }, { dir, everyMs: 5 }, { dir, keepMs: 1e15 }, { dir, keep: 1 }])
+    await expect(open({ storage: 'memory', backups })).rejects.toMatchObject({ code: 'InvalidOption' });
+});

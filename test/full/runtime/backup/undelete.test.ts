@@ -1,0 +1,212 @@
+/** Undelete, and reads of a member's own backups, over HTTP. */
+import { randomBytes } from 'node:crypto';
+import { describe, expect, test, vi } from 'vitest';
+import * as Y from 'yjs';
+import { type BackupChanges, Client, type KeptBackup, type Undeleted } from '../../../../src/api/client/index.ts';
+import { collection, counter, defineCollection } from '../../../../src/app/collections/index.ts';
+import { HearsayProvider } from '../../../../src/app/documents/yjs.ts';
+import { generateKey, type Space, type Store } from '../../../../src/index.ts';
+import { Node } from '../../../../src/runtime/node/node.ts';
+import { holdersOf, openCluster, openMember } from '../../../support/spaces.ts';
+import { afterEachTidy, later, temporaryDir, until } from '../../../support/stores.ts';
+
+afterEachTidy();
+
+const backedUp = () => ({ backups: { dir: temporaryDir() } });
+
+function operatorOf(store: Store, space?: string, token?: string) {
+  const client = new Client(store.address as string, { token });
+  const remote = space === undefined ? client : client.space(space);
+  return {
+    remote,
+    take: async () => (await remote.request<KeptBackup>('POST', '/v1/backups', { body: {} })).json,
+    undelete: async (prefix: string, more: object = {}) =>
+      (await remote.request<Undeleted>('POST', '/v1/undelete', { body: { prefix, ...more } })).json,
+  };
+}
+
+async function deleteAll(data: Store | Space, prefix: string): Promise<void> {
+  for (const key of [...data.keys(prefix)]) await data.key(key).delete();
+}
+
+function textOf(data: Store | Space, key: string, typed?: string): Promise<string> {
+  const doc = new Y.Doc();
+  const provider = new HearsayProvider(data, key, doc);
+  if (typed !== undefined) doc.getText('t').insert(0, typed);
+  return provider.saved().then(() => (provider.destroy(), doc.getText('t').toJSON()));
+}
+
+describe.each([undefined, 'shop'])('in the space %s', (space) => {
+  async function shop() {
+    const store = space === undefined ? await openMember(backedUp()) : ((await openCluster(1, backedUp()))[0] as Store);
+    return { data: space === undefined ? store : await store.space(space), ...operatorOf(store, space) };
+  }
+
+  test('every type comes back from before the delete, later changes stay, and a repeat changes nothing', async () => {
+    const { data, remote, take, undelete } = await shop();
+    const bytes = randomBytes(200_000);
+    await data.register('p/old').set('deleted on purpose');
+    await data.register('p/price').set(3);
+    await take();
+    await data.register('p/old').delete();
+    await data.counter('p/count').add(100);
+    await data.stock('p/stock').add(10);
+    await data.set('p/tags', { wins: 'off' }).add('tea');
+    await data.list('p/list').push('a');
+    await data.list('p/list').push('b');
+    await data.register('p/lease').set(1, { ttlMs: 60_000 });
+    await data.register('p/token').set(1, { ttlMs: 600_000 });
+    await textOf(data, 'p/note', 'Tea');
+    await remote.files.put('p/photo', bytes);
+    const good = await take();
+    await data.stock('p/stock').take(4);
+    await deleteAll(data, 'p/');
+    await take();
+    await data.register('p/price').set(4);
+    await data.counter('p/count').add(-3);
+    await take();
+    vi.setSystemTime(Date.now() + 120_000);
+    later(() => vi.useRealTimers());
+
+    const plan = await undelete('p/', { dryRun: true });
+    expect(plan).toMatchObject({ backup: good, files: 1, earlier: [{ count: 1 }] });
+    expect(plan.restored.keys).toEqual(
+      ['count', 'list', 'note', 'photo', 'stock', 'tags', 'token'].map((k) => `p/${k}`),
+    );
+    expect([...data.keys('p/')]).toEqual(['p/count', 'p/price']);
+    expect((await undelete('p/')).restored).toEqual(plan.restored);
+    await take();
+    expect((await undelete('p/')).restored.count).toBe(0);
+    expect((await undelete('p/', { backup: good.id, parts: true })).restored.count).toBe(0);
+
+    expect([...data.keys('p/')]).toEqual([...plan.restored.keys, 'p/price'].sort());
+    expect([data.register('p/price').get(), data.counter('p/count').get(), data.stock('p/stock').get()]).toEqual([
+      4, 97, 6,
+    ]);
+    expect([[...data.set('p/tags', { wins: 'off' })], [...data.list('p/list')]]).toEqual([['tea'], ['a', 'b']]);
+    expect(await textOf(data, 'p/note')).toBe('Tea');
+    expect(Buffer.from(await ((await remote.files.get('p/photo')) as File).arrayBuffer()).equals(bytes)).toBe(true);
+    vi.setSystemTime(Date.now() + 600_000);
+    expect(data.register('p/token').get()).toBeUndefined();
+  });
+
+  test('a deleted row returns with its later update, and edits of other rows stay unless parts are asked for', async () => {
+    const { data, take, undelete } = await shop();
+    const rows = collection(data, defineCollection('products', { name: '', sold: counter() }));
+    for (const id of ['again', 'edited', 'gone']) await rows.insert({ id, name: id, sold: 5 });
+    await take();
+    await rows.delete('gone');
+    await data.map('products/gone').counter('sold').add(2);
+    await rows.delete('again');
+    await rows.insert({ id: 'again', name: 'new', sold: 1 });
+    await data.map('products/edited').register('name').delete();
+    const { restored, kept, backup } = await undelete('products/');
+    expect([restored.keys, kept.keys]).toEqual([['products/gone'], ['products/again', 'products/edited']]);
+    expect(['again', 'edited', 'gone'].map((id) => data.map(`products/${id}`).toJSON())).toEqual([
+      { id: 'again', name: 'new', sold: 1 },
+      { id: 'edited', sold: 5 },
+      { id: 'gone', name: 'gone', sold: 7 },
+    ]);
+    expect((await undelete('products/e', { parts: true })).backup).toEqual(backup);
+    expect(data.map('products/edited').register('name').get()).toBe('edited');
+  });
+
+  test('a backup can be read and compared', async () => {
+    const { data, remote, take } = await shop();
+    await data.register('a').set(1);
+    await data.stock('s').add(3);
+    const query = { backup: (await take()).id };
+    await data.register('a').delete();
+    await data.stock('s').take(1);
+    expect((await remote.request('GET', '/v1/keys/a', { query })).json).toMatchObject({ value: 1 });
+    expect((await remote.request<BackupChanges>('GET', '/v1/backup-changes', { query })).json.items).toEqual([
+      { key: 'a', fields: [], type: 'register', before: { value: 1 }, now: null },
+      { key: 's', fields: [], type: 'stock', before: { value: 3 }, now: { value: 2 } },
+    ]);
+    const unknown = remote.request('GET', '/v1/keys/a', { query: { backup: '0'.repeat(32) } });
+    await expect(unknown).rejects.toMatchObject({ code: 'NotFound' });
+  });
+});
+
+test('the delete is found in an older chain', async () => {
+  const store = await openMember({ backups: { dir: temporaryDir(), keepMs: 4 * 3_600_000 } });
+  await store.register('a').set(1);
+  await store.backups.take();
+  const good = await store.backups.take();
+  await store.register('a').delete();
+  for (let i = 0; i < 5; i++) await store.backups.take();
+  expect((await operatorOf(store).undelete('a')).backup).toEqual(good);
+  expect(store.register('a').get()).toBe(1);
+});
+
+test('an undelete that is interrupted inside a large key is completed by a repeat', async () => {
+  const store = await openMember(backedUp());
+  const { take, undelete } = operatorOf(store);
+  await store.batch(() => {
+    for (let i = 0; i < 1_500; i++) void store.map('big').counter(`c${i}`).add(1);
+  });
+  await take();
+  await store.key('big').delete();
+  const write = Object.getOwnPropertyDescriptor(Node.prototype, 'write')?.value as Node['write'];
+  let count = 0;
+  const spy = vi.spyOn(Node.prototype, 'write').mockImplementation(function (this: Node, ...values) {
+    if (values[0].length > 100 && ++count === 2) throw new Error('interrupted');
+    return write.apply(this, values);
+  });
+  await expect(undelete('big')).rejects.toThrow();
+  spy.mockRestore();
+  expect(Object.keys(store.map('big').toJSON())).toHaveLength(1_000);
+  await take();
+  await undelete('big');
+  expect(Object.values(store.map('big').toJSON())).toEqual(Array.from({ length: 1_500 }, () => 1));
+  await store.map('big').counter('c1').reset();
+  expect((await undelete('big')).restored.count).toBe(0);
+});
+
+test('two members that undelete while cut off from each other count nothing twice', async () => {
+  const dirs = [0, 1].map(() => ({ dir: temporaryDir(), ...backedUp() }));
+  const [ann, bob] = (await openCluster(2, { each: (index) => dirs[index] ?? {} })) as [Store, Store];
+  const all = ann.with({ w: 'all' });
+  await all.counter('p/count').add(5);
+  await all.register('p/name').set('tea');
+  await all.register('p/price').set(3);
+  await operatorOf(ann).remote.files.put('p/file', Buffer.from('hello'), { w: 'all' });
+  await ann.backups.take();
+  await all.counter('p/count').add(2);
+  await bob.backups.take();
+  for (const key of [...ann.keys('p/')]) await all.key(key).delete();
+  await bob.close();
+  await ann.register('p/price').set(4);
+  await operatorOf(ann).undelete('p/');
+  await ann.close();
+  const bobAgain = await openMember(dirs[1]);
+  expect((await operatorOf(bobAgain).undelete('p/')).restored.count).toBe(4);
+  const annAgain = await openMember(dirs[0], [bobAgain]);
+  await until(() => annAgain.status().fingerprint === bobAgain.status().fingerprint);
+  expect([annAgain.counter('p/count').get(), annAgain.register('p/price').get()]).toEqual([7, 4]);
+  expect(annAgain.register('p/name').conflicts()).toEqual(['tea']);
+  expect(await (await operatorOf(annAgain).remote.files.get('p/file'))?.text()).toBe('hello');
+});
+
+test('a member that does not hold a space forwards to one that does, and only admins get at backups', async () => {
+  const stores = await openCluster(2, {
+    copies: 1,
+    key: generateKey(),
+    each: (i) => ({ ...backedUp(), alone: i === 0 }),
+  });
+  const other = holdersOf(stores, 'shop').others[0] as Store;
+  const { remote, take, undelete } = operatorOf(other, 'shop', await other.createToken({ name: 'a', mode: 'admin' }));
+  const early = await take();
+  await remote.register('a').set(1);
+  const query = { backup: (await take()).id };
+  await remote.register('a').delete();
+  expect((await remote.request('GET', '/v1/keys/a', { query })).json).toMatchObject({ value: 1 });
+  await expect(undelete('', { backup: early.id })).rejects.toMatchObject({ code: 'BackupLacksSpace' });
+  await undelete('');
+  expect(await remote.register('a').get()).toBe(1);
+
+  const writer = operatorOf(other, undefined, await other.createToken({ name: 'w', mode: 'write' }));
+  await expect(writer.undelete('')).rejects.toMatchObject({ code: 'NotPermitted' });
+  await expect(writer.remote.request('GET', '/v1/keys', { query })).rejects.toMatchObject({ code: 'NotPermitted' });
+  await expect(operatorOf(await openMember()).undelete('')).rejects.toMatchObject({ code: 'BackupsOff' });
+});
