@@ -1,24 +1,13 @@
 /** `--at`: finds the backup that a command reads, and names it. */
-import { InvalidArgumentError } from 'commander';
 import type { KeptBackup, RemoteSpace } from '../src/api/client/index.ts';
 import { spanText } from '../src/api/diagnosis/backups.ts';
 import { EXIT, Failure } from './failure.ts';
 import { oneLine } from './output.ts';
 import { timeText } from './records.ts';
-import { parseTime } from './times.ts';
-
-/** A time in ms since 1970, or the start of a backup's id. An object, so that one command can remember its backup. */
-export type At = { readonly ms: number } | { readonly id: string };
+import type { At } from './times.ts';
 
 /** The node sends nothing while it takes or unpacks a backup. */
 export const BACKUP_WAIT_MS = 6 * 3_600_000;
-
-export function parseAt(text: string): At {
-  const id = /^([0-9a-f]{8})(?:[0-9a-f]{24})?$|-([0-9a-f]{8})\.(?:full|incremental)\.backup$/.exec(text);
-  if (id !== null) return { id: (id[1] ?? id[2]) as string };
-  if (text.endsWith('.backup')) throw new InvalidArgumentError('To read a backup file, use "hearsay restore".');
-  return { ms: parseTime(text) };
-}
 
 export const backupsOf = async (data: RemoteSpace): Promise<readonly KeptBackup[]> =>
   (await data.request<{ items: KeptBackup[] }>('GET', '/v1/backups', { waitMs: BACKUP_WAIT_MS })).json.items;

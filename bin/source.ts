@@ -8,13 +8,14 @@
 import { setImmediate } from 'node:timers/promises';
 import { Client, type Fetch, type Query, type RemoteSpace, type SendOptions } from '../src/api/client/index.ts';
 import { counted } from '../src/api/diagnosis/text.ts';
-import { type At, BACKUP_WAIT_MS, backupAt, backupText } from './backup-at.ts';
+import { BACKUP_WAIT_MS, backupAt, backupText } from './backup-at.ts';
 import { connect, connectToBackup, type NodeAddress } from './client.ts';
 import { jsonText } from './controls.ts';
-import { EXIT, Failure } from './failure.ts';
+import { EXIT, Failure, usageFailure } from './failure.ts';
 import { shellQuote } from './format.ts';
 import { note } from './output.ts';
 import { shellSession } from './shell/session.ts';
+import type { At } from './times.ts';
 
 export interface SourceOptions extends NodeAddress {
   /** Read this data directory instead of contacting a node. */
@@ -49,6 +50,7 @@ const backups = new WeakMap<At, string>();
 
 export async function sourceOf({ dir, space, at, ...node }: SourceOptions): Promise<Source> {
   if (at !== undefined) {
+    if (dir !== undefined) throw usageFailure('--at needs a running member, not a directory.');
     if (!backups.has(at)) {
       const backup = await backupAt(dataOf(connect(node), space), at);
       note(`Reading the backup ${backupText(backup)}.`);

@@ -17,6 +17,16 @@ const TIME = /^(\d\d?)(?::(\d\d)(?::(\d\d)(?:\.(\d{1,9}))?)?)? ?(am|pm)? ?(z|utc
 
 const EXAMPLES = 'Use a time such as "2 hours ago", 90m, 14:30, "yesterday 6pm" or "2030-01-31 14:30".';
 
+/** A time in ms since 1970, or the start of a backup's id. An object, so that one command can remember its backup. */
+export type At = { readonly ms: number } | { readonly id: string };
+
+export function parseAt(text: string): At {
+  const id = /^([0-9a-f]{8})(?:[0-9a-f]{24})?$|-([0-9a-f]{8})\.(?:full|incremental)\.backup$/.exec(text);
+  if (id !== null) return { id: (id[1] ?? id[2]) as string };
+  if (text.endsWith('.backup')) throw new InvalidArgumentError('To read a backup file, use "hearsay restore".');
+  return { ms: parseTime(text) };
+}
+
 /** Returns milliseconds since 1970. A day without a time means its start. Throws `InvalidArgumentError`. */
 export function parseTime(typed: string, nowMs = Date.now()): number {
   const text = typed.trim().toLowerCase().replace(/\s+/g, ' ');

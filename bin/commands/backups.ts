@@ -1,13 +1,14 @@
 /** The commands on the backups that a member takes by itself: `backups list`, `backups now`, `diff --at` and `undelete`. */
 import type { BackupChanges, KeptBackup, KeyCount, Undeleted } from '../../src/api/client/index.ts';
 import { counted } from '../../src/api/diagnosis/text.ts';
-import { type At, BACKUP_WAIT_MS, backupAt, backupsOf, backupText, secondText } from '../backup-at.ts';
+import { BACKUP_WAIT_MS, backupAt, backupsOf, backupText, secondText } from '../backup-at.ts';
 import { confirm } from '../confirm.ts';
 import { EXIT, Failure } from '../failure.ts';
 import { bytesText, exactCountText } from '../format.ts';
 import { note, oneLine, print, printJson, table } from '../output.ts';
 import { placeText, rowsText, valueText } from '../records.ts';
 import { type NodeOptions, sourceOf } from '../source.ts';
+import type { At } from '../times.ts';
 import { warnOfWildcards } from '../wildcards.ts';
 
 const WAIT = { waitMs: BACKUP_WAIT_MS };

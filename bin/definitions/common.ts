@@ -1,8 +1,8 @@
 /** Options and help text that several command definitions share. */
 import { type Command, Option } from 'commander';
 import { collect, parseCount, parseLevel, parseTimeout, URL_DEFAULT } from '../arguments.ts';
-import { parseAt } from '../backup-at.ts';
 import { usageFailure } from '../failure.ts';
+import { parseAt } from '../times.ts';
 
 export const TYPES = [
   'register',

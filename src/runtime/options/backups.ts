@@ -1,4 +1,5 @@
 /** The option `backups`: where and how often a member backs itself up. */
+import { resolve, sep } from 'node:path';
 import { check, checkNames, isCount, isText } from '../../platform/system/checks.ts';
 
 export interface BackupsOptions {
@@ -26,6 +27,7 @@ const HOUR_MS = 3_600_000;
 interface Options {
   readonly backups?: BackupsOptions | undefined;
   readonly role?: unknown;
+  readonly listen?: unknown;
 }
 
 /** Returns the option with its defaults, and the other options. Throws `InvalidOption`. */
@@ -38,6 +40,9 @@ export function splitBackups<All extends Options>(options: All): [BackupsConfig 
   checkNames(backups, ['dir', 'everyMs', 'keepMs', 'bytesMax']);
   const { dir, everyMs = HOUR_MS, keepMs = Math.min(168 * HOUR_MS, BACKUPS_MAX * everyMs), bytesMax } = backups;
   check('backups.dir', dir, isText(dir) && dir !== '' && !dir.includes('\0'), 'the path of a directory');
+  const served = (options.listen as { readonly serve?: unknown } | undefined)?.serve;
+  const isServed = isText(served) && (resolve(dir) + sep).startsWith(resolve(served) + sep);
+  check('backups.dir', dir, !isServed, 'outside the directory of the web app, whose files anybody can download');
   check('backups.everyMs', everyMs, isCount(everyMs, 1_000, 8_760 * HOUR_MS), 'from one second to one year, in ms');
   const range = 'from 1 ms to 5,000 times the time between backups';
   check('backups.keepMs', keepMs, isCount(keepMs, 1, BACKUPS_MAX * everyMs), range);

@@ -67,7 +67,7 @@ export interface Undeleted {
   readonly kept: KeyCount;
   /** The files that cannot come back, because the backup lacks their contents. */
   readonly withoutContents: KeyCount;
-  /** Up to 10 backups before earlier deletes, newest first, each with the number of keys that are still missing. */
+  /** The backups before the 10 largest earlier deletes, newest first, each with the number of keys that are still missing. */
   readonly earlier: readonly { readonly backup: KeptBackup; readonly count: number }[];
 }
 

@@ -43,7 +43,7 @@ const liveOf = ({ node }: FileTransfer): RecordReader => recordsOf(node.subject(
 const isMarked = (live: RecordReader, key: Path): boolean =>
   registerValue(live.entries(markOf(key)), Date.now()) !== undefined;
 
-/** Finds the backup before the latest delete whose data is still missing, and those before some earlier ones. */
+/** Finds the backup before the latest delete whose data is still missing, and those before the largest earlier ones. */
 export async function chooseBackup(
   shelf: Shelf,
   target: FileTransfer,
@@ -51,7 +51,6 @@ export async function chooseBackup(
 ): Promise<Pick<Undeleted, 'backup' | 'earlier'>> {
   const note = registerValue(liveOf(target).entries(noteOf(search.start)), Date.now()) as Note | undefined;
   const unfinished = shelf.chains.flat().find(({ backup }) => note?.isDone === false && backup.id === note.id);
-  if (unfinished !== undefined) return { backup: unfinished.backup, earlier: [] };
   const afterMs = note !== undefined && note.createdMs <= Date.now() ? note.createdMs : -Infinity;
   let chosen: KeptBackup | null = null;
   const earlier: Undeleted['earlier'][number][] = [];
@@ -62,9 +61,9 @@ export async function chooseBackup(
       if (chosen === null && earlier.length === 0 && untilMs > afterMs) chosen = backup;
       else earlier.push({ backup, count });
     }
-    if (chosen !== null || earlier.length > 0) break;
   }
-  return { backup: chosen, earlier: earlier.slice(0, EARLIER_LISTED) };
+  const largest = new Set(earlier.toSorted((a, b) => b.count - a.count).slice(0, EARLIER_LISTED));
+  return { backup: chosen ?? unfinished?.backup ?? null, earlier: earlier.filter((each) => largest.has(each)) };
 }
 
 async function countMissing(target: FileTransfer, keys: readonly Traced[], withParts: boolean): Promise<number> {

@@ -16,7 +16,6 @@ describe.skipIf(!hasChromium)('undelete in the console', { timeout: 60_000 }, ()
     const page = await browser.open(node, { hash: '#/data?prefix=p%2F' });
     await page.getByRole('button', { name: 'Undelete' }).click();
     await page.getByRole('list', { name: 'Keys to bring back' }).getByText(MARKUP).waitFor();
-    await page.screenshot({ path: '/tmp/w/backups-shot.png' }); // SHOT
     expect([...node.keys('')]).toEqual([]);
     await page.getByRole('button', { name: 'Bring back' }).click();
     await page.getByText('Brought back 2 keys.').waitFor();

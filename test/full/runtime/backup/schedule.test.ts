@@ -124,4 +124,7 @@ test('a node starts although its directory of backups is unusable, and refuses i
   expect((await member({ dir })).backups.status()).toMatchObject({ ageMs: null, failure: { code: 'BackupFailed' } });
   for (const backups of [{ dir: '' }, { dir, everyMs: 5 }, { dir, keepMs: 1e15 }, { dir, keep: 1 }])
     await expect(open({ storage: 'memory', backups })).rejects.toMatchObject({ code: 'InvalidOption' });
+  const listen = { port: 0, serve: temporaryDir() };
+  const served = open({ storage: 'memory', listen, backups: { dir: join(listen.serve, 'backups') } });
+  await expect(served).rejects.toThrow('web app');
 });

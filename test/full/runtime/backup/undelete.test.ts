@@ -2,6 +2,7 @@
 import { randomBytes } from 'node:crypto';
 import { describe, expect, test, vi } from 'vitest';
 import * as Y from 'yjs';
+import { Ledger } from '../../../../crdts/stock-ledger.ts';
 import { type BackupChanges, Client, type KeptBackup, type Undeleted } from '../../../../src/api/client/index.ts';
 import { collection, counter, defineCollection } from '../../../../src/app/collections/index.ts';
 import { HearsayProvider } from '../../../../src/app/documents/yjs.ts';
@@ -29,6 +30,11 @@ async function deleteAll(data: Store | Space, prefix: string): Promise<void> {
   for (const key of [...data.keys(prefix)]) await data.key(key).delete();
 }
 
+async function changeStock(data: Store | Space, key: string, how: 'add' | 'take', amount: number): Promise<void> {
+  const host = data.key(key)['host'];
+  await host.write(new Ledger(host, data.stock(key).path)[how]('a', amount));
+}
+
 function textOf(data: Store | Space, key: string, typed?: string): Promise<string> {
   const doc = new Y.Doc();
   const provider = new HearsayProvider(data, key, doc);
@@ -50,7 +56,7 @@ describe.each([undefined, 'shop'])('in the space %s', (space) => {
     await take();
     await data.register('p/old').delete();
     await data.counter('p/count').add(100);
-    await data.stock('p/stock').add(10);
+    await changeStock(data, 'p/stock', 'add', 10);
     await data.set('p/tags', { wins: 'off' }).add('tea');
     await data.list('p/list').push('a');
     await data.list('p/list').push('b');
@@ -59,7 +65,7 @@ describe.each([undefined, 'shop'])('in the space %s', (space) => {
     await textOf(data, 'p/note', 'Tea');
     await remote.files.put('p/photo', bytes);
     const good = await take();
-    await data.stock('p/stock').take(4);
+    await changeStock(data, 'p/stock', 'take', 4);
     await deleteAll(data, 'p/');
     await take();
     await data.register('p/price').set(4);
@@ -96,29 +102,29 @@ describe.each([undefined, 'shop'])('in the space %s', (space) => {
     for (const id of ['again', 'edited', 'gone']) await rows.insert({ id, name: id, sold: 5 });
     await take();
     await rows.delete('gone');
-    await data.map('products/gone').counter('sold').add(2);
+    await data.map('products/gone').field('sold').counter().add(2);
     await rows.delete('again');
     await rows.insert({ id: 'again', name: 'new', sold: 1 });
-    await data.map('products/edited').register('name').delete();
+    await data.map('products/edited').field('name').register().delete();
     const { restored, kept, backup } = await undelete('products/');
     expect([restored.keys, kept.keys]).toEqual([['products/gone'], ['products/again', 'products/edited']]);
-    expect(['again', 'edited', 'gone'].map((id) => data.map(`products/${id}`).toJSON())).toEqual([
+    expect(['again', 'edited', 'gone'].map((id) => data.map(`products/${id}`).toObject())).toEqual([
       { id: 'again', name: 'new', sold: 1 },
       { id: 'edited', sold: 5 },
       { id: 'gone', name: 'gone', sold: 7 },
     ]);
     expect((await undelete('products/e', { parts: true })).backup).toEqual(backup);
-    expect(data.map('products/edited').register('name').get()).toBe('edited');
+    expect(data.map('products/edited').field('name').register().get()).toBe('edited');
   });
 
   test('a backup can be read and compared', async () => {
     const { data, remote, take } = await shop();
     await data.register('a').set(1);
-    await data.stock('s').add(3);
+    await changeStock(data, 's', 'add', 3);
     const query = { backup: (await take()).id };
     await data.register('a').delete();
-    await data.stock('s').take(1);
-    expect((await remote.request('GET', '/v1/keys/a', { query })).json).toMatchObject({ value: 1 });
+    await changeStock(data, 's', 'take', 1);
+    expect((await remote.request('GET', '/v1/keys/a', { query })).json).toMatchObject({ values: [{ value: 1 }] });
     expect((await remote.request<BackupChanges>('GET', '/v1/backup-changes', { query })).json.items).toEqual([
       { key: 'a', fields: [], type: 'register', before: { value: 1 }, now: null },
       { key: 's', fields: [], type: 'stock', before: { value: 3 }, now: { value: 2 } },
@@ -143,7 +149,7 @@ test('an undelete that is interrupted inside a large key is completed by a repea
   const store = await openMember(backedUp());
   const { take, undelete } = operatorOf(store);
   await store.batch(() => {
-    for (let i = 0; i < 1_500; i++) void store.map('big').counter(`c${i}`).add(1);
+    for (let i = 0; i < 1_500; i++) void store.map('big').field(`c${i}`).counter().add(1);
   });
   await take();
   await store.key('big').delete();
@@ -155,11 +161,11 @@ test('an undelete that is interrupted inside a large key is completed by a repea
   });
   await expect(undelete('big')).rejects.toThrow();
   spy.mockRestore();
-  expect(Object.keys(store.map('big').toJSON())).toHaveLength(1_000);
+  expect(Object.keys(store.map('big').toObject())).toHaveLength(1_000);
   await take();
   await undelete('big');
-  expect(Object.values(store.map('big').toJSON())).toEqual(Array.from({ length: 1_500 }, () => 1));
-  await store.map('big').counter('c1').reset();
+  expect(Object.values(store.map('big').toObject())).toEqual(Array.from({ length: 1_500 }, () => 1));
+  await store.map('big').field('c1').counter().reset();
   expect((await undelete('big')).restored.count).toBe(0);
 });
 
@@ -200,7 +206,7 @@ test('a member that does not hold a space forwards to one that does, and only ad
   await remote.register('a').set(1);
   const query = { backup: (await take()).id };
   await remote.register('a').delete();
-  expect((await remote.request('GET', '/v1/keys/a', { query })).json).toMatchObject({ value: 1 });
+  expect((await remote.request('GET', '/v1/keys/a', { query })).json).toMatchObject({ values: [{ value: 1 }] });
   await expect(undelete('', { backup: early.id })).rejects.toMatchObject({ code: 'BackupLacksSpace' });
   await undelete('');
   expect(await remote.register('a').get()).toBe(1);
