@@ -21,7 +21,7 @@ import { type RecordReader, storedContents } from '../../files/stored-contents.t
 import { nextTurn } from '../../node/turns.ts';
 import type { FileTransfer } from '../file-transfer.ts';
 import type { KeptBackup, Undeleted } from './contract.ts';
-import { deletesIn, isLost, type Search, type Traced } from './deletes.ts';
+import { type Delete, deletesIn, isLost, type Search } from './deletes.ts';
 import { editsFor, hasData, isRetyped, keyOf, kindOf, recordsOf, wasDeleted } from './missing.ts';
 import type { Shelf } from './shelf.ts';
 
@@ -40,8 +40,9 @@ type Note = { readonly id: string; readonly createdMs: number; readonly isDone: 
 
 const liveOf = ({ node }: FileTransfer): RecordReader => recordsOf(node.subject().engine);
 
-const isMarked = (live: RecordReader, key: Path): boolean =>
-  registerValue(live.entries(markOf(key)), Date.now()) !== undefined;
+/** A mark holds its time. A later backup has only a part of the key, and cannot complete it. */
+const isMarked = (live: RecordReader, key: Path, { createdMs }: KeptBackup): boolean =>
+  Number(registerValue(live.entries(markOf(key)), Date.now()) ?? -1) > createdMs;
 
 /** Finds the backup before the latest delete whose data is still missing, and those before the largest earlier ones. */
 export async function chooseBackup(
@@ -56,7 +57,7 @@ export async function chooseBackup(
   const earlier: Undeleted['earlier'][number][] = [];
   for await (const deletes of deletesIn(shelf, search)) {
     for (const { backup, untilMs, lost } of deletes) {
-      const count = await countMissing(target, lost, search.withParts);
+      const count = await countMissing(target, { backup, lost }, search.withParts);
       if (count === 0) continue;
       if (chosen === null && earlier.length === 0 && untilMs > afterMs) chosen = backup;
       else earlier.push({ backup, count });
@@ -66,14 +67,18 @@ export async function chooseBackup(
   return { backup: chosen ?? unfinished?.backup ?? null, earlier: earlier.filter((each) => largest.has(each)) };
 }
 
-async function countMissing(target: FileTransfer, keys: readonly Traced[], withParts: boolean): Promise<number> {
+async function countMissing(
+  target: FileTransfer,
+  { backup, lost: keys }: Omit<Delete, 'untilMs'>,
+  withParts: boolean,
+): Promise<number> {
   let count = 0;
   for (let at = 0; at < keys.length; at += BATCH_RECORDS) {
     const live = liveOf(target);
     for (const key of keys.slice(at, at + BATCH_RECORDS)) {
       const [path] = key[0] as Row;
       const isMissing = isLost(key, (each) => live.entries(each), withParts) && (withParts || !isRetyped(live, path));
-      if (isMissing || isMarked(live, keyOf(path))) count++;
+      if (isMissing || isMarked(live, keyOf(path), backup)) count++;
     }
     await nextTurn();
   }
@@ -167,7 +172,8 @@ export class Undelete {
     const mark = (current: Current): void => {
       if (current.state !== 'missing' || current.isMarked) return;
       current.isMarked = true;
-      edits.push(setRegister(markOf(current.key), true, Date.now() + NOTE_MS));
+      const markMs = Math.max(Date.now(), this.#parts.backup.createdMs + 1);
+      edits.push(setRegister(markOf(current.key), markMs, Date.now() + NOTE_MS));
     };
     const finish = (): void => {
       if (this.#current?.isMarked) edits.push(removeRecord(markOf(this.#current.key)));
@@ -197,7 +203,7 @@ export class Undelete {
 
   #judge(path: Path, live: RecordReader): Current {
     const key = keyOf(path);
-    if (isMarked(live, key)) return { key, state: 'missing', isMarked: true };
+    if (isMarked(live, key, this.#parts.backup)) return { key, state: 'missing', isMarked: true };
     if (kindOf(key, (each) => this.#source.entries(each)) === 'leftover')
       return { key, state: 'leftover', isMarked: false };
     return { key, state: wasDeleted(path, this.#source, live) ? 'missing' : 'exists', isMarked: false };

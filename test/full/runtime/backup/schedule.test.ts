@@ -1,6 +1,7 @@
 /** The backups that a member takes by itself: their schedule, retention, limits and status. */
 import { randomBytes } from 'node:crypto';
 import { copyFileSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import type * as Files from 'node:fs/promises';
 import { join } from 'node:path';
 import { afterEach, expect, test, vi } from 'vitest';
 import { Client } from '../../../../src/api/client/index.ts';
@@ -9,7 +10,7 @@ import { afterEachTidy, openStore, temporaryDir, until } from '../../../support/
 
 const disk = vi.hoisted(() => ({ freeBytes: undefined as number | undefined }));
 vi.mock('node:fs/promises', async (original) => {
-  const real = await original<typeof import('node:fs/promises')>();
+  const real = await original<typeof Files>();
   const statfs = async (path: string): Promise<object> =>
     disk.freeBytes === undefined ? real.statfs(path) : { bsize: 1, blocks: 1e9, bavail: disk.freeBytes };
   return { ...real, statfs };
