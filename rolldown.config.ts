@@ -1,18 +1,35 @@
 /** The bundles that `npm run build` makes after tsc has compiled the library. */
 
 import { fileURLToPath } from 'node:url';
-import { defineConfig } from 'rolldown';
+import { type ChunkingContext, defineConfig } from 'rolldown';
 import webConsole from './bundling/console.ts';
 import node from './bundling/node.ts';
+
+const STORE = fileURLToPath(new URL('src/browser/index.ts', import.meta.url));
+
+let storeModules: Set<string> | undefined;
+
+/** Returns the modules that `import '/hearsay/index.js'` loads at once. */
+function modulesOfStore(graph: ChunkingContext): Set<string> {
+  const reached = new Set([STORE]);
+  for (const id of reached) for (const next of graph.getModuleInfo(id)?.importedIds ?? []) reached.add(next);
+  return reached;
+}
 
 /**
  * dist/browser, which the package has for web pages and a node serves to them.
  *
  * All that a page loads at once is one file: names need not be the same in several, and what is compressed together is smaller.
- * What is imported dynamically has files of its own.
+ * What is imported dynamically has files of its own. The other entry points are for pages without a bundler. They are part of the
+ * same build, so that a page has one copy of each module.
  */
 const browser = defineConfig({
-  input: { index: 'src/browser/index.ts' },
+  input: {
+    index: STORE,
+    collections: 'src/app/collections/index.ts',
+    live: 'src/app/live/index.ts',
+    files: 'src/app/files/index.ts',
+  },
   platform: 'browser',
   transform: { target: 'es2022' },
   // By default, a constant from another module is inlined only in conditions.
@@ -35,7 +52,14 @@ const browser = defineConfig({
     // src/api/http/static/files.ts knows by it what never changes.
     chunkFileNames: '[name]-[hash].js',
     hashCharacters: 'hex',
-    codeSplitting: { groups: [{ name: 'store', tags: ['$initial'] }] },
+    codeSplitting: {
+      groups: [
+        {
+          debugName: 'store',
+          name: (id, graph) => ((storeModules ??= modulesOfStore(graph)).has(id) ? 'store' : null),
+        },
+      ],
+    },
   },
 });
 

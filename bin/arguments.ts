@@ -166,3 +166,15 @@ export function parseWeight(text: string): number {
   if (weight >= 0.001 && weight <= 1_000) return weight;
   throw new InvalidArgumentError('It must be a number from 0.001 to 1000.');
 }
+
+/** Accepts `shop`, `Shop.local` and `shop.local.`, and returns `shop.local`. */
+export function parseMdnsName(text: string): string {
+  const label = text
+    .trim()
+    .toLowerCase()
+    .replace(/(\.local)?\.?$/, '');
+  if (/^[a-z\d]([a-z\d-]{0,61}[a-z\d])?$/.test(label)) return `${label}.local`;
+  throw new InvalidArgumentError(
+    'Expected a name such as shop.local: up to 63 letters (a–z), digits and hyphens before .local, without a scheme or port.',
+  );
+}

@@ -111,12 +111,15 @@ const outOfReach = (): Failure =>
 
 export async function inviteToApp({ dir, json, qr, ...options }: InviteOptions): Promise<void> {
   if (dir !== undefined) throw usageFailure('--app needs a running node and cannot be used with --dir.');
-  // Prefer the URL that this command uses, unless it is loopback: it is known to work.
+  const status = await statusAt(options);
+  const named = status.appServers?.find(({ node, mdns }) => node === status.node && mdns !== null);
+  // Without a shared name, prefer the URL that this command uses, unless it is loopback: it is known to work.
   const asked = parseNodeUrl(options.url).href;
-  const [address] = isOutside(asked) ? [asked] : outsideAddressesOf(await statusAt(options));
+  const address = named?.url ?? (isOutside(asked) ? asked : outsideAddressesOf(status)[0]);
   if (address === undefined) throw outOfReach();
   const { json: invitation } = await connect(options).request<Invitation>('POST', '/v1/invitations', { body: {} });
   const url = inviteUrl(appUrlOf(address), invitation.code);
+  if (named?.mdns?.conflicts.length) note('Another device answers for the name in this link. See: hearsay doctor');
   if (json) return printJson({ ...invitation, url });
   note('This invitation is valid for one device and expires in a day:');
   await print(url);

@@ -63,6 +63,7 @@ export async function doctor({ json, dir, lan, ...options }: DoctorOptions, vers
     ['agreement', () => diagnosed('agreement')],
     ['spaces', () => diagnosed('spaces')],
     ['sign-in', () => diagnosed('sign-in')],
+    ['app', () => diagnosed('app')],
     ['multicast', () => (isLanWanted ? checkMulticast() : [noLan])],
     ['LAN', () => (hasDiscovery ? diagnosed('LAN') : isLanWanted ? checkLan() : [noLan])],
   ];

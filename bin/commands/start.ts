@@ -46,6 +46,7 @@ export interface StartOptions extends OidcFlags {
   readonly tlsKey?: string;
   readonly cors?: readonly string[];
   readonly serve?: string;
+  readonly mdnsName?: string;
   readonly console?: boolean;
   readonly consolePort?: number;
   readonly qr?: boolean;
@@ -142,6 +143,9 @@ function settingsOf(flags: StartOptions): Settings {
   if (flags.space !== undefined && flags.role !== 'leaf')
     throw usageFailure('--space requires --role leaf.', 'A member holds its share of all spaces.');
   if (flags.qr === true && flags.serve === undefined) throw usageFailure('--qr requires --serve.');
+  if (flags.mdnsName !== undefined && flags.serve === undefined) throw usageFailure('--mdns-name requires --serve.');
+  if (flags.mdnsName !== undefined && (flags.role === 'leaf' || isLoopbackHost(flags.host ?? '0.0.0.0')))
+    throw usageFailure('--mdns-name requires a member that other devices can reach.', 'Omit --role and --host.');
   if (flags.consolePort !== undefined && flags.console === false) {
     throw usageFailure('--console-port cannot be used with --no-console.');
   }
@@ -206,6 +210,7 @@ function storeOptions(options: Settings, { key, token, isFounding }: Credentials
             tls,
             cors: options.cors,
             serve: options.serve,
+            mdnsName: options.mdnsName,
             connectionsMax: options.connections,
             console: options.consolePort === undefined ? options.console : { port: options.consolePort },
           },
@@ -284,8 +289,10 @@ function consoleUrl(store: Store, options: Settings): string | null {
   return port === undefined ? null : `${urlOf(host, port, options.tlsCert !== undefined)}/ui/`;
 }
 
-/** Returns the app's URL, based on the first `--address` or else on the node's first address. */
+/** Returns the app's URL, based on `--mdns-name`, the first `--address`, or else the node's first address. */
 function appUrl(store: Store, options: Settings): string {
+  const { mdnsName, tlsCert } = options;
+  if (mdnsName !== undefined) return appUrlOf(urlOf(mdnsName, store.port ?? 0, tlsCert !== undefined));
   const [address = urlsOf(store, options)[0] ?? ''] = options.address ?? [];
   return appUrlOf(peerUrl(address));
 }

@@ -1,6 +1,6 @@
 /** Definitions of `start`, `demo`, `simulate` and `completion`, which need no running node. */
 import { Argument, type Command, Option } from 'commander';
-import { parseCount, parseWeight, parseSpace, PORT_DEFAULT } from '../arguments.ts';
+import { parseCount, parseMdnsName, parseWeight, parseSpace, PORT_DEFAULT } from '../arguments.ts';
 import type { Shell } from '../commands/completion.ts';
 import type { DemoOptions } from '../commands/demo.ts';
 import type { SimulateOptions } from '../commands/simulate.ts';
@@ -53,7 +53,12 @@ export function defineNode(program: Command): void {
     .option('--cors <origins...>', 'origins whose pages may connect with a token, such as https://app.example')
     .option(
       '--serve <directory>',
-      'serve the web app in this directory to the local network (see --host), with the browser library at /hearsay/index.js',
+      'serve the web app in this directory to the local network (see --host), with the browser library under /hearsay/',
+    )
+    .option(
+      '--mdns-name <name>',
+      'with --serve: answer this multicast DNS name, such as shop.local; give every member that serves the app the same name and port',
+      parseMdnsName,
     )
     .option('--no-console', 'do not serve the web console')
     .option(

@@ -8,6 +8,9 @@ import { keptToken, placeOf } from './kept-token.ts';
 
 const INVITE = /[#&]invite=(hi1_[\w-]+)/;
 
+/** A page that already has a token waits no longer for a node. It may have loaded from its cache. */
+const PATIENCE_MS = 5_000;
+
 /**
  * Redeems the invitation in the page's URL and returns the token for the store `name`. Returns undefined if that yields
  * no token. Throws `InvitationRefused` or `TooManyTries`.
@@ -55,6 +58,7 @@ async function redeem(prefix: string, code: string, name: string): Promise<Answe
       method: 'POST',
       headers,
       body,
+      ...(keptToken(name) !== undefined && { signal: AbortSignal.timeout(PATIENCE_MS) }),
     });
     return prefix !== '' && response.status === 404 ? null : ((await response.json()) as Answer);
   } catch {

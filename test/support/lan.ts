@@ -108,14 +108,35 @@ export class Lan {
     await this.#inside(`ip netns exec ${name} iptables -F INPUT`);
   }
 
+  /** Returns the command line that runs `words` in the namespace of `name`, with a mount namespace of its own. */
+  commandOn(name: string, words: readonly string[]): [string, ...string[]] {
+    // nsenter stops when its program is stopped. It would then outlive the test, and keep the namespaces alive.
+    return [
+      'setpriv',
+      ...MORTAL,
+      'nsenter',
+      '--target',
+      String(this.#pid),
+      ...ENTER,
+      'ip',
+      'netns',
+      'exec',
+      name,
+      ...words,
+    ];
+  }
+
+  /** Runs a program in the namespace of `name` to its end, and returns its output. Rejects if it fails. */
+  async run(name: string, words: readonly string[]): Promise<string> {
+    const [program, ...args] = this.commandOn(name, words);
+    return (await run(program, args)).stdout;
+  }
+
   /** Runs a Node.js program in the namespace of `name`, with a channel for messages. */
   fork(name: string, args: readonly string[], env: Readonly<Record<string, string>> = {}): ChildProcess {
-    const enter = ['--target', String(this.#pid), ...ENTER, 'ip', 'netns', 'exec', name];
     const variables = Object.entries(env).map(([key, value]) => `${key}=${value}`);
-    // nsenter stops when its program is stopped. It would then outlive the test, and keep the namespaces alive.
-    return spawn('setpriv', [...MORTAL, 'nsenter', ...enter, 'env', ...variables, process.execPath, ...args], {
-      stdio: ['ignore', 'inherit', 'inherit', 'ipc'],
-    });
+    const [program, ...words] = this.commandOn(name, ['env', ...variables, process.execPath, ...args]);
+    return spawn(program, words, { stdio: ['ignore', 'inherit', 'inherit', 'ipc'] });
   }
 
   /** Ends every process in it, and the networks. */

@@ -7,6 +7,7 @@
  */
 import type { AgreementReport } from '../../runtime/coordination/operator.ts';
 import type { Status } from '../types/responses.ts';
+import { checkApp } from './app.ts';
 import { bytesText, counted } from './text.ts';
 import { spacesProblemsOf } from './spaces.ts';
 
@@ -54,6 +55,7 @@ export function diagnose({ status, disk, openFilesMax }: NodeFacts, quote: Quote
       status?.oidc === undefined
         ? []
         : (status.oidcProviders ?? [status.oidc]).map((each) => checkProvider(each, quote)),
+    app: status === null ? [] : checkApp(status, Date.now(), quote),
     LAN: status === null ? [] : checkDiscovery(status, quote),
   };
   return Object.entries(checks).flatMap(([check, all]) => all.map((found) => ({ check, ...found })));

@@ -44,7 +44,7 @@ export type { ApiStore, Logger } from '../types/api-store.ts';
 export { type Reply, responseOf } from './reply.ts';
 
 export interface ApiOptions
-  extends Partial<Pick<Context, 'leave' | 'metrics' | 'invitations' | 'userTokens' | 'oidc'>> {
+  extends Partial<Pick<Context, 'leave' | 'metrics' | 'invitations' | 'appServers' | 'userTokens' | 'oidc'>> {
   readonly logger?: Logger | undefined;
   /** Verifies tokens. By default, all tokens are rejected. */
   readonly authority?: Authority | undefined;
@@ -138,6 +138,7 @@ export function createApi(store: ApiStore, options: ApiOptions = {}): Api {
     leave: options.leave,
     metrics: options.metrics,
     invitations: options.invitations,
+    appServers: options.appServers,
     userTokens: options.userTokens,
     oidc: options.oidc,
   });

@@ -87,7 +87,8 @@ export interface Visit {
 /** An in-process caller passes parsed JSON. */
 type SentBody = RawBody | { readonly json: Body };
 
-export interface PipelineParts extends Pick<Context, 'leave' | 'metrics' | 'invitations' | 'userTokens' | 'oidc'> {
+export interface PipelineParts
+  extends Pick<Context, 'leave' | 'metrics' | 'invitations' | 'appServers' | 'userTokens' | 'oidc'> {
   readonly store: ApiStore;
   readonly spaces: () => ApiSpaces | undefined;
   readonly hasRules: boolean;
@@ -113,6 +114,7 @@ export class Pipeline {
       leave,
       metrics,
       invitations,
+      appServers: parts.appServers,
       userTokens,
       oidc: parts.oidc,
       spaces,

@@ -8,6 +8,7 @@ import type { IssueOptions } from '../../platform/auth/issuer.ts';
 import type { Token, TokenClaims, TokenMode } from '../../platform/auth/token.ts';
 import type { OidcExchange } from '../../runtime/leaves/oidc/exchange.ts';
 import type { ServerFunctions } from '../../runtime/options/functions.ts';
+import type { AppServer } from '../types/app-servers.ts';
 import type { ApiSpaces } from '../types/api-spaces.ts';
 import type { ApiStore } from '../types/api-store.ts';
 import type { Json } from './json.ts';
@@ -135,6 +136,8 @@ export interface Context {
   readonly metrics: (() => Promise<string>) | undefined;
   /** Invitations to the node's web app. Undefined if there is no app or no cluster key. */
   readonly invitations: Invitations | undefined;
+  /** Returns the members that serve a web app. */
+  readonly appServers?: (() => readonly AppServer[]) | undefined;
   /** Undefined if the store is not a running node. */
   readonly userTokens: ApiUserTokens | undefined;
   /** Undefined if the node has no sign-in provider. */

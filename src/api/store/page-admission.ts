@@ -30,7 +30,7 @@ export class PageAdmission {
   readonly #limits = new Map<string, RateLimit>();
   readonly #members: () => readonly AddressedMember[];
   /** A proxy may rewrite `Host`. A page at a configured address is the node's own, even if it is not a member. */
-  readonly #self: AddressedMember;
+  #self: AddressedMember;
   /** The members from which `#isOfKnown` was made. */
   #known: readonly AddressedMember[] = [];
   #isOfKnown: (origin: string) => boolean;
@@ -41,6 +41,12 @@ export class PageAdmission {
     this.#members = members;
     this.#self = { role: 'member', status: 'up', addresses: addresses ?? [] };
     this.#isOfKnown = clusterOrigins([this.#self], key !== null);
+  }
+
+  /** Also accepts the pages at this URL. */
+  addOwnAddress(url: string): void {
+    this.#self = { ...this.#self, addresses: [...this.#self.addresses, url] };
+    this.#isOfKnown = clusterOrigins([this.#self, ...this.#known], this.#pages.hasKey);
   }
 
   /** Whether a member may have served a page of this origin. */

@@ -9,9 +9,11 @@ import type { Server } from 'node:http';
 import type { Server as TlsServer } from 'node:https';
 import { loadBuild } from '../../platform/builds.ts';
 import { isRevoked } from '../../core/cluster/revocations.ts';
+import { isInvitationUsed, setInvitationUsed } from '../../core/cluster/web-app.ts';
 import { type Api, type ApiOptions, createApi } from '../http/api.ts';
 import { type Certificate, readCertificate } from '../http/server/certificate.ts';
 import { followRenewals } from '../http/server/certificate-renewal.ts';
+import type { AppFiles } from '../http/static/app-files.ts';
 import type { ConsoleFiles } from '../http/static/console.ts';
 import type { Files } from '../http/static/files.ts';
 import { runningNodeOf } from '../types/running-node.ts';
@@ -23,6 +25,7 @@ import { openFilesMax } from '../../platform/system/open-files.ts';
 import { attachSyncServer } from '../../platform/transport/ws.ts';
 import type { Config, ListenConfig } from '../../runtime/options/options.ts';
 import { UserTokens } from '../../runtime/leaves/user-tokens.ts';
+import { appServersOf } from './app-reports.ts';
 import { PageAdmission } from './page-admission.ts';
 import type { Served, ServingParts } from './platform.ts';
 import type { Connection } from '../../platform/transport/contract.ts';
@@ -48,14 +51,21 @@ export async function serve(
   { store, node, leave, metrics }: ServingParts,
   { where, config, hasRules, oidc, functions, accept }: ServingOptions,
 ): Promise<Served> {
-  const { host, port, connectionsMax, tls, cors, serve: dir } = where;
+  const { host, port, connectionsMax, tls, cors, serve: dir, mdnsName } = where;
   const { logger, key } = config;
   const { engine } = node.subject();
   const meter = new HttpMeter();
-  const invitations = dir === null || key === null ? undefined : new Invitations();
+  const invitations =
+    dir === null || key === null
+      ? undefined
+      : new Invitations(() => key, {
+          has: (id) => isInvitationUsed(engine, id),
+          add: (id, expiresMs) => node.write([setInvitationUsed(id, expiresMs)]),
+        });
   let consolePort: number | undefined;
   let consoleFiles: Promise<ConsoleFiles> | undefined;
   const pages = new PageAdmission(config, cors, () => node.members());
+  const [files, app] = dir === null ? [] : await filesIn(dir, key !== null, () => consolePort);
   const api: Api = createApi(store, {
     logger,
     meter,
@@ -63,7 +73,8 @@ export async function serve(
     metrics,
     cors,
     isOfCluster: pages.isOfCluster,
-    files: dir === null ? undefined : await filesIn(dir, key !== null, () => consolePort),
+    files,
+    appServers: () => appServersOf(node),
     loadConsole: () => (consoleFiles ??= loadConsole(key !== null)),
     authority: key === null ? undefined : { key, isRevoked: (_, token) => isRevoked(engine, token) },
     userTokens: new UserTokens(node, key),
@@ -90,8 +101,11 @@ export async function serve(
   const listening = await listen(server, { host, port });
   const servers = [server];
   let stopRenewals: (() => void) | undefined;
+  let stopApp: (() => Promise<void>) | undefined;
+  let current = certificate;
   const close = async (): Promise<void> => {
     stopRenewals?.();
+    if (stopApp) await stopApp();
     await Promise.all(servers.map((each) => closeHttpServer(each, api)));
   };
   if (where.console === true) consolePort = listening.port;
@@ -108,9 +122,18 @@ export async function serve(
   }
   if (tls !== null && certificate !== undefined) {
     const use = (renewed: Certificate): void => {
+      current = renewed;
       for (const each of servers) (each as TlsServer).setSecureContext({ cert: renewed.cert, key: renewed.key });
     };
     stopRenewals = followRenewals({ files: tls, certificate, use, logger });
+  }
+  if (app !== undefined && config.role === 'member') {
+    const scheme = tls === null ? 'http' : 'https';
+    const sharedUrl = mdnsName === null ? null : new URL(`${scheme}://${mdnsName}:${listening.port}`).href;
+    if (sharedUrl !== null) pages.addOwnAddress(sharedUrl);
+    const { startAppServer } = await import('./app-server.ts');
+    const summarise = (): ReturnType<AppFiles['summarise']> => app.summarise();
+    stopApp = await startAppServer({ node, config, where, sharedUrl, summarise, certificate: () => current });
   }
   logger.info({ ...listening, consolePort }, 'listening');
   return { ...listening, consolePort, meter, sync, invitations, close };
@@ -127,14 +150,21 @@ function consoleServer(api: Api, certificate: Certificate | undefined): Server {
 }
 
 /** Loads the file server on demand, so that nodes without a web app start faster. */
-async function filesIn(dir: string, hasKey: boolean, consolePort: () => number | undefined): Promise<Files> {
+async function filesIn(
+  dir: string,
+  hasKey: boolean,
+  consolePort: () => number | undefined,
+): Promise<[Files, AppFiles]> {
   const { Files } = await import('../http/static/files.ts');
+  const { AppFiles } = await import('../http/static/app-files.ts');
   // A redirect would invite bookmarks and `#token=` links to this origin, which the app controls.
   const notFound = (path: string): string | undefined =>
     /^\/ui\/?$/.test(path) && consolePort() !== undefined
       ? `This port serves an app. The console is at /ui/ on port ${consolePort()}.`
       : undefined;
-  return new Files({ dir, buildDir: await loadBuild('browser'), isForAnyHost: hasKey, notFound });
+  const buildDir = await loadBuild('browser');
+  const app = new AppFiles(dir, buildDir);
+  return [new Files({ dir, buildDir, app, isForAnyHost: hasKey, notFound }), app];
 }
 
 async function loadConsole(hasKey: boolean): Promise<ConsoleFiles> {

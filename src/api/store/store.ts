@@ -231,7 +231,7 @@ export class Store extends SpaceApi {
 
   /**
    * Creates an invitation to the web app that this node serves (`listen.serve`). A page opened with `#invite=<code>` in
-   * its URL exchanges the code for a write token. The code works once, expires after a day, and is kept only in memory.
+   * its URL exchanges the code for a write token. The code works once, at any member that serves an app, for a day.
    * Throws `AppMissing` if the store serves no app or has no cluster key.
    */
   createInvitation(): Invitation {

@@ -17,6 +17,7 @@ import type { ImportResult as StoreImportResult } from '../../core/replica/data/
 import type { AgreementReport } from '../../runtime/coordination/operator.ts';
 import type { PeersStatus } from '../../runtime/mesh/network.ts';
 import type { TargetStatus } from '../../runtime/mesh/target.ts';
+import type { AppServer } from './app-servers.ts';
 import type { Copies as StoreCopies } from './data.ts';
 import type { LeafStatus, StoreStatus } from './status.ts';
 
@@ -137,6 +138,8 @@ type CommonStatus = Omit<
 export interface Status extends CommonStatus {
   /** Absent while agreement is off. */
   readonly agreement?: AgreementReport;
+  /** The members that serve a web app. Absent if there are none. */
+  readonly appServers?: readonly AppServer[];
   /** Absent if the node has no sign-in provider. With a list of providers, the first. */
   readonly oidc?: ProviderStatus;
   /** Present with a list of providers. */

@@ -6,16 +6,11 @@ import { createHash } from 'node:crypto';
 import { readdir, readFile, stat, writeFile } from 'node:fs/promises';
 import { join, posix } from 'node:path';
 import type { Plugin, ResolvedConfig } from 'vite';
-import { type CachedFile, serviceWorker } from './service-worker.ts';
-
-const WORKER = 'hearsay-sw.js';
+import { type CachedFile, FILE_BYTES_MAX, serviceWorker, WORKER } from '../../api/http/static/service-worker.ts';
 
 /** A file rather than an inline script, which a strict content security policy would block. */
 const REGISTER = 'hearsay-offline.js';
 const REGISTER_SOURCE = `navigator.serviceWorker?.register(new URL('${WORKER}', import.meta.url));\n`;
-
-/** Every visitor downloads all cached files. A larger file is left out with a warning, and needs the network. */
-const FILE_BYTES_MAX = 10 * 2 ** 20;
 
 /** A node does not serve hidden files, and only a debugger needs source maps. */
 const SKIPPED = /(^|\/)\.|\.map$/;

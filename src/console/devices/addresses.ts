@@ -9,11 +9,15 @@ const isOutside = ({ hostname }: URL): boolean =>
  * work, but it does not lead to a served app, which has another origin.
  */
 export function addressesOf(
-  { members, listening }: Pick<Status, 'members' | 'listening'>,
+  { members, listening, appServers }: Pick<Status, 'members' | 'listening' | 'appServers'>,
   api: URL,
   hasApp: boolean,
 ): string[] {
-  const announced = (members.find(({ isSelf }) => isSelf)?.addresses ?? []).map((address) => new URL(address));
+  const self = members.find(({ isSelf }) => isSelf);
+  const sharedUrl = appServers?.find(({ node, mdns }) => node === self?.node && mdns !== null)?.url;
+  // Any other address would tie the device to this machine.
+  if (hasApp && sharedUrl) return [sharedUrl];
+  const announced = (self?.addresses ?? []).map((address) => new URL(address));
   const urls = hasApp ? announced : [api, ...announced];
   // A node in a container announces addresses that only its host can reach.
   if (hasApp && listening !== null && !/^(localhost$|127\.|::1$)/.test(listening.host)) {

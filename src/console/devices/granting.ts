@@ -72,7 +72,7 @@ export function Invite({ onClose }: Closable): VNode {
       <p>
         ${
           invitation
-            ? `Scan this code to open the app with write access to all keys. It works once, until ${formatTime(invitation.expiresMs)} or until the node restarts.`
+            ? `Scan this code to open the app with write access to all keys. It works once, until ${formatTime(invitation.expiresMs)}.`
             : 'Scan this code to open the console with the new token, or give the address and the token in it to an app. It cannot be shown again.'
         }
       </p>

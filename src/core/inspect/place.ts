@@ -15,6 +15,7 @@ import { OPERATIONS } from '../cluster/grants.ts';
 import { NOTICES } from '../cluster/notices.ts';
 import { CREATED_TOKENS, REVOKED } from '../cluster/tokens.ts';
 import { NODES, REMOVALS } from '../cluster/node-record.ts';
+import { APP_REPORTS, USED_INVITATIONS } from '../cluster/web-app.ts';
 import { MARKERS } from '../sync/clock-bases.ts';
 import type { RecordPlace } from './reports.ts';
 
@@ -34,6 +35,8 @@ const ABOUT: readonly (readonly [prefix: Path, what: string])[] = [
   [OPERATIONS, 'operation'],
   [REVOKED, 'revoked token'],
   [CREATED_TOKENS, 'token'],
+  [APP_REPORTS, 'app of node'],
+  [USED_INVITATIONS, 'used invitation'],
   [MARKERS, 'clock marker'],
 ];
 

@@ -2,13 +2,18 @@
  * Invitations to a node's web app. An invitation is a short code in a URL that a user scans with a phone, because a
  * token is too long to type. The page exchanges the code for its own token, which invalidates the code.
  *
- *     text    `hi1_` + base64url(18 random bytes)
+ *     text    `hi1_` + base64url(expiry in ms (6 bytes) · id (9 random bytes) · MAC of both (15 bytes))
  *
- * Invariants: a code works once, within a day. A wrong code reveals nothing about valid ones, through either the
- * response or its timing. Codes are kept only in memory, so a restart invalidates them.
+ * The MAC's key is derived from the cluster key. Every member can therefore check a code at once, also if the member
+ * that created it has died since. Only the use of a code is stored and replicated.
+ *
+ * Invariants: a code works within a day, and not at a member that knows of its use. A wrong code reveals nothing about
+ * valid ones, through either the response or its timing. Known limit: members that are cut off from each other each
+ * accept a code once. Each use gives another token, which is listed and can be revoked.
  */
-import { createHash, randomBytes, timingSafeEqual } from 'node:crypto';
+import { createHmac, randomBytes, timingSafeEqual } from 'node:crypto';
 import { HearsayError } from '../../../crdts/error.ts';
+import { type ClusterKey, derive } from './key.ts';
 
 export interface Invitation {
   /** `hi1_…`. Secret until it is used. */
@@ -17,26 +22,28 @@ export interface Invitation {
   readonly expiresMs: number;
 }
 
-const PREFIX = 'hi1_';
-const CODE_BYTES = 18;
-const VALID_MS = 24 * 60 * 60 * 1_000;
+/** The ids of the invitations that were used. */
+export interface UsedInvitations {
+  has(id: string): boolean;
+  /** Resolves when it is durable. The id may be forgotten after `expiresMs`. */
+  add(id: string, expiresMs: number): PromiseLike<unknown>;
+}
 
-/** The most open invitations. Above it, the oldest is dropped. Every attempt is compared with all of them. */
-const INVITATIONS_MAX = 100;
+const PREFIX = 'hi1_';
+const CODE = /^hi1_[\w-]{40}$/;
+const EXPIRY_BYTES = 6;
+const SIGNED_BYTES = EXPIRY_BYTES + 9;
+const MAC_BYTES = 15;
+const VALID_MS = 24 * 60 * 60 * 1_000;
 
 /**
  * After this many wrong codes from an address within `TRIES_MS`, further ones get `TooManyTries`. A valid code still
- * works, because all clients behind a proxy share one address. The 144 bits of a code are what prevents guessing.
+ * works, because all clients behind a proxy share one address. The 120 bits of the MAC are what prevents guessing.
  */
 const TRIES_MAX = 10;
 const TRIES_MS = 60_000;
 /** The most addresses tracked for the rate limit, at about 100 bytes each. */
 const ADDRESSES_MAX = 1_024;
-
-interface Open {
-  readonly digest: Uint8Array;
-  readonly expiresMs: number;
-}
 
 interface Tries {
   readonly sinceMs: number;
@@ -44,31 +51,34 @@ interface Tries {
 }
 
 export class Invitations {
+  readonly #key: () => ClusterKey;
+  readonly #used: UsedInvitations;
   readonly #now: () => number;
-  #open: readonly Open[] = [];
+  /** The ids of the codes that are being redeemed. */
+  readonly #pending = new Set<string>();
   readonly #tries = new Map<string, Tries>();
 
-  constructor(now: () => number = Date.now) {
+  constructor(key: () => ClusterKey, used: UsedInvitations, now: () => number = Date.now) {
+    this.#key = key;
+    this.#used = used;
     this.#now = now;
   }
 
   create(): Invitation {
-    const code = PREFIX + randomBytes(CODE_BYTES).toString('base64url');
     const expiresMs = this.#now() + VALID_MS;
-    this.#open = [...this.#open, { digest: digestOf(code), expiresMs }].slice(-INVITATIONS_MAX);
-    return { code, expiresMs };
+    const signed = randomBytes(SIGNED_BYTES);
+    signed.writeUIntBE(expiresMs, 0, EXPIRY_BYTES);
+    return { code: PREFIX + Buffer.concat([signed, this.#macOf(signed)]).toString('base64url'), expiresMs };
   }
 
   /**
-   * Consumes a code. Returns a function that restores it, in case the token cannot be issued. `from` is the client's
-   * address. Throws `InvitationRefused`, `TooManyTries`.
+   * Exchanges a code for the result of `issue`. The code stays valid if that fails. `from` is the client's address.
+   * Throws `InvitationRefused`, `TooManyTries`.
    */
-  use(code: string, from: string): () => void {
+  async redeem<Result>(code: string, from: string, issue: () => Promise<Result>): Promise<Result> {
     const nowMs = this.#now();
-    const digest = digestOf(code);
-    // Compare with all codes, so that timing does not reveal which one matched.
-    const [used] = this.#open.filter((each) => timingSafeEqual(each.digest, digest));
-    if (used === undefined || used.expiresMs <= nowMs) {
+    const { id, expiresMs } = this.#verify(code) ?? { id: '', expiresMs: 0 };
+    if (expiresMs <= nowMs || this.#pending.has(id) || this.#used.has(id)) {
       const tries = this.#triesOf(from, nowMs);
       this.#countTry(from, tries);
       throw new HearsayError(
@@ -76,8 +86,27 @@ export class Invitations {
         'The invitation is invalid, used or expired. Each works once, within a day. Get a new one with "hearsay invite --app".',
       );
     }
-    this.#open = this.#open.filter((each) => each !== used);
-    return () => void (this.#open = [...this.#open, used].slice(-INVITATIONS_MAX));
+    this.#pending.add(id);
+    try {
+      const result = await issue();
+      await this.#used.add(id, expiresMs);
+      return result;
+    } finally {
+      this.#pending.delete(id);
+    }
+  }
+
+  #verify(code: string): { id: string; expiresMs: number } | undefined {
+    if (!CODE.test(code)) return undefined;
+    const bytes = Buffer.from(code.slice(PREFIX.length), 'base64url');
+    const signed = bytes.subarray(0, SIGNED_BYTES);
+    if (!timingSafeEqual(bytes.subarray(SIGNED_BYTES), this.#macOf(signed))) return undefined;
+    return { id: signed.toString('hex', EXPIRY_BYTES), expiresMs: signed.readUIntBE(0, EXPIRY_BYTES) };
+  }
+
+  #macOf(signed: Uint8Array): Uint8Array {
+    const key = derive(this.#key().tokenKey, 'hearsay invitation 1', 32);
+    return createHmac('sha256', key).update(signed).digest().subarray(0, MAC_BYTES);
   }
 
   #triesOf(from: string, nowMs: number): Tries {
@@ -94,5 +123,3 @@ export class Invitations {
     if (this.#tries.size > ADDRESSES_MAX && oldest !== undefined) this.#tries.delete(oldest);
   }
 }
-
-const digestOf = (code: string): Uint8Array => createHash('sha256').update(code).digest();

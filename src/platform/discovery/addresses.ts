@@ -6,6 +6,7 @@
  */
 import { isIPv4, isIPv6 } from 'node:net';
 import type { NetworkInterfaceInfo } from 'node:os';
+import type { LanAddress } from './contract.ts';
 
 /** The result of `os.networkInterfaces()`. */
 export type Interfaces = Readonly<Record<string, readonly NetworkInterfaceInfo[] | undefined>>;
@@ -29,6 +30,26 @@ export function ownUrls(host: string, port: number, isTls: boolean, interfaces: 
   const order = usable.toSorted((one, other) => one.family.localeCompare(other.family));
   return [...new Set(order.map(({ address }) => urlOf(address, port, isTls)))].slice(0, OWN_URLS_MAX);
 }
+
+/** Returns the IPv4 addresses, except loopback, at which a node that listens on `host` accepts connections. */
+export function lanAddressesOf(host: string, interfaces: Interfaces): LanAddress[] {
+  const isWildcard = host === '0.0.0.0' || host === '::';
+  return Object.values(interfaces)
+    .flatMap((infos) => infos ?? [])
+    .filter(({ address, family, internal }) => family === 'IPv4' && !internal && (isWildcard || address === host))
+    .slice(0, OWN_URLS_MAX)
+    .map(({ address, cidr }) => ({ address, subnet: subnetOf(address, Number(cidr?.split('/')[1] ?? 32)) }));
+}
+
+function subnetOf(address: string, bitCount: number): string {
+  const bytes = address
+    .split('.')
+    .map((byte, i) => Number(byte) & (0xff00 >> Math.min(8, Math.max(0, bitCount - 8 * i))));
+  return `${bytes.join('.')}/${bitCount}`;
+}
+
+export const isInSubnet = (address: string, subnet: string): boolean =>
+  isIPv4(address) && subnetOf(address, Number(subnet.split('/')[1])) === subnet;
 
 export function urlOf(host: string, port: number, isTls: boolean): string {
   return `${isTls ? 'https' : 'http'}://${isIPv6(host) ? `[${host}]` : host}:${port}`;

@@ -15,6 +15,12 @@ import type { HearsayError } from '../../../crdts/error.ts';
 /** Longer names are truncated. */
 export const ANNOUNCED_NAME_CHARS_MAX = 64;
 
+/** An IPv4 address of a machine, with its subnet, such as `192.168.1.0/24`. */
+export interface LanAddress {
+  readonly address: string;
+  readonly subnet: string;
+}
+
 export interface Announcement {
   /** The port that the node listens on. */
   readonly port: number;

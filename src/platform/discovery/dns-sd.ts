@@ -84,7 +84,8 @@ interface DnsRecord {
   readonly data: unknown;
 }
 
-function recordsOf(packet: unknown): DnsRecord[] {
+/** Returns the answers and additional records of a response. */
+export function recordsOf(packet: unknown): DnsRecord[] {
   const { answers, additionals } = (packet ?? {}) as { answers?: unknown; additionals?: unknown };
   const all = [answers, additionals].flatMap((list) => (Array.isArray(list) ? (list as unknown[]) : []));
   return all.slice(0, PACKET_RECORDS_MAX).filter(isRecord);

@@ -282,9 +282,12 @@ function addressesOf(interfaces: Interfaces): string[] {
 
 const problemOf = ({ error, previousError }: InterfaceSocket): Error | null => error ?? previousError;
 
-function reasonOf(entry: InterfaceSocket): string {
-  const { code, message = '' } = (problemOf(entry) ?? {}) as Partial<NodeJS.ErrnoException>;
-  return `${entry.address}: ${REASONS[code ?? ''] ?? message}${permissionHint(code)}`;
+const reasonOf = (entry: InterfaceSocket): string => socketFailureOf(entry.address, problemOf(entry));
+
+/** Explains why the socket at `address` has failed. */
+export function socketFailureOf(address: string, error: Error | null): string {
+  const { code, message = '' } = (error ?? {}) as Partial<NodeJS.ErrnoException>;
+  return `${address}: ${REASONS[code ?? ''] ?? message}${permissionHint(code)}`;
 }
 
 const REASONS: Readonly<Record<string, string>> = {

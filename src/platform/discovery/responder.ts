@@ -18,7 +18,25 @@ import BonjourService from 'bonjour-service';
 import type { Announcement } from './contract.ts';
 import { hostOf, SERVICE_NAME, SERVICE_TYPE, textOf } from './dns-sd.ts';
 
+export interface Sender {
+  readonly address: string;
+  readonly port: number;
+}
+
+export interface Question {
+  readonly name: string;
+  readonly type: string;
+}
+
+/** A query decoded by `dns-packet`. */
+export interface Query {
+  readonly id: number;
+  readonly questions?: readonly Question[];
+  readonly authorities?: readonly unknown[];
+}
+
 export interface ResponderEvents {
+  readonly onQuery?: (packet: Query, from: Sender) => void;
   /** Called with a response decoded by `dns-packet`, and the sender's address. */
   readonly onResponse: (packet: unknown, from: string) => void;
   /** Called for a packet that is not valid DNS. */
@@ -41,14 +59,27 @@ export interface Responder {
 /** Opens a socket on an IPv4 `address`. `port` is 5353 except in tests. Never throws. */
 export type OpenResponder = (address: string, port: number, events: ResponderEvents) => Responder;
 
-/** The part of the socket that is used here. */
-interface Socket {
+/** For packets other than this node's announcement. */
+export interface Socket extends Pick<Responder, 'drop'> {
+  /** Sends a packet for `dns-packet` to encode, by default to the group. Calls `sent` unless the socket is closed. */
+  send(packet: object, to?: Sender | null, sent?: () => void): void;
+}
+
+/** The part of the package's socket that is used here. */
+interface PackageSocket {
+  on(name: 'query', listener: (packet: Query, from: Sender) => void): void;
+  send(packet: object, to: Sender | null, sent: (error?: Error | null) => void): void;
   on(name: 'error' | 'warning', listener: (error: Error & { code?: string }) => void): void;
   on(name: 'response', listener: (packet: unknown, from: { readonly address: string }) => void): void;
   query(name: string, type: 'PTR', sent: (error?: Error | null) => void): void;
 }
 
-export const openResponder: OpenResponder = (address, port, events) => {
+export const openResponder: OpenResponder = open;
+
+/** Like `openResponder`. */
+export const openSocket: (...values: Parameters<OpenResponder>) => Socket = open;
+
+function open(address: string, port: number, events: ResponderEvents): Responder & Socket {
   let isOver = false;
   // Defer the callback. It closes the socket, which is still in the middle of an operation when it reports an error.
   const fail = (error: unknown): void => {
@@ -62,14 +93,23 @@ export const openResponder: OpenResponder = (address, port, events) => {
     bonjour = new BonjourService(options as Partial<ConstructorParameters<typeof BonjourService>[0] & object>, fail);
   } catch (error) {
     fail(error);
-    return { announce() {}, ask() {}, stop: (done) => void setImmediate(done), drop: () => void (isOver = true) };
+    return {
+      announce() {},
+      ask() {},
+      send() {},
+      stop: (done) => void setImmediate(done),
+      drop: () => void (isOver = true),
+    };
   }
-  const socket = (bonjour as unknown as { readonly server: { readonly mdns: Socket } }).server.mdns;
+  const socket = (bonjour as unknown as { readonly server: { readonly mdns: PackageSocket } }).server.mdns;
   socket.on('error', fail);
   // System errors have an errno code. Any other warning is about a packet that could not be parsed.
   socket.on('warning', (error) => (/^E[A-Z]+$/.test(error.code ?? '') ? fail(error) : events.garbage()));
   socket.on('response', (packet, { address: from }) => {
     if (!isOver) events.onResponse(packet, from);
+  });
+  socket.on('query', (packet, from) => {
+    if (!isOver) events.onQuery?.(packet, from);
   });
   const attempt = (action: () => void): void => {
     if (isOver) return;
@@ -105,6 +145,15 @@ export const openResponder: OpenResponder = (address, port, events) => {
     ask() {
       attempt(() => socket.query(SERVICE_NAME, 'PTR', (error) => error && fail(error)));
     },
+    send(packet, to = null, sent) {
+      attempt(() =>
+        socket.send(packet, to, (error) => {
+          // One unreachable client says nothing about the socket.
+          if (error && to === null) fail(error);
+          sent?.();
+        }),
+      );
+    },
     stop(done) {
       if (isOver) return void setImmediate(done);
       // Ignore errors from here on, because nothing can be done about them.
@@ -117,4 +166,4 @@ export const openResponder: OpenResponder = (address, port, events) => {
     },
     drop: () => close(),
   };
-};
+}

@@ -5,6 +5,7 @@
  * Unknown names are refused too, because ignoring a misspelling such as `durabilty` could lose data.
  */
 import { readdirSync } from 'node:fs';
+import { isIPv4 } from 'node:net';
 import { hostname } from 'node:os';
 import { HearsayError } from '../../../crdts/error.ts';
 import { checkHeld } from '../../core/cluster/grants.ts';
@@ -171,8 +172,32 @@ function checkListen(listen: ListenOptions, hasKey: boolean): ListenConfig {
     tls: tls ?? null,
     cors: (cors ?? []).flatMap((origin) => (OPAQUE_ORIGINS.includes(origin) ? OPAQUE_ORIGINS : origin)),
     serve: serve ?? null,
+    mdnsName: checkMdnsName(listen, host),
     console: checkConsole(listen),
   };
+}
+
+/** Many resolvers look up only names with one label before `.local`. */
+const MDNS_NAME = /^[a-z\d]([a-z\d-]{0,61}[a-z\d])?\.local$/i;
+
+function checkMdnsName({ mdnsName: name, serve }: ListenOptions, host: string): string | null {
+  if (name === undefined) return null;
+  const option = 'listen.mdnsName';
+  check(
+    option,
+    name,
+    isText(name) && MDNS_NAME.test(name),
+    'letters, digits and hyphens before .local, such as shop.local',
+  );
+  check(option, name, serve !== undefined, 'omitted unless listen.serve is set: it names the app');
+  const isOnLan = host === '::' || (isIPv4(host) && !isLoopback(host));
+  check(
+    option,
+    name,
+    isOnLan,
+    'omitted unless listen.host is 0.0.0.0, :: or an IPv4 address that other devices can reach',
+  );
+  return name.toLowerCase();
 }
 
 function checkConsole({ console: value = true, port, serve }: ListenOptions): boolean | number {

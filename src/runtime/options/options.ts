@@ -224,6 +224,12 @@ export interface ListenOptions {
    */
   readonly serve?: string | undefined;
   /**
+   * Members only: a multicast DNS name for the app, such as `shop.local`. Give every member that serves the app the same
+   * name and port, so that pages keep their origin when one dies (docs/lan/TABLETS.md). Requires `serve`, and a `host`
+   * that is `0.0.0.0`, `::` or an IPv4 address other than loopback. Default: none.
+   */
+  readonly mdnsName?: string | undefined;
+  /**
    * Serves the web console at `/ui/` (docs/inspect/CONSOLE.md). `{ port }` gives it a port of its own. With `serve` it
    * always has one, by default a free one, which `Store.consolePort` reports. Default: true.
    */
@@ -271,6 +277,8 @@ export interface ListenConfig {
   readonly tls: { readonly cert: string; readonly key: string } | null;
   readonly cors: readonly string[];
   readonly serve: string | null;
+  /** In lower case. */
+  readonly mdnsName: string | null;
   /** True serves the console on `port`, and a number on that port instead. */
   readonly console: boolean | number;
 }

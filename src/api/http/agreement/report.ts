@@ -50,10 +50,13 @@ export function statusOf(call: Call): Status {
   // The provider's errors name internal addresses, which are not for an app's users.
   const oidc = call.caller.token?.user === undefined ? call.context.oidc?.status : undefined;
   const feeds = own.state === 'open' ? visibleFeeds(call) : [];
+  const isOperator = own.state === 'open' && call.caller.token?.user === undefined;
+  const appServers = (isOperator && call.context.appServers?.()) || [];
   const status = {
     ...own,
     ...spacesStatusOf(call, own.state),
     ...oidc,
+    ...(appServers.length > 0 && { appServers }),
     ...(feeds.length > 0 && { feeds }),
   };
   const agreement = reportOf(call, status);

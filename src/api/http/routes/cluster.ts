@@ -18,6 +18,7 @@ import {
   table,
   TEXT,
 } from '../schema.ts';
+import { APP_SERVER } from './app-servers.ts';
 import { PROVIDER_STATUS } from './sign-in.ts';
 import { SPACES_SUMMARY } from './spaces.ts';
 
@@ -144,6 +145,7 @@ const STATUS: Schema = object(
     'agreement?': REPORT,
     'spaces?': SPACES_SUMMARY,
     'feeds?': list(FEED_STATUS),
+    'appServers?': list(APP_SERVER),
     'oidc?': PROVIDER_STATUS,
     'oidcProviders?': list(PROVIDER_STATUS),
     'leafCount?': {
@@ -174,7 +176,7 @@ export const CLUSTER_ROUTES: readonly Route[] = [
     /**
      * With a sign-in provider, `GET /v1/status` has `oidc`: the `provider`, its `keyCount`, when the keys were fetched
      * (`fetchedMs`), and the `error` of the latest fetch. With a list of providers, that is the first, and
-     * `oidcProviders` has all. User tokens see neither.
+     * `oidcProviders` has all. User tokens see neither, nor `appServers`, which lists the members that serve a web app.
      *
      * `agreement`, `spaces` and `feeds` match `GET /v1/agreement`, `GET /v1/placement` and `GET /v1/feeds`. `spaces`
      * groups the moves by member and direction.

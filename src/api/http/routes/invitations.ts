@@ -23,8 +23,8 @@ export const INVITATION_ROUTES: readonly Route[] = [
     method: 'POST',
     path: '/v1/invitations/redeem',
     /**
-     * The token can write all keys, and `hearsay token list` shows it under that name. A code works once, and expires
-     * after a day or when the node restarts. Up to 100 codes can be open. A wrong, used or expired code fails with
+     * The token can write all keys, and `hearsay token list` shows it under that name. A code works once, at any
+     * member that serves an app, and expires after a day. A wrong, used or expired code fails with
      * `InvitationRefused`. After ten failures within a minute, wrong codes from that address fail with `TooManyTries`
      * instead. A valid code always works.
      */
@@ -48,11 +48,6 @@ function invitationsOf({ invitations }: Context): Invitations {
 
 async function redeem({ store, body, from, context }: Call): Promise<Answer> {
   const { code, name = 'invited' } = body as { readonly code: string; readonly name?: string };
-  const giveBack = invitationsOf(context).use(code, from);
-  try {
-    return { json: { token: await store.createToken({ name, mode: 'write', prefixes: [''], expiresMs: null }) } };
-  } catch (error) {
-    giveBack();
-    throw error;
-  }
+  const issue = (): Promise<string> => store.createToken({ name, mode: 'write', prefixes: [''], expiresMs: null });
+  return { json: { token: await invitationsOf(context).redeem(code, from, issue) } };
 }

@@ -5,6 +5,8 @@
  *     /notes       ─▶ /notes/ ─▶ notes/index.html
  *     /hearsay/…   ─▶ the app's own file of that name, or else hearsay's browser build
  *
+ * Unless the app has them, `/hearsay-sw.js` is a service worker for its files, and `/hearsay/offline.js` registers it.
+ *
  * The directory is public to anyone who can reach the port, because a page must load before it can send a token.
  *
  * Invariants: no URL or symbolic link reveals anything outside the directory, or any name that begins with a dot. An
@@ -14,20 +16,24 @@
  * (gzipped.ts). Known limit: there is no fallback page, so an app with client-side routes must put them after the `#`.
  */
 import type { ReadStream, Stats } from 'node:fs';
-import { realpath, stat } from 'node:fs/promises';
 import type { IncomingMessage, ServerResponse } from 'node:http';
-import { isAbsolute, join, relative } from 'node:path';
+import { join } from 'node:path';
 import send from 'send';
 import type { Build } from '../../../platform/builds.ts';
 import { isOwnHost } from '../server/browsers.ts';
 import { ended, STALL_MS } from '../streams/events.ts';
+import { type AppFiles, REGISTER_SOURCE } from './app-files.ts';
+import { type DiskFile, etagOf, findEntry, isHidden } from './disk.ts';
 import { embeddedAt, type EmbeddedFile } from './embedded.ts';
 import { Gzipped, isCached, textTypeOf, wantsGzip } from './gzipped.ts';
+import { WORKER } from './service-worker.ts';
 
 export interface FilesOptions {
   readonly dir: Build;
   /** The directory of hearsay's browser build. It need not exist. */
   readonly buildDir?: Build;
+  /** Makes the service worker. Default: there is none. */
+  readonly app?: AppFiles;
   /** Returns the text of a 404 response, or undefined for the default. */
   readonly notFound?: (path: string) => string | undefined;
   /** Accept any `Host` header. Any site can then read the files through DNS rebinding. */
@@ -36,6 +42,7 @@ export interface FilesOptions {
 
 /** The URL path of the browser build. */
 const BUILD_PATH = '/hearsay/';
+const REGISTER_PATH = `${BUILD_PATH}offline.js`;
 
 /**
  * The most concurrent file transfers. Further requests get `503`. Each transfer holds about 100 kB until the client has
@@ -98,6 +105,9 @@ export class Files {
     this.#count++;
     try {
       const found = await this.#find(path);
+      const { app } = this.#options;
+      if (found === undefined && app !== undefined && (path === `/${WORKER}` || path === REGISTER_PATH))
+        return await sendGenerated(path === REGISTER_PATH ? REGISTER_SOURCE : app.worker(), response, responseHeaders);
       if (found === undefined)
         return await sendText(response, 404, this.#options.notFound?.(path) ?? 'Page not found.', responseHeaders);
       if (found === FOLDER)
@@ -144,12 +154,6 @@ export class Files {
 
 type Found = (DiskFile | EmbeddedFile) & { readonly caching?: string };
 
-interface DiskFile {
-  /** The real path, with symbolic links resolved. */
-  readonly file: string;
-  readonly stats: Stats;
-}
-
 /** A directory requested without a trailing slash. It needs a redirect, or its page's relative links would break. */
 const FOLDER = Symbol('folder');
 
@@ -163,26 +167,6 @@ async function fileAt(dir: Build, path: string): Promise<Found | typeof FOLDER |
   if (index?.stats.isFile() !== true) return undefined;
   return path === '' || path.endsWith('/') ? index : FOLDER;
 }
-
-/** Also matches `..`, and treats a backslash as a separator, as some systems do. */
-const isHidden = (path: string): boolean => /(^|[/\\])\./.test(path);
-
-/** Returns the file or directory, or undefined if it is missing, outside `dir`, hidden or inaccessible. */
-async function findEntry(dir: string, path: string): Promise<DiskFile | undefined> {
-  try {
-    const [root, file] = await Promise.all([realpath(dir), realpath(join(dir, path))]);
-    const relativePath = relative(root, file);
-    if (isAbsolute(relativePath) || isHidden(relativePath)) return undefined;
-    const stats = await stat(file);
-    // Opening a pipe or a device could block.
-    return stats.isFile() || stats.isDirectory() ? { file, stats } : undefined;
-  } catch (error) {
-    if (ABSENT.has((error as NodeJS.ErrnoException).code ?? '')) return undefined;
-    throw error;
-  }
-}
-
-const ABSENT = new Set(['ENOENT', 'ENOTDIR', 'ENAMETOOLONG', 'ELOOP', 'EACCES', 'EPERM', 'EINVAL']);
 
 /** Returns the URL with a trailing slash on its path. It is relative, so it also works behind a proxy. */
 function withSlash({ url = '' }: IncomingMessage): string {
@@ -253,12 +237,24 @@ const TEXTS: Readonly<Record<number, string>> = {
   416: 'The requested range is outside the file.',
 };
 
-/**
- * The modification time alone is not enough, because some tools give every file the same one. The system sets ctime,
- * and tools cannot choose it.
- */
-const etagOf = ({ size, mtimeMs, ctimeMs }: Stats): string =>
-  `W/"${[size, mtimeMs, ctimeMs].map((each) => Math.floor(each).toString(36)).join('-')}"`;
+async function sendGenerated(
+  script: string | Promise<string>,
+  response: ServerResponse,
+  responseHeaders: ResponseHeaders,
+): Promise<void> {
+  let source: string;
+  try {
+    source = await script;
+  } catch (error) {
+    // A system error would reveal a path.
+    const why = error instanceof RangeError ? error.message : 'A file of the app cannot be read.';
+    return sendText(response, 500, `There is no service worker. ${why}`, responseHeaders);
+  }
+  await sendText(response, 200, source.trimEnd(), {
+    ...responseHeaders,
+    'content-type': 'text/javascript; charset=utf-8',
+  });
+}
 
 /** Sends a plain-text response. */
 async function sendText(

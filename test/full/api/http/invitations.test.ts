@@ -7,65 +7,75 @@ import { Invitations } from '../../../../src/platform/auth/invitation.ts';
 import { generateKey, open, type Store } from '../../../../src/index.ts';
 import { type Answer, ask, type Sent, startApi } from '../../../support/http-fake.ts';
 import { Contract, type Document } from '../../../support/contract.ts';
+import { eventually } from '../../../support/eventually.ts';
 
 const HOUR_MS = 3_600_000;
 const expectCode = (use: () => unknown, code: string): void =>
   expect(use).toThrow(expect.objectContaining({ code }) as Error);
 
+function invitationsAt(now: () => number = Date.now, key = generateKey()): Invitations {
+  const used = new Set<string>();
+  return new Invitations(() => key, { has: (id) => used.has(id), add: async (id) => used.add(id) }, now);
+}
+
+/** Resolves to `token`, or to the error's code. */
+const use = (invitations: Invitations, code: string, from = 'a'): Promise<string> =>
+  invitations.redeem(code, from, async () => 'token').catch((error: { code: string }) => error.code);
+
 describe('an invitation', () => {
-  test('works once, within a day; wrong, used and expired ones get the same refusal', () => {
+  test('works once, within a day; wrong, used and expired ones get the same refusal', async () => {
     let nowMs = 1e12;
-    const invitations = new Invitations(() => nowMs);
+    const invitations = invitationsAt(() => nowMs);
     const [first, second, third] = [invitations.create(), invitations.create(), invitations.create()];
-    expect(first.code).toMatch(/^hi1_[\w-]{24}$/);
+    expect(first.code).toMatch(/^hi1_[\w-]{40}$/);
     expect(first.expiresMs).toBe(nowMs + 24 * HOUR_MS);
-    invitations.use(second.code, 'a');
-    const refusals: unknown[] = [];
-    const refused = (code: string): void => {
-      expectCode(() => invitations.use(code, 'a'), 'InvitationRefused');
-      try {
-        invitations.use(code, 'a');
-      } catch (error) {
-        refusals.push(String(error));
-      }
-    };
-    refused(second.code);
-    for (const wrong of ['', 'hi1_', first.code.slice(0, -1), `${first.code} `]) refused(wrong);
+    expect(await use(invitations, second.code)).toBe('token');
+    const foreign = invitationsAt(() => nowMs).create().code;
+    for (const wrong of [second.code, foreign, '', 'hi1_', first.code.slice(0, -1), `${first.code} `])
+      expect(await use(invitations, wrong)).toBe('InvitationRefused');
     nowMs += 24 * HOUR_MS - 1;
-    invitations.use(first.code, 'a');
+    expect(await use(invitations, first.code)).toBe('token');
     nowMs += 1;
-    refused(third.code);
-    expect(new Set(refusals).size).toBe(1);
+    expect(await use(invitations, third.code)).toBe('InvitationRefused');
   });
 
-  test('becomes valid again if its redemption fails', () => {
-    const invitations = new Invitations();
+  test('is refused if any character is changed', async () => {
+    const invitations = invitationsAt();
     const { code } = invitations.create();
-    const giveBack = invitations.use(code, 'a');
-    expectCode(() => invitations.use(code, 'a'), 'InvitationRefused');
-    giveBack();
-    invitations.use(code, 'a');
+    for (let i = 0; i < code.length; i++) {
+      const changed = code.slice(0, i) + (code[i] === 'z' ? 'y' : 'z') + code.slice(i + 1);
+      expect(await use(invitations, changed, `${i}`)).toBe('InvitationRefused');
+    }
   });
 
-  test('is dropped, oldest first, when there are more than 100', () => {
-    const invitations = new Invitations();
-    const codes = Array.from({ length: 101 }, () => invitations.create().code);
-    expect(new Set(codes).size).toBe(101);
-    expectCode(() => invitations.use(codes[0] ?? '', 'a'), 'InvitationRefused');
-    for (const code of codes.slice(1)) invitations.use(code, 'a');
-  });
-
-  test('works after ten wrong codes from its address, which all clients behind a proxy share', () => {
+  test('works after ten wrong codes from its address, which all clients behind a proxy share', async () => {
     let nowMs = 1e12;
-    const invitations = new Invitations(() => nowMs);
+    const invitations = invitationsAt(() => nowMs);
     const { code } = invitations.create();
-    for (let i = 0; i < 10; i++) expectCode(() => invitations.use('hi1_guess', 'a'), 'InvitationRefused');
-    expectCode(() => invitations.use('hi1_guess', 'a'), 'TooManyTries');
-    invitations.use(code, 'a');
-    expectCode(() => invitations.use(code, 'a'), 'TooManyTries');
-    expectCode(() => invitations.use(code, 'b'), 'InvitationRefused');
+    for (let i = 0; i < 10; i++) expect(await use(invitations, 'hi1_guess')).toBe('InvitationRefused');
+    expect(await use(invitations, 'hi1_guess')).toBe('TooManyTries');
+    expect(await use(invitations, code)).toBe('token');
+    expect(await use(invitations, code)).toBe('TooManyTries');
+    expect(await use(invitations, code, 'b')).toBe('InvitationRefused');
     nowMs += 60_000;
-    expectCode(() => invitations.use(code, 'a'), 'InvitationRefused');
+    expect(await use(invitations, code)).toBe('InvitationRefused');
+  });
+
+  test('works at a member that never met its creator, and then at no member that hears of its use', async () => {
+    const key = generateKey();
+    const member = (): Promise<Store> => open({ storage: 'memory', key, listen: { port: 0, serve: 'ops' } });
+    const [ann, bob, cem] = await Promise.all([member(), member(), member()]);
+    const { code } = ann.createInvitation();
+    await ann.close();
+    const redeemAt = ({ port }: Store): Promise<Answer> =>
+      ask(port ?? 0, '/v1/invitations/redeem', { method: 'POST', body: { code } });
+    expect((await redeemAt(bob)).status).toBe(200);
+    await bob.register('after').set(1);
+    cem.join(`http://127.0.0.1:${bob.port}`);
+    await eventually(() => expect(cem.register('after').get()).toBe(1));
+    await cem.synced();
+    expect((await redeemAt(cem)).json.code).toBe('InvitationRefused');
+    await Promise.all([bob.close(), cem.close()]);
   });
 });
 
@@ -169,7 +179,7 @@ test.each([
 });
 
 test('an invitation stays valid if its token could not be created', async () => {
-  const invitations = new Invitations();
+  const invitations = invitationsAt();
   const node = await startApi({ invitations });
   const { code } = invitations.create();
   for (let i = 0; i < 2; i++) {

@@ -1,0 +1,285 @@
+/**
+ * Answers multicast DNS queries for a host name that several members share, such as `shop.local`. A page at that name
+ * keeps its origin, and so its store, whichever member is alive.
+ *
+ * A resolver takes the first response and may cache it for longer than its TTL. So each member answers with all
+ * addresses: its own first, then those of the members that it is connected to. A browser can then try the next one.
+ * In a partition, each side answers with its own members.
+ *
+ *     a member joins or dies   the others announce the new set with the cache-flush bit, which evicts the rest
+ *     a member stops           it sends a goodbye for its own address, without that bit, so that the others stay
+ *     all die at once          the records expire after `TTL_S`
+ *
+ * Each interface answers only with addresses of its own subnet, because a client could not reach the others.
+ *
+ * An address for the name that no member has is a *conflict*. A member probes before it first answers, and stays silent
+ * while there is one. Once it answers it never gives way, because another name would be another origin.
+ *
+ * Sources: RFC 6762 §6.1 (negative responses), §6.6 (cooperating responders), §6.7 (one-shot queries, as Android sends
+ * them), §8 (probing), §10 (goodbyes and cache flushes). It departs from §9, which would rename after a conflict.
+ * Known limit: IPv4 only, like mdns.ts.
+ */
+import { isIPv4 } from 'node:net';
+import { idleTimers, type Timers } from '../system/timers.ts';
+import { isInSubnet } from './addresses.ts';
+import type { LanAddress } from './contract.ts';
+import { recordsOf } from './dns-sd.ts';
+import { MDNS_PORT, RETRY_MS, socketFailureOf } from './mdns.ts';
+import { openSocket, type Query, type Question, type Sender, type Socket } from './responder.ts';
+
+/** The most that §6.7 allows for one-shot queries. A longer one keeps a dead member's address in caches for longer. */
+const TTL_S = 10;
+
+/** The interval between probes, and the least one between responses to them. */
+const TICK_MS = 250;
+/** The probes last longer than `RESPONSE_MS`, by which another cluster may delay its answer. */
+const PROBE_COUNT = 6;
+
+/** The least interval between other multicast responses on an interface (§6). */
+const RESPONSE_MS = 1_000;
+
+/** A flush spares records that arrived within the last second, and packets get lost. So a change is sent repeatedly. */
+const ANNOUNCEMENT_COUNT = 3;
+
+/** How often to look for a conflict, and how often to check that one persists. */
+const QUERY_MS = { clear: 60_000, conflict: 3_000 } as const;
+/** A foreign address is forgotten after three unanswered queries. */
+const CONFLICT_MS = 10_000;
+const CONFLICTS_MAX = 4;
+
+/** The most addresses in a response, which then fits into one Ethernet frame. */
+const ANSWERS_MAX = 12;
+
+/** The most one-shot responses per tick, to one address and in total. */
+const UNICASTS_MAX = { each: 8, all: 256 } as const;
+
+const GOODBYE_MS = 500;
+
+export interface NameHolders {
+  /** False while this member cannot serve pages. */
+  readonly isServing: boolean;
+  /** The addresses at which this member listens. */
+  readonly own: readonly LanAddress[];
+  /** The addresses of the other members that serve under the name and are connected. */
+  readonly alive: readonly string[];
+  /** The addresses of all members. They are never a conflict. */
+  readonly known: ReadonlySet<string>;
+}
+
+export interface SharedNameOptions {
+  /** In lower case, with `.local`. */
+  readonly name: string;
+  /** Default: `MDNS_PORT`. */
+  readonly port?: number | undefined;
+  readonly timers?: Timers | undefined;
+  /** Opens a socket. Tests can replace it. */
+  readonly open?: typeof openSocket | undefined;
+}
+
+export interface NameStatus {
+  readonly isAnswering: boolean;
+  /** Addresses of other devices that answer for the name. */
+  readonly conflicts: readonly string[];
+  /** Why some interface cannot use multicast DNS, or null. */
+  readonly failure: string | null;
+}
+
+interface Interface extends LanAddress {
+  readonly socket: Socket;
+  error: Error | null;
+  retryMs: number;
+  probeCount: number;
+  queriedMs: number;
+  respondedMs: number;
+  /** The addresses that it answers with. Empty while it is silent. */
+  answers: readonly string[];
+  /** The number of multicast responses still to send. */
+  dueCount: number;
+}
+
+/** Silent until the first `update`. Never throws: problems appear in `status`. */
+export class SharedName {
+  readonly #name: string;
+  readonly #port: number;
+  readonly #timers: Timers;
+  readonly #open: typeof openSocket;
+  #holders: NameHolders = { isServing: false, own: [], alive: [], known: new Set() };
+  #interfaces: Interface[] = [];
+  /** When each foreign address was last heard. */
+  readonly #conflicts = new Map<string, number>();
+  /** The one-shot responses of this tick, by address. */
+  readonly #unicasts = new Map<string, number>();
+  #unicastCount = 0;
+  #timer: unknown;
+
+  constructor({ name, port = MDNS_PORT, timers = idleTimers, open = openSocket }: SharedNameOptions) {
+    this.#name = name;
+    this.#port = port;
+    this.#timers = timers;
+    this.#open = open;
+    this.#tick();
+  }
+
+  get status(): NameStatus {
+    const failures = this.#interfaces.flatMap(({ address, error }) => (error ? [socketFailureOf(address, error)] : []));
+    return {
+      isAnswering: this.#interfaces.some(({ answers }) => answers.length > 0),
+      conflicts: [...this.#conflicts.keys()].toSorted(),
+      failure: failures.length === 0 ? null : failures.join('; '),
+    };
+  }
+
+  /** Call it regularly, and not after `stop`. It also reopens sockets that have failed. */
+  update(holders: NameHolders): void {
+    this.#holders = holders;
+    const nowMs = this.#timers.now();
+    const before = this.#interfaces;
+    this.#interfaces = holders.own.map((own) => {
+      const kept = before.find(({ address, subnet }) => address === own.address && subnet === own.subnet);
+      return kept !== undefined && (kept.error === null || nowMs < kept.retryMs) ? kept : this.#openAt(own);
+    });
+    for (const each of before) if (!this.#interfaces.includes(each)) each.socket.drop();
+  }
+
+  /** Sends a goodbye and closes the sockets. */
+  async stop(): Promise<void> {
+    this.#timers.clearTimeout(this.#timer);
+    const interfaces = this.#interfaces.splice(0);
+    let timer: unknown;
+    await Promise.race([
+      Promise.all(interfaces.map((each) => new Promise<void>((sent) => this.#withdraw(each, sent)))),
+      new Promise<void>((late) => (timer = this.#timers.setTimeout(late, GOODBYE_MS))),
+    ]);
+    this.#timers.clearTimeout(timer);
+    for (const { socket } of interfaces) socket.drop();
+  }
+
+  #openAt(own: LanAddress): Interface {
+    const never = Number.NEGATIVE_INFINITY;
+    const entry: Interface = {
+      ...own,
+      error: null,
+      retryMs: 0,
+      probeCount: 0,
+      queriedMs: never,
+      respondedMs: never,
+      answers: [],
+      dueCount: 0,
+      socket: this.#open(own.address, this.#port, {
+        onQuery: (packet, from) => this.#onQuery(entry, packet, from),
+        onResponse: (packet) => this.#onResponse(packet),
+        garbage: () => {},
+        failed: (error) => {
+          entry.error = error;
+          entry.retryMs = this.#timers.now() + RETRY_MS;
+          entry.answers = [];
+          entry.socket.drop();
+        },
+      }),
+    };
+    return entry;
+  }
+
+  // ---------------------------------------------------------------- sending
+
+  #tick(): void {
+    this.#timer = this.#timers.setTimeout(() => this.#tick(), TICK_MS);
+    const nowMs = this.#timers.now();
+    this.#unicasts.clear();
+    this.#unicastCount = 0;
+    for (const [address, heardMs] of this.#conflicts)
+      if (nowMs - heardMs > CONFLICT_MS || this.#holders.known.has(address)) this.#conflicts.delete(address);
+    for (const each of this.#interfaces) if (each.error === null) this.#advance(each, nowMs);
+  }
+
+  #advance(entry: Interface, nowMs: number): void {
+    if (!this.#holders.isServing) return this.#withdraw(entry, () => {});
+    const hasConflict = this.#conflicts.size > 0;
+    const isProbing = entry.probeCount < PROBE_COUNT;
+    if (isProbing || nowMs - entry.queriedMs >= QUERY_MS[hasConflict ? 'conflict' : 'clear']) {
+      entry.queriedMs = nowMs;
+      entry.socket.send({ type: 'query', questions: [{ name: this.#name, type: 'A' }] });
+    }
+    if (isProbing) return void entry.probeCount++;
+    if (hasConflict && entry.answers.length === 0) return;
+    const others = this.#holders.alive.filter((address) => isInSubnet(address, entry.subnet)).toSorted();
+    const answers = [...new Set([entry.address, ...others])].slice(0, ANSWERS_MAX);
+    if (answers.join() !== entry.answers.join()) entry.dueCount = ANNOUNCEMENT_COUNT;
+    entry.answers = answers;
+    this.#respond(entry, RESPONSE_MS);
+  }
+
+  /** Sends a response that is due, unless the last one was less than `pauseMs` ago. A later tick sends it then. */
+  #respond(entry: Interface, pauseMs: number): void {
+    const nowMs = this.#timers.now();
+    if (entry.dueCount === 0 || nowMs - entry.respondedMs < pauseMs) return;
+    entry.dueCount--;
+    entry.respondedMs = nowMs;
+    entry.socket.send({
+      ...RESPONSE,
+      answers: entry.answers.map((address) => this.#record(address, TTL_S, true)),
+      additionals: [this.#onlyIPv4(true)],
+    });
+  }
+
+  #withdraw(entry: Interface, sent: () => void): void {
+    const wasAnswering = entry.answers.length > 0;
+    entry.answers = [];
+    entry.probeCount = 0;
+    if (wasAnswering) entry.socket.send({ ...RESPONSE, answers: [this.#record(entry.address, 0, false)] }, null, sent);
+    else sent();
+  }
+
+  #record(address: string, ttl: number, flush: boolean): object {
+    return { name: this.#name, type: 'A', ttl, flush, data: address };
+  }
+
+  /** Without it, a resolver waits seconds for an IPv6 address. */
+  #onlyIPv4(flush: boolean): object {
+    return { name: this.#name, type: 'NSEC', ttl: TTL_S, flush, data: { nextDomain: this.#name, rrtypes: ['A'] } };
+  }
+
+  // ---------------------------------------------------------------- receiving
+
+  #onQuery(entry: Interface, { id, questions = [], authorities = [] }: Query, from: Sender): void {
+    const asked = questions.filter(({ name }) => name.toLowerCase() === this.#name);
+    const [first] = asked;
+    if (first === undefined || entry.answers.length === 0) return;
+    // Every socket receives the packets of all interfaces, so only the sender's address tells where one arrived.
+    const isHere = isInSubnet(from.address, entry.subnet);
+    if (from.port !== this.#port) {
+      if (isHere) this.#answerOneShot(entry, id, first, from);
+      return;
+    }
+    if (!isHere && this.#interfaces.some(({ subnet }) => isInSubnet(from.address, subnet))) return;
+    entry.dueCount = Math.max(entry.dueCount, 1);
+    // A device that probes for the name takes it unless it gets an answer within 750 ms.
+    this.#respond(entry, authorities.length > 0 ? TICK_MS : RESPONSE_MS);
+  }
+
+  #answerOneShot(entry: Interface, id: number, { name, type }: Question, to: Sender): void {
+    const count = this.#unicasts.get(to.address) ?? 0;
+    if (to.port === 0 || count >= UNICASTS_MAX.each || this.#unicastCount >= UNICASTS_MAX.all) return;
+    this.#unicasts.set(to.address, count + 1);
+    this.#unicastCount++;
+    const addresses = type === 'A' || type === 'ANY' ? entry.answers : [];
+    const answers = addresses.map((address) => this.#record(address, TTL_S, false));
+    entry.socket.send(
+      { ...RESPONSE, id, questions: [{ name, type }], answers, additionals: [this.#onlyIPv4(false)] },
+      to,
+    );
+  }
+
+  #onResponse(packet: unknown): void {
+    for (const { type, name, ttl, data } of recordsOf(packet)) {
+      if (type !== 'A' || name.toLowerCase() !== this.#name || typeof data !== 'string' || !isIPv4(data)) continue;
+      if (this.#holders.known.has(data)) continue;
+      if (ttl === 0) this.#conflicts.delete(data);
+      else if (this.#conflicts.has(data) || this.#conflicts.size < CONFLICTS_MAX)
+        this.#conflicts.set(data, this.#timers.now());
+    }
+  }
+}
+
+/** The flag marks the answer as authoritative. */
+const RESPONSE = { type: 'response', flags: 1 << 10 } as const;
