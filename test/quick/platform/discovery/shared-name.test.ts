@@ -41,7 +41,7 @@ function start(first: Partial<NameHolders> = {}) {
   return {
     ...{ name, timers, sockets, responses, update },
     /** Returns the distinct responses since the last call. `!` marks the cache-flush bit. */
-    sentWithin(ms: number): string[] {
+    sentWithin: (ms: number): string[] => {
       timers.advance(ms);
       const texts = responses.splice(0).map(({ at, packet }) => {
         const records = packet.answers?.map(({ data, ttl, flush }) => `${data}/${ttl}${flush ? '!' : ''}`);
@@ -49,11 +49,11 @@ function start(first: Partial<NameHolders> = {}) {
       });
       return [...new Set(texts)];
     },
-    ask(address: string, port = 5_353, type = 'A'): void {
+    ask: (address: string, port = 5_353, type = 'A'): void => {
       for (const events of sockets.values())
         events.onQuery?.({ id: 7, questions: [{ name: 'SHOP.local', type }] }, { address, port });
     },
-    hear(data: string, ttl = 120): void {
+    hear: (data: string, ttl = 120): void => {
       for (const events of sockets.values())
         events.onResponse({ answers: [{ type: 'A', name: NAME, ttl, data }] }, data);
     },
