@@ -15,7 +15,7 @@ const expectCode = (use: () => unknown, code: string): void =>
 
 function invitationsAt(now: () => number = Date.now, key = generateKey()): Invitations {
   const used = new Set<string>();
-  return new Invitations(() => key, { has: (id) => used.has(id), add: async (id) => used.add(id) }, now);
+  return new Invitations(() => [key], { has: (id) => used.has(id), add: async (id) => used.add(id) }, now);
 }
 
 /** Resolves to `token`, or to the error's code. */
