@@ -14,6 +14,9 @@ export const kindOf = (field: string): string | undefined => /^~doc:([^:]+):/.ex
 /** Whether a field is an item or a move, in a map that holds a list. */
 export const isOfList = (field: string): boolean => /^(\||~to$|~at$)/.test(field);
 
+/** The field under which a map shows its stock, if it has other fields too. */
+const STOCK = '~stock';
+
 /** Splits a map into its other fields (`rest`, undefined if it has only documents) and the kinds of its documents. */
 export function apart(value: Json | undefined): { rest: Json | undefined; kinds: readonly string[] } {
   if (typeof value !== 'object' || value === null || Array.isArray(value)) return { rest: value, kinds: [] };
@@ -30,7 +33,10 @@ export function summary(value: Json | undefined, type: string, types: readonly s
   if (type === 'document') return `(${kinds.join(', ')})`;
   // In a map with other fields, list items have their internal names and are not in order.
   if (type === 'list') return '[…]';
-  const fields = Object.entries(rest ?? {}).filter(([name]) => !(types.includes('list') && isOfList(name)));
+  if (type === 'stock') return (value as Readonly<Record<string, Json>>)[STOCK];
+  const hasOwnRow = (name: string): boolean =>
+    (types.includes('list') && isOfList(name)) || (types.includes('stock') && name === STOCK);
+  const fields = Object.entries(rest ?? {}).filter(([name]) => !hasOwnRow(name));
   // An older node gives documents no row of their own.
   const documents = types.includes('document') ? [] : kinds.map((kind) => [`${kind} document`, '…']);
   return Object.fromEntries([...fields, ...documents]);

@@ -3,8 +3,8 @@ import { keySegment, type Query } from '../src/api/client/index.ts';
 import { type SourceOptions, sourceOf } from './source.ts';
 
 /**
- * Returns the types at `key`, or at the nested map field `fields` under it. Lists and documents are reported as `list`
- * and `document`; `map` means ordinary fields.
+ * Returns the types at `key`, or at the nested map field `fields` under it. Lists, documents and stocks are reported
+ * as such; `map` means ordinary fields.
  */
 export async function typesAt(key: string, fields: readonly string[], options: SourceOptions): Promise<string[]> {
   const name = fields.at(-1);
@@ -26,7 +26,7 @@ interface Item {
   readonly kinds?: readonly string[];
 }
 
-/** Returns the user-facing types of an item. A map may hold a list, documents and ordinary fields. */
+/** Returns the user-facing types of an item. A map may hold a list, documents, a stock and ordinary fields. */
 export const typesOf = ({ type, kinds }: Item): readonly string[] => kinds ?? [type];
 
 async function itemsAt(path: string, query: Query, options: SourceOptions): Promise<readonly Item[]> {

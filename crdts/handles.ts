@@ -39,7 +39,7 @@ import {
 import type { Entry } from './record.ts';
 import type { Edit } from './records.ts';
 import { StockHandle } from './stock.ts';
-import { isStockField } from './stock-path.ts';
+import { isStockField, STOCK } from './stock-path.ts';
 import { addToCounter, counterValue, resetCounter } from './types/counter.ts';
 import { registerConflicts, registerValue, removeRecord, setRegister } from './types/register.ts';
 import { isOn, turnOn } from './types/toggle.ts';
@@ -413,9 +413,6 @@ export class MapHandle<W> extends Handle<W> {
     return Object.fromEntries(fieldsIn(this.host, this.path));
   }
 }
-
-/** The field under which a whole map shows the amount of its stock, if it has other fields too. */
-const STOCK = '~stock';
 
 function fieldsIn<W>(host: Host<W>, map: Path): Map<string, Value> {
   const fields = new Map<string, Value>();

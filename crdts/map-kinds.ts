@@ -1,20 +1,21 @@
 /**
- * Lists (list.ts) and documents (document-log.ts) are stored as fields of a map, and one map may hold both next to
- * ordinary fields. This file distinguishes the three kinds, so that each can be reported and removed on its own.
+ * Lists (list.ts), documents (document-log.ts) and stocks (stock-path.ts) are stored as fields of a map, and one map may
+ * hold them all next to ordinary fields. This file distinguishes the kinds, so that each can be reported and removed on
+ * its own.
  *
- * The fields of a list and of documents lie in a few ranges of names. Each range is skipped with one seek, regardless
- * of its size.
+ * Their fields lie in a few ranges of names. Each range is skipped with one seek, regardless of its size.
  */
 import { kindOfField } from './chunk-path.ts';
 import { groupsIn, type Host, removalsUnder, removeUnder } from './host.ts';
 import { isListField, ITEM } from './list-fields.ts';
 import { endOfName, fieldPrefix, nameAt, type Path } from './path.ts';
+import { isStockField } from './stock-path.ts';
 
 /** `map` stands for ordinary fields. */
-export type MapKind = 'map' | 'list' | 'document';
+export type MapKind = 'map' | 'list' | 'document' | 'stock';
 
 export const kindOfName = (field: string): MapKind =>
-  isListField(field) ? 'list' : kindOfField(field) === null ? 'map' : 'document';
+  isListField(field) ? 'list' : isStockField(field) ? 'stock' : kindOfField(field) === null ? 'map' : 'document';
 
 /** Yields the names of the fields that hold data, starting after `after`. */
 function* fieldsOf<W>(host: Host<W>, map: Path, after?: string): Generator<string> {
@@ -24,10 +25,10 @@ function* fieldsOf<W>(host: Host<W>, map: Path, after?: string): Generator<strin
 }
 
 /**
- * Names that sort before each range of one kind: items, ordinary fields, moves and documents, and the ordinary fields
- * between those.
+ * Names that sort before each range of one kind: items, ordinary fields, moves, documents and stocks, and the ordinary
+ * fields between those.
  */
-const SEEKS = [undefined, ITEM, `${ITEM}z`, '~asz', '~at', '~doc:', '~doc:\x7f', '~tnz', '~to'];
+const SEEKS = [undefined, ITEM, `${ITEM}z`, '~asz', '~at', '~doc:', '~doc:\x7f', '~stock:', '~stock:\x7f', '~tnz', '~to'];
 
 /** Returns the kinds that the map at `map` holds. */
 export function kindsIn<W>(host: Host<W>, map: Path): Set<MapKind> {

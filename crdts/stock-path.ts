@@ -19,6 +19,9 @@ const FIELDS = '~stock:';
 /** The same prefix as it appears in a path, after the text tag. */
 const MARK = `0${FIELDS}`;
 
+/** The field under which a whole map shows the amount of its stock, if it has other fields too. */
+export const STOCK = '~stock';
+
 export const GENERATION_MAX = 999_999_999;
 
 const OPEN = /^([1-9]\d{0,8})\0f$/;

@@ -12,7 +12,9 @@ import type {
   Differences,
   RecordDigest,
   RecordDigests,
+  RecordPlace,
 } from '../../src/api/client/index.ts';
+import { stockChangeText, stockOf } from '../../src/api/diagnosis/stock.ts';
 import { EXIT } from '../failure.ts';
 import { isAddress, urlOfNode } from '../members.ts';
 import { note, oneLine, print, printJson } from '../output.ts';
@@ -129,7 +131,10 @@ const HEAD = ['WHERE', 'TYPE', 'ONLY ON', 'WHAT', 'BY', 'WRITTEN'];
 
 function rowsOf(name: string, side: Differing | null): string[][] {
   if (side === null) return [];
+  const stock = stockOf(side);
   return side.dots.map((dot) => {
+    if (stock !== undefined)
+      return [placeText(stock), 'stock', name, stockChangeText(side), writerText(dot), timeText(dot.timeMs)];
     const what = side.type === 'counter' ? counterText(side, dot) : dot.kind === 'value' ? valueText(dot) : 'delete';
     return [placeText(side), side.type, name, what, writerText(dot), timeText(dot.timeMs)];
   });
@@ -216,8 +221,10 @@ async function compareDeeply(first: Side, second: Side, isJson: boolean): Promis
       count++;
       const { digest: _, dots: __, ...place } = (mine ?? theirs) as RecordDigest;
       const what = mine === null ? `only on ${second.name}` : theirs === null ? `only on ${first.name}` : 'differs';
+      const stock = stockOf(place);
       if (isJson) await printJson({ ...place, first: mine?.digest ?? null, second: theirs?.digest ?? null });
-      else rows.push([placeText(place), place.type, what]);
+      else if (stock === undefined) rows.push([placeText(place), place.type, what]);
+      else if (!rows.at(-1)?.every((cell, i) => cell === stockRow(stock)[i])) rows.push(stockRow(stock));
     }
     progress.end();
     for (const line of rowsText(['WHERE', 'TYPE', 'WHAT'], rows)) await print(line);
@@ -229,6 +236,9 @@ async function compareDeeply(first: Side, second: Side, isJson: boolean): Promis
   );
   return count > 0 ? EXIT.failed : EXIT.ok;
 }
+
+/** A record that one side lacks does not mean that it lacks the stock. */
+const stockRow = (stock: RecordPlace): string[] => [placeText(stock), 'stock', 'differs'];
 
 const digestsOf = (
   { source }: Side,

@@ -16,6 +16,7 @@ import {
   valueText,
   writerText,
 } from '../records.ts';
+import { accountLines } from '../stock-text.ts';
 import { type Source, sourceOf, type NodeOptions } from '../source.ts';
 
 export interface ExplainOptions extends NodeOptions, PageOptions {
@@ -23,7 +24,7 @@ export interface ExplainOptions extends NodeOptions, PageOptions {
   readonly type?: string;
 }
 
-type Explained = Explanation['items'][number] & { readonly partOf?: 'list' | 'document' };
+type Explained = Explanation['items'][number] & { readonly partOf?: 'list' | 'document' | 'stock' };
 type Dot = Explained['dots'][number];
 
 export async function explain(key: string, { json, ...options }: ExplainOptions): Promise<void> {
@@ -67,6 +68,7 @@ function* lines(record: Explained, names: ReadonlyMap<string, string>, isFurther
   if (isFurther) yield '';
   yield `${paint(placeText(record), 'bold')}  ${typeText(record)}  ${readsText(type, isPresent, value)}`;
   yield dim(`  ${rule}`);
+  yield* accountLines(record.accounts ?? []);
   for (const dot of dots) {
     const head = [
       SIGNS[dot.outcome],
@@ -134,6 +136,12 @@ export async function versions(key: string, { json, ...options }: ExplainOptions
   await using source = await sourceOf(options);
   let count = 0;
   for await (const record of recordsOf(source, key, { ...options, all: options.limit === undefined })) {
+    if (record.type === 'stock' && record.isPresent) {
+      count++;
+      const { fields, type, value } = record;
+      if (json) await printJson({ key, fields, type, value });
+      else await print([jsonCell(value), 'counts', '', '', '', placeText(record), type].join('\t'));
+    }
     const live = record.dots.filter(({ kind }) => kind === 'value');
     count += live.length;
     if (record.dotCount !== undefined && live.length === record.dots.length)

@@ -21,6 +21,7 @@ import { pathOf, type PlaceOptions } from './data.ts';
 const CHANGES: Readonly<Record<string, (place: string) => string>> = {
   register: (place) => `hearsay set ${place} VALUE`,
   counter: (place) => `hearsay incr ${place} AMOUNT`,
+  stock: (place) => `hearsay stock add ${place} AMOUNT`,
   flag: (place) => `hearsay enable ${place}`,
   'flag-disable-wins': (place) => `hearsay enable ${place} --type flag-disable-wins`,
   set: (place) => `hearsay add ${place} ELEMENT`,

@@ -13,6 +13,7 @@ export const TYPES = [
   'map',
   'list',
   'document',
+  'stock',
 ];
 export const SETS = ['set', 'set-remove-wins'];
 export const FLAGS = ['flag', 'flag-disable-wins'];

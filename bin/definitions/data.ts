@@ -150,7 +150,7 @@ type and its time to live, unless you pass --string or --ttl.`,
       parseCount(Number.MIN_SAFE_INTEGER, Number.MAX_SAFE_INTEGER),
       1,
     )
-    .addHelpText('after', examples('hearsay incr visits', 'hearsay incr visits 10', 'hearsay incr stock -3'))
+    .addHelpText('after', examples('hearsay incr visits', 'hearsay incr visits 10', 'hearsay incr score -3'))
     .action(async (key: string, amount: number, options: PlaceOptions) => (await write()).incr(key, amount, options));
 
   withW(placeCommand(program, 'add', 'Add elements to a set.', SETS))

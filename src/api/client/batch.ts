@@ -19,10 +19,11 @@ export type BatchOperation =
           readonly type: 'map';
           readonly value: Value;
           readonly merge?: boolean;
-          readonly types?: Readonly<Record<string, 'register' | 'counter' | 'set'>>;
+          readonly types?: Readonly<Record<string, 'register' | 'counter' | 'set' | 'stock'>>;
         } & TtlOption)
-      | { readonly op: 'delete'; readonly type?: TypeName | 'list' | 'document' }
+      | { readonly op: 'delete'; readonly type?: TypeName | 'list' | 'document' | 'stock' }
       | { readonly op: 'add'; readonly type: 'counter'; readonly amount?: number }
+      | { readonly op: 'add' | 'take'; readonly type: 'stock'; readonly amount?: number }
       | ({ readonly op: 'add'; readonly type: 'set' | 'set-remove-wins'; readonly value: Value } & TtlOption)
       | { readonly op: 'remove'; readonly type: 'set' | 'set-remove-wins'; readonly value: Value }
       | ({ readonly op: 'insert'; readonly type: 'list'; readonly value: Value; readonly index?: number } & TtlOption)

@@ -23,6 +23,8 @@ export interface ListedRow {
 export interface RowField<V = Value> {
   readonly field: string;
   readonly type: TypeName;
+  /** Present for a stock. Its type is `map`, and its value is the amount. */
+  readonly kinds?: readonly 'stock'[];
   /** Absent if it is too large for one response. See `RemoteRows.whole`. */
   readonly value?: V;
   /** The register has concurrent values. */

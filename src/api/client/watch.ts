@@ -23,14 +23,14 @@ export interface Change {
   readonly key: string;
   /** The path through nested maps, outermost field first. */
   readonly fields: readonly string[];
-  readonly type: Exclude<TypeName, 'map'>;
+  readonly type: Exclude<TypeName, 'map'> | 'stock';
   /** The element that changed. Sets only. */
   readonly element?: Value;
   /** False if the value was deleted, removed or expired. */
   readonly isPresent: boolean;
   /**
-   * A register's value, a counter's sum, or true for an enabled flag. Absent for set elements and if nothing is
-   * present.
+   * A register's value, a counter's sum, a stock's amount, or true for an enabled flag. Absent for set elements and if
+   * nothing is present.
    */
   readonly value?: Value;
   /** The value is corrupt on the node's disk and cannot be read. */

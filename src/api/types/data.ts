@@ -28,7 +28,7 @@ export interface WatchOptions {
 
 /** The current state of a record that changed. The same state may be delivered twice. */
 export interface WatchChange {
-  readonly type: Exclude<TypeName, 'map'>;
+  readonly type: Exclude<TypeName, 'map'> | 'stock';
   readonly key: string;
   /** The path through nested maps, outermost field first. Empty for a value directly under the key. */
   readonly fields: readonly string[];
@@ -42,8 +42,8 @@ export interface WatchChange {
    */
   readonly state: string;
   /**
-   * A register's value, a counter's sum (a bigint beyond ±(2^53 − 1)), or true for a flag or set element. Absent if
-   * `isPresent` is false. Reading it throws `RecordDamaged` if the stored value is corrupt.
+   * A register's value, a counter's sum or a stock's amount (a bigint beyond ±(2^53 − 1)), or true for a flag or set
+   * element. Absent if `isPresent` is false. Reading it throws `RecordDamaged` if the stored value is corrupt.
    */
   readonly value?: Value;
   /**

@@ -14,6 +14,7 @@ import { type Changes, notify } from './live.ts';
 import { Name, Path, useAction } from './parts.ts';
 import { isDocumentField, paramsOf, type Place, request, type Type, TYPE_LABELS } from './place.ts';
 import { Scalar } from './scalars.ts';
+import { StockView } from './stock.ts';
 
 const VIEWS: Partial<Record<Type, FunctionComponent<ViewProps>>> = {
   set: SetView,
@@ -21,6 +22,7 @@ const VIEWS: Partial<Record<Type, FunctionComponent<ViewProps>>> = {
   list: ListView,
   map: MapView,
   document: DocumentView,
+  stock: StockView,
 };
 
 interface DetailProps {

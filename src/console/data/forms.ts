@@ -96,7 +96,7 @@ export function CreateDialog({ parent, prefix = '', onCreated, onClose }: Create
   const save = async (entered: Entered): Promise<void> => {
     const { key, fields } = parent ? { ...parent, fields: [...parent.fields, name] } : { key: name, fields: [] };
     if (!canWrite(key)) throw new Error('Your token cannot write this key.');
-    if (parent && isReserved(name)) throw new Error('This name is reserved for lists and documents.');
+    if (parent && isReserved(name)) throw new Error('This name is reserved for lists, documents and stocks.');
     if (isRegister) {
       await space.resolve(key, { fields, seen: [], ...entered }).catch((error: { code?: string }) => {
         throw error.code === 'ValueChanged'

@@ -48,7 +48,7 @@ export interface Listed {
   readonly isDamaged?: true;
 }
 
-/** A map can hold a list, documents and ordinary fields at once. Each gets its own row. */
+/** A map can hold a list, documents, a stock and ordinary fields at once. Each gets its own row. */
 export const typesOf = ({ type, kinds }: Listed): readonly Type[] => kinds ?? [type];
 
 export function summaryOf({ value: json, kinds, isDamaged }: Omit<Listed, 'type'>, type?: Type): ComponentChildren {
@@ -57,7 +57,7 @@ export function summaryOf({ value: json, kinds, isDamaged }: Omit<Listed, 'type'
   if (json === undefined) return 'large';
   if (type === 'map') return plural(Object.keys(json as object).length, 'field');
   const value = fromAnswer(json);
-  if (type === 'counter') return String(value as bigint);
+  if (type === 'counter' || type === 'stock') return String(value as bigint);
   if (type?.startsWith('flag')) return 'on';
   return isFile(value) ? `file ${previewOf((value as { name?: string }).name ?? '')}` : previewOf(value);
 }

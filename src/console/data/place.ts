@@ -1,14 +1,16 @@
 /** The location of a value, its form in the URL, and the requests that address it. */
 import { isListField } from '../../../crdts/list-fields.ts';
+import { isStockField } from '../../../crdts/stock-path.ts';
 import { type RemoteSpace, keySegment, type SendOptions, type TypeName, type Value } from '../../api/client/index.ts';
 import type { Params } from '../router.ts';
 
-/** The types of the HTTP API, which include lists and documents. */
-export type Type = TypeName | 'list' | 'document';
+/** The types of the HTTP API, which include lists, documents and stocks. */
+export type Type = TypeName | 'list' | 'document' | 'stock';
 
 export const TYPE_LABELS: Readonly<Record<Type, string>> = {
   register: 'register',
   counter: 'counter',
+  stock: 'stock',
   flag: 'flag',
   'flag-disable-wins': 'flag, disable wins',
   set: 'set',
@@ -54,8 +56,8 @@ export async function request<Answer extends object>(
 
 export const isDocumentField = (name: string): boolean => name.startsWith('~doc:');
 
-/** Returns true for the fields in which a list or a document is stored. */
-export const isReserved = (name: string): boolean => isListField(name) || isDocumentField(name);
+/** Returns true for the fields in which a list, a document or a stock is stored. */
+export const isReserved = (name: string): boolean => isListField(name) || isDocumentField(name) || isStockField(name);
 
 /** Returns true if a register's value describes a stored file. Its contents belong to exactly this description. */
 export function isFile(value: Value | undefined): boolean {

@@ -2,6 +2,7 @@
 import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
 import type { Member } from '../../api/client/index.ts';
+import { stockChangeText, stockOf } from '../../api/diagnosis/stock.ts';
 import type { Comparison, DifferingRecord } from '../../core/inspect/reports.ts';
 import { typedIn } from '../data/forms.ts';
 import { previewOf } from '../data/text.ts';
@@ -64,12 +65,13 @@ function sideOf({ data, after, setAfter }: Direction): VNode {
   if (data === undefined) return html`<${Loading} />`;
   const { from, to, events, eventsNotHere, items, next, mayMissDeletes } = data;
   const row = (record: DifferingRecord): VNode => {
-    const title = html`<${RecordTitle} record=${record} />`;
+    const stock = stockOf(record);
+    const title = html`<${RecordTitle} record=${stock ?? record} />`;
     const value = record.dots[0]?.value;
     const label = record.type === 'counter' ? 'one writer added ' : '';
     return html`<li class="row">
-      <span class="grow">${record.key === null ? title : html`<a href=${hrefToWhy(record)}>${title}</a>`}</span>
-      <bdi class="muted mono">${record.key === null ? 'system' : record.isDeleted ? 'deleted' : value !== undefined && label + previewOf(value, 24)}</bdi>
+      <span class="grow">${record.key === null ? title : html`<a href=${hrefToWhy(stock ?? record)}>${title}</a>`}</span>
+      <bdi class="muted mono">${record.key === null ? 'system' : stock ? stockChangeText(record) : record.isDeleted ? 'deleted' : value !== undefined && label + previewOf(value, 24)}</bdi>
     </li>`;
   };
   return html`<div class="stack why-side">

@@ -4,6 +4,7 @@ import { useState } from 'preact/hooks';
 import type { ExplainedRecord, Member } from '../../api/client/index.ts';
 import { Path } from '../data/parts.ts';
 import { paramsOf, type Place } from '../data/place.ts';
+import { Accounts } from '../data/stock.ts';
 import { previewOf } from '../data/text.ts';
 import { formatDuration, formatTime } from '../format.ts';
 import { html } from '../html.ts';
@@ -50,6 +51,7 @@ export function Explanation({ place, members }: { readonly place: Place; readonl
     const to = { key, fields: record.fields ?? [], type: record.type as Place['type'] };
     const href = hrefOf('data', paramsOf(isInternal(record) ? { key, fields: [] } : to));
     return html`<${Versions} key=${idOf(record)} record=${record} versions=${record.dots} total=${record.dotCount} href=${href} footer=${footer} onResolved=${onResolved}>
+      ${record.accounts && html`<p>${record.isPresent ? `${previewOf(record.value ?? 0)} left.` : 'It was deleted.'}</p><${Accounts} accounts=${record.accounts} />`}
       <p class="muted">Rule: ${record.rule}.</p>
       ${
         record.replaced.length > 0 &&

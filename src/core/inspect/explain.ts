@@ -13,6 +13,7 @@ import { dotCountOf } from '../../../crdts/clock.ts';
 import { type Actor, type Dot, formatActor, formatDot } from '../../../crdts/dot.ts';
 import { endOfPrefix, type ParsedPath, type Path, parsePath, typed } from '../../../crdts/path.ts';
 import { EMPTY_RECORD, type Entry, expiryOf, type StoredRecord } from '../../../crdts/record.ts';
+import { stockPrefix, stockRecordAt } from '../../../crdts/stock-path.ts';
 import { chainOf } from '../../../crdts/types/counter.ts';
 import { decodeValue } from '../../../crdts/types/register.ts';
 import { isOff } from '../../../crdts/types/toggle.ts';
@@ -28,11 +29,13 @@ import {
   pathOfToken,
   pathToken,
   placeOf,
+  placeOfStock,
   prefixOf,
   ValueBudget,
   VALUES_BYTES,
 } from './place.ts';
 import { plainNumber, valueOf } from './reading.ts';
+import { stockStory } from './stock-story.ts';
 import { validatedRows } from './validated-rows.ts';
 import { duration, isAhead, nameOf, namedDot, type Subject, writerOf } from './subject.ts';
 
@@ -56,12 +59,17 @@ export function explain(
   let last: Path | null = null;
   let next: string | null = null;
   for (const [path, row] of rowsToExplain(subject, start < whole ? whole : start, endOfPrefix(whole))) {
+    // A stock is one item, unless `fields` names one of its records.
+    const map = stockRecordAt(path)?.map;
+    const stock = map?.startsWith(whole) === true ? map : undefined;
+    if (stock !== undefined && last === stockPrefix(stock)) continue;
     if (last !== null && (items.length === limit || budget.isPageFull)) {
       next = pathToken(last);
       break;
     }
-    items.push(explainRecord(subject, path, row, budget));
-    last = path;
+    if (stock === undefined) items.push(explainRecord(subject, path, row, budget));
+    else items.push(explainStock(subject, stock, path, budget));
+    last = stock === undefined ? path : stockPrefix(stock);
   }
   const { sinceMs = null, entryCount = 0 } = subject.journal ?? {};
   return {
@@ -86,6 +94,12 @@ function* rowsToExplain(
     yield [path, row];
   }
   for (; gone !== null; gone = firstPath(endOfPrefix(gone))) yield [gone, EMPTY_RECORD];
+}
+
+function explainStock(subject: Subject, map: Path, first: Path, budget: ValueBudget): ExplainedRecord {
+  const story = stockStory(subject, map);
+  budget.spend(DOT_BYTES * (story.accounts?.length ?? 0));
+  return { ...placeOfStock(first), ...story, dots: [], residue: 0, replaced: [] };
 }
 
 export function explainRecord(subject: Subject, path: Path, row: StoredRecord, budget: ValueBudget): ExplainedRecord {

@@ -15,12 +15,13 @@ import {
   SYSTEM,
 } from '../../../crdts/path.ts';
 import { type Entry, expiryOf, liveEntries, type StoredRecord } from '../../../crdts/record.ts';
+import { stockPrefix, stockRecordAt } from '../../../crdts/stock-path.ts';
 import { rivals } from '../../../crdts/types/register.ts';
 import { isOff } from '../../../crdts/types/toggle.ts';
 import type { Value } from '../../../crdts/value.ts';
 import { unreachable } from '../protocol/unreachable.ts';
 import type { FindOptions, Findable, Found, FoundRecord } from './reports.ts';
-import { bytesOf } from './contents.ts';
+import { bytesOf, contentsOf } from './contents.ts';
 import { payloadOf } from './explain.ts';
 import {
   invalidCursor,
@@ -29,6 +30,7 @@ import {
   pathToken,
   placeOf,
   placeOfCorrupt,
+  placeOfStock,
   VALUES_BYTES,
   ValueBudget,
 } from './place.ts';
@@ -97,6 +99,14 @@ function foundIn(
   budget: ValueBudget,
 ): FoundRecord | null {
   const bytes = bytesOf(path, row);
+  const stock = stockRecordAt(path);
+  if (stock !== null) {
+    // The flag of a stock stands for all its records, and none of them can conflict.
+    if (what !== 'large' || !isPresent(path, row.entries, subject.nowMs)) return null;
+    const start = stockPrefix(stock.map);
+    const whole = contentsOf(subject.engine, start, endOfPrefix(start), SLICE, () => {}).bytes;
+    return whole >= least ? { ...placeOfStock(path), bytes: whole } : null;
+  }
   if (what === 'large') {
     // A deleted record is never large, however long its path.
     const isLarge = bytes >= least && row.entries.some(({ kind }) => kind === 'live');

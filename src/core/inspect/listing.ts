@@ -24,6 +24,8 @@ import {
   typeNameOf,
 } from '../../../crdts/path.ts';
 import type { Entry, StoredRecord } from '../../../crdts/record.ts';
+import { Ledger } from '../../../crdts/stock-ledger.ts';
+import { STOCK, stockRecordAt } from '../../../crdts/stock-path.ts';
 import type { Value } from '../../../crdts/value.ts';
 import type {
   ElementOptions,
@@ -37,7 +39,7 @@ import type {
 import { contentsOf } from './contents.ts';
 import { LIMIT_DEFAULT, nameOfCorrupt, prefixOf } from './place.ts';
 import { readableRows } from './readable.ts';
-import { valueOf } from './reading.ts';
+import { plainNumber, valueOf } from './reading.ts';
 import { validatedRows } from './validated-rows.ts';
 import type { Subject } from './subject.ts';
 
@@ -193,11 +195,19 @@ function* setAt(cursor: Cursor, set: Path, nowMs: number, room: Room): Turns<Val
 
 /**
  * If a field has several types, all but the first get the type as a suffix, as in `MapHandle.toObject`. A list becomes
- * an array.
+ * an array, and a stock its amount.
  */
 function* mapAt(cursor: Cursor, map: Path, nowMs: number, room: Room): Turns<Value> {
   const fields = new Map<string, Value>();
+  const stock: (readonly [Path, readonly Entry[]])[] = [];
   while (cursor.path.startsWith(map) && !room.isSpent) {
+    if (stockRecordAt(cursor.path)?.map === map) {
+      if (stock.length === 0) room.spend(cursor.bytes);
+      stock.push([cursor.path, cursor.row.entries]);
+      // No turn is given inside a ledger, because half of a batch would give an amount that never was.
+      cursor.next();
+      continue;
+    }
     const place = cursor.path.slice(0, endOfName(cursor.path, map.length));
     const things = yield* thingsAt(cursor, place, nowMs, () => room);
     const name = things.length === 0 ? '' : nameAt(place, map.length);
@@ -205,7 +215,10 @@ function* mapAt(cursor: Cursor, map: Path, nowMs: number, room: Room): Turns<Val
       if (value !== undefined) fields.set(fields.has(name) ? `${name} (${type})` : name, value);
     }
   }
-  return valueOfFields(fields);
+  const ledger = stock.length === 0 ? undefined : new Ledger({ scan: () => stock }, map);
+  if (ledger?.exists !== true) return valueOfFields(fields);
+  const amount = plainNumber(ledger.amount);
+  return fields.size === 0 ? amount : valueOfFields(fields.set(STOCK, amount));
 }
 
 /** Returns the part of the range of `prefix` that follows `after`, or precedes it in reverse. */

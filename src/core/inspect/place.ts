@@ -27,6 +27,12 @@ export function placeOf(path: Path): RecordPlace {
   return { key, ...(fields.length > 0 && { fields }), type, ...(element !== undefined && { element }) };
 }
 
+/** Describes a stock as one value. `path` is that of any of its records. */
+export function placeOfStock(path: Path): RecordPlace {
+  const { key, fields = [] } = placeOf(path);
+  return { key, ...(fields.length > 1 && { fields: fields.slice(0, -1) }), type: 'stock' };
+}
+
 const ABOUT: readonly (readonly [prefix: Path, what: string])[] = [
   [NODES, 'node'],
   [REMOVALS, 'removal of node'],

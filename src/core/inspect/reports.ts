@@ -5,7 +5,8 @@
 import type { ParsedPath, TypeName } from '../../../crdts/path.ts';
 import type { Value } from '../../../crdts/value.ts';
 
-export type RecordType = ParsedPath['type'] | 'system';
+/** `stock` stands for all records of a stock, in `explain` and `find`. */
+export type RecordType = ParsedPath['type'] | 'stock' | 'system';
 
 export interface RecordPlace {
   /** Null for a system record. */
@@ -92,6 +93,29 @@ export interface ExplainedRecord extends RecordPlace {
   readonly residue: number;
   /** Earlier values from the journal, most recently replaced first. */
   readonly replaced: readonly ReplacedValue[];
+  /** For a stock: what each holder has done. A stock has no `dots`. */
+  readonly accounts?: readonly StockAccount[];
+}
+
+/** The totals of one holder of a stock, since the stock was created. */
+export interface StockAccount {
+  readonly holder: string;
+  readonly name: string | null;
+  readonly added: number;
+  readonly taken: number;
+  /** What it has given to other holders, and received from them. */
+  readonly given: number;
+  readonly received: number;
+  /** What it has reclaimed from lost holders, and what was reclaimed from it. */
+  readonly reclaimed: number;
+  readonly lost: number;
+  /** What it has paid of other holders' overdrafts. */
+  readonly paid: number;
+  /** What it has spent beyond its share. */
+  readonly overdrawn: number;
+  readonly share: number;
+  /** The wall-clock time of its last write, or null if it has only received. */
+  readonly lastMs: number | null;
 }
 
 export interface ExplainedDot extends NamedDot {

@@ -8,6 +8,8 @@
  *     written   set to 7             nothing              add b            a new register
  *
  * An equal value is not written, so it keeps its expiry time and its conflicts, and overrides no concurrent write.
+ * A stock takes only the amount that it has (stocks.ts).
+ *
  * Everything here must run inside one batch, because it may throw after it has written.
  */
 import { toByteString } from '../../../../crdts/bytes.ts';
@@ -28,6 +30,8 @@ import {
 } from '../../../../crdts/path.ts';
 import { expiryOf, liveEntries } from '../../../../crdts/record.ts';
 import type { Edit } from '../../../../crdts/records.ts';
+import { StockHandle } from '../../../../crdts/stock.ts';
+import { STOCK } from '../../../../crdts/stock-path.ts';
 import { addToCounter, counterValue } from '../../../../crdts/types/counter.ts';
 import { byPrecedence, encodeValue, overwrite } from '../../../../crdts/types/register.ts';
 import { turnOn } from '../../../../crdts/types/toggle.ts';
@@ -35,6 +39,7 @@ import type { Value } from '../../../../crdts/value.ts';
 import { ITEMS_MAX, WHOLE_BYTES_MAX } from '../../../core/inspect/listing.ts';
 import { additionsOf } from '../../../core/replica/data/import-items.ts';
 import { matchItems, steadyItems } from './list-matching.ts';
+import { checkUnchanged, hasStock, isWhole, refuseLedger } from './stocks.ts';
 
 export type Fields = Readonly<Record<string, Value>>;
 
@@ -48,8 +53,10 @@ export interface AssignmentOptions {
   /** The expiry time of every given value, or 0 for none. If undefined, only the unchanged values keep theirs. */
   readonly expires?: number | undefined;
   /** The type of a field that the outermost map lacks. It must fit the value. Default: a register. */
-  readonly typeOfNew?: ((field: string, value: Value) => TypeName) | undefined;
+  readonly typeOfNew?: ((field: string, value: Value) => FieldType) | undefined;
 }
+
+export type FieldType = TypeName | 'stock';
 
 /** A *thing* is the data of one type at one place. Its path ends with that type. */
 export const typeAt = (thing: Path): TypeName => typeNameOf(thing.charCodeAt(thing.length - 1));
@@ -61,12 +68,14 @@ export const thingsAt = (host: Host<unknown>, place: Path): Path[] =>
     ([thing]) => thing,
   );
 
-/** Whether the thing is a map that holds only a list. */
-export function isList(host: Host<unknown>, thing: Path): boolean {
-  if (typeAt(thing) !== 'map') return false;
-  const kinds = kindsIn(host, thing);
-  return kinds.size === 1 && kinds.has('list');
+/** Returns the type of a thing, or `list` or `stock` for a map that holds nothing else. */
+export function kindAt(host: Host<unknown>, thing: Path): FieldType | 'list' {
+  if (typeAt(thing) !== 'map') return typeAt(thing);
+  const [kind, other] = kindsIn(host, thing);
+  return other === undefined && (kind === 'list' || kind === 'stock') ? kind : 'map';
 }
+
+export const isList = (host: Host<unknown>, thing: Path): boolean => kindAt(host, thing) === 'list';
 
 /** Whether the register reads as `value`. It compares bytes, because a corrupt value may not be decodable. */
 export function holds(host: Host<unknown>, register: Path, value: Value): boolean {
@@ -113,11 +122,11 @@ export class Assignment {
 
   /** Whether the type of `thing` can hold `value`. */
   fits(thing: Path, value: Value): boolean {
-    const type = typeAt(thing);
+    const type = kindAt(this.#host, thing);
     if (type === 'register') return true;
-    if (type === 'counter') return typeof value === 'bigint' || Number.isSafeInteger(value);
+    if (type === 'counter' || type === 'stock') return isWhole(value);
     if (type.startsWith('flag')) return typeof value === 'boolean';
-    return type === 'map' && !isList(this.#host, thing) ? isFields(value) : Array.isArray(value);
+    return type === 'map' ? isFields(value) : Array.isArray(value);
   }
 
   #compare(prefix: Path): void {
@@ -139,6 +148,7 @@ export class Assignment {
     spared: readonly string[] = [],
     typeOfNew?: AssignmentOptions['typeOfNew'],
   ): void {
+    refuseLedger(Object.keys(fields));
     const prefixes = isMerged ? storedNamesOf(fields).map((name) => fieldPrefix(map, name)) : [map];
     const stored = new Map<string, Path>();
     for (const prefix of prefixes) {
@@ -154,11 +164,15 @@ export class Assignment {
     for (const [name, value] of Object.entries(fields)) {
       if (skipsChunks && isChunk(name)) continue;
       const thing = stored.get(name);
-      if (thing === undefined)
-        targets.set(typed(fieldPrefix(map, name), typeOfNew?.(name, value) ?? 'register'), value);
-      else if (this.fits(thing, value)) targets.set(thing, value);
-      else if (this.#options.isStrict)
-        throw mismatch(nameAt(thing, 0), name, isList(this.#host, thing) ? 'list' : typeAt(thing));
+      if (name === STOCK && thing === undefined && hasStock(this.#host, map)) checkUnchanged(this.#host, map, value);
+      else if (thing === undefined) {
+        const type = typeOfNew?.(name, value) ?? 'register';
+        targets.set(typed(fieldPrefix(map, name), type === 'stock' ? 'map' : type), value);
+      } else if (kindAt(this.#host, thing) === 'stock') {
+        checkUnchanged(this.#host, thing, value, name);
+        targets.set(thing, value);
+      } else if (this.fits(thing, value)) targets.set(thing, value);
+      else if (this.#options.isStrict) throw mismatch(nameAt(thing, 0), name, kindAt(this.#host, thing));
       else targets.set(typed(fieldPrefix(map, name), 'register'), value);
     }
     for (const [name, thing] of isMerged ? [] : stored) {
@@ -176,6 +190,7 @@ export class Assignment {
     else if (type.startsWith('flag')) this.#toggle(thing, value as boolean);
     else if (type.startsWith('set')) this.#set(thing, value as readonly Value[]);
     else if (isFields(value)) this.#fields(thing, value, isMerged);
+    else if (isWhole(value)) this.#stock(thing, value);
     else this.#list(thing, value as readonly Value[]);
   }
 
@@ -195,6 +210,14 @@ export class Assignment {
     const lacking = value - readRecord(this.#host, path, counterValue);
     if (lacking !== 0n || !isPresent(path, this.#host.entries(path), 0))
       this.#write(additionsOf(lacking).map((amount) => addToCounter(path, amount)));
+  }
+
+  #stock(map: Path, amount: number | bigint): void {
+    if (this.#options.expires)
+      throw new HearsayError('InvalidTtl', "The map has a stock, which cannot expire. Omit 'ttlMs' or the stock.");
+    if (hasStock(this.#host, map)) return checkUnchanged(this.#host, map, amount);
+    this.changeCount++;
+    new StockHandle(this.#host, map).add(Number(amount));
   }
 
   #toggle(path: Path, isOn: boolean): void {
@@ -259,6 +282,7 @@ const LIST_CHANGES_MAX = 1_000;
 
 const FORMS: Readonly<Record<string, string>> = {
   counter: 'an integer',
+  stock: 'an integer',
   flag: 'true or false',
   set: 'an array',
   list: 'an array',

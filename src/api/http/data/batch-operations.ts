@@ -16,6 +16,7 @@ import { checkKey } from '../server/callers.ts';
 import type { AskedType } from './kinds.ts';
 import { isBlindPut, putValue } from './put.ts';
 import { EDITS, editsOf, POSITIONS, rowWriteOf } from './row-writing.ts';
+import { refuseLedger } from './stocks.ts';
 import {
   checkFields,
   isBlindOperation,
@@ -32,13 +33,13 @@ export const OPERATION: Schema = {
     {
       key: TEXT,
       'fields?': { ...list(TEXT), description: 'The path through nested maps under the key.' },
-      'type?': oneOf(...TYPES, 'list', 'document', 'row'),
+      'type?': oneOf(...TYPES, 'list', 'document', 'stock', 'row'),
       ...optional(OPERATION_BODY),
       ...optional(PUT_BODY),
       'merge?': BOOLEAN,
       'edits?': EDITS,
       'positions?': POSITIONS,
-      op: oneOf('set', 'delete', 'add', 'remove', 'insert', 'move', 'update'),
+      op: oneOf('set', 'delete', 'add', 'take', 'remove', 'insert', 'move', 'update'),
     },
     { title: 'Operation' },
   ),
@@ -61,6 +62,7 @@ export interface Step {
 export function stepOf(operation: Body, { caller, isHint = false }: Pick<Call, 'caller' | 'isHint'>): Step {
   const { key, fields = [], type, ...body } = operation as Operation;
   checkKey(caller, key, true);
+  refuseLedger(fields);
   const address = { key, fields };
   if (type === 'row') {
     if (fields.length > 0) throw invalidRequest("A row takes 'edits', not 'fields'.");
@@ -77,7 +79,7 @@ export function stepOf(operation: Body, { caller, isHint = false }: Pick<Call, '
       checkFields(body, ['op']);
       return { isBlind: false, apply: (places) => remove(placeAt(places, address), type) };
     default:
-      if (type === undefined) throw invalidRequest("This operation needs a 'type': counter, set, list or row.");
+      if (type === undefined) throw invalidRequest("This operation needs a 'type': counter, stock, set, list or row.");
       return { isBlind: isBlindOperation(type, body), apply: (places) => operate(placeAt(places, address), type, body) };
   }
 }

@@ -3,15 +3,15 @@
  * schema. So the first row of the collection that has the field decides.
  */
 import { groupsIn, type Host } from '../../../../crdts/host.ts';
-import { endOfName, keysPrefix, nameAt, type Path, type TypeName } from '../../../../crdts/path.ts';
+import { endOfName, keysPrefix, nameAt, type Path } from '../../../../crdts/path.ts';
 import { ID, ID_SUFFIX, isId } from '../../../../crdts/row-layout.ts';
 import type { Value } from '../../../../crdts/value.ts';
-import { holds, isList, mismatch, typeAt } from './assignment.ts';
+import { type FieldType, holds, kindAt, mismatch, typeAt } from './assignment.ts';
 
 /** The most fields that one request reads. Usually the first row answers. */
 const FIELDS_MAX = 2_000;
 
-type ColumnType = TypeName | 'list';
+type ColumnType = FieldType | 'list';
 
 interface Search {
   readonly types: Map<string, ColumnType>;
@@ -31,8 +31,8 @@ export class ColumnTypes {
     this.#host = host;
   }
 
-  /** `key` must hold a row. Throws `TypeMismatch` if the column's counter or set cannot hold the value. */
-  typeFor(key: string, field: string, value: Value): TypeName {
+  /** `key` must hold a row. Throws `TypeMismatch` if the column's counter, stock or set cannot hold the value. */
+  typeFor(key: string, field: string, value: Value): FieldType {
     const type = this.columnOf(key, field);
     if (type === undefined) return 'register';
     if (type === 'list') return Array.isArray(value) ? 'map' : 'register';
@@ -41,10 +41,10 @@ export class ColumnTypes {
   }
 
   /** Returns the type of the field in the rows beside `key`, if a new field takes it over. */
-  columnOf(key: string, field: string): 'counter' | 'set' | 'list' | undefined {
+  columnOf(key: string, field: string): 'counter' | 'stock' | 'set' | 'list' | undefined {
     if (field === ID) return undefined;
     const type = this.#find(key.slice(0, key.lastIndexOf('/') + 1), field);
-    return type === 'counter' || type === 'set' || type === 'list' ? type : undefined;
+    return type === 'counter' || type === 'stock' || type === 'set' || type === 'list' ? type : undefined;
   }
 
   #find(prefix: string, field: string): ColumnType | undefined {
@@ -62,7 +62,7 @@ export class ColumnTypes {
       if (map === thing || !isId(id)) continue;
       const name = nameAt(thing, map.length);
       if (!search.types.has(name) && holds(this.#host, map + ID_SUFFIX, id))
-        search.types.set(name, isList(this.#host, thing) ? 'list' : typeAt(thing));
+        search.types.set(name, kindAt(this.#host, thing));
     }
     return search.types.get(field);
   }

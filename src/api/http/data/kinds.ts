@@ -1,7 +1,7 @@
 /**
- * Lets the HTTP API treat lists and documents as types, although both are stored as maps. A request can use `type=list`
- * or `type=document`. A response that gives the stored type says `map`, and adds the field `kinds` if that map holds a
- * list or a document.
+ * Lets the HTTP API treat lists, documents and stocks as types, although they are stored as maps. A request can use
+ * `type=list`, `document` or `stock`. A response that gives the stored type says `map`, and adds the field `kinds` if that
+ * map holds one of them.
  */
 import { HearsayError } from '../../../../crdts/error.ts';
 import type { Place } from '../../../../crdts/handles.ts';
@@ -15,15 +15,15 @@ import { list, oneOf, type Schema } from '../schema.ts';
 /** The values of `type` in a request. */
 export type AskedType = TypeName | MapKind;
 
-export const isInMap = (type: AskedType | undefined): type is 'list' | 'document' =>
-  type === 'list' || type === 'document';
+export const isInMap = (type: AskedType | undefined): type is Exclude<MapKind, 'map'> =>
+  type === 'list' || type === 'document' || type === 'stock';
 
 export const storedType = (type: AskedType): TypeName => (isInMap(type) ? 'map' : type);
 
 export const KINDS: Schema = {
-  ...list(oneOf('map', 'list', 'document')),
+  ...list(oneOf('map', 'list', 'document', 'stock')),
   description:
-    'Present if a map holds a list or a document. Lists every kind that it holds; `map` means ordinary fields.',
+    'Present if a map holds a list, a document or a stock. Lists every kind that it holds; `map` means ordinary fields.',
 };
 
 /** Returns the `kinds` field for `place`, or undefined for other types, ordinary maps and unreadable maps. */

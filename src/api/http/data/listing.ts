@@ -4,6 +4,7 @@
  * a container of any size can be listed.
  */
 import { ITEM } from '../../../../crdts/list-fields.ts';
+import { isStockField } from '../../../../crdts/stock-path.ts';
 import type { Value } from '../../../../crdts/value.ts';
 import { type Json, toJson } from '../json.ts';
 import { type AskedType, kindsField } from './kinds.ts';
@@ -69,7 +70,8 @@ export async function listContents(asking: Asking, address: Address, type: Asked
 async function listFields({ store, query, signal }: Asking, address: Address): Promise<Page> {
   const range = { ...rangeOf(query), after: query.text('after'), signal: signal() };
   const { items, next } = await store.inspect().list({ ...address, ...range, hasValues: query.flag('values') });
-  const listed = items.map(({ name, ...thing }) => ({
+  const shown = items.filter(({ name, type }) => type !== 'flag' || !isStockField(name));
+  const listed = shown.map(({ name, ...thing }) => ({
     field: name,
     ...inJson(thing),
     ...kindsField(() => placeAt(store, address).map().field(name), thing.type),

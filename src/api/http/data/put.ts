@@ -1,11 +1,16 @@
 /** Sets the value of a place, for a `PUT` and for `{ op: "set" }` in a batch. */
 import type { Place } from '../../../../crdts/handles.ts';
+import { readRecord } from '../../../../crdts/host.ts';
 import { kindOfName } from '../../../../crdts/map-kinds.ts';
+import { liveEntries } from '../../../../crdts/record.ts';
 import { EDITED } from '../../../../crdts/row-layout.ts';
-import type { Writes } from '../../types/api-store.ts';
+import { STOCK } from '../../../../crdts/stock-path.ts';
+import type { BatchingHost, Writes } from '../../types/api-store.ts';
+import { fromAnswer } from '../json.ts';
 import { invalidRequest } from '../request.ts';
 import type { Body } from '../route.ts';
 import type { AskedType } from './kinds.ts';
+import { checkUnchanged, hasStock } from './stocks.ts';
 import { put } from './values.ts';
 import { putMap, putMapBlindly, putUnchanged } from './whole-map.ts';
 
@@ -28,9 +33,26 @@ export function putValue(
   if ('types' in body && type !== 'map') throw invalidRequest("'types' needs type=map.");
   // The schema's alternatives are not validated.
   if (typeof (body['ttlMs'] ?? 0) !== 'number') throw invalidRequest("'ttlMs' must be a number or null.");
+  if (meansStock(place, asked, body)) return { type: 'stock', written: putStock(place, body) };
   if (type === 'map')
     return { type, written: isHint ? putMapBlindly(place, body) : putMap(place, body, isMerged === true) };
   return (isHint ? undefined : putUnchanged(place, asked, body)) ?? { type, written: put(place, type, body) };
+}
+
+/** A read gives a stock as a number, with the type `map`. */
+function meansStock(place: Place<Writes>, asked: AskedType | undefined, { value }: Body): boolean {
+  if (asked === 'stock') return true;
+  if (typeof value !== 'number' || (asked !== undefined && asked !== 'map')) return false;
+  const isRegister = asked === undefined && readRecord(place['host'], place.register().path, liveEntries).length > 0;
+  return !isRegister && hasStock(place['host'], place.stock().path);
+}
+
+/** Writes nothing. Throws `TypeMismatch`, `InvalidRequest`. */
+function putStock(place: Place<Writes>, { value, ttlMs }: Body): Writes {
+  if (typeof ttlMs === 'number') throw invalidRequest("A stock cannot expire. Omit 'ttlMs'.");
+  const [host, { path }] = [place['host'] as BatchingHost, place.stock()];
+  checkUnchanged(host, path, fromAnswer(value));
+  return host.batch(() => {}, [path]);
 }
 
 /**
@@ -43,6 +65,6 @@ export function isBlindPut({ type = 'register', body, isMerged }: Put): boolean 
   return (
     isMerged === true &&
     !('types' in body) &&
-    Object.keys(body['value'] ?? {}).every((name) => name !== EDITED && kindOfName(name) === 'map')
+    Object.keys(body['value'] ?? {}).every((name) => name !== EDITED && name !== STOCK && kindOfName(name) === 'map')
   );
 }

@@ -37,6 +37,9 @@ export function withReadBudget(host: BatchingHost & Pick<RowHost, 'context'>): A
     check: (options, name) => host.check?.(options, name),
     positions: host.positions!,
     context: host.context,
+    get stocks() {
+      return host.stocks;
+    },
     get lists() {
       return host.lists;
     },

@@ -1,13 +1,14 @@
 /**
  * Reads maps with the type of each field. A plain value cannot tell a counter from a register, and a schema needs to.
  *
- * The registers, counters, flags and sets of one map are read in one synchronous step, so a batch shows whole or not at
+ * The registers, counters, stocks, flags and sets of one map are read in one synchronous step, so a batch shows whole or not at
  * all. Nested maps are read afterwards. A listing yields between maps, and is not a snapshot.
  */
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { readStored } from '../../../../crdts/corruption.ts';
 import { hasCode } from '../../../../crdts/error.ts';
 import { groupsIn, type Host, isPresent } from '../../../../crdts/host.ts';
+import type { MapKind } from '../../../../crdts/map-kinds.ts';
 import {
   endOfName,
   endOfPrefix,
@@ -19,12 +20,14 @@ import {
   typeNameOf,
 } from '../../../../crdts/path.ts';
 import { type Entry } from '../../../../crdts/record.ts';
+import { Ledger } from '../../../../crdts/stock-ledger.ts';
 import type { Value } from '../../../../crdts/value.ts';
 import { rivals } from '../../../../crdts/types/register.ts';
 import { ITEMS_MAX, WHOLE_BYTES_MAX } from '../../../core/inspect/listing.ts';
-import { valueOf } from '../../../core/inspect/reading.ts';
+import { plainNumber, valueOf } from '../../../core/inspect/reading.ts';
 import { type Json, toJson } from '../json.ts';
 import type { Call } from '../route.ts';
+import { kindAt } from './assignment.ts';
 import { limitOf } from './listing.ts';
 import { isSet } from './values.ts';
 
@@ -36,6 +39,7 @@ const TURN_RECORDS = 512;
 interface Field {
   readonly field: string;
   readonly type: TypeName;
+  readonly kinds?: readonly MapKind[];
   value?: Json;
   hasConflict?: true;
 }
@@ -80,7 +84,7 @@ export async function readRow({ store, query, signal }: Asking, key: string, spe
     }
   }
   for (const field of fields) {
-    if (field.type !== 'map' || spent.isFull) continue;
+    if (field.type !== 'map' || field.kinds !== undefined || spent.isFull) continue;
     const value = await store.inspect().whole(key, { fields: [field.field], type: 'map', signal });
     if (value !== undefined) field.value = toJson(value);
     // A map that is too large has cost as much as a full response.
@@ -94,7 +98,11 @@ export async function readRow({ store, query, signal }: Asking, key: string, spe
 function fieldAt(host: Host<unknown>, map: Path, path: Path, entries: readonly Entry[], spent: Spent): Field {
   const type = typeNameOf(path.charCodeAt(path.length - 1));
   const field: Field = { field: nameAt(path, map.length), type };
-  if (type === 'map') return field;
+  if (type === 'map') {
+    if (kindAt(host, path) !== 'stock') return field;
+    spent.add(path, entries);
+    return { ...field, kinds: ['stock'], value: toJson(plainNumber(new Ledger(host, path).amount)) };
+  }
   const nowMs = host.nowMs();
   // Counters and flags are small, so they are never left out.
   const fits = isSet(type) || spent.add(path, entries) || type !== 'register';

@@ -5,7 +5,9 @@
 import { HearsayError } from '../../../../crdts/error.ts';
 import type { BiasOption, List, Place, SetHandle, TtlOption } from '../../../../crdts/handles.ts';
 import { TYPE_BYTES, type TypeName } from '../../../../crdts/path.ts';
+import { Ledger } from '../../../../crdts/stock-ledger.ts';
 import type { Value } from '../../../../crdts/value.ts';
+import { plainNumber } from '../../../core/inspect/reading.ts';
 import type { ApiPlaces, Writes } from '../../types/api-store.ts';
 import { fromJson, type Json, parseJson, toJson } from '../json.ts';
 import { type AskedType, removeKind } from './kinds.ts';
@@ -25,7 +27,7 @@ export const VALUE: Schema = {
 
 export const TYPE: Schema = { ...oneOf(...TYPES), title: 'Type' };
 
-export const ASKED_TYPE: Schema = { ...oneOf(...TYPES, 'list', 'document'), title: 'AskedType' };
+export const ASKED_TYPE: Schema = { ...oneOf(...TYPES, 'list', 'document', 'stock'), title: 'AskedType' };
 
 const TTL: Schema = { ...NUMBER, description: 'Time to live in milliseconds, greater than 0. Default: no expiry.' };
 
@@ -38,7 +40,7 @@ export const PUT_BODY = object({
       'Time to live in milliseconds, greater than 0, or null for none. Default: none, but unchanged fields of a map keep differing ones.',
   },
   'types?': {
-    ...table(oneOf('register', 'counter', 'set')),
+    ...table(oneOf('register', 'counter', 'set', 'stock')),
     description: 'With `type=map`: the types of fields of the value, such as {"votes": "counter"}.',
   },
 });
@@ -48,11 +50,11 @@ const INDEX: Schema = {
   description: 'The index of a list item. A negative index counts from the end.',
 };
 
-/** The body for `operate`. `amount` is for counters; `index`, `to`, `count`, `id` and `after` are for lists. */
+/** The body for `operate`. `amount` is for counters and stocks; `index`, `to`, `count`, `id` and `after` are for lists. */
 export const OPERATION_BODY = object(
   {
-    op: oneOf('add', 'remove', 'insert', 'move'),
-    'amount?': { ...NUMBER, description: 'The integer to add. A negative amount subtracts. Default: 1.' },
+    op: oneOf('add', 'take', 'remove', 'insert', 'move'),
+    'amount?': { ...NUMBER, description: 'The integer to add or take. For a counter, it may be negative. Default: 1.' },
     'value?': VALUE,
     'ttlMs?': TTL,
     'index?': INDEX,
@@ -105,6 +107,9 @@ export function readOne(place: Place<Writes>, type: Exclude<TypeName, ContainerT
       return place.flag(bias(type)).get();
   }
 }
+
+export const stockJson = (place: Place<Writes>): Json =>
+  toJson(plainNumber(new Ledger(place['host'], place.stock().path).amount));
 
 /** Returns all concurrent values of a register, winner first, or undefined if there is no conflict. */
 export function conflictsOf(place: Place<Writes>): Json[] | undefined {
@@ -167,13 +172,17 @@ function adviceForPut(type: AskedType): string {
   return `POST an operation, such as {"op": "${type === 'list' ? 'insert' : 'add'}", "value": …}.`;
 }
 
-/** POST: applies an operation to a counter, set or list. A list can also be addressed as `type=map`. */
+/** POST: applies an operation to a counter, stock, set or list. A list can also be addressed as `type=map`. */
 export function operate(place: Place<Writes>, type: AskedType, body: Body): Writes {
   refuseDocument(type);
   const op = body['op'];
   if (type === 'counter' && op === 'add') {
     checkFields(body, ['op', 'amount']);
     return place.counter().add((body['amount'] ?? 1) as number);
+  }
+  if (type === 'stock' && (op === 'add' || op === 'take')) {
+    checkFields(body, ['op', 'amount']);
+    return place.stock()[op]((body['amount'] ?? 1) as number);
   }
   if (isSet(type) && (op === 'add' || op === 'remove')) {
     checkFields(body, op === 'add' ? ['op', 'value', 'ttlMs'] : ['op', 'value']);
@@ -186,7 +195,7 @@ export function operate(place: Place<Writes>, type: AskedType, body: Body): Writ
   const written = type === 'list' || type === 'map' ? changeList(place.list(), body) : undefined;
   if (written !== undefined) return written;
   const known =
-    'add (counter, set), remove (set, list), insert or move (list). Use PUT for registers, flags and map fields, and DELETE to reset or clear';
+    'add (counter, stock, set), take (stock), remove (set, list), insert or move (list). Use PUT for registers, flags and map fields, and DELETE to reset or clear';
   throw invalidRequest(`A ${type} has no operation ${JSON.stringify(op) ?? 'in the body'}. "op" is ${known}.`);
 }
 
@@ -255,6 +264,7 @@ export function remove(place: Place<Writes>, type: AskedType | undefined): Write
       return place.map().clear();
     case 'list':
     case 'document':
+    case 'stock':
       return removeKind(place, type);
   }
 }

@@ -8,7 +8,7 @@
 import { HearsayError } from '../../../../crdts/error.ts';
 import type { Place } from '../../../../crdts/handles.ts';
 import { expiryAt, groupsIn, type Host, readRecord } from '../../../../crdts/host.ts';
-import { endOfName, fieldPrefix, nameAt, type Path, type TypeName, typed } from '../../../../crdts/path.ts';
+import { endOfName, fieldPrefix, nameAt, type Path, typed } from '../../../../crdts/path.ts';
 import { expiryOf, liveEntries } from '../../../../crdts/record.ts';
 import { EDITED, EDITED_SUFFIX, ID, ID_SUFFIX, ORDER } from '../../../../crdts/row-layout.ts';
 import { setRegister } from '../../../../crdts/types/register.ts';
@@ -19,7 +19,7 @@ import type { BatchingHost, Writes } from '../../types/api-store.ts';
 import { fromAnswer } from '../json.ts';
 import { invalidRequest } from '../request.ts';
 import type { Body } from '../route.ts';
-import { Assignment, type Fields, holds, isFields, isReadable, mismatch, thingsAt, tooMany, typeAt } from './assignment.ts';
+import { Assignment, type Fields, type FieldType, holds, kindAt, isFields, isReadable, mismatch, thingsAt, tooMany, typeAt } from './assignment.ts';
 import { ColumnTypes, idIn } from './column-types.ts';
 import { sharedExpiry } from './expiry.ts';
 import { type AskedType, storedType } from './kinds.ts';
@@ -36,7 +36,7 @@ export function putMap(place: Place<Writes>, body: Body, isMerged: boolean): Wri
   // A counter cannot expire.
   const hasColumns = !expires && isFields(given) && (isMerged || ID in given) && hasOwnId(host, map, given[ID]);
   const named = namedTypes(host, map, given, body);
-  const typeOfNew = (field: string, value: Value): TypeName =>
+  const typeOfNew = (field: string, value: Value): FieldType =>
     named.get(field) ?? (hasColumns ? columns.typeFor(nameAt(map, 0), field, value) : 'register');
   const options = { isMerged, isStrict: isRow, typeOfNew };
   const assignment = new Assignment(host, { ...options, expires });
@@ -57,19 +57,19 @@ export function putMap(place: Place<Writes>, body: Body, isMerged: boolean): Wri
 }
 
 /** Returns the `types` of the given fields. Throws `InvalidRequest`, or `TypeMismatch` if a value or a stored field disagrees. */
-function namedTypes(host: Host<Writes>, map: Path, given: Value, { types = {} }: Body): Map<string, TypeName> {
-  const named = new Map<string, TypeName>();
+function namedTypes(host: Host<Writes>, map: Path, given: Value, { types = {} }: Body): Map<string, FieldType> {
+  const named = new Map<string, FieldType>();
   for (const [field, type] of Object.entries(types as Readonly<Record<string, unknown>>)) {
-    if (type !== 'register' && type !== 'counter' && type !== 'set')
-      throw invalidRequest("Each value of 'types' must be register, counter or set.");
+    if (type !== 'register' && type !== 'counter' && type !== 'set' && type !== 'stock')
+      throw invalidRequest("Each value of 'types' must be register, counter, set or stock.");
     if (!isFields(given) || !Object.hasOwn(given, field)) continue;
     const [key, value] = [nameAt(map, 0), given[field]];
     const isInteger = typeof value === 'bigint' || Number.isSafeInteger(value);
-    if (type === 'set' ? !Array.isArray(value) : type === 'counter' && !isInteger)
+    if (type === 'set' ? !Array.isArray(value) : type !== 'register' && !isInteger)
       throw mismatch(key, field, type, "'types' gives it that type.");
-    const other = thingsAt(host, fieldPrefix(map, field)).find((thing) => typeAt(thing) !== type);
+    const other = thingsAt(host, fieldPrefix(map, field)).find((thing) => kindAt(host, thing) !== type);
     if (other !== undefined) {
-      const text = `The field ${JSON.stringify(field)} of ${JSON.stringify(key)} is a ${typeAt(other)}, not a ${type}. To change its type, delete it first.`;
+      const text = `The field ${JSON.stringify(field)} of ${JSON.stringify(key)} is a ${kindAt(host, other)}, not a ${type}. To change its type, delete it first.`;
       throw new HearsayError('TypeMismatch', text, { key, field });
     }
     named.set(field, type);

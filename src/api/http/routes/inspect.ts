@@ -24,7 +24,7 @@ const SENTENCE: Schema = { ...TEXT, description: 'A human-readable explanation.'
 const RECORD = {
   key: orNull(TEXT),
   'fields?': list(TEXT),
-  type: oneOf(...TYPES.filter((type) => type !== 'map'), 'system'),
+  type: oneOf(...TYPES.filter((type) => type !== 'map'), 'stock', 'system'),
   'element?': VALUE,
   'about?': TEXT,
 };
@@ -47,6 +47,24 @@ const VALUE_OR_SIZE = {
 const KIND = oneOf('value', 'ghost', 'mark');
 const MEMBERS: Schema = orNull(list(ID));
 
+const ACCOUNT = object(
+  {
+    holder: TEXT,
+    name: orNull(TEXT),
+    added: NUMBER,
+    taken: NUMBER,
+    given: NUMBER,
+    received: NUMBER,
+    reclaimed: NUMBER,
+    lost: { ...NUMBER, description: 'What was reclaimed from it.' },
+    paid: { ...NUMBER, description: "What it has paid of other holders' overdrafts." },
+    overdrawn: NUMBER,
+    share: NUMBER,
+    lastMs: orNull(TIME),
+  },
+  { title: 'StockAccount', description: 'The totals of one holder of a stock.' },
+);
+
 const EXPLANATION = object(
   {
     key: TEXT,
@@ -54,8 +72,8 @@ const EXPLANATION = object(
       object({
         ...RECORD,
         'partOf?': {
-          ...oneOf('list', 'document'),
-          description: 'Present if the record is part of a list or a document.',
+          ...oneOf('list', 'document', 'stock'),
+          description: 'Present if the record is part of a list, a document or a stock.',
         },
         isPresent: BOOLEAN,
         'value?': VALUE,
@@ -94,6 +112,7 @@ const EXPLANATION = object(
             atMs: TIME,
           }),
         ),
+        'accounts?': list(ACCOUNT),
       }),
     ),
     next: NEXT,
@@ -385,14 +404,14 @@ const pageInBody = (body: Readonly<Record<string, unknown>>): PageAsked => ({
 /** Encodes a report, including any user values in it. */
 const answer = (plain: object): Answer => ({ json: toJson(plain as Value) });
 
-/** With `type=list` or `document`, the other records of the map are left out, so a page may be short or empty and still have a `next`. */
+/** With `type=list`, `document` or `stock`, the other records of the map are left out, so a page may be short or empty and still have a `next`. */
 async function explain({ store, part, query }: Call): Promise<Answer> {
   const [fields, type] = [query.all('field'), query.text<AskedType>('type')];
   const page = await store.inspect().explain(part, { fields, type: type && storedType(type), ...pageIn(query) });
-  const { items } = page as { readonly items: readonly { readonly fields?: readonly string[] }[] };
+  const { items } = page as { readonly items: readonly { readonly fields?: readonly string[]; readonly type: string }[] };
   const named = items.flatMap((item) => {
     const kinds = (item.fields ?? []).map(kindOfName);
-    if (isInMap(type) && kinds[fields.length] !== type) return [];
+    if (isInMap(type) && (kinds[fields.length] ?? item.type) !== type) return [];
     const partOf = kinds.findLast(isInMap);
     return [{ ...item, ...(partOf && { partOf }) }];
   });

@@ -23,6 +23,7 @@ import { type AskedType, KINDS, kindsField, listIn, storedType, withoutList } fr
 import { CONTENT_PARAMETERS, listContents, listKeys } from '../data/listing.ts';
 import { RAW_MEDIA, rawAnswer } from '../data/raw.ts';
 import { unwrapRead } from '../data/read-body.ts';
+import { refuseLedger, SHORTAGE_CODES } from '../data/stocks.ts';
 import { invalidRequest, type Parameters } from '../request.ts';
 import { type Answer, type Body, type Call, json, type Route } from '../route.ts';
 import { BOOLEAN, COUNT, ID, list, NUMBER, object, orNull, type Schema, TEXT } from '../schema.ts';
@@ -40,6 +41,7 @@ import {
   isSet,
   readOne,
   remove,
+  stockJson,
   tooLarge,
   TYPE,
   VALUE,
@@ -97,12 +99,12 @@ const WRITTEN = object(
   {
     title: 'Written',
     description:
-      '`value` is the sum of a counter. `acknowledged` is present if the request had `w`, and `isSloppy` if it had `sloppy`.',
+      '`value` is the sum of a counter, or what is left of a stock. `acknowledged` is present if the request had `w`, and `isSloppy` if it had `sloppy`.',
   },
 );
 
 const CHANGE = object(
-  { ...PLACE_FIELDS, type: TYPE, 'element?': VALUE, isPresent: BOOLEAN, 'value?': VALUE, 'isDamaged?': BOOLEAN },
+  { ...PLACE_FIELDS, type: ASKED_TYPE, 'element?': VALUE, isPresent: BOOLEAN, 'value?': VALUE, 'isDamaged?': BOOLEAN },
   {
     title: 'Change',
     description: 'The latest state of a changed value. `isPresent` is false if it was deleted, removed or expired.',
@@ -229,7 +231,7 @@ export const KEY_ROUTES: readonly Route[] = [
      * A `PUT` also takes the whole response of a `GET` as its body, and uses its `type`, `value` and `ttlMs`. The URL
      * names the key and field. If there are several `values`, choose one with `type` in the URL.
      *
-     * A `PUT` with the type of a counter, set or list accepts only its current value. Without `type`, the current value
+     * A `PUT` with the type of a counter, stock, set or list accepts only its current value. Without `type`, the current value
      * of a key's only type creates no register.
      *
      * With `type=map`, it writes a [whole map](docs/backend/HTTP-API.md#whole-maps).
@@ -253,6 +255,8 @@ export const KEY_ROUTES: readonly Route[] = [
     method: 'POST',
     /**
      * - `type=counter`: `{ op: "add", amount? }`. The amount is 1 by default, and may be negative.
+     * - `type=stock`: `{ op: "add", amount? }` or `{ op: "take", amount? }`. A take beyond this member's share asks other
+     *   replicas for up to `timeoutMs`. It fails with `SoldOut` or `ShareUnreachable` (409), and then takes nothing.
      * - `type=set`: `{ op: "add", value, ttlMs? }` or `{ op: "remove", value }`.
      * - `type=list`: `{ op: "insert", value, index?, ttlMs? }`, `{ op: "move", index, to }` or
      *   `{ op: "remove", index, count? }`. An insert without `index` appends.
@@ -260,9 +264,9 @@ export const KEY_ROUTES: readonly Route[] = [
      * An index shifts when another client changes the list. `{ op: "remove", id }` and `{ op: "move", id, after }` name
      * items by id instead. `after: null` moves the item to the start.
      */
-    summary: 'Add to a counter or set, remove from a set, or change a list',
+    summary: 'Add to a counter, stock or set, take from a stock, remove from a set, or change a list',
     body: OPERATION_BODY,
-    codes: [...WRITE_CODES, ...VALUE_CODES, 'InvalidAmount', 'ItemUnknown'],
+    codes: [...WRITE_CODES, ...VALUE_CODES, ...SHORTAGE_CODES, 'InvalidAmount', 'ItemUnknown'],
     isBlind: ({ query, body }) => isBlindOperation(query.text<AskedType>('type'), body),
     handle: (call) => change(call, applyOperation),
   },
@@ -373,6 +377,7 @@ async function readFrom(place: Place<Writes>, address: Address, call: Call): Pro
   }
   if (type === undefined) return readAll(place, address, call);
   if (type === 'list') return { ...named(address), type, value: await readWhole(address, type, call) };
+  if (type === 'stock') return { ...named(address), type, value: stockJson(place) };
   if (type === 'document') {
     const documents = await documentsJson(place);
     if (documents.length === 0) throw notFound(address, type);
@@ -395,7 +400,7 @@ async function readAll(place: Place<Writes>, address: Address, { store }: Call):
     // Return the list separately. In one object with other fields, its internal field names would show.
     const others = kinds.filter((kind) => kind !== 'list');
     return [
-      { type, value: toJson(withoutList(value)), ...(others.includes('document') && { kinds: others }) },
+      { type, value: toJson(withoutList(value)), ...(others.some((kind) => kind !== 'map') && { kinds: others }) },
       { type: 'list', value: toJson(listIn(value)) },
     ];
   });
@@ -452,8 +457,10 @@ type Act = (place: Place<Writes>, type: AskedType | undefined, body: Body) => Ch
 /** The steps shared by all writes. */
 function change(call: Call, act: Act): Promise<Answer> {
   const address = addressOf(call);
+  refuseLedger(address.fields);
   return writing(call, async (places) => {
-    const { written, type, value } = changeOnce(call, placeAt(places, address), act);
+    const place = placeAt(places, address);
+    const { written, type, value } = changeOnce(call, place, act);
     const isAsked = call.query.has('w') || call.headers[SESSION_HEADER] !== undefined;
     const receipt = await (isAsked ? written : awaitWrite(written));
     return {
@@ -461,6 +468,8 @@ function change(call: Call, act: Act): Promise<Answer> {
       ...(type && { type }),
       // A guest copy does not know the counter's sum.
       ...(value !== undefined && call.isHint !== true && { value }),
+      // A take may have waited for its share, so the amount is known only now.
+      ...(type === 'stock' && call.method === 'POST' && { value: stockJson(place) }),
       ...receiptOf(call, receipt),
       ...(receipt === UNFINISHED && { isUnfinished: true }),
     };
@@ -506,7 +515,7 @@ function putOf({ query, body }: Call): Put {
 }
 
 function applyOperation(place: Place<Writes>, type: AskedType | undefined, body: Body): Change {
-  if (type === undefined) throw invalidRequest('POST needs a type. Add type=counter, set or list to the URL.');
+  if (type === undefined) throw invalidRequest('POST needs a type. Add type=counter, stock, set or list to the URL.');
   const written = operate(place, type, body);
   // Read the sum now, before any later addition. It is sent only after this addition is durable.
   return { type, written, value: type === 'counter' ? readOne(place, type) : undefined };

@@ -19,6 +19,7 @@ import { fromJson } from '../json.ts';
 import { invalidRequest } from '../request.ts';
 import { type Answer, type Body, type Call, json, type Route } from '../route.ts';
 import { list, NUMBER, object, oneOf, orNull, TEXT } from '../schema.ts';
+import { refuseLedger } from '../data/stocks.ts';
 import { placeAt, VALUE } from '../data/values.ts';
 import { PLACE_FIELDS, PLACE_PARAMETERS } from './keys.ts';
 
@@ -96,6 +97,7 @@ function check(type: Resolvable, fields: readonly string[], body: Body): void {
   if ('ttlMs' in body && 'keep' in body) throw invalidRequest("'ttlMs' applies only to 'value'.");
   if ('element' in body !== (type === 'set-remove-wins'))
     throw invalidRequest("'element' is required for a set, and does not apply to other types.");
+  refuseLedger(fields);
   if (fields.some((field) => kindOfName(field) === 'document'))
     throw invalidRequest('A document merges its own versions. Edit it through its library (Yjs, Automerge).');
 }

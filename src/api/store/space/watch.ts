@@ -13,6 +13,8 @@ import { NO_BYTES } from '../../../../crdts/record.ts';
 import { keyRange, type ParsedPath, type Path, parsePath } from '../../../../crdts/path.ts';
 import type { Clock } from '../../../../crdts/clock.ts';
 import { type Entry, liveEntries } from '../../../../crdts/record.ts';
+import { Ledger } from '../../../../crdts/stock-ledger.ts';
+import { stockRecordAt } from '../../../../crdts/stock-path.ts';
 import type { Value } from '../../../../crdts/value.ts';
 import type { Commit } from '../../../runtime/node/group-commit.ts';
 import { soon } from '../../../platform/system/timers.ts';
@@ -21,12 +23,13 @@ import { check, isCount } from '../../../platform/system/checks.ts';
 import { WATCH_BUFFER_DEFAULT, WATCH_BUFFER_MAX } from '../../../runtime/node/limits.ts';
 import { bothOf, holdsAll, type Prefixes } from '../../../core/cluster/prefixes.ts';
 import { placeOfCorrupt } from '../../../core/inspect/names.ts';
-import { valueOf } from '../../../core/inspect/reading.ts';
+import { plainNumber, valueOf } from '../../../core/inspect/reading.ts';
 import { untagged } from '../../../core/quorum/space-tag.ts';
 import {
   decodePosition,
   encodePosition,
   Feed,
+  type FeedItem,
   type FeedPage,
   type FeedPositions,
   type FeedSource,
@@ -218,12 +221,17 @@ export class Watch implements AsyncIterableIterator<WatchItem, undefined> {
     if (page === null) return [];
     const { before, after } = page;
     const { tag } = this.#host;
-    const last = page.items.at(-1);
+    const reported = withStocksOnce(page.items);
+    const last = reported.at(-1);
     const items: WatchItem[] = [];
-    for (const item of page.items) {
+    for (const item of reported) {
       const position = item === last ? after : before;
       if (item.type === 'state') {
-        const change = changeOf(item.path, item.entries, this.#host.nowMs(), position, tag);
+        const stock = stockRecordAt(item.path)?.map;
+        const change =
+          stock === undefined
+            ? changeOf(item.path, item.entries, this.#host.nowMs(), position, tag)
+            : stockChangeOf(this.#host.source, stock, item.path, position, tag);
         // A listing omits absent records, such as expired ones.
         if (change.isPresent || !this.#isListing) items.push(change);
       } else {
@@ -288,6 +296,35 @@ function changeOf(path: Path, entries: readonly Entry[], nowMs: number, position
   return Object.defineProperty(change, 'value', {
     get: () => (value ??= readStored(path, () => valueOf(parsePath(path).type, entries, nowMs))),
     enumerable: true,
+  });
+}
+
+/** Keeps one record of each stock whose amount may have changed. A transfer between holders leaves it as it is. */
+function withStocksOnce(items: readonly FeedItem[]): FeedItem[] {
+  const maps = new Set<Path>();
+  return items.filter((item) => {
+    const record = item.type === 'state' ? stockRecordAt(item.path) : null;
+    if (record === null) return true;
+    return !record.line?.other && !maps.has(record.map) && maps.add(record.map);
+  });
+}
+
+/** `path` is that of any record of the stock. Throws `RecordDamaged`. */
+function stockChangeOf(source: FeedSource, map: Path, path: Path, position: Clock, tag: string): WatchChange {
+  const scan = (start: Path, end: Path): [Path, readonly Entry[]][] =>
+    Array.from(source.records(start, end), ([each, { entries }]) => [each, entries]);
+  const { exists, amount } = new Ledger({ scan }, map);
+  const { key, fields } = placeIn(path);
+  return visible({
+    type: 'stock',
+    key,
+    fields: fields.slice(0, -1),
+    isPresent: exists,
+    ...(exists && { value: plainNumber(amount) }),
+    state: `${map}\0stock ${exists && amount}`,
+    get clock() {
+      return tag + textOf(position);
+    },
   });
 }
 

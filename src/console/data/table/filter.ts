@@ -1,5 +1,5 @@
 /** A filter by value, and its form in the URL. It ignores case, and looks inside sets, arrays and objects. */
-import type { TypeName, Value } from '../../../api/client/index.ts';
+import type { Value } from '../../../api/client/index.ts';
 import { fromAnswer } from '../../../api/http/json.ts';
 import type { Params } from '../../router.ts';
 import { TYPE_LABELS } from '../place.ts';
@@ -27,7 +27,7 @@ export interface Filter {
 export function filterOf({ column = '', test = '', value = '' }: Params): Filter | undefined {
   const [, type = '', field = ''] = /^([^:]*):(.*)$/s.exec(column) ?? [];
   const filter: Filter = {
-    column: Object.hasOwn(TYPE_LABELS, type) ? { field, type: type as TypeName } : undefined,
+    column: Object.hasOwn(TYPE_LABELS, type) ? { field, type: type as Column['type'] } : undefined,
     test: Object.hasOwn(TESTS, test) ? (test as Filter['test']) : 'contains',
     text: value,
   };
@@ -61,11 +61,11 @@ export function matcherOf({ column, test, text }: Filter, prefix: string): (row:
   };
 }
 
-/** A counter that was never written is 0, and a flag is off. */
+/** A counter or stock that was never written is 0, and a flag is off. */
 function valueIn(row: Row, column: Column): unknown {
   const cell = cellAt(row, column);
   if (cell !== undefined) return cell.value;
-  return column.type === 'counter' ? 0 : column.type.startsWith('flag') ? false : undefined;
+  return ['counter', 'stock'].includes(column.type) ? 0 : column.type.startsWith('flag') ? false : undefined;
 }
 
 const leavesOf = (value: Value): Value[] =>

@@ -101,7 +101,7 @@ export function Grid({ prefix, rows: live, empty, onSaved }: GridProps): Compone
     return html`<td key=${name} class=${canEdit ? 'editable' : ''} aria-readonly=${!canEdit} ...${common(spot, isActive)}
       onClick=${canEdit ? onClick : undefined}><div class="cell">
       ${cell?.hasConflict && html`<a class="badge warn" tabindex="-1" href=${hrefOf('why', paramsOf(place))}>conflict</a> `}
-      ${canEdit || !cell ? contentOf(column, cell) : html`<a class="cell-open" tabindex="-1" href=${hrefTo(place)}>${contentOf(column, cell)}</a>`}
+      ${canEdit || (!cell && column.type !== 'stock') ? contentOf(column, cell) : html`<a class="cell-open" tabindex="-1" href=${hrefTo(place)}>${contentOf(column, cell)}</a>`}
     </div></td>`;
   };
 
@@ -130,7 +130,7 @@ export function Grid({ prefix, rows: live, empty, onSaved }: GridProps): Compone
 }
 
 function contentOf(column: Column, cell: Cell | undefined): ComponentChildren {
-  if (cell === undefined) return column.type === 'counter' && html`<span class="mono muted">0</span>`;
+  if (cell === undefined) return ['counter', 'stock'].includes(column.type) && html`<span class="mono muted">0</span>`;
   if (cell.value === undefined) return html`<i class="muted">large</i>`;
   const value = fromAnswer(cell.value);
   if (!isSet(column)) return valueOf(value);

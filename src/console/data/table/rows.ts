@@ -11,7 +11,7 @@ import { byName } from '../text.ts';
 
 export interface Column {
   readonly field: string;
-  readonly type: TypeName;
+  readonly type: TypeName | 'stock';
 }
 
 export interface Cell extends Column {
@@ -84,8 +84,16 @@ export function columnsOf(rows: readonly Row[]): { readonly columns: Column[]; r
   return { columns, omitted: uses.size - columns.length };
 }
 
-const readRows = async (space: RemoteSpace, query: object, signal: AbortSignal): Promise<Page<Row>> =>
-  (await space.request<Page<Row>>('GET', '/v1/rows', { query: { ...query }, signal })).json;
+/** The node gives a stock as a map with `kinds`. Here it is a type of its own. */
+const withStocks = (row: Row): Row => ({
+  ...row,
+  fields: row.fields.map((cell) => ('kinds' in cell ? { ...cell, type: 'stock' } : cell)),
+});
+
+async function readRows(space: RemoteSpace, query: object, signal: AbortSignal): Promise<Page<Row>> {
+  const { json } = await space.request<Page<Row>>('GET', '/v1/rows', { query: { ...query }, signal });
+  return { ...json, items: json.items.map(withStocks) };
+}
 
 /**
  * A response can have few rows, because its other keys are not rows or its values are large. So a page takes up to
@@ -111,7 +119,7 @@ export const listingOf = (space: RemoteSpace, prefix: string, signal: AbortSigna
 /** Returns undefined if the row does not exist. */
 export async function readRow(space: RemoteSpace, key: string): Promise<Row | undefined> {
   const { json: row } = await space.request<Row>('GET', `/v1/rows/${keySegment(key)}`);
-  return isRow(row) ? row : undefined;
+  return isRow(row) ? withStocks(row) : undefined;
 }
 
 /** Yields all rows under `prefix`, a page at a time. Only a nested map can lack its value. */

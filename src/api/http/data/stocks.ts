@@ -1,0 +1,38 @@
+/**
+ * What the data routes know about stocks. A stock changes only by `add`, `take` and a delete.
+ *
+ * A client cannot assign an amount: it may have read it before the last sale, and writing it back would offer the sold
+ * items again. So a write that repeats the amount changes nothing, and any other is refused.
+ */
+import { HearsayError } from '../../../../crdts/error.ts';
+import type { Host } from '../../../../crdts/host.ts';
+import { nameAt, type Path } from '../../../../crdts/path.ts';
+import { Ledger } from '../../../../crdts/stock-ledger.ts';
+import { isStockField } from '../../../../crdts/stock-path.ts';
+import type { Value } from '../../../../crdts/value.ts';
+import { invalidRequest } from '../request.ts';
+
+/** The errors of a take. An earlier attempt with the same idempotency key can be their cause. */
+export const SHORTAGE_CODES = ['SoldOut', 'ShareUnreachable'];
+
+export const hasStock = (host: Host<unknown>, map: Path): boolean => new Ledger(host, map).exists;
+
+export const isWhole = (value: unknown): value is number | bigint =>
+  typeof value === 'bigint' || Number.isSafeInteger(value);
+
+/** Throws `TypeMismatch` unless `value` is the amount of the stock in the map at `map`. */
+export function checkUnchanged(host: Host<unknown>, map: Path, value: Value | undefined, field?: string): void {
+  const { amount } = new Ledger(host, map);
+  if (isWhole(value) && BigInt(value) === amount) return;
+  const key = nameAt(map, 0);
+  const place = field === undefined ? 'The value' : `The field ${JSON.stringify(field)}`;
+  const text = `${place} of ${JSON.stringify(key)} is a stock with ${amount} left, and cannot be set. Add to it or take from it, or leave it out.`;
+  throw new HearsayError('TypeMismatch', text, { key, ...(field !== undefined && { field }) });
+}
+
+/** Throws `InvalidRequest` if one of the fields is a record of a stock. */
+export function refuseLedger(fields: readonly string[]): void {
+  const field = fields.find(isStockField);
+  if (field === undefined) return;
+  throw invalidRequest(`The field ${JSON.stringify(field)} is part of a stock. Use type=stock to add, take or delete.`);
+}

@@ -1,0 +1,88 @@
+/**
+ * Explains a stock as one value. Its ledger (crdts/stock-path.ts) becomes one account per holder:
+ *
+ *     till    added 5, taken 1, given 2     share 2
+ *     cellar  received 2, taken 3           share 0, overdrawn by 1
+ */
+import { endOfPrefix, type Path } from '../../../crdts/path.ts';
+import type { Entry } from '../../../crdts/record.ts';
+import { Ledger } from '../../../crdts/stock-ledger.ts';
+import { type Line, stockPrefix, stockRecordAt } from '../../../crdts/stock-path.ts';
+import { wallMsOf } from '../../../crdts/timestamp.ts';
+import { counterValue } from '../../../crdts/types/counter.ts';
+import { isOn } from '../../../crdts/types/toggle.ts';
+import { plainNumber } from './reading.ts';
+import type { ExplainedRecord, StockAccount } from './reports.ts';
+import { nameOf, type Subject } from './subject.ts';
+import { validatedRows } from './validated-rows.ts';
+
+type Account = { -readonly [Name in keyof StockAccount]: StockAccount[Name] };
+type Column = 'added' | 'taken' | 'given' | 'received' | 'reclaimed' | 'lost' | 'paid';
+
+/** The columns that a line raises: that of its writer, and that of the other holder. */
+const COLUMNS: Readonly<Record<Line['sign'], readonly [Column, Column?]>> = {
+  '+': ['added'],
+  '-': ['taken'],
+  '>': ['given', 'received'],
+  '<': ['reclaimed', 'lost'],
+  '!': ['paid'],
+};
+
+const NOTHING = { added: 0, taken: 0, given: 0, received: 0, reclaimed: 0, lost: 0, paid: 0, lastMs: null };
+
+const RULE = 'the amount is divided into shares, and each holder takes only from its own';
+
+/** The accounts of a deleted stock are those from before its last delete. Throws `RecordDamaged`. */
+export function stockStory(
+  subject: Subject,
+  map: Path,
+): Pick<ExplainedRecord, 'isPresent' | 'value' | 'rule' | 'accounts'> {
+  const start = stockPrefix(map);
+  const rows = Array.from(
+    validatedRows(subject.engine, start, endOfPrefix(start)),
+    ([path, { entries }]) => [path, entries] as const,
+  );
+  const ledger = new Ledger({ scan: () => rows }, map);
+  const accounts = new Map<string, Account>();
+  const accountOf = (holder: string): Account => {
+    const account = accounts.get(holder) ?? {
+      holder,
+      name: nameOf(subject.identity, holder),
+      ...NOTHING,
+      share: Number(ledger.shareOf(holder)),
+      overdrawn: Number(ledger.debtOf(holder) + ledger.paidFor(holder)),
+    };
+    accounts.set(holder, account);
+    return account;
+  };
+  for (const [{ writer, sign, other }, entries] of currentLines(map, rows)) {
+    const [amount, [own, others], account] = [Number(counterValue(entries)), COLUMNS[sign], accountOf(writer)];
+    account[own] += amount;
+    if (others !== undefined) accountOf(other)[others] += amount;
+    for (const { time } of entries) account.lastMs = Math.max(account.lastMs ?? 0, wallMsOf(time));
+  }
+  return {
+    isPresent: ledger.exists,
+    ...(ledger.exists && { value: plainNumber(ledger.amount) }),
+    rule: RULE,
+    accounts: [...accounts.values()],
+  };
+}
+
+/** Returns the lines of the open generations, or else those of the last one. */
+function currentLines(
+  map: Path,
+  rows: readonly (readonly [Path, readonly Entry[]])[],
+): (readonly [Line, readonly Entry[]])[] {
+  const open = new Set<number>();
+  const lines: (readonly [Line, readonly Entry[]])[] = [];
+  let last = 0;
+  for (const [path, entries] of rows) {
+    const record = stockRecordAt(path);
+    if (record?.map !== map) continue;
+    last = Math.max(last, record.generation);
+    if (record.line !== null) lines.push([record.line, entries]);
+    else if (isOn(entries, 0)) open.add(record.generation);
+  }
+  return lines.filter(([{ generation }]) => (open.size > 0 ? open.has(generation) : generation === last));
+}
