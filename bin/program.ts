@@ -17,6 +17,7 @@ import { defineMonitor } from './definitions/monitor.ts';
 import { defineNode } from './definitions/node.ts';
 import { defineShell } from './definitions/shell.ts';
 import { defineSpaces } from './definitions/spaces.ts';
+import { defineStock } from './definitions/stock.ts';
 import { defineWhy } from './definitions/inspect.ts';
 import { jsonError } from './failure.ts';
 
@@ -61,6 +62,7 @@ export function createProgram(version: string, isJson = false): Command {
   defineMirror(program);
   program.commandsGroup('Reading and writing:');
   defineData(program);
+  defineStock(program);
   defineFiles(program);
   defineShell(program, (isLineJson) => createProgram(version, isLineJson));
   program.commandsGroup('Compare-and-set, locks and queues:');

@@ -6,6 +6,7 @@
 import { stripVTControlCharacters } from 'node:util';
 import type { Link, Member, Status, Target, Usage } from '../../src/api/client/index.ts';
 import * as diagnosis from '../../src/api/diagnosis/diagnosis.ts';
+import { stockProblemsOf } from '../../src/api/diagnosis/stock.ts';
 import { agreementFacts, agreementProblemsOf } from '../agreement-text.ts';
 import { FEED_HEAD, feedRows } from '../feeds-text.ts';
 import { bytesText, equalText, lagText, membershipText, namesOf, secondsText, trafficText } from '../format.ts';
@@ -38,6 +39,7 @@ export function statusLines(status: StatusWithUsage, rows = 0, columns = 80): st
     ...clockTroubleOf(status),
     ...agreementProblemsOf(status),
     ...spacesProblemLines(status),
+    ...stockLines(status, 'bad'),
   ];
   const top = [...problems.map((text) => paint(`! ${text}`, 'red')), ...facts(factsOf(status))];
   const others = othersOf(members);
@@ -104,11 +106,15 @@ function factsOf(status: StatusWithUsage): (readonly [string, string])[] {
       : [['peers', summary(links)] as const, ['network', networkText(status)] as const]),
     ...agreementFacts(status),
     ...spacesFacts(status),
+    ...stockLines(status, 'warning').map((text) => ['stock', text] as const),
     ...(status.blockedBy.length === 0
       ? []
       : [['deletes', `tombstones are kept until they reach ${blockers(status)}`] as const]),
   ];
 }
+
+const stockLines = (status: Status, wanted: 'bad' | 'warning'): string[] =>
+  stockProblemsOf(status).flatMap(({ state, text, todo }) => (state === wanted ? [`${text} ${todo}`] : []));
 
 /** An older count is shown with its age. */
 const FRESH_MS = 5_000;

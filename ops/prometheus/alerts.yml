@@ -195,3 +195,17 @@ groups:
         labels: { severity: ticket }
         annotations:
           summary: "The change feed {{ $labels.feed }} is {{ $value | humanizeDuration }} behind"
+      - alert: HearsayStockOverdrawn
+        expr: >-
+          max by (job) (hearsay_stocks_unpaid) > 0
+          or max by (job) (hearsay_stocks_overdrawn) > max by (job) (max_over_time(hearsay_stocks_overdrawn[1h] offset 1h))
+        for: 1m
+        labels: { severity: ticket }
+        annotations:
+          summary: "A share was spent twice. Stocks with an overdraft: {{ $value }}"
+      - alert: HearsayStockStranded
+        expr: max by (job) (hearsay_stocks_stranded) > 0
+        for: 15m
+        labels: { severity: ticket }
+        annotations:
+          summary: "Replicas that are gone hold shares. Stocks affected: {{ $value }}"

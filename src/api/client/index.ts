@@ -79,9 +79,10 @@ export {
   type TokenOptions,
 } from './client.ts';
 export type { SpacesSummary } from '../../core/spaces/summary.ts';
+export type { Reclaimed, StockReport, StockShare } from '../../core/stock/reports.ts';
 export type { BatchOperation, RowOperation } from './batch.ts';
 export type { ShardedKeys } from './sharded.ts';
-export type { BackupOptions, ListOptions, RemoteSession, RemoteSpace, ReportPage } from './space.ts';
+export type { BackupOptions, ListOptions, ReclaimOptions, RemoteSession, RemoteSpace, ReportPage } from './space.ts';
 export type { Placement, RemoteSpaces, SpaceChange, SpaceLocation, SpaceNames } from './spaces.ts';
 export type { FileDownload, FileGetOptions, FileProgress, FilePutOptions, RemoteFile, RemoteFiles } from './files.ts';
 export type { LeftRecord, MoveOptions, MoveResult } from './move.ts';
@@ -97,6 +98,7 @@ export {
   type RemotePlace,
   type RemoteRegister,
   type RemoteSet,
+  type RemoteStock,
   type TtlOption,
   type WriteOptions,
 } from './places.ts';

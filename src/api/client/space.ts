@@ -15,6 +15,7 @@ import type {
   RecordDigests,
   VerifyEvent,
 } from '../../core/inspect/reports.ts';
+import type { Reclaimed, StockReport } from '../../core/stock/reports.ts';
 import type { Copies, ExportedItem, ImportResult, ListedKey, Page, Resolution, Written } from '../types/responses.ts';
 import type { AgreedKey, HeldLock, LeaseHandle, LockOptions, Queue } from '../../runtime/coordination/coordination.ts';
 import { type BatchOperation, sendBatch } from './batch.ts';
@@ -31,6 +32,7 @@ import {
   RemotePlace,
   type RemoteRegister,
   type RemoteSet,
+  type RemoteStock,
   type WriteOptions,
 } from './places.ts';
 import {
@@ -41,7 +43,7 @@ import {
   type Requests,
   SessionRequests,
 } from './requests.ts';
-import { type SendOptions, truncated } from './http.ts';
+import { type Query, type SendOptions, truncated } from './http.ts';
 import { RemoteRows } from './rows.ts';
 import type { Sender } from './sender.ts';
 import { ask } from './waits.ts';
@@ -66,6 +68,10 @@ export class Keys {
 
   counter(key: string): RemoteCounter {
     return this.key(key).counter();
+  }
+
+  stock(key: string): RemoteStock {
+    return this.key(key).stock();
   }
 
   flag(key: string, options?: BiasOption): RemoteFlag {
@@ -108,6 +114,15 @@ export class RemoteSession extends Keys {
   batch(operations: readonly BatchOperation[], options?: WriteOptions): Promise<Written> {
     return sendBatch(this.#requests, operations, options);
   }
+}
+
+export interface ReclaimOptions extends CallOptions {
+  /** Only the stocks whose keys begin with this. */
+  readonly prefix?: string | undefined;
+  /** Reports what would move, and changes nothing. */
+  readonly dryRun?: boolean | undefined;
+  /** How long to wait for other members, in ms. Default: 5,000. */
+  readonly timeoutMs?: number | undefined;
 }
 
 export interface ListOptions extends PageOptions, CallOptions {
@@ -166,7 +181,23 @@ export class RemoteSpace extends Keys {
     return sendBatch(new PlainRequests(this.#sender), operations, options);
   }
 
+  /**
+   * Moves the shares of a lost holder to the node. It needs admin rights. What the holder has taken unseen becomes an
+   * overdraft. Throws `MemberAlive`, `QuorumNotReached`.
+   */
+  async reclaimStock(holder: string, { prefix, dryRun, timeoutMs, signal }: ReclaimOptions = {}): Promise<Reclaimed> {
+    const options = { query: { timeoutMs }, body: { holder, prefix, dryRun }, waitMs: timeoutMs, signal };
+    return (await this.request<Reclaimed>('POST', '/v1/reclaim', options)).json;
+  }
+
   // ---------------------------------------------------------------- listing and watching
+
+  /** Yields the stocks under `prefix`, with their shares. Makes one request per page. */
+  stocks(prefix = '', { signal }: CallOptions = {}): AsyncGenerator<StockReport, void> {
+    const page = async (query: Query): Promise<Page<StockReport>> =>
+      (await this.request<Page<StockReport>>('GET', '/v1/stocks', { query: { prefix, ...query }, signal })).json;
+    return itemsOf(page, {});
+  }
 
   /** Lists the keys that begin with `prefix`, one item for each type under a key. Makes one request per page. */
   async *keys(prefix = '', options: ListOptions = {}): AsyncGenerator<ListedKey, void> {

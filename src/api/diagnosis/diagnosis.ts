@@ -9,6 +9,7 @@ import type { AgreementReport } from '../../runtime/coordination/operator.ts';
 import type { Status } from '../types/responses.ts';
 import { bytesText, counted } from './text.ts';
 import { spacesProblemsOf } from './spaces.ts';
+import { stockProblemsOf } from './stock.ts';
 
 export interface Finding {
   /** What was checked, such as `node` or `clocks`. */
@@ -50,6 +51,7 @@ export function diagnose({ status, disk, openFilesMax }: NodeFacts, quote: Quote
     members: status === null ? [] : checkMemberVersions(status),
     agreement: status === null ? [] : checkAgreement(status, quote),
     spaces: status === null ? [] : checkSpaces(status, quote),
+    stock: status === null ? [] : stockProblemsOf(status),
     'sign-in':
       status?.oidc === undefined
         ? []

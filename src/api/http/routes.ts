@@ -24,6 +24,7 @@ import { SPACE_USAGE_ROUTE, USAGE_ROUTES } from './routes/usage.ts';
 import { RESOLVE_ROUTE } from './routes/resolve.ts';
 import { SIGN_IN_ROUTE } from './routes/sign-in.ts';
 import { ROW_ROUTES } from './routes/rows.ts';
+import { STOCK_ROUTES } from './routes/stocks.ts';
 import { USER_TOKEN_ROUTES } from './routes/user-tokens.ts';
 
 let document: Uint8Array | undefined;
@@ -43,6 +44,7 @@ const DATA_ROUTES = [
   ...KEY_ROUTES,
   RESOLVE_ROUTE,
   ...ROW_ROUTES,
+  ...STOCK_ROUTES,
   BATCH_ROUTE,
   ...FILE_ROUTES,
   ...INSPECT_ROUTES,
@@ -54,6 +56,7 @@ export const ROUTES: readonly Route[] = [
   ...KEY_ROUTES,
   RESOLVE_ROUTE,
   ...ROW_ROUTES,
+  ...STOCK_ROUTES,
   BATCH_ROUTE,
   ...FILE_ROUTES,
   ...AGREED_ROUTES,

@@ -21,7 +21,7 @@ type Column = 'added' | 'taken' | 'given' | 'received' | 'reclaimed' | 'lost' | 
 
 /** The columns that a line raises: that of its writer, and that of the other holder. */
 const COLUMNS: Readonly<Record<Line['sign'], readonly [Column, Column?]>> = {
-  '+': ['added'],
+  '+': ['added', 'received'],
   '-': ['taken'],
   '>': ['given', 'received'],
   '<': ['reclaimed', 'lost'],
@@ -58,7 +58,9 @@ export function stockStory(
   for (const [{ writer, sign, other }, entries] of currentLines(map, rows)) {
     const [amount, [own, others], account] = [Number(counterValue(entries)), COLUMNS[sign], accountOf(writer)];
     account[own] += amount;
-    if (others !== undefined) accountOf(other)[others] += amount;
+    // An addition can go straight to another holder.
+    if (sign === '+' && other !== '') account.given += amount;
+    if (others !== undefined && other !== '') accountOf(other)[others] += amount;
     for (const { time } of entries) account.lastMs = Math.max(account.lastMs ?? 0, wallMsOf(time));
   }
   return {

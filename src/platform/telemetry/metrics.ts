@@ -16,6 +16,7 @@ import { API, NETWORK } from './metrics/network.ts';
 import { PEERS } from './metrics/peers.ts';
 import { SYNC } from './metrics/replication.ts';
 import { SPACES } from './metrics/spaces.ts';
+import { STOCK } from './metrics/stock.ts';
 import { IDENTITY, STORAGE, WRITES } from './metrics/store.ts';
 
 /** The sections of docs/reference/METRICS.md, in order. */
@@ -27,6 +28,7 @@ export const METRICS_BY_PART: ReadonlyMap<string, readonly Metric[]> = new Map([
   ['Discovery and connections', NETWORK],
   ['HTTP API', API],
   ['Storage', STORAGE],
+  ['Stocks', STOCK],
   ['Agreement (only while it is on)', AGREEMENT],
   ['Spaces (only once they are enabled)', SPACES],
   ['Change feeds (only if there are any)', FEEDS],

@@ -27,6 +27,7 @@ Each route lists its own [error codes](docs/reference/ERRORS.md). These are not 
 const SECTIONS: Readonly<Record<string, string>> = {
   Keys: 'keys batch watch documents copies resolve',
   Rows: 'rows',
+  Stocks: 'stocks reclaim',
   Files: 'files',
   Spaces: 'spaces space-changes reauthorize placement',
   'Change feeds': 'feeds feed-sessions',

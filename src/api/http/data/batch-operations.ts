@@ -15,7 +15,7 @@ import { BOOLEAN, list, object, oneOf, type Schema, TEXT } from '../schema.ts';
 import { checkKey } from '../server/callers.ts';
 import type { AskedType } from './kinds.ts';
 import { isBlindPut, putValue } from './put.ts';
-import { EDITS, editsOf, POSITIONS, rowWriteOf } from './row-writing.ts';
+import { EDITS, POSITIONS, rowWriteOf, writeRow } from './row-writing.ts';
 import { refuseLedger } from './stocks.ts';
 import {
   checkFields,
@@ -96,9 +96,5 @@ function rowStep(key: string, body: Body, caller: Call['caller']): Step {
   checkFields(body, ['op', 'edits', 'positions']);
   if (!('edits' in body)) throw invalidRequest("An insert or update of a row needs 'edits'.");
   const write = rowWriteOf(key, body, caller);
-  const apply = (places: ApiPlaces): unknown => {
-    const host = places.key(key)['host'];
-    return host.write(editsOf(places, host, write));
-  };
-  return { isBlind: false, apply };
+  return { isBlind: false, apply: (places) => writeRow(places, write) };
 }

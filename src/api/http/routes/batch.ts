@@ -3,11 +3,11 @@
  * those of any write, and see the batch as a whole. data/batch-operations.ts has the operations.
  */
 import { HearsayError } from '../../../../crdts/error.ts';
-import { Refusal } from '../../../core/quorum/operations.ts';
-import type { ApiPlaces, BatchingHost, Writes } from '../../types/api-store.ts';
+import type { ApiView, BatchingHost, Written } from '../../types/api-store.ts';
 import { OPERATION, type Step, stepOf } from '../data/batch-operations.ts';
 import { withReadBudget } from '../data/read-budget.ts';
-import { OPERATION_HEADER, SESSION_ANSWER, WRITE_HEADERS, WRITE_PARAMETERS, writing } from '../demands.ts';
+import { SHORTAGE_CODES } from '../data/stocks.ts';
+import { orEarlierAttempt, SESSION_ANSWER, WRITE_HEADERS, WRITE_PARAMETERS, writing } from '../demands.ts';
 import { type Answer, type Body, type Call, json, type Route } from '../route.ts';
 import { BOOLEAN, ID, list, object, TEXT } from '../schema.ts';
 import { receiptOf, VALUE_CODES, WRITE_CODES } from './keys.ts';
@@ -16,7 +16,7 @@ import { receiptOf, VALUE_CODES, WRITE_CODES } from './keys.ts';
 const OPERATIONS_MAX = 1_000;
 
 /** The errors that an earlier attempt of the same batch can cause, by what it wrote. */
-const STATE_CODES = ['BatchTooLarge', 'ItemUnknown', 'NotFound', 'RowExists', 'TypeMismatch'];
+const STATE_CODES = ['BatchTooLarge', 'ItemUnknown', 'NotFound', 'RowExists', 'TypeMismatch', ...SHORTAGE_CODES];
 
 export const BATCH_ROUTE: Route = {
   method: 'POST',
@@ -53,18 +53,12 @@ function batch(call: Call): Promise<Answer> {
 const stepsOf = (call: Call): Step[] =>
   (call.body['operations'] as readonly Body[]).map((operation, at) => naming(at, () => stepOf(operation, call)));
 
-function applyOnce({ headers }: Call, places: ApiPlaces, steps: readonly Step[]): Writes {
-  const root = places.key('');
-  const host = root['host'] as BatchingHost;
-  const limited = withReadBudget(host);
-  try {
-    return host.batch(() => steps.forEach(({ apply }, at) => naming(at, () => apply(limited))));
-  } catch (error) {
-    const mayBeRetry = headers[OPERATION_HEADER] !== undefined && error instanceof HearsayError;
-    if (!mayBeRetry || !STATE_CODES.includes(error.code)) throw error;
-    // ⚑ try-once: no record has this path, so a retry succeeds only if the clock has the whole first attempt.
-    return host.write([new Refusal(root['prefix'], error)]);
-  }
+function applyOnce(call: Call, places: ApiView, steps: readonly Step[]): Promise<Written> {
+  const compose = (): void => {
+    const limited = withReadBudget(places.key('')['host'] as BatchingHost);
+    steps.forEach(({ apply }, at) => naming(at, () => apply(limited)));
+  };
+  return orEarlierAttempt(call, places, STATE_CODES, () => places.withStock(compose));
 }
 
 /** Adds the index of the operation to the errors of `run`. */

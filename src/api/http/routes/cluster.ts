@@ -144,6 +144,13 @@ const STATUS: Schema = object(
     'agreement?': REPORT,
     'spaces?': SPACES_SUMMARY,
     'feeds?': list(FEED_STATUS),
+    'stock?': object(
+      { overdrawn: COUNT, unpaid: COUNT, stranded: COUNT },
+      {
+        description:
+          'Present on a member with something to report. It counts the stocks with an overdraft, with one that is not covered yet, and with a share of a replica that has left or was removed.',
+      },
+    ),
     'oidc?': PROVIDER_STATUS,
     'oidcProviders?': list(PROVIDER_STATUS),
     'leafCount?': {

@@ -14,7 +14,7 @@ import { keyRange, type ParsedPath, type Path, parsePath } from '../../../../crd
 import type { Clock } from '../../../../crdts/clock.ts';
 import { type Entry, liveEntries } from '../../../../crdts/record.ts';
 import { Ledger } from '../../../../crdts/stock-ledger.ts';
-import { stockRecordAt } from '../../../../crdts/stock-path.ts';
+import { isTransferPath, stockRecordAt } from '../../../../crdts/stock-path.ts';
 import type { Value } from '../../../../crdts/value.ts';
 import type { Commit } from '../../../runtime/node/group-commit.ts';
 import { soon } from '../../../platform/system/timers.ts';
@@ -303,9 +303,9 @@ function changeOf(path: Path, entries: readonly Entry[], nowMs: number, position
 function withStocksOnce(items: readonly FeedItem[]): FeedItem[] {
   const maps = new Set<Path>();
   return items.filter((item) => {
-    const record = item.type === 'state' ? stockRecordAt(item.path) : null;
-    if (record === null) return true;
-    return !record.line?.other && !maps.has(record.map) && maps.add(record.map);
+    if (item.type !== 'state') return true;
+    const map = stockRecordAt(item.path)?.map;
+    return map === undefined || (!isTransferPath(item.path) && !maps.has(map) && maps.add(map));
   });
 }
 

@@ -1,0 +1,116 @@
+/** `hearsay stock`: adds to a stock and takes from it, shows its shares, and reclaims those of a lost replica. */
+import { keySegment, type StockReport, type StockShare } from '../../src/api/client/index.ts';
+import { holderName, isOutOfReach, RECLAIM_RISK } from '../../src/api/diagnosis/stock.ts';
+import { counted } from '../../src/api/diagnosis/text.ts';
+import { confirm } from '../confirm.ts';
+import { EXIT, Failure, usageFailure } from '../failure.ts';
+import { PREFIX_MIN } from '../members.ts';
+import { type Json, note, oneLine, print, printJson, valueText } from '../output.ts';
+import { itemsOf, type PageOptions, rowsText } from '../records.ts';
+import { type NodeOptions, type Source, sourceOf } from '../source.ts';
+import { SHARE_HEAD, shareRow, sharesText, stockPlace } from '../stock-text.ts';
+import { warnOfWildcards } from '../wildcards.ts';
+import { ask, type PlaceOptions, placeQuery } from './data.ts';
+import { checkOtherTypes } from './other-types.ts';
+
+export async function change(op: 'add' | 'take', key: string, amount: number, options: PlaceOptions): Promise<void> {
+  // A take never creates a stock.
+  const warnOfOtherTypes = op === 'add' ? checkOtherTypes(key, 'stock', options) : undefined;
+  const answer = await ask<{ value: Json }>(options, 'POST', key, placeQuery(options, 'stock'), { op, amount });
+  await (options.json ? printJson(answer) : print(valueText(answer.value)));
+  await warnOfOtherTypes?.();
+}
+
+export async function shares(key: string, options: PlaceOptions): Promise<void> {
+  await using source = await sourceOf(options);
+  const stock = await source.ask<StockReport>('GET', `/v1/stocks/${keySegment(key)}`, { field: options.field });
+  if (options.json) return printJson(stock);
+  for (const line of rowsText(SHARE_HEAD, stock.shares.map(shareRow))) await print(line);
+  note(`${stock.amount} left.`);
+}
+
+export interface ListOptions extends NodeOptions, PageOptions {
+  readonly problems?: boolean;
+}
+
+const hasProblem = ({ shares: all }: StockReport): boolean =>
+  all.some((each) => each.overdraft > 0 || isOutOfReach(each));
+
+export async function list(prefix: string, { json, problems, ...options }: ListOptions): Promise<void> {
+  await using source = await sourceOf(options);
+  const stocks = itemsOf(async (page) => {
+    type Page = { readonly items: readonly StockReport[]; readonly next: string | null };
+    const { items, next } = await source.ask<Page>('GET', '/v1/stocks', { prefix, ...page });
+    return { items: problems ? items.filter(hasProblem) : items, next };
+  }, options);
+  const rows: string[][] = [];
+  for await (const stock of stocks) {
+    if (json) await printJson(stock);
+    else rows.push([stockPlace(stock), String(stock.amount), sharesText(stock.shares)]);
+  }
+  for (const line of rowsText(['STOCK', 'LEFT', 'SHARES'], rows)) await print(line);
+  if (json || rows.length > 0) return;
+  note(problems ? 'No stock has an overdraft, or a share that is out of reach.' : 'No stocks.');
+  warnOfWildcards(prefix, 'hearsay stock ls');
+}
+
+export interface ReclaimOptions extends NodeOptions {
+  readonly prefix?: string;
+  readonly dryRun?: boolean;
+  readonly yes?: boolean;
+  /** ms */
+  readonly timeout?: number;
+}
+
+/** The most stocks that the plan lists. */
+const PLANNED_MAX = 20;
+
+export async function reclaim(argument: string, options: ReclaimOptions): Promise<void> {
+  const { json, prefix, dryRun, yes, timeout: timeoutMs } = options;
+  await using source = await sourceOf(options);
+  const found = await holderOf(source, argument, prefix);
+  const name = oneLine(holderName(found));
+  const plan = await source.data.reclaimStock(found.holder, { prefix, dryRun: true });
+  if (!json) {
+    const rows = plan.stocks.slice(0, PLANNED_MAX).map((stock) => [stockPlace(stock), String(stock.amount)]);
+    for (const line of rowsText(['STOCK', 'SHARE'], rows)) await print(line);
+    if (plan.stockCount > rows.length) note(`And ${counted(plan.stockCount - rows.length, 'more stock')}.`);
+    note(`${name} (${found.state}) holds ${plan.amount} in ${counted(plan.stockCount, 'stock')}.`, RECLAIM_RISK);
+  }
+  if (dryRun) return json ? printJson(plan) : undefined;
+  if (!yes) await confirm('Reclaiming', 'reclaim');
+  const done = await source.data.reclaimStock(found.holder, { prefix, timeoutMs }).catch(withHint);
+  if (json) return printJson(done);
+  note(`Reclaimed ${done.amount} in ${counted(done.stockCount, 'stock')} from ${name}.`);
+}
+
+const HINTS: Readonly<Record<string, string>> = {
+  MemberAlive: 'It is not lost. A member hands its shares over with "hearsay leave", and a device at sign-out.',
+  QuorumNotReached: 'Start the other members, or remove those that are gone: hearsay members remove',
+};
+
+function withHint(error: Error & { readonly code?: string }): never {
+  const hint = HINTS[error.code ?? ''];
+  if (hint === undefined) throw error;
+  throw new Failure(EXIT.failed, error.code as string, error.message, { hint, cause: error });
+}
+
+/** Finds a holder by id, id prefix or name, among those that have a share. A device is in no list of members. */
+async function holderOf({ data }: Source, argument: string, prefix = ''): Promise<StockShare> {
+  const matches = new Map<string, StockShare>();
+  for await (const stock of data.stocks(prefix)) {
+    for (const each of stock.shares.filter(({ share }) => share > 0)) {
+      if (each.holder === argument) return each;
+      const isPrefix = argument.length >= PREFIX_MIN && each.holder.startsWith(argument);
+      if (isPrefix || each.name === argument) matches.set(each.holder, each);
+    }
+  }
+  const [found, ...others] = matches.values();
+  if (found === undefined) {
+    const text = `'${oneLine(argument)}' holds no share${prefix === '' ? '' : ' under this prefix'}.`;
+    throw new Failure(EXIT.failed, 'NotFound', text, { hint: 'See: hearsay stock ls' });
+  }
+  if (others.length === 0) return found;
+  const all = [found, ...others].map(({ holder, state }) => `${holder} (${state})`).join(', ');
+  throw usageFailure(`'${oneLine(argument)}' matches several holders: ${all}.`, 'Use the id.');
+}

@@ -1,0 +1,119 @@
+/** The shares of stocks, and reclaiming those of a lost replica. The key, row and batch routes add and take. */
+import { HearsayError } from '../../../../crdts/error.ts';
+import { limitOf, PAGE_PARAMETERS } from '../data/listing.ts';
+import {
+  DEMAND_CODES,
+  READ_HEADERS,
+  READ_PARAMETERS,
+  reading,
+  SESSION_ANSWER,
+  TIMEOUT_PARAMETER,
+} from '../demands.ts';
+import { type Answer, type Call, json, type Route } from '../route.ts';
+import { BOOLEAN, COUNT, list, NUMBER, object, oneOf, orNull, type Schema, TEXT } from '../schema.ts';
+import { PLACE_PARAMETERS, pageOf } from './keys.ts';
+
+const PREFIX = 'Only keys that begin with this prefix.';
+
+const HOLDER: Schema = { type: 'string', pattern: '^[0-9a-f]{1,32}$', description: 'the id of a holder' };
+
+const SHARE = object({
+  holder: HOLDER,
+  name: orNull(TEXT),
+  role: orNull(oneOf('member', 'leaf')),
+  state: oneOf('self', 'reachable', 'unreachable', 'left', 'removed'),
+  share: NUMBER,
+  overdraft: { ...NUMBER, description: 'What it has spent beyond its share.' },
+  unpaid: { ...NUMBER, description: 'The part of `overdraft` that other shares have not covered yet.' },
+});
+
+const AMOUNT = { key: TEXT, fields: list(TEXT), amount: NUMBER };
+
+const STOCK = object(
+  { ...AMOUNT, shares: list(SHARE) },
+  { title: 'Stock', description: 'A stock, with the holders that have a share or an overdraft.' },
+);
+
+const READ_CODES = ['InvalidValue', 'PathTooLong', 'RecordDamaged'];
+
+export const STOCK_ROUTES: readonly Route[] = [
+  {
+    method: 'GET',
+    path: '/v1/stocks',
+    /**
+     * A page reads a limited number of records, so it may be empty and still have a `next`. To add and take, use
+     * `POST /v1/keys/{key}?type=stock`, a row or a batch.
+     */
+    summary: 'List a page of stocks, with their shares',
+    needs: 'read',
+    query: { prefix: { schema: TEXT, description: PREFIX }, ...PAGE_PARAMETERS },
+    answer: json(pageOf(STOCK)),
+    codes: [...READ_CODES, 'InvalidCursor'],
+    handle: async ({ store, query, signal }) => ({
+      json: await store
+        .inspect()
+        .stocks({ prefix: query.text('prefix'), after: query.text('after'), limit: limitOf(query), signal: signal() }),
+    }),
+  },
+  {
+    method: 'GET',
+    path: '/v1/stocks/{key}',
+    summary: 'Read a stock, with its shares',
+    needs: 'read',
+    query: { field: PLACE_PARAMETERS.field, ...READ_PARAMETERS },
+    headers: READ_HEADERS,
+    answer: json(STOCK, SESSION_ANSWER),
+    codes: [...DEMAND_CODES, ...READ_CODES, 'NotFound', 'OutsideInterests'],
+    handle: read,
+  },
+  {
+    method: 'POST',
+    path: '/v1/reclaim',
+    /**
+     * Whatever the holder has taken without telling a member, or takes later, is sold twice and becomes an overdraft.
+     * It fails with `MemberAlive` if a member is connected to the holder, and with `QuorumNotReached` if another member
+     * does not answer. `stocks` lists the first 1,000.
+     */
+    summary: 'Take over the shares of a lost replica',
+    needs: 'admin',
+    query: TIMEOUT_PARAMETER,
+    body: object(
+      {
+        holder: HOLDER,
+        'prefix?': { ...TEXT, description: PREFIX },
+        'dryRun?': { ...BOOLEAN, description: 'Report what would move, and change nothing.' },
+      },
+      { examples: [{ holder: '5d1c', dryRun: true }] },
+    ),
+    answer: json(
+      object({ holder: HOLDER, amount: NUMBER, stockCount: COUNT, stocks: list(object(AMOUNT)), isDryRun: BOOLEAN }),
+    ),
+    codes: [
+      ...READ_CODES,
+      'InvalidOption',
+      'Leaving',
+      'MemberAlive',
+      'QuorumNotReached',
+      'StorageFull',
+      'StorageReadOnly',
+    ],
+    handle: reclaim,
+  },
+];
+
+function read(call: Call): Promise<Answer> {
+  const { store, part: key, query } = call;
+  const fields = query.all('field');
+  return reading(call, key, async () => {
+    const stock = await store.inspect().stock(key, { fields });
+    if (stock !== undefined) return stock;
+    const place = [key, ...fields].map((part) => JSON.stringify(part)).join(' → ');
+    throw new HearsayError('NotFound', `There is no stock at ${place}.`);
+  });
+}
+
+async function reclaim({ store, body, query, signal }: Call): Promise<Answer> {
+  const { holder, ...options } = body as { holder: string; prefix?: string; dryRun?: boolean };
+  const wait = { timeoutMs: query.number('timeoutMs'), signal: signal() };
+  return { json: await store.reclaimStock(holder, { ...options, ...wait }) };
+}
