@@ -15,8 +15,9 @@ export const ORDER = '~order';
 
 export const isId = (id: unknown): id is string => typeof id === 'string' && id !== '' && !id.includes('/');
 
-/** The path of a field, relative to the map of its row. */
-export const suffixOf = (name: string, type: TypeName): Path => typed(fieldPrefix('', name), type);
+/** The path of a field, relative to the map of its row. A stock is stored in a map. */
+export const suffixOf = (name: string, type: TypeName | 'stock'): Path =>
+  typed(fieldPrefix('', name), type === 'stock' ? 'map' : type);
 
 export const ID_SUFFIX = suffixOf(ID, 'register');
 export const EDITED_SUFFIX = suffixOf(EDITED, 'flag');
@@ -32,10 +33,24 @@ export type FieldEdit = {
   | { readonly type: 'register'; readonly op: 'delete'; readonly value?: undefined }
   | { readonly type: 'counter'; readonly op: 'add'; readonly value: number }
   | { readonly type: 'set'; readonly op: 'add' | 'remove'; readonly value: Value }
+  | { readonly type: 'stock'; readonly op: 'add' | 'take'; readonly value: number }
 );
 
+/** The edits of a stock depend on its ledger, so they go through its handle. */
+export type StockEdit = Extract<FieldEdit, { readonly type: 'stock' }>;
+export type RecordEdit = Exclude<FieldEdit, StockEdit>;
+
+export const isStockEdit = (edit: FieldEdit): edit is StockEdit => edit.type === 'stock';
+export const isRecordEdit = (edit: FieldEdit): edit is RecordEdit => edit.type !== 'stock';
+
+/**
+ * Whether the edit needs `~edited` beside it. A take leaves nothing in a deleted row, and a rule must not refuse it
+ * there together with its order.
+ */
+export const marksRow = ({ op }: FieldEdit): boolean => op !== 'take';
+
 /** Throws `PathTooLong`, `InvalidAmount`, and the errors of a register's `set`. */
-export function editOf(map: Path, { field, type, op, value, isDefault }: FieldEdit): Edit {
+export function editOf(map: Path, { field, type, op, value, isDefault }: RecordEdit): Edit {
   const path = typed(fieldPrefix(map, field), type);
   if (type === 'counter') return addToCounter(path, value);
   if (op === 'set' && isDefault) return { path, decide: setRegister(path, value, 0).decide, origin: 'default' };

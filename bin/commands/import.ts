@@ -23,7 +23,7 @@ import {
   ROWS_SHOWN,
   SHOWN_COLUMNS,
 } from '../import/load.ts';
-import { SkippedFiles } from '../import/skipped-files.ts';
+import { Skipped } from '../import/skipped.ts';
 import { count } from '../import/table.ts';
 import { cutLine, note, print, printJson } from '../output.ts';
 import { Progress } from '../progress.ts';
@@ -65,6 +65,8 @@ const TABLE_OPTIONS = [
   'decimal',
   'text',
   'number',
+  'stock',
+  'counter',
 ] as const;
 
 const GUESSED =
@@ -132,7 +134,7 @@ async function importExport(
   const total = file === '-' ? null : await sizeOf(file);
   if (total !== null) await checkLines(file, skip);
   const all: Imported = { written: 0, unchanged: 0, expired: 0 };
-  const skipped = new SkippedFiles();
+  const skipped = new Skipped();
   let lineCount = 0;
   let doneCount = skip;
   let bytes = 0;
@@ -150,7 +152,7 @@ async function importExport(
     try {
       const result = await source.ask<ImportResult>('POST', '/v1/import', {}, body);
       for (const name of ['written', 'unchanged', 'expired'] as const) all[name] += result[name];
-      skipped.add(result.skippedFiles);
+      skipped.add(result);
       doneCount = some.at(-1)?.at ?? doneCount;
     } catch (error) {
       if (!REFUSALS.has((error as { status?: unknown }).status)) throw error;

@@ -43,7 +43,7 @@ function interrupted(error: unknown): unknown {
   const { code, message, exitCode } = failureOf(error);
   if (!PASSING.includes(code)) return error;
   const hint =
-    'Nothing is lost. Run the command again when the members are up (see: hearsay status). Counters need all holders of the space.';
+    'Nothing is lost. Run the command again when the members are up (see: hearsay status). Counters and stocks need all holders of the space.';
   return new Failure(exitCode, code, message, { hint, cause: error });
 }
 
@@ -65,7 +65,7 @@ async function report(result: MoveResult, { prefix, to, keepPrefix }: MoveOption
     note(`  ${[key, ...fields].map(jsonText).join(' ')} (${type}): ${REASONS[reason]}`);
   if (leftCount > left.length) note(`  and ${exactCountText(leftCount - left.length)} more`);
   if (left.some(({ reason }) => reason === 'conflict'))
-    note('To settle conflicts, repeat with --prefer source or --prefer target. --add-counters sums two counters.');
+    note('To settle conflicts, repeat with --prefer source or --prefer target. --add-counters sums two counters or stocks.');
   if (isStillWritten) note(`Writes are still arriving under ${jsonText(prefix)}. Switch their writers to the space.`);
   note(
     'Later writes under the prefix, such as those of offline devices, stay in the default space. Repeat this command to move them.',

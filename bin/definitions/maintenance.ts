@@ -144,11 +144,13 @@ records, except counters.`,
     .option('--text <column>', 'CSV: keep this column as text; repeatable', collect)
     .option('--number <column>', 'CSV: read this column as numbers, such as 9.50 or 9,5; repeatable', collect)
     .addOption(
-      new Option('--decimal <mark>', 'CSV: the decimal mark of --number columns; the other one groups digits').choices([
+      new Option('--decimal <mark>', 'CSV: the decimal mark of number columns; the other one groups digits').choices([
         'comma',
         'point',
       ]),
     )
+    .option('--stock <column>', 'load this column as stocks; one that exists keeps its amount; repeatable', collect)
+    .option('--counter <column>', 'load this column as counters; repeatable', collect)
     .option('--skip <lines>', 'export: skip this many lines first', parseCount(0, Number.MAX_SAFE_INTEGER))
     .addHelpText(
       'after',
@@ -167,6 +169,7 @@ import, which then prints the --skip value to resume with.`,
       'after',
       examples(
         'hearsay import people.csv --key email --prefix people/ --dry-run',
+        'hearsay import products.csv --key sku --prefix products/ --stock left',
         'hearsay import all.jsonl',
         'hearsay import all.jsonl --skip 200000',
       ),

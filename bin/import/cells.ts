@@ -20,6 +20,6 @@ export function textOf(cell: string): string {
 
 export function columnOf(header: string): Column {
   const name = header.replace(TYPE_SUFFIX, '');
-  const type = (TYPE_SUFFIX.exec(header)?.[1] ?? 'register') as Column['type'];
+  const type = (TYPE_SUFFIX.exec(header)?.[1]?.replace('~', '') ?? 'register') as Column['type'];
   return { field: name === VALUE_HEADER ? undefined : textOf(name), type };
 }

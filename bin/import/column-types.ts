@@ -93,6 +93,7 @@ export function numberReader(
   name: string,
   mayGroup: boolean,
   decimal: TableOptions['decimal'],
+  isAmount = false,
 ): (cell: string, line: number) => number {
   return (cell, line) => {
     if (decimal === undefined && isNumber(cell, mayGroup)) return Number(cell);
@@ -100,7 +101,7 @@ export function numberReader(
     if (problem === undefined) return Number(cell.replace(SEPARATORS[decimal ?? 'none'], '').replace(',', '.'));
     throw refusal(
       `Line ${line}: ${quoted(cell)} in column ${quoted(name)} ${problem}.`,
-      'For grouped digits, use --decimal comma (1.234,5) or --decimal point (1,234.5). Or leave out --number to keep the column as text.',
+      `For grouped digits, use --decimal comma (1.234,5) or --decimal point (1,234.5). ${isAmount ? 'Otherwise write a whole number, without a unit.' : 'Or leave out --number to keep the column as text.'}`,
     );
   };
 }

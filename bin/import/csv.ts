@@ -2,6 +2,7 @@
 import type { Value } from '../../src/index.ts';
 import { usageFailure } from '../failure.ts';
 import { type Column, KEY_HEADER } from '../../src/api/text/cells.ts';
+import { amountTypesOf } from './amounts.ts';
 import { columnOf, textOf, valueOf } from './cells.ts';
 import { type ColumnType, groupingIn, numberReader, typeOf, whyFraction, whyText } from './column-types.ts';
 import { type CsvRecord, type Layout, layoutOf, widthOf } from './layout.ts';
@@ -39,20 +40,22 @@ export function csvTable(text: string, options: TableOptions): Table {
   const records = layout.records.filter((record) => !totals.has(record));
   const grouping = groupingIn(records, delimiter);
   const mayGroup = names.map((_, at) => grouping(at) === 'likely');
-  if (options.decimal !== undefined && options.number === undefined)
-    throw usageFailure('--decimal applies only to the columns that --number names.');
-  for (const name of [...(options.text ?? []), ...(options.number ?? [])])
+  const amounts = amountTypesOf(options);
+  const numbers = [...(options.number ?? []), ...amounts.keys()];
+  if (options.decimal !== undefined && numbers.length === 0)
+    throw usageFailure('--decimal applies only to the columns that --number names.', 'Name a column with --number, --stock or --counter.');
+  for (const name of [...(options.text ?? []), ...numbers])
     if (!present.includes(name))
       throw refusal(
         `Line ${header.line}: no column is called ${quoted(name)}. The columns are ${listOf(present)}.`,
-        'Check --text and --number.',
+        amounts.has(name) ? `Check --${amounts.get(name)}.` : 'Check --text and --number.',
       );
   const types = names.map((name, at): ColumnType => {
     if (options.text?.includes(name) || (name === 'id' && at === keyAt)) return 'text';
-    return options.number?.includes(name) ? 'number' : typeOf(records, at, mayGroup[at] as boolean);
+    return numbers.includes(name) ? 'number' : typeOf(records, at, mayGroup[at] as boolean);
   });
   const readers = names.map((name, at) =>
-    numberReader(name, mayGroup[at] as boolean, options.number?.includes(name) ? options.decimal : undefined),
+    numberReader(name, mayGroup[at] as boolean, numbers.includes(name) ? options.decimal : undefined, amounts.has(name)),
   );
   const hasPairs = isPairs(present, keyColumn);
   const columns = names.map((name, at) => ({ name, type: types[at] as string })).filter(({ name }) => name !== '');
@@ -65,7 +68,7 @@ export function csvTable(text: string, options: TableOptions): Table {
       ...names.flatMap((name, at) => {
         if (at === keyAt || options.text?.includes(name)) return [];
         if (types[at] === 'text') return whyText(records, name, at, mayGroup[at] as boolean);
-        return grouping(at) === 'possible' && !options.number?.includes(name) ? whyFraction(records, name, at) : [];
+        return grouping(at) === 'possible' && !numbers.includes(name) ? whyFraction(records, name, at) : [];
       }),
     ],
     *rows() {
@@ -73,9 +76,10 @@ export function csvTable(text: string, options: TableOptions): Table {
         const key = cells[keyAt]?.trim() ?? '';
         if (key === '') throw emptyKey(line, keyColumn);
         const fields: [string, Value][] = [];
-        for (const [at, cell] of cells.entries()) {
-          if (cell === '' || (hasPairs && at === keyAt)) continue;
+        for (const [at, typed] of cells.entries()) {
           const name = names[at] as string;
+          const cell = amounts.has(name) ? typed.trim() : typed;
+          if (cell === '' || (hasPairs && at === keyAt)) continue;
           if (types[at] === 'number') fields.push([name, readers[at]?.(cell, line) as number]);
           else fields.push([name, types[at] === 'boolean' ? cell.toLowerCase() === 'true' : cell]);
         }
@@ -144,10 +148,10 @@ function exportedTable(layout: Layout, names: readonly string[], options: TableO
   const { delimiter, header, records } = layout;
   // A key may be called ~key, so only an exact copy is a header.
   checkOneHeader(layout, (cells) => names.length > 1 && names.every((name, at) => name === cells[at]?.trimStart()));
-  if ((options.key ?? KEY_HEADER) !== KEY_HEADER || options.text !== undefined || options.number !== undefined)
+  if ((options.key ?? KEY_HEADER) !== KEY_HEADER || (options.text ?? options.number ?? options.stock ?? options.counter) !== undefined)
     throw refusal(
       `Line ${header.line} has the column ${KEY_HEADER}, so the file is an export with its own keys and types.`,
-      'Leave out --key, --text and --number.',
+      'Leave out --key, --text, --number, --stock and --counter.',
     );
   const keyAt = names.indexOf(KEY_HEADER);
   const columns = names.map((name) => reading(header.line, name, () => columnOf(name)));
@@ -190,6 +194,10 @@ function cellsOf({ field, type }: Column, cell: string, delimiter: string): Cell
     if (isInteger && (value as bigint) <= COUNTER_MAX && (value as bigint) >= -COUNTER_MAX)
       return [{ ...place, value }];
     throw new Error('A counter must be an integer of at most 2^58.');
+  }
+  if (type === 'stock') {
+    if (Number.isSafeInteger(value) && (value as number) >= 0) return [{ ...place, value }];
+    throw new Error('A stock must be a whole number from 0.');
   }
   if (type === 'set' || type === 'set-remove-wins') {
     if (Array.isArray(value)) return (value as readonly Value[]).map((element) => ({ ...place, element }));

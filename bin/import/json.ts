@@ -100,5 +100,5 @@ export const isExportItem = (value: unknown): boolean =>
   isObject(value) &&
   'key' in value &&
   typeof value['type'] === 'string' &&
-  (/^(?:register|counter|flag|flag-disable-wins|set|set-remove-wins)$/.test(value['type']) ||
+  (/^(?:register|counter|stock|flag|flag-disable-wins|set|set-remove-wins)$/.test(value['type']) ||
     Object.keys(value).every((name) => ITEM_FIELDS.has(name)));

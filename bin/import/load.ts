@@ -6,10 +6,11 @@ import { failureOf, usageFailure } from '../failure.ts';
 import { cutLine, note, oneLine, print, printJson } from '../output.ts';
 import { Progress } from '../progress.ts';
 import { type NodeOptions, type Source, sourceOf } from '../source.ts';
+import { withAmounts } from './amounts.ts';
 import { csvTable } from './csv.ts';
 import { decodeFile } from './decode.ts';
 import { jsonTable } from './json.ts';
-import { SkippedFiles } from './skipped-files.ts';
+import { Skipped } from './skipped.ts';
 import { checkRows, count, type Row, type Table, type TableOptions } from './table.ts';
 
 export interface LoadOptions extends NodeOptions, TableOptions {
@@ -42,7 +43,8 @@ export function readTable(file: string, bytes: Buffer, options: TableOptions): C
       '--delimiter, --header-line, --last-line, --allow-short-rows, --last-row, --totals, --decimal, --text and --number apply only to CSV.',
       'If the file is CSV, add --format csv.',
     );
-  const table = format === 'csv' ? csvTable(text, options) : jsonTable(text, options, format === 'jsonl');
+  const read = format === 'csv' ? csvTable(text, options) : jsonTable(text, options, format === 'jsonl');
+  const table = withAmounts(read, options);
   const warnings = [...(warning === undefined ? [] : [warning]), ...(table.warnings ?? [])];
   return { ...table, encoding, warnings, rowCount: checkRows(table, options.prefix ?? '') };
 }
@@ -65,7 +67,7 @@ export async function importTable(file: string, bytes: Buffer, options: LoadOpti
     return json ? await printJson({ ...summary, first }) : await printPreview(table, first);
   }
   await using source = await sourceOf(options);
-  const skipped = new SkippedFiles();
+  const skipped = new Skipped();
   const { written, unchanged } = await write(source, table, prefix, skipped);
   skipped.report();
   if (json) return await printJson({ ...summary, written, unchanged, ...skipped.json() });
@@ -81,7 +83,7 @@ async function write(
   source: Source,
   table: CheckedTable,
   prefix: string,
-  skipped: SkippedFiles,
+  skipped: Skipped,
 ): Promise<Omit<ImportResult, 'expired'>> {
   const all = { written: 0, unchanged: 0 };
   let items: Json[] = [];
@@ -99,10 +101,10 @@ async function write(
       return post();
     });
   const send = async (): Promise<void> => {
-    const { written, unchanged, skippedFiles } = await post();
-    skipped.add(skippedFiles);
-    all.written += written;
-    all.unchanged += unchanged;
+    const result = await post();
+    skipped.add(result);
+    all.written += result.written;
+    all.unchanged += result.unchanged;
     [items, chars, doneCount] = [[], 0, rowCount];
     progress.show(doneCount, table.rowCount);
   };

@@ -22,6 +22,8 @@ export interface TableOptions {
   readonly decimal?: 'comma' | 'point';
   readonly text?: readonly string[];
   readonly number?: readonly string[];
+  readonly stock?: readonly string[];
+  readonly counter?: readonly string[];
 }
 
 /** An item of an export, without its key. */

@@ -13,7 +13,7 @@ export interface MoveOptions extends CallOptions {
   readonly keepsPrefix?: boolean | undefined;
   /** Which value stays if the space has another. By default both stay, each in its space, and the record is reported. */
   readonly prefer?: 'source' | 'target' | undefined;
-  /** Adds a counter to one that the space has of its own. By default, that is a conflict. */
+  /** Adds a counter or stock to one that the space has of its own. By default, that is a conflict. */
   readonly addsCounters?: boolean | undefined;
   /** How long each step waits for a quorum, in ms. Default: 5,000. */
   readonly timeoutMs?: number | undefined;

@@ -20,11 +20,12 @@ export const VALUE_HEADER = '~value';
 export interface Column {
   /** Undefined for the value of the key itself. */
   readonly field: string | undefined;
-  readonly type: Exclude<TypeName, 'map'>;
+  readonly type: Exclude<TypeName, 'map'> | 'stock';
 }
 
 const NEEDS_MARK = /^(?:$|[\s=+\-@＝＋－＠'"[{]|[\d.][\d.,]*(?:e[+-]?\d+)?\s*$|(?:true|false|null)\s*$)/i;
-export const TYPE_SUFFIX = / \((register|counter|flag|flag-disable-wins|set|set-remove-wins)\)$/;
+/** A stock is marked `(~stock)`, because an earlier export may have a register with a name such as `Units (stock)`. */
+export const TYPE_SUFFIX = / \((register|counter|~stock|flag|flag-disable-wins|set|set-remove-wins)\)$/;
 
 /**
  * A separator before the start of a formula. A spreadsheet that splits this file at another separator than the comma ignores the
@@ -41,7 +42,7 @@ export function cellOf(json: Json): string {
 export function headerOf({ field, type }: Column): string {
   const isReserved = field === KEY_HEADER || field === VALUE_HEADER;
   const name = field === undefined ? VALUE_HEADER : isReserved ? `'${field}` : cellOf(field);
-  return type === 'register' && !TYPE_SUFFIX.test(name) ? name : `${name} (${type})`;
+  return type === 'register' && !TYPE_SUFFIX.test(name) ? name : `${name} (${type === 'stock' ? '~stock' : type})`;
 }
 
 /** Formats a record. Semicolons, tabs and bars are also quoted, because spreadsheets may split at them. */

@@ -1,5 +1,6 @@
 /** Describes records that were not saved in the app's terms: as changes to rows and documents. */
 import { EDITED, ID, ORDER } from '../../../crdts/row-layout.ts';
+import { isStockField } from '../../../crdts/stock-path.ts';
 import type { Value } from '../../../crdts/value.ts';
 import type { Notice } from '../../core/cluster/notices.ts';
 import type { Definition } from '../collections/definition.ts';
@@ -89,7 +90,14 @@ function addTo(
   { columns }: Definition,
   { fields, type, element, value, isTooLarge }: UnsavedWrite,
 ): boolean {
-  const [field] = fields;
+  const [field, inner = ''] = fields;
+  if (fields.length === 2 && isStockField(inner)) {
+    const stock = [...columns.values()].find((each) => each.storedName === field && each.type === 'stock');
+    const op = STOCK_OPS[inner.slice(-1)];
+    if (stock !== undefined && op !== undefined && value !== undefined)
+      ((row.values[stock.name] ??= new Change({})) as Change).parts[op] = value;
+    return stock !== undefined;
+  }
   if (fields.length !== 1) return false;
   if (field === ORDER) return (row.isMoved = true);
   const column = [...columns.values()].find((each) => each.storedName === field && each.type === type);
@@ -105,9 +113,12 @@ function addTo(
   return true;
 }
 
-/** The change of a counter or a set. */
+/** By the sign of a ledger's line (crdts/stock-path.ts). */
+const STOCK_OPS: Readonly<Record<string, 'add' | 'take'>> = { '+': 'add', '-': 'take' };
+
+/** The change of a counter, a stock or a set. */
 class Change {
-  readonly parts: { add?: unknown; remove?: unknown };
+  readonly parts: { add?: unknown; take?: unknown; remove?: unknown };
 
   constructor(parts: Change['parts']) {
     this.parts = parts;

@@ -6,7 +6,7 @@ import type { Validator } from './validator.ts';
 export interface Column {
   readonly name: string;
   readonly storedName: string;
-  readonly type: 'register' | 'counter' | 'set';
+  readonly type: 'register' | 'counter' | 'stock' | 'set';
   readonly schema: Validator;
 }
 

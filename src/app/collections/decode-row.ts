@@ -78,7 +78,7 @@ function decoderOf(definition: Schema): Decoder {
   if (decoder === undefined) {
     const slots = [slotOf(ID, 'register'), slotOf(EDITED, 'flag'), slotOf(ORDER, 'register')];
     for (const { storedName, type } of definition.columns.values()) {
-      slots.push(slotOf(storedName, type));
+      slots.push(slotOf(storedName, type === 'stock' ? 'map' : type));
       if (type !== 'register') slots.push(slotOf(storedName, 'register'));
     }
     decoders.set(definition, (decoder = { reader: new RowReader(definition), slots }));

@@ -138,6 +138,10 @@ const INTEGER: Validator = schemaOf((value = 0) =>
   Number.isSafeInteger(value) ? { value } : { issues: [{ message: 'expected an integer' }] },
 );
 
+const AMOUNT: Validator = schemaOf((value = 0) =>
+  Number.isSafeInteger(value) && (value as number) >= 0 ? { value } : { issues: [{ message: 'expected a whole number from 0' }] },
+);
+
 function columnOf(name: string, storedName: string, field: Field): Column {
   if (typeof field === 'string' || typeof field === 'number' || typeof field === 'boolean')
     return { name, storedName, type: 'register', schema: ofType(field) };
@@ -145,9 +149,10 @@ function columnOf(name: string, storedName: string, field: Field): Column {
     if ('~standard' in field) return { name, storedName, type: 'register', schema: field };
     if (field.kind === 'renamed') return columnOf(name, field.storedName, field.field);
     if (field.kind === 'counter') return { name, storedName, type: 'counter', schema: INTEGER };
+    if (field.kind === 'stock') return { name, storedName, type: 'stock', schema: AMOUNT };
     if (field.kind === 'set') return { name, storedName, type: 'set', schema: field.element };
   }
   throw invalid(
-    `The field ${name} must be a validator, a default string, number or boolean, field(), counter() or set().`,
+    `The field ${name} must be a validator, a default string, number or boolean, field(), counter(), stock() or set().`,
   );
 }

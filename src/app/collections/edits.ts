@@ -10,6 +10,7 @@
 import { HearsayError } from '../../../crdts/error.ts';
 import { elementPath, endOfPrefix, parsePath, type Path } from '../../../crdts/path.ts';
 import { type FieldEdit, ID, isId, suffixOf } from '../../../crdts/row-layout.ts';
+import { Ledger } from '../../../crdts/stock-ledger.ts';
 import { counterValue } from '../../../crdts/types/counter.ts';
 import { registerValue, rivals } from '../../../crdts/types/register.ts';
 import { isOn } from '../../../crdts/types/toggle.ts';
@@ -35,6 +36,7 @@ export interface Target {
 export interface StoredFields {
   register(path: Path): { readonly value: Value | undefined; readonly hasConflict: boolean };
   counter(path: Path): number;
+  stock(path: Path): number;
   /** Returns the paths of the elements. */
   elements(path: Path): Path[];
 }
@@ -45,6 +47,7 @@ export const storedIn = (records: Pick<Source, 'entries' | 'scan'>): StoredField
     return { value: registerValue(live, 0), hasConflict: live.length > 1 };
   },
   counter: (path) => Number(counterValue(records.entries(path))),
+  stock: (path) => Number(new Ledger(records, path).amount),
   elements: (path) =>
     Array.from(records.scan(path, endOfPrefix(path)))
       .filter(([, entries]) => isOn(entries, Date.now()))
@@ -175,6 +178,20 @@ function counterEdits({ target, column, value, issues }: Request): FieldEdit[] {
   return amount === 0 ? [] : [{ field: column.storedName, type: 'counter', op: 'add', value: amount }];
 }
 
+/** A number is no difference, as it is for a counter: one that was read before a sale would add the sold items again. */
+function stockEdits({ target, column, value, mode, issues }: Request): FieldEdit[] {
+  const [op] = (['add', 'take'] as const).filter((name) => isChange(value, [name]) && name in value);
+  if (mode !== 'insert' && op === undefined) {
+    if (value !== target.stored.stock(pathOf(target, column)))
+      issues.push({ field: column.name, message: 'expected { add } or { take }, because a stock cannot be set' });
+    return [];
+  }
+  const given = op === undefined || (mode === 'insert' && op === 'take') ? unwrapped(value) : (value as Parts)[op];
+  const amount = validate(column, given, issues) as number | undefined;
+  if (amount === undefined || (amount === 0 && mode !== 'insert')) return [];
+  return [{ field: column.storedName, type: 'stock', op: op ?? 'add', value: amount }];
+}
+
 /**
  * Elements are identified by their output, which several stored inputs may share. An array replaces only the elements
  * that this version of the schema shows. Undefined removes the others too.
@@ -230,4 +247,4 @@ function setEdits({ target, column, value, issues }: Request): FieldEdit[] {
   return [...edits('remove', removed), ...edits('add', added)];
 }
 
-const EDITORS = { register: registerEdits, counter: counterEdits, set: setEdits } as const;
+const EDITORS = { register: registerEdits, counter: counterEdits, stock: stockEdits, set: setEdits } as const;

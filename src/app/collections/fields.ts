@@ -7,6 +7,10 @@ export interface CounterField {
   readonly kind: 'counter';
 }
 
+export interface StockField {
+  readonly kind: 'stock';
+}
+
 export interface SetField<In = unknown, Out = In> {
   readonly kind: 'set';
   readonly element: Validator<In, Out>;
@@ -19,7 +23,7 @@ export interface RenamedField<Inner extends PlainField = PlainField> {
 }
 
 /** A string, number or boolean is the field's default, and gives its type. */
-type PlainField = Validator | string | number | boolean | CounterField | SetField;
+type PlainField = Validator | string | number | boolean | CounterField | StockField | SetField;
 
 export type Field = PlainField | RenamedField;
 
@@ -44,6 +48,9 @@ export function field(...fallback: readonly unknown[]): Validator {
 
 /** An integer that counts all concurrent additions. It starts at 0. */
 export const counter = (): CounterField => ({ kind: 'counter' });
+
+/** An amount that never falls below zero, also offline. An insert gives its first amount, by default 0. */
+export const stock = (): StockField => ({ kind: 'stock' });
 
 /** A set, in which an addition wins over a concurrent removal. It starts empty. `element` validates each element. */
 export function set<T extends Storable<T> = Value>(): SetField<T>;
@@ -87,7 +94,7 @@ type Widened<F> = F extends string ? string : F extends number ? number : boolea
 
 type Output<F> = F extends Validator
   ? OutputOf<F>
-  : F extends CounterField
+  : F extends CounterField | StockField
     ? number
     : F extends SetField<unknown, infer Out>
       ? readonly Out[]
@@ -95,7 +102,7 @@ type Output<F> = F extends Validator
 
 type Given<F> = F extends Validator
   ? InputOf<F>
-  : F extends CounterField
+  : F extends CounterField | StockField
     ? number | undefined
     : F extends SetField<infer In, unknown>
       ? readonly In[] | undefined
@@ -105,6 +112,7 @@ type Change<F> = F extends Validator
   ? AsInput<InputOf<F>>
   : F extends CounterField
     ? { readonly add: number }
+    : F extends StockField ? { readonly add: number } | { readonly take: number }
     : F extends SetField<infer In, infer Out>
       ? Elements<In, Out> | { readonly add?: Elements<In, Out>; readonly remove?: Elements<In, Out> }
       : AsInput<Given<F>>;
@@ -144,6 +152,9 @@ export type Input<F extends Fields> = Flat<
 export type Patch<F extends Fields> = {
   readonly [Name in keyof F]?: Mixed<Given<Plain<F[Name]>>, Output<Plain<F[Name]>>> | Change<Plain<F[Name]>>;
 };
+
+/** The names of the stock fields. */
+export type StockName<F extends Fields> = { [Name in keyof F & string]: Plain<F[Name]> extends StockField ? Name : never }[keyof F & string];
 
 /** The value of the field `Name` in an input control. */
 export type Editable<F extends Fields, Name extends keyof F> = Given<Plain<F[Name]>>;

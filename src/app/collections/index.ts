@@ -15,6 +15,7 @@ export {
   type Patch,
   type Row,
   set,
+  stock,
   storedAs,
 } from './fields.ts';
 export type { Placement } from './order.ts';

@@ -10,7 +10,7 @@
  */
 import { HearsayError } from '../../../crdts/error.ts';
 import { Positions } from '../../../crdts/positions.ts';
-import { editOf, type FieldEdit, isId } from '../../../crdts/row-layout.ts';
+import { editOf, type FieldEdit, isId, isRecordEdit } from '../../../crdts/row-layout.ts';
 import type { ReadOptions, WriteOptions } from '../../api/client/places.ts';
 import type { RemoteRows, RowWritten } from '../../api/client/rows.ts';
 import type { Written } from '../../api/types/responses.ts';
@@ -143,7 +143,7 @@ export class RemoteCollection<F extends Fields> {
   /** Throws what a store throws for a value that cannot be stored, before anything is sent. */
   #checked(id: string, edits: readonly FieldEdit[]): readonly FieldEdit[] {
     const map = this.#table.pathOf(id);
-    for (const edit of edits) editOf(map, edit);
+    for (const edit of edits.filter(isRecordEdit)) editOf(map, edit);
     return edits;
   }
 

@@ -67,6 +67,7 @@ export class RemoteTable {
     const stored: Target['stored'] = {
       register: (path) => ({ value: fields.get(path)?.value, hasConflict: fields.get(path)?.hasConflict === true }),
       counter: (path) => Number(fields.get(path)?.value ?? 0),
+      stock: (path) => Number(fields.get(path)?.value ?? 0),
       elements: (path) => ((fields.get(path)?.value ?? []) as readonly Value[]).map((each) => elementPath(path, each)),
     };
     const readings = this.#remembered.has(id) ? this.#readings : new Readings();

@@ -6,7 +6,7 @@
  *                       no       yes     insert
  *                       yes      yes     update; also insert if `id` is written again, and delete if it is removed
  *                       yes      no      delete
- *                       no       no      nothing: a removal is allowed, and a value is refused
+ *                       no       no      nothing: a removal or a take is allowed, and a value is refused
  *
  * The last line lets any device remove leftovers (leftovers.ts). It refuses an edit that has met a delete, because no
  * function could judge its values, and they would become part of the next row with that id. A second `id` outlives a
@@ -18,6 +18,7 @@
  */
 import { HearsayError } from '../../../crdts/error.ts';
 import { EDITED_SUFFIX, ORDER } from '../../../crdts/row-layout.ts';
+import { stockRecordAt } from '../../../crdts/stock-path.ts';
 import type { AppClaims, Grant } from '../../core/cluster/grants.ts';
 import type { SpaceReader } from '../../core/replica/rules/reader.ts';
 import type { BatchRule, Change, ProposedBatch, Question } from '../../core/replica/rules/rule.ts';
@@ -165,7 +166,7 @@ class RowChecker {
   #check(row: ProposedRow): unknown {
     const { name } = this.#definition;
     const { before, existsAfter, idChange } = row;
-    if (!existsAfter && !row.changes.every(isRemoval)) {
+    if (!existsAfter && !row.changes.every((change) => isRemoval(change) || isTake(change))) {
       const reason = `${name} has no such row. It may have been deleted, or its insert may have been refused.`;
       // Apps show the reason for a collection's update to their users.
       const isUpdate = row.changes.some(({ path }) => path.endsWith(EDITED_SUFFIX));
@@ -223,6 +224,9 @@ class RowChecker {
 }
 
 type AnyRequest = RowUpdate<Fields> & RowRestore<Fields>;
+
+/** A sale that has met the delete of its product stays, with its order. It spends only the writer's own share. */
+const isTake = ({ path }: Change): boolean => stockRecordAt(path)?.line?.sign === '-';
 
 const isRefusal = (answer: unknown): boolean => answer === false || typeof answer === 'string';
 

@@ -5,6 +5,7 @@ import { parsePath, type Path } from '../../../crdts/path.ts';
 import { isPosition } from '../../../crdts/positions.ts';
 import type { Entry } from '../../../crdts/record.ts';
 import { EDITED_SUFFIX, ID, ID_SUFFIX, ORDER_SUFFIX, suffixOf } from '../../../crdts/row-layout.ts';
+import { ledgerIn } from '../../../crdts/stock-records.ts';
 import { counterValue } from '../../../crdts/types/counter.ts';
 import { registerValue } from '../../../crdts/types/register.ts';
 import type { Value } from '../../../crdts/value.ts';
@@ -43,10 +44,11 @@ export interface StoredRow {
 
 /** The fields of a map that is not empty, by the result of `suffixOf`. */
 export interface FieldValues {
-  /** For a register, a counter or a flag. */
+  /** For anything but a set. */
   has(suffix: Path): boolean;
   register(suffix: Path): Value | undefined;
   counter(suffix: Path): number;
+  stock(suffix: Path): number;
   elements(suffix: Path): readonly Value[];
   all(): Problem['stored'];
 }
@@ -56,6 +58,8 @@ export const fieldValues = (values: ReadonlyMap<Path, Value | undefined>, all: F
   has: (suffix) => values.get(suffix) !== undefined,
   register: (suffix) => values.get(suffix),
   counter: (suffix) => Number(values.get(suffix) ?? 0),
+  // An ordinary map may have the name of a stock.
+  stock: (suffix) => Number(values.get(suffix) ?? 0) || 0,
   elements: (suffix) => (values.get(suffix) ?? []) as readonly Value[],
   all,
 });
@@ -64,7 +68,7 @@ export const fieldValues = (values: ReadonlyMap<Path, Value | undefined>, all: F
 export const STORED_AS_REGISTER = 'the value is stored as a register, which a counter or set does not read';
 
 export class RowReader {
-  /** For each counter and set: its suffix, that of a register with its name, and the column. */
+  /** For each counter, stock and set: its suffix, that of a register with its name, and the column. */
   readonly #twins: readonly (readonly [Path, Path, Column])[];
   readonly #columns: readonly (readonly [Path, Column])[];
   readonly #readings: Readings | undefined;
@@ -98,12 +102,13 @@ export class RowReader {
   /** Like `read`, for fields that come from anywhere. The result is not frozen. */
   decode(id: string, fields: FieldValues): StoredRow | 'leftovers' {
     const exists = fields.has(ID_SUFFIX);
-    if (!exists && (fields.has(EDITED_SUFFIX) || this.#hasOnlyElements(fields))) return 'leftovers';
+    if (!exists && (fields.has(EDITED_SUFFIX) || this.#hasOnlyRemains(fields))) return 'leftovers';
     const issues: Issue[] = exists ? [] : [{ field: ID, message: 'a row needs this field, set to its id' }];
     const row: { id: string; [name: string]: unknown } = { id };
     let isUsable = exists;
     for (const [suffix, column] of this.#columns) {
       if (column.type === 'counter') row[column.name] = fields.counter(suffix);
+      else if (column.type === 'stock') row[column.name] = fields.stock(suffix);
       else if (column.type === 'set') row[column.name] = outputsOf(column, fields.elements(suffix), issues);
       else {
         const { length } = issues;
@@ -127,12 +132,15 @@ export class RowReader {
     };
   }
 
-  /** A refused removal brings its elements back, also into a row that its writer has deleted since. */
-  #hasOnlyElements(fields: FieldValues): boolean {
+  /**
+   * A refused removal brings its elements back, also into a row that its writer has deleted since. The handle of a stock
+   * adds to it without marking the row as edited.
+   */
+  #hasOnlyRemains(fields: FieldValues): boolean {
     const filled = this.#columns.filter(([suffix, { type }]) =>
       type === 'set' ? fields.elements(suffix).length > 0 : fields.has(suffix),
     );
-    return filled.length > 0 && filled.every(([, { type }]) => type === 'set');
+    return filled.length > 0 && filled.every(([, { type }]) => type === 'set' || type === 'stock');
   }
 
   #output(id: string, column: Column, input: unknown, issues: Issue[]): unknown {
@@ -161,11 +169,12 @@ function fieldsIn(map: Path, records: Records, nowMs: number): FieldValues | und
   const valueAt = <Result>(suffix: Path, read: (entries: readonly Entry[], nowMs: number) => Result): Result =>
     readStored(map + suffix, () => read(bySuffix.get(suffix) ?? [], nowMs));
   return {
-    has: (suffix) => bySuffix.has(suffix),
+    has: (suffix) => (suffix.endsWith('m') ? ledgerIn(present, map + suffix).exists : bySuffix.has(suffix)),
     register: (suffix) => valueAt(suffix, registerValue),
     counter: (suffix) => Number(valueAt(suffix, counterValue)),
+    stock: (suffix) => Number(ledgerIn(records, map + suffix).amount),
     elements: (suffix) =>
       present.filter(([path]) => path.startsWith(suffix, map.length)).map(([path]) => parsePath(path).element as Value),
-    all: () => Object.fromEntries(fieldsOf(patch(NO_BRANCHES, map.length, { records: present, isWhole: true, nowMs }))),
+    all: () => Object.fromEntries(fieldsOf(patch(NO_BRANCHES, map.length, { records, isWhole: true, nowMs }))),
   };
 }

@@ -113,7 +113,7 @@ export async function writeTransaction({
     const text = `The collection ${mutation.collection.id} cannot be part of this batch. All must belong to one hearsay store.`;
     throw new HearsayError('InvalidOption', text);
   }
-  await store?.batch(() => {
+  await store?.withStock(() => {
     for (const { mutation, target } of writes) void apply(mutation, target as Target);
   });
 }
@@ -130,8 +130,9 @@ function apply({ type, key, original, modified, changes }: Mutation, { store, de
     if (column.type === 'register') return inputOf(after);
     if (type === 'insert') return column.type === 'set' ? (after as unknown[]).map(inputOf) : after;
     // The store may have additions that TanStack DB did not show yet. Writing only the difference keeps those.
-    if (column.type === 'counter') return { add: (after as number) - (before as number) };
-    return { add: without(after, before).map(inputOf), remove: without(before, after) };
+    if (column.type === 'set') return { add: without(after, before).map(inputOf), remove: without(before, after) };
+    const add = (after as number) - (before as number);
+    return column.type === 'stock' && add < 0 ? { take: -add } : { add };
   };
   // TanStack DB adds properties of its own to rows.
   const isOwn = (name: string): boolean => !name.startsWith('$') || definition.columns.has(name);

@@ -8,6 +8,8 @@ import { valueOfFields } from '../../../crdts/list-fields.ts';
 import { endOfName, nameAt, parsePath, type Path, type TypeName, typeNameOf } from '../../../crdts/path.ts';
 import type { Entry } from '../../../crdts/record.ts';
 import { firstIndex } from '../../../crdts/search.ts';
+import { Ledger, type LedgerSource } from '../../../crdts/stock-ledger.ts';
+import { stockPrefix } from '../../../crdts/stock-path.ts';
 import { counterValue } from '../../../crdts/types/counter.ts';
 import { registerValue } from '../../../crdts/types/register.ts';
 import type { Value } from '../../../crdts/value.ts';
@@ -33,7 +35,13 @@ export interface Update {
   readonly records: Records;
   readonly isWhole: boolean;
   readonly nowMs: number;
+  /** Has the whole ledger of each stock among the records. Default: the records. */
+  readonly source?: LedgerSource;
 }
+
+/** All records of a stock form one branch of their map, with this name and the amount. */
+const STOCK = '~stock';
+const STOCK_MARK = stockPrefix('');
 
 /**
  * Returns the branches whose names start at offset `level` of their paths, after the update. Returns `old` itself if
@@ -54,13 +62,14 @@ export function patch(old: readonly Branch[], level: number, update: Update, isS
   };
   for (let from = 0, to = 0; from < records.length; from = to) {
     const [first] = records[from]!;
-    const path = isSet ? first : first.slice(0, endOfName(first, level) + 1);
+    const isStock = !isSet && level > 0 && first.startsWith(STOCK_MARK, level);
+    const path = isSet ? first : first.slice(0, isStock ? level + STOCK_MARK.length : endOfName(first, level) + 1);
     do to++;
     while (!isSet && records[to]?.[0].startsWith(path) === true);
     passTo(old[next]?.path === path ? next : firstIndex(old.length, (i) => old[i]!.path >= path));
     const before = old[next]?.path === path ? old[next++] : undefined;
     const own = { ...update, records: records.slice(from, to) };
-    const branch = readStored(first, () => (isSet ? elementOf(before, own) : branchOf(before, path, level, own)));
+    const branch = readStored(first, () => (isSet ? elementOf(before, own) : (isStock ? stockOf : branchOf)(before, path, level, own)));
     if (branch !== undefined) current.push(branch);
     isChanged ||= branch !== before;
   }
@@ -79,6 +88,13 @@ function elementOf(before: Branch | undefined, { records, nowMs }: Update): Bran
   return { path, name: '', type, value: share(undefined, element as Value), children: NO_BRANCHES };
 }
 
+function stockOf(before: Branch | undefined, path: Path, level: number, update: Update): Branch | undefined {
+  const ledger = new Ledger(update.source ?? { scan: () => update.records }, path.slice(0, level));
+  if (!ledger.exists) return undefined;
+  const value = Number(ledger.amount);
+  return before?.value === value ? before : { path, name: STOCK, type: 'counter', value, children: NO_BRANCHES };
+}
+
 function branchOf(before: Branch | undefined, path: Path, level: number, update: Update): Branch | undefined {
   const type = typeNameOf(path.charCodeAt(path.length - 1));
   let children = NO_BRANCHES;
@@ -87,7 +103,8 @@ function branchOf(before: Branch | undefined, path: Path, level: number, update:
     children = patch(before?.children ?? NO_BRANCHES, path.length, update, type !== 'map');
     if (children === before?.children) return before;
     if (children.length === 0) return undefined;
-    value = Object.freeze(type === 'map' ? valueOfFields(fieldsOf(children)) : children.map((child) => child.value));
+    const isStock = children.length === 1 && children[0]!.path === stockPrefix(path);
+    value = isStock ? children[0]!.value : Object.freeze(type === 'map' ? valueOfFields(fieldsOf(children)) : children.map((child) => child.value));
   } else {
     value = share(before?.value, recordValue(path, type, update.records[0]![1], update.nowMs));
     if (value === undefined) return undefined;

@@ -7,6 +7,9 @@
  *     the step deleted a row                                    it returns whole, with the edits that met the delete
  *
  * Others also change a row by adding a key under its own, such as an attachment in `tasks/7/files/`.
+ *
+ * A step that changed the amount of a stock is reverted whole or not at all. Otherwise an order could stay while its
+ * items return to the stock.
  */
 import type { Clock } from '../../../crdts/clock.ts';
 import type { Dot } from '../../../crdts/dot.ts';
@@ -18,16 +21,19 @@ import { type Entry, ofKind } from '../../../crdts/record.ts';
 import type { Edit } from '../../../crdts/records.ts';
 import { restoreCounter, restoreRival, restoreValue, takeBack } from '../../../crdts/restore.ts';
 import { EDITED_SUFFIX } from '../../../crdts/row-layout.ts';
+import { generationAt } from '../../../crdts/stock-records.ts';
 import { justBefore } from '../../../crdts/timestamp.ts';
 import { addToCounter, counterValue, isCounterPresent, isSummary } from '../../../crdts/types/counter.ts';
 import { decodeValue, registerValue, rivals, writeTombstone } from '../../../crdts/types/register.ts';
 import { turnOn } from '../../../crdts/types/toggle.ts';
+import type { Write } from '../../runtime/node/write.ts';
 import { type DeletedDocument, deleteDocumentAgain, restoreDocument } from './deleted-documents.ts';
 import { hostOf, type Source } from './source.ts';
 import { expanded } from './undo-counters.ts';
 import { type FileChange, fileIn } from './undo-files.ts';
 import type { Stacks } from './undo-stacks.ts';
 import { changesOf, isAlike, isEffective, isSame, type Step, unrefused, valueIn, visible } from './undo-step.ts';
+import { reversalOf, revertedIn, type StockChange } from './undo-stocks.ts';
 import { type Change, dated, isCounter, isReset, isSameBody, type TracedEntry } from './undo-trace.ts';
 import {
   exists,
@@ -50,6 +56,7 @@ export class Plan {
   readonly edits: Edit[];
   readonly files: readonly FileChange[];
   readonly documents: DeletedDocument[] = [];
+  readonly stocks: readonly StockChange[];
   /** The other writers' events whose values return. Those of this device may still be refused. */
   readonly origins: readonly Dot[];
   /** The changes that are left alone. */
@@ -59,6 +66,8 @@ export class Plan {
   readonly #refused: Clock | undefined;
   readonly #nowMs: number;
   readonly #changes: ReadonlyMap<Path, Change>;
+  /** By the path of the generation's flag. */
+  readonly #stocks: ReadonlyMap<Path, StockChange>;
   readonly #outcomes = new Map<Path, Outcome>();
   /** Null if somebody has written in the document since. */
   readonly #documentEdits = new Map<DeletedDocument, Edit[] | null>();
@@ -72,13 +81,18 @@ export class Plan {
     const host = hostOf(source.store);
     this.#nowMs = host.nowMs();
     this.#changes = changesOf(step);
-    const { units = [], files = [], documents = [] } = unrefused(step)[0] ?? {};
+    const { units = [], files = [], documents = [], stocks = [], writer } = unrefused(step)[0] ?? {};
+    this.#stocks = new Map(stocks.map((each) => [each.path, each]));
+    // The first amount of a row goes with the row, and needs no share. Any other stock stays open.
+    const inserted = new Set(units.flatMap((unit) => (unit.isRow && !this.#existed(unit)[0] ? [...unit.paths] : [])));
+    const amounts = stocks.filter(({ path, amount }) => amount !== 0 && (writer?.isReversal || !inserted.has(path)));
+    const opened = new Set(amounts.map(({ path }) => path).filter((path) => this.#changes.get(path)?.after.some(({ kind }) => kind === 'live')));
     for (const each of documents)
       this.#documentEdits.set(
         each,
         step.isUndo ? deleteDocumentAgain(each, host) : restoreDocument(each, host, this.#isRefused),
       );
-    const effective = [...this.#changes.values()].filter(isEffective);
+    const effective = [...this.#changes.values()].filter((change) => isEffective(change) && !opened.has(change.trace.path));
 
     const kept = units
       .filter((unit) => this.#isExtended(unit, step))
@@ -92,10 +106,21 @@ export class Plan {
     const skippedUnits = units.filter((unit) => isKept(unit.prefix) || !this.#planUnit(unit));
     for (const { paths } of skippedUnits) for (const path of paths) this.#outcomes.delete(path);
     this.#planMoves(units);
+    const isWhole = effective.every(({ trace }) => this.#outcomes.has(trace.path)) && ![...this.#documentEdits.values()].includes(null);
+    const mayRevert = isWhole && (revertedIn.get(writer?.write as Write) ?? stacks) === stacks;
+    const reversals = mayRevert ? amounts.map((each) => reversalOf(each, host, this.#outcomes.get(each.path)?.value)) : [null];
+    const isLeftAlone = reversals.includes(null) && stocks.some(({ amount }) => amount !== 0);
+    if (isLeftAlone) {
+      this.#outcomes.clear();
+      this.#documentEdits.clear();
+      this.#restored.length = 0;
+    }
 
     // An item stays visible while it moves if the records of its old position are removed last.
     const outcomes = [...this.#outcomes.values()].sort((a, b) => Number(!a.value) - Number(!b.value));
     this.edits = outcomes.flatMap(({ edits }) => edits);
+    if (!isLeftAlone) this.edits = this.edits.concat(reversals.flatMap((edits) => edits ?? []));
+    this.stocks = isLeftAlone ? [] : stocks;
     for (const { isRow, prefix, anchor, paths } of units) {
       const isEdited = isRow && [...paths].some((path) => this.#outcomes.get(path)?.edits.length);
       if (isEdited && this.#planned(anchor) !== undefined) this.edits.push(turnOn(prefix + EDITED_SUFFIX, 0));
@@ -110,12 +135,14 @@ export class Plan {
       .flatMap(originsOf)
       .filter((entry) => !this.#isRefused(entry))
       .map(({ actor, n }) => ({ actor, n }));
-    this.files = files.filter(({ path }) => !isKept(path));
+    this.files = files.filter(({ path }) => !isLeftAlone && !isKept(path));
     this.skipped = effective.filter(({ trace }) => !this.#outcomes.has(trace.path));
   }
 
   /** Call once the edits are written. */
   carriedOut(step: Step): void {
+    const write = unrefused(step)[0]?.writer.write;
+    if (write !== undefined && this.stocks.length > 0) revertedIn.set(write, this.#stacks);
     // Earlier steps cannot be undone from underneath a change that stays.
     if (!step.isUndo) for (const change of this.skipped) change.trace.overtake(change);
     // What happened to a field while its row was deleted, such as the removal of leftovers, no longer matters.
@@ -188,6 +215,8 @@ export class Plan {
     const [change, entries] = [this.#changes.get(path), this.#entries(path)];
     if (change !== undefined && !this.#canRevert(path)) return false;
     if (isCounter(path)) return counterValue(entries) === (change?.total ?? 0n);
+    const stock = this.#stocks.get(path);
+    if (stock !== undefined && generationAt(hostOf(this.#source.store), path).amount !== stock.left) return false;
     return change?.trace.foreign(entries, this.#nowMs).length === 0 || isEditedFlag(this.#source, path);
   }
 

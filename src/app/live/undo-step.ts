@@ -12,6 +12,7 @@ import { byPrecedence, decodeValue, rivals } from '../../../crdts/types/register
 import type { DeletedDocument } from './deleted-documents.ts';
 import { expanded } from './undo-counters.ts';
 import { type FileChange, fileIn } from './undo-files.ts';
+import type { StockChange } from './undo-stocks.ts';
 import { type Change, isCounter, isSameBody, type Writer } from './undo-trace.ts';
 import type { Unit } from './undo-units.ts';
 
@@ -25,6 +26,7 @@ export interface Contents {
   readonly files: readonly FileChange[];
   /** An undo has restored them. Any other batch has deleted them. */
   readonly documents: readonly DeletedDocument[];
+  readonly stocks: readonly StockChange[];
 }
 
 export interface Batch extends Contents {
@@ -65,7 +67,8 @@ export const isEffective = ({ trace: { path }, before, after, amount }: Change):
 
 export const hasEffect = (batch: Batch): boolean => hasContents(batch) || batch.changes.some(isEffective);
 
-const hasContents = ({ files, documents }: Contents): boolean => files.length + documents.length > 0;
+const hasContents = ({ files, documents, stocks }: Contents): boolean =>
+  files.length + documents.length > 0 || stocks.some(({ amount }) => amount !== 0);
 
 /** Whether `next` only types on in the registers that `last` has changed, and nobody else has written them in between. */
 export function typesOn(last: Batch, next: Batch): boolean {
@@ -86,8 +89,8 @@ function isTyping({ trace: { path }, before, after }: Change): boolean {
 }
 
 /** The approximate memory of a batch. */
-export function bytesOf({ changes, files, documents }: Batch): number {
-  let bytes = files.length * FILE_CHANGE_BYTES;
+export function bytesOf({ changes, files, documents, stocks }: Batch): number {
+  let bytes = files.length * FILE_CHANGE_BYTES + stocks.length * CHANGE_BYTES;
   for (const { trace, seen, made } of changes)
     bytes += [...expanded(seen), ...made].reduce(
       (sum, { body }) => sum + body.length,

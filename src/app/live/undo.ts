@@ -16,6 +16,7 @@ import type { Actor, Dot } from '../../../crdts/dot.ts';
 import { HearsayError } from '../../../crdts/error.ts';
 import { endOfPrefix, keysPrefix, nameAt, type Path, SYSTEM } from '../../../crdts/path.ts';
 import { EMPTY_RECORD, type Entry, type StoredRecord } from '../../../crdts/record.ts';
+import { isLedgerPath } from '../../../crdts/stock-path.ts';
 import { NODES, recordOf } from '../../core/cluster/node-record.ts';
 import { SLICE_RECORDS } from '../../core/replica/data/removals.ts';
 import { check, checkNames, isCount } from '../../platform/system/checks.ts';
@@ -34,6 +35,7 @@ import { type FileChange, UndoFiles } from './undo-files.ts';
 import { Plan } from './undo-plan.ts';
 import { Stacks } from './undo-stacks.ts';
 import { type Batch, bytesOf, type Contents, hasEffect, isEffective, type Step, unrefused } from './undo-step.ts';
+import { stockChangesIn } from './undo-stocks.ts';
 import { isCounter, isSameDot, type TracedEntry } from './undo-trace.ts';
 import { isEditedFlag, unitsOf } from './undo-units.ts';
 import { isUnrecorded, unrecorded } from './unrecorded.ts';
@@ -112,7 +114,7 @@ export class UndoHistory {
       this.#source.onWrite((before, write) => whileOpen(() => this.#written(before, write))),
       this.#source.onStep((paths) => whileOpen(() => this.#changed(paths))),
       onRights(this.#source.store, ({ write }) => this.#keepWritable(write.map(keysPrefix))),
-      this.#files.follow((change) => this.#record(new Map(), { files: [change], documents: [] }, undefined)),
+      this.#files.follow((change) => this.#record(new Map(), { files: [change], documents: [], stocks: [] }, undefined)),
       refusals?.subscribe(() => whileOpen(() => this.#dropRefused())) ?? (() => {}),
     ];
   }
@@ -120,6 +122,7 @@ export class UndoHistory {
   /**
    * Reverts the latest step. A step that others have overwritten entirely is dropped, and the one before it is reverted
    * instead. Returns undefined if nothing is left to revert. Throws the errors of any write, and then keeps the step.
+   * That includes `SoldOut` and `ShareTooSmall`, if it has to take more from a stock than this replica's share.
    * The write rejects if a file cannot be brought back: with `FileUnavailable` if its contents are gone.
    */
   readonly undo = (): UndoWrite | undefined => this.#revert(this.#stacks.done);
@@ -168,7 +171,7 @@ export class UndoHistory {
   #revertStep(step: Step, skipped: Set<string>): Write | undefined {
     const plan = new Plan(this.#source, this.#stacks, step, this.#refused);
     const { edits, changes, start } = this.#files.plan(plan.files, plan.edits);
-    const reverted = new Set(pathsOf({ files: changes, documents: plan.documents }));
+    const reverted = new Set(pathsOf({ files: changes, documents: plan.documents, stocks: plan.stocks }));
     for (const { trace } of plan.skipped) skipped.add(nameAt(trace.path, 0));
     for (const path of unrefused(step).flatMap(pathsOf)) if (!reverted.has(path)) skipped.add(nameAt(path, 0));
     if (edits.length + changes.length === 0) {
@@ -202,12 +205,13 @@ export class UndoHistory {
     const isChanged = ([path, before]: [Path, readonly Entry[]]): boolean =>
       path[0] !== SYSTEM &&
       documentsAt(path) === null &&
+      !isLedgerPath(path) &&
       !isEditedFlag(this.#source, path) &&
       !isSameRecord(before, this.#host.entries(path));
     const records = new Map([...touched].filter(isChanged));
     const files = this.#reverting?.files ?? this.#files.changesIn(records);
     const documents = this.#reverting?.plan.documents ?? documentsDeletedBy(touched, this.#host);
-    this.#record(records, { files, documents }, write);
+    this.#record(records, { files, documents, stocks: stockChangesIn(touched, this.#host) }, write);
   }
 
   /** `records` are as they were before the write. */
@@ -316,8 +320,8 @@ export class UndoHistory {
 const isSameRecord = (a: readonly Entry[], b: readonly Entry[]): boolean =>
   a.length === b.length && a.every((entry, i) => isSameDot(entry, b[i] as Entry));
 
-const pathsOf = ({ files, documents }: Contents): Path[] => [
-  ...files.map(({ path }) => path),
+const pathsOf = ({ files, documents, stocks }: Contents): Path[] => [
+  ...[...files, ...stocks].map(({ path }) => path),
   ...documents.map(({ start }) => start),
 ];
 

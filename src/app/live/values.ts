@@ -4,6 +4,8 @@ import type { CounterHandle, FlagHandle, List, MapHandle, RegisterHandle, SetHan
 import { AT, ITEM, TO } from '../../../crdts/list-fields.ts';
 import { endOfName, endOfPrefix, keysPrefix, type Path, type TypeName } from '../../../crdts/path.ts';
 import { isPosition } from '../../../crdts/positions.ts';
+import type { StockHandle } from '../../../crdts/stock.ts';
+import { stockPrefix } from '../../../crdts/stock-path.ts';
 import type { Storable, Value } from '../../../crdts/value.ts';
 import type { Write } from '../../runtime/node/write.ts';
 import type { AppStore } from '../../api/store/app-store.ts';
@@ -35,7 +37,7 @@ const NO_FIELDS = Object.freeze({});
  *     const stop = live(store.counter('visits')).subscribe((count) => console.log(count));
  */
 export function live<T extends Storable<T>>(register: RegisterHandle<Write, T>): Live<T | undefined>;
-export function live(counter: CounterHandle<Write>): Live<number>;
+export function live(counter: CounterHandle<Write> | StockHandle<Write>): Live<number>;
 export function live(flag: FlagHandle<Write>): Live<boolean>;
 export function live<T extends Storable<T>>(set: SetHandle<Write, T>): Live<readonly T[]>;
 export function live(map: MapHandle<Write>): Live<{ readonly [name: string]: Value }>;
@@ -50,6 +52,8 @@ export function live(owner: object, prefix?: string): Live<unknown> {
     return hub.values.get(`keys ${start}`, () => liveTree(hub, start, 0, keysOf()));
   }
   const path = owner.path as Path;
+  if ('take' in owner)
+    return hub.values.get(`stock ${path}`, () => liveTree(hub, stockPrefix(path), path.length, ([stock]) => stock?.value ?? 0));
   const isList = 'moveAfter' in owner;
   return hub.values.get(`${isList ? 'list' : 'value'} ${path}`, () => {
     if (isList) return liveTree(hub, path, path.length, itemsOf());
@@ -74,7 +78,7 @@ function liveTree<T>(hub: Hub, prefix: Path, level: number, show: (branches: rea
       paths === null
         ? [...source.scan(prefix, endOfPrefix(prefix))]
         : [...paths].sort().map((path) => [path, source.entries(path)]);
-    const next = patch(branches, level, { records, isWhole: paths === null, nowMs: Date.now() });
+    const next = patch(branches, level, { records, isWhole: paths === null, nowMs: Date.now(), source });
     if (next !== branches) value = show((branches = next));
   };
   return new LiveValue(() => {

@@ -84,6 +84,6 @@ function mirrored(given: Definition | string, table: string, overrides: Map<stri
   const keys = pattern === undefined ? ['space', ID] : ['space', 'collection', ID];
   const storedTypes = new Map<string, TypeName[]>();
   for (const { storedName, type } of columns.values())
-    storedTypes.set(storedName, [...(storedTypes.get(storedName) ?? []), type]);
+    storedTypes.set(storedName, [...(storedTypes.get(storedName) ?? []), type === 'stock' ? 'map' : type]);
   return { definition, hasSchema, table, keys, pattern, types, storedTypes };
 }

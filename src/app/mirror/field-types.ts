@@ -29,7 +29,7 @@ const SAMPLES = ['', 'a', '1', '2030-01-01T00:00:00Z', 0, 1, true, 1n, new Date(
 
 /** Returns undefined if only a stored value can tell. */
 export function typeOfField(column: Column): ColumnType | undefined {
-  if (column.type !== 'register') return column.type === 'counter' ? 'bigint' : 'jsonb';
+  if (column.type !== 'register') return column.type === 'set' ? 'jsonb' : 'bigint';
   const declared = new Set(typesIn(jsonSchemaOf(column, 'output') ?? {}));
   if (declared.has('float8')) declared.delete('bigint');
   if (declared.size > 0 && !declared.has(undefined)) return declared.size === 1 ? [...declared][0] : 'jsonb';

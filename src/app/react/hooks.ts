@@ -1,6 +1,7 @@
 /** The hooks for stored data and the status. Each is a live value passed to `useLive`. */
 import { useEffect, useState } from 'react';
 import type { CounterHandle, FlagHandle, List, MapHandle, RegisterHandle, SetHandle } from '../../../crdts/handles.ts';
+import type { StockHandle } from '../../../crdts/stock.ts';
 import type { Storable, Value } from '../../../crdts/value.ts';
 import {
   type Collection,
@@ -19,7 +20,7 @@ import { useLive } from './use-live.ts';
 
 /** Returns the value of a handle, or the keys that start with `prefix`, as `live` does. The handle may be created inline. */
 export function useValue<T extends Storable<T>>(register: RegisterHandle<Write, T>): T | undefined;
-export function useValue(counter: CounterHandle<Write>): number;
+export function useValue(counter: CounterHandle<Write> | StockHandle<Write>): number;
 export function useValue(flag: FlagHandle<Write>): boolean;
 export function useValue<T extends Storable<T>>(set: SetHandle<Write, T>): readonly T[];
 export function useValue(map: MapHandle<Write>): { readonly [name: string]: Value };

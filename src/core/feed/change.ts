@@ -22,7 +22,7 @@ interface AtKey {
 export interface KeySet extends AtKey {
   readonly type: 'set';
   readonly valueType: TypeName;
-  /** The whole value. A map is an object, and a set or a list is an array. */
+  /** The whole value. A map is an object, and a set or a list is an array. A stock is a `map` whose value is its amount. */
   readonly value: Value;
   /**
    * For a map: the types of each field that holds anything but one register. `value` has the first under the field's

@@ -23,6 +23,7 @@ import {
   typed,
   typeNameOf,
 } from '../../../crdts/path.ts';
+import { isTransfer } from '../../../crdts/stock-records.ts';
 import type { Entry, StoredRecord } from '../../../crdts/record.ts';
 import type { Value } from '../../../crdts/value.ts';
 import type {
@@ -372,6 +373,8 @@ export function* wholeKeys(engine: Engine, start: Path, end: Path, nowMs: number
       passed = { place: path.slice(0, endOfName(path, 0)), present: [], latest: undefined, recordCount: 0 };
     passed.recordCount++;
     if (isPresent(path, entries, nowMs)) passed.present.push(path);
+    // Members move shares in the background, which makes them no writers of the key.
+    if (passed.latest !== undefined && isTransfer(path)) return entries;
     for (const entry of entries) if (entry.time > (passed.latest?.entry.time ?? -1)) passed.latest = { path, entry };
     return entries;
   };

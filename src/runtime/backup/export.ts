@@ -6,18 +6,22 @@
  *     {"key":"user:1","fields":["name"],"type":"register","value":"Ann"}
  *     {"key":"tags","type":"set","element":"red","expiresMs":1767225600000}
  *     {"key":"visits","type":"counter","value":12}
+ *     {"key":"teapot","type":"stock","value":3}
  *
  * On a member, the contents of a file precede its description (file-items.ts).
  *
  * A store loads this file on first use.
  */
 import { documentsAt } from '../../../crdts/chunk-path.ts';
-import { Engine, PATHS_END } from '../../../crdts/engine.ts';
+import { Engine, isCorruptionError, PATHS_END } from '../../../crdts/engine.ts';
 import { HearsayError } from '../../../crdts/error.ts';
 import { isPresent } from '../../../crdts/handles.ts';
 import type { Host } from '../../../crdts/host.ts';
 import { endOfPrefix, keyRange, keysPrefix, type Path, parsePath } from '../../../crdts/path.ts';
 import { type Entry, expiryOf, type StoredRecord } from '../../../crdts/record.ts';
+import { Ledger, type LedgerSource } from '../../../crdts/stock-ledger.ts';
+import { stockRecordAt } from '../../../crdts/stock-path.ts';
+import { isStockFlag } from '../../../crdts/stock-records.ts';
 import { counterValue } from '../../../crdts/types/counter.ts';
 import { registerValue, rivals } from '../../../crdts/types/register.ts';
 import type { Value } from '../../../crdts/value.ts';
@@ -71,8 +75,15 @@ export async function* exportedItems(
   let bytes = 0;
   const corrupt: Path[] = [];
   const rows = rowsUnder(engine, bothOf([prefix], within ?? null) ?? [''], (path) => corrupt.push(path));
+  const stocks = new Stocks({
+    scan: (start, end) => Array.from(engine.records(start, end), ([path, row]) => [path, removed.shown(path, row)]),
+  });
   for (const [path, { entries: stored }] of rows) {
     for (const each of valuesIn(path, removed.seen(path, stored), nowMs)) {
+      if (isStockFlag(path)) {
+        yield* stocks.itemsAt(path);
+        continue;
+      }
       const item = itemAt(path, each, nowMs);
       const isWhole =
         !isFileItem(item) || (files && contentsOf !== undefined && (yield* contentsOf(engine, item, signal)));
@@ -95,7 +106,7 @@ export async function* exportedItems(
     signal?.throwIfAborted();
     await nextTurn();
   }
-  if (corrupt.length > 0) throw incomplete(corrupt);
+  if (corrupt.length + stocks.corrupt.length > 0) throw incomplete(corrupt.length > 0 ? corrupt : stocks.corrupt);
 }
 
 /** Like `exportedItems`, for what a page shows, durable or not. A corrupt record throws before the first item. */
@@ -105,12 +116,44 @@ export function* shownItems(
 ): Generator<ExportedItem, void> {
   const nowMs = Date.now();
   const { start, end } = keyRange(prefix);
-  for (const [path, entries] of [...host.scan(start, end)])
+  const records = [...host.scan(start, end)];
+  const stocks = new Stocks(host);
+  const stockItems = new Map(records.filter(([path, entries]) => isStockFlag(path) && isPresent(path, entries, nowMs)).map(([path]) => [path, stocks.itemsAt(path)]));
+  if (stocks.corrupt.length > 0) throw incomplete(stocks.corrupt);
+  for (const [path, entries] of records)
     for (const each of valuesIn(path, entries, nowMs)) {
       signal?.throwIfAborted();
-      const item = itemAt(path, each, nowMs);
-      yield isFileItem(item) ? { ...item, lacksContents: true } : item;
+      for (const item of stockItems.get(path) ?? [itemAt(path, each, nowMs)])
+        yield isFileItem(item) ? { ...item, lacksContents: true } : item;
     }
+}
+
+/** Makes one item of each stock, however many generations are open. */
+class Stocks {
+  /** The flags of the stocks whose amounts cannot be read. */
+  readonly corrupt: Path[] = [];
+  readonly #source: LedgerSource;
+  #lastMap: Path = '';
+
+  constructor(source: LedgerSource) {
+    this.#source = source;
+  }
+
+  /** Call with the flag of each open generation, in path order. */
+  itemsAt(flag: Path): ExportedItem[] {
+    const map = stockRecordAt(flag)?.map as Path;
+    if (map === this.#lastMap) return [];
+    this.#lastMap = map;
+    const { key, fields } = parsePath(flag);
+    try {
+      const value = plain(new Ledger(this.#source, map).amount);
+      return [{ key, ...(fields.length > 1 && { fields: fields.slice(0, -1) }), type: 'stock', value }];
+    } catch (error) {
+      if (!isCorruptionError(error)) throw error;
+      this.corrupt.push(flag);
+      return [];
+    }
+  }
 }
 
 /** Every chunk of a document is exported, even if several share one record. */

@@ -107,7 +107,7 @@ export async function importWithFiles(
   }
   for (const { key, value, expiresMs } of contents.filter(endsLoser))
     if (!(await target.addLoser(key, descriptionIn(value) as FileDescription, expiresMs))) skippedFiles.push(key);
-  return { written, unchanged, expired, ...(skippedFiles.length > 0 && { skippedFiles }) };
+  return { ...result, written, unchanged, expired, ...(skippedFiles.length > 0 && { skippedFiles }) };
 }
 
 const isKeyRegister = ({ type, fields }: ExportedItem): boolean => type === 'register' && !fields?.length;

@@ -7,6 +7,8 @@
  *
  * Invariants: a delete removes only dots that were copied, or that the caller chose to drop. A write that this member has
  * not seen is concurrent with the delete, and survives for a later move.
+ *
+ * The stocks of a step move before its other records (move-stocks.ts).
  */
 import { randomUUID } from 'node:crypto';
 import type { Dot } from '../../../crdts/dot.ts';
@@ -15,6 +17,7 @@ import { HearsayError } from '../../../crdts/error.ts';
 import { isPresent } from '../../../crdts/handles.ts';
 import { endOfName, endOfPrefix, keysPrefix, type Path, parsePath, SYSTEM, typeOf } from '../../../crdts/path.ts';
 import type { Entry } from '../../../crdts/record.ts';
+import { isStockFlag } from '../../../crdts/stock-records.ts';
 import { resetCounter } from '../../../crdts/types/counter.ts';
 import { registerConflicts, registerValue, removeRecord, setRegister } from '../../../crdts/types/register.ts';
 import { descriptionIn, descriptionsAmong, type FileDescription } from '../../core/protocol/files.ts';
@@ -26,6 +29,7 @@ import type { Node } from '../node/node.ts';
 import type { ReplicatedOptions } from '../node/write.ts';
 import { isFileItem } from '../../core/replica/data/exported-item.ts';
 import { type ConflictOptions, dotsOf, type Plan, planOf, type SourceRecord } from './move-plan.ts';
+import { type StockHosts, StockMove } from './move-stocks.ts';
 
 /** One of the two spaces. file-transfer.ts has the contracts of the methods. */
 interface Side {
@@ -40,6 +44,7 @@ interface Side {
 
 export interface MoveOptions extends ConflictOptions, WaitOptions {
   readonly prefix: string;
+  readonly hosts: StockHosts;
   /** By default, the keys in the target lack the prefix. */
   readonly keepsPrefix?: boolean | undefined;
   /** The `next` of the previous step. */
@@ -74,7 +79,7 @@ const STEP_FILE_BYTES = 8 * 2 ** 20;
 
 const EVERYTHING = { start: SYSTEM, end: '\xff' };
 
-/** Throws `QuorumNotReached`, `InvalidCursor`, `Overloaded`, and the errors of a read or write. It is safe to repeat. */
+/** Throws `QuorumNotReached`, `ShareUnreachable`, `InvalidCursor`, `Overloaded`, and the errors of a read or write. It is safe to repeat. */
 export async function moveStep(source: Side, target: Side, options: MoveOptions): Promise<MoveStep> {
   const { prefix, after, timeoutMs, signal } = options;
   const quorum = { copies: 'quorum', timeoutMs, signal } as const;
@@ -90,6 +95,7 @@ export async function moveStep(source: Side, target: Side, options: MoveOptions)
   await target.node.quorum.pull(EVERYTHING, quorum);
 
   const step = new Step(source, target, records, options);
+  const stockCount = await step.moveStocks(range);
   for (const record of records) await step.copyFiles(record);
   const copied = step.needsAllHolders() ? await alone(target, options, () => step.copy()) : await step.copy();
   await target.replicated(
@@ -98,7 +104,7 @@ export async function moveStep(source: Side, target: Side, options: MoveOptions)
   );
   const moved = await step.deleteUnchanged(copied);
   await source.replicated(quorum);
-  return { moved: moved.length, files: moved.filter(({ file }) => file !== undefined).length, left: step.left(), next };
+  return { moved: moved.length + stockCount, files: moved.filter(({ file }) => file !== undefined).length, left: step.left(), next };
 }
 
 const engineOf = ({ node }: Side): Engine => node.subject().engine;
@@ -150,18 +156,50 @@ class Step {
   readonly #source: Side;
   readonly #target: Side;
   readonly #records: readonly SourceRecord[];
+  readonly #stocks: readonly StockMove[];
   readonly #options: MoveOptions;
   readonly #left = new Map<SourceRecord, LeftRecord['reason']>();
 
   constructor(source: Side, target: Side, records: readonly SourceRecord[], options: MoveOptions) {
     this.#source = source;
     this.#target = target;
-    this.#records = records;
+    this.#records = records.filter(({ path }) => !isStockFlag(path));
+    this.#stocks = records.filter(({ path }) => isStockFlag(path)).map((each) => new StockMove(each, options.hosts, options));
     this.#options = options;
   }
 
   #plan(record: SourceRecord, read = readerOf(engineOf(this.#target))): Plan | null {
     return planOf(record, read, this.#options, Date.now());
+  }
+
+  /** Returns how many stocks it has closed in the source. Nothing is spent unless all of them could be gathered. */
+  async moveStocks(range: { start: Path; end: Path }): Promise<number> {
+    if (this.#stocks.length === 0) return 0;
+    const [source, target, { hosts, signal }] = [this.#source, this.#target, this.#options];
+    const gather = (): Promise<unknown> => Promise.all(this.#stocks.map((each) => each.isConflict || each.gather()));
+    await gather();
+    // The waits have their default limit, so that they end before the claim does.
+    const quorum = { copies: 'quorum', signal } as const;
+    return alone(target, this.#options, async () => {
+      await source.node.quorum.pull(range, quorum);
+      // Members may have evened out their shares again.
+      await gather();
+      const spent = this.#stocks.flatMap((stock) => {
+        const edits = stock.isConflict ? null : stock.spend();
+        if (edits === null) this.#left.set(stock.record, stock.isConflict ? 'conflict' : 'changed');
+        return edits === null ? [] : { stock, edits };
+      });
+      await source.node.write(spent.flatMap(({ edits }) => edits));
+      await source.replicated(quorum);
+      const carried = spent.map(({ stock }) => ({ stock, amount: stock.carried }));
+      await hosts.target.batch(() => spent.forEach(({ stock }) => stock.deliver()));
+      await target.replicated(quorum);
+      const settled = carried.map(({ stock, amount }) => ({ stock, ...stock.settle(amount) }));
+      for (const { stock, isClosed } of settled) if (!isClosed) this.#left.set(stock.record, 'changed');
+      await source.node.write(settled.flatMap(({ edits }) => edits));
+      await source.replicated(quorum);
+      return settled.filter(({ isClosed }) => isClosed).length;
+    });
   }
 
   async copyFiles(record: SourceRecord): Promise<void> {
@@ -218,8 +256,9 @@ class Step {
 
   left(): LeftRecord[] {
     return Array.from(this.#left, ([{ path }, reason]) => {
-      const { key, fields, type } = parsePath(path);
-      return { key, ...(fields.length > 0 && { fields }), type, reason };
+      const { key, fields: names, type } = parsePath(path);
+      const fields = isStockFlag(path) ? names.slice(0, -1) : names;
+      return { key, ...(fields.length > 0 && { fields }), type: isStockFlag(path) ? 'stock' : type, reason };
     });
   }
 }

@@ -2,7 +2,7 @@
  * Imports items from a table, which says less than an export. What it cannot say is taken from the stored data.
  *
  *     a CSV export        has no expiry times     an unchanged value keeps its expiry time
- *     other CSV or JSON   has no types            a field that is a counter, set, flag, map or list stays one
+ *     other CSV or JSON   has no types            a field that is a counter, stock, set, flag, map or list stays one
  *     other CSV           has no arrays           the text of a JSON array fills a set or list
  */
 import { groupsIn, type Host, isPresent } from '../../../../crdts/host.ts';
@@ -17,12 +17,13 @@ import { type ExportedItem, isContents } from '../../../core/replica/data/export
 import type { ApiStore, BatchingHost } from '../../types/api-store.ts';
 import { fromJson, parseJson } from '../json.ts';
 import { Assignment, holds, isList, thingsAt, typeAt } from './assignment.ts';
-import { ColumnTypes } from './column-types.ts';
+import { ColumnTypes, idIn } from './column-types.ts';
+import { hasStock } from './stocks.ts';
 import { hasOwnId, isTypedRow } from './whole-map.ts';
 
 export function importKeepingExpiry(store: ApiStore, items: readonly ExportedItem[]): Promise<object> {
   const host = store.key('')['host'];
-  return store.import(items.map((item) => (isContents(item) ? item : { expiresMs: expiryFor(host, item), ...item })));
+  return store.import(items.map((item) => (isContents(item) || item.type === 'stock' ? item : { expiresMs: expiryFor(host, item), ...item })));
 }
 
 function expiryFor(host: Host<unknown>, { key, fields = [], type, element, value = null }: ExportedItem): number {
@@ -31,6 +32,43 @@ function expiryFor(host: Host<unknown>, { key, fields = [], type, element, value
   const entries = host.entries(path);
   const isSame = type === 'register' ? holds(host, path, value) : isPresent(path, entries, host.nowMs());
   return isSame ? expiryOf(entries) : 0;
+}
+
+/** Gives the type `stock` to the plain values whose place, or whose column in other rows, is a stock. */
+export function withStockTypes(store: ApiStore, items: readonly ExportedItem[]): ExportedItem[] {
+  const host = store.key('')['host'];
+  const columns = new ColumnTypes(host);
+  const keys = new Set([...new Set(items.map(({ key }) => key))].filter((key) => hasOtherTypes(host, key)));
+  const isStock = (item: ExportedItem): boolean => {
+    const { key, fields = [] } = item;
+    if (keys.has(key) && hasStockAt(host, item)) return true;
+    return fields.length === 1 && idIn(key) !== undefined && columns.columnOf(key, fields[0] as string) === 'stock' && thingsAt(host, prefixOf(key, fields)).length === 0;
+  };
+  return items.map((item) => (item.type === 'register' && isStock(item) ? { ...item, type: 'stock' } : item));
+}
+
+const hasStockAt = (host: Host<unknown>, { key, fields = [] }: ExportedItem): boolean =>
+  hasStock(host, typed(prefixOf(key, fields), 'map'));
+
+/**
+ * Runs `write`, which imports `items`. If that would create a stock, a quorum of members is read before it and written
+ * after it. Otherwise the same import on a member that lags behind would add the amount again. Throws `QuorumNotReached`.
+ */
+export async function creatingStocksOnce(
+  store: ApiStore,
+  items: readonly ExportedItem[],
+  signal: AbortSignal,
+  write: () => Promise<object>,
+): Promise<object> {
+  const host = store.key('')['host'];
+  const stocks = items.filter(({ type }) => type === 'stock');
+  if (stocks.length === 0) return write();
+  const keys = new Set(stocks.filter((item) => !hasStockAt(host, item)).map(({ key }) => key));
+  for (const key of keys) await store.refresh(key, { r: 'quorum', signal });
+  const result = await write();
+  const maps = stocks.map(({ key, fields = [] }) => typed(prefixOf(key, fields), 'map'));
+  await (store.with({ w: 'quorum', signal }).key('')['host'] as BatchingHost).batch(() => {}, maps);
+  return result;
 }
 
 /** Throws as `Assignment` and `importItems`. Nothing is written then. */

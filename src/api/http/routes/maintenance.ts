@@ -3,7 +3,7 @@ import { setImmediate } from 'node:timers/promises';
 import { HearsayError } from '../../../../crdts/error.ts';
 import type { Value } from '../../../../crdts/value.ts';
 import { endsLoser, type ExportedItem } from '../../../core/replica/data/exported-item.ts';
-import { importKeepingExpiry, importKeepingTypes } from '../data/table-import.ts';
+import { creatingStocksOnce, importKeepingExpiry, importKeepingTypes, withStockTypes } from '../data/table-import.ts';
 import { storedFilesOf } from '../data/transfer.ts';
 import { downloadsOf } from '../downloads.ts';
 import { fromJson, type Json, toJson } from '../json.ts';
@@ -68,7 +68,7 @@ const CHUNK_CHARS = 32 * 1024;
 const ITEM = object({
   key: TEXT,
   'fields?': list(TEXT),
-  type: oneOf(...ITEM_TYPES, 'file-hashes', 'file-chunk'),
+  type: oneOf(...ITEM_TYPES, 'stock', 'file-hashes', 'file-chunk'),
   'element?': VALUE,
   'value?': VALUE,
   'expiresMs?': NUMBER,
@@ -117,7 +117,7 @@ export const MAINTENANCE_ROUTES: readonly Route[] = [
     /**
      * It takes up to 1,000 items. Files are written after that batch. With `keep: "types"`, stored fields
      * [keep their types](docs/backend/HTTP-API.md#whole-maps). With `keep: "expiry"`, unchanged values keep their
-     * expiry.
+     * expiry. A stock that exists keeps its amount, and counts in `keptStocks` if that differs. Stocks need a quorum.
      */
     summary: 'Import exported items in one batch, skipping those that already match',
     needs: 'admin',
@@ -128,7 +128,7 @@ export const MAINTENANCE_ROUTES: readonly Route[] = [
         description: 'What the source of the items cannot express. The stored data keeps it.',
       },
     }),
-    answer: json(object({ written: COUNT, unchanged: COUNT, expired: COUNT, 'skippedFiles?': list(TEXT) })),
+    answer: json(object({ written: COUNT, unchanged: COUNT, expired: COUNT, 'keptStocks?': COUNT, 'skippedFiles?': list(TEXT) })),
     codes: [
       'BatchTooLarge',
       'FileUnavailable',
@@ -136,6 +136,7 @@ export const MAINTENANCE_ROUTES: readonly Route[] = [
       'InvalidItem',
       'InvalidValue',
       'PathTooLong',
+      'QuorumNotReached',
       'StorageReadOnly',
       'TypeMismatch',
       'ValueTooLarge',
@@ -311,8 +312,8 @@ async function* lines(version: number, items: AsyncIterable<ExportedItem>): Asyn
   yield Buffer.from(`${text}${JSON.stringify({ end: count, missing, ...(hasFiles && { files }) })}\n`);
 }
 
-async function importItems({ store, body }: Call): Promise<Answer> {
-  const items = (body['items'] as readonly Record<string, Json>[]).map(
+async function importItems({ store, body, signal }: Call): Promise<Answer> {
+  const given = (body['items'] as readonly Record<string, Json>[]).map(
     ({ element, value, ...rest }) =>
       ({
         ...rest,
@@ -322,7 +323,10 @@ async function importItems({ store, body }: Call): Promise<Answer> {
   );
   // Let other requests run between parsing the items and writing them.
   await setImmediate();
-  if (body['keep'] === 'types') return { json: await importKeepingTypes(store, items) };
-  if (body['keep'] === 'expiry') return { json: await importKeepingExpiry(store, items) };
-  return { json: await store.import(items) };
+  const items = body['keep'] === 'types' ? withStockTypes(store, given) : given;
+  const write = (): Promise<object> => {
+    if (body['keep'] === 'types') return importKeepingTypes(store, items);
+    return body['keep'] === 'expiry' ? importKeepingExpiry(store, items) : store.import(items);
+  };
+  return { json: await creatingStocksOnce(store, items, signal(), write) };
 }

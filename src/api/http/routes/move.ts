@@ -1,4 +1,5 @@
 /** The route that moves keys from the default space into a named one, one step per request. */
+import type { BatchingHost } from '../../types/api-store.ts';
 import { transferOf } from '../data/transfer.ts';
 import { TIMEOUT_PARAMETER } from '../demands.ts';
 import { type Answer, type Call, json, type Route } from '../route.ts';
@@ -26,7 +27,7 @@ export const MOVE_ROUTE: Route = {
     prefix: { ...TEXT, minLength: 1 },
     'keepsPrefix?': { ...BOOLEAN, description: 'By default, the prefix is removed from the keys.' },
     'prefer?': { ...oneOf('source', 'target'), description: 'Which of two different values stays. Default: both.' },
-    'addsCounters?': { ...BOOLEAN, description: 'Add a counter to one that the space has of its own.' },
+    'addsCounters?': { ...BOOLEAN, description: 'Add a counter or stock to one that the space has of its own.' },
     'after?': { ...TEXT, description: 'The `next` value of the previous step.' },
   }),
   answer: json(object({ moved: COUNT, files: COUNT, left: list(LEFT), next: orNull(TEXT) })),
@@ -41,13 +42,16 @@ export const MOVE_ROUTE: Route = {
     'QuorumImpossible',
     'QuorumNotReached',
     'RecordDamaged',
+    'ShareUnreachable',
     'StorageFull',
     'StorageReadOnly',
   ],
   handle: move,
 };
 
-async function move({ store, context, body, query, signal }: Call): Promise<Answer> {
-  const options = { ...(body as { prefix: string }), timeoutMs: query.number('timeoutMs'), signal: signal() };
+async function move({ store, space, context, body, query, signal }: Call): Promise<Answer> {
+  const target = store.with({}).key('')['host'] as BatchingHost;
+  const hosts = { source: context.store.key('')['host'], target, space: space as string };
+  const options = { ...(body as { prefix: string }), hosts, timeoutMs: query.number('timeoutMs'), signal: signal() };
   return { json: await transferOf(context.store).moveTo(transferOf(store), options) };
 }

@@ -12,6 +12,7 @@ import { keysPrefix, nameAt, type Path, TYPE_BYTES } from '../../../../crdts/pat
 import { isPosition } from '../../../../crdts/positions.ts';
 import { type Entry, expiryOf } from '../../../../crdts/record.ts';
 import { ID_SUFFIX, ORDER_SUFFIX, suffixOf } from '../../../../crdts/row-layout.ts';
+import { Ledger } from '../../../../crdts/stock-ledger.ts';
 import { counterValue } from '../../../../crdts/types/counter.ts';
 import { registerValue } from '../../../../crdts/types/register.ts';
 import type { IndexEntry } from '../../../core/replica/data/index-sets.ts';
@@ -101,6 +102,10 @@ export class Layout {
         values.set(column.name, Number(counterValue(read(suffix))));
         continue;
       }
+      if (column.type === 'stock') {
+        values.set(column.name, stockAt(engine, map + suffix));
+        continue;
+      }
       const input = registerValue(read(suffix), 0);
       const own = input === undefined ? undefined : readingOf(column, input);
       const reading = own ?? readingOf(column, undefined);
@@ -119,6 +124,12 @@ export class Layout {
     }
     return isExpiring ? IRREGULAR : values;
   }
+}
+
+function stockAt(engine: Engine, map: Path): number {
+  const scan = (start: Path, end: Path): [Path, readonly Entry[]][] =>
+    Array.from(engine.records(start, end), ([path, row]) => [path, row.summary ?? row.entries]);
+  return Number(new Ledger({ scan }, map).amount);
 }
 
 const encoded = (value: unknown): string => kindOf(value) + (partOf(value, 'asc') ?? '');

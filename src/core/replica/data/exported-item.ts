@@ -3,15 +3,15 @@ import type { ParsedPath } from '../../../../crdts/path.ts';
 import type { Value } from '../../../../crdts/value.ts';
 import { descriptionIn } from '../../protocol/files.ts';
 
-/** One line of an export: a register, a counter, a flag, one element of a set, or a part of a file's contents. */
+/** One line of an export: a register, a counter, a stock, a flag, one element of a set, or a part of a file's contents. */
 export interface ExportedItem {
   readonly key: string;
   /** The field names that lead to the value through nested maps. */
   readonly fields?: readonly string[] | undefined;
-  readonly type: ParsedPath['type'] | 'file-hashes' | 'file-chunk';
+  readonly type: ParsedPath['type'] | 'stock' | 'file-hashes' | 'file-chunk';
   /** The element, if the type is a set. */
   readonly element?: Value | undefined;
-  /** The value of a register, a counter or a part of a file. Flags and set elements need none. */
+  /** The value of a register, a counter, a stock or a part of a file. Flags and set elements need none. */
   readonly value?: Value | undefined;
   /** When the item expires, in milliseconds since the Unix epoch. */
   readonly expiresMs?: number | undefined;

@@ -2,8 +2,9 @@
  * Imports the items of an export (src/runtime/backup/export.ts).
  *
  * An import uses ordinary writes and skips items that already match, so an interrupted import can be run again. A
- * counter is set to the imported value, not incremented by it. A document keeps its existing content and gains the
- * imported content. Only a member imports files (file-items.ts).
+ * counter is set to the imported value, not incremented by it. A stock is only created: setting its amount again would
+ * offer the items that were sold meanwhile. A document keeps its existing content and gains the imported content.
+ * Only a member imports files (file-items.ts).
  */
 import { toByteString } from '../../../../crdts/bytes.ts';
 import { documentsAt } from '../../../../crdts/chunk-path.ts';
@@ -12,6 +13,9 @@ import { HearsayError } from '../../../../crdts/error.ts';
 import { type Host, isPresent } from '../../../../crdts/handles.ts';
 import { elementPath, type ParsedPath, type Path, TYPE_BYTES, typed } from '../../../../crdts/path.ts';
 import { type Entry, expiryOf, liveEntries } from '../../../../crdts/record.ts';
+import { StockHandle } from '../../../../crdts/stock.ts';
+import { Ledger } from '../../../../crdts/stock-ledger.ts';
+import { isStockField } from '../../../../crdts/stock-path.ts';
 import { replaceChunks } from '../../../../crdts/types/chunks.ts';
 import { addToCounter, counterValue } from '../../../../crdts/types/counter.ts';
 import { byPrecedence, encodeValue, overwrite } from '../../../../crdts/types/register.ts';
@@ -25,6 +29,8 @@ export interface ImportResult {
   readonly unchanged: number;
   /** The number of items skipped because they had expired. */
   readonly expired: number;
+  /** The number of stocks that exist with another amount, and were left alone. Absent if there are none. */
+  readonly keptStocks?: number;
   /** The keys of the files that were skipped, because their contents are neither in the items nor in the store. */
   readonly skippedFiles?: readonly string[];
 }
@@ -35,15 +41,28 @@ export interface ImportResult {
  * of files. Unless `hasContents`, it writes no description of one.
  */
 export function importItems(host: Host<unknown>, items: readonly ExportedItem[], hasContents: boolean): ImportResult {
-  const result = { written: 0, unchanged: 0, expired: 0 };
+  const result = { written: 0, unchanged: 0, expired: 0, keptStocks: 0 };
   const skippedFiles: string[] = [];
   for (const item of items) {
     if (isContents(item)) continue;
-    const outcome = importItem(host, item, hasContents);
+    const outcome = item.type === 'stock' ? importStock(host, item) : importItem(host, item, hasContents);
     if (outcome === undefined) skippedFiles.push(item.key);
     else result[outcome]++;
   }
-  return skippedFiles.length > 0 ? { ...result, skippedFiles } : result;
+  const { keptStocks, ...counts } = result;
+  return { ...counts, ...(keptStocks > 0 && { keptStocks }), ...(skippedFiles.length > 0 && { skippedFiles }) };
+}
+
+function importStock(host: Host<unknown>, item: ExportedItem): 'written' | 'unchanged' | 'keptStocks' {
+  const { key, fields = [], value, expiresMs } = item;
+  if (typeof value !== 'number' || !Number.isSafeInteger(value) || value < 0)
+    throw invalid(item, 'the value of a stock must be a whole number from 0 to 2^53 − 1');
+  if (expiresMs) throw invalid(item, 'a stock cannot have a time to live');
+  const map = typed(prefixOf(key, fields), 'map');
+  const ledger = new Ledger(host, map);
+  if (ledger.exists) return ledger.amount === BigInt(value) ? 'unchanged' : 'keptStocks';
+  new StockHandle(host, map).add(value);
+  return 'written';
 }
 
 /** Returns undefined for a file that is skipped. */
@@ -121,6 +140,8 @@ export function additionsOf(sum: bigint): number[] {
 function pathOf(item: ExportedItem, type: ParsedPath['type']): Path {
   const { key, fields = [], element } = item;
   if (!Object.hasOwn(TYPE_BYTES, type) || (type as string) === 'map') throw invalid(item, 'unknown type');
+  // An earlier release exports a ledger as counters. They would give shares to replicas of another cluster.
+  if (fields.some(isStockField)) throw invalid(item, 'it is a record of a stock. Export it again from a node that knows stocks');
   const path = typed(prefixOf(key, fields), type);
   if (type !== 'set' && type !== 'set-remove-wins') return path;
   if (element === undefined) throw invalid(item, 'a set item needs an element');

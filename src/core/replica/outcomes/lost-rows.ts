@@ -12,6 +12,7 @@ import { endOfPrefix, parsePath, type Path, typeOf } from '../../../../crdts/pat
 import { type Entry, NO_BYTES, ofKind } from '../../../../crdts/record.ts';
 import type { Edit } from '../../../../crdts/records.ts';
 import { EDITED, EDITED_SUFFIX, ID_SUFFIX, ORDER } from '../../../../crdts/row-layout.ts';
+import { stockRecordAt } from '../../../../crdts/stock-path.ts';
 import type { Key, OrderedStore } from '../../../../crdts/store.ts';
 import { isEntered } from '../../../../crdts/timestamp.ts';
 import { counterValue } from '../../../../crdts/types/counter.ts';
@@ -30,10 +31,13 @@ export interface LostEdit extends RefusedRecord {
   readonly isListed: boolean;
 }
 
-/** Returns what users have entered in one record. That leaves out defaults, restored values, positions and documents. */
+/**
+ * Returns what users have entered in one record. That leaves out defaults, restored values, positions and documents, and
+ * stocks, whose ledger outlives the row.
+ */
 export function editsIn(path: Path, entries: readonly Entry[]): LostEdit[] {
   const { key, fields, type, element } = parsePath(path);
-  if (fields[0] === EDITED || fields[0] === ORDER || documentOf(path) !== null) return [];
+  if (fields[0] === EDITED || fields[0] === ORDER || documentOf(path) !== null || stockRecordAt(path) !== null) return [];
   const place = { path, key, fields, type, slot: '', element: element === undefined ? NO_BYTES : encodeValue(element) };
   const resets = ofKind(entries, 'ghost');
   const valueIn = (entry: Entry): Uint8Array | null => {

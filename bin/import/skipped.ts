@@ -1,25 +1,33 @@
-/** Reports the files that an import has skipped, because it has only their descriptions. */
+/** Reports what an import has skipped: files of which it has only the descriptions, and stocks that exist. */
+import type { ImportResult } from '../../src/index.ts';
 import { jsonText } from '../controls.ts';
 import { note } from '../output.ts';
 import { counted } from '../spaces-text.ts';
 
 const KEYS_NAMED = 20;
 
-export class SkippedFiles {
+export class Skipped {
   readonly #keys: string[] = [];
   #count = 0;
+  #keptStocks = 0;
 
-  add(keys: readonly string[] = []): void {
+  add({ skippedFiles: keys = [], keptStocks = 0 }: ImportResult): void {
+    this.#keptStocks += keptStocks;
     this.#count += keys.length;
     this.#keys.push(...keys.slice(0, KEYS_NAMED - this.#keys.length));
   }
 
   json(): object {
-    return this.#count === 0 ? {} : { skippedFiles: this.#keys, skippedFileCount: this.#count };
+    return {
+...(this.#count > 0 && { skippedFiles: this.#keys, skippedFileCount: this.#count }),
+...(this.#keptStocks > 0 && { keptStocks: this.#keptStocks }),
+};
   }
 
   /** Only a warning, because the exports of earlier releases never have contents. */
   report(): void {
+    if (this.#keptStocks > 0)
+      note(`Left alone: ${counted(this.#keptStocks, 'stock')} with another amount than in the file. An import only creates stocks. To change one, add to it or take from it.`);
     if (this.#count === 0) return;
     const more = this.#keys.length < this.#count ? ', …' : '';
     note(

@@ -1,0 +1,54 @@
+/**
+ * What a batch has added to stocks and taken from them. A ledger only grows, so an undo cannot restore its records. It
+ * adds what was taken and takes what was added, in the same generation. Transfers between shares are no changes.
+ */
+import type { Host } from '../../../crdts/host.ts';
+import type { Path } from '../../../crdts/path.ts';
+import type { Entry } from '../../../crdts/record.ts';
+import type { Edit } from '../../../crdts/records.ts';
+import { isLedgerPath, openPath, stockRecordAt } from '../../../crdts/stock-path.ts';
+import { generationAt, isTransfer } from '../../../crdts/stock-records.ts';
+import { counterValue } from '../../../crdts/types/counter.ts';
+import type { Write } from '../../runtime/node/write.ts';
+
+export interface StockChange {
+  /** The flag of the generation. */
+  readonly path: Path;
+  /** Negative for a take. It is 0 if the batch has only opened or closed the generation. */
+  readonly amount: number;
+  /** The amount of the generation after the batch. */
+  readonly left: bigint;
+}
+
+/** Call right after a write, with the records as they were before it. */
+export function stockChangesIn(earlier: ReadonlyMap<Path, readonly Entry[]>, host: Host<unknown>): StockChange[] {
+  const amounts = new Map<Path, bigint>();
+  for (const [path, before] of earlier) {
+    const record = stockRecordAt(path);
+    if (record === null || isTransfer(path)) continue;
+    const flag = openPath(record.map, record.generation);
+    const growth = record.line === null ? 0n : counterValue(host.entries(path)) - counterValue(before);
+    if (record.line !== null && growth === 0n) continue;
+    amounts.set(flag, (amounts.get(flag) ?? 0n) + (record.line?.sign === '-' ? -growth : growth));
+  }
+  return Array.from(amounts, ([path, amount]) => ({
+    path,
+    amount: Number(amount),
+    left: generationAt(host, path).amount,
+  }));
+}
+
+/**
+ * Returns null if the generation is closed. `flag` is the entry with which the same undo opens it again. Throws `SoldOut`
+ * or `ShareTooSmall`.
+ */
+export function reversalOf({ path, amount }: StockChange, host: Host<unknown>, flag: Entry | undefined): Edit[] | null {
+  const [ledger, keeper] = [generationAt(host, path, flag && [flag]), host.stocks];
+  if (!ledger.exists || keeper === undefined) return null;
+  if (amount > 0) return ledger.take(keeper.holder, amount);
+  // Writing the flag would cancel a concurrent delete.
+  return ledger.add(keeper.holder, -amount, keeper.receiver?.()).filter((edit) => isLedgerPath(edit.path));
+}
+
+/** The history that has reverted the stock changes of a write. Another one would return the same items again. */
+export const revertedIn = new WeakMap<Write, object>();
