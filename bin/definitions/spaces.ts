@@ -80,7 +80,7 @@ export function defineSpaces(program: Command): void {
         'which value stays if the space has another; default: both, and exit with 1',
       ).choices(['source', 'target']),
     )
-    .option('--add-counters', 'add a counter to one that the space has of its own')
+    .option('--add-counters', 'add a counter or stock to one that the space has of its own')
     .option('--timeout <duration>', 'how long each step waits for other members; default: 5s', parseTimeout(10))
     .addHelpText(
       'after',

@@ -93,7 +93,7 @@ function addTo(
   const [field, inner = ''] = fields;
   if (fields.length === 2 && isStockField(inner)) {
     const stock = [...columns.values()].find((each) => each.storedName === field && each.type === 'stock');
-    const op = STOCK_OPS[inner.slice(-1)];
+    const op = STOCK_OPS[/[+-]/.exec(inner)?.[0] ?? ''];
     if (stock !== undefined && op !== undefined && value !== undefined)
       ((row.values[stock.name] ??= new Change({})) as Change).parts[op] = value;
     return stock !== undefined;

@@ -46,8 +46,8 @@ export function reversalOf({ path, amount }: StockChange, host: Host<unknown>, f
   const [ledger, keeper] = [generationAt(host, path, flag && [flag]), host.stocks];
   if (!ledger.exists || keeper === undefined) return null;
   if (amount > 0) return ledger.take(keeper.holder, amount);
-  // Writing the flag would cancel a concurrent delete.
-  return ledger.add(keeper.holder, -amount, keeper.receiver?.()).filter((edit) => isLedgerPath(edit.path));
+  // The items return to the share that they came from. Writing the flag would cancel a concurrent delete.
+  return ledger.add(keeper.holder, -amount).filter((edit) => isLedgerPath(edit.path));
 }
 
 /** The history that has reverted the stock changes of a write. Another one would return the same items again. */

@@ -31,6 +31,38 @@ function refusalOf(content: Content, options?: TableOptions): string {
   return 'accepted';
 }
 
+describe('stocks and counters', () => {
+  const typesOf = (content: string, options: TableOptions = {}): string[] =>
+    Array.from(tableOf(content, options).rows()).flatMap(({ cells }) =>
+      cells.flatMap(({ type, value }) => (type === 'register' ? [] : `${type} ${value as number}`)),
+    );
+
+  test.each<[string, TableOptions, string[]]>([
+    ['id,left,sold\na,3,-1\nb,,0\n', { stock: ['left'], counter: ['sold'] }, ['stock 3', 'counter -1', 'counter 0']],
+    ['id;left\r\na; 12 \r\nb;4,00\r\nc;007\r\n', { stock: ['left'] }, ['stock 12', 'stock 4', 'stock 7']],
+    ['id;left\na;1.200\n', { stock: ['left'], decimal: 'comma' }, ['stock 1200']],
+    ['key,value\nteapot,3\n', { stock: ['value'] }, ['stock 3']],
+    ['[{"id":1,"left":3},{"id":2,"left":null}]', { stock: ['left'] }, ['stock 3']],
+    ['~key,left (~stock),Units (stock)\na,3,4\n', {}, ['stock 3']],
+  ])('%j is read', (content, options, expected) => expect(typesOf(content, options)).toEqual(expected));
+
+  test.each([
+    ['id,left\na,-1\n', /Line 2: -1 in column "left" is not a whole number from 0/],
+    ['id,left\na,2.5\n', /Line 2: 2.5 in column "left" is not a whole number/],
+    ['id,left\na,1.000\n', /Line 2: .* either a decimal or a thousands separator/],
+    ['id,left\na,3 pcs\n', /Line 2: .* without a unit/],
+    ['id,stock\na,3\n', /no column is called "left".*Check --stock/],
+    ['[{"id":1,"stock":3}]', /No row has the field "left"/],
+  ])('%j is refused', (content, message) => expect(refusalOf(content, { stock: ['left'] })).toMatch(message));
+
+  test('a stock survives a CSV export', () => {
+    const sheet = new Sheet((message) => new Error(message));
+    sheet.add({ key: 'a', fields: ['left'], type: 'stock', value: 3 });
+    sheet.add({ key: 'b', type: 'stock', value: 0 });
+    expect(typesOf(sheet.finish().text)).toEqual(['stock 3', 'stock 0']);
+  });
+});
+
 describe('CSV', () => {
   const CLEAN = 'id,name,zip,age\n007,"Zoë\n€ 5",01234,31\n8,Bob,99501,-4.5\n';
   const utf16 = (text: string): Buffer => Buffer.from(text, 'utf16le');
