@@ -1,9 +1,10 @@
 /** A collection in a store: the typed reads and writes that an app uses. definition.ts describes how rows are stored. */
 import { HearsayError } from '../../../crdts/error.ts';
 import { removalsUnder } from '../../../crdts/host.ts';
-import { endOfName } from '../../../crdts/path.ts';
+import { endOfName, type Path } from '../../../crdts/path.ts';
 import type { Edit } from '../../../crdts/records.ts';
-import { EDITED_SUFFIX, editOf, ID_SUFFIX, isId, suffixOf } from '../../../crdts/row-layout.ts';
+import { EDITED_SUFFIX, editOf, type FieldEdit, ID_SUFFIX, isId, isRecordEdit, isStockEdit, marksRow, type StockEdit, suffixOf } from '../../../crdts/row-layout.ts';
+import { StockHandle } from '../../../crdts/stock.ts';
 import { setRegister, writeTombstone } from '../../../crdts/types/register.ts';
 import { turnOn } from '../../../crdts/types/toggle.ts';
 import { type Hub, hubOf } from '../live/hub.ts';
@@ -15,11 +16,12 @@ import { overLeftovers, unclaimedIn } from '../../core/replica/outcomes/lost-row
 import type { Write } from '../../runtime/node/write.ts';
 import type { AppStore } from '../../api/store/app-store.ts';
 import type { WritingHost } from '../../api/store/space/store-host.ts';
+import { withShares } from '../../api/store/space/taking.ts';
 import { liveProblems, onChange, type RowChange } from './changes.ts';
 import { type Conflicts, liveConflicts, resolveEdits } from './conflicts.ts';
 import type { Definition } from './definition.ts';
 import { idToInsert, insertEdits, registerOf, storedIn, type Target, updateEdits } from './edits.ts';
-import type { Editable, Fields, Input, Patch, Row } from './fields.ts';
+import type { Editable, Fields, Input, Patch, Row, StockName } from './fields.ts';
 import { Indexes } from './indexes/finder.ts';
 import { inputOf, shows } from './inputs.ts';
 import { liveLoadedRows, type LoadedRows } from './loaded-rows.ts';
@@ -184,6 +186,21 @@ export class Collection<F extends Fields> {
     });
   };
 
+  /**
+   * Returns the handle of a stock field, for its share and reservations. It does not check that the row exists. Throws
+   * `InvalidOption`.
+   */
+  readonly stock = (id: string, name: StockName<F>): StockHandle<Write> => {
+    const column = this.definition.columns.get(name);
+    if (column?.type !== 'stock')
+      throw new HearsayError('InvalidOption', `${name} is not a stock of ${this.definition.name}.`);
+    return this.#stockAt(this.#table.pathOf(id), column.storedName);
+  };
+
+  #stockAt(map: Path, storedName: string): StockHandle<Write> {
+    return new StockHandle(this.#host, map + suffixOf(storedName, 'stock'));
+  }
+
   /** Returns the live conflicts of a row. The object is empty if it has none, or if there is no such row. */
   readonly conflicts = (id: string): Live<Conflicts<F>> =>
     this.#values.get(`conflicts ${id}`, () => liveConflicts(this.#table, id)) as Live<Conflicts<F>>;
@@ -210,10 +227,8 @@ export class Collection<F extends Fields> {
     const { definition } = this;
     const { id, isProvided } = idToInsert(definition, values);
     const map = this.#table.pathOf(id);
-    const edits = [
-      setRegister(map + ID_SUFFIX, id, 0),
-      ...insertEdits(definition, map, values).map((edit) => editOf(map, edit)),
-    ];
+    const fields = insertEdits(definition, map, values);
+    const edits = [setRegister(map + ID_SUFFIX, id, 0), ...fields.filter(isRecordEdit).map((edit) => editOf(map, edit))];
     // An earlier row with this id may have left fields behind.
     const removals = isProvided ? removalsUnder(this.#host, map) : [];
     // The view may still show a row that is deleted in the store.
@@ -223,7 +238,10 @@ export class Collection<F extends Fields> {
     if (definition.isOrdered || after !== undefined)
       for (const edit of this.#place(id, after))
         edits.push(after === undefined ? { ...edit, origin: 'default' } : edit);
-    const write = this.#host.write(removals.length > 0 ? overLeftovers(this.#host, map, edits) : edits);
+    const writeRow = (): Write => this.#host.write(removals.length > 0 ? overLeftovers(this.#host, map, edits) : edits);
+    const stocks = fields.filter(isStockEdit);
+    // The stocks come last, so that they begin a new generation once the leftovers are removed.
+    const write = stocks.length === 0 ? writeRow() : this.#host.batch(() => [writeRow(), this.#changeStocks(map, stocks)]);
     // Inside a batch, all writes are one object, which cannot hold every id.
     const result = new Proxy(write, {
       get: (_, name: keyof Write | 'id') => {
@@ -239,20 +257,19 @@ export class Collection<F extends Fields> {
    * other is an input of the field's validator. A counter takes `{ add }` and a set `{ add, remove }`; a
    * number or an array is applied as the difference from the current value. Undefined resets a field to its default.
    * Does nothing if there is no such row. Throws `InvalidRow`, and the errors of any write.
+   *
+   * A stock takes only `{ add }` or `{ take }`. A take may ask other replicas, and fails like that of a stock's handle:
+   * with `SoldOut` also if there is no such row. Nothing is written then.
    */
   readonly update = (id: string, changes: Patch<F>): Write => {
     const target = this.targetOf(id);
-    const edits = updateEdits(this.definition, target, changes).map((edit) => editOf(target.map, edit));
-    this.#noteSkipped(target, changes, edits);
-    return this.#edit(id, edits);
+    return this.#update(target, changes, updateEdits(this.definition, target, changes));
   };
 
   /** Like `update`, but ends the conflict of each given field, also if its value is the shown one. */
   readonly resolve = (id: string, choices: Patch<F>): Write => {
     const target = this.targetOf(id);
-    const edits = resolveEdits(this.#table, target, choices).map((edit) => editOf(target.map, edit));
-    this.#noteSkipped(target, choices, edits);
-    return this.#edit(id, edits);
+    return this.#update(target, choices, resolveEdits(this.#table, target, choices));
   };
 
   /** Moves a row in the manual order. Does nothing if there is no such row. Throws `ItemUnknown`, `InvalidOption`. */
@@ -274,6 +291,36 @@ export class Collection<F extends Fields> {
     // A row that the table has not read was never shown, and the table would never forget its readings.
     const readings = table.hasRead(id) ? table.readings : new Readings();
     return { id, map: table.pathOf(id), stored: storedIn(table.hub.source), readings };
+  }
+
+  #update(target: Target, given: object, fields: readonly FieldEdit[]): Write {
+    const { id, map } = target;
+    const edits = fields.filter(isRecordEdit).map((edit) => editOf(map, edit));
+    const stocks = fields.filter(isStockEdit);
+    if (stocks.length === 0) {
+      this.#noteSkipped(target, given, edits);
+      return this.#edit(id, edits);
+    }
+    const compose = (): void => {
+      this.#noteSkipped(target, given, edits);
+      if (!this.#table.exists(id)) return this.#refuseTakes(id, stocks);
+      this.#changeStocks(map, stocks);
+      if (fields.some(marksRow)) void this.#host.write([...edits, turnOn(map + EDITED_SUFFIX, 0)]);
+    };
+    return withShares(this.#host, {}, () => this.#host.batch(compose));
+  }
+
+  #changeStocks(map: Path, edits: readonly StockEdit[]): void {
+    for (const { field, op, value } of edits) void this.#stockAt(map, field)[op](value);
+  }
+
+  /** Otherwise a batch would write an order for a product that is gone. */
+  #refuseTakes(id: string, edits: readonly StockEdit[]): void {
+    const take = edits.find(({ op }) => op === 'take');
+    if (take === undefined) return;
+    const { name } = this.definition;
+    const facts = { key: `${name}/${id}`, fields: [take.field], wanted: take.value, left: 0, share: 0 };
+    throw new HearsayError('SoldOut', `Cannot take ${take.value}: ${name} has no row ${id}.`, facts);
   }
 
   /** The write's quorum must also cover the given values that are already stored. Of a set, that may be any element. */

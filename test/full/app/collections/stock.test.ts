@@ -207,7 +207,7 @@ describe('rules', () => {
     await till.store.synced();
     expect(seen).toEqual([[['left'], 5, 3]]);
     await till.products.update('pot', { left: { add: 20 } });
-    const refused = refusedActions(till.store, { collections: [PRODUCTS] });
+    const refused = refusedActions(till.store, [PRODUCTS]);
     await eventually(() => expect(refused.get()).toMatchObject([{ rows: [{ values: { left: { add: 20 } } }] }]));
     await until(() => till.left() === 3);
     expect(member.left()).toBe(3);

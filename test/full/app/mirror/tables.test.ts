@@ -3,7 +3,7 @@ import { type } from 'arktype';
 import * as v from 'valibot';
 import { describe, expect, test } from 'vitest';
 import * as z from 'zod';
-import { collection, counter, defineCollection, field, set, storedAs } from '../../../../src/app/collections/index.ts';
+import { collection, counter, defineCollection, field, set, stock, storedAs } from '../../../../src/app/collections/index.ts';
 import { mirror, type MirrorOptions } from '../../../../src/app/mirror/index.ts';
 import type { Store, Value } from '../../../../src/index.ts';
 import { eventually } from '../../../support/eventually.ts';
@@ -32,6 +32,19 @@ describe.skipIf(!hasPostgres)('the tables of a mirror', () => {
       target.sql<{ key: string; reason: string }>('SELECT key, reason FROM hearsay.mirror_problems ORDER BY key');
     return { ...target, store, copy, problems };
   }
+
+  test('a stock is its amount, and follows a take', async () => {
+    const { sql, store, copy } = await setUp();
+    const products = defineCollection('products', { left: stock() });
+    await collection(store, products).insert({ id: 'a', left: 5 });
+    await store.stock('pot').add(3);
+    await copy({ collections: [products] });
+    await collection(store, products).update('a', { left: { take: 2 } });
+    await copy({ collections: [products] });
+    expect(await columnsOf(sql, 'products')).toMatchObject({ left: 'bigint' });
+    expect(await sql('SELECT "left"::int, _more FROM hearsay.products')).toEqual([{ left: 3, _more: null }]);
+    expect(await sql('SELECT key, type, value FROM hearsay.other_keys')).toEqual([{ key: 'pot', type: 'stock', value: 3 }]);
+  });
 
   test('rows, other keys, deletes and deleted spaces arrive while it runs', async () => {
     const { to, sql, store } = await setUp();
