@@ -1,0 +1,53 @@
+/** Stocks in the console, in Chromium. */
+import { expect, test } from 'vitest';
+import { consoleBrowser, hasChromium } from '../../../support/console.ts';
+import { sellUnseen, shopWithLostMember } from '../../../support/stock-cluster.ts';
+
+const browser = consoleBrowser();
+const poll = <T>(read: () => T) => expect.poll(read, { timeout: 20_000, interval: 20 });
+
+test.skipIf(!hasChromium)(
+  'a stock is added to, taken from and reclaimed, and shows its overdraft',
+  async () => {
+    const shop = await shopWithLostMember();
+    const { till, lost } = shop;
+    await till.batch(() => {
+      till.map('products/cup').set('name', 'Cup');
+      till.map('products/cup').field('left').stock().add(12);
+    });
+    const page = await browser.open(till, { hash: '#/data?key=teapot', expected: /409/ });
+    const press = (name: string) => page.getByRole('button', { name, exact: true }).last().click();
+    const amount = () => page.locator('output').textContent();
+    await poll(amount).toBe('10');
+    await page.getByLabel('Amount').fill('11');
+    await press('Take');
+    await page.getByText('10 left').first().waitFor();
+    await page.getByLabel('Amount').fill('2');
+    await press('Add');
+    await poll(amount).toBe('12');
+    await press('Take');
+    await poll(amount).toBe('10');
+    await page.screenshot({ path: '/tmp/stockops-1.png' }); // SHOT
+
+    await till.remove(shop.cellar, { isForced: true });
+    await press('Reclaim');
+    await page.getByText(`holds ${lost} in 1 stock`).waitFor();
+    await page.screenshot({ path: '/tmp/stockops-2.png' }); // SHOT
+    await page.getByRole('dialog').getByRole('button', { name: 'Reclaim' }).click();
+    await poll(() => till.stock('teapot').share).toBe(10);
+    await sellUnseen(shop, 2);
+    await page.getByText('Overdrawn by 2.').waitFor();
+    await page.screenshot({ path: '/tmp/stockops-3.png' }); // SHOT
+
+    await page.getByRole('link', { name: 'Why this value?' }).click();
+    await page.getByRole('table', { name: 'Accounts' }).getByText('cellar').waitFor();
+    await page.screenshot({ path: '/tmp/stockops-4.png' }); // SHOT
+
+    await page.evaluate(() => location.assign('#/data?view=table&prefix=products/'));
+    await page.getByRole('columnheader', { name: 'left stock' }).waitFor();
+    await page.screenshot({ path: '/tmp/stockops-5.png' }); // SHOT
+    await page.getByRole('link', { name: '12', exact: true }).click();
+    await poll(amount).toBe('12');
+  },
+  60_000,
+);

@@ -1,0 +1,60 @@
+/** `hearsay stock`, and stocks in the other commands. */
+import { expect, test } from 'vitest';
+import type { Store } from '../../../../src/index.ts';
+import { run } from '../../../support/cli-process.ts';
+import { openMember } from '../../../support/spaces.ts';
+import { sellUnseen, shopWithLostMember } from '../../../support/stock-cluster.ts';
+import { afterEachTidy, until } from '../../../support/stores.ts';
+
+afterEachTidy();
+
+const commandOn =
+  ({ port }: Store) =>
+  (line: string, input?: string) =>
+    run(line.split(' '), { env: { HEARSAY_URL: `http://127.0.0.1:${port}` }, ...(input !== undefined && { input }) });
+
+test('the commands treat a stock as one value', async () => {
+  const [till, other] = [await openMember({ name: 'till' }), await openMember({ name: 'other' })];
+  const hearsay = commandOn(till);
+  const script = ['stock add cup 5', 'stock take cup 2', 'stock add row 1 --field left', 'get cup', 'ls', 'stock ls'];
+  expect((await hearsay('shell', script.join('\n'))).out.split('\n')).toEqual([
+    '5',
+    '3',
+    '1',
+    '3',
+    'cup\tstock\t3',
+    'row\tmap\t{"left":1}',
+    'cup\t3\ttill 3',
+    'row → left\t1\ttill 1',
+    '',
+  ]);
+  expect(await hearsay('stock take cup 4')).toMatchObject({ code: 1, err: expect.stringContaining('3 left') });
+  expect(await hearsay('set cup 9')).toMatchObject({ code: 1, err: expect.stringContaining('cannot be set') });
+  const { out } = await hearsay(`diff ${till.port} ${other.port}`);
+  expect(out).toMatch(/^cup\tstock\ttill\tthis writer has taken 2 in all\t/m);
+  expect(out).not.toContain('~stock');
+}, 60_000);
+
+test('an operator finds the share of a lost member, reclaims it, and learns of the overdraft', async () => {
+  const shop = await shopWithLostMember();
+  const { till, cellar, lost } = shop;
+  const hearsay = commandOn(till);
+  expect((await hearsay('members remove cellar --force')).err).toContain(`It holds ${lost} in 1 stock`);
+  await until(() => till.status().stock?.stranded === 1);
+  expect(await till.metrics()).toMatch(/^hearsay_stocks_stranded 1$/m);
+  expect((await hearsay('status')).out).toContain('! 1 stock has shares of replicas that have left or were removed.');
+
+  const asked = await hearsay('stock reclaim cellar');
+  expect(asked).toMatchObject({ code: 2, out: `teapot\t${lost}\n`, err: expect.stringContaining('sold twice') });
+  expect(till.stock('teapot').shares()[cellar]).toBe(lost);
+  expect((await hearsay('stock reclaim cellar --yes')).err).toContain(`Reclaimed ${lost} in 1 stock from cellar.`);
+
+  await till.stock('teapot').take(10);
+  await sellUnseen(shop, 2);
+  await until(() => till.status().stock?.unpaid === 1);
+  const { out } = await hearsay('shell', 'stock ls --problems\nexplain teapot');
+  expect(out).toContain('teapot\t0\tcellar 0 (removed, overdrawn by 2)');
+  expect(out).toContain(`cellar  holds 0: received ${lost}, taken 2, lost by reclaim ${lost}, overdrawn by 2`);
+  expect(out).toContain(`till  holds 0: added 10, reclaimed ${lost}, taken 10, given ${lost}`);
+  expect((await hearsay('doctor')).out).toContain('1 stock has an overdraft that is not covered');
+}, 60_000);
