@@ -9,11 +9,6 @@ type Records = readonly (readonly [Path, readonly Entry[]])[];
 /** Returns the ledger of the stock at `map`. `records` must include all of its records, and may include others. */
 export const ledgerIn = (records: Records, map: Path): Ledger => new Ledger({ scan: () => records }, map);
 
-/** Whether the record only moves an amount between shares. The amount of the stock does not depend on it. */
-export function isTransfer(path: Path): boolean {
-  return Boolean(stockRecordAt(path)?.line?.other);
-}
-
 /** Whether the record is the flag of a generation. */
 export const isStockFlag = (path: Path): boolean => stockRecordAt(path)?.line === null;
 

@@ -16,7 +16,6 @@ import { overLeftovers, unclaimedIn } from '../../core/replica/outcomes/lost-row
 import type { Write } from '../../runtime/node/write.ts';
 import type { AppStore } from '../../api/store/app-store.ts';
 import type { WritingHost } from '../../api/store/space/store-host.ts';
-import { withShares } from '../../api/store/space/taking.ts';
 import { liveProblems, onChange, type RowChange } from './changes.ts';
 import { type Conflicts, liveConflicts, resolveEdits } from './conflicts.ts';
 import type { Definition } from './definition.ts';
@@ -307,7 +306,8 @@ export class Collection<F extends Fields> {
       this.#changeStocks(map, stocks);
       if (fields.some(marksRow)) void this.#host.write([...edits, turnOn(map + EDITED_SUFFIX, 0)]);
     };
-    return withShares(this.#host, {}, () => this.#host.batch(compose));
+    const attempt = (): Write => this.#host.batch(compose);
+    return this.#host.taking?.(attempt) ?? attempt();
   }
 
   #changeStocks(map: Path, edits: readonly StockEdit[]): void {

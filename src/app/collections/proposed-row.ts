@@ -5,7 +5,6 @@ import { keyPrefix, nameAt, parsePath, type Path, typed, typeOf } from '../../..
 import { isPosition } from '../../../crdts/positions.ts';
 import { type Entry, ofKind } from '../../../crdts/record.ts';
 import { EDITED_SUFFIX, ID_SUFFIX, ORDER_SUFFIX, suffixOf } from '../../../crdts/row-layout.ts';
-import { isTransfer } from '../../../crdts/stock-records.ts';
 import { byPrecedence, decodeValue } from '../../../crdts/types/register.ts';
 import type { SpaceReader, PathEntries } from '../../core/replica/rules/reader.ts';
 import type { Change, RestoreOf } from '../../core/replica/rules/rule.ts';
@@ -177,7 +176,6 @@ export class ProposedRow {
 /**
  * Returns the rows that `changes` touch. A key under a row's key, such as `todos/7/body`, belongs to that row. So
  * `todos/7/todos/8` belongs to the row 8, and also to the row 7 if that exists. Otherwise `todos/7/` is a mere prefix.
- * A transfer between the shares of a stock touches no row.
  */
 export function proposedRows(
   decoder: RowDecoder,
@@ -188,7 +186,6 @@ export function proposedRows(
   const name = `${decoder.definition.name}/`;
   const rows = new Map<string, ProposedRow>();
   for (const change of changes) {
-    if (isTransfer(change.path)) continue;
     const key = nameAt(change.path, 0);
     for (const [depth, at] of rowStartsIn(key, name, isUnderAnyPrefix).entries()) {
       const [prefix, id = ''] = [key.slice(0, at), key.slice(at + name.length).split('/', 1)[0]];

@@ -2,7 +2,6 @@
 import type { ProposedWrite, Rule } from '../../core/replica/rules/rule.ts';
 import { isPosition } from '../../../crdts/positions.ts';
 import { EDITED, ID, ORDER } from '../../../crdts/row-layout.ts';
-import { isStockField } from '../../../crdts/stock-path.ts';
 import type { Definition } from './definition.ts';
 import { describe, type Issue, validate } from './validation.ts';
 
@@ -44,12 +43,11 @@ export function schemaRule(
 function issuesOf(
   { columns }: Definition,
   id: string,
-  { fields, type: recordType, element, newValue }: ProposedWrite,
+  { fields, type, element, newValue }: ProposedWrite,
   isStrict: boolean,
 ): Issue[] {
-  const [field, inner = ''] = fields;
-  const type = isStockField(inner) ? 'stock' : recordType;
-  if (field === undefined || fields.length > (isStockField(inner) ? 2 : 1))
+  const [field] = fields;
+  if (field === undefined || fields.length > 1)
     return [{ field: field ?? 'row', message: 'expected a field of a row' }];
   const unless = (isValid: boolean, message: string): Issue[] => (isValid ? [] : [{ field, message }]);
   if (field === ID) return unless(type === 'register' && newValue === id, 'expected the id of the row');
@@ -66,8 +64,6 @@ function issuesOf(
         : '';
     return [{ field, message: `no such field of type ${type}${advice}` }];
   }
-  // The member itself checks the records of a stock.
-  if (type === 'stock') return [];
   const issues: Issue[] = [];
   validate(column, type === 'set' ? element : newValue, issues);
   return issues;

@@ -11,7 +11,7 @@
  */
 import type { CollectionConfig, PendingMutation } from '@tanstack/db';
 import { HearsayError } from '../../../crdts/error.ts';
-import { type Source, sourceOf } from '../live/source.ts';
+import { hostOf, type Source, sourceOf } from '../live/source.ts';
 import type { Write } from '../../runtime/node/write.ts';
 import type { AppStore } from '../../api/store/app-store.ts';
 import { collection } from './collection.ts';
@@ -113,9 +113,12 @@ export async function writeTransaction({
     const text = `The collection ${mutation.collection.id} cannot be part of this batch. All must belong to one hearsay store.`;
     throw new HearsayError('InvalidOption', text);
   }
-  await store?.withStock(() => {
-    for (const { mutation, target } of writes) void apply(mutation, target as Target);
-  });
+  if (store === undefined) return;
+  const attempt = (): Write =>
+    store.batch(() => {
+      for (const { mutation, target } of writes) void apply(mutation, target as Target);
+    });
+  await (hostOf(store).taking?.(attempt) ?? attempt());
 }
 
 function apply({ type, key, original, modified, changes }: Mutation, { store, definition, pending }: Target): Write {

@@ -9,7 +9,7 @@ import { endOfName, nameAt, parsePath, type Path, type TypeName, typeNameOf } fr
 import type { Entry } from '../../../crdts/record.ts';
 import { firstIndex } from '../../../crdts/search.ts';
 import { Ledger, type LedgerSource } from '../../../crdts/stock-ledger.ts';
-import { stockPrefix } from '../../../crdts/stock-path.ts';
+import { STOCK, stockPrefix } from '../../../crdts/stock-path.ts';
 import { counterValue } from '../../../crdts/types/counter.ts';
 import { registerValue } from '../../../crdts/types/register.ts';
 import type { Value } from '../../../crdts/value.ts';
@@ -39,8 +39,7 @@ export interface Update {
   readonly source?: LedgerSource;
 }
 
-/** All records of a stock form one branch of their map, with this name and the amount. */
-const STOCK = '~stock';
+/** All records of a stock start with this, and form one branch of their map. Its value is the amount. */
 const STOCK_MARK = stockPrefix('');
 
 /**

@@ -6,8 +6,8 @@ import type { Host } from '../../../crdts/host.ts';
 import type { Path } from '../../../crdts/path.ts';
 import type { Entry } from '../../../crdts/record.ts';
 import type { Edit } from '../../../crdts/records.ts';
-import { isLedgerPath, openPath, stockRecordAt } from '../../../crdts/stock-path.ts';
-import { generationAt, isTransfer } from '../../../crdts/stock-records.ts';
+import { isLedgerPath, isTransferPath, openPath, stockRecordAt } from '../../../crdts/stock-path.ts';
+import { generationAt } from '../../../crdts/stock-records.ts';
 import { counterValue } from '../../../crdts/types/counter.ts';
 import type { Write } from '../../runtime/node/write.ts';
 
@@ -25,7 +25,7 @@ export function stockChangesIn(earlier: ReadonlyMap<Path, readonly Entry[]>, hos
   const amounts = new Map<Path, bigint>();
   for (const [path, before] of earlier) {
     const record = stockRecordAt(path);
-    if (record === null || isTransfer(path)) continue;
+    if (record === null || isTransferPath(path)) continue;
     const flag = openPath(record.map, record.generation);
     const growth = record.line === null ? 0n : counterValue(host.entries(path)) - counterValue(before);
     if (record.line !== null && growth === 0n) continue;
@@ -45,9 +45,11 @@ export function stockChangesIn(earlier: ReadonlyMap<Path, readonly Entry[]>, hos
 export function reversalOf({ path, amount }: StockChange, host: Host<unknown>, flag: Entry | undefined): Edit[] | null {
   const [ledger, keeper] = [generationAt(host, path, flag && [flag]), host.stocks];
   if (!ledger.exists || keeper === undefined) return null;
-  if (amount > 0) return ledger.take(keeper.holder, amount);
+  const writer = keeper.writer?.() ?? keeper.holder;
+  if (amount > 0 && keeper.isFenced?.(stockRecordAt(path)?.map as Path)) throw ledger.shortage(writer, amount, true);
+  if (amount > 0) return ledger.take(writer, amount);
   // The items return to the share that they came from. Writing the flag would cancel a concurrent delete.
-  return ledger.add(keeper.holder, -amount).filter((edit) => isLedgerPath(edit.path));
+  return ledger.add(writer, -amount).filter((edit) => isLedgerPath(edit.path));
 }
 
 /** The history that has reverted the stock changes of a write. Another one would return the same items again. */

@@ -25,6 +25,7 @@ import type { Write } from '../../runtime/node/write.ts';
 import type { AppStore } from '../../api/store/app-store.ts';
 import { isProvisional } from '../../api/store/space/provisional.ts';
 import { refusalsOf } from '../../api/store/space/refusals.ts';
+import { isShortage } from '../../api/store/space/taking.ts';
 import type { WritingHost } from '../../api/store/space/store-host.ts';
 import { lineageOf } from '../../api/store/space/undo-lineage.ts';
 import { documentsDeletedBy } from './deleted-documents.ts';
@@ -81,6 +82,8 @@ export class UndoHistory {
   #groupEndMs = 0;
   /** Set while the write of an undo or redo is being made. `files` is what that does to files. */
   #reverting: { readonly step: Step; readonly plan: Plan; readonly files: readonly FileChange[] } | null = null;
+  /** In a follower tab: the takes that the leader may yet reject. */
+  readonly #undecided = new Set<Write>();
   #batchCount = 0;
   readonly #wakes = new Set<() => void>();
   readonly #stops: readonly (() => void)[];
@@ -150,6 +153,7 @@ export class UndoHistory {
   #revert(stack: readonly Step[]): UndoWrite | undefined {
     if (this.#source.isWriting)
       throw new HearsayError('InvalidOption', 'undo() and redo() cannot be called inside a batch.');
+    if (this.#undecided.size > 0) throw new HearsayError('Overloaded', 'A take is not decided yet. Await it, and try again.');
     this.endGroup();
     try {
       // A follower tab may learn the dots of a write after their refusal.
@@ -231,10 +235,23 @@ export class UndoHistory {
       reverting.plan.carriedOut(reverting.step);
       this.#stacks.pop(reverting.step, batch);
     }
+    if (write && this.#host.stocks?.isRemote && contents.stocks.some(({ amount }) => amount < 0)) this.#awaitLeader(write);
     // An undo is one batch. If the step does not fit one, undo must not revert an older step in its place.
     if (!fitsOneBatch(batch)) return this.clear();
     this.#files.keep(contents.files);
     this.#wake();
+  }
+
+  /** Another tab may have taken the same items. The undo of a take that never happened would add them. */
+  #awaitLeader(write: Write): void {
+    this.#undecided.add(write);
+    const decided = (outcome: unknown): void => {
+      this.#undecided.delete(write);
+      if (!isShortage(outcome)) return;
+      this.#stacks.refuse((writer) => writer.write === write);
+      this.#wake();
+    };
+    write.then(decided, decided);
   }
 
   #batchOf(records: Records, contents: Contents, write: Write | undefined, isReversal: boolean): Batch {

@@ -10,7 +10,7 @@
 import { Clock } from '../../../crdts/clock.ts';
 import type { Engine } from '../../../crdts/engine.ts';
 import { endOfName, endOfPrefix, keyRange, nameAt, type Path } from '../../../crdts/path.ts';
-import { isTransfer } from '../../../crdts/stock-records.ts';
+import { isTransferPath } from '../../../crdts/stock-path.ts';
 import { ITEMS_MAX, WHOLE_BYTES_MAX, type WholeKey, wholeKeys } from '../inspect/listing.ts';
 import type { ClockBases } from '../sync/clock-bases.ts';
 import { isBelow } from '../sync/watermarks.ts';
@@ -113,7 +113,7 @@ class PageBuilder {
     const dots = engine.walk(remaining, this.#request.recordsMax);
     for (const { actor, n, path } of dots) {
       const place = path.slice(0, endOfName(path, 0));
-      if (path < start || path >= end || delivered.has(place) || isTransfer(path)) continue;
+      if (path < start || path >= end || delivered.has(place) || isTransferPath(path)) continue;
       if (this.#isFull) {
         remaining.add(actor, n);
         continue;

@@ -23,10 +23,9 @@ import {
   typed,
   typeNameOf,
 } from '../../../crdts/path.ts';
-import { isTransfer } from '../../../crdts/stock-records.ts';
 import type { Entry, StoredRecord } from '../../../crdts/record.ts';
 import { Ledger } from '../../../crdts/stock-ledger.ts';
-import { STOCK, stockRecordAt } from '../../../crdts/stock-path.ts';
+import { isTransferPath, STOCK, stockRecordAt } from '../../../crdts/stock-path.ts';
 import type { Value } from '../../../crdts/value.ts';
 import type {
   ElementOptions,
@@ -387,7 +386,7 @@ export function* wholeKeys(engine: Engine, start: Path, end: Path, nowMs: number
     passed.recordCount++;
     if (isPresent(path, entries, nowMs)) passed.present.push(path);
     // Members move shares in the background, which makes them no writers of the key.
-    if (passed.latest !== undefined && isTransfer(path)) return entries;
+    if (passed.latest !== undefined && isTransferPath(path)) return entries;
     for (const entry of entries) if (entry.time > (passed.latest?.entry.time ?? -1)) passed.latest = { path, entry };
     return entries;
   };

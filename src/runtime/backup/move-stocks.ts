@@ -8,11 +8,12 @@
  * The receipt is all that the carrier has ever delivered, so a repeated move adds only the rest. After an interruption,
  * the source shows the amount as the carrier's share, which nobody can take.
  */
+import { randomUUID } from 'node:crypto';
 import type { Edit } from '../../../crdts/engine.ts';
-import { HearsayError, hasCode } from '../../../crdts/error.ts';
+import { HearsayError } from '../../../crdts/error.ts';
 import { removalsUnder } from '../../../crdts/handles.ts';
-import type { Host } from '../../../crdts/host.ts';
-import { endOfPrefix, nameAt, type Path } from '../../../crdts/path.ts';
+import type { Host, StockKeeper } from '../../../crdts/host.ts';
+import { endOfPrefix, type Path } from '../../../crdts/path.ts';
 import { StockHandle } from '../../../crdts/stock.ts';
 import { Ledger } from '../../../crdts/stock-ledger.ts';
 import { linePath, type StockRecord, stockPrefix, stockRecordAt } from '../../../crdts/stock-path.ts';
@@ -20,6 +21,7 @@ import { generationAt } from '../../../crdts/stock-records.ts';
 import { counterValue } from '../../../crdts/types/counter.ts';
 import { registerConflicts, removeRecord, setRegister } from '../../../crdts/types/register.ts';
 import { MOVE_NOTES } from '../../core/replica/data/expiry.ts';
+import type { Need } from '../../core/replica/stock/wants.ts';
 import { hashOf } from '../files/records.ts';
 import type { ConflictOptions, SourceRecord } from './move-plan.ts';
 
@@ -28,9 +30,14 @@ export interface StockHosts {
   readonly source: Host<unknown>;
   readonly target: Host<unknown> & { batch(compose: () => unknown): PromiseLike<unknown> };
   readonly space: string;
+  /** That of the source. src/api/store/space/taking.ts has the contracts. */
+  readonly keeper: StockKeeper & {
+    fetch(id: string, needs: readonly Need[], options: { sinceMs: number; isReserving: boolean; signal: AbortSignal | undefined }): Promise<unknown>;
+    done(id: string): void;
+  };
 }
 
-/** The move of one generation. `record` is its flag. Each method reads the spaces anew, and writes nothing. */
+/** The move of one generation. `record` is its flag. Each method reads the spaces anew. */
 export class StockMove {
   readonly record: SourceRecord;
   readonly #hosts: StockHosts;
@@ -53,28 +60,18 @@ export class StockMove {
     return this.#meetsOther && this.#options.addsCounters !== true && this.#options.prefer === undefined;
   }
 
-  /** Brings the rest of the amount into this member's share. Throws `ShareUnreachable`. */
-  async gather(): Promise<void> {
-    const { source } = this.#hosts;
-    const stock = new StockHandle(source, this.#stock.map);
-    try {
-      await stock.reserve(stock.get() - (stock.shares()[this.#carrier] ?? 0));
-    } catch (error) {
-      // A sale has lowered the amount meanwhile. `spend` notices what is missing.
-      if (hasCode(error, ['SoldOut'])) return;
-      if (!hasCode(error, ['ShareUnreachable'])) throw error;
-      const key = nameAt(this.#stock.map, 0);
-      const { holders } = (error as HearsayError).facts;
-      const text =
-        `The stock in ${JSON.stringify(key)} cannot move, because unreachable replicas hold a part of it: ${String(holders)}. ` +
-        'Connect them, or reclaim their shares if they are lost. Then repeat the move.';
-      throw new HearsayError('ShareUnreachable', text, { key, holders });
-    }
+  /** What this member's share must be. */
+  get need(): Need {
+    const { map } = this.#stock;
+    const ledger = new Ledger(this.#hosts.source, map);
+    return { map, amount: Number(ledger.amount - ledger.shareOf(this.#carrier)) };
   }
 
   /** Returns the source's edits that give the amount to the carrier, or null if others hold a part of it. */
   spend(): Edit[] | null {
-    const [ledger, holder] = [this.#ledger, holderOf(this.#hosts.source)];
+    const [ledger, { keeper }] = [this.#ledger, this.#hosts];
+    const holder = keeper.writer?.() ?? keeper.holder;
+    if (keeper.isFenced?.(this.#stock.map) === true) return null;
     const rest = ledger.amount - ledger.shareOf(this.#carrier);
     return ledger.exists && ledger.shareOf(holder) >= rest ? ledger.give(holder, Number(rest), this.#carrier) : null;
   }
@@ -124,4 +121,30 @@ export class StockMove {
   }
 }
 
-const holderOf = (host: Host<unknown>): string => new StockHandle(host, '').holder;
+/** Fetches all shares, and calls `spend` in the turn in which they are here. Throws `ShareUnreachable`. */
+export async function withAllShares<Result>(
+  { keeper }: StockHosts,
+  moves: readonly StockMove[],
+  signal: AbortSignal | undefined,
+  spend: () => Result,
+): Promise<Result> {
+  const id = randomUUID();
+  const needs = new Map(moves.map(({ need }) => [need.map, need]));
+  try {
+    await keeper.fetch(id, [...needs.values()].filter(({ amount }) => amount > 0), { sinceMs: Date.now(), isReserving: false, signal }).catch((error: HearsayError) => {
+      if (error.code === 'ShareUnreachable') throw unreachable(error);
+      // Otherwise a sale has lowered an amount meanwhile. A stock that is not whole is left for the next pass.
+      if (error.code !== 'SoldOut') throw error;
+    });
+    return spend();
+  } finally {
+    keeper.done(id);
+  }
+}
+
+function unreachable({ facts }: HearsayError): HearsayError {
+  const text =
+    `The stock in ${JSON.stringify(facts['key'])} cannot move, because unreachable replicas hold a part of it: ${String(facts['holders'])}. ` +
+    'Connect them, or reclaim their shares if they are lost. Then repeat the move.';
+  return new HearsayError('ShareUnreachable', text, facts);
+}

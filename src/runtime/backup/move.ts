@@ -29,7 +29,7 @@ import type { Node } from '../node/node.ts';
 import type { ReplicatedOptions } from '../node/write.ts';
 import { isFileItem } from '../../core/replica/data/exported-item.ts';
 import { type ConflictOptions, dotsOf, type Plan, planOf, type SourceRecord } from './move-plan.ts';
-import { type StockHosts, StockMove } from './move-stocks.ts';
+import { type StockHosts, StockMove, withAllShares } from './move-stocks.ts';
 
 /** One of the two spaces. file-transfer.ts has the contracts of the methods. */
 interface Side {
@@ -176,23 +176,20 @@ class Step {
   async moveStocks(range: { start: Path; end: Path }): Promise<number> {
     if (this.#stocks.length === 0) return 0;
     const [source, target, { hosts, signal }] = [this.#source, this.#target, this.#options];
-    const gather = (): Promise<unknown> => Promise.all(this.#stocks.map((each) => each.isConflict || each.gather()));
-    await gather();
     // The waits have their default limit, so that they end before the claim does.
     const quorum = { copies: 'quorum', signal } as const;
     return alone(target, this.#options, async () => {
       await source.node.quorum.pull(range, quorum);
-      // Members may have evened out their shares again.
-      await gather();
-      const spent = this.#stocks.flatMap((stock) => {
-        const edits = stock.isConflict ? null : stock.spend();
-        if (edits === null) this.#left.set(stock.record, stock.isConflict ? 'conflict' : 'changed');
-        return edits === null ? [] : { stock, edits };
+      for (const stock of this.#stocks) if (stock.isConflict) this.#left.set(stock.record, 'conflict');
+      const remaining = (): StockMove[] => this.#stocks.filter(({ record }) => !this.#left.has(record));
+      await withAllShares(hosts, remaining(), signal, () => {
+        const spends = remaining().map((stock) => ({ stock, edits: stock.spend() }));
+        for (const { stock, edits } of spends) if (edits === null) this.#left.set(stock.record, 'changed');
+        return source.node.write(spends.flatMap(({ edits }) => edits ?? []));
       });
-      await source.node.write(spent.flatMap(({ edits }) => edits));
       await source.replicated(quorum);
-      const carried = spent.map(({ stock }) => ({ stock, amount: stock.carried }));
-      await hosts.target.batch(() => spent.forEach(({ stock }) => stock.deliver()));
+      const carried = remaining().map((stock) => ({ stock, amount: stock.carried }));
+      await hosts.target.batch(() => carried.forEach(({ stock }) => stock.deliver()));
       await target.replicated(quorum);
       const settled = carried.map(({ stock, amount }) => ({ stock, ...stock.settle(amount) }));
       for (const { stock, isClosed } of settled) if (!isClosed) this.#left.set(stock.record, 'changed');

@@ -49,7 +49,7 @@ describe('export and import', () => {
       { key: `products/${id}`, fields: ['left'], type: 'register', value: 4 },
       { key: `products/${id}`, fields: ['id'], type: 'register', value: id },
     ]);
-    const result = await clientOf(store).ask('POST', '/v1/import', { body: { items, keep: 'types' } });
+    const { json: result } = await clientOf(store).request('POST', '/v1/import', { body: { items, keep: 'types' } });
     expect(result).toMatchObject({ written: 2, keptStocks: 1 });
     await store.synced();
     expect(store.stock('pot').get()).toBe(3);
@@ -161,6 +161,6 @@ test('a backup and a compaction keep the ledger, and a restored store holds no s
     const opened = await openStore({ dir: each });
     await opened.stock('gone').add(1);
     expect([opened.stock('pot').shares(), opened.stock('pot').share, opened.stock('gone').get()]).toEqual([shares, share, 1]);
-    expect((await collect(opened.inspect().verify())).at(-1)).toMatchObject({ problems: 0 });
+    expect((await collect(opened.inspect().verify())).at(-1)).toMatchObject({ data: { isGood: true } });
   }
 });

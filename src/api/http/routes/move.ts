@@ -1,4 +1,5 @@
 /** The route that moves keys from the default space into a named one, one step per request. */
+import type { StockHosts } from '../../../runtime/backup/move-stocks.ts';
 import type { BatchingHost } from '../../types/api-store.ts';
 import { transferOf } from '../data/transfer.ts';
 import { TIMEOUT_PARAMETER } from '../demands.ts';
@@ -51,7 +52,8 @@ export const MOVE_ROUTE: Route = {
 
 async function move({ store, space, context, body, query, signal }: Call): Promise<Answer> {
   const target = store.with({}).key('')['host'] as BatchingHost;
-  const hosts = { source: context.store.key('')['host'], target, space: space as string };
+  const source = context.store.key('')['host'];
+  const hosts = { source, target, space: space as string, keeper: source.stocks as StockHosts['keeper'] };
   const options = { ...(body as { prefix: string }), hosts, timeoutMs: query.number('timeoutMs'), signal: signal() };
   return { json: await transferOf(context.store).moveTo(transferOf(store), options) };
 }
