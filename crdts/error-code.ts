@@ -88,9 +88,14 @@ export type ErrorCode =
   | 'SoldOut'
   /**
    * The stock has enough, but other replicas hold it. Nothing was taken. `facts` has `wanted`, `left`, `share` and `holders`.
-   * Remedy: Have one of the holders give its share to this replica.
+   * Remedy: Use `withStock` instead of `batch`, or reserve a share first.
    */
   | 'ShareTooSmall'
+  /**
+   * The stock has enough, but the replicas that hold it did not answer. Nothing was taken. `facts.holders` has their ids.
+   * Remedy: Retry when they are back, or reclaim the share of a replica that is lost.
+   */
+  | 'ShareUnreachable'
   /** The time to live (TTL) is invalid. Remedy: Pass a positive number of milliseconds. */
   | 'InvalidTtl'
   /** The batch exceeds 10,000 operations or 8 MiB. Remedy: Split it. */

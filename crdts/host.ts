@@ -9,6 +9,7 @@ import { endOfPrefix, type Path, typeOf } from './path.ts';
 import type { Positions } from './positions.ts';
 import { type Entry, liveEntries } from './record.ts';
 import type { Edit } from './records.ts';
+import type { Ledger } from './stock-ledger.ts';
 import { isLedgerPath } from './stock-path.ts';
 import { resetCounter } from './types/counter.ts';
 import { removeRecord } from './types/register.ts';
@@ -39,6 +40,8 @@ export interface Host<W> {
   readonly lists?: Lists | undefined;
   /** Without it, stocks can only be read. */
   readonly stocks?: StockKeeper | undefined;
+  /** Runs a write that takes from stocks. If a share is too small, it may fetch one and call `attempt` again. */
+  taking?(attempt: () => unknown): W;
 }
 
 /** What a stock's handle needs to know about its replica (stock.ts). */
@@ -47,6 +50,21 @@ export interface StockKeeper {
   readonly holder: string;
   /** Returns the holder whose share the replica's additions raise. Default: its own. */
   receiver?(): string | undefined;
+  /** Returns `holder` for a write. A replica whose first write may change its id settles that first. */
+  writer?(): string;
+  /** Returns a ledger that is kept in memory, or undefined if the records must be read. */
+  ledgerOf?(map: Path): Ledger | undefined;
+  /** Whether the replica may lack its own earlier writes to this stock, and so must not use its share. */
+  isFenced?(map: Path): boolean;
+  /** See `StockHandle`. */
+  reserve?(map: Path, amount: number, options?: ReserveOptions): Promise<void>;
+  release?(map: Path): Promise<void>;
+}
+
+export interface ReserveOptions {
+  /** Maximum wait in milliseconds, at least 1. Default: 5,000. */
+  readonly timeoutMs?: number | undefined;
+  readonly signal?: AbortSignal | undefined;
 }
 
 export interface TtlOption {

@@ -23,7 +23,15 @@ import { HearsayError, overLimit } from './error.ts';
 import { endOfPrefix, type Path } from './path.ts';
 import type { Entry } from './record.ts';
 import type { Edit } from './records.ts';
-import { GENERATION_MAX, type Line, linePath, openPath, stockPrefix, stockRecordAt } from './stock-path.ts';
+import {
+  GENERATION_MAX,
+  type Line,
+  linePath,
+  openPath,
+  placeOfStock,
+  stockPrefix,
+  stockRecordAt,
+} from './stock-path.ts';
 import { addToCounter, counterValue } from './types/counter.ts';
 import { isOn, turnOn } from './types/toggle.ts';
 
@@ -43,7 +51,12 @@ interface Generation {
 
 const least = (a: bigint, b: bigint): bigint => (a < b ? a : b);
 const positive = (amount: bigint): bigint => (amount > 0n ? amount : 0n);
-const sumOf = (amounts: Iterable<bigint>): bigint => [...amounts].reduce((sum, each) => sum + each, 0n);
+
+function sumOf(amounts: Iterable<bigint>): bigint {
+  let sum = 0n;
+  for (const amount of amounts) sum += amount;
+  return sum;
+}
 
 function raise(amounts: Map<string, bigint>, holder: string, amount: bigint): void {
   amounts.set(holder, (amounts.get(holder) ?? 0n) + amount);
@@ -55,33 +68,51 @@ const amountIn = ({ shares }: Generation): bigint => positive(sumOf(shares.value
 const shareIn = (generation: Generation, holder: string): bigint =>
   least(positive(generation.shares.get(holder) ?? 0n), amountIn(generation));
 
-/** The state of one stock at one moment. Its operations return edits, and change nothing. */
+/** The state of one stock. Its operations return edits, and change nothing. */
 export class Ledger {
   readonly #map: Path;
+  readonly #generations = new Map<number, Generation>();
+  readonly #lines = new Map<Path, { readonly line: Line; amount: bigint }>();
   /** Oldest first. There are several only if a stock was created again while its delete was undone. */
-  readonly #open: readonly Generation[];
-  readonly #lastGeneration: number;
+  #open: readonly Generation[] = [];
 
   /** Reads the stock in the map at `map`. Throws `RecordDamaged`. */
   constructor(source: LedgerSource, map: Path) {
-    const generations = new Map<number, Generation>();
-    const start = stockPrefix(map);
-    for (const [path, entries] of source.scan(start, endOfPrefix(start))) {
-      const record = stockRecordAt(path);
-      if (record?.map !== map) continue;
-      const { generation: number, line } = record;
-      const amount = line === null ? 0n : readStored(path, () => counterValue(entries));
-      // Nothing else tells that a generation was used, because tombstones are pruned.
-      if (line === null ? !isOn(entries, 0) : amount === 0n) continue;
-      const generation = generations.get(number) ?? { number, isOpen: false, shares: new Map(), paid: new Map() };
-      generations.set(number, generation);
-      if (line === null) generation.isOpen = true;
-      else enter(generation, line, amount);
-    }
-    const all = [...generations.values()].sort((a, b) => a.number - b.number);
     this.#map = map;
-    this.#open = all.filter(({ isOpen }) => isOpen);
-    this.#lastGeneration = all.at(-1)?.number ?? 0;
+    const start = stockPrefix(map);
+    for (const [path, entries] of source.scan(start, endOfPrefix(start))) this.update(path, entries);
+  }
+
+  /** Takes in the current dots of one record. Throws `RecordDamaged`, and then changes nothing. */
+  update(path: Path, entries: readonly Entry[]): void {
+    let known = this.#lines.get(path);
+    if (known === undefined) {
+      const record = stockRecordAt(path);
+      if (record?.map !== this.#map) return;
+      if (record.line === null) return this.#setOpen(record.generation, isOn(entries, 0));
+      this.#lines.set(path, (known = { line: record.line, amount: 0n }));
+    }
+    const amount = readStored(path, () => counterValue(entries));
+    if (amount !== known.amount) enter(this.#generation(known.line.generation), known.line, amount - known.amount);
+    known.amount = amount;
+  }
+
+  #generation(number: number): Generation {
+    const generation = this.#generations.get(number) ?? { number, isOpen: false, shares: new Map(), paid: new Map() };
+    this.#generations.set(number, generation);
+    return generation;
+  }
+
+  #setOpen(number: number, isOpen: boolean): void {
+    this.#generation(number).isOpen = isOpen;
+    this.#open = [...this.#generations.values()].filter((each) => each.isOpen).sort((a, b) => a.number - b.number);
+  }
+
+  /** Only its lines tell that a closed generation was used, because tombstones are pruned. */
+  get #lastGeneration(): number {
+    let last = 0;
+    for (const { line, amount } of this.#lines.values()) if (amount !== 0n) last = Math.max(last, line.generation);
+    return last;
   }
 
   get exists(): boolean {
@@ -113,6 +144,39 @@ export class Ledger {
     return sumOf(this.#open.map(({ paid }) => paid.get(holder) ?? 0n));
   }
 
+  /** Whether this holder has a share, also in a closed generation. */
+  isHeldBy(holder: string): boolean {
+    return [...this.#generations.values()].some(({ shares }) => (shares.get(holder) ?? 0n) > 0n);
+  }
+
+  /** The holder's share in one generation, open or not. It is negative if it is overdrawn. */
+  balanceOf(holder: string, generation: number): bigint {
+    return this.#generations.get(generation)?.shares.get(holder) ?? 0n;
+  }
+
+  /** These four are sums of lines in all generations, so they only grow. */
+  get volume(): bigint {
+    return this.#sumOf(() => true);
+  }
+
+  get taken(): bigint {
+    return this.#sumOf(({ sign }) => sign === '-');
+  }
+
+  writtenBy(holder: string): bigint {
+    return this.#sumOf(({ writer }) => writer === holder);
+  }
+
+  givenBy(giver: string, receiver: string): bigint {
+    return this.#sumOf(({ writer, sign, other }) => sign === '>' && writer === giver && other === receiver);
+  }
+
+  #sumOf(isCounted: (line: Line) => boolean): bigint {
+    let sum = 0n;
+    for (const { line, amount } of this.#lines.values()) if (isCounted(line)) sum += amount;
+    return sum;
+  }
+
   /** Adds to the share of `receiver`. An amount of 0 only makes the stock exist. Throws `InvalidAmount`. */
   add(writer: string, amount: number, receiver = writer): Edit[] {
     const generation = this.#open.at(-1)?.number ?? this.#lastGeneration + 1;
@@ -120,20 +184,29 @@ export class Ledger {
       throw overLimit('InvalidAmount', 'The number of deletes of this stock', GENERATION_MAX, 'use another key');
     const edits = [turnOn(openPath(this.#map, generation), 0)];
     if (checkedAmount(amount) === 0) return edits;
-    edits.push(this.#edit({ generation, writer, sign: '+', other: '' }, amount));
-    if (receiver !== writer) edits.push(this.#edit({ generation, writer, sign: '>', other: receiver }, amount));
-    return edits;
+    // One line, because an addition and a gift could arrive apart, and the writer would seem to have a share.
+    return [
+      ...edits,
+      this.#edit({ generation, writer, sign: '+', other: receiver === writer ? '' : receiver }, amount),
+    ];
   }
 
   /** Takes from the writer's share. Throws `SoldOut`, `ShareTooSmall` or `InvalidAmount`. */
   take(writer: string, amount: number): Edit[] {
-    return this.#spend(writer, amount, { writer, sign: '-', other: '' });
+    return this.#spend(writer, amount, '-', '');
   }
 
   /** Moves an amount from the writer's share to that of `receiver`. Throws like `take`. */
   give(writer: string, amount: number, receiver: string): Edit[] {
-    const edits = this.#spend(writer, amount, { writer, sign: '>', other: receiver });
+    const edits = this.#spend(writer, amount, '>', receiver);
     return receiver === writer ? [] : edits;
+  }
+
+  /** Gives away all that the writer holds. That includes closed generations, which may be opened again when it is gone. */
+  handOver(writer: string, receiver: string): Edit[] {
+    return this.#transfers(writer, '>', receiver, ({ shares }) => shares.get(writer) ?? 0n, [
+      ...this.#generations.values(),
+    ]);
   }
 
   /** Moves the whole share of `lost` to the writer. Whatever `lost` has spent unseen becomes an overdraft. */
@@ -148,33 +221,44 @@ export class Ledger {
     );
   }
 
-  #transfers(writer: string, sign: Line['sign'], other: string, amountOf: (each: Generation) => bigint): Edit[] {
-    return this.#open.flatMap((each) => {
+  #transfers(
+    writer: string,
+    sign: Line['sign'],
+    other: string,
+    amountOf: (each: Generation) => bigint,
+    generations = this.#open,
+  ): Edit[] {
+    return generations.flatMap((each) => {
       const amount = Number(least(amountOf(each), BigInt(Number.MAX_SAFE_INTEGER)));
       return amount > 0 && writer !== other ? this.#edit({ generation: each.number, writer, sign, other }, amount) : [];
     });
   }
 
-  #spend(holder: string, amount: number, line: Omit<Line, 'generation'>): Edit[] {
+  #spend(holder: string, amount: number, sign: Line['sign'], other: string): Edit[] {
     let left = BigInt(checkedAmount(amount));
     const edits: Edit[] = [];
     for (const generation of this.#open) {
       const part = least(left, shareIn(generation, holder));
-      if (part > 0n) edits.push(this.#edit({ ...line, generation: generation.number }, Number(part)));
+      if (part > 0n)
+        edits.push(this.#edit({ generation: generation.number, writer: holder, sign, other }, Number(part)));
       left -= part;
     }
     if (left > 0n) throw this.shortage(holder, amount);
     return edits;
   }
 
-  /** Returns the error for a holder that wants more than its share. */
-  shortage(holder: string, wanted: number): HearsayError {
-    const [left, share] = [Number(this.amount), Number(this.shareOf(holder))];
-    if (left < wanted)
-      return new HearsayError('SoldOut', `Cannot take ${wanted}: the stock has ${left} left.`, { wanted, left, share });
+  /** Returns the error for a holder that wants more than its share. With `isFenced`, it may use none of that. */
+  shortage(holder: string, wanted: number, isFenced = false): HearsayError {
+    const [left, share] = [Number(this.amount), isFenced ? 0 : Number(this.shareOf(holder))];
+    const place = placeOfStock(this.#map);
+    const facts = { ...place, wanted, left, share };
+    const start = `Cannot take ${wanted} of ${JSON.stringify([place.key, ...place.fields].join('.'))}`;
+    if (left < wanted) return new HearsayError('SoldOut', `${start}: the stock has ${left} left.`, facts);
     const holders = this.holders.filter((each) => each !== holder && this.shareOf(each) > 0n);
-    const text = `Cannot take ${wanted}: this replica's share is ${share}. Other replicas hold the other ${left - share}.`;
-    return new HearsayError('ShareTooSmall', text, { wanted, left, share, holders });
+    const why = isFenced
+      ? 'this replica must catch up with a member before it uses its share.'
+      : `this replica's share is ${share}. Other replicas hold the other ${left - share}.`;
+    return new HearsayError('ShareTooSmall', `${start}: ${why}`, { ...facts, holders });
   }
 
   #edit(line: Line, amount: number): Edit {
@@ -183,7 +267,8 @@ export class Ledger {
 }
 
 function enter({ shares, paid }: Generation, { writer, sign, other }: Line, amount: bigint): void {
-  const gain = sign === '+' || sign === '<' ? amount : -amount;
+  if (sign === '+') return raise(shares, other || writer, amount);
+  const gain = sign === '<' ? amount : -amount;
   raise(shares, writer, gain);
   if (other !== '') raise(shares, other, -gain);
   if (sign === '!') raise(paid, other, amount);

@@ -4,6 +4,7 @@
  *
  *     text(teapot) m text(~stock:1) f         generation 1 is open. A stock exists while it has an open generation.
  *     text(teapot) m text(~stock:1:A+) c      what A has added
+ *     text(teapot) m text(~stock:1:A+B) c     what A has added to B's share
  *     text(teapot) m text(~stock:1:A-) c      what A has taken
  *     text(teapot) m text(~stock:1:A>B) c     what A has given to B
  *     text(teapot) m text(~stock:1:A<B) c     what A has reclaimed from B, which was lost
@@ -11,7 +12,7 @@
  *
  * The counters are the *ledger*. Each only grows, and only the holder that it names first writes it.
  */
-import { fieldPrefix, type Path, typed } from './path.ts';
+import { fieldPrefix, parsePath, type Path, typed } from './path.ts';
 
 /** Prefix of every field name of a stock. */
 const FIELDS = '~stock:';
@@ -22,14 +23,14 @@ const MARK = `0${FIELDS}`;
 export const GENERATION_MAX = 999_999_999;
 
 const OPEN = /^([1-9]\d{0,8})\0f$/;
-const LINE = /^([1-9]\d{0,8}):([0-9a-f]{1,32})(?:([+-])|([<>!])([0-9a-f]{1,32}))\0c$/;
+const LINE = /^([1-9]\d{0,8}):([0-9a-f]{1,32})(?:([+-])|([+<>!])([0-9a-f]{1,32}))\0c$/;
 
 /** Names one counter of a ledger. */
 export interface Line {
   readonly generation: number;
   readonly writer: string;
   readonly sign: '+' | '-' | '>' | '<' | '!';
-  /** Empty for `+` and `-`. */
+  /** Empty for `-`, and for a `+` to the writer's own share. */
   readonly other: string;
 }
 
@@ -68,3 +69,26 @@ export function stockRecordAt(path: Path): StockRecord | null {
 }
 
 export const isLedgerPath = (path: Path): boolean => Boolean(stockRecordAt(path)?.line);
+
+/** Whether the line only moves an amount between shares. */
+export const isTransfer = ({ sign }: Line): boolean => sign !== '+' && sign !== '-';
+
+export function isTransferPath(path: Path): boolean {
+  const line = stockRecordAt(path)?.line;
+  return Boolean(line && isTransfer(line));
+}
+
+/** Returns the key and the fields that lead to the stock in the map at `map`. Throws `Malformed`. */
+export function placeOfStock(map: Path): { key: string; fields: readonly string[] } {
+  const { key, fields } = parsePath(`${map}0\0f`);
+  return { key, fields: fields.slice(0, -1) };
+}
+
+/** Whether this is the path of a map. */
+export function isStockPlace(map: Path): boolean {
+  try {
+    return map.endsWith('\0m') && placeOfStock(map).key !== undefined;
+  } catch {
+    return false;
+  }
+}

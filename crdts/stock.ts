@@ -1,8 +1,8 @@
 /** The handle of a stock: a counter that never falls below zero. stock-ledger.ts explains how. */
 import { HearsayError } from './error.ts';
-import type { Host, StockKeeper } from './host.ts';
+import type { Host, ReserveOptions, StockKeeper } from './host.ts';
 import type { Path } from './path.ts';
-import { Ledger } from './stock-ledger.ts';
+import { checkedAmount, Ledger } from './stock-ledger.ts';
 import { isHolder } from './stock-path.ts';
 
 /**
@@ -26,7 +26,8 @@ export class StockHandle<W> {
 
   /** The part of the amount that this replica can take without a network. */
   get share(): number {
-    return Number(this.#ledger.shareOf(this.#keeper.holder));
+    const keeper = this.#keeper;
+    return keeper.isFenced?.(this.path) === true ? 0 : Number(this.#ledger.shareOf(keeper.holder));
   }
 
   /** The id under which this replica holds its share. */
@@ -41,29 +42,68 @@ export class StockHandle<W> {
     return Object.fromEntries(shares.filter(([, share]) => share > 0));
   }
 
-  /** Adds `amount`, as after a delivery. Throws `InvalidAmount` unless it is a whole number from 0. */
+  /**
+   * Adds `amount`, as after a delivery. What a leaf adds goes to the share of a member. Throws `InvalidAmount` unless it is
+   * a whole number from 0.
+   */
   add(amount: number): W {
-    const keeper = this.#keeper;
-    return this.#host.write(this.#ledger.add(keeper.holder, amount, keeper.receiver?.()));
+    const writer = this.#writer;
+    return this.#host.write(this.#ledger.add(writer, amount, this.#keeper.receiver?.()));
   }
 
   /**
-   * Takes `amount` (default 1), all or nothing. Fails with `SoldOut` if less is left, and with `ShareTooSmall` if other
-   * replicas hold it. Throws `InvalidAmount`.
+   * Takes `amount` (default 1), all or nothing. Await it before you hand anything out.
+   *
+   * If its own share is too small, a store asks the replicas that it can reach. The write then rejects with `SoldOut` if
+   * less is left, or with `ShareUnreachable`. Inside a batch, and without a store, it cannot wait, and throws `SoldOut` or
+   * `ShareTooSmall`. Throws `InvalidAmount`.
    */
   take(amount = 1): W {
-    return this.#host.write(this.#ledger.take(this.#keeper.holder, amount));
+    const attempt = (): W => {
+      const writer = this.#writer;
+      return this.#host.write(this.#spendable(amount).take(writer, amount));
+    };
+    return this.#host.taking === undefined ? attempt() : this.#host.taking(attempt);
   }
 
-  /** Moves `amount` from this replica's share to that of another `holder`. Throws like `take`, or `InvalidOption`. */
+  /**
+   * Moves `amount` from this replica's share to that of another `holder`. A leaf returns what it has not reserved. Throws
+   * `SoldOut`, `ShareTooSmall`, `InvalidAmount`, `InvalidOption`.
+   */
   give(holder: string, amount: number): W {
     if (!isHolder(holder))
       throw new HearsayError('InvalidOption', `${String(holder)} is not the id of a holder.`, { option: 'holder' });
-    return this.#host.write(this.#ledger.give(this.#keeper.holder, amount, holder));
+    const writer = this.#writer;
+    return this.#host.write(this.#spendable(amount).give(writer, amount, holder));
+  }
+
+  /**
+   * Makes this replica's share at least `amount`, for takes without a network. The replica keeps that much, also across
+   * restarts, until it takes or releases it, or until a take elsewhere finds no other share. Rejects like `take`.
+   */
+  reserve(amount: number, options?: ReserveOptions): Promise<void> {
+    return this.#keeper.reserve?.(this.path, checkedAmount(amount), options) ?? needsStore();
+  }
+
+  /** Ends the reservation. A leaf returns its share, at once or when it next connects. */
+  release(): Promise<void> {
+    return this.#keeper.release?.(this.path) ?? needsStore();
   }
 
   get #ledger(): Ledger {
-    return new Ledger(this.#host, this.path);
+    return this.#host.stocks?.ledgerOf?.(this.path) ?? new Ledger(this.#host, this.path);
+  }
+
+  #spendable(amount: number): Ledger {
+    const keeper = this.#keeper;
+    const isFenced = checkedAmount(amount) > 0 && keeper.isFenced?.(this.path) === true;
+    if (isFenced) throw this.#ledger.shortage(keeper.holder, amount, true);
+    return this.#ledger;
+  }
+
+  get #writer(): string {
+    const keeper = this.#keeper;
+    return keeper.writer?.() ?? keeper.holder;
   }
 
   get #keeper(): StockKeeper {
@@ -71,4 +111,8 @@ export class StockHandle<W> {
     if (stocks !== undefined) return stocks;
     throw new HearsayError('NotPermitted', 'This view of the data holds no share of a stock.');
   }
+}
+
+function needsStore(): never {
+  throw new HearsayError('NotPermitted', 'Only a store can reserve a share. Use give() to move one.');
 }

@@ -52,6 +52,10 @@ export type {
   TtlOption,
 } from '../crdts/handles.ts';
 export type { StockHandle } from '../crdts/stock.ts';
+export type { ReserveOptions } from '../crdts/host.ts';
+export type { Reclaimed, ReclaimOptions } from './api/types/stock.ts';
+export type { StockPage, StockReport, StockShare, StocksOptions } from './core/inspect/stocks.ts';
+export type { StockStatus } from './core/replica/stock/reviews.ts';
 export type { AppStore } from './api/store/app-store.ts';
 export type { OrderedStore, RangeOptions } from '../crdts/store.ts';
 export type { Storable, Value } from '../crdts/value.ts';

@@ -44,7 +44,7 @@ export function memoryIn({ marks }: IndexedDbStorage): LeafMemory {
 }
 
 /** Methods after which the caller expects its reads to show the result. */
-const SEEN_AFTER: ReadonlySet<string> = new Set(['synced', 'ready', 'refresh', 'catchUp']);
+const SEEN_AFTER: ReadonlySet<string> = new Set(['synced', 'ready', 'refresh', 'catchUp', 'fetchShares', 'reserve']);
 
 /** What a leader has open: a store, or a named space of the store that it leads. */
 export type LedStore = SpaceApi & Pick<Store, 'hold' | 'join' | 'remove' | 'revokeToken' | 'tokens' | 'renewToken'>;
@@ -324,6 +324,10 @@ function answersOf(
     changeRefusals: (removed: readonly string[], added: readonly StoredRefusal[]) =>
       host.context?.notes.changeRefusals(removed, added),
     noteUndos: (notes: readonly UndoLineage[]) => host.context?.notes.noteUndos(notes),
+    fetchShares: host.stocks.fetch.bind(host.stocks),
+    sharesUsed: host.stocks.done.bind(host.stocks),
+    reserve: host.stocks.reserve.bind(host.stocks),
+    release: host.stocks.release.bind(host.stocks),
     copies: store.copies.bind(store),
     join: store.join.bind(store),
     remove: store.remove.bind(store),

@@ -12,10 +12,12 @@ import type { Write } from '../runtime/node/write.ts';
 import type { Demand, WritingHost } from '../api/store/space/store-host.ts';
 import type { SpaceContext } from '../api/store/space/context.ts';
 import { positions } from '../api/store/space/positions.ts';
+import { type SpaceStocks, withShares } from '../api/store/space/taking.ts';
 
 export class MovingHost implements WritingHost {
   readonly context: SpaceContext;
   current: WritingHost | undefined;
+  stocks: SpaceStocks | undefined;
   /** If true, writes throw `StorageClosed`. */
   isClosed = false;
   /** Called before each write. */
@@ -73,6 +75,10 @@ export class MovingHost implements WritingHost {
 
   readonly check = checkHandleOptions;
   readonly positions = positions;
+
+  taking(attempt: () => unknown): Write {
+    return withShares(this, undefined, attempt as () => Write);
+  }
 
   write(edits: readonly Edit[], demand?: Demand): Write {
     return this.context.aroundWrite(edits, () => this.#limited(this.#writing.write(edits, demand)));

@@ -37,6 +37,7 @@ import { type Done, type Earlier, errorOf, type Order, serializeError } from './
 import { chainOf } from '../../crdts/types/counter.ts';
 import { BATCH_OPERATIONS_MAX } from '../runtime/node/limits.ts';
 import { Cancelled } from './cancelled.ts';
+import { shortageOf } from './order-shares.ts';
 
 /**
  * Maximum number of tabs whose progress marks are kept. A tab that closes normally removes its mark. Each mark adds
@@ -50,7 +51,14 @@ const EARLIER_RESULTS_MAX = 1_000;
 
 /** The order is not at fault, and may succeed later or in another leader. */
 const isTemporary = (code: string): boolean => /^(Storage|Overloaded)/.test(code);
-const FORBIDDEN: ReadonlySet<string> = new Set(['NotPermitted', 'OutsideInterests', 'SpaceDeleted', 'WriteRefused']);
+const FORBIDDEN: ReadonlySet<string> = new Set([
+  'NotPermitted',
+  'OutsideInterests',
+  'ShareTooSmall',
+  'SoldOut',
+  'SpaceDeleted',
+  'WriteRefused',
+]);
 
 interface Applied {
   readonly result: OrderResult;
@@ -168,6 +176,8 @@ export class Orders {
     const made = { dots: new Clock(), additions: [] as Addition[], cancelled: this.#cancelled };
     const values = shown && new ShownValues(shown, since, results, this.#engine, made);
     if ('removeUnder' in what) return this.#remove(order, what.removeUnder, values, demand);
+    const shortage = shortageOf(what, this.#host.stocks.keeper);
+    if (shortage !== undefined && operationId === undefined) throw shortage.why;
     const dots: Dot[] = [];
     const finalOf = (dot: Dot): Dot | undefined => {
       if (!isProvisional(dot)) return undefined;
@@ -192,7 +202,7 @@ export class Orders {
       };
       return { ...edit, decide };
     });
-    const write = this.#host.write(edits, demand);
+    const write = this.#host.write(shortage === undefined ? edits : [shortage], demand);
     const events = what.map((_, index) => dots[index]?.n ?? 0);
     const time = this.#timeOf(edits, made.dots);
     return { writes: [write], result: { number, runs: toRuns(write.dots), time, events, additions: made.additions } };

@@ -41,6 +41,7 @@ import { flushUnlessStalled } from './stalled-flush.ts';
 import type { TabWork } from './tab-work.ts';
 import { closedInStall, StallLimit } from './stall-limit.ts';
 import { isRetrying } from '../platform/system/stalled-waits.ts';
+import { TabStocks } from './tab-stocks.ts';
 
 export class TabCoordinator {
   readonly #stallLimit: StallLimit = new StallLimit({
@@ -140,6 +141,12 @@ export class TabCoordinator {
       flush: () => this.flush(),
     });
     this.host.limit = this.limit;
+    this.host.stocks = new TabStocks({
+      here: () => this.#location.here?.host.stocks,
+      isDirect: () => this.host.current === this.#location.here?.own && !this.host.context.isDestroyed,
+      holder: () => this.#status.read().node,
+      onLeader: this.onLeader,
+    });
     this.host.onWrite = () => {
       this.#rescue.writing();
       this.#stallLimit.watch();

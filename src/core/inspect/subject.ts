@@ -16,6 +16,7 @@ import type { PeerClock } from '../sync/peer-clock.ts';
 import type { Identity } from '../cluster/identity.ts';
 import type { NamedDot } from './reports.ts';
 import type { Journal } from './journal.ts';
+import type { MemberEntry } from '../cluster/membership.ts';
 
 export interface Subject {
   readonly engine: Engine;
@@ -40,6 +41,10 @@ export interface Advertised {
   waitsOf(tombstone: Dot): readonly Wait[];
   /** Returns this node's view of another member. */
   reportOf(node: string): PeerReport | null;
+  /** In a space: returns a member's entry in the default space. */
+  memberOf?(node: string): MemberEntry | undefined;
+  /** Whether the node is linked to this one, or is a holder of an idle space that seems to be up. */
+  isReachable?(node: string): boolean;
   /** Returns, for each connected member, its wall time minus this node's monotonic time. */
   wallOffsetsMs(): readonly number[];
   /** Returns the members that a connected member cannot reach, or undefined if it is not connected. Absent on a leaf. */

@@ -44,6 +44,7 @@ const HAS_SPACES = 512;
 const READS_UPLOADS = 4096;
 const AGREES_IN_SPACES = 2 ** 18;
 const HAS_RESTORED_SPACES = 2 ** 19;
+const KEEPS_STOCKS = 2 ** 22;
 const JUDGES = 8192;
 const KEEPS_REFUSALS = 1024;
 const READS_COMPRESSED = 2048;
@@ -84,6 +85,10 @@ const CODES = {
   holds: 32,
   postponed: 33,
   unsettled: 34,
+  want: 40,
+  gave: 41,
+  reclaim: 42,
+  consent: 43,
 } as const satisfies Record<Message['type'], number>;
 
 export const MESSAGE_TYPES = Object.keys(CODES) as readonly Message['type'][];
@@ -118,6 +123,7 @@ function itemsOf(m: Message): unknown[] {
           (m.hasSpaces ? HAS_SPACES : 0) +
           (m.hasRestoredSpaces ? HAS_RESTORED_SPACES : 0) +
           (m.readsUploads ? READS_UPLOADS : 0) +
+          (m.keepsStocks ? KEEPS_STOCKS : 0) +
           (m.judges ? JUDGES : 0) +
           (m.relays ? RELAYS : 0) +
           (m.readsPartial ? READS_PARTIAL : 0) +
@@ -187,6 +193,14 @@ function itemsOf(m: Message): unknown[] {
       return [m.shard, m.node, m.actor, m.isFree];
     case 'linked':
       return [m.members];
+    case 'want':
+      return [m.shard, m.request, m.path, m.total, m.sinceMs, m.origin, m.hops, m.isReserving];
+    case 'gave':
+      return [m.shard, m.request, m.written, m.taken];
+    case 'reclaim':
+      return [m.shard, m.request, m.holder];
+    case 'consent':
+      return [m.shard, m.request, m.isReachable, m.isClaiming];
     case 'beat':
       if (m.restMs !== undefined) return [m.wallMs, m.sent, m.suspects, m.restMs];
       return m.suspects.length === 0 ? [m.wallMs, m.sent] : [m.wallMs, m.sent, m.suspects];
@@ -323,6 +337,7 @@ function readHello(items: Items): Hello {
     ...((flags & HAS_SPACES) !== 0 && { hasSpaces: true }),
     ...((flags & HAS_RESTORED_SPACES) !== 0 && { hasRestoredSpaces: true }),
     ...((flags & READS_UPLOADS) !== 0 && { readsUploads: true }),
+    ...((flags & KEEPS_STOCKS) !== 0 && { keepsStocks: true }),
     ...((flags & JUDGES) !== 0 && { judges: true }),
     ...((flags & RELAYS) !== 0 && { relays: true }),
     ...((flags & HAS_KEYS) !== 0 && { hasKeys: true }),
@@ -464,6 +479,30 @@ function read(type: Message['type'], items: Items): Message {
       };
     case 'linked':
       return { type, members: items.ids(LINKED_MAX) };
+    case 'want':
+      return {
+        type,
+        shard: items.count(),
+        request: items.count(),
+        path: items.bytesUpTo(PATH_BYTES_MAX),
+        total: items.count(),
+        sinceMs: items.count(),
+        origin: items.bytes(NODE_ID_BYTES),
+        hops: items.count(),
+        isReserving: items.flag(),
+      };
+    case 'gave':
+      return { type, shard: items.count(), request: items.count(), written: items.count(), taken: items.count() };
+    case 'reclaim':
+      return { type, shard: items.count(), request: items.count(), holder: items.text(2 * NODE_ID_BYTES) };
+    case 'consent':
+      return {
+        type,
+        shard: items.count(),
+        request: items.count(),
+        isReachable: items.flag(),
+        isClaiming: items.flag(),
+      };
     case 'beat':
       return {
         type,

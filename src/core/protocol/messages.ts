@@ -106,6 +106,8 @@ export interface Hello {
   readonly hasKeys?: true;
   /** The sender is a leaf that copies notices of refused writes to its own storage, and understands `refusal`. */
   readonly keepsRefusals?: true;
+  /** The sender understands `want`, `gave`, `reclaim` and `consent`, and may be given shares of stocks. */
+  readonly keepsStocks?: true;
 }
 
 /** Requests the peer's clock or GC watermarks, because the hashes differ. */
@@ -424,6 +426,50 @@ export interface Linked {
   readonly members: Uint8Array;
 }
 
+/** Asks for a share of a stock (src/core/replica/stock/wants.ts). */
+export interface Want {
+  readonly type: 'want';
+  readonly shard: number;
+  readonly request: number;
+  /** The path of the map that holds the stock. */
+  readonly path: Uint8Array;
+  /** What the receiver's gifts to the sender should add up to, including all earlier ones. */
+  readonly total: number;
+  /** When the take began, and the id of its node. Together they order all wants. */
+  readonly sinceMs: number;
+  readonly origin: Uint8Array;
+  /** How many more times it may be passed on. */
+  readonly hops: number;
+  /** It is for a reservation, so it is not passed on to leaves. */
+  readonly isReserving: boolean;
+}
+
+/** The sender has given all that it will for a `want`. Its ledger has these sums of its own lines, and of all takes. */
+export interface Gave {
+  readonly type: 'gave';
+  readonly shard: number;
+  readonly request: number;
+  readonly written: number;
+  readonly taken: number;
+}
+
+/** Between members: the sender wants to take over the shares of this holder (src/core/replica/stock/reclaims.ts). */
+export interface Reclaim {
+  readonly type: 'reclaim';
+  readonly shard: number;
+  readonly request: number;
+  readonly holder: string;
+}
+
+/** The reply to `reclaim`. Either flag is an objection: the sender reaches the holder, or is reclaiming from it too. */
+export interface Consent {
+  readonly type: 'consent';
+  readonly shard: number;
+  readonly request: number;
+  readonly isReachable: boolean;
+  readonly isClaiming: boolean;
+}
+
 export interface Beat {
   readonly type: 'beat';
   readonly wallMs: number;
@@ -489,6 +535,10 @@ export type Message =
   | WriterId
   | WriterIdLeft
   | Linked
+  | Want
+  | Gave
+  | Reclaim
+  | Consent
   | Beat
   | Part
   | PartAck

@@ -51,6 +51,7 @@ import { Roster } from './members/roster.ts';
 import type { SpaceHooks } from './space-hooks.ts';
 import { Status } from './status.ts';
 import { Writing } from './writing.ts';
+import { Keeper } from './stock/keeper.ts';
 
 const PACE: Pace = {
   roundDelayMs: 150,
@@ -179,10 +180,23 @@ export class Components extends Inputs {
     declare: () => this.writing.declare(),
     isRemoving: this.#isRemoving,
     maySend: (path) => this.reach.maySend(path),
+    returnShares: () => this.stocks.returnUnless((map) => this.holding.isWanted(map)),
     touched: this.touched,
   });
   readonly reach: Reach = new Reach(this.core, this.holding);
-  readonly ownEvents = new OwnEvents({ core: this.core, refuse: (link, error) => this.events.refuse(link, error) });
+  readonly stocks: Keeper = new Keeper({
+    core: this.core,
+    now: () => this.now,
+    ensureActor: this.#ensureActor,
+    linksTo: (node) => this.links.to(node),
+    write: (edits) => this.writing.applyWhole(edits),
+    maySend: (path) => this.reach.maySend(path),
+  });
+  readonly ownEvents = new OwnEvents({
+    core: this.core,
+    refuse: (link, error) => this.events.refuse(link, error),
+    lost: () => this.stocks.lost(),
+  });
   readonly tombstones: Tombstones = new Tombstones(this.core);
   readonly contents: Contents = new Contents(
     {
@@ -190,7 +204,10 @@ export class Components extends Inputs {
       hash: this.options.hash,
       hangUp: this.hangUp,
       touched: this.touched,
-      lost: () => this.indexSets.drop(),
+      lost: () => {
+        this.indexSets.drop();
+        this.stocks.lost();
+      },
       file: this.options.store,
     },
     // One scrub serves all spaces of a member.
@@ -240,7 +257,7 @@ export class Components extends Inputs {
     roster: this.roster,
     ensureActor: this.#ensureActor,
     apply: (edit) => this.writing.apply(edit),
-    isRemoving: this.#isRemoving,
+    isRemoving: () => this.#isRemoving() || this.stocks.isHandingOver,
     hangUp: this.hangUp,
     effect: this.effect,
   });
@@ -320,6 +337,8 @@ export class Components extends Inputs {
     requests: this.requests,
     liveness: this.liveness,
     wallClock: this.roleHooks.wallClock,
+    stock: () => this.stocks.status,
+    isLinked: (node) => this.links.to(node).length > 0,
   });
 
   /** Undefined in the default space. Set last, because a space drives the whole replica. */

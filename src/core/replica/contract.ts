@@ -60,6 +60,8 @@ import type { RefusalInbox } from './outcomes/refusal-inbox.ts';
 import type { Removals } from './data/removals.ts';
 import type { Rules } from './rules/rules.ts';
 import type { ClockTrouble, WallClock } from './checks/wall-clock.ts';
+import type { Keeper } from './stock/keeper.ts';
+import type { StockStatus } from './stock/reviews.ts';
 
 export type IsUnread = (replica: Pick<Core, 'engine' | 'bases'>, tombstone: Dot, nowMs: number) => boolean;
 
@@ -149,6 +151,8 @@ export interface ReplicaStatus {
   readonly sync: SyncState;
   /** Present while a connected member has events that this node lacks, as during a first sync. */
   readonly progress?: SyncProgress;
+  /** Members only. Present while a stock of this space is overdrawn, or has a share that no take can reach. */
+  readonly stock?: StockStatus;
   readonly links: readonly LinkStatus[];
   /**
    * Event counters since the start, such as refused frames and consistency guard alarms. docs/internals/PROTOCOL.md
@@ -201,6 +205,8 @@ export interface ReplicaInput {
   removeUnder(prefix: Path, now: Now, user?: string): RemovalId;
   /** Sends a local user's presence update to all replicas that hold the key. They emit the effect `presence`. */
   share(word: PresenceUpdate, now: Now): void;
+  /** Runs `work`, which begins a wait of `stocks`, and sends the requests for it. */
+  withStocks(now: Now, work: () => void): void;
   /**
    * Adds a connection that is open in both directions. The replica sends the hello itself.
    *
@@ -263,6 +269,10 @@ export interface ReplicaData {
   readonly history: History | null;
   /** Null in a web page. */
   readonly wallClock: WallClock | null;
+  /** This replica's shares of stocks. */
+  readonly stocks: Keeper;
+  /** Throws `OutsideInterests` or `NotPermitted` if a write at this path would. */
+  checkWritable(path: Path): void;
 }
 
 /** Waiting for other members. */

@@ -147,6 +147,18 @@ function handle(parts: Components, peer: Peer, message: Message, number: number,
       return parts.liveness.heartbeat(link, message.suspects, now);
     case 'presence':
       return parts.presence.receive(link, message, now);
+    case 'want':
+      if (link.state !== 'ready')
+        throw new HearsayError('AskExpected', 'A request arrived before clocks were compared.');
+      return parts.stocks.wants.asked(link, message, now);
+    case 'gave':
+      return parts.stocks.wants.answered(link, message);
+    case 'reclaim':
+      checkIsMember(link);
+      return parts.stocks.reclaims.asked(link, message);
+    case 'consent':
+      checkIsMember(link);
+      return parts.stocks.reclaims.answered(link, message);
     case 'part-ack':
       return link.queue.partArrived(link.lastReceivedMs);
     case 'bye':

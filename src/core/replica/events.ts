@@ -47,6 +47,7 @@ export class Events implements ComponentEvents {
     parts.space?.changed(path, before, after);
     parts.roleHooks.changed(path, before, after);
     const isSystem = path[0] === SYSTEM;
+    if (!isSystem) parts.stocks.changed(path, before, after);
     // Eviction is not a change. Neither is a peer's removal of a record that is waiting for eviction.
     if (parts.holding.isEvicting || !(isSystem || parts.reach.holds(path))) return;
     parts.roleHooks.journal?.note(path, before, after, parts.now.wallMs);
@@ -67,6 +68,7 @@ export class Events implements ComponentEvents {
   tableChanged(): void {
     this.#parts.cluster.tableChanged();
     this.#parts.liveness.tableChanged();
+    this.#parts.stocks.tableChanged();
   }
 
   learned(actor: Actor, from: number, to: number): void {
@@ -134,6 +136,7 @@ export class Events implements ComponentEvents {
     const { liveness, now, roleHooks } = this.#parts;
     liveness.ready(link, now);
     roleHooks.ready?.(link, now);
+    this.#parts.stocks.ready(link);
   }
 
   /** This replica has everything that the peer has. */
@@ -143,6 +146,7 @@ export class Events implements ComponentEvents {
     parts.holding.caughtUp(link);
     parts.roleHooks.caughtUp(link);
     parts.cluster.caughtUp(link);
+    parts.stocks.caughtUp(link);
   }
 
   refuse(link: Link, error: unknown): void {
@@ -176,6 +180,7 @@ export class Events implements ComponentEvents {
     parts.roster.closed(link);
     parts.liveness.closed(link);
     parts.roleHooks.closed(link);
+    parts.stocks.closed(link);
     if (link.info !== null) parts.requests.closed(link.info.node, parts.now);
   }
 

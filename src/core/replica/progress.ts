@@ -42,6 +42,7 @@ export class Progress {
     parts.leaves?.advance();
     parts.liveness.advance(now);
     parts.space?.advance(now);
+    parts.stocks.advance(now);
     parts.requests.askForCopies(parts.batches.durable, now);
     const { isSilent } = cluster;
     parts.linkTimers.isAdvanceDue = only !== undefined;
@@ -88,6 +89,7 @@ export class Progress {
     try {
       if (holding.isDue(batches.aheadCount)) holding.letGoSome();
       parts.contents.guard.tick(now);
+      parts.stocks.tick(now);
       if (parts.tombstones.isSweeping || now.monoMs >= this.#sweepMs) this.#sweep(now);
     } catch (error) {
       this.#survive(error);
@@ -126,6 +128,7 @@ export class Progress {
       parts.space?.nextMs(this.#sweepMs, now) ?? this.#sweepMs,
       parts.contents.guard.nextMs(now),
       parts.requests.nextMs(),
+      parts.stocks.nextMs(now),
       parts.liveness.nextMs(),
       parts.linkTimers.nextMs(now),
       parts.roleHooks.founding?.nextMs() ?? this.#sweepMs,

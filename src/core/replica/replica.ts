@@ -46,6 +46,7 @@ import { holdersOf, seenHere, sessionClock } from './members/seen.ts';
 import type { SpaceHooks } from './space-hooks.ts';
 import type { WallClock } from './checks/wall-clock.ts';
 import type { WriterIds } from './leaves/writer-ids.ts';
+import type { Keeper } from './stock/keeper.ts';
 
 export class Replica implements ReplicaCore {
   readonly admin: NodeOperations;
@@ -59,6 +60,7 @@ export class Replica implements ReplicaCore {
   readonly refusals: RefusalInbox | null;
   readonly outcomes: Outcomes | undefined;
   readonly history: History | null;
+  readonly stocks: Keeper;
   /** Undefined in the default space. */
   readonly space: SpaceHooks | undefined;
   readonly spaceName: string | undefined;
@@ -82,6 +84,7 @@ export class Replica implements ReplicaCore {
     this.refusals = parts.roleHooks.refusals;
     this.outcomes = parts.roleHooks.outcomes;
     this.history = parts.history;
+    this.stocks = parts.stocks;
     this.wallClock = parts.roleHooks.wallClock;
     this.writerIds = parts.roleHooks.writerIds;
     this.spaceName = options.space?.name;
@@ -92,6 +95,7 @@ export class Replica implements ReplicaCore {
       links: parts.links,
       removals: parts.removals,
       requests: parts.requests,
+      stocks: parts.stocks,
       tombstones: parts.tombstones,
       hangUp: parts.hangUp,
       touched: parts.touched,
@@ -122,6 +126,14 @@ export class Replica implements ReplicaCore {
 
   share(word: PresenceUpdate, now: Now): void {
     this.#parts.enter(now).presence.share(word, now);
+  }
+
+  withStocks(now: Now, work: () => void): void {
+    this.#progress.run(now, work);
+  }
+
+  checkWritable(path: Path): void {
+    this.#parts.reach.check([path]);
   }
 
   connect(id: LinkId, now: Now, isDialer = false, proven: Proven | null = null, expected?: Expected): void {

@@ -32,6 +32,7 @@ export interface SpaceParts {
   readonly links: Links;
   readonly removals: Removals;
   readonly requests: Requests;
+  readonly stocks: { readonly isWaiting: boolean };
   readonly tombstones: Tombstones;
   readonly hangUp: (link: Link, code: string, reason: string) => void;
   /** Marks the open batch as dirty. */

@@ -38,6 +38,8 @@ export interface StatusParts {
   readonly requests: Requests;
   readonly liveness: Liveness;
   readonly wallClock: WallClock | null;
+  readonly stock: () => ReplicaStatus['stock'];
+  readonly isLinked: (node: string) => boolean;
 }
 
 export class Status {
@@ -53,6 +55,7 @@ export class Status {
     const { engine, identity, role } = this.#core;
     const { contents, counts, tombstones, name, ownEvents, liveness } = this.#parts;
     const links = this.#links();
+    const stock = this.#parts.stock();
     return {
       cluster: identity.cluster,
       node: identity.node,
@@ -71,6 +74,7 @@ export class Status {
       members: this.#memberReports(links, now),
       sync: liveness.sync(links, now),
       ...this.#progress(links),
+      ...(stock && { stock }),
       links,
       counts: counts.all,
     };
@@ -166,6 +170,8 @@ export class Status {
         clockOf: (node) => tombstones.clockOf(node),
         waitsOf: (tombstone) => tombstones.waitsOf(tombstone, (others ??= tombstones.others())),
         reportOf: (node) => liveness.reportOf(node, (links ??= this.#links()), now),
+        memberOf: (node) => this.#core.space?.memberOf(node),
+        isReachable: (node) => this.#parts.isLinked(node) || this.#core.space?.isTrusted(node) === true,
         wallOffsetsMs: () => Array.from(this.#core.memberLinks, ({ wallAheadMs }) => wallAheadMs),
         ...(this.#core.role === 'member' && { unreachableFrom: (node) => unreachableFrom(this.#core, node) }),
       },

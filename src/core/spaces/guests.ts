@@ -16,6 +16,9 @@ import type { Quorums } from './holder-list.ts';
 import type { Slot } from './lists.ts';
 import type { Peer } from './peer.ts';
 import { ACCEPTED, REFUSED } from './peers.ts';
+import { LISTED_STOCKS } from '../replica/stock/stock-index.ts';
+import { endOf, prefixOfCopy } from './keys.ts';
+import type { Row } from './directory.ts';
 
 /** Slots that are handed over at once, and loaded spaces per slot. */
 const PASSES_MAX = 8;
@@ -140,7 +143,8 @@ export class Guests {
     const row = directory.get(offered.name);
     const loaded = copies.get(offered.name);
     if (row === undefined || (loaded !== undefined && !this.#isFree(loaded))) return;
-    const isSame = row.digest === offered.digest;
+    // Only a loaded copy can hand over its shares of stocks.
+    const isSame = row.digest === offered.digest && (loaded !== undefined || !this.#hasStocks(row));
     if (isSame && quorums.isHandedOver(holders)) return copies.erase(row);
     // Syncing helps only if a connected holder lacks something.
     const isLacking = (node: string): boolean => peers.to(node) !== undefined && !(isSame && holders.has(node));
@@ -149,6 +153,11 @@ export class Guests {
     copy.keepConnected();
     context.count('guest: streamed');
     syncing.add(copy);
+  }
+
+  #hasStocks({ copy, isDeleted }: Row): boolean {
+    const start = prefixOfCopy(copy) + LISTED_STOCKS;
+    return !isDeleted && [...this.#parts.context.store.range(start, endOf(start), { limit: 1 })].length > 0;
   }
 
   /** A space that local code has just closed is likely to be opened again, so it stays for a while. */

@@ -218,6 +218,10 @@ export class SpaceHolders implements SpaceRules {
     return this.#place.host.isRevoked(grant);
   }
 
+  memberOf(node: string): MemberEntry | undefined {
+    return this.#place.host.memberOf(node);
+  }
+
   isMember(node: string): boolean {
     return this.listed().has(node) || this.#place.host.memberOf(node)?.role === 'member';
   }

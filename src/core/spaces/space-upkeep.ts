@@ -62,8 +62,8 @@ export class SpaceUpkeep implements SpaceHooks {
   }
 
   get isWaiting(): boolean {
-    const { removals, requests } = this.parts;
-    return requests.size > 0 || !removals.isIdle || this.#isAsked;
+    const { removals, requests, stocks } = this.parts;
+    return requests.size > 0 || !removals.isIdle || this.#isAsked || stocks.isWaiting;
   }
 
   /** Whether a peer waits for an answer that this copy may give. */

@@ -58,6 +58,8 @@ export interface SpaceRules extends Holders {
   isRevoked(grant: Grant): boolean;
   /** Whether the cluster has or had a member with this id. */
   isMember(node: string): boolean;
+  /** Returns a member's entry in the membership table. */
+  memberOf(node: string): MemberEntry | undefined;
   /** Whether a holder is likely to give an answer that counts. */
   isTrusted(node: string): boolean;
   /** The holders' entries in the membership table. */

@@ -48,6 +48,8 @@ export interface PeerInfo {
   readonly appliesRules: boolean;
   /** See `Hello.keepsRefusals`. */
   readonly keepsRefusals: boolean;
+  /** See `Hello.keepsStocks`. */
+  readonly keepsStocks: boolean;
 }
 
 /** Whether a peer gets a writer's events only from here, and until when that is assumed. */

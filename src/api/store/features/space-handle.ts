@@ -27,6 +27,8 @@ import type { Watch } from '../space/watch.ts';
 import type { WatchOptions } from '../../types/data.ts';
 import type { AgreementCalls } from './feature.ts';
 import type { StoreStatus } from '../../types/status.ts';
+import { withShares } from '../space/taking.ts';
+import type { Reclaimed, ReclaimOptions } from '../../types/stock.ts';
 
 /** What the handles of one copy share. */
 export interface SharedCopy {
@@ -117,6 +119,10 @@ class HandleBackend implements SpaceBackend {
 
   copies(key: string): Copies {
     return this.#open.copies(key);
+  }
+
+  reclaimStock(holder: string, options: ReclaimOptions): Promise<Reclaimed> | undefined {
+    return this.#open.reclaimStock?.(holder, options);
   }
 
   watch(prefix: string, options: WatchOptions): Watch {
@@ -255,6 +261,14 @@ class SpaceHandleHost implements WritingHost {
 
   get lists(): Lists | undefined {
     return this.#open.lists;
+  }
+
+  get stocks(): WritingHost['stocks'] {
+    return this.#open.stocks;
+  }
+
+  taking(attempt: () => unknown): Write {
+    return withShares(this, undefined, attempt as () => Write);
   }
 
   entries(path: Path): readonly Entry[] {

@@ -22,6 +22,7 @@ import type { Inspector } from './inspector.ts';
 import type { WritingHost } from './store-host.ts';
 import type { Watch } from './watch.ts';
 import type { WatchOptions } from '../../types/data.ts';
+import type { Reclaimed, ReclaimOptions } from '../../types/stock.ts';
 
 export interface BackendEvents extends StoreEvents {
   /** The space has begun to close, or has failed. Apps do not see this event. */
@@ -46,6 +47,8 @@ export interface SpaceBackend {
   catchUp(token: string | undefined, options: CatchUpOptions): Promise<void>;
   sessionToken(): Promise<string>;
   copies(key: string): Copies;
+  /** Absent, or returns undefined, in a tab. */
+  reclaimStock?(holder: string, options: ReclaimOptions): Promise<Reclaimed> | undefined;
   watch(prefix: string, options: WatchOptions): Watch;
   share(word: PresenceUpdate): void;
   backup(options: BackupOptions): AsyncGenerator<Uint8Array, void>;

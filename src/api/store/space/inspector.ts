@@ -57,6 +57,7 @@ import { inTurns, nextTurn } from '../../../runtime/node/turns.ts';
 import { PATH_BUCKETS } from '../../../core/repair/fingerprint.ts';
 import { decodePosition, encodePosition } from '../../../core/replica/data/feed.ts';
 import { refreshClock } from './fresh-clock.ts';
+import { listStocks, type StockPage, type StocksOptions } from '../../../core/inspect/stocks.ts';
 
 export interface InspectorHost {
   subject(): Subject;
@@ -216,6 +217,15 @@ export class Inspector {
     checkPage(options);
     if (!FINDABLE.includes(options.what)) throw invalidOption('what', `one of ${FINDABLE.join(', ')}`);
     return this.#slowly(find(this.#host.subject(), options), signal);
+  }
+
+  /**
+   * Lists the stocks with their shares and overdrafts. It reads all records under the prefix until the page is full.
+   * Throws `RecordDamaged`.
+   */
+  async stocks({ signal, ...options }: StocksOptions & SlowOptions = {}): Promise<StockPage> {
+    checkPage(options);
+    return this.#slowly(listStocks(this.#host.subject(), options), signal);
   }
 
   /** Counts the keys and bytes under the prefixes, as a quota does. Default: all keys. It reads all of them. */

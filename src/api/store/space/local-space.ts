@@ -40,6 +40,7 @@ import { checkWait } from '../../../platform/system/checks.ts';
 import type { Watch } from './watch.ts';
 import type { WatchOptions } from '../../types/data.ts';
 import { type Held, Watches } from './watches.ts';
+import type { Reclaimed, ReclaimOptions } from '../../types/stock.ts';
 
 export interface SpaceParts extends Pick<ReplicaOptions, 'founding' | 'space' | 'grant'> {
   readonly config: Config;
@@ -250,6 +251,12 @@ export class LocalSpace implements SpaceBackend {
     };
   }
 
+  async reclaimStock(holder: string, options: ReclaimOptions): Promise<Reclaimed> {
+    const { reclaim } = await import('./reclaiming.ts');
+    this.checkOpen();
+    return reclaim(this.node, this.host.stocks, holder, options);
+  }
+
   watch(prefix: string, options: WatchOptions): Watch {
     this.checkOpen();
     return this.#watches.begin(prefix, options);
@@ -324,6 +331,7 @@ export class LocalSpace implements SpaceBackend {
   /** Called after each turn of the event loop in which something happened. */
   #moved(): void {
     const isWatched = this.emitter.count('status') > 0;
+    this.host.stocks.moved();
     let isChanged = this.readiness.moved(isWatched);
     for (const feature of this.#features) if (feature.moved?.(isWatched)) isChanged = true;
     if (isChanged) this.emitStatus();
@@ -376,6 +384,7 @@ export class LocalSpace implements SpaceBackend {
     this.#owner.stopped?.();
     this.emitter.emitSafely('stopped');
     this.#watches.end(error);
+    this.host.stocks.end(error ?? storeClosed());
     this.readiness.end(error ?? storeClosed());
   }
 

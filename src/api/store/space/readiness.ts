@@ -103,8 +103,9 @@ export class Readiness {
     return isWatched && this.#seen !== before;
   }
 
-  #summaryOf({ links, members, role, sync, progress }: ReplicaStatus): string {
+  #summaryOf({ links, members, role, sync, progress, stock }: ReplicaStatus): string {
     return [
+      stock && Object.values(stock).join(),
       sync,
       progress?.percent,
       role === 'leaf' && Object.values(this.leaf()).join(),

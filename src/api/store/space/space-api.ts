@@ -23,9 +23,12 @@ import { checkWait } from '../../../platform/system/checks.ts';
 import { checkWriteOptions, Session, View, type WriteOptions } from './view.ts';
 import type { Watch } from './watch.ts';
 import type { WatchOptions } from '../../types/data.ts';
+import type { Reclaimed, ReclaimOptions } from '../../types/stock.ts';
+import { withShares } from './taking.ts';
+import { HearsayError } from '../../../../crdts/error.ts';
 
 type ReadMethods = 'watch' | 'refresh' | 'copies' | 'inspect' | 'export' | 'backup' | 'status' | 'watchStatus';
-type WriteMethods = 'with' | 'session' | 'flush' | 'import' | 'share';
+type WriteMethods = 'with' | 'session' | 'flush' | 'import' | 'share' | 'reclaimStock';
 
 /**
  * An open space, from `Store.space`. It has the data methods of a store, which act on the space's own keys. Quorums count
@@ -39,6 +42,8 @@ export interface Space
   readonly name: string;
   /** See `Store.batch`. A write to another space inside it throws `CrossSpaceBatch`. */
   batch(compose: (space: this) => unknown): Write;
+  /** See `Store.withStock`. */
+  withStock(compose: (space: this) => unknown, options?: WriteOptions): Write;
   /**
    * Resolves when every connected holder has what this copy had at the time of the call, and this copy has what they
    * had. It waits for at least one other holder, unless there is none. Throws like `Store.synced`.
@@ -101,6 +106,37 @@ export class SpaceApi extends Handles<Write> {
    */
   batch(compose: (store: this) => unknown): Write {
     return this.#backend.host.batch(() => compose(this));
+  }
+
+  /**
+   * A `batch` whose takes may ask other replicas for their shares. If a share is too small, nothing is written, the store
+   * fetches it, and `compose` runs again. So `compose` must have no other effects, and must not catch the errors of takes.
+   *
+   *     await store.withStock(() => {
+   *       store.stock('teapot').take(2);
+   *       store.register('order:17').set({ teapot: 2 });
+   *     });
+   *
+   * It waits up to `timeoutMs` for the shares, and then as long again for `w`. The write rejects with `SoldOut` or
+   * `ShareUnreachable`, whose `facts.key` names the stock. Otherwise it throws and rejects like `batch`.
+   */
+  withStock(compose: (store: this) => unknown, options?: WriteOptions): Write {
+    const { host } = this.#backend;
+    const demand = options && this.#demandOf(options);
+    return withShares(host, demand, () => host.batch(() => compose(this), demand));
+  }
+
+  /**
+   * Members only: moves the shares of stocks that a lost replica holds to this member. Whatever that replica has taken
+   * without telling a member, or takes later, can then be sold twice. See docs/lan/STOCK.md.
+   *
+   * All other members must answer. Throws `MemberAlive` if one is connected to the holder, `QuorumNotReached`,
+   * `NotPermitted`, `InvalidOption`. It is safe to repeat.
+   */
+  async reclaimStock(holder: string, options: ReclaimOptions = {}): Promise<Reclaimed> {
+    const reclaiming = this.#backend.reclaimStock?.(holder, options);
+    if (reclaiming !== undefined) return reclaiming;
+    throw new HearsayError('NotPermitted', 'Only a member can reclaim shares. Ask one of those.');
   }
 
   /**

@@ -7,7 +7,7 @@ import type { Actor, Dot } from '../../../../crdts/dot.ts';
 import type { Edit, Engine } from '../../../../crdts/engine.ts';
 import { HearsayError } from '../../../../crdts/error.ts';
 import { type Host, isPresent, removalOf } from '../../../../crdts/handles.ts';
-import type { BiasOption, StockKeeper, TtlOption } from '../../../../crdts/host.ts';
+import type { BiasOption, TtlOption } from '../../../../crdts/host.ts';
 import type { Lists } from '../../../../crdts/list-counts.ts';
 import { endOfPrefix, type Path } from '../../../../crdts/path.ts';
 import type { Entry } from '../../../../crdts/record.ts';
@@ -30,6 +30,8 @@ import { SLICE_RECORDS } from '../../../core/replica/data/removals.ts';
 import type { SpaceContext } from './context.ts';
 import { positions } from './positions.ts';
 import { reliedOn } from './relied-on.ts';
+import { LocalStocks } from './local-stocks.ts';
+import { isShortage, type SpaceStocks, withShares } from './taking.ts';
 
 /** Validated write options. */
 export interface Demand {
@@ -54,7 +56,8 @@ export type WritingHost = Pick<
   'entries' | 'scan' | 'revision' | 'lists' | 'nowMs' | 'check' | 'positions' | 'write' | 'removeUnder' | 'batch'
 > & {
   readonly context?: SpaceContext | undefined;
-  readonly stocks?: StockKeeper | undefined;
+  readonly stocks?: SpaceStocks | undefined;
+  taking?(attempt: () => unknown): Write;
   /** True for a closed handle of a space. Other handles may still write to the space. */
   readonly isClosed?: boolean;
   /** In a follower tab: the edits that reads show although the mirror lacks them. */
@@ -64,6 +67,7 @@ export type WritingHost = Pick<
 /** Routes reads and writes to the node or to the current batch. */
 export class StoreHost implements Host<Write> {
   readonly context: SpaceContext;
+  readonly stocks: LocalStocks;
   readonly #node: Node;
   readonly #replica: ReplicaData;
   readonly #meter: Meter;
@@ -90,6 +94,13 @@ export class StoreHost implements Host<Write> {
     this.#meter = node.meter;
     this.#engine = engine;
     this.#operations = new Operations(engine, identity);
+    this.stocks = new LocalStocks({
+      node,
+      keeper: replica.stocks,
+      isPlain: () => this.#isPlain && !context.isDestroyed,
+      isRepeated: (id) => this.#isRepeated(id),
+      checkWritable: (path) => replica.checkWritable(path),
+    });
     this.#drafting = new Drafting({
       entries: (path) => this.#read(path),
       scan: (start, end, reverse) => this.#rows(start, end, reverse),
@@ -122,8 +133,11 @@ export class StoreHost implements Host<Write> {
 
   /** An open batch, a delete in progress, a failure and closing all change what is read without a write to the engine. */
   get revision(): object | undefined {
-    const isPlain = this.#drafting.draft === null && this.#removed.size === 0 && this.#node.state === 'open';
-    return isPlain ? this.#engine.revision : undefined;
+    return this.#isPlain ? this.#engine.revision : undefined;
+  }
+
+  get #isPlain(): boolean {
+    return this.#drafting.draft === null && this.#removed.size === 0 && this.#node.state === 'open';
   }
 
   get lists(): Lists | undefined {
@@ -144,8 +158,12 @@ export class StoreHost implements Host<Write> {
 
   readonly positions = positions;
 
-  get stocks(): StockKeeper {
-    return { holder: this.#node.id };
+  taking(attempt: () => unknown): Write {
+    return withShares(this, this.#demand, attempt as () => Write);
+  }
+
+  #isRepeated(operationId: string | undefined): boolean {
+    return operationId !== undefined && this.#operations.earlier(operationId, [], this.nowMs()) !== null;
   }
 
   /** True while the function of this store's `batch()` runs. */
@@ -226,6 +244,8 @@ export class StoreHost implements Host<Write> {
       return this.#carryOut(edits, demand, write);
     } catch (error) {
       this.context.skipped.clear();
+      // The first attempt may have taken the last items itself.
+      if (isShortage(error) && this.#isRepeated(demand.operationId)) return this.#carryOut([], demand, write);
       const never = new Commit();
       never.fail(error as HearsayError);
       write.settle(never, []);

@@ -14,6 +14,7 @@ import { checkScope, type Scope } from '../../../runtime/node/scope.ts';
 import type { Demand, WritingHost } from './store-host.ts';
 import type { SpaceContext } from './context.ts';
 import { positions } from './positions.ts';
+import { withShares } from './taking.ts';
 
 /** What a write requires beyond local durability. */
 export interface WriteOptions {
@@ -75,6 +76,11 @@ export class View extends Handles<Write> {
   batch(compose: (view: this) => unknown): Write {
     return this.#store.batch(() => compose(this), this.#demand);
   }
+
+  /** Like `Store.withStock`, with this view's write options. */
+  withStock(compose: (view: this) => unknown): Write {
+    return withShares(this.#store, this.#demand, () => this.batch(compose));
+  }
 }
 
 /** Forwards every call to the store and adds the view's options to writes. */
@@ -119,6 +125,10 @@ class DemandingHost implements Host<Write> {
 
   get stocks(): WritingHost['stocks'] {
     return this.#store.stocks;
+  }
+
+  taking(attempt: () => unknown): Write {
+    return withShares(this.#store, this.#demand, attempt as () => Write);
   }
 
   write(edits: readonly Edit[]): Write {

@@ -21,6 +21,8 @@ export interface OwnEventsParts {
   readonly core: Core;
   /** Closes the link of a peer that sent something forbidden. */
   readonly refuse: (link: Link, error: unknown) => void;
+  /** Called whenever a peer turns out to have events of this node that are missing here. */
+  readonly lost: () => void;
 }
 
 export class OwnEvents {
@@ -63,6 +65,7 @@ export class OwnEvents {
   }
 
   #noteWentBack(actor: Actor): void {
+    this.#parts.lost();
     // A member erases its copy of a space, and may fetch it again with its own earlier events.
     if (this.#core.space !== undefined && this.#core.role === 'member') return;
     if (!this.#wentBack)

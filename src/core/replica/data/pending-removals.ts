@@ -12,6 +12,7 @@ import { Clock } from '../../../../crdts/clock.ts';
 import { type Engine, keyOfNumber, numberOfKey } from '../../../../crdts/engine.ts';
 import { endOfPrefix, type Path } from '../../../../crdts/path.ts';
 import type { Entry, StoredRecord } from '../../../../crdts/record.ts';
+import { isLedgerPath } from '../../../../crdts/stock-path.ts';
 
 export interface PendingRemoval {
   /** Everything under this prefix is removed. */
@@ -84,7 +85,7 @@ export class PendingRemovals {
    */
   of(path: Path, entries: readonly Entry[]): RemovalId | undefined {
     for (const [id, { prefix, before }] of this.#notes) {
-      if (!path.startsWith(prefix)) continue;
+      if (!path.startsWith(prefix) || isLedgerPath(path)) continue;
       if (entries.some(({ kind, actor, n }) => kind === 'live' && before.has(actor, n))) return id;
     }
     return undefined;

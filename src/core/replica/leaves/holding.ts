@@ -62,6 +62,8 @@ export interface HoldingParts {
   readonly isRemoving: () => boolean;
   /** Whether records of that path may be sent. */
   readonly maySend: (path: Path) => boolean;
+  /** Gives the shares of unwanted stocks to a member. Returns true if it has written anything. */
+  readonly returnShares: () => boolean;
   readonly touched: () => void;
 }
 
@@ -235,7 +237,8 @@ export class Holding {
       this.withholding.advance(link, monoMs);
     }
     if (this.#leaving !== undefined || !this.isUnsettled || this.#parts.isRemoving()) return;
-    for (const link of this.#core.links.values()) if (this.#hasAll(link)) return this.#narrow();
+    for (const link of this.#core.links.values())
+      if (this.#hasAll(link)) return this.#parts.returnShares() ? undefined : this.#narrow();
   }
 
   /** Withholds the unsent writes that the token forbids, and refetches their records. Returns whether it found any. */

@@ -136,6 +136,7 @@ export class HelloExchange {
       readsPartial: true,
       readsCompressed: true,
       rests: true,
+      keepsStocks: true,
       ...(role === 'member' && {
         agrees: true,
         agreesInSpaces: true,
@@ -188,6 +189,7 @@ export class HelloExchange {
       readsUploads: hello.readsUploads === true,
       appliesRules: hello.judges === true,
       keepsRefusals: hello.keepsRefusals === true,
+      keepsStocks: hello.keepsStocks === true,
     };
     const refused = this.#parts.leaves?.admit(link) ?? null;
     if (refused !== null) return this.hangUp(link, ...refused);

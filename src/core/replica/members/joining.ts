@@ -45,7 +45,7 @@ export interface ClusterParts {
   /** Takes an actor if there is none, which also writes this node's record. */
   readonly ensureActor: () => void;
   readonly apply: (edit: Edit) => void;
-  /** Whether a bulk removal is in progress. A leaving node must hand over those deletes too. */
+  /** Whether a bulk removal or a review of stocks is in progress. A leaving node must hand over those writes too. */
   readonly isRemoving: () => boolean;
   readonly hangUp: (link: Link, code: string, reason: string) => void;
   readonly effect: (effect: Effect) => void;

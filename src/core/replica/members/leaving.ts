@@ -15,7 +15,7 @@ export interface LeavingParts {
   readonly core: Core;
   /** Writes this node's status to the membership table. */
   readonly announce: (status: MemberStatus) => void;
-  /** Whether a bulk removal is in progress. A leaving node must hand over those deletes too. */
+  /** Whether a bulk removal or a review of stocks is in progress. A leaving node must hand over those writes too. */
   readonly isRemoving: () => boolean;
   readonly effect: (effect: Effect) => void;
 }

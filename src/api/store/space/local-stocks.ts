@@ -1,0 +1,146 @@
+/** The stocks of a space that runs in this process. It turns the keeper's outcomes (src/core/replica/stock) into promises. */
+import type { Edit } from '../../../../crdts/engine.ts';
+import { HearsayError } from '../../../../crdts/error.ts';
+import type { Path } from '../../../../crdts/path.ts';
+import type { Ledger } from '../../../../crdts/stock-ledger.ts';
+import type { Keeper } from '../../../core/replica/stock/keeper.ts';
+import type { Need } from '../../../core/replica/stock/wants.ts';
+import { checkWait } from '../../../platform/system/checks.ts';
+import { type WaitOptions, Waiters } from '../../../platform/system/waiters.ts';
+import { QUORUM_TIMEOUT_MS } from '../../../runtime/node/limits.ts';
+import { type Node, now } from '../../../runtime/node/node.ts';
+import type { FetchOptions, SpaceStocks } from './taking.ts';
+
+/** How long a store that ends waits for a member to take its shares. */
+const RETURN_MS = 3_000;
+
+export interface LocalStocksParts {
+  readonly node: Node;
+  readonly keeper: Keeper;
+  /** Whether reads come straight from the replica. */
+  readonly isPlain: () => boolean;
+  readonly isRepeated: (operationId: string) => boolean;
+  /** Throws `NotPermitted` or `OutsideInterests`. */
+  readonly checkWritable: (path: Path) => void;
+}
+
+/** Returns false to go on waiting. */
+type Check = () => boolean | HearsayError;
+
+export class LocalStocks implements SpaceStocks {
+  readonly keeper: Keeper;
+  readonly #parts: LocalStocksParts;
+  readonly #node: Node;
+  readonly #waiters = new Waiters<Check, true | HearsayError>();
+
+  constructor(parts: LocalStocksParts) {
+    this.#parts = parts;
+    this.#node = parts.node;
+    this.keeper = parts.keeper;
+  }
+
+  get holder(): string {
+    return this.keeper.holder;
+  }
+
+  writer(): string {
+    if (!this.keeper.hasWriter && this.#node.state === 'open') this.#node.keepAll(() => this.keeper.takeWriter());
+    return this.holder;
+  }
+
+  receiver(): string | undefined {
+    return this.keeper.receiver();
+  }
+
+  ledgerOf(map: Path): Ledger | undefined {
+    return this.#parts.isPlain() ? this.keeper.ledgerOf(map) : undefined;
+  }
+
+  isFenced(map: Path): boolean {
+    return this.keeper.isFenced(map);
+  }
+
+  // ---------------------------------------------------------------- waiting
+
+  /** Call after each turn in which something happened. */
+  moved(): void {
+    for (const check of this.#waiters.keys()) {
+      const outcome = check();
+      if (outcome !== false) this.#waiters.resolve(check, outcome);
+    }
+  }
+
+  end(error: HearsayError): void {
+    this.#waiters.rejectAll(error);
+  }
+
+  /** The keeper ends every wait by its deadline. */
+  async until(check: Check, signal: AbortSignal | undefined): Promise<void> {
+    const outcome = check() || (await this.#waiters.wait(check, { signal }));
+    if (outcome !== true) throw outcome;
+  }
+
+  async fetch(id: string, needs: readonly Need[], options: FetchOptions): Promise<boolean> {
+    const { timeoutMs = QUORUM_TIMEOUT_MS, signal, operationId, sinceMs, isReserving } = options;
+    const { wants } = this.keeper;
+    const isRepeated = (): boolean => operationId !== undefined && this.#parts.isRepeated(operationId);
+    signal?.throwIfAborted();
+    for (const { map } of needs) this.#parts.checkWritable(map);
+    if (isRepeated()) return true;
+    this.writer();
+    this.#node.change((replica, at) =>
+      replica.withStocks(at, () => wants.begin(id, needs, { sinceMs, timeoutMs, isReserving }, at)),
+    );
+    await this.until(() => isRepeated() || wants.outcomeOf(id, now()), signal);
+    return isRepeated();
+  }
+
+  done(id: string): void {
+    this.#node.run(() => this.keeper.wants.end(id));
+  }
+
+  // ---------------------------------------------------------------- reserving and returning
+
+  async reserve(map: Path, amount: number, options: WaitOptions = {}): Promise<void> {
+    checkWait(options);
+    const { keeper } = this;
+    if (!keeper.isResident && this.#node.subject().identity.self.role === 'member')
+      throw new HearsayError('NotPermitted', 'This member does not hold the data, so it cannot keep a share of it.');
+    const id = Math.random().toString(36);
+    try {
+      await this.fetch(id, [{ map, amount }], { ...options, sinceMs: Date.now(), isReserving: true });
+      this.#node.change(() => keeper.reserve(map, amount));
+    } finally {
+      this.done(id);
+    }
+    await this.#node.flush();
+  }
+
+  async release(map: Path): Promise<void> {
+    const { keeper } = this;
+    this.#node.change(() => keeper.reserve(map, 0));
+    const edits = keeper.isResident ? [] : keeper.handOver(map);
+    await (edits.length > 0 ? this.#node.write(edits) : this.#node.flush());
+  }
+
+  /** The number of stocks in which a leaf has a share. */
+  get heldCount(): number {
+    return this.#node.state === 'open' && !this.keeper.isResident ? this.keeper.held().length : 0;
+  }
+
+  /**
+   * On a leaf that ends: gives all shares to a connected member, and waits a moment until that has them. The gifts count as
+   * unsent writes until then. Returns undefined if there is nothing to do. Never rejects.
+   */
+  returnAll(): Promise<void> | undefined {
+    const node = this.#node;
+    const isLeaf = node.state === 'open' && node.subject().identity.self.role === 'leaf';
+    const returns = isLeaf ? this.keeper.held().map((map) => this.keeper.handOver(map)) : [];
+    return returns.some((edits) => edits.length > 0) ? this.#send(returns).catch(() => {}) : undefined;
+  }
+
+  async #send(returns: readonly (readonly Edit[])[]): Promise<void> {
+    const dots = returns.flatMap((edits) => this.#node.write(edits).dots);
+    await this.#node.quorum.replicate(dots, { copies: 1, timeoutMs: RETURN_MS });
+  }
+}

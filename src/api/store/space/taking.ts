@@ -1,0 +1,137 @@
+/**
+ * Writes that may have to wait for shares of stock.
+ *
+ *     attempt ──a share is too small──▶ fetch the shares ──▶ attempt again, in the turn in which they are here
+ *
+ * In a follower tab, the leader decides each attempt (src/browser/orders.ts), so its answer can start another one.
+ */
+import type { Dot } from '../../../../crdts/dot.ts';
+import { type HearsayError, hasCode } from '../../../../crdts/error.ts';
+import type { StockKeeper } from '../../../../crdts/host.ts';
+import { type Path, typed } from '../../../../crdts/path.ts';
+import { Ledger } from '../../../../crdts/stock-ledger.ts';
+import { prefixOf } from '../../../core/inspect/names.ts';
+import type { Need, WantOptions } from '../../../core/replica/stock/wants.ts';
+import type { WaitOptions } from '../../../platform/system/waiters.ts';
+import { QUORUM_TIMEOUT_MS } from '../../../runtime/node/limits.ts';
+import { type Receipt, Write } from '../../../runtime/node/write.ts';
+import { isComposing } from './drafting.ts';
+import type { Demand, WritingHost } from './store-host.ts';
+
+export interface FetchOptions extends Omit<WantOptions, 'timeoutMs'>, WaitOptions {
+  readonly operationId?: string | undefined;
+}
+
+/** The keeper of a space, wherever that is open. */
+export interface SpaceStocks
+  extends Required<Pick<StockKeeper, 'reserve' | 'release'>>,
+    Omit<StockKeeper, 'reserve' | 'release'> {
+  /** True in a follower tab. */
+  readonly isRemote?: boolean;
+  /**
+   * Resolves when this replica has the shares, and keeps them for the caller `id` until `done`. Resolves with true, and
+   * fetches nothing, if the operation id is known. Rejects with `SoldOut` or `ShareUnreachable`.
+   */
+  fetch(id: string, needs: readonly Need[], options: FetchOptions): Promise<boolean>;
+  done(id: string): void;
+}
+
+export const isShortage = (error: unknown): error is HearsayError => hasCode(error, ['SoldOut', 'ShareTooSmall']);
+
+/** Makes the write, after fetching the shares that it lacks. Inside a batch it cannot wait, and only calls `attempt`. */
+export function withShares(host: WritingHost, demand: Demand | undefined, attempt: () => Write): Write {
+  if (isComposing) return attempt();
+  let first: Write | HearsayError;
+  try {
+    first = attempt();
+    if (host.stocks?.isRemote !== true) return first;
+  } catch (error) {
+    if (!isShortage(error)) throw error;
+    first = error;
+  }
+  return new WaitingWrite(first, (made) => retry(host, demand, first, () => made(attempt())));
+}
+
+async function retry(
+  host: WritingHost,
+  demand: Demand | undefined,
+  first: Write | HearsayError,
+  attempt: () => Write,
+): Promise<Receipt> {
+  const { timeoutMs = QUORUM_TIMEOUT_MS, signal, operationId } = demand ?? {};
+  const [sinceMs, endMs] = [Date.now(), performance.now() + timeoutMs];
+  const id = Math.random().toString(36);
+  const needs = new Map<Path, number>();
+  const stocks = host.stocks as SpaceStocks;
+  for (let outcome = first; ; ) {
+    const isRejected = outcome instanceof Write;
+    let shortage = outcome as HearsayError;
+    try {
+      if (outcome instanceof Write) return await outcome;
+    } catch (error) {
+      if (!isShortage(error)) throw error;
+      shortage = error;
+    }
+    const { map, amount } = needOf(host, shortage, isRejected);
+    needs.set(map, amount);
+    const leftMs = Math.ceil(endMs - performance.now());
+    try {
+      // Other takes have used each share that arrived.
+      if (leftMs <= 0 && outcome !== first) throw shortage;
+      const options = { sinceMs, timeoutMs: Math.max(1, leftMs), signal, operationId, isReserving: false };
+      const all = Array.from(needs, ([each, needed]) => ({ map: each, amount: needed }));
+      outcome = (await stocks.fetch(id, all, options)) ? host.write([], demand) : attempted(attempt);
+    } catch (error) {
+      stocks.done(id);
+      throw error;
+    }
+    if (outcome instanceof Write) stocks.done(id);
+  }
+}
+
+function attempted(attempt: () => Write): Write | HearsayError {
+  try {
+    return attempt();
+  } catch (error) {
+    if (isShortage(error)) return error;
+    throw error;
+  }
+}
+
+/** The leader's error is about the whole batch. That of a handle counts the earlier takes of its batch as made. */
+function needOf(host: WritingHost, { facts }: HearsayError, isOfLeader: boolean): Need {
+  const { key, fields, wanted, share } = facts as { key: string; fields: string[]; wanted: number; share: number };
+  const map = typed(prefixOf(key, fields), 'map');
+  const stocks = host.stocks as SpaceStocks;
+  if (isOfLeader || stocks.isFenced?.(map) === true) return { map, amount: wanted };
+  const before = Number((stocks.ledgerOf?.(map) ?? new Ledger(host, map)).shareOf(stocks.holder));
+  return { map, amount: Math.max(1, before - share + wanted) };
+}
+
+/** A `Write` that stands for the attempt that succeeds. */
+class WaitingWrite extends Write {
+  #latest: Write | undefined;
+  #isAwaited = false;
+  readonly #receipt: Promise<Receipt>;
+
+  constructor(first: Write | HearsayError, run: (made: (write: Write) => Write) => Promise<Receipt>) {
+    super(async (_, options) => (await this.#receipt).replicated(options));
+    if (first instanceof Write) this.#latest = first;
+    this.#receipt = run((write) => (this.#latest = write));
+    // Nothing was taken, and a caller that does not await the write would never know.
+    this.#receipt.catch((error: unknown) => this.#isAwaited || console.warn('A take was rejected:', error));
+  }
+
+  override get dots(): readonly Dot[] {
+    return this.#latest?.dots ?? [];
+  }
+
+  // oxlint-disable-next-line unicorn/no-thenable -- being awaited is what it is for
+  override then<Kept = Receipt, Lost = never>(
+    onDurable?: ((receipt: Receipt) => Kept | PromiseLike<Kept>) | null,
+    onFailed?: ((error: HearsayError) => Lost | PromiseLike<Lost>) | null,
+  ): Promise<Kept | Lost> {
+    this.#isAwaited = true;
+    return this.#receipt.then(onDurable, onFailed);
+  }
+}

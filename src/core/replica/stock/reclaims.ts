@@ -1,0 +1,162 @@
+/**
+ * Lets one member take over the shares of a lost holder. Two members that did so at once would each get the whole share,
+ * and a holder that is still connected may be spending it. So the member first makes a *claim*:
+ *
+ *     `reclaim` to every other member ─▶ `consent` from each ─▶ it has what they had ─▶ granted
+ *
+ * A member objects if it is linked to the holder, or has a claim on it too. Of two concurrent claims, at least one
+ * therefore fails. A later claim sees the lines of an earlier one.
+ */
+import { Clock } from '../../../../crdts/clock.ts';
+import type { Edit } from '../../../../crdts/engine.ts';
+import { HearsayError } from '../../../../crdts/error.ts';
+import type { Path } from '../../../../crdts/path.ts';
+import type { Consent, Reclaim } from '../../protocol/messages.ts';
+import type { Now } from '../../protocol/terms.ts';
+import type { Link } from '../../sync/link.ts';
+import { nodeOf, type Shares } from './shares.ts';
+
+/** How long a claim on the shares of a member that has left waits for answers, and is then used. */
+const INHERIT_MS = 5_000;
+const POLL_MS = 100;
+
+interface Claim {
+  readonly request: number;
+  /** The link on which each member was asked, or true once it has consented. */
+  readonly asked: Map<string, Link | true>;
+  /** What those members had. */
+  readonly awaited: Clock;
+  readonly deadlineMs: number;
+  readonly isAutomatic: boolean;
+  state: 'pending' | 'granted' | HearsayError;
+}
+
+export class Reclaims {
+  readonly #shares: Shares;
+  readonly #claims = new Map<string, Claim>();
+  #lastRequest = 0;
+  #advancedMs = 0;
+
+  constructor(shares: Shares) {
+    this.#shares = shares;
+  }
+
+  get isIdle(): boolean {
+    return this.#claims.size === 0;
+  }
+
+  nextMs(): number {
+    return this.isIdle ? Number.POSITIVE_INFINITY : this.#advancedMs + POLL_MS;
+  }
+
+  /** Call `end` afterwards, unless this throws `MemberAlive`, `NotPermitted` or `QuorumNotReached`. */
+  begin(holder: string, deadlineMs: number, isAutomatic = false): void {
+    this.check(holder);
+    if (this.#claims.get(holder)?.isAutomatic === false) throw contested(holder);
+    const request = ++this.#lastRequest;
+    this.#claims.set(holder, {
+      request,
+      asked: new Map(),
+      awaited: new Clock(),
+      deadlineMs,
+      isAutomatic,
+      state: 'pending',
+    });
+  }
+
+  /** Throws if this member knows without asking that it must not reclaim. */
+  check(holder: string): void {
+    if (!this.#shares.isResident)
+      throw new HearsayError('NotPermitted', 'Only a member that holds the data can reclaim shares. Ask one of those.');
+    if (this.#isReachable(holder)) throw alive(holder);
+  }
+
+  #isReachable(holder: string): boolean {
+    const shares = this.#shares;
+    return holder === shares.holder || shares.isLinked(holder) || shares.core.space?.isTrusted(holder) === true;
+  }
+
+  /** Returns whether the claim is granted, or why it has failed. */
+  outcomeOf(holder: string): boolean | HearsayError {
+    const state = this.#claims.get(holder)?.state ?? 'pending';
+    return typeof state === 'string' ? state === 'granted' : state;
+  }
+
+  end(holder: string): void {
+    this.#claims.delete(holder);
+  }
+
+  /** Returns the edits that take over the holder's share, under a granted claim. Throws like `check`. */
+  editsFor(map: Path, holder: string): Edit[] {
+    this.check(holder);
+    return this.#shares.ledgerOf(map).reclaim(this.#shares.holder, holder);
+  }
+
+  /** Reclaims from a member that has left, which had handed over all its writes. Returns false if it must be called again. */
+  inherit(map: Path, holder: string, { monoMs }: Now): boolean {
+    if (this.#isReachable(holder)) return false;
+    if (!this.#claims.has(holder)) this.begin(holder, monoMs + INHERIT_MS, true);
+    if (this.outcomeOf(holder) !== true) return false;
+    this.#shares.write(this.editsFor(map, holder), 'reclaimed');
+    return true;
+  }
+
+  // ---------------------------------------------------------------- messages
+
+  asked(link: Link, { request, holder }: Reclaim): void {
+    const { core } = this.#shares;
+    const { shard } = core.engine;
+    const isClaiming = typeof this.#claims.get(holder)?.state === 'string';
+    link.advertise(shard, core.batch());
+    this.#shares.send(link, { type: 'consent', shard, request, isReachable: this.#isReachable(holder), isClaiming });
+  }
+
+  answered(link: Link, { request, isReachable, isClaiming }: Consent): void {
+    for (const [holder, claim] of this.#claims) {
+      if (claim.request !== request || claim.state !== 'pending') continue;
+      if (isReachable || isClaiming) claim.state = isReachable ? alive(holder) : contested(holder);
+      claim.asked.set(nodeOf(link), true);
+      claim.awaited.addAll(link.peer.ahead);
+    }
+  }
+
+  advance({ monoMs }: Now): void {
+    this.#advancedMs = monoMs;
+    for (const [holder, claim] of this.#claims) {
+      if (claim.isAutomatic && monoMs >= claim.deadlineMs) this.end(holder);
+      else if (claim.state === 'pending') this.#advance(holder, claim, monoMs);
+    }
+  }
+
+  #advance(holder: string, claim: Claim, nowMs: number): void {
+    const shares = this.#shares;
+    const { engine, holders, memberLinks, space } = shares.core;
+    const { asked, request } = claim;
+    // A member of an earlier release cannot reclaim, and cannot be asked.
+    const earlier = [...memberLinks].filter((link) => link.isReady && !link.info?.keepsStocks).map(nodeOf);
+    const missing = [...holders.listed()].filter(
+      (node) => node !== shares.holder && node !== holder && asked.get(node) !== true && !earlier.includes(node),
+    );
+    if (missing.length > 0) space?.demand();
+    for (const node of missing) {
+      const link = shares.linkTo(node);
+      if (link === undefined || asked.get(node) === link) continue;
+      asked.set(node, link);
+      shares.send(link, { type: 'reclaim', shard: engine.shard, request, holder });
+    }
+    if (missing.length === 0 && engine.clock.contains(claim.awaited)) claim.state = 'granted';
+    else if (nowMs >= claim.deadlineMs) {
+      const names = missing.map((node) => shares.entryOf(node)?.name ?? node).join(', ') || 'the other members';
+      const text = `Nothing was reclaimed, because this member is not in sync with ${names}. Retry, or remove lost members first.`;
+      claim.state = new HearsayError('QuorumNotReached', text, { holder, missing });
+    }
+  }
+}
+
+const alive = (holder: string): HearsayError =>
+  new HearsayError('MemberAlive', `The holder ${holder} is connected. Takes can get its shares without reclaiming.`, {
+    node: holder,
+  });
+
+const contested = (holder: string): HearsayError =>
+  new HearsayError('QuorumNotReached', `The shares of ${holder} are being reclaimed already. Retry later.`, { holder });

@@ -1,0 +1,215 @@
+/**
+ * Moves shares in the background. A stock is reviewed shortly after it has changed, and all are reviewed after the
+ * members have. So idle stocks cause no work.
+ *
+ * - A member that has less than half of an even share is filled up by the richest one, which keeps an even share. So
+ *   each gift makes the shares more even, and none comes back.
+ * - A leaf returns what it has not reserved. A member that leaves, or does not hold the space, returns everything.
+ * - The richest member pays an overdraft, so that the shares add up to the amount again.
+ * - The first member reclaims what has reached a member after it left.
+ */
+import { isCorruptionError } from '../../../../crdts/engine.ts';
+import { endOfPrefix, type Path } from '../../../../crdts/path.ts';
+import type { Ledger } from '../../../../crdts/stock-ledger.ts';
+import { placeOfStock, stockPrefix } from '../../../../crdts/stock-path.ts';
+import type { Now } from '../../protocol/terms.ts';
+import type { Reclaims } from './reclaims.ts';
+import { clamped, type Shares } from './shares.ts';
+
+/** The changes of this long share one review. Longer: an empty share stays empty longer. Shorter: more gifts. */
+const DELAY_MS = 200;
+/** The pause before a review that had to wait for other members is repeated. */
+const RETRY_MS = 1_000;
+/** Stocks per tick: about 10 ms. */
+const SLICE_STOCKS = 100;
+/** With more changed stocks than this, all are reviewed. Each count of `StockStatus` stops here too. */
+const REMEMBERED_MAX = 50_000;
+
+/** The numbers of stocks that need an operator's attention. `inspect().stocks()` has the details. */
+export interface StockStatus {
+  /** A holder has taken more than its share, because its disk was cloned or rolled back, or its share was reclaimed. */
+  readonly overdrawn: number;
+  /** Those of them whose other shares have not covered that yet. */
+  readonly unpaid: number;
+  /** A share belongs to a node that was removed, has left, or does not hold the space. See `reclaimStock`. */
+  readonly stranded: number;
+}
+
+export class Reviews {
+  readonly #shares: Shares;
+  readonly #reclaims: Reclaims;
+  readonly #isWanted: (map: Path) => boolean;
+  readonly #changed = new Set<Path>();
+  #changedDueMs = Number.POSITIVE_INFINITY;
+  readonly #postponed = new Set<Path>();
+  #postponedDueMs = Number.POSITIVE_INFINITY;
+  /** The last stock that the pass over all of them has reviewed. Null if there is no pass. */
+  #position: Path | null = null;
+  readonly #found = { overdrawn: new Set<Path>(), unpaid: new Set<Path>(), stranded: new Set<Path>() };
+  /** The stocks whose shares could not be returned for lack of a member. */
+  readonly #owed = new Set<Path>();
+
+  /** A stock for which `isWanted` is true keeps its share. */
+  constructor(shares: Shares, reclaims: Reclaims, isWanted: (map: Path) => boolean) {
+    this.#shares = shares;
+    this.#reclaims = reclaims;
+    this.#isWanted = isWanted;
+  }
+
+  get status(): StockStatus | undefined {
+    const { overdrawn, unpaid, stranded } = this.#found;
+    if (overdrawn.size + stranded.size === 0) return undefined;
+    return { overdrawn: overdrawn.size, unpaid: unpaid.size, stranded: stranded.size };
+  }
+
+  get isPassing(): boolean {
+    return this.#position !== null;
+  }
+
+  get isIdle(): boolean {
+    return !this.isPassing && this.#changed.size === 0;
+  }
+
+  get isOwing(): boolean {
+    return this.#owed.size > 0;
+  }
+
+  schedule(map: Path, nowMs: number): void {
+    if (this.#changed.size === 0) this.#changedDueMs = nowMs + DELAY_MS;
+    if (this.#changed.size < REMEMBERED_MAX) this.#changed.add(map);
+    else this.scheduleAll();
+  }
+
+  scheduleAll(): void {
+    if (!this.#shares.index.isUsed) return;
+    this.#position = '';
+    this.#changed.clear();
+  }
+
+  nextMs(nowMs: number): number {
+    if (this.isPassing) return nowMs;
+    return Math.min(this.#changed.size > 0 ? this.#changedDueMs : Number.POSITIVE_INFINITY, this.#postponedDueMs);
+  }
+
+  tick(now: Now): void {
+    if (now.monoMs >= this.#postponedDueMs) {
+      for (const map of this.#postponed) this.schedule(map, now.monoMs);
+      this.#postponed.clear();
+      this.#postponedDueMs = Number.POSITIVE_INFINITY;
+    }
+    const maps = this.#takeSlice(now.monoMs);
+    const receivers = maps.length === 0 ? [] : this.#shares.receivers;
+    for (const map of maps) {
+      try {
+        this.#review(map, receivers, now);
+      } catch (error) {
+        // The repair of the record is a change, which brings the next review.
+        if (!isCorruptionError(error)) throw error;
+      }
+    }
+  }
+
+  #takeSlice(nowMs: number): Path[] {
+    if (this.#position !== null) {
+      const page = this.#shares.index.page(this.#position, SLICE_STOCKS);
+      this.#position = page.length < SLICE_STOCKS ? null : (page.at(-1) as Path);
+      return page;
+    }
+    const maps: Path[] = [];
+    for (const map of nowMs < this.#changedDueMs ? [] : this.#changed) {
+      this.#changed.delete(map);
+      if (maps.push(map) === SLICE_STOCKS) break;
+    }
+    return maps;
+  }
+
+  #review(map: Path, receivers: readonly string[], now: Now): void {
+    const shares = this.#shares;
+    this.#owed.delete(map);
+    shares.core.count('stock: reviewed');
+    if (shares.core.role === 'member' && !this.#settle(map, now) && this.#postponed.size < REMEMBERED_MAX) {
+      this.#postponed.add(map);
+      this.#postponedDueMs = Math.min(this.#postponedDueMs, now.monoMs + RETRY_MS);
+    }
+    if (!shares.mayWrite(map) || this.#isWanted(map)) return;
+    if (shares.isResident) return this.#evenOut(map, receivers);
+    const ledger = shares.ledgerOf(map);
+    const receiver = poorestOf(receivers, ledger);
+    if (shares.core.role === 'leaf') {
+      const surplus = shares.spendableOf(map) - shares.index.reservedOf(map);
+      if (surplus > 0 && receiver !== undefined) shares.give(map, receiver, surplus);
+    } else if (receiver !== undefined) shares.write(ledger.handOver(shares.holder, receiver), 'given');
+    else if (ledger.isHeldBy(shares.holder)) this.#owed.add(map);
+  }
+
+  #evenOut(map: Path, receivers: readonly string[]): void {
+    const shares = this.#shares;
+    const ledger = shares.ledgerOf(map);
+    const members = [shares.holder, ...receivers];
+    if (receivers.length === 0 || richestOf(members, ledger) !== shares.holder) return;
+    const held = new Map(members.map((member) => [member, clamped(ledger.shareOf(member))]));
+    const even = Math.floor([...held.values()].reduce((sum, share) => sum + share) / members.length);
+    const needy = receivers.filter((member) => 2 * (held.get(member) ?? 0) < even);
+    const kept = needy.length === 0 ? 0 : Math.max(even, shares.index.reservedOf(map));
+    for (const member of needy) {
+      const gift = Math.min(even - (held.get(member) ?? 0), shares.spendableOf(map) - kept);
+      if (gift > 0) shares.give(map, member, gift);
+    }
+  }
+
+  /** Reports and repairs overdrafts and stranded shares. Returns false if that has to wait for other members. */
+  #settle(map: Path, now: Now): boolean {
+    const shares = this.#shares;
+    const ledger = shares.ledgerOf(map);
+    const { holders } = ledger;
+    const debtors = holders.filter((holder) => ledger.debtOf(holder) > 0n);
+    // A take may have arrived before the gift that allowed it.
+    if (debtors.length > 0 && !this.#hasAllCauses(map)) return false;
+    const listed = shares.core.holders.listed();
+    const gone = holders.filter((holder) => ledger.shareOf(holder) > 0n && this.#isGone(holder, listed));
+    const isOverdrawn = debtors.length > 0 || holders.some((holder) => ledger.paidFor(holder) > 0n);
+    if (debtors.length > 0 && !this.#found.overdrawn.has(map))
+      shares.core.log('warn', 'a stock is overdrawn: more was taken than a share held', {
+        ...placeOfStock(map),
+        holders: debtors,
+      });
+    note(this.#found.overdrawn, map, isOverdrawn);
+    note(this.#found.unpaid, map, debtors.length > 0);
+    note(this.#found.stranded, map, gone.length > 0);
+    if (debtors.length + gone.length === 0 || !shares.isResident || !shares.mayWrite(map)) return true;
+    if (richestOf([...listed], ledger) === shares.holder)
+      for (const debtor of debtors) shares.write(shares.ledgerOf(map).pay(shares.holder, debtor), 'paid');
+    if ([...listed].sort()[0] !== shares.holder) return true;
+    const left = gone.filter((holder) => shares.entryOf(holder)?.status === 'left');
+    return left.filter((holder) => !this.#reclaims.inherit(map, holder, now)).length === 0;
+  }
+
+  #isGone(holder: string, listed: ReadonlySet<string>): boolean {
+    const entry = listed.has(holder) ? undefined : this.#shares.entryOf(holder);
+    if (entry === undefined || holder === this.#shares.holder || this.#shares.isLinked(holder)) return false;
+    return entry.role === 'member' || entry.status === 'removed';
+  }
+
+  /** A record keeps as causal context what its sender had seen and this replica has not. */
+  #hasAllCauses(map: Path): boolean {
+    const { engine } = this.#shares.core;
+    const start = stockPrefix(map);
+    for (const [path, row] of engine.records(start, endOfPrefix(start)))
+      if (engine.causalContextOf(row, path)?.minus(engine.clock).isEmpty === false) return false;
+    return true;
+  }
+}
+
+function note(found: Set<Path>, map: Path, isFound: boolean): void {
+  if (!isFound) found.delete(map);
+  else if (found.size < REMEMBERED_MAX) found.add(map);
+}
+
+/** Among equal shares, the lowest id counts as the richest. */
+const byWealth = (members: readonly string[], ledger: Ledger): string[] =>
+  members.toSorted((a, b) => Number(ledger.shareOf(b) - ledger.shareOf(a)) || (a < b ? -1 : 1));
+
+const richestOf = (members: readonly string[], ledger: Ledger): string | undefined => byWealth(members, ledger)[0];
+
+export const poorestOf = (members: readonly string[], ledger: Ledger): string | undefined =>
+  byWealth(members, ledger).at(-1);

@@ -1,0 +1,88 @@
+/**
+ * What a replica stores about stocks beside their records. None of it is replicated.
+ *
+ *     i map            the stocks to review when the members change. A leaf lists only those that name it
+ *     r map → amount   what the app has reserved
+ *     f map            a *fence*: the replica may lack its own earlier lines of this stock. Without a map: of any stock
+ *
+ * Without the list, finding the stocks would take a scan of all records.
+ */
+import { endOfPrefix, type Path } from '../../../../crdts/path.ts';
+import { NO_BYTES } from '../../../../crdts/record.ts';
+import type { Key, OrderedStore } from '../../../../crdts/store.ts';
+import { Writer } from '../../../../crdts/bytes.ts';
+import { readChecksummed, withChecksum } from '../../sync/checksummed.ts';
+
+/** In the key space of a replica's own state (sync/key-spaces.ts). Earlier releases ignore these keys. */
+export const LISTED_STOCKS: Key = 'h\0\0Ki';
+const RESERVED: Key = 'h\0\0Kr';
+const FENCED: Key = 'h\0\0Kf';
+
+/** Stands for all stocks in `fence`. */
+export const EVERY_STOCK: Path = '';
+
+export class StockIndex {
+  /** False if no stock was listed at the start or since. */
+  isUsed: boolean;
+  readonly #store: OrderedStore;
+  readonly #fenced = new Set<Path>();
+
+  constructor(store: OrderedStore) {
+    this.#store = store;
+    this.isUsed = this.page('', 1).length > 0;
+    if (this.isUsed)
+      for (const [key] of store.range(FENCED, endOfPrefix(FENCED))) this.#fenced.add(key.slice(FENCED.length));
+  }
+
+  /** Returns true if the stock was not listed. */
+  add(map: Path): boolean {
+    if (this.#store.get(LISTED_STOCKS + map) !== undefined) return false;
+    this.#store.put(LISTED_STOCKS + map, NO_BYTES);
+    return (this.isUsed = true);
+  }
+
+  /** Call when a leaf evicts the stock. */
+  delete(map: Path): void {
+    for (const kind of [LISTED_STOCKS, RESERVED, FENCED]) this.#store.delete(kind + map);
+    this.#fenced.delete(map);
+  }
+
+  /** Returns up to `limit` stocks after `after`, in path order. */
+  page(after: Path, limit: number): Path[] {
+    const keys = this.#store.range(`${LISTED_STOCKS}${after}\0`, endOfPrefix(LISTED_STOCKS), { limit });
+    return Array.from(keys, ([key]) => key.slice(LISTED_STOCKS.length));
+  }
+
+  /** A corrupt reservation counts as none, so its share goes back. */
+  reservedOf(map: Path): number {
+    const stored = this.#store.get(RESERVED + map);
+    return (stored && readChecksummed(stored, (reader) => reader.varint())) ?? 0;
+  }
+
+  reserve(map: Path, amount: number): void {
+    if (amount === this.reservedOf(map)) return;
+    if (amount === 0) return this.#store.delete(RESERVED + map);
+    const writer = new Writer();
+    writer.varint(amount);
+    this.#store.put(RESERVED + map, withChecksum(writer.finish()));
+  }
+
+  get hasFences(): boolean {
+    return this.#fenced.size > 0;
+  }
+
+  isFenced(map: Path): boolean {
+    return this.hasFences && (this.#fenced.has(EVERY_STOCK) || this.#fenced.has(map));
+  }
+
+  fence(map: Path): void {
+    if (!this.isUsed || this.#fenced.has(map)) return;
+    this.#fenced.add(map);
+    this.#store.put(FENCED + map, NO_BYTES);
+  }
+
+  liftFences(): void {
+    for (const map of this.#fenced) this.#store.delete(FENCED + map);
+    this.#fenced.clear();
+  }
+}
