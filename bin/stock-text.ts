@@ -1,6 +1,6 @@
 /** Formats the shares and accounts of a stock. */
 import type { StockAccount, StockReport, StockShare } from '../src/api/client/index.ts';
-import { ACCOUNT_COLUMNS, holderName } from '../src/api/diagnosis/stock.ts';
+import { ACCOUNT_COLUMNS, holderName, stateText } from '../src/api/diagnosis/stock.ts';
 import { oneLine, paint } from './output.ts';
 import { dim, placeText, timeText } from './records.ts';
 
@@ -13,7 +13,7 @@ export const shareRow = (each: StockShare): string[] => [
   oneLine(holderName(each)),
   each.holder,
   each.role ?? 'unknown',
-  each.state,
+  stateText(each),
   String(each.share),
   String(each.overdraft),
 ];
@@ -23,7 +23,7 @@ export const sharesText = (shares: readonly StockShare[]): string =>
   shares
     .map((each) => {
       const remarks = [
-        ...(each.state === 'self' || each.state === 'reachable' ? [] : [each.state]),
+        ...(each.state === 'self' || each.state === 'reachable' ? [] : [stateText(each)]),
         ...(each.overdraft > 0 ? [`overdrawn by ${each.overdraft}`] : []),
       ];
       return `${oneLine(holderName(each))} ${each.share}${remarks.length > 0 ? ` (${remarks.join(', ')})` : ''}`;

@@ -28,7 +28,19 @@ function* fieldsOf<W>(host: Host<W>, map: Path, after?: string): Generator<strin
  * Names that sort before each range of one kind: items, ordinary fields, moves, documents and stocks, and the ordinary
  * fields between those.
  */
-const SEEKS = [undefined, ITEM, `${ITEM}z`, '~asz', '~at', '~doc:', '~doc:\x7f', '~stock:', '~stock:\x7f', '~tnz', '~to'];
+const SEEKS = [
+  undefined,
+  ITEM,
+  `${ITEM}z`,
+  '~asz',
+  '~at',
+  '~doc:',
+  '~doc:\x7f',
+  '~stock:',
+  '~stock:\x7f',
+  '~tnz',
+  '~to',
+];
 
 /** Returns the kinds that the map at `map` holds. */
 export function kindsIn<W>(host: Host<W>, map: Path): Set<MapKind> {

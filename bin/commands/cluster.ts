@@ -175,6 +175,8 @@ export async function removeMember(argument: string, { json, force, yes, ...opti
       `It holds ${held.amount} in ${counted(held.stockCount, 'stock')}, which nobody can take until you run: hearsay stock reclaim ${node.slice(0, 8)}`,
     );
   if (status.spaces !== undefined) note('Other members now take over its slots. See: hearsay placement --wait');
+  if (status.spaces !== undefined)
+    note(`If a named space has stocks, run: hearsay stock reclaim ${node.slice(0, 8)} --space NAME`);
 }
 
 // ---------------------------------------------------------------- keys and tokens

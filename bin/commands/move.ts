@@ -65,7 +65,9 @@ async function report(result: MoveResult, { prefix, to, keepPrefix }: MoveOption
     note(`  ${[key, ...fields].map(jsonText).join(' ')} (${type}): ${REASONS[reason]}`);
   if (leftCount > left.length) note(`  and ${exactCountText(leftCount - left.length)} more`);
   if (left.some(({ reason }) => reason === 'conflict'))
-    note('To settle conflicts, repeat with --prefer source or --prefer target. --add-counters sums two counters or stocks.');
+    note(
+      'To settle conflicts, repeat with --prefer source or --prefer target. --add-counters sums two counters or stocks.',
+    );
   if (isStillWritten) note(`Writes are still arriving under ${jsonText(prefix)}. Switch their writers to the space.`);
   note(
     'Later writes under the prefix, such as those of offline devices, stay in the default space. Repeat this command to move them.',

@@ -114,7 +114,7 @@ function factsOf(status: StatusWithUsage): (readonly [string, string])[] {
 }
 
 const stockLines = (status: Status, wanted: 'bad' | 'warning'): string[] =>
-  stockProblemsOf(status).flatMap(({ state, text, todo }) => (state === wanted ? [`${text} ${todo}`] : []));
+  stockProblemsOf(status, oneLine).flatMap(({ state, text, todo }) => (state === wanted ? [`${text} ${todo}`] : []));
 
 /** An older count is shown with its age. */
 const FRESH_MS = 5_000;

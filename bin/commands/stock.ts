@@ -1,6 +1,6 @@
 /** `hearsay stock`: adds to a stock and takes from it, shows its shares, and reclaims those of a lost replica. */
 import { keySegment, type StockReport, type StockShare } from '../../src/api/client/index.ts';
-import { holderName, isOutOfReach, RECLAIM_RISK } from '../../src/api/diagnosis/stock.ts';
+import { holderName, isOutOfReach, RECLAIM_RISK, stateText } from '../../src/api/diagnosis/stock.ts';
 import { counted } from '../../src/api/diagnosis/text.ts';
 import { confirm } from '../confirm.ts';
 import { EXIT, Failure, usageFailure } from '../failure.ts';
@@ -75,7 +75,7 @@ export async function reclaim(argument: string, options: ReclaimOptions): Promis
     const rows = plan.stocks.slice(0, PLANNED_MAX).map((stock) => [stockPlace(stock), String(stock.amount)]);
     for (const line of rowsText(['STOCK', 'SHARE'], rows)) await print(line);
     if (plan.stockCount > rows.length) note(`And ${counted(plan.stockCount - rows.length, 'more stock')}.`);
-    note(`${name} (${found.state}) holds ${plan.amount} in ${counted(plan.stockCount, 'stock')}.`, RECLAIM_RISK);
+    note(`${name} (${stateText(found)}) holds ${plan.amount} in ${counted(plan.stockCount, 'stock')}.`, RECLAIM_RISK);
   }
   if (dryRun) return json ? printJson(plan) : undefined;
   if (!yes) await confirm('Reclaiming', 'reclaim');
@@ -111,6 +111,6 @@ async function holderOf({ data }: Source, argument: string, prefix = ''): Promis
     throw new Failure(EXIT.failed, 'NotFound', text, { hint: 'See: hearsay stock ls' });
   }
   if (others.length === 0) return found;
-  const all = [found, ...others].map(({ holder, state }) => `${holder} (${state})`).join(', ');
+  const all = [found, ...others].map((each) => `${each.holder} (${stateText(each)})`).join(', ');
   throw usageFailure(`'${oneLine(argument)}' matches several holders: ${all}.`, 'Use the id.');
 }

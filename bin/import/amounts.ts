@@ -6,10 +6,18 @@ type AmountType = 'stock' | 'counter';
 
 /** By the name of the column. Throws if the options give a column two types. */
 export function amountTypesOf({ stock = [], counter = [], text = [] }: TableOptions): Map<string, AmountType> {
-  const twice = [...stock, ...counter].find((name) => text.includes(name) || (stock.includes(name) && counter.includes(name)));
+  const twice = [...stock, ...counter].find(
+    (name) => text.includes(name) || (stock.includes(name) && counter.includes(name)),
+  );
   if (twice !== undefined)
-    throw usageFailure(`The column ${quoted(twice)} has two types.`, 'Name it in only one of --stock, --counter and --text.');
-  return new Map([...stock.map((name) => [name, 'stock'] as const), ...counter.map((name) => [name, 'counter'] as const)]);
+    throw usageFailure(
+      `The column ${quoted(twice)} has two types.`,
+      'Name it in only one of --stock, --counter and --text.',
+    );
+  return new Map([
+    ...stock.map((name) => [name, 'stock'] as const),
+    ...counter.map((name) => [name, 'counter'] as const),
+  ]);
 }
 
 /** The rows of the result throw for a value that the type cannot hold. */
@@ -18,7 +26,8 @@ export function withAmounts(table: Table, options: TableOptions): Table {
   if (types.size === 0) return table;
   const { columns, keyColumn } = table.detected;
   const key = [keyColumn, 'id'].find((name) => types.has(name ?? ''));
-  if (key !== undefined) throw usageFailure(`The column ${quoted(key)} identifies a row, so it cannot be a ${types.get(key)}.`);
+  if (key !== undefined)
+    throw usageFailure(`The column ${quoted(key)} identifies a row, so it cannot be a ${types.get(key)}.`);
   // The cells of a file with only keys and values have no field.
   const plain = [...types.keys()].find((name) => /^value$/i.test(name)) ?? '';
   const retyped = columns?.map(({ name, type }) => ({ name, type: types.get(name) ?? type }));

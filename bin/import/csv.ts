@@ -43,7 +43,10 @@ export function csvTable(text: string, options: TableOptions): Table {
   const amounts = amountTypesOf(options);
   const numbers = [...(options.number ?? []), ...amounts.keys()];
   if (options.decimal !== undefined && numbers.length === 0)
-    throw usageFailure('--decimal applies only to the columns that --number names.', 'Name a column with --number, --stock or --counter.');
+    throw usageFailure(
+      '--decimal applies only to the columns that --number names.',
+      'Name a column with --number, --stock or --counter.',
+    );
   for (const name of [...(options.text ?? []), ...numbers])
     if (!present.includes(name))
       throw refusal(
@@ -55,7 +58,12 @@ export function csvTable(text: string, options: TableOptions): Table {
     return numbers.includes(name) ? 'number' : typeOf(records, at, mayGroup[at] as boolean);
   });
   const readers = names.map((name, at) =>
-    numberReader(name, mayGroup[at] as boolean, numbers.includes(name) ? options.decimal : undefined, amounts.has(name)),
+    numberReader(
+      name,
+      mayGroup[at] as boolean,
+      numbers.includes(name) ? options.decimal : undefined,
+      amounts.has(name),
+    ),
   );
   const hasPairs = isPairs(present, keyColumn);
   const columns = names.map((name, at) => ({ name, type: types[at] as string })).filter(({ name }) => name !== '');
@@ -148,7 +156,10 @@ function exportedTable(layout: Layout, names: readonly string[], options: TableO
   const { delimiter, header, records } = layout;
   // A key may be called ~key, so only an exact copy is a header.
   checkOneHeader(layout, (cells) => names.length > 1 && names.every((name, at) => name === cells[at]?.trimStart()));
-  if ((options.key ?? KEY_HEADER) !== KEY_HEADER || (options.text ?? options.number ?? options.stock ?? options.counter) !== undefined)
+  if (
+    (options.key ?? KEY_HEADER) !== KEY_HEADER ||
+    (options.text ?? options.number ?? options.stock ?? options.counter) !== undefined
+  )
     throw refusal(
       `Line ${header.line} has the column ${KEY_HEADER}, so the file is an export with its own keys and types.`,
       'Leave out --key, --text, --number, --stock and --counter.',

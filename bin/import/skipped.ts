@@ -19,15 +19,17 @@ export class Skipped {
 
   json(): object {
     return {
-...(this.#count > 0 && { skippedFiles: this.#keys, skippedFileCount: this.#count }),
-...(this.#keptStocks > 0 && { keptStocks: this.#keptStocks }),
-};
+      ...(this.#count > 0 && { skippedFiles: this.#keys, skippedFileCount: this.#count }),
+      ...(this.#keptStocks > 0 && { keptStocks: this.#keptStocks }),
+    };
   }
 
   /** Only a warning, because the exports of earlier releases never have contents. */
   report(): void {
     if (this.#keptStocks > 0)
-      note(`Left alone: ${counted(this.#keptStocks, 'stock')} with another amount than in the file. An import only creates stocks. To change one, add to it or take from it.`);
+      note(
+        `Left alone: ${counted(this.#keptStocks, 'stock')} with another amount than in the file. An import only creates stocks. To change one, add to it or take from it.`,
+      );
     if (this.#count === 0) return;
     const more = this.#keys.length < this.#count ? ', …' : '';
     note(

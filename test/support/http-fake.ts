@@ -154,8 +154,16 @@ export class FakeStore extends Handles<Writes> implements ApiStore {
 
   // The fake has no other members. cluster.test.ts covers quorums with real ones.
 
-  with(): ApiPlaces {
+  with(): this {
     return this;
+  }
+
+  withStock(): never {
+    throw new Error('a fake has no batches');
+  }
+
+  reclaimStock(): never {
+    throw new Error('a fake has no other holders');
   }
 
   async refresh(): Promise<void> {}

@@ -29,6 +29,7 @@ export type {
   RecordPlace,
   ReplacedValue,
   SeenChain,
+  StockAccount,
   VerifyEvent,
   VerifyFinding,
   VerifyProgress,
@@ -79,10 +80,11 @@ export {
   type TokenOptions,
 } from './client.ts';
 export type { SpacesSummary } from '../../core/spaces/summary.ts';
-export type { Reclaimed, StockReport, StockShare } from '../../core/stock/reports.ts';
+export type { StockReport, StockShare } from '../../core/inspect/stocks.ts';
+export type { Reclaimed, ReclaimOptions } from '../types/stock.ts';
 export type { BatchOperation, RowOperation } from './batch.ts';
 export type { ShardedKeys } from './sharded.ts';
-export type { BackupOptions, ListOptions, ReclaimOptions, RemoteSession, RemoteSpace, ReportPage } from './space.ts';
+export type { BackupOptions, ListOptions, RemoteSession, RemoteSpace, ReportPage } from './space.ts';
 export type { Placement, RemoteSpaces, SpaceChange, SpaceLocation, SpaceNames } from './spaces.ts';
 export type { FileDownload, FileGetOptions, FileProgress, FilePutOptions, RemoteFile, RemoteFiles } from './files.ts';
 export type { LeftRecord, MoveOptions, MoveResult } from './move.ts';

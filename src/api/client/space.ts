@@ -15,7 +15,8 @@ import type {
   RecordDigests,
   VerifyEvent,
 } from '../../core/inspect/reports.ts';
-import type { Reclaimed, StockReport } from '../../core/stock/reports.ts';
+import type { StockReport } from '../../core/inspect/stocks.ts';
+import type { Reclaimed, ReclaimOptions } from '../types/stock.ts';
 import type { Copies, ExportedItem, ImportResult, ListedKey, Page, Resolution, Written } from '../types/responses.ts';
 import type { AgreedKey, HeldLock, LeaseHandle, LockOptions, Queue } from '../../runtime/coordination/coordination.ts';
 import { type BatchOperation, sendBatch } from './batch.ts';
@@ -37,6 +38,7 @@ import {
 } from './places.ts';
 import {
   type CallOptions,
+  itemsOf,
   type PageOptions,
   pagesOf,
   PlainRequests,
@@ -114,15 +116,6 @@ export class RemoteSession extends Keys {
   batch(operations: readonly BatchOperation[], options?: WriteOptions): Promise<Written> {
     return sendBatch(this.#requests, operations, options);
   }
-}
-
-export interface ReclaimOptions extends CallOptions {
-  /** Only the stocks whose keys begin with this. */
-  readonly prefix?: string | undefined;
-  /** Reports what would move, and changes nothing. */
-  readonly dryRun?: boolean | undefined;
-  /** How long to wait for other members, in ms. Default: 5,000. */
-  readonly timeoutMs?: number | undefined;
 }
 
 export interface ListOptions extends PageOptions, CallOptions {

@@ -51,7 +51,7 @@ export function diagnose({ status, disk, openFilesMax }: NodeFacts, quote: Quote
     members: status === null ? [] : checkMemberVersions(status),
     agreement: status === null ? [] : checkAgreement(status, quote),
     spaces: status === null ? [] : checkSpaces(status, quote),
-    stock: status === null ? [] : stockProblemsOf(status),
+    stock: status === null ? [] : stockProblemsOf(status, quote),
     'sign-in':
       status?.oidc === undefined
         ? []

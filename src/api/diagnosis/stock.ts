@@ -1,6 +1,6 @@
 /** Describes stocks, for the diagnosis, the command line and the console. */
 import type { DifferingRecord, RecordPlace, StockAccount } from '../../core/inspect/reports.ts';
-import type { StockShare } from '../../core/stock/reports.ts';
+import type { StockShare } from '../../core/inspect/stocks.ts';
 import type { Status } from '../types/responses.ts';
 import { counted } from './text.ts';
 
@@ -9,9 +9,15 @@ export const RECLAIM_RISK =
 
 export const holderName = ({ name, holder }: Pick<StockShare, 'name' | 'holder'>): string => name ?? holder.slice(0, 8);
 
-/** Whether no take can get this share now. */
-export const isOutOfReach = ({ state, share }: StockShare): boolean =>
+export const mayBeLost = ({ state, share }: StockShare): boolean =>
   share > 0 && state !== 'self' && state !== 'reachable';
+
+/** A node cannot tell whether such a device is offline or connected to another member. */
+const isElsewhere = ({ state, role }: StockShare): boolean => state === 'unreachable' && role === 'leaf';
+
+export const isOutOfReach = (each: StockShare): boolean => mayBeLost(each) && !isElsewhere(each);
+
+export const stateText = (each: StockShare): string => (isElsewhere(each) ? 'not connected here' : each.state);
 
 /** The totals of an account, with their labels. */
 export const ACCOUNT_COLUMNS = [
@@ -32,27 +38,29 @@ export interface StockProblem {
 }
 
 /** An overdraft that other shares have covered stays on record, but the amount is correct again. */
-export function stockProblemsOf({ stock }: Pick<Status, 'stock'>): StockProblem[] {
-  const { overdrawn = 0, unpaid = 0, stranded = 0 } = stock ?? {};
+export function stockProblemsOf({ stock }: Pick<Status, 'stock'>, quote: (text: string) => string): StockProblem[] {
+  const { overdrawn = 0, unpaid = 0, stranded = 0, spaces = [] } = stock ?? {};
+  const also = spaces.length === 0 ? '' : `, also with --space for ${spaces.map(quote).join(', ')}`;
+  const see = `See: hearsay stock ls --problems${also}`;
   const have = (count: number): string => counted(count, 'stock has', 'stocks have');
   const problems: StockProblem[] = [];
   if (unpaid > 0)
     problems.push({
       state: 'bad',
       text: `${have(unpaid)} an overdraft that is not covered: a share was spent twice, and orders may lack their items.`,
-      todo: 'The next additions cover it. See: hearsay stock ls --problems',
+      todo: `The next additions cover it. ${see}`,
     });
   if (overdrawn > unpaid)
     problems.push({
       state: 'warning',
       text: `${have(overdrawn - unpaid)} an overdraft on record, which other shares have covered.`,
-      todo: 'Its holder was reclaimed, or ran from a copied or restored disk. See: hearsay stock ls --problems',
+      todo: `Its holder was reclaimed, or ran from a copied or restored disk. ${see}`,
     });
   if (stranded > 0)
     problems.push({
       state: 'bad',
       text: `${have(stranded)} shares of replicas that have left or were removed. Nobody can take those.`,
-      todo: 'Find them with "hearsay stock ls --problems", then run: hearsay stock reclaim HOLDER',
+      todo: `Take them over with "hearsay stock reclaim HOLDER". ${see}`,
     });
   return problems;
 }

@@ -15,7 +15,7 @@ const STATUS_OF_CODE: Readonly<Record<string, number>> = {
   InvalidAmount: 400,
   SoldOut: 409,
   ShareTooSmall: 409,
-  ShareUnreachable: 503,
+  ShareUnreachable: 409,
   InvalidClock: 400,
   InvalidCursor: 400,
   InvalidItem: 400,

@@ -213,6 +213,7 @@ export async function openIn(environment: Environment, options: OpenOptions): Pr
           ...(await observe(sample, dir)),
           agreement: member?.agreement.operator.status(),
           spaces: member?.spaces.observe(),
+          stock: member?.spaces.stock(),
           feeds: member?.feeds.operator.list(),
         }))();
       },

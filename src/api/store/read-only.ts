@@ -222,6 +222,10 @@ export class ReadOnlyStore extends Handles<never> {
     throw this.#refusal();
   }
 
+  async reclaimStock(): Promise<never> {
+    throw this.#refusal();
+  }
+
   async remove(): Promise<never> {
     throw this.#refusal();
   }

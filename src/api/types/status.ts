@@ -1,13 +1,14 @@
 /** What `status()` returns, for a store and for a space. */
 import type { SyncState } from '../../core/protocol/terms.ts';
 import type { ReplicaStatus } from '../../core/replica/contract.ts';
+import type { StockStatus } from '../../core/replica/stock/reviews.ts';
 import type { SignInStatus } from '../../runtime/leaves/sign-in.ts';
 import type { PeersStatus } from '../../runtime/mesh/network.ts';
 import type { NodeState } from '../../runtime/node/node.ts';
 import type { SpaceStatus } from '../../runtime/spaces/leaves/space-leaf.ts';
 import type { DeviceStatus, StoreFailure, Tally, UnsavedCounts } from './device.ts';
 
-export interface StoreStatus extends Omit<ReplicaStatus, 'sync'>, SpacesStatus {
+export interface StoreStatus extends Omit<ReplicaStatus, 'sync' | 'stock'>, SpacesStatus {
   /**
    * The overall sync state. It is also `cut off` if the node has a cluster to join and has not reached a member yet.
    * Null for a read-only store.
@@ -48,7 +49,17 @@ export interface LeafStatus {
 /** Why a connection was refused at the port, as counted by transport/ws.ts. */
 export type PortRefusal = 'garbage' | 'handshake' | 'subprotocol' | 'origin' | 'tooMany' | 'badMessage';
 
+export interface MemberStockStatus extends StockStatus {
+  /** Up to 10 of the named spaces that the counts include. */
+  readonly spaces?: readonly string[];
+}
+
 export interface SpacesStatus {
+  /**
+   * Members only. Present while a stock is overdrawn, or has a share that no take can reach. A store's counts include the
+   * named spaces that it has loaded since it started.
+   */
+  readonly stock?: MemberStockStatus;
   /** Only for a leaf's store: whether everything is saved, in all its spaces. */
   readonly device?: DeviceStatus;
   /**

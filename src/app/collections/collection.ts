@@ -3,7 +3,18 @@ import { HearsayError } from '../../../crdts/error.ts';
 import { removalsUnder } from '../../../crdts/host.ts';
 import { endOfName, type Path } from '../../../crdts/path.ts';
 import type { Edit } from '../../../crdts/records.ts';
-import { EDITED_SUFFIX, editOf, type FieldEdit, ID_SUFFIX, isId, isRecordEdit, isStockEdit, marksRow, type StockEdit, suffixOf } from '../../../crdts/row-layout.ts';
+import {
+  EDITED_SUFFIX,
+  editOf,
+  type FieldEdit,
+  ID_SUFFIX,
+  isId,
+  isRecordEdit,
+  isStockEdit,
+  marksRow,
+  type StockEdit,
+  suffixOf,
+} from '../../../crdts/row-layout.ts';
 import { StockHandle } from '../../../crdts/stock.ts';
 import { setRegister, writeTombstone } from '../../../crdts/types/register.ts';
 import { turnOn } from '../../../crdts/types/toggle.ts';
@@ -227,7 +238,10 @@ export class Collection<F extends Fields> {
     const { id, isProvided } = idToInsert(definition, values);
     const map = this.#table.pathOf(id);
     const fields = insertEdits(definition, map, values);
-    const edits = [setRegister(map + ID_SUFFIX, id, 0), ...fields.filter(isRecordEdit).map((edit) => editOf(map, edit))];
+    const edits = [
+      setRegister(map + ID_SUFFIX, id, 0),
+      ...fields.filter(isRecordEdit).map((edit) => editOf(map, edit)),
+    ];
     // An earlier row with this id may have left fields behind.
     const removals = isProvided ? removalsUnder(this.#host, map) : [];
     // The view may still show a row that is deleted in the store.
@@ -240,7 +254,8 @@ export class Collection<F extends Fields> {
     const writeRow = (): Write => this.#host.write(removals.length > 0 ? overLeftovers(this.#host, map, edits) : edits);
     const stocks = fields.filter(isStockEdit);
     // The stocks come last, so that they begin a new generation once the leftovers are removed.
-    const write = stocks.length === 0 ? writeRow() : this.#host.batch(() => [writeRow(), this.#changeStocks(map, stocks)]);
+    const write =
+      stocks.length === 0 ? writeRow() : this.#host.batch(() => [writeRow(), this.#changeStocks(map, stocks)]);
     // Inside a batch, all writes are one object, which cannot hold every id.
     const result = new Proxy(write, {
       get: (_, name: keyof Write | 'id') => {

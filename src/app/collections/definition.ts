@@ -139,7 +139,9 @@ const INTEGER: Validator = schemaOf((value = 0) =>
 );
 
 const AMOUNT: Validator = schemaOf((value = 0) =>
-  Number.isSafeInteger(value) && (value as number) >= 0 ? { value } : { issues: [{ message: 'expected a whole number from 0' }] },
+  Number.isSafeInteger(value) && (value as number) >= 0
+    ? { value }
+    : { issues: [{ message: 'expected a whole number from 0' }] },
 );
 
 function columnOf(name: string, storedName: string, field: Field): Column {

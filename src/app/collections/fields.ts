@@ -112,10 +112,11 @@ type Change<F> = F extends Validator
   ? AsInput<InputOf<F>>
   : F extends CounterField
     ? { readonly add: number }
-    : F extends StockField ? { readonly add: number } | { readonly take: number }
-    : F extends SetField<infer In, infer Out>
-      ? Elements<In, Out> | { readonly add?: Elements<In, Out>; readonly remove?: Elements<In, Out> }
-      : AsInput<Given<F>>;
+    : F extends StockField
+      ? { readonly add: number } | { readonly take: number }
+      : F extends SetField<infer In, infer Out>
+        ? Elements<In, Out> | { readonly add?: Elements<In, Out>; readonly remove?: Elements<In, Out> }
+        : AsInput<Given<F>>;
 
 type Elements<In, Out> = readonly (In | Out | AsInput<In>)[];
 
@@ -154,7 +155,9 @@ export type Patch<F extends Fields> = {
 };
 
 /** The names of the stock fields. */
-export type StockName<F extends Fields> = { [Name in keyof F & string]: Plain<F[Name]> extends StockField ? Name : never }[keyof F & string];
+export type StockName<F extends Fields> = {
+  [Name in keyof F & string]: Plain<F[Name]> extends StockField ? Name : never;
+}[keyof F & string];
 
 /** The value of the field `Name` in an input control. */
 export type Editable<F extends Fields, Name extends keyof F> = Given<Plain<F[Name]>>;

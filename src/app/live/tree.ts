@@ -68,7 +68,9 @@ export function patch(old: readonly Branch[], level: number, update: Update, isS
     passTo(old[next]?.path === path ? next : firstIndex(old.length, (i) => old[i]!.path >= path));
     const before = old[next]?.path === path ? old[next++] : undefined;
     const own = { ...update, records: records.slice(from, to) };
-    const branch = readStored(first, () => (isSet ? elementOf(before, own) : (isStock ? stockOf : branchOf)(before, path, level, own)));
+    const branch = readStored(first, () =>
+      isSet ? elementOf(before, own) : (isStock ? stockOf : branchOf)(before, path, level, own),
+    );
     if (branch !== undefined) current.push(branch);
     isChanged ||= branch !== before;
   }
@@ -103,7 +105,9 @@ function branchOf(before: Branch | undefined, path: Path, level: number, update:
     if (children === before?.children) return before;
     if (children.length === 0) return undefined;
     const isStock = children.length === 1 && children[0]!.path === stockPrefix(path);
-    value = isStock ? children[0]!.value : Object.freeze(type === 'map' ? valueOfFields(fieldsOf(children)) : children.map((child) => child.value));
+    value = isStock
+      ? children[0]!.value
+      : Object.freeze(type === 'map' ? valueOfFields(fieldsOf(children)) : children.map((child) => child.value));
   } else {
     value = share(before?.value, recordValue(path, type, update.records[0]![1], update.nowMs));
     if (value === undefined) return undefined;

@@ -86,13 +86,19 @@ export class Plan {
     // The first amount of a row goes with the row, and needs no share. Any other stock stays open.
     const inserted = new Set(units.flatMap((unit) => (unit.isRow && !this.#existed(unit)[0] ? [...unit.paths] : [])));
     const amounts = stocks.filter(({ path, amount }) => amount !== 0 && (writer?.isReversal || !inserted.has(path)));
-    const opened = new Set(amounts.map(({ path }) => path).filter((path) => this.#changes.get(path)?.after.some(({ kind }) => kind === 'live')));
+    const opened = new Set(
+      amounts
+        .map(({ path }) => path)
+        .filter((path) => this.#changes.get(path)?.after.some(({ kind }) => kind === 'live')),
+    );
     for (const each of documents)
       this.#documentEdits.set(
         each,
         step.isUndo ? deleteDocumentAgain(each, host) : restoreDocument(each, host, this.#isRefused),
       );
-    const effective = [...this.#changes.values()].filter((change) => isEffective(change) && !opened.has(change.trace.path));
+    const effective = [...this.#changes.values()].filter(
+      (change) => isEffective(change) && !opened.has(change.trace.path),
+    );
 
     const kept = units
       .filter((unit) => this.#isExtended(unit, step))
@@ -106,9 +112,13 @@ export class Plan {
     const skippedUnits = units.filter((unit) => isKept(unit.prefix) || !this.#planUnit(unit));
     for (const { paths } of skippedUnits) for (const path of paths) this.#outcomes.delete(path);
     this.#planMoves(units);
-    const isWhole = effective.every(({ trace }) => this.#outcomes.has(trace.path)) && ![...this.#documentEdits.values()].includes(null);
+    const isWhole =
+      effective.every(({ trace }) => this.#outcomes.has(trace.path)) &&
+      ![...this.#documentEdits.values()].includes(null);
     const mayRevert = isWhole && (revertedIn.get(writer?.write as Write) ?? stacks) === stacks;
-    const reversals = mayRevert ? amounts.map((each) => reversalOf(each, host, this.#outcomes.get(each.path)?.value)) : [null];
+    const reversals = mayRevert
+      ? amounts.map((each) => reversalOf(each, host, this.#outcomes.get(each.path)?.value))
+      : [null];
     const isLeftAlone = reversals.includes(null) && stocks.some(({ amount }) => amount !== 0);
     if (isLeftAlone) {
       this.#outcomes.clear();

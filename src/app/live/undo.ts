@@ -117,7 +117,9 @@ export class UndoHistory {
       this.#source.onWrite((before, write) => whileOpen(() => this.#written(before, write))),
       this.#source.onStep((paths) => whileOpen(() => this.#changed(paths))),
       onRights(this.#source.store, ({ write }) => this.#keepWritable(write.map(keysPrefix))),
-      this.#files.follow((change) => this.#record(new Map(), { files: [change], documents: [], stocks: [] }, undefined)),
+      this.#files.follow((change) =>
+        this.#record(new Map(), { files: [change], documents: [], stocks: [] }, undefined),
+      ),
       refusals?.subscribe(() => whileOpen(() => this.#dropRefused())) ?? (() => {}),
     ];
   }
@@ -153,7 +155,8 @@ export class UndoHistory {
   #revert(stack: readonly Step[]): UndoWrite | undefined {
     if (this.#source.isWriting)
       throw new HearsayError('InvalidOption', 'undo() and redo() cannot be called inside a batch.');
-    if (this.#undecided.size > 0) throw new HearsayError('Overloaded', 'A take is not decided yet. Await it, and try again.');
+    if (this.#undecided.size > 0)
+      throw new HearsayError('Overloaded', 'A take is not decided yet. Await it, and try again.');
     this.endGroup();
     try {
       // A follower tab may learn the dots of a write after their refusal.
@@ -235,7 +238,8 @@ export class UndoHistory {
       reverting.plan.carriedOut(reverting.step);
       this.#stacks.pop(reverting.step, batch);
     }
-    if (write && this.#host.stocks?.isRemote && contents.stocks.some(({ amount }) => amount < 0)) this.#awaitLeader(write);
+    if (write && this.#host.stocks?.isRemote && contents.stocks.some(({ amount }) => amount < 0))
+      this.#awaitLeader(write);
     // An undo is one batch. If the step does not fit one, undo must not revert an older step in its place.
     if (!fitsOneBatch(batch)) return this.clear();
     this.#files.keep(contents.files);

@@ -53,7 +53,9 @@ export function live(owner: object, prefix?: string): Live<unknown> {
   }
   const path = owner.path as Path;
   if ('take' in owner)
-    return hub.values.get(`stock ${path}`, () => liveTree(hub, stockPrefix(path), path.length, ([stock]) => stock?.value ?? 0));
+    return hub.values.get(`stock ${path}`, () =>
+      liveTree(hub, stockPrefix(path), path.length, ([stock]) => stock?.value ?? 0),
+    );
   const isList = 'moveAfter' in owner;
   return hub.values.get(`${isList ? 'list' : 'value'} ${path}`, () => {
     if (isList) return liveTree(hub, path, path.length, itemsOf());

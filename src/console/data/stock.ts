@@ -2,7 +2,14 @@
 import type { VNode } from 'preact';
 import { useRef, useState } from 'preact/hooks';
 import type { RemotePlace, RemoteSpace, StockAccount, StockShare } from '../../api/client/index.ts';
-import { ACCOUNT_COLUMNS, holderName, isOutOfReach, RECLAIM_RISK } from '../../api/diagnosis/stock.ts';
+import {
+  ACCOUNT_COLUMNS,
+  holderName,
+  isOutOfReach,
+  mayBeLost,
+  RECLAIM_RISK,
+  stateText,
+} from '../../api/diagnosis/stock.ts';
 import { confirm } from '../dialog.ts';
 import { formatCount, plural } from '../format.ts';
 import { html } from '../html.ts';
@@ -20,12 +27,12 @@ const POLL_MS = 1_000;
 /** The most stocks that the question before a reclaim lists. */
 const PLANNED_MAX = 8;
 
-const STATES: Readonly<Record<StockShare['state'], readonly [tone: string, label: string]>> = {
-  self: ['info', 'this node'],
-  reachable: ['good', 'reachable'],
-  unreachable: ['warn', 'unreachable'],
-  left: ['bad', 'left'],
-  removed: ['bad', 'removed'],
+const TONES: Readonly<Record<StockShare['state'], string>> = {
+  self: 'info',
+  reachable: 'good',
+  unreachable: 'warn',
+  left: 'bad',
+  removed: 'bad',
 };
 
 const remotePlace = (space: RemoteSpace, { key, fields }: Place): RemotePlace =>
@@ -58,12 +65,13 @@ export function StockView({ place, isWritable, on }: ViewProps): VNode {
   const sumOf = (read: (each: StockShare) => number): number => shares.reduce((sum, each) => sum + read(each), 0);
   const [overdraft, unpaid] = [sumOf((each) => each.overdraft), sumOf((each) => each.unpaid)];
   const away = sumOf((each) => (isOutOfReach(each) ? each.share : 0));
+  const canReclaim = isAdmin && shares.some(mayBeLost);
   const row = (each: StockShare): VNode => html`<tr key=${each.holder}>
     <th scope="row" title=${each.holder}><${Name} text=${holderName(each)} />${each.role === 'leaf' && html` <span class="muted small">device</span>`}</th>
-    <td><span class="badge ${STATES[each.state][0]}">${STATES[each.state][1]}</span></td>
+    <td><span class="badge ${TONES[each.state]}">${each.state === 'self' ? 'this node' : stateText(each)}</span></td>
     <td class="number">${formatCount(each.share)}</td>
     ${overdraft > 0 && html`<td class="number">${formatCount(each.overdraft)}</td>`}
-    ${isAdmin && away > 0 && html`<td class="number">${isOutOfReach(each) && html`<button class="small danger" onClick=${run(() => reclaim(space, each))}>Reclaim</button>`}</td>`}
+    ${canReclaim && html`<td class="number">${mayBeLost(each) && html`<button class="small danger" onClick=${run(() => reclaim(space, each))}>Reclaim</button>`}</td>`}
   </tr>`;
   return html`<${ErrorNotice} error=${error} />
     <div><output class="data-figure">${formatCount(data?.amount ?? 0)}</output> <span class="muted">left${away > 0 && `, ${formatCount(away)} out of reach`}</span></div>
@@ -87,7 +95,7 @@ export function StockView({ place, isWritable, on }: ViewProps): VNode {
         <thead><tr>
           <th scope="col">Holder</th><th scope="col">State</th><th scope="col" class="number">Share</th>
           ${overdraft > 0 && html`<th scope="col" class="number">Overdraft</th>`}
-          ${isAdmin && away > 0 && html`<th scope="col"><span class="visually-hidden">Actions</span></th>`}
+          ${canReclaim && html`<th scope="col"><span class="visually-hidden">Actions</span></th>`}
         </tr></thead>
         <tbody>${shares.map(row)}</tbody>
       </table></div>`
@@ -111,7 +119,10 @@ async function reclaim(space: RemoteSpace, lost: StockShare): Promise<void> {
 
 /** What each holder has done. It leaves out the totals that are 0 for all. */
 export function Accounts({ accounts }: { readonly accounts: readonly StockAccount[] }): VNode {
-  const columns = [...ACCOUNT_COLUMNS.filter(([name]) => accounts.some((each) => each[name] > 0)), ['share', 'share'] as const];
+  const columns = [
+    ...ACCOUNT_COLUMNS.filter(([name]) => accounts.some((each) => each[name] > 0)),
+    ['share', 'share'] as const,
+  ];
   return html`<div class="scroll"><table class="table" aria-label="Accounts">
     <thead><tr>
       <th scope="col">Holder</th>

@@ -29,7 +29,7 @@ import {
   pathOfToken,
   pathToken,
   placeOf,
-  placeOfStock,
+  stockPlaceOf,
   prefixOf,
   ValueBudget,
   VALUES_BYTES,
@@ -68,7 +68,7 @@ export function explain(
       break;
     }
     if (stock === undefined) items.push(explainRecord(subject, path, row, budget));
-    else items.push(explainStock(subject, stock, path, budget));
+    else items.push(explainStock(subject, stock, budget));
     last = stock === undefined ? path : stockPrefix(stock);
   }
   const { sinceMs = null, entryCount = 0 } = subject.journal ?? {};
@@ -96,10 +96,10 @@ function* rowsToExplain(
   for (; gone !== null; gone = firstPath(endOfPrefix(gone))) yield [gone, EMPTY_RECORD];
 }
 
-function explainStock(subject: Subject, map: Path, first: Path, budget: ValueBudget): ExplainedRecord {
+function explainStock(subject: Subject, map: Path, budget: ValueBudget): ExplainedRecord {
   const story = stockStory(subject, map);
   budget.spend(DOT_BYTES * (story.accounts?.length ?? 0));
-  return { ...placeOfStock(first), ...story, dots: [], residue: 0, replaced: [] };
+  return { ...stockPlaceOf(map), ...story, dots: [], residue: 0, replaced: [] };
 }
 
 export function explainRecord(subject: Subject, path: Path, row: StoredRecord, budget: ValueBudget): ExplainedRecord {

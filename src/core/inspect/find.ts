@@ -30,7 +30,7 @@ import {
   pathToken,
   placeOf,
   placeOfCorrupt,
-  placeOfStock,
+  stockPlaceOf,
   VALUES_BYTES,
   ValueBudget,
 } from './place.ts';
@@ -105,7 +105,7 @@ function foundIn(
     if (what !== 'large' || !isPresent(path, row.entries, subject.nowMs)) return null;
     const start = stockPrefix(stock.map);
     const whole = contentsOf(subject.engine, start, endOfPrefix(start), SLICE, () => {}).bytes;
-    return whole >= least ? { ...placeOfStock(path), bytes: whole } : null;
+    return whole >= least ? { ...stockPlaceOf(stock.map), bytes: whole } : null;
   }
   if (what === 'large') {
     // A deleted record is never large, however long its path.

@@ -10,6 +10,7 @@ import { HearsayError } from '../../../crdts/error.ts';
 import { type Path, parsePath, SYSTEM } from '../../../crdts/path.ts';
 import type { StoredRecord } from '../../../crdts/record.ts';
 import { widthOf } from '../../../crdts/records.ts';
+import { placeOfStock } from '../../../crdts/stock-path.ts';
 import type { Value } from '../../../crdts/value.ts';
 import { OPERATIONS } from '../cluster/grants.ts';
 import { NOTICES } from '../cluster/notices.ts';
@@ -27,10 +28,10 @@ export function placeOf(path: Path): RecordPlace {
   return { key, ...(fields.length > 0 && { fields }), type, ...(element !== undefined && { element }) };
 }
 
-/** Describes a stock as one value. `path` is that of any of its records. */
-export function placeOfStock(path: Path): RecordPlace {
-  const { key, fields = [] } = placeOf(path);
-  return { key, ...(fields.length > 1 && { fields: fields.slice(0, -1) }), type: 'stock' };
+/** Describes the stock in the map at `map` as one value. */
+export function stockPlaceOf(map: Path): RecordPlace {
+  const { key, fields } = readStored(map, () => placeOfStock(map));
+  return { key, ...(fields.length > 0 && { fields }), type: 'stock' };
 }
 
 const ABOUT: readonly (readonly [prefix: Path, what: string])[] = [

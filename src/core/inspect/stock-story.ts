@@ -13,7 +13,8 @@ import { counterValue } from '../../../crdts/types/counter.ts';
 import { isOn } from '../../../crdts/types/toggle.ts';
 import { plainNumber } from './reading.ts';
 import type { ExplainedRecord, StockAccount } from './reports.ts';
-import { nameOf, type Subject } from './subject.ts';
+import { holderOf } from './stocks.ts';
+import type { Subject } from './subject.ts';
 import { validatedRows } from './validated-rows.ts';
 
 type Account = { -readonly [Name in keyof StockAccount]: StockAccount[Name] };
@@ -47,7 +48,7 @@ export function stockStory(
   const accountOf = (holder: string): Account => {
     const account = accounts.get(holder) ?? {
       holder,
-      name: nameOf(subject.identity, holder),
+      name: holderOf(subject, holder).name,
       ...NOTHING,
       share: Number(ledger.shareOf(holder)),
       overdrawn: Number(ledger.debtOf(holder) + ledger.paidFor(holder)),

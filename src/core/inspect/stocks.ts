@@ -83,7 +83,10 @@ export function stockReportOf(subject: Subject, map: Path): StockReport | null {
   return { ...placeOfStock(map), amount: Number(ledger.amount), shares };
 }
 
-function holderOf({ identity, advertised }: Subject, holder: string): Pick<StockShare, 'name' | 'role' | 'state'> {
+export function holderOf(
+  { identity, advertised }: Subject,
+  holder: string,
+): Pick<StockShare, 'name' | 'role' | 'state'> {
   if (holder === identity.node) return { name: identity.self.name, role: identity.self.role, state: 'self' };
   const {
     name = null,

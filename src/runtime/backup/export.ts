@@ -118,7 +118,11 @@ export function* shownItems(
   const { start, end } = keyRange(prefix);
   const records = [...host.scan(start, end)];
   const stocks = new Stocks(host);
-  const stockItems = new Map(records.filter(([path, entries]) => isStockFlag(path) && isPresent(path, entries, nowMs)).map(([path]) => [path, stocks.itemsAt(path)]));
+  const stockItems = new Map(
+    records
+      .filter(([path, entries]) => isStockFlag(path) && isPresent(path, entries, nowMs))
+      .map(([path]) => [path, stocks.itemsAt(path)]),
+  );
   if (stocks.corrupt.length > 0) throw incomplete(stocks.corrupt);
   for (const [path, entries] of records)
     for (const each of valuesIn(path, entries, nowMs)) {

@@ -32,7 +32,11 @@ export interface StockHosts {
   readonly space: string;
   /** That of the source. src/api/store/space/taking.ts has the contracts. */
   readonly keeper: StockKeeper & {
-    fetch(id: string, needs: readonly Need[], options: { sinceMs: number; isReserving: boolean; signal: AbortSignal | undefined }): Promise<unknown>;
+    fetch(
+      id: string,
+      needs: readonly Need[],
+      options: { sinceMs: number; isReserving: boolean; signal: AbortSignal | undefined },
+    ): Promise<unknown>;
     done(id: string): void;
   };
 }
@@ -81,13 +85,16 @@ export class StockMove {
     const { source, target } = this.#hosts;
     const { map, generation } = this.#stock;
     const receipt = this.#receipts + generation;
-    const settled = counterValue(source.entries(linePath(map, { generation, writer: this.#carrier, sign: '-', other: '' })));
+    const settled = counterValue(
+      source.entries(linePath(map, { generation, writer: this.#carrier, sign: '-', other: '' })),
+    );
     const total = Number(settled + this.#ledger.shareOf(this.#carrier));
     const receipts = registerConflicts(target.entries(receipt), 0) as number[];
     const amount = Math.max(0, total - Math.max(Number(settled), ...receipts));
     const winner = this.#meetsOther && this.#options.addsCounters !== true ? this.#options.prefer : undefined;
     if (winner === 'source') target.write(removalsUnder(target, stockPrefix(this.#targetMap)));
-    if (winner !== 'target' && (amount > 0 || receipts.length === 0)) new StockHandle(target, this.#targetMap).add(amount);
+    if (winner !== 'target' && (amount > 0 || receipts.length === 0))
+      new StockHandle(target, this.#targetMap).add(amount);
     // It is written again even if it is the same, so that the quorum of this batch covers it.
     target.write([setRegister(receipt, Math.max(total, ...receipts), 0)]);
   }
@@ -131,11 +138,17 @@ export async function withAllShares<Result>(
   const id = randomUUID();
   const needs = new Map(moves.map(({ need }) => [need.map, need]));
   try {
-    await keeper.fetch(id, [...needs.values()].filter(({ amount }) => amount > 0), { sinceMs: Date.now(), isReserving: false, signal }).catch((error: HearsayError) => {
-      if (error.code === 'ShareUnreachable') throw unreachable(error);
-      // Otherwise a sale has lowered an amount meanwhile. A stock that is not whole is left for the next pass.
-      if (error.code !== 'SoldOut') throw error;
-    });
+    await keeper
+      .fetch(
+        id,
+        [...needs.values()].filter(({ amount }) => amount > 0),
+        { sinceMs: Date.now(), isReserving: false, signal },
+      )
+      .catch((error: HearsayError) => {
+        if (error.code === 'ShareUnreachable') throw unreachable(error);
+        // Otherwise a sale has lowered an amount meanwhile. A stock that is not whole is left for the next pass.
+        if (error.code !== 'SoldOut') throw error;
+      });
     return spend();
   } finally {
     keeper.done(id);

@@ -104,7 +104,12 @@ export async function moveStep(source: Side, target: Side, options: MoveOptions)
   );
   const moved = await step.deleteUnchanged(copied);
   await source.replicated(quorum);
-  return { moved: moved.length + stockCount, files: moved.filter(({ file }) => file !== undefined).length, left: step.left(), next };
+  return {
+    moved: moved.length + stockCount,
+    files: moved.filter(({ file }) => file !== undefined).length,
+    left: step.left(),
+    next,
+  };
 }
 
 const engineOf = ({ node }: Side): Engine => node.subject().engine;
@@ -164,7 +169,9 @@ class Step {
     this.#source = source;
     this.#target = target;
     this.#records = records.filter(({ path }) => !isStockFlag(path));
-    this.#stocks = records.filter(({ path }) => isStockFlag(path)).map((each) => new StockMove(each, options.hosts, options));
+    this.#stocks = records
+      .filter(({ path }) => isStockFlag(path))
+      .map((each) => new StockMove(each, options.hosts, options));
     this.#options = options;
   }
 

@@ -38,7 +38,9 @@ describe('export and import', () => {
     expect(await store.import(ITEMS)).toEqual({ written: 0, unchanged: 2, expired: 0, keptStocks: 1 });
     expect(store.stock('pot').get()).toBe(1);
     for (const item of [{ value: -1 }, { value: '3' }, { type: 'counter', fields: ['~stock:1:ab+'] }] as const)
-      await expect(store.import([{ key: 'x', type: 'stock', value: 1, ...item }])).rejects.toMatchObject({ code: 'InvalidItem' });
+      await expect(store.import([{ key: 'x', type: 'stock', value: 1, ...item }])).rejects.toMatchObject({
+        code: 'InvalidItem',
+      });
   });
 
   test('the same import on each member adds once, and a plain column follows the stocks of other rows', async () => {
@@ -53,7 +55,10 @@ describe('export and import', () => {
     expect(result).toMatchObject({ written: 2, keptStocks: 1 });
     await store.synced();
     expect(store.stock('pot').get()).toBe(3);
-    expect(collection(store, PRODUCTS).query().get()).toEqual([{ id: 'a', left: 0 }, { id: 'b', left: 4 }]);
+    expect(collection(store, PRODUCTS).query().get()).toEqual([
+      { id: 'a', left: 0 },
+      { id: 'b', left: 4 },
+    ]);
   });
 });
 
@@ -86,7 +91,10 @@ describe('a move', () => {
     await store.stock('t/cup').add(1);
     await store.stock('t/pot').add(3);
     await store.stock('t/pot').give(AWAY, 1);
-    await expect(move(store)).rejects.toMatchObject({ code: 'ShareUnreachable', message: expect.stringMatching(/t\/pot.*abc/) });
+    await expect(move(store)).rejects.toMatchObject({
+      code: 'ShareUnreachable',
+      message: expect.stringMatching(/t\/pot.*abc/),
+    });
     expect([store.stock('t/cup').share, store.stock('t/pot').share]).toEqual([1, 2]);
     expect([...(await store.space('t')).keys()]).toEqual([]);
   });
@@ -105,7 +113,10 @@ describe('a move', () => {
           return original(...values);
         });
       });
-      const isDone = await move(store, { to }).then(() => true, () => false);
+      const isDone = await move(store, { to }).then(
+        () => true,
+        () => false,
+      );
       for (const spy of spies) spy.mockRestore();
       const sold = space.stock('pot').get();
       expect(store.stock('t/pot').share + sold, `write ${failAt}`).toBeLessThanOrEqual(5);
@@ -157,10 +168,17 @@ test('a backup and a compaction keep the ledger, and a restored store holds no s
   await store.close();
   await compact({ dir, salvage: true });
   await restore({ dir: join(other, 'data'), files: [join(other, 'backup')] });
-  for (const [each, share] of [[dir, 3], [join(other, 'data'), 0]] as const) {
+  for (const [each, share] of [
+    [dir, 3],
+    [join(other, 'data'), 0],
+  ] as const) {
     const opened = await openStore({ dir: each });
     await opened.stock('gone').add(1);
-    expect([opened.stock('pot').shares(), opened.stock('pot').share, opened.stock('gone').get()]).toEqual([shares, share, 1]);
+    expect([opened.stock('pot').shares(), opened.stock('pot').share, opened.stock('gone').get()]).toEqual([
+      shares,
+      share,
+      1,
+    ]);
     expect((await collect(opened.inspect().verify())).at(-1)).toMatchObject({ data: { isGood: true } });
   }
 });

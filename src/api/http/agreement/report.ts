@@ -4,6 +4,7 @@ import { spacesStatusOf } from '../routes/spaces.ts';
 import type { AgreementReport } from '../../../runtime/coordination/operator.ts';
 import { visibleFeeds } from '../feeds/access.ts';
 import type { Call } from '../route.ts';
+import { coversSpace } from '../server/callers.ts';
 import { BOOLEAN, COUNT, ID, list, object, oneOf, orNull, table, TEXT } from '../schema.ts';
 
 const JOB_COUNTS = { delayed: COUNT, ready: COUNT, claimed: COUNT, dead: COUNT };
@@ -50,9 +51,11 @@ export function statusOf(call: Call): Status {
   // The provider's errors name internal addresses, which are not for an app's users.
   const oidc = call.caller.token?.user === undefined ? call.context.oidc?.status : undefined;
   const feeds = own.state === 'open' ? visibleFeeds(call) : [];
+  const isCovered = (space: string): boolean => coversSpace(call.caller, space);
   const status = {
     ...own,
     ...spacesStatusOf(call, own.state),
+    ...(own.stock?.spaces && { stock: { ...own.stock, spaces: own.stock.spaces.filter(isCovered) } }),
     ...oidc,
     ...(feeds.length > 0 && { feeds }),
   };

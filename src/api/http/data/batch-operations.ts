@@ -17,16 +17,7 @@ import type { AskedType } from './kinds.ts';
 import { isBlindPut, putValue } from './put.ts';
 import { EDITS, POSITIONS, rowWriteOf, writeRow } from './row-writing.ts';
 import { refuseLedger } from './stocks.ts';
-import {
-  checkFields,
-  isBlindOperation,
-  OPERATION_BODY,
-  operate,
-  placeAt,
-  PUT_BODY,
-  remove,
-  TYPES,
-} from './values.ts';
+import { checkFields, isBlindOperation, OPERATION_BODY, operate, placeAt, PUT_BODY, remove, TYPES } from './values.ts';
 
 export const OPERATION: Schema = {
   ...object(
@@ -80,7 +71,10 @@ export function stepOf(operation: Body, { caller, isHint = false }: Pick<Call, '
       return { isBlind: false, apply: (places) => remove(placeAt(places, address), type) };
     default:
       if (type === undefined) throw invalidRequest("This operation needs a 'type': counter, stock, set, list or row.");
-      return { isBlind: isBlindOperation(type, body), apply: (places) => operate(placeAt(places, address), type, body) };
+      return {
+        isBlind: isBlindOperation(type, body),
+        apply: (places) => operate(placeAt(places, address), type, body),
+      };
   }
 }
 

@@ -38,9 +38,6 @@ export function withReadBudget(host: BatchingHost & Pick<RowHost, 'context'>): A
     positions: host.positions!,
     stocks: host.stocks,
     context: host.context,
-    get stocks() {
-      return host.stocks;
-    },
     get lists() {
       return host.lists;
     },

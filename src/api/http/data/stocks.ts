@@ -12,7 +12,7 @@ import { isStockField } from '../../../../crdts/stock-path.ts';
 import type { Value } from '../../../../crdts/value.ts';
 import { invalidRequest } from '../request.ts';
 
-/** The errors of a take. An earlier attempt with the same idempotency key can be their cause. */
+/** The errors of a take. */
 export const SHORTAGE_CODES = ['SoldOut', 'ShareUnreachable'];
 
 export const hasStock = (host: Host<unknown>, map: Path): boolean => new Ledger(host, map).exists;

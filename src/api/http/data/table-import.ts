@@ -23,7 +23,11 @@ import { hasOwnId, isTypedRow } from './whole-map.ts';
 
 export function importKeepingExpiry(store: ApiStore, items: readonly ExportedItem[]): Promise<object> {
   const host = store.key('')['host'];
-  return store.import(items.map((item) => (isContents(item) || item.type === 'stock' ? item : { expiresMs: expiryFor(host, item), ...item })));
+  return store.import(
+    items.map((item) =>
+      isContents(item) || item.type === 'stock' ? item : { expiresMs: expiryFor(host, item), ...item },
+    ),
+  );
 }
 
 function expiryFor(host: Host<unknown>, { key, fields = [], type, element, value = null }: ExportedItem): number {
@@ -42,7 +46,12 @@ export function withStockTypes(store: ApiStore, items: readonly ExportedItem[]):
   const isStock = (item: ExportedItem): boolean => {
     const { key, fields = [] } = item;
     if (keys.has(key) && hasStockAt(host, item)) return true;
-    return fields.length === 1 && idIn(key) !== undefined && columns.columnOf(key, fields[0] as string) === 'stock' && thingsAt(host, prefixOf(key, fields)).length === 0;
+    return (
+      fields.length === 1 &&
+      idIn(key) !== undefined &&
+      columns.columnOf(key, fields[0] as string) === 'stock' &&
+      thingsAt(host, prefixOf(key, fields)).length === 0
+    );
   };
   return items.map((item) => (item.type === 'register' && isStock(item) ? { ...item, type: 'stock' } : item));
 }
@@ -134,7 +143,7 @@ function typesOfNewFields(host: Host<unknown>, items: readonly ExportedItem[]): 
     if (columns.columnOf(key, name) === undefined || thingsAt(host, prefixOf(key, [name])).length > 0) continue;
     if (!hasOwnId(host, typed(keyPrefix(key), 'map'), ids.get(key))) continue;
     const type = columns.typeFor(key, name, arrayIn(value));
-    if (type !== 'register') types.set(item, type);
+    if (type !== 'register' && type !== 'stock') types.set(item, type);
   }
   return types;
 }

@@ -19,7 +19,19 @@ import type { BatchingHost, Writes } from '../../types/api-store.ts';
 import { fromAnswer } from '../json.ts';
 import { invalidRequest } from '../request.ts';
 import type { Body } from '../route.ts';
-import { Assignment, type Fields, type FieldType, holds, kindAt, isFields, isReadable, mismatch, thingsAt, tooMany, typeAt } from './assignment.ts';
+import {
+  Assignment,
+  type Fields,
+  type FieldType,
+  holds,
+  kindAt,
+  isFields,
+  isReadable,
+  mismatch,
+  thingsAt,
+  tooMany,
+  typeAt,
+} from './assignment.ts';
 import { ColumnTypes, idIn } from './column-types.ts';
 import { sharedExpiry } from './expiry.ts';
 import { type AskedType, storedType } from './kinds.ts';

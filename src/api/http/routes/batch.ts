@@ -16,7 +16,7 @@ import { receiptOf, VALUE_CODES, WRITE_CODES } from './keys.ts';
 const OPERATIONS_MAX = 1_000;
 
 /** The errors that an earlier attempt of the same batch can cause, by what it wrote. */
-const STATE_CODES = ['BatchTooLarge', 'ItemUnknown', 'NotFound', 'RowExists', 'TypeMismatch', ...SHORTAGE_CODES];
+const STATE_CODES = ['BatchTooLarge', 'ItemUnknown', 'NotFound', 'RowExists', 'TypeMismatch'];
 
 export const BATCH_ROUTE: Route = {
   method: 'POST',
@@ -40,7 +40,7 @@ export const BATCH_ROUTE: Route = {
     },
   ),
   answer: json(object({ dots: list(TEXT), 'acknowledged?': list(ID), 'isSloppy?': BOOLEAN }), SESSION_ANSWER),
-  codes: [...new Set([...WRITE_CODES, ...VALUE_CODES, ...STATE_CODES, 'InvalidAmount'])],
+  codes: [...new Set([...WRITE_CODES, ...VALUE_CODES, ...STATE_CODES, ...SHORTAGE_CODES, 'InvalidAmount'])],
   isBlind: (call) => stepsOf(call).every(({ isBlind }) => isBlind),
   handle: batch,
 };

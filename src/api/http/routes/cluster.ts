@@ -145,10 +145,10 @@ const STATUS: Schema = object(
     'spaces?': SPACES_SUMMARY,
     'feeds?': list(FEED_STATUS),
     'stock?': object(
-      { overdrawn: COUNT, unpaid: COUNT, stranded: COUNT },
+      { overdrawn: COUNT, unpaid: COUNT, stranded: COUNT, 'spaces?': list(TEXT) },
       {
         description:
-          'Present on a member with something to report. It counts the stocks with an overdraft, with one that is not covered yet, and with a share of a replica that has left or was removed.',
+          'Present on a member with something to report. It counts the stocks with an overdraft, with one that is not covered yet, and with a share of a replica that has left or was removed. `spaces` names up to 10 of the named spaces that it includes.',
       },
     ),
     'oidc?': PROVIDER_STATUS,

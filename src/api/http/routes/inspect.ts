@@ -408,7 +408,9 @@ const answer = (plain: object): Answer => ({ json: toJson(plain as Value) });
 async function explain({ store, part, query }: Call): Promise<Answer> {
   const [fields, type] = [query.all('field'), query.text<AskedType>('type')];
   const page = await store.inspect().explain(part, { fields, type: type && storedType(type), ...pageIn(query) });
-  const { items } = page as { readonly items: readonly { readonly fields?: readonly string[]; readonly type: string }[] };
+  const { items } = page as {
+    readonly items: readonly { readonly fields?: readonly string[]; readonly type: string }[];
+  };
   const named = items.flatMap((item) => {
     const kinds = (item.fields ?? []).map(kindOfName);
     if (isInMap(type) && (kinds[fields.length] ?? item.type) !== type) return [];

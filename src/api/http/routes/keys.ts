@@ -8,7 +8,6 @@ import type { Writes, Written } from '../../types/api-store.ts';
 import {
   DEMAND_CODES,
   OPERATION_HEADER,
-  orEarlierAttempt,
   READ_HEADERS,
   READ_PARAMETERS,
   reading,
@@ -463,9 +462,7 @@ function change(call: Call, act: Act): Promise<Answer> {
     const place = placeAt(places, address);
     const { written, type, value } = changeOnce(call, place, act);
     const isAsked = call.query.has('w') || call.headers[SESSION_HEADER] !== undefined;
-    const receipt = await orEarlierAttempt(call, places, SHORTAGE_CODES, () =>
-      isAsked ? written : awaitWrite(written),
-    );
+    const receipt = await (isAsked ? written : awaitWrite(written));
     return {
       ...named(address),
       ...(type && { type }),

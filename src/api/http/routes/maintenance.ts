@@ -128,7 +128,9 @@ export const MAINTENANCE_ROUTES: readonly Route[] = [
         description: 'What the source of the items cannot express. The stored data keeps it.',
       },
     }),
-    answer: json(object({ written: COUNT, unchanged: COUNT, expired: COUNT, 'keptStocks?': COUNT, 'skippedFiles?': list(TEXT) })),
+    answer: json(
+      object({ written: COUNT, unchanged: COUNT, expired: COUNT, 'keptStocks?': COUNT, 'skippedFiles?': list(TEXT) }),
+    ),
     codes: [
       'BatchTooLarge',
       'FileUnavailable',

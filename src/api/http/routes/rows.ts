@@ -32,17 +32,23 @@ const FIELD = { field: { schema: list(TEXT), description: 'Only this field. Repe
 const ROW = object(
   {
     key: TEXT,
-    fields: list(object({ field: TEXT, type: TYPE, 'kinds?': list(oneOf('stock')), 'value?': VALUE, 'hasConflict?': BOOLEAN })),
+    fields: list(
+      object({ field: TEXT, type: TYPE, 'kinds?': list(oneOf('stock')), 'value?': VALUE, 'hasConflict?': BOOLEAN }),
+    ),
     'isTruncated?': BOOLEAN,
     'isDamaged?': BOOLEAN,
   },
-  { title: 'Row', description: 'A map, with one item per field and type. A stock is a `map` with `kinds`. A value that is too large is left out.' },
+  {
+    title: 'Row',
+    description:
+      'A map, with one item per field and type. A stock is a `map` with `kinds`. A value that is too large is left out.',
+  },
 );
 
 const READ_CODES = [...DEMAND_CODES, 'InvalidValue', 'OutsideInterests', 'PathTooLong', 'RecordDamaged'];
 
 /** The errors that an earlier attempt of the same write can cause. */
-const STATE_CODES = ['NotFound', 'RowExists', ...SHORTAGE_CODES];
+const STATE_CODES = ['NotFound', 'RowExists'];
 
 export const ROW_ROUTES: readonly Route[] = [
   {

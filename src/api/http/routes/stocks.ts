@@ -1,14 +1,7 @@
 /** The shares of stocks, and reclaiming those of a lost replica. The key, row and batch routes add and take. */
 import { HearsayError } from '../../../../crdts/error.ts';
 import { limitOf, PAGE_PARAMETERS } from '../data/listing.ts';
-import {
-  DEMAND_CODES,
-  READ_HEADERS,
-  READ_PARAMETERS,
-  reading,
-  SESSION_ANSWER,
-  TIMEOUT_PARAMETER,
-} from '../demands.ts';
+import { DEMAND_CODES, READ_HEADERS, READ_PARAMETERS, reading, SESSION_ANSWER, TIMEOUT_PARAMETER } from '../demands.ts';
 import { type Answer, type Call, json, type Route } from '../route.ts';
 import { BOOLEAN, COUNT, list, NUMBER, object, oneOf, orNull, type Schema, TEXT } from '../schema.ts';
 import { PLACE_PARAMETERS, pageOf } from './keys.ts';
@@ -41,8 +34,8 @@ export const STOCK_ROUTES: readonly Route[] = [
     method: 'GET',
     path: '/v1/stocks',
     /**
-     * A page reads a limited number of records, so it may be empty and still have a `next`. To add and take, use
-     * `POST /v1/keys/{key}?type=stock`, a row or a batch.
+     * It reads all records under the prefix until the page is full. A leaf that is connected to another member has the
+     * `state` `unreachable`. To add and take, use `POST /v1/keys/{key}?type=stock`, a row or a batch.
      */
     summary: 'List a page of stocks, with their shares',
     needs: 'read',

@@ -48,6 +48,8 @@ export interface CopySetting {
   readonly isConnected: (node: string) => boolean;
   /** Creates the files feature of a copy. */
   readonly files: (site: FileSite) => FilesFeature;
+  /** Called when a copy is unloaded. */
+  readonly ending: (copy: SpaceCopy) => void;
   /** Throws if a write through this host must be refused. */
   readonly guard: (host: StoreHost) => void;
 }
@@ -87,7 +89,10 @@ export class SpaceCopy implements NodeCopy, SharedCopy {
     this.name = name;
     this.coordinate = () => setting.callsIn(name);
     this.#keptIds = keptIds;
-    this.#ended = ended;
+    this.#ended = () => {
+      setting.ending(this);
+      ended();
+    };
     this.#storage = new CopyStorage(driver, parts, () => this.#replica.summary());
     const config = { ...setting.config, ...AS_SPACE, logger: this.#loggerOf(setting.config.logger) };
     const logFailure = (cause: unknown): void => config.logger.error({ cause }, 'cannot start the replica of a space');

@@ -18,6 +18,8 @@ import { asksForSpace, SpaceLeafServer } from '../../../runtime/spaces/leaves/se
 import { leavingError, MemberSpaces } from '../../../runtime/spaces/member-spaces.ts';
 import type { RightsSettings } from '../../../runtime/spaces/rights/space-rights.ts';
 import type { ApiSpace } from '../../types/api-spaces.ts';
+import type { MemberStockStatus } from '../../types/status.ts';
+import { StockTally } from './stock-tally.ts';
 import { isComposing } from '../space/drafting.ts';
 import type { LocalSpace } from '../space/local-space.ts';
 import type { Space } from '../space/space-api.ts';
@@ -33,6 +35,8 @@ export interface MemberSpacesFeature extends SpacesFeature {
   readonly leaves: SpaceLeafServer;
   /** Returns what the metrics read. Undefined until spaces are enabled, and once the node has failed. */
   observe(): ObservedSpaces | undefined;
+  /** Returns the `stock` of the store's status. */
+  stock(): MemberStockStatus | undefined;
 }
 
 export interface SpacesParts extends Pick<CopySetting, 'callsIn' | 'platform' | 'peers' | 'retention'> {
@@ -97,8 +101,11 @@ export function memberSpaces(space: LocalSpace, parts: SpacesParts): MemberSpace
       );
   };
   const { engine, identity } = node.subject();
+  const tally = new StockTally();
+  const noteStock = (copy: SpaceCopy): void => tally.note(copy.name, copy.space.replica.stocks);
   const setting: CopySetting = {
     ...parts,
+    ending: noteStock,
     config,
     guard,
     store: () => space.context.space as Store,
@@ -145,15 +152,25 @@ export function memberSpaces(space: LocalSpace, parts: SpacesParts): MemberSpace
     const placement = member.placement();
     return { ...summarize(placement), counts: placement.local.counts };
   };
+  const stock = (): MemberStockStatus | undefined => {
+    const own = space.replica.stocks.status;
+    if (member.copies === null || node.state !== 'open') return own;
+    for (const copy of member.running.loaded) noteStock(copy as SpaceCopy);
+    return tally.sum(own, (name) => member.has(name));
+  };
   return {
     open: async (name, options) => (await member.open(name, options)).store as unknown as Space,
     operator: member,
     device: LEAF_SPACES.device,
     leaves,
     observe,
+    stock,
     // A member must know whether spaces are enabled.
     isReady: () => member.running.isInformed,
-    status: () => leaves.status(),
+    status: () => {
+      const all = stock();
+      return { ...leaves.status(), ...(all && { stock: all }) };
+    },
     flush: () => member.flush(),
     pathsChanged: (paths) => member.rights.pathsChanged(paths),
     membersChanged: () => leaves.news.membersChanged(),

@@ -57,7 +57,13 @@ import { inTurns, nextTurn } from '../../../runtime/node/turns.ts';
 import { PATH_BUCKETS } from '../../../core/repair/fingerprint.ts';
 import { decodePosition, encodePosition } from '../../../core/replica/data/feed.ts';
 import { refreshClock } from './fresh-clock.ts';
-import { listStocks, type StockPage, type StocksOptions } from '../../../core/inspect/stocks.ts';
+import {
+  listStocks,
+  type StockPage,
+  type StockReport,
+  stockReportOf,
+  type StocksOptions,
+} from '../../../core/inspect/stocks.ts';
 
 export interface InspectorHost {
   subject(): Subject;
@@ -226,6 +232,12 @@ export class Inspector {
   async stocks({ signal, ...options }: StocksOptions & SlowOptions = {}): Promise<StockPage> {
     checkPage(options);
     return this.#slowly(listStocks(this.#host.subject(), options), signal);
+  }
+
+  /** Returns one stock with its shares, or undefined if there is none. Throws `PathTooLong`, `RecordDamaged`. */
+  async stock(key: string, { fields = [] }: Pick<WholeOptions, 'fields'> = {}): Promise<StockReport | undefined> {
+    const map = typed(prefixOf(key, fields), 'map');
+    return this.#host.batchClosed(() => stockReportOf(this.#host.subject(), map) ?? undefined);
   }
 
   /** Counts the keys and bytes under the prefixes, as a quota does. Default: all keys. It reads all of them. */

@@ -35,7 +35,13 @@ export class CellChanged extends Error {
 /** A collection reserves the id and names with `~`. A nested map, a stock or a very large set has its own view. */
 export function isEditable(row: Row, column: Column): boolean {
   const cell = cellAt(row, column);
-  if (!isWhole(row) || column.type === 'map' || column.type === 'stock' || (cell !== undefined && cell.value === undefined)) return false;
+  if (
+    !isWhole(row) ||
+    column.type === 'map' ||
+    column.type === 'stock' ||
+    (cell !== undefined && cell.value === undefined)
+  )
+    return false;
   return !(isOfCollection(row) && (column.field === ID.field || column.field.startsWith('~')));
 }
 

@@ -141,7 +141,8 @@ function pathOf(item: ExportedItem, type: ParsedPath['type']): Path {
   const { key, fields = [], element } = item;
   if (!Object.hasOwn(TYPE_BYTES, type) || (type as string) === 'map') throw invalid(item, 'unknown type');
   // An earlier release exports a ledger as counters. They would give shares to replicas of another cluster.
-  if (fields.some(isStockField)) throw invalid(item, 'it is a record of a stock. Export it again from a node that knows stocks');
+  if (fields.some(isStockField))
+    throw invalid(item, 'it is a record of a stock. Export it again from a node that knows stocks');
   const path = typed(prefixOf(key, fields), type);
   if (type !== 'set' && type !== 'set-remove-wins') return path;
   if (element === undefined) throw invalid(item, 'a set item needs an element');

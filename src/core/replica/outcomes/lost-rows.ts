@@ -37,7 +37,8 @@ export interface LostEdit extends RefusedRecord {
  */
 export function editsIn(path: Path, entries: readonly Entry[]): LostEdit[] {
   const { key, fields, type, element } = parsePath(path);
-  if (fields[0] === EDITED || fields[0] === ORDER || documentOf(path) !== null || stockRecordAt(path) !== null) return [];
+  if (fields[0] === EDITED || fields[0] === ORDER || documentOf(path) !== null || stockRecordAt(path) !== null)
+    return [];
   const place = { path, key, fields, type, slot: '', element: element === undefined ? NO_BYTES : encodeValue(element) };
   const resets = ofKind(entries, 'ghost');
   const valueIn = (entry: Entry): Uint8Array | null => {

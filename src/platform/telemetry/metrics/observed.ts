@@ -44,15 +44,9 @@ export interface Observed {
   /** Absent on a leaf, and until spaces are enabled. */
   readonly spaces?: ObservedSpaces | undefined;
   /** Absent if there is nothing to report. */
-  readonly stock?: ObservedStock | undefined;
+  readonly stock?: ReplicaStatus['stock'] | undefined;
   /** Absent on a leaf. */
   readonly feeds?: readonly ObservedFeed[] | undefined;
-}
-
-export interface ObservedStock {
-  readonly overdrawn: number;
-  readonly unpaid: number;
-  readonly stranded: number;
 }
 
 export interface ObservedFeed {

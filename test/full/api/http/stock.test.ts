@@ -5,7 +5,7 @@ import { collection, defineCollection, stock } from '../../../../src/app/collect
 import { generateKey, issueToken, type OpenOptions, type Store } from '../../../../src/index.ts';
 import { holdersOf, openCluster } from '../../../support/spaces.ts';
 import { shopWithLostMember } from '../../../support/stock-cluster.ts';
-import { afterEachTidy, openStore } from '../../../support/stores.ts';
+import { afterEachTidy, openStore, until } from '../../../support/stores.ts';
 
 afterEachTidy();
 
@@ -115,8 +115,7 @@ test('tokens limit who takes, lists and reclaims', async () => {
   const { store } = await node({ key });
   await store.stock('shop/cup').add(5);
   await store.stock('other').add(5);
-  const as = (mode: 'read' | 'write') =>
-    clientOf(store, issueToken(key, { name: mode, mode, prefixes: ['shop/'] }).text());
+  const as = (mode: 'read' | 'write') => clientOf(store, issueToken(key, { user: 'ann', [mode]: ['shop/'] }));
   const refused = { code: 'NotPermitted' };
   await expect(as('read').stock('shop/cup').take()).rejects.toMatchObject(refused);
   await expect(as('write').stock('other').take()).rejects.toMatchObject(refused);
@@ -136,7 +135,12 @@ test('a batch writes an order with takes from other members, or nothing, through
     second!.batch(
       [
         { key: `order:${id}`, op: 'set', value: 'paid' },
-        { key: 'products/cup', type: 'row', op: 'update', edits: [{ field: 'left', type: 'stock', op: 'take', value: 4 }] },
+        {
+          key: 'products/cup',
+          type: 'row',
+          op: 'update',
+          edits: [{ field: 'left', type: 'stock', op: 'take', value: 4 }],
+        },
         { key: 'teapot', type: 'stock', op: 'take', amount: teapots },
       ],
       { idempotencyKey: id, w: 'all' },
@@ -192,4 +196,19 @@ test('a watch reports each new amount once, and no transfer', async () => {
   await store.delete('row');
   expect(await next()).toMatchObject({ ...change, isPresent: false });
   await items.return();
+});
+
+test("a member's status and metrics count the overdrafts of named spaces, also of unloaded ones", async () => {
+  const [store] = (await openCluster(1)) as [Store];
+  const space = await store.space('shop');
+  await space.stock('cup').add(1);
+  // The line of a holder that has spent a share twice.
+  await space.map('cup').field('~stock:1:ab-').counter().add(3);
+  await until(() => store.status().stock !== undefined);
+  await space.close();
+  await until(() => store.spaces.placement().local.loaded === 0);
+  expect((await clientOf(store).status()).stock).toEqual({ overdrawn: 1, unpaid: 1, stranded: 0, spaces: ['shop'] });
+  expect(await store.metrics()).toMatch(/^hearsay_stocks_unpaid 1$/m);
+  await clientOf(store).space('shop').stock('cup').delete();
+  await until(() => store.status().stock === undefined);
 });

@@ -73,7 +73,10 @@ describe('a stock field', () => {
     expect(low.get()).toBe(rows);
     expect(products.count({ where: { left: 2 } }).get()).toBe(1);
     await products.delete('pot');
-    expect([amounts, maps]).toEqual([[5, 2, 0], [5, 2, undefined]]);
+    expect([amounts, maps]).toEqual([
+      [5, 2, 0],
+      [5, 2, undefined],
+    ]);
   });
 
   test.each(['update', 'handle'])('starts anew, although an addition by %s has met the delete', async (way) => {
@@ -82,7 +85,9 @@ describe('a stock field', () => {
     await here.products.insert({ id: 'pot', left: 5 });
     await sync();
     void here.products.delete('pot');
-    void (way === 'update' ? there.products.update('pot', { left: { add: 2 } }) : there.products.stock('pot', 'left').add(2));
+    void (way === 'update'
+      ? there.products.update('pot', { left: { add: 2 } })
+      : there.products.stock('pot', 'left').add(2));
     await sync();
     expect([here.left(), here.products.problems.get()]).toEqual([undefined, []]);
     await here.products.insert({ id: 'pot', left: 1 });

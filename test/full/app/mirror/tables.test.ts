@@ -3,7 +3,15 @@ import { type } from 'arktype';
 import * as v from 'valibot';
 import { describe, expect, test } from 'vitest';
 import * as z from 'zod';
-import { collection, counter, defineCollection, field, set, stock, storedAs } from '../../../../src/app/collections/index.ts';
+import {
+  collection,
+  counter,
+  defineCollection,
+  field,
+  set,
+  stock,
+  storedAs,
+} from '../../../../src/app/collections/index.ts';
 import { mirror, type MirrorOptions } from '../../../../src/app/mirror/index.ts';
 import type { Store, Value } from '../../../../src/index.ts';
 import { eventually } from '../../../support/eventually.ts';
@@ -43,7 +51,9 @@ describe.skipIf(!hasPostgres)('the tables of a mirror', () => {
     await copy({ collections: [products] });
     expect(await columnsOf(sql, 'products')).toMatchObject({ left: 'bigint' });
     expect(await sql('SELECT "left"::int, _more FROM hearsay.products')).toEqual([{ left: 3, _more: null }]);
-    expect(await sql('SELECT key, type, value FROM hearsay.other_keys')).toEqual([{ key: 'pot', type: 'stock', value: 3 }]);
+    expect(await sql('SELECT key, type, value FROM hearsay.other_keys')).toEqual([
+      { key: 'pot', type: 'stock', value: 3 },
+    ]);
   });
 
   test('rows, other keys, deletes and deleted spaces arrive while it runs', async () => {
