@@ -24,6 +24,7 @@ import { leaderChannel } from './tabs.ts';
 import { writtenKeyOf } from './written-mark.ts';
 import { type Flushable, flushUnlessStalled } from './stalled-flush.ts';
 import type { TabWork } from './tab-work.ts';
+import { StockIndex } from '../core/replica/stock/stock-index.ts';
 
 /** See `TabCoordinator`. */
 interface Tabs extends Flushable {
@@ -33,6 +34,7 @@ interface Tabs extends Flushable {
   readonly spaces: Pick<SpacesOfTab, 'flush'> | undefined;
   readonly work: TabWork | undefined;
   abandonIfSent(): Promise<void>;
+  returnShares(): Promise<unknown>;
   abandon(isErased?: boolean): void;
 }
 
@@ -47,6 +49,7 @@ export async function destroyPage(tabs: Tabs, name: string, { isForced }: Destro
   const spaces = new OwnSpaces(name, tabs.status().signIn?.user);
   try {
     if (isForced !== true && !context.isDestroyed) await abandonIfSent(tabs, name, spaces);
+    else if (!context.isDestroyed) await tryReturningShares(tabs);
   } catch (error) {
     // The leader's answer is to close the store in all tabs.
     if (!context.isDestroyed) throw error;
@@ -62,6 +65,18 @@ export async function destroyPage(tabs: Tabs, name: string, { isForced }: Destro
     await eraseSpaces();
     tabs.abandon(true);
   });
+}
+
+/** It gives up on a leader that does not answer. */
+async function tryReturningShares(tabs: Tabs): Promise<void> {
+  const { state, failure, links, device } = tabs.status();
+  const store = tabs.host.context.observed?.engine.store;
+  if (state !== 'open' || failure !== null || links.length === 0 || store === undefined) return;
+  if (!device?.spaces && !new StockIndex(store).isUsed) return;
+  let isPending = true;
+  const end = (): unknown => (isPending = false);
+  tabs.returnShares().then(end, end);
+  await waitForUpload(() => isPending);
 }
 
 async function abandonIfSent(tabs: Tabs, name: string, spaces: OwnSpaces): Promise<void> {

@@ -70,6 +70,7 @@ export interface LeadingParts {
   readonly abandon: () => void;
   /** See `SpacesOfTab.answer`. */
   readonly answerSpaces: (method: string, values: readonly unknown[], options: SyncedOptions) => Promise<unknown>;
+  readonly returnSpaceShares: () => Promise<number> | undefined;
   /** See `SpacesOfTab.countUnsent`. Undefined if the store has no named spaces. */
   readonly countSpaces: () => Promise<() => number> | undefined;
 }
@@ -125,6 +126,7 @@ export class Leading {
       give: mergeOptions,
       renewToken,
       destroy: this.destroy,
+      returnShares: this.returnShares,
       spaces,
     };
     parts.store.on('spaceLost', (space) => this.#send({ type: 'spaceLost', space }));
@@ -233,12 +235,20 @@ export class Leading {
     await unlessStalled(storage.stall, removed);
   }
 
+  /** Gives the device's shares of stocks to members. Resolves with the number of stocks in named spaces that still have one. */
+  readonly returnShares = async (): Promise<number> => {
+    const { host, returnSpaceShares } = this.#parts;
+    return (await Promise.all([host.stocks.returnAll(), returnSpaceShares()]))[1] ?? 0;
+  };
+
   /** Abandons the store unless that would lose a write. No write is accepted between the check and the end. */
   readonly destroy = async (): Promise<void> => {
-    const { checkAllSent } = await import('./seal.ts');
+    const { checkAllSent, checkReturned } = await import('./seal.ts');
     await this.recover();
+    const heldInSpaces = await this.returnShares();
     const countInSpaces = await this.#parts.countSpaces();
     checkAllSent(this.#parts.node, countInSpaces?.());
+    checkReturned(this.#parts.host.stocks.heldCount + heldInSpaces);
     this.#parts.abandon();
   };
 

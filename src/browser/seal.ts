@@ -10,7 +10,7 @@ import { check } from '../platform/system/checks.ts';
 import { browserPrimitives } from './primitives.ts';
 
 export { SignIn, userOf } from '../runtime/leaves/sign-in.ts';
-export { checkAllSent, destroyStore } from '../api/store/destroying.ts';
+export { checkAllSent, checkReturned, destroyStore } from '../api/store/destroying.ts';
 export { destroyPage, guardViews } from './erase.ts';
 export { invitedToken } from './invitation.ts';
 export { TokenRelay } from './token-relay.ts';

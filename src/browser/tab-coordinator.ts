@@ -369,6 +369,10 @@ export class TabCoordinator {
     return this.onLeader(() => (this.#location.here as Term).leading.destroy(), 'destroy');
   }
 
+  returnShares(): Promise<unknown> {
+    return this.onLeader(() => (this.#location.here as Term).leading.returnShares(), 'returnShares');
+  }
+
   /** Makes all tabs close and forget the store. Call it again, with `isErased`, once the disk is clear. */
   abandon(isErased?: boolean): void {
     this.#termination.destroy(isErased);

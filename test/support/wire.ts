@@ -65,6 +65,13 @@ export class WireNode {
       },
       write: (edits) => replica.write(edits, world.now()),
       nowMs: () => world.now().wallMs,
+      stocks: {
+        get holder() {
+          return replica.node;
+        },
+        receiver: () => replica.stocks.receiver(),
+        isFenced: (map) => replica.stocks.isFenced(map),
+      },
     });
   }
 

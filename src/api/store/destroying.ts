@@ -8,6 +8,7 @@ import { FINAL, LACKING, WITHHELD, WITHHELD_END } from '../../core/replica/outco
 import type { SpaceContext } from './space/context.ts';
 import { REFUSED, UNLISTED } from '../../core/replica/outcomes/stored-refusals.ts';
 import type { DeviceStatus } from '../types/device.ts';
+import type { LocalStocks } from './space/local-stocks.ts';
 
 export interface DestroyOptions {
   /** Also discards the writes and files that no member has, including refused and withheld ones. Default: false. */
@@ -23,6 +24,8 @@ export interface DestroyedSpaces {
   count(): Promise<void>;
   /** Their unsent, withheld and refused writes. A space that cannot be read counts as one. */
   unsavedCount(): number;
+  /** Gives their shares of stocks to members. Resolves with the number of stocks for which that has failed. */
+  returnShares(): Promise<number>;
   /** Makes them refuse writes and read as empty. */
   abandon(): void;
 }
@@ -31,6 +34,7 @@ export interface DestroyParts {
   readonly config: Config;
   readonly node: Node;
   readonly context: SpaceContext;
+  readonly stocks: LocalStocks;
   readonly spaces?: DestroyedSpaces | undefined;
   /** Closes the store. Never rejects, because a failed last commit does not matter. */
   readonly shut: () => Promise<void>;
@@ -65,6 +69,13 @@ export function checkSent(count = 0): void {
   throw new HearsayError('WritesUnsent', text, { count });
 }
 
+/** Throws `WritesUnsent` unless the device has a share of no stock. */
+export function checkReturned(count: number): void {
+  if (count === 0) return;
+  const text = `This device has a share of ${count} stocks, and no member to return it to. Connect, or set isForced.`;
+  throw new HearsayError('WritesUnsent', text, { count, stocks: count });
+}
+
 /** Like `checkSent`, for a node's writes. That includes those that were handed back and that the app has not dismissed. */
 export function checkAllSent(node: Node, others = 0): void {
   const { store } = node.subject().engine;
@@ -84,7 +95,7 @@ export function refuseClosed(): never {
 
 /** For a store that no other tab shares. `erase` removes its files. */
 export async function destroyStore(
-  { config: { role, storage }, node, context, spaces, shut, erased }: DestroyParts,
+  { config: { role, storage }, node, context, stocks, spaces, shut, erased }: DestroyParts,
   { isForced }: DestroyOptions,
   erase?: () => Promise<void>,
 ): Promise<void> {
@@ -92,6 +103,7 @@ export async function destroyStore(
   check('storage', '(an object)', storage === null || storage === 'memory', "'memory' or omitted for destroy()");
   // A store that has failed can be destroyed too.
   await node.flush().catch(() => {});
+  const [, heldInSpaces = 0] = await Promise.all([stocks.returnAll(), spaces?.returnShares()]);
   if (isForced !== true) {
     spaces?.flush();
     const unsentCount = (): number => spaces?.status().unsent ?? node.unsentCount() + context.unwritten.count;
@@ -101,6 +113,7 @@ export async function destroyStore(
   if (!context.isDestroyed) {
     if (node.state.startsWith('clos')) refuseClosed();
     if (isForced !== true) checkAllSent(node, (spaces?.unsavedCount() ?? 0) + context.unwritten.count);
+    if (isForced !== true) checkReturned(stocks.heldCount + heldInSpaces);
     void shut();
     spaces?.abandon();
     context.showEmpty();

@@ -264,7 +264,7 @@ class LocalStore implements StoreBackend {
     context.unwritten.write();
     const shut = (): Promise<void> => closing.discard();
     await this.#services.destroy(
-      { config, node, context, shut, erased: () => emitter.emitSafely('destroyed') },
+      { config, node, context, stocks: this.space.host.stocks, shut, erased: () => emitter.emitSafely('destroyed') },
       options,
     );
   }

@@ -265,7 +265,8 @@ export class Store extends SpaceApi {
    * it when the user signs out. Afterwards, handles and live values read as empty. Members keep their copies.
    *
    * Throws `WritesUnsent`, and changes nothing, while a write or a file is on no member, unless `isForced` is set. That
-   * includes refused and withheld ones until they are dismissed. While online, it first waits up to 3 s for the upload. Also
+   * includes refused and withheld ones until they are dismissed. While online, it first returns the device's shares of stocks,
+   * and waits up to 3 s for the upload. Offline, a share counts as an unsent write. Also
    * throws `InvalidOption` for a member or a `Storage` of your own, `StorageClosed` after `close`, and `StorageFailed`;
    * after that error, call it again.
    */

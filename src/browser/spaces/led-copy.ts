@@ -74,6 +74,10 @@ export class LedCopy implements Loaded {
     return this.#copy.isUsable && this.#copy.api.status().space?.state === 'connected';
   }
 
+  get stocks(): Loaded['stocks'] {
+    return this.#copy.tabs.store === null ? undefined : this.#copy.connected?.stocks;
+  }
+
   get isReady(): boolean {
     return this.#copy.space.isReady;
   }

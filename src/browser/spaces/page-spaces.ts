@@ -248,6 +248,10 @@ export class PageSpaces implements SpacesOfTab {
     }
   }
 
+  returnShares(home: SpacesHome): Promise<number> | undefined {
+    return this.#leaders.get(home)?.leader.device.returnShares();
+  }
+
   async countUnsent(home: SpacesHome): Promise<() => number> {
     const device = this.#leaders.get(home)?.leader.device;
     await device?.count();

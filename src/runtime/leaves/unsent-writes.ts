@@ -18,6 +18,7 @@ import type { Actor, Dot } from '../../../crdts/dot.ts';
 import { type Engine, isCorruptionError } from '../../../crdts/engine.ts';
 import { SYSTEM } from '../../../crdts/path.ts';
 import type { OrderedStore } from '../../../crdts/store.ts';
+import { isTransferPath } from '../../../crdts/stock-path.ts';
 
 /** In the key space of a leaf's own state (sync/key-spaces.ts). Versions that do not know this key ignore it. */
 export const UNSENT_KEY = 'h\0\0u';
@@ -93,14 +94,14 @@ export class UnsentWrites {
     this.add(dots, dotCountOf(dots));
   }
 
-  /** Returns the `dots` that this leaf wrote to user keys and still holds. */
+  /** Returns the `dots` that this leaf wrote to user keys and still holds. Returning a share of a stock is not the user's write. */
   writtenAmong(dots: Clock): Clock {
     const [own, found] = [new Clock(), new Clock()];
     dots.forEach((actor, from, to) => this.#isOwn(actor) && own.add(actor, from, to));
     try {
       while (!own.isEmpty)
         for (const { actor, n, path } of this.#engine.walk(own, WALK_DOTS))
-          if (!path.startsWith(SYSTEM)) found.add(actor, n);
+          if (!path.startsWith(SYSTEM) && !isTransferPath(path)) found.add(actor, n);
     } catch (error) {
       if (!isCorruptionError(error)) throw error;
       found.addAll(own);

@@ -217,6 +217,10 @@ export class ConnectedSpace implements Loaded, SharedCopy {
     return this.#tallier.read(this.#isDeleted ? 'deleted' : isLost ? 'lost' : 'held');
   }
 
+  get stocks(): Loaded['stocks'] {
+    return this.space.host.stocks;
+  }
+
   get isConnected(): boolean {
     return this.space.node.hasMember;
   }
@@ -256,6 +260,8 @@ export class ConnectedSpace implements Loaded, SharedCopy {
     const { space } = this;
     // Listeners may still write.
     space.closing.announce();
+    const returning = space.returnShares();
+    if (returning) await returning;
     if (!space.context.isDestroyed) this.failure ??= this.error ?? closedError(this.name);
     space.node.stopWriting();
     await space.node.flushUnlessStalled().catch(() => {});

@@ -14,7 +14,7 @@ import type { SignIn } from '../../../runtime/leaves/sign-in.ts';
 import { listedIn } from '../../../runtime/leaves/space-list.ts';
 import type { SharedNetwork } from '../../../runtime/spaces/leaves/shared-network.ts';
 import type { Device, DeviceSpace, DeviceStatus, DropOptions } from '../../types/device.ts';
-import { checkSent, type DestroyedSpaces, waitForUpload } from '../destroying.ts';
+import { checkReturned, checkSent, type DestroyedSpaces, waitForUpload } from '../destroying.ts';
 import { failureStatusOf, type LocalSpace } from '../space/local-space.ts';
 import { Background } from './background.ts';
 import { entryOf } from './entries.ts';
@@ -59,6 +59,10 @@ export class DeviceSpaces<Space extends Loaded> implements Device, DestroyedSpac
     home.attach({
       status: () => ({ device: this.status() }),
       moved: (isWatched) => this.#moved(isWatched),
+      returnShares: () => {
+        const returns = Array.from(this.loaded()).flatMap(({ stocks }) => stocks?.returnAll() ?? []);
+        return returns.length > 0 ? Promise.all(returns) : undefined;
+      },
       close: () => this.#close(),
     });
     home.emitter.on('stopped', () => {
@@ -259,7 +263,9 @@ export class DeviceSpaces<Space extends Loaded> implements Device, DestroyedSpac
     this.#home.checkOpen();
     const slot = this.#slots.get(name);
     const busyCount = (): number => Number(this.#busyInTabs.includes(name));
+    const heldCount = slot?.mayHaveShares === true ? await this.#returnSharesIn(name) : 0;
     if (isForced !== true) {
+      checkReturned(heldCount);
       slot?.loaded?.flush();
       const isOnline = (): boolean => this.#home.node.hasMember && slot?.loaded?.stall === undefined;
       await waitForUpload(() => isOnline() && (slot?.tally?.unsent ?? 0) + busyCount() > 0);
@@ -279,6 +285,26 @@ export class DeviceSpaces<Space extends Loaded> implements Device, DestroyedSpac
       }
       await slot.erase();
     });
+  }
+
+  async returnShares(): Promise<number> {
+    let heldCount = 0;
+    for (const { name, mayHaveShares } of this.#present) if (mayHaveShares) heldCount += await this.#returnSharesIn(name);
+    return heldCount;
+  }
+
+  /** Resolves with the number of stocks whose shares are still here. A space that cannot be loaded counts as one. */
+  async #returnSharesIn(name: string): Promise<number> {
+    const retained = await this.retain(name).catch(() => undefined);
+    if (retained === undefined) return 1;
+    const { loaded, release } = retained;
+    try {
+      await waitForUpload(() => this.#home.node.hasMember && !loaded.isConnected);
+      await loaded.stocks?.returnAll();
+      return loaded.stocks?.heldCount ?? 0;
+    } finally {
+      release();
+    }
   }
 
   /** Resolves when every space that can be read has a tally, and those that are closing have closed. */

@@ -15,6 +15,8 @@ export interface Entry {
   readonly tally?: Tally | undefined;
   /** What the token said about the space when it was last loaded. Another token may have to evict data. */
   readonly rights?: string | undefined;
+  /** The device had a share of a stock in it when it was last loaded. */
+  readonly hasShares?: true;
   /** The space is being removed, and its storage may be incomplete. */
   readonly isErasing?: true;
 }

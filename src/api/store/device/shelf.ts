@@ -1,6 +1,7 @@
 /** What `DeviceSpaces` needs from its platform: a place for each named space, and a way to load it. */
 import type { HearsayError } from '../../../../crdts/error.ts';
 import type { Tally } from '../../types/device.ts';
+import type { LocalStocks } from '../space/local-stocks.ts';
 
 /** A space in memory, which syncs for as long as it is loaded. */
 export interface Loaded {
@@ -12,6 +13,8 @@ export interface Loaded {
   readonly error?: HearsayError | undefined;
   /** Why its commits wait, if they do (platform/storage/stall.ts). */
   readonly stall?: HearsayError | undefined;
+  /** Undefined while another tab has the space open. */
+  readonly stocks?: Pick<LocalStocks, 'heldCount' | 'returnAll'> | undefined;
   /** Undefined if it has failed. It must not be too low at any time. */
   tally(): Tally | undefined;
   /** Makes open documents write their buffered changes. */

@@ -69,6 +69,12 @@ export class Slot<Space extends Loaded> {
     return this.#stepCount > 0;
   }
 
+  /** Whether the device may have a share of a stock in it. */
+  get mayHaveShares(): boolean {
+    if (this.loaded !== undefined) return (this.loaded.stocks?.heldCount ?? 0) > 0;
+    return this.#entry?.hasShares === true;
+  }
+
   get isErasing(): boolean {
     return this.#entry?.isErasing === true;
   }
@@ -110,7 +116,7 @@ export class Slot<Space extends Loaded> {
     this.loadedMs = performance.now();
     try {
       home.checkOpen();
-      await this.#save({});
+      await this.#save(this.mayHaveShares ? { hasShares: true } : {});
       this.isPresent = true;
       this.loaded = await shelf.load(this.name, () => this.#observe());
     } catch (cause) {
@@ -144,6 +150,7 @@ export class Slot<Space extends Loaded> {
     // A token that arrives while the space is closing has not been applied.
     const rights = this.#parts.rightsIn(this.name);
     const doubtCount = this.#doubtCount;
+    const shares = this.mayHaveShares && { hasShares: true as const };
     const tally = await loaded.close();
     this.#observe();
     this.loaded = undefined;
@@ -152,7 +159,7 @@ export class Slot<Space extends Loaded> {
     // A closing space takes in no more writes, so its tally lacks those that were found meanwhile.
     else if (this.#doubtCount !== doubtCount) this.doubt();
     else if (tally.state !== 'held' && totalOf(tally) === 0) return this.erase();
-    else await this.#save({ tally, rights });
+    else await this.#save({ tally, rights, ...shares });
     this.rightsChanged();
   }
 

@@ -397,7 +397,16 @@ export class LocalSpace implements SpaceBackend {
     this.emitter.emitSafely('closing');
   }
 
+  /** A leaf without a disk loses its shares of stocks when it closes. Returns undefined if it has none to return. */
+  returnShares(): Promise<unknown> | undefined {
+    if (this.config.storage !== 'memory' || this.config.role !== 'leaf') return undefined;
+    const returns = [this.host.stocks.returnAll(), ...this.#features.map((feature) => feature.returnShares?.())];
+    return returns.some(Boolean) ? Promise.all(returns.flatMap((each) => each ?? [])) : undefined;
+  }
+
   async #close(): Promise<void> {
+    const returning = this.returnShares();
+    if (returning) await returning;
     this.node.stopWriting();
     this.#stop(null);
     const closeSpace = async (): Promise<void> => {

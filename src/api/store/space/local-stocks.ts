@@ -125,7 +125,7 @@ export class LocalStocks implements SpaceStocks {
 
   /** The number of stocks in which a leaf has a share. */
   get heldCount(): number {
-    return this.#node.state === 'open' && !this.keeper.isResident ? this.keeper.held().length : 0;
+    return this.#node.state === 'open' ? this.keeper.held().length : 0;
   }
 
   /**
@@ -134,8 +134,7 @@ export class LocalStocks implements SpaceStocks {
    */
   returnAll(): Promise<void> | undefined {
     const node = this.#node;
-    const isLeaf = node.state === 'open' && node.subject().identity.self.role === 'leaf';
-    const returns = isLeaf ? this.keeper.held().map((map) => this.keeper.handOver(map)) : [];
+    const returns = node.state === 'open' ? this.keeper.held().map((map) => this.keeper.handOver(map)) : [];
     return returns.some((edits) => edits.length > 0) ? this.#send(returns).catch(() => {}) : undefined;
   }
 

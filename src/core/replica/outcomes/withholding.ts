@@ -29,6 +29,7 @@ import type { Link } from '../../sync/link.ts';
 import { type History, WITHHELD_PATH } from '../../sync/upload/history.ts';
 import { encodeClock } from '../../sync/wire-clock.ts';
 import { noteWithheld } from './stored-refusals.ts';
+import { isTransferPath } from '../../../../crdts/stock-path.ts';
 
 /** Followed by a dot. The value is a state byte, the path, and a row with that dot's entry. */
 export const WITHHELD = 'h\0\0w';
@@ -83,7 +84,8 @@ export class Withholding {
     const { engine } = this.#core;
     return engine
       .walk(this.#ownAmong(dots), Number.POSITIVE_INFINITY)
-      .filter((dot) => !dot.path.startsWith(SYSTEM) && !isAllowed(dot.path) && keep(engine, dot, state))
+      .filter((dot) => !dot.path.startsWith(SYSTEM) && !isAllowed(dot.path))
+      .filter((dot) => isTransferPath(dot.path) || keep(engine, dot, state))
       .map(({ path }) => path);
   }
 

@@ -4,6 +4,8 @@
  *
  *     an upload (src/core/sync/upload/): whole batches, in order ─▶ judge.ts
  *     pushes and rounds: records in any order ─▶ held-records.ts ─▶ judge.ts
+ *
+ * A write to the ledger of a stock is judged even without rules (stocks.ts).
  */
 import { Clock, clockOf, type DotSet } from '../../../../crdts/clock.ts';
 import { type Path, SYSTEM } from '../../../../crdts/path.ts';
@@ -20,8 +22,11 @@ import { either, Judge, SURPLUS } from './judge.ts';
 import { isNote } from './notes.ts';
 import { PreJoinStates } from './pre-join.ts';
 import type { Unsettled } from './unsettled.ts';
+import { isLedgerPath } from '../../../../crdts/stock-path.ts';
 
 const NOTHING = new Clock();
+
+const isOfLedger = ({ path }: { readonly path: Path }): boolean => isLedgerPath(path);
 
 /** A reason for refusing a batch without asking the rules. */
 const SPLIT = 'The same batch changed data that this user may not write any more.';
@@ -40,6 +45,8 @@ export class LinkGate implements Gate {
   readonly #held: HeldRecords;
   /** The inquiry about the leaf's own events, and those that it covers. */
   #asked: { readonly events: Clock; readonly inquiry: number } | null = null;
+  /** The leaf has changed a ledger outside an upload. To find its batch, all records on this link are held from then on. */
+  #hasLedgerRecords = false;
 
   constructor(parts: GateParts) {
     const { core, link, evaluator } = parts;
@@ -52,7 +59,7 @@ export class LinkGate implements Gate {
   }
 
   get hasRules(): boolean {
-    return this.#judge.hasRules;
+    return this.#judge.hasRules || this.#hasLedgerRecords;
   }
 
   compared(): void {
@@ -101,7 +108,7 @@ export class LinkGate implements Gate {
       this.#parts.core.count('refused: split batch that another member may have');
       return holders;
     }
-    if (!this.hasRules && !isSplit && !isSurplus) {
+    if (!this.hasRules && !isSplit && !isSurplus && !records.some(isOfLedger)) {
       this.#joinAll(records, apply, covered);
       return null;
     }
@@ -136,6 +143,7 @@ export class LinkGate implements Gate {
   records(records: readonly SentRecord[], number: number, bytes: number, apply: Apply): void {
     const join = (): void => this.#joinAll(records, apply, this.#link.peer);
     if (this.#link.rights === null) return this.#parts.unsettled.around(this.#link, records, join);
+    this.#hasLedgerRecords ||= records.some(isOfLedger);
     if (!this.hasRules) return join();
     // The clock of a parked leaf is out of date.
     this.#parts.wake(this.#link);
@@ -157,6 +165,8 @@ export class LinkGate implements Gate {
 
   mayRemove(dead: Clock, isOwn: boolean): boolean {
     this.#preJoinStates.forgetStart();
+    for (const rest = dead.clone(); this.#link.rights !== null && !this.hasRules && !rest.isEmpty; )
+      this.#hasLedgerRecords = this.#parts.core.engine.walk(rest, 2_000).some(isOfLedger);
     return !this.hasRules || this.#held.mayRemove(dead, isOwn);
   }
 

@@ -29,6 +29,7 @@ import { READS_MAX } from './reader.ts';
 import type { Change, Refusal } from './rule.ts';
 import type { Restores } from './restores.ts';
 import { CORRECTION_TIME, except, type PreJoinState } from './values.ts';
+import { checkLedgers } from './stocks.ts';
 
 /**
  * Events that all members have lost may come again from their leaf, but nothing tells whether that device still exists.
@@ -210,6 +211,8 @@ export class Judge {
     if (reason !== undefined) return { path, key: nameAt(path, 0), reason };
     const forged = this.#forgedAmong(changes, batch)?.path;
     if (forged !== undefined) return { path: forged, key: nameAt(forged, 0), reason: UNKNOWN_ADDITIONS };
+    const overreach = checkLedgers(this.#core, this.#link.info?.node ?? '', changes);
+    if (overreach !== null) return overreach;
     const before = this.#evaluator.chargedReadCount;
     const refusal = this.#evaluateParts(changes, before + READS_MAX);
     this.#link.rewrites?.chargeReads(this.#evaluator.chargedReadCount - before);

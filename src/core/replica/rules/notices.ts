@@ -41,6 +41,7 @@ import { noticeAt, noticeIn, outlineOf, refusedAt } from '../outcomes/notice-rea
 import { NOTE_MS, type Write } from './notes.ts';
 import { reportedChanges, surplusOf, writeRecordNotice } from './record-notices.ts';
 import { type Change, type Refusal, writesOf } from './rule.ts';
+import { isTransferPath } from '../../../../crdts/stock-path.ts';
 
 /** Bytes of notices for all leaves. Each counts at least `NOTICE_BYTES_MIN`, which also limits their number. */
 const ALL_BYTES_MAX = 160 * 2 ** 20;
@@ -106,7 +107,8 @@ export class Notices {
     const batchRefusal = { reason: refusal.reason, atMs: this.#parts.wallMs(), batchSize: changes.length };
     const user = userOf(token);
     if (leaf.keepsRefusals) {
-      const records = recordsOf(changes, batchRefusal.atMs);
+      // The user has not asked for a share to be moved, and has lost nothing with it.
+      const records = recordsOf(changes.filter(({ path }) => !isTransferPath(path)), batchRefusal.atMs);
       const dots = clockOf(changes.flatMap(({ added }) => added));
       if (records.length > 0)
         this.#put(leaf.node, { ...batchRefusal, batchCount: 1, missingCount: 0, dots, records }, user);

@@ -11,7 +11,7 @@ import type { Value } from '../../../../crdts/value.ts';
 import type { Grant } from '../../cluster/grants.ts';
 import type { SpaceReader } from './reader.ts';
 
-/** A change of one register, counter, flag or set element, or of a document. */
+/** A change of one register, counter, flag or set element, or of a document or a stock. */
 export interface ProposedWrite {
   /** The writer's token, with its `user` and the app's own `claims`. Null if the writer has none. */
   readonly token: Grant | null;
@@ -20,16 +20,19 @@ export interface ProposedWrite {
   readonly key: string;
   /** The path through nested maps, outermost field first. Empty unless the key holds a map. */
   readonly fields: readonly string[];
-  readonly type: ParsedPath['type'] | 'document';
+  readonly type: ParsedPath['type'] | 'document' | 'stock';
   /** The element that is added or removed. Sets only. */
   readonly element?: Value;
   /**
-   * The value on this member: a register's value, a counter's sum, or true for a flag or element that is on. Undefined
+   * The value on this member: a register's value, a counter's sum, a stock's amount, or true for a flag or element that is on. Undefined
    * if there is none, and for a document.
    */
   readonly oldValue: Value | undefined;
   /** The value written. Undefined for a delete, and for a document. */
   readonly newValue: Value | undefined;
+  /** Stocks only: what the batch adds and takes. Rules are not asked about moving shares. */
+  readonly added?: number;
+  readonly taken?: number;
   /** The wall clock time at which the value expires, if it has a time to live. */
   readonly expiresMs?: number;
   /**
@@ -38,6 +41,8 @@ export interface ProposedWrite {
    */
   readonly isRestore?: true;
 }
+
+type RecordWrite = ProposedWrite & { readonly type: ParsedPath['type'] | 'document' };
 
 /** Returns true to allow the write. Returns false, or the reason as text, to refuse it. It must be synchronous. */
 export type Rule = {
@@ -116,7 +121,7 @@ export interface Refusal {
 export const isCounter = (path: Path): boolean => path.endsWith('\0c') && parsePath(path).type === 'counter';
 
 /** Returns one write for each added value, because a value that loses against a concurrent one can be read too. */
-export function writesOf({ path, before, after, added }: Change, token: Grant | null, nowMs: number): ProposedWrite[] {
+export function writesOf({ path, before, after, added }: Change, token: Grant | null, nowMs: number): RecordWrite[] {
   const place = { token, ...parsePath(path) };
   if (documentsAt(path) !== null && place.fields.length > 0)
     return [
@@ -126,7 +131,7 @@ export function writesOf({ path, before, after, added }: Change, token: Grant | 
   const isRegister = place.type === 'register';
   const oldValue = isRegister ? registerValue(before, nowMs) : isOn(before, nowMs) || undefined;
   const values = liveEntries(added, 0);
-  const writes: ProposedWrite[] = values.map((entry) => ({
+  const writes: RecordWrite[] = values.map((entry) => ({
     ...place,
     oldValue,
     newValue: isRegister ? decodeValue(entry.body) : isOn([entry], 0) || undefined,

@@ -46,6 +46,8 @@ import {
 import { Restores } from './restores.ts';
 import { Unsettled } from './unsettled.ts';
 import { type AddAll, except, type PreJoinState, ValueCorrections } from './values.ts';
+import { isTransferPath, stockRecordAt } from '../../../../crdts/stock-path.ts';
+import { stockWrites } from './stocks.ts';
 
 /** Longer reasons are cut. */
 const REASON_CHARACTERS_MAX = 500;
@@ -227,7 +229,8 @@ export class Rules {
     leaf: string | undefined,
     earlier: readonly Change[],
   ): Refusal | null {
-    if (submitted[0] === undefined) return null;
+    const first = submitted.find(isAsked);
+    if (first === undefined) return null;
     const changes = submitted.map((each) =>
       this.hasNotes && isCounter(each.path) ? this.#counters.settled(each) : each,
     );
@@ -236,9 +239,9 @@ export class Rules {
     const reader = readerOf(stored, () => recordsAfter(changes), this.#parts.now().wallMs, tally);
     const isOwn = (entry: Entry): boolean =>
       this.#core.identity.nodeOf((this.originalOf(entry) ?? entry).actor) === leaf;
-    let { path } = submitted[0];
+    let { path } = first;
     const restoreOf = this.restores?.in(changes, token, reader);
-    const batch = { token, space: this.#core.space?.name, changes, reader, isOwn, restoreOf };
+    const batch = { token, space: this.#core.space?.name, changes: changes.filter(isAsked), reader, isOwn, restoreOf };
     this.#isEvaluating = true;
     try {
       for (const question of this.#questionsOf(batch)) {
@@ -269,10 +272,12 @@ export class Rules {
     const { changes, reader } = batch;
     const perRecord = this.#rules.filter((rule) => typeof rule === 'function');
     for (const change of perRecord.length === 0 ? [] : changes) {
-      for (const write of proposedWrites(change, batch)) {
+      for (const write of stockRecordAt(change.path) === null ? proposedWrites(change, batch) : []) {
         for (const rule of perRecord) yield { path: change.path, ask: () => rule(write, reader) };
       }
     }
+    for (const [path, write] of perRecord.length === 0 ? [] : stockWrites(batch))
+      for (const rule of perRecord) yield { path, ask: () => rule(write, reader) };
     for (const rule of this.#rules) if (typeof rule !== 'function') yield* questionsFrom(rule, batch);
   }
 
@@ -285,7 +290,7 @@ export class Rules {
   /** A batch that does not grow is always allowed, so that a user can make room. */
   #checkQuota(changes: readonly Change[], token: Grant, quota: number): Refusal | null {
     let growth = 0;
-    for (const { path, before, after } of changes) growth += bytesOf(path, after) - bytesOf(path, before);
+    for (const { path, before, after } of changes.filter(isAsked)) growth += bytesOf(path, after) - bytesOf(path, before);
     if (growth <= 0 || this.#usage.of(token, quota) + growth <= quota) return null;
     const [{ path }] = changes as [Change];
     return { path, key: nameAt(path, 0), reason: `The quota of ${quota} bytes would be exceeded. Delete some data.` };
@@ -399,6 +404,9 @@ export class Rules {
     return this.#notes.reissueAt(entry)?.original;
   }
 }
+
+/** Moving a share changes no amount, and a refusal would strand it on the device. */
+const isAsked = ({ path }: Change): boolean => !isTransferPath(path);
 
 const recordsAfter = (changes: readonly Change[]): PathEntries[] => changes.map(({ path, after }) => [path, after]);
 

@@ -12,7 +12,7 @@
  * Known limit: a rolled-back or cloned disk cannot know that before it meets a peer.
  */
 import { gapsIn } from '../../../../crdts/clock.ts';
-import type { Edit } from '../../../../crdts/engine.ts';
+import { type Edit, isCorruptionError } from '../../../../crdts/engine.ts';
 import type { Path } from '../../../../crdts/path.ts';
 import type { StoredRecord } from '../../../../crdts/record.ts';
 import type { Ledger } from '../../../../crdts/stock-ledger.ts';
@@ -105,7 +105,14 @@ export class Keeper {
   held(): Path[] {
     const shares = this.#shares;
     const all = shares.index.isUsed ? shares.index.page('', Number.MAX_SAFE_INTEGER) : [];
-    return all.filter((map) => shares.mayWrite(map) && shares.ledgerOf(map).isHeldBy(this.holder));
+    return all.filter((map) => {
+      try {
+        return shares.mayWrite(map) && shares.ledgerOf(map).isHeldBy(this.holder);
+      } catch (error) {
+        if (isCorruptionError(error)) return false;
+        throw error;
+      }
+    });
   }
 
   /** Returns the edits that give this replica's share to a linked member. There are none without such a member. */
@@ -145,6 +152,8 @@ export class Keeper {
     shares.changed(map, path);
     if (role === 'leaf' && !this.#core.isHeldHere(path)) return shares.index.delete(map);
     if (role === 'leaf' && line !== null && line.writer !== this.holder && line.other !== this.holder) return;
+    // A leaf drops a record with a withheld write, and fetches it again.
+    if (line !== null && after.entries.length === 0 && before.entries.some(({ kind }) => kind === 'live')) this.lost();
     this.#changeCount++;
     this.#schedule(map);
     if (line === null || before.entries.length > 0 || !shares.index.add(map)) return;

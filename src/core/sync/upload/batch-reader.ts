@@ -15,7 +15,7 @@
  */
 import { Clock, dotsOf } from '../../../../crdts/clock.ts';
 import type { Dot } from '../../../../crdts/dot.ts';
-import type { Path } from '../../../../crdts/path.ts';
+import { endOfPrefix, type Path } from '../../../../crdts/path.ts';
 import { type Entry, entryOf, type StoredRecord, type SentRecord } from '../../../../crdts/record.ts';
 import { isEntered } from '../../../../crdts/timestamp.ts';
 import type { Core } from '../core.ts';
@@ -24,6 +24,7 @@ import { omitted, type Outbox } from '../outbox.ts';
 import { isBelow } from '../watermarks.ts';
 import type { Batch } from './format.ts';
 import { type History, type Replaced, WITHHELD_PATH } from './history.ts';
+import { isLedgerPath, stockPrefix, stockRecordAt } from '../../../../crdts/stock-path.ts';
 
 /** Events read for one message, unless a single batch has more: about 20 ms. */
 const EVENTS_MAX = 4_096;
@@ -40,6 +41,9 @@ interface Event {
   readonly entry: Entry;
   readonly replaced: Replaced | null;
 }
+
+/** A member judges such a batch even without rules, so it is not merged with others. */
+const isOfLedger = ({ path }: Event): boolean => isLedgerPath(path);
 
 export class BatchReader {
   /** The first event that is not part of a returned batch, or the position after the last. */
@@ -90,7 +94,7 @@ export class BatchReader {
     const events = this.#eventsFrom(first);
     if (events === null) return 'gap';
     const isSplit = events.some((event) => !this.#maySend(event));
-    if (mergedBytes > 0 && !isSplit && this.#history.dependencies.of(first) === undefined)
+    if (mergedBytes > 0 && !isSplit && !events.some(isOfLedger) && this.#history.dependencies.of(first) === undefined)
       this.#merge(events, mergedBytes);
     const { actor, n: from } = first;
     const to = Math.max(events.at(-1)?.entry.n ?? 0, this.dropped.max(actor));
@@ -107,8 +111,22 @@ export class BatchReader {
       if (record === null) return 'gap';
       records.push(record);
     }
+    for (const map of new Set([...byPath.keys()].flatMap((path) => stockRecordAt(path)?.map ?? [])))
+      records.push(...this.#giftsIn(map));
     this.position = { actor, n: to + 1 };
     return { actor, from, to, isSplit, records };
+  }
+
+  /** The lines that gave this leaf its share, if the peer lacks them. A take must not wait for a giver that is cut off. */
+  *#giftsIn(map: Path): Generator<SentRecord> {
+    const { engine, identity } = this.#core;
+    const start = stockPrefix(map);
+    for (const [path, { entries }] of engine.records(start, endOfPrefix(start))) {
+      const line = stockRecordAt(path)?.line;
+      if (line?.other !== identity.node || line.sign === '<' || line.writer === identity.node) continue;
+      const record = entries.some((entry) => !this.#link.peer.has(entry.actor, entry.n)) && this.#recordOf(path, []);
+      if (record) yield record;
+    }
   }
 
   #isLacking({ actor, n }: Dot): boolean {
@@ -221,7 +239,7 @@ export class BatchReader {
       if (this.#history.dependencies.of({ actor, n: n + 1 }) !== undefined) return;
       const batch = this.#eventsFrom({ actor, n: n + 1 }) ?? [];
       count(batch);
-      if (batch.length === 0 || bytes > limit || !batch.every((event) => this.#maySend(event))) return;
+      if (batch.length === 0 || bytes > limit || batch.some(isOfLedger) || !batch.every((event) => this.#maySend(event))) return;
       for (const event of batch) events.push(event);
     }
   }

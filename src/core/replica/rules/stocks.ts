@@ -1,0 +1,83 @@
+/**
+ * A leaf's writes to stocks (crdts/stock-ledger.ts). A member checks them with or without write rules.
+ *
+ * Known limit: a leaf also forwards the lines of other holders, and a member cannot tell those from forged ones. It checks
+ * only that they grow and that their events belong to their writers. Refusing more could cancel a real sale.
+ */
+import { readStored } from '../../../../crdts/corruption.ts';
+import { nameAt, type Path } from '../../../../crdts/path.ts';
+import { Ledger, type LedgerSource } from '../../../../crdts/stock-ledger.ts';
+import { type Line, placeOfStock, stockRecordAt } from '../../../../crdts/stock-path.ts';
+import { chainOf, counterValue } from '../../../../crdts/types/counter.ts';
+import type { Core } from '../../sync/core.ts';
+import { endsChain } from './forwarded.ts';
+import type { Change, ProposedBatch, ProposedWrite, Refusal } from './rule.ts';
+
+const FOREIGN = "A device can write only its own lines of a stock's ledger.";
+const LOWERED = "The lines of a stock's ledger cannot be lowered or removed.";
+const RECLAIMED = 'Only a member can reclaim a share of a stock.';
+const BEYOND_SHARE = "The amount exceeds this device's share of the stock. An operator may have reclaimed that share.";
+
+/** Returns null if the changes of the leaf with this id keep to its own share. Throws `RecordDamaged`. */
+export function checkLedgers({ engine, identity }: Core, leaf: string, changes: readonly Change[]): Refusal | null {
+  const refusal = (path: Path, reason: string): Refusal => ({ path, key: nameAt(path, 0), reason });
+  const source: LedgerSource = {
+    *scan(start, end) {
+      for (const [path, { entries }] of engine.records(start, end)) yield [path, entries];
+    },
+  };
+  for (const [map, ofStock] of byStock(changes)) {
+    const spent: { readonly path: Path; readonly generation: number }[] = [];
+    for (const { change, line } of ofStock) {
+      if (line === null) continue;
+      const { path, added } = change;
+      if (isLowering(change)) return refusal(path, LOWERED);
+      if (added.some(({ actor }) => identity.nodeOf(actor) !== line.writer)) return refusal(path, FOREIGN);
+      if (line.writer !== leaf || line.sign === '+') continue;
+      if (line.sign === '<' || line.sign === '!') return refusal(path, RECLAIMED);
+      spent.push({ path, generation: line.generation });
+    }
+    if (spent.length === 0) continue;
+    const ledger = new Ledger(source, map);
+    for (const { change } of ofStock) ledger.update(change.path, change.after);
+    const overdrawn = spent.find(({ generation }) => ledger.balanceOf(leaf, generation) < 0n);
+    if (overdrawn !== undefined) return refusal(overdrawn.path, BEYOND_SHARE);
+  }
+  return null;
+}
+
+/** A tombstone counts even if it has no effect yet, because it may cancel later additions. */
+const isLowering = (change: Change): boolean =>
+  change.added.some((entry) => entry.kind !== 'live' || chainOf(entry).minus > 0) ||
+  endsChain(change) ||
+  growthOf(change) < 0n;
+
+const growthOf = ({ path, before, after }: Change): bigint =>
+  readStored(path, () => counterValue(after) - counterValue(before));
+
+function byStock(changes: readonly Change[]): Map<Path, { change: Change; line: Line | null }[]> {
+  const stocks = new Map<Path, { change: Change; line: Line | null }[]>();
+  for (const change of changes) {
+    const record = stockRecordAt(change.path);
+    if (record === null) continue;
+    const item = { change, line: record.line };
+    if (stocks.get(record.map)?.push(item) === undefined) stocks.set(record.map, [item]);
+  }
+  return stocks;
+}
+
+/** Yields one write for each stock that the batch adds to, takes from, creates or deletes, with one of its paths. */
+export function* stockWrites({ changes, reader, token, space, restoreOf }: ProposedBatch): Generator<[Path, ProposedWrite]> {
+  for (const [map, ofStock] of byStock(changes)) {
+    const [oldValue, newValue] = [reader, reader.after].map(({ records }) => {
+      const ledger = new Ledger(records, map);
+      return ledger.exists ? Number(ledger.amount) : undefined;
+    });
+    const sumOf = (sign: Line['sign']): number =>
+      ofStock.reduce((sum, { change, line }) => sum + (line?.sign === sign ? Number(growthOf(change)) : 0), 0);
+    const isRestore = ofStock.every(({ change }) => restoreOf?.(change.path)?.isExact);
+    const facts = { ...(space !== undefined && { space }), ...(isRestore && { isRestore: true as const }) };
+    const amounts = { oldValue, newValue, added: sumOf('+'), taken: sumOf('-') };
+    yield [ofStock[0]?.change.path ?? map, { token, ...placeOfStock(map), type: 'stock', ...amounts, ...facts }];
+  }
+}

@@ -1,0 +1,135 @@
+/** Stocks on running stores: waiting takes, rules, the end of a device, and named spaces that move. */
+import { expect, test } from 'vitest';
+import type { OpenOptions, ProposedWrite, Store } from '../../../../src/index.ts';
+import { allSettled, holdersOf, openCluster, openMember, PATIENT } from '../../../support/spaces.ts';
+import { afterEachTidy, codeOf, codeThrown, openStore, temporaryDir, until } from '../../../support/stores.ts';
+
+afterEachTidy();
+
+async function openLeaf(member: Store, options: OpenOptions = { storage: 'memory' }): Promise<Store> {
+  const leaf = await openStore({ role: 'leaf', join: [member.address as string], ...PATIENT, ...options });
+  await leaf.synced();
+  return leaf;
+}
+
+async function stockedMember(options: OpenOptions = {}): Promise<Store> {
+  const member = await openMember(options);
+  await member.batch(() => [member.stock('teapot').add(5), member.stock('cup').add(2)]);
+  return member;
+}
+
+test('an order is written with all its takes or not at all', async () => {
+  const member = await stockedMember();
+  const leaf = await openLeaf(member);
+  const order = (id: string, cups: number) => () => {
+    leaf.register(id).set(cups);
+    leaf.stock('teapot').take();
+    for (let at = 0; at < cups; at++) leaf.stock('cup').take();
+  };
+  expect(codeThrown(() => leaf.batch(order('o1', 1)))).toBe('ShareTooSmall');
+  await expect(leaf.withStock(order('o2', 3))).rejects.toMatchObject({ code: 'SoldOut', facts: { key: 'cup' } });
+  const { acknowledged } = await leaf.withStock(order('o3', 2), { w: 'one' });
+  expect([acknowledged, [...member.keys()]]).toEqual([[member.status().node], ['cup', 'o3', 'teapot']]);
+  await until(() => member.stock('teapot').share === 4);
+});
+
+test('concurrent takes of a leaf sell each item once', async () => {
+  const leaf = await openLeaf(await stockedMember());
+  const takes = Array.from({ length: 8 }, () => leaf.stock('teapot').take().then(() => 'sold', codeOf));
+  expect((await Promise.all(takes)).join()).toBe('sold,sold,sold,sold,sold,SoldOut,SoldOut,SoldOut');
+});
+
+test('a take with an operation id is not repeated, also if it took the last items', async () => {
+  const member = await stockedMember();
+  const view = (await openLeaf(member)).with({ operationId: 'once' });
+  const [first, second] = await Promise.all([view.stock('teapot').take(5), view.stock('teapot').take(5)]);
+  const later = [await view.stock('teapot').take(5), await view.batch(() => view.stock('teapot').take(5))];
+  expect([second, ...later].map(({ dots }) => dots)).toEqual([first.dots, first.dots, first.dots]);
+});
+
+test('a take names an unreachable holder, and an operator reclaims its share', async () => {
+  const member = await stockedMember();
+  const leaf = await openLeaf(member, { dir: temporaryDir(), name: 'till' });
+  await leaf.stock('teapot').reserve(3);
+  const { holder } = leaf.stock('teapot');
+  await expect(member.reclaimStock(holder)).rejects.toMatchObject({ code: 'MemberAlive' });
+  await leaf.close();
+  await until(() => member.status().links.length === 0);
+  await expect(member.stock('teapot').take(4)).rejects.toMatchObject({ code: 'ShareUnreachable', facts: { holders: [holder] } });
+  const { items, next } = await member.inspect().stocks({ limit: 1 });
+  const rest = await member.inspect().stocks({ after: next ?? '' });
+  expect([items[0]?.key, rest.next]).toEqual(['cup', null]);
+  expect(rest.items[0]?.shares).toContainEqual(expect.objectContaining({ name: 'till', state: 'unreachable', share: 3 }));
+  for (const dryRun of [true, false])
+    expect(await member.reclaimStock(holder, { dryRun })).toMatchObject({ amount: 3, stocks: [{ key: 'teapot' }] });
+  await member.stock('teapot').take(5);
+});
+
+test('a take that waits ends with its signal, its timeout and its store', async () => {
+  const member = await stockedMember();
+  const leaf = await openLeaf(member);
+  await member.close();
+  const controller = new AbortController();
+  const takes = [{ signal: controller.signal }, { timeoutMs: 1 }, {}].map((options) =>
+    leaf.with(options).stock('cup').take().catch(codeOf),
+  );
+  controller.abort({ code: 'aborted' });
+  await takes[1];
+  await leaf.close();
+  expect(await Promise.all(takes)).toEqual(['aborted', 'ShareUnreachable', 'StorageClosed']);
+});
+
+test('a rule sees one write for a take, refuses it with its order, and is not asked about shares', async () => {
+  const seen: ProposedWrite[] = [];
+  const member = await stockedMember({ validate: (write) => seen.push(write) > 0 && write.type !== 'stock' });
+  const leaf = await openLeaf(member);
+  const refused = leaf.withStock(() => [leaf.register('order').set(1), leaf.stock('teapot').take(2)], { w: 'one' });
+  await expect(refused).rejects.toMatchObject({ code: 'WriteRefused' });
+  await until(() => member.stock('teapot').share === 5);
+  expect(member.has('order')).toBe(false);
+  expect(seen).toMatchObject([{ key: 'order' }, { key: 'teapot', fields: [], oldValue: 5, newValue: 3, added: 0, taken: 2 }]);
+});
+
+test.each(['destroy', 'close'] as const)('a device returns its shares in all spaces at %s', async (end) => {
+  const [member] = (await openCluster(1)) as [Store];
+  const leaf = await openLeaf(member, end === 'close' ? { storage: 'memory' } : { dir: temporaryDir() });
+  const [there, here] = [await member.space('shop'), await leaf.space('shop')];
+  for (const place of [member, there]) await place.stock('teapot').add(5);
+  for (const place of [leaf, here]) await place.synced().then(() => place.stock('teapot').reserve(2));
+  if (end === 'destroy') await here.close();
+  await leaf[end]();
+  expect([member.stock('teapot').share, there.stock('teapot').share]).toEqual([5, 5]);
+});
+
+test('a device that is offline sells its reserved share after a restart, and does not sign out with the rest', async () => {
+  const member = await stockedMember();
+  const dir = temporaryDir();
+  const leaf = await openLeaf(member, { dir });
+  await leaf.stock('teapot').reserve(2);
+  await leaf.synced();
+  await Promise.all([leaf.close(), member.close()]);
+  const again = await openStore({ role: 'leaf', dir });
+  await expect(again.destroy()).rejects.toMatchObject({ code: 'WritesUnsent', facts: { stocks: 1 } });
+  await again.stock('teapot').take(2);
+  expect(again.stock('teapot').get()).toBe(3);
+});
+
+test('a member that does not hold a space takes from it, and one that leaves hands over its shares', async () => {
+  const stores = await openCluster(3, { copies: 2 });
+  const { holders, others } = holdersOf(stores, 'shop');
+  const [leaver, stayer, guest] = [...holders, ...others] as [Store, Store, Store];
+  const first = await leaver.space('shop');
+  await first.stock('teapot').add(10);
+  await until(() => first.stock('teapot').share === 5);
+  await first.close();
+  const visit = await guest.space('shop');
+  await visit.stock('teapot').take(2);
+  await visit.close();
+  const id = leaver.status().node;
+  await leaver.leave();
+  await allSettled([stayer, guest]);
+  const last = await stayer.space('shop');
+  await last.synced();
+  expect(last.stock('teapot').shares()).not.toHaveProperty(id);
+  await last.stock('teapot').take(8);
+});

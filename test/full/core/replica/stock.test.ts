@@ -1,0 +1,357 @@
+/** The keeper of stocks on real replicas with a manual clock: single situations, and a seeded simulation. */
+import { describe, expect, test } from 'vitest';
+import { MemoryStore } from '../../../../crdts/memory.ts';
+import { keyPrefix, typed } from '../../../../crdts/path.ts';
+import { linePath } from '../../../../crdts/stock-path.ts';
+import { addToCounter, resetCounter } from '../../../../crdts/types/counter.ts';
+import { setRegister } from '../../../../crdts/types/register.ts';
+import type { Edit } from '../../../../crdts/engine.ts';
+import type { Grant } from '../../../../src/core/cluster/grants.ts';
+import { decodeFrame, encodeMessage } from '../../../../src/core/protocol/codec.ts';
+import type { ReplicaOptions } from '../../../../src/core/replica/contract.ts';
+import { refusalsIn } from '../../../../src/core/replica/outcomes/stored-refusals.ts';
+import { Random } from '../../../../src/testing/kit/random.ts';
+import { type WireNode, World } from '../../../support/wire.ts';
+
+const TEAPOT = typed(keyPrefix('teapot'), 'map');
+const stockOf = (node: WireNode) => node.data.stock('teapot');
+
+class Shop extends World {
+  readonly members: WireNode[];
+  #lastId = 0;
+
+  constructor(count = 3) {
+    super();
+    this.members = Array.from({ length: count }, (_, at) => this.node(`m${at}`));
+    for (const { replica } of this.members) replica.admin.register(this.now());
+    this.members[0]?.replica.admin.standAlone(this.now());
+    this.mesh();
+    this.run(3_000);
+  }
+
+  at(index: number): WireNode {
+    return this.members[index] as WireNode;
+  }
+
+  link(a: WireNode, b: WireNode, grant?: Grant): void {
+    if (![...a.links.values()].includes(b)) this.connect(a, b, grant);
+  }
+
+  mesh(): void {
+    for (const [at, a] of this.members.entries()) for (const b of this.members.slice(0, at)) this.link(a, b);
+  }
+
+  isolate(node: WireNode): void {
+    for (const link of [...node.links.keys()]) this.cut(link);
+  }
+
+  leaf(member: WireNode, options: Partial<ReplicaOptions> = {}, grant?: Grant): WireNode {
+    const leaf = this.node(`l${this.nodes.length}`, { role: 'leaf', ...options });
+    leaf.replica.admin.register(this.now());
+    this.link(leaf, member, grant);
+    this.run(1_000);
+    return leaf;
+  }
+
+  stocked(amount: number): this {
+    stockOf(this.at(0)).add(amount);
+    this.run(2_000);
+    return this;
+  }
+
+  /** Begins a wait. The result polls it, and runs `use` once the share is there. */
+  want(node: WireNode, amount: number, use: () => unknown = () => stockOf(node).take(amount)): () => string | undefined {
+    const { wants } = node.replica.stocks;
+    const [id, now] = [String(++this.#lastId), this.now()];
+    const options = { sinceMs: now.wallMs, timeoutMs: 5_000, isReserving: false };
+    node.replica.withStocks(now, () => wants.begin(id, [{ map: TEAPOT, amount }], options, now));
+    let result: string | undefined;
+    return () => {
+      const outcome = result === undefined && wants.outcomeOf(id, this.now());
+      if (outcome === false) return result;
+      if (outcome === true) use();
+      wants.end(id);
+      return (result = outcome === true ? 'done' : outcome.code);
+    };
+  }
+
+  finish(...polls: (() => string | undefined)[]): (string | undefined)[] {
+    while (polls.map((poll) => poll()).includes(undefined)) this.run(20);
+    this.run(1_000);
+    return polls.map((poll) => poll());
+  }
+
+  reserve(node: WireNode, amount: number): unknown {
+    return this.finish(this.want(node, amount, () => node.replica.stocks.reserve(TEAPOT, amount)))[0];
+  }
+
+  claim(node: WireNode, holder: WireNode): () => string | undefined {
+    const { reclaims } = node.replica.stocks;
+    const id = holder.replica.node;
+    node.replica.withStocks(this.now(), () => reclaims.begin(id, this.monoMs + 5_000));
+    let result: string | undefined;
+    return () => {
+      const outcome = result === undefined && reclaims.outcomeOf(id);
+      if (outcome === false) return result;
+      if (outcome === true) node.replica.write(reclaims.editsFor(TEAPOT, id), this.now());
+      reclaims.end(id);
+      return (result = outcome === true ? 'done' : outcome.code);
+    };
+  }
+
+  get shares(): number[] {
+    return this.members.map((member) => stockOf(member).share);
+  }
+}
+
+function copyOf({ store }: WireNode): MemoryStore {
+  const copy = new MemoryStore();
+  for (const [key, value] of store.range('', '\u0100')) copy.put(key, value);
+  return copy;
+}
+
+describe('takes', () => {
+  test('three members that are cut off sell three teapots and no more', () => {
+    const shop = new Shop().stocked(3);
+    for (const member of shop.members) shop.isolate(member);
+    const takeAll = () => shop.finish(...shop.members.map((member) => shop.want(member, 1)));
+    expect([...takeAll(), ...takeAll()].join()).toBe('done,done,done,ShareUnreachable,ShareUnreachable,ShareUnreachable');
+    shop.mesh();
+    shop.run(1_000);
+    expect(takeAll()).toEqual(['SoldOut', 'SoldOut', 'SoldOut']);
+  });
+
+  test('of concurrent takes of all items, one succeeds and the others hear that they are sold out', () => {
+    const shop = new Shop().stocked(6);
+    const takers = [...shop.members, shop.leaf(shop.at(0)), shop.leaf(shop.at(1))];
+    const results = shop.finish(...takers.map((taker) => shop.want(taker, 6)));
+    expect(results.toSorted().join()).toBe('SoldOut,SoldOut,SoldOut,SoldOut,done');
+  });
+
+  test('a leaf with one link gets the shares of all members, and of the leaf of another', () => {
+    const shop = new Shop().stocked(9);
+    const [near, far] = [shop.leaf(shop.at(0)), shop.leaf(shop.at(2))];
+    expect([shop.reserve(far, 2), stockOf(far).share]).toEqual(['done', 2]);
+    expect(shop.finish(shop.want(near, 9))).toEqual(['done']);
+  });
+
+  test('a leaf returns what it fetched for a take that failed, and adds to the share of a member', () => {
+    const shop = new Shop().stocked(9);
+    const leaf = shop.leaf(shop.at(0));
+    shop.isolate(shop.at(2));
+    expect(shop.finish(shop.want(leaf, 8))).toEqual(['ShareUnreachable']);
+    stockOf(leaf).add(4);
+    expect([stockOf(leaf).share, stockOf(leaf).get()]).toEqual([0, 13]);
+  });
+
+  test('a holder that is silent does not keep a take from the others', () => {
+    const shop = new Shop().stocked(9);
+    shop.tap = ({ from, to, bytes }) => ([from, to].includes('m1') ? null : bytes);
+    expect(shop.finish(shop.want(shop.at(0), 6))).toEqual(['done']);
+  });
+
+  test('a repeated request moves nothing more', () => {
+    const shop = new Shop(1).stocked(9);
+    const leaf = shop.leaf(shop.at(0));
+    shop.reserve(leaf, 2);
+    const { link, message } = shop.sent.find((each) => each.message?.type === 'want') ?? {};
+    shop.at(0).replica.receive(link as number, encodeMessage(message as never), shop.now());
+    shop.run(1_000);
+    expect([shop.at(0).count('stock: share given'), stockOf(leaf).share, leaf.links.size]).toEqual([1, 2, 1]);
+  });
+
+  test('a member of an earlier release gets neither a request nor a share', () => {
+    const shop = new Shop();
+    shop.tap = ({ from, bytes }) => {
+      const { message, number } = decodeFrame(bytes);
+      if (from !== 'm2' || message?.type !== 'hello') return bytes;
+      const { keepsStocks: _, ...older } = message;
+      return encodeMessage(older, number);
+    };
+    shop.isolate(shop.at(2));
+    shop.mesh();
+    expect(shop.stocked(8).shares).toEqual([4, 4, 0]);
+    expect(shop.finish(shop.want(shop.leaf(shop.at(0)), 8))).toEqual(['done']);
+    expect(shop.sent.filter(({ to, message }) => to === 'm2' && message?.type === 'want')).toEqual([]);
+  });
+});
+
+describe('in the background', () => {
+  test('members even out their shares, and idle stocks cause neither reviews nor records', () => {
+    const shop = new Shop();
+    for (let at = 0; at < 250; at++) shop.at(0).data.stock(`p${at}`).add(at);
+    expect(shop.stocked(30).shares).toEqual([10, 10, 10]);
+    shop.run(10_000);
+    const reviews = () => shop.members.map((member) => member.count('stock: reviewed'));
+    const [before, sentCount] = [reviews(), shop.sent.length];
+    shop.isolate(shop.at(1));
+    shop.mesh();
+    shop.run(60_000);
+    expect(reviews()).toEqual(before);
+    expect(shop.sent.slice(sentCount).filter(({ message }) => /records|want/.test(message?.type ?? ''))).toEqual([]);
+  });
+
+  test('a member that leaves hands over its share, and what reaches it later is reclaimed', () => {
+    const shop = new Shop().stocked(9);
+    const leaver = shop.members.pop() as WireNode;
+    leaver.replica.admin.leave(shop.now());
+    shop.run(2_000);
+    expect([leaver.replica.identity.self.status, stockOf(leaver).shares()[leaver.replica.node]]).toEqual(['left', undefined]);
+    shop.isolate(leaver);
+    stockOf(shop.at(0)).give(leaver.replica.node, 2);
+    shop.run(5_000);
+    expect([shop.shares.reduce((a, b) => a + b), shop.at(0).replica.stocks.status]).toEqual([9, undefined]);
+  });
+
+  test('a leaf returns its share before it evicts the stock, and does not spend it when it fetches the stock again', () => {
+    const shop = new Shop(1).stocked(9);
+    const leaf = shop.leaf(shop.at(0));
+    shop.reserve(leaf, 4);
+    leaf.replica.hold(['x'], shop.now());
+    for (let turn = 0; turn < 2; turn++, shop.run(1_000)) shop.link(leaf, shop.at(0));
+    expect([shop.shares, stockOf(leaf).get()]).toEqual([[9], 0]);
+    leaf.replica.hold([''], shop.now());
+    const fenced: boolean[] = [];
+    shop.tap = ({ bytes, message }) => {
+      if (message?.type === 'complete') fenced.push(leaf.replica.stocks.isFenced(TEAPOT));
+      return bytes;
+    };
+    shop.link(leaf, shop.at(0));
+    shop.run(2_000);
+    expect([fenced.includes(true), leaf.replica.stocks.isFenced(TEAPOT), stockOf(leaf).share]).toEqual([true, false, 0]);
+  });
+
+  test('the overdraft of a disk that was rolled back is reported and paid', () => {
+    const shop = new Shop().stocked(9);
+    const backup = copyOf(shop.at(2));
+    stockOf(shop.at(2)).take(3);
+    shop.settle();
+    shop.isolate(shop.at(2));
+    shop.nodes.pop();
+    shop.members[2] = shop.node('m2', { store: backup });
+    stockOf(shop.at(2)).take(3);
+    shop.mesh();
+    shop.run(5_000);
+    expect(shop.at(0).replica.stocks.status).toEqual({ overdrawn: 1, unpaid: 0, stranded: 0 });
+    expect([stockOf(shop.at(0)).get(), shop.shares.reduce((a, b) => a + b)]).toEqual([3, 3]);
+  });
+});
+
+describe('reclaiming', () => {
+  test('needs all other members, and a holder that none of them reaches', () => {
+    const shop = new Shop().stocked(9);
+    const leaf = shop.leaf(shop.at(1));
+    shop.reserve(leaf, 2);
+    expect(shop.finish(shop.claim(shop.at(0), leaf))).toEqual(['MemberAlive']);
+    shop.isolate(leaf);
+    shop.isolate(shop.at(2));
+    expect(shop.finish(shop.claim(shop.at(0), leaf))).toEqual(['QuorumNotReached']);
+  });
+
+  test('two members do not both get the share', () => {
+    const shop = new Shop().stocked(9);
+    const lost = shop.members.pop() as WireNode;
+    shop.isolate(lost);
+    expect(shop.finish(shop.claim(shop.at(0), lost), shop.claim(shop.at(1), lost))).toContain('QuorumNotReached');
+    for (const member of shop.members) expect(shop.finish(shop.claim(member, lost))).toEqual(['done']);
+    expect([shop.shares.reduce((a, b) => a + b), shop.at(0).replica.stocks.status]).toEqual([9, undefined]);
+  });
+});
+
+describe.each([
+  ['uploads', {}],
+  ['pushes', { historyBytes: 0 }],
+])('a member without rules, to which a leaf %s', (_, options) => {
+  const line = (writer: string, sign: '+' | '-' | '>' | '<', other = '') => linePath(TEAPOT, { generation: 1, writer, sign, other });
+  const forgeries: Record<string, (own: string, member: string) => Edit> = {
+    'a take beyond the share': (own) => addToCounter(line(own, '-'), 3),
+    'a gift beyond the share': (own, member) => addToCounter(line(own, '>', member), 3),
+    "a gift in the member's name": (own, member) => addToCounter(line(member, '>', own), 1),
+    'a reclaim': (own, member) => addToCounter(line(own, '<', member), 1),
+    'a negative take': (own) => addToCounter(line(own, '-'), -1),
+    "the reset of the member's takes": (_own, member) => resetCounter(line(member, '-')),
+  };
+
+  test.each(Object.keys(forgeries))('refuses %s with its order, and nothing else', (name) => {
+    const shop = new Shop(1).stocked(9);
+    const [member, leaf] = [shop.at(0), shop.leaf(shop.at(0), options)];
+    stockOf(member).take(1);
+    shop.reserve(leaf, 2);
+    const edit = forgeries[name]?.(leaf.replica.node, member.replica.node) as Edit;
+    leaf.data.register('before').set(1);
+    leaf.replica.write([setRegister(typed(keyPrefix('order'), 'register'), 1, 0), edit], shop.now());
+    leaf.data.register('after').set(1);
+    shop.run(12_000);
+    for (const node of [member, leaf]) {
+      expect([...node.data.keys()]).toEqual(['after', 'before', 'teapot']);
+      expect(stockOf(node).shares()).toEqual({ [member.replica.node]: 6, [leaf.replica.node]: 2 });
+    }
+  });
+
+  test('accepts a take whose gift came from a member that is cut off', () => {
+    const shop = new Shop(2).stocked(8);
+    const leaf = shop.leaf(shop.at(0), options);
+    shop.cut([...shop.at(1).links.keys()][0] as number);
+    shop.reserve(leaf, 2);
+    shop.isolate(leaf);
+    stockOf(leaf).take(2);
+    shop.link(leaf, shop.at(1));
+    shop.run(5_000);
+    expect([stockOf(shop.at(1)).get(), shop.at(1).count('rules: refused')]).toEqual([6, 0]);
+  });
+});
+
+test('a leaf with a read-only token gets no share', () => {
+  const shop = new Shop(1).stocked(9);
+  const leaf = shop.leaf(shop.at(0), {}, { id: 'ab'.repeat(8), mode: 'read', prefixes: [''], expiresMs: null });
+  expect([shop.reserve(leaf, 1), shop.shares]).toEqual(['ShareUnreachable', [9]]);
+});
+
+const SEEDS = Array.from({ length: Number(process.env['STOCK_SEEDS'] ?? 12) }, (_, at) => at + 1);
+
+test.each(SEEDS)('[seed %i] under partitions, crashes and lost messages, nothing is oversold, refused or stranded', (seed) => {
+  const random = new Random(seed);
+  const shop = new Shop().stocked(6);
+  const leaves = [shop.leaf(shop.at(0)), shop.leaf(shop.at(1))];
+  const totals = { added: 6, taken: 0 };
+  const polls = new Map<() => unknown, WireNode>();
+  const run = (turns: number): void => {
+    for (let turn = 0; turn < turns; turn++, shop.run(50)) for (const poll of polls.keys()) if (poll()) polls.delete(poll);
+  };
+  shop.tap = ({ bytes }) => (random.chance(0.005) ? null : bytes);
+  for (let step = 0; step < 100; step++) {
+    const [node, member, amount] = [random.pick([...shop.members, ...leaves]), random.pick(shop.members), 1 + random.int(3)];
+    const take = (): void => {
+      stockOf(node).take(amount);
+      totals.taken += amount;
+    };
+    const actions = {
+      add: () => [stockOf(node).add(amount), (totals.added += amount)],
+      take: () => polls.set(shop.want(node, amount, take), node),
+      reserve: () => polls.set(shop.want(node, amount, () => node.replica.stocks.reserve(TEAPOT, amount)), node),
+      cut: () => node.links.size > 0 && shop.cut(random.pick([...node.links.keys()])),
+      link: () => node !== member && shop.link(node, member),
+      crash: () => {
+        shop.settle();
+        for (const [poll, owner] of polls) if (owner === node) polls.delete(poll);
+        const group = node.role === 'leaf' ? leaves : shop.members;
+        group[group.indexOf(node)] = shop.node(node.name, { store: node.store, role: node.role });
+      },
+    };
+    actions[random.weighted({ add: 4, take: 6, reserve: 1, cut: 2, link: 6, crash: 1 })]();
+    run(random.int(5));
+    expect(totals.taken).toBeLessThanOrEqual(totals.added);
+  }
+  shop.tap = ({ bytes }) => bytes;
+  for (let turn = 0; turn < 8; turn++, run(60)) {
+    shop.mesh();
+    for (const leaf of leaves) shop.link(leaf, shop.at(0));
+    for (const leaf of leaves) leaf.replica.stocks.reserve(TEAPOT, 0);
+  }
+  const left = totals.added - totals.taken;
+  expect(shop.nodes.map((node) => stockOf(node).get())).toEqual(shop.nodes.map(() => left));
+  expect(shop.shares.reduce((a, b) => a + b)).toBe(left);
+  expect(shop.members.map(({ replica }) => replica.stocks.status)).toEqual([undefined, undefined, undefined]);
+  expect(leaves.flatMap(({ store }) => [...refusalsIn(store)])).toEqual([]);
+  expect(shop.finish(shop.want(leaves[0] as WireNode, left))).toEqual(['done']);
+});
