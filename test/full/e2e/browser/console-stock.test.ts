@@ -27,25 +27,20 @@ test.skipIf(!hasChromium)(
     await poll(amount).toBe('12');
     await press('Take');
     await poll(amount).toBe('10');
-    await page.screenshot({ path: '/tmp/stockops-1.png' }); // SHOT
 
     await till.remove(shop.cellar, { isForced: true });
     await press('Reclaim');
     await page.getByText(`holds ${lost} in 1 stock`).waitFor();
-    await page.screenshot({ path: '/tmp/stockops-2.png' }); // SHOT
     await page.getByRole('dialog').getByRole('button', { name: 'Reclaim' }).click();
     await poll(() => till.stock('teapot').share).toBe(10);
     await sellUnseen(shop, 2);
     await page.getByText('Overdrawn by 2.').waitFor();
-    await page.screenshot({ path: '/tmp/stockops-3.png' }); // SHOT
 
     await page.getByRole('link', { name: 'Why this value?' }).click();
     await page.getByRole('table', { name: 'Accounts' }).getByText('cellar').waitFor();
-    await page.screenshot({ path: '/tmp/stockops-4.png' }); // SHOT
 
     await page.evaluate(() => location.assign('#/data?view=table&prefix=products/'));
     await page.getByRole('columnheader', { name: 'left stock' }).waitFor();
-    await page.screenshot({ path: '/tmp/stockops-5.png' }); // SHOT
     await page.getByRole('link', { name: '12', exact: true }).click();
     await poll(amount).toBe('12');
   },
