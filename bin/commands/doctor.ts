@@ -62,6 +62,7 @@ export async function doctor({ json, dir, lan, ...options }: DoctorOptions, vers
     ['members', () => checkMembers(status, diagnosed('members'))],
     ['agreement', () => diagnosed('agreement')],
     ['spaces', () => diagnosed('spaces')],
+    ['stock', () => diagnosed('stock')],
     ['sign-in', () => diagnosed('sign-in')],
     ['multicast', () => (isLanWanted ? checkMulticast() : [noLan])],
     ['LAN', () => (hasDiscovery ? diagnosed('LAN') : isLanWanted ? checkLan() : [noLan])],
