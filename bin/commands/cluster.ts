@@ -179,7 +179,15 @@ export async function removeMember(argument: string, { json, force, yes, ...opti
   note(
     `Removed ${oneLine(name)} (${node}). Writes that only it had are lost to the cluster unless it starts with --rejoin.`,
   );
+  // A node of an earlier release has no such route.
+  const held = await client.reclaimStock(node, { dryRun: true }).catch(() => undefined);
+  if (held !== undefined && held.amount > 0)
+    note(
+      `It holds ${held.amount} in ${counted(held.stockCount, 'stock')}, which nobody can take until you run: hearsay stock reclaim ${node.slice(0, 8)}`,
+    );
   if (status.spaces !== undefined) note('Other members now take over its slots. See: hearsay placement --wait');
+  if (status.spaces !== undefined)
+    note(`If a named space has stocks, run: hearsay stock reclaim ${node.slice(0, 8)} --space NAME`);
 }
 
 // ---------------------------------------------------------------- keys and tokens

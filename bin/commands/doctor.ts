@@ -63,6 +63,7 @@ export async function doctor({ json, dir, lan, ...options }: DoctorOptions, vers
     ['members', () => checkMembers(status, diagnosed('members'))],
     ['agreement', () => diagnosed('agreement')],
     ['spaces', () => diagnosed('spaces')],
+    ['stock', () => diagnosed('stock')],
     ['sign-in', () => diagnosed('sign-in')],
     ['app', () => diagnosed('app')],
     ['multicast', () => (isLanWanted ? checkMulticast() : [noLan])],

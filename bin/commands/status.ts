@@ -7,6 +7,7 @@ import { stripVTControlCharacters } from 'node:util';
 import type { Link, Member, Status, Target, Usage } from '../../src/api/client/index.ts';
 import { backupsProblemOf, backupsText } from '../../src/api/diagnosis/backups.ts';
 import * as diagnosis from '../../src/api/diagnosis/diagnosis.ts';
+import { stockProblemsOf } from '../../src/api/diagnosis/stock.ts';
 import { agreementFacts, agreementProblemsOf } from '../agreement-text.ts';
 import { FEED_HEAD, feedRows } from '../feeds-text.ts';
 import { bytesText, equalText, lagText, membershipText, namesOf, secondsText, trafficText } from '../format.ts';
@@ -40,6 +41,7 @@ export function statusLines(status: StatusWithUsage, rows = 0, columns = 80): st
     ...agreementProblemsOf(status),
     ...spacesProblemLines(status),
     ...backupsProblemLines(status),
+    ...stockLines(status, 'bad'),
   ];
   const top = [...problems.map((text) => paint(`! ${text}`, 'red')), ...facts(factsOf(status))];
   const others = othersOf(members);
@@ -112,11 +114,15 @@ function factsOf(status: StatusWithUsage): (readonly [string, string])[] {
     ...agreementFacts(status),
     ...spacesFacts(status),
     ...(status.backups === undefined ? [] : [['backups', backupsText(status.backups)] as const]),
+    ...stockLines(status, 'warning').map((text) => ['stock', text] as const),
     ...(status.blockedBy.length === 0
       ? []
       : [['deletes', `tombstones are kept until they reach ${blockers(status)}`] as const]),
   ];
 }
+
+const stockLines = (status: Status, wanted: 'bad' | 'warning'): string[] =>
+  stockProblemsOf(status, oneLine).flatMap(({ state, text, todo }) => (state === wanted ? [`${text} ${todo}`] : []));
 
 /** An older count is shown with its age. */
 const FRESH_MS = 5_000;

@@ -256,3 +256,36 @@ tests:
         exp_alerts:
           - exp_labels: { severity: ticket, instance: ann }
             exp_annotations: { summary: "The backups of ann fail or are overdue" }
+
+  - name: stocks
+    interval: 1m
+    input_series:
+      # An old overdraft is on record. Another is found after two hours, and covered at once.
+      - series: hearsay_stocks_overdrawn{job="hearsay", instance="ann"}
+        values: "1x120 2x120"
+      - series: hearsay_stocks_unpaid{job="hearsay", instance="ann"}
+        values: "0x210 1x30"
+      - series: hearsay_stocks_stranded{job="hearsay", instance="ann"}
+        values: "3x30"
+    alert_rule_test:
+      - eval_time: 100m
+        alertname: HearsayStockOverdrawn
+        exp_alerts: []
+      - eval_time: 130m
+        alertname: HearsayStockOverdrawn
+        exp_alerts:
+          - exp_labels: { severity: ticket, job: hearsay }
+            exp_annotations: { summary: "A share was spent twice. Stocks with an overdraft: 2" }
+      - eval_time: 200m
+        alertname: HearsayStockOverdrawn
+        exp_alerts: []
+      - eval_time: 220m
+        alertname: HearsayStockOverdrawn
+        exp_alerts:
+          - exp_labels: { severity: ticket, job: hearsay }
+            exp_annotations: { summary: "A share was spent twice. Stocks with an overdraft: 1" }
+      - eval_time: 20m
+        alertname: HearsayStockStranded
+        exp_alerts:
+          - exp_labels: { severity: ticket, job: hearsay }
+            exp_annotations: { summary: "Replicas that are gone hold shares. Stocks affected: 3" }

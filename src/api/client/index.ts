@@ -29,6 +29,7 @@ export type {
   RecordPlace,
   ReplacedValue,
   SeenChain,
+  StockAccount,
   VerifyEvent,
   VerifyFinding,
   VerifyProgress,
@@ -86,6 +87,8 @@ export {
   type TokenOptions,
 } from './client.ts';
 export type { SpacesSummary } from '../../core/spaces/summary.ts';
+export type { StockReport, StockShare } from '../../core/inspect/stocks.ts';
+export type { Reclaimed, ReclaimOptions } from '../types/stock.ts';
 export type { BatchOperation, RowOperation } from './batch.ts';
 export type { ShardedKeys } from './sharded.ts';
 export type { BackupOptions, ListOptions, RemoteSession, RemoteSpace, ReportPage } from './space.ts';
@@ -104,6 +107,7 @@ export {
   type RemotePlace,
   type RemoteRegister,
   type RemoteSet,
+  type RemoteStock,
   type TtlOption,
   type WriteOptions,
 } from './places.ts';

@@ -5,6 +5,7 @@
 import { fromAnswer, type Json, toJson } from '../http/json.ts';
 import { itemsOfFields } from '../../../crdts/list-fields.ts';
 import type { Storable, Value } from '../../../crdts/value.ts';
+import type { StockReport } from '../../core/inspect/stocks.ts';
 import type { Copies, Level, ListedField, Page, StoredDocument, Thing, TypeName, Written } from '../types/responses.ts';
 import { ClientError, encoded, type Query } from './http.ts';
 import { type CallOptions, itemsOf, type PageOptions, type Requests } from './requests.ts';
@@ -62,9 +63,9 @@ interface Address {
 class Handle {
   protected readonly requests: Requests;
   protected readonly address: Address;
-  protected readonly type: TypeName;
+  protected readonly type: TypeName | 'stock';
 
-  constructor(requests: Requests, address: Address, type: TypeName) {
+  constructor(requests: Requests, address: Address, type: TypeName | 'stock') {
     this.requests = requests;
     this.address = address;
     this.type = type;
@@ -170,11 +171,7 @@ export class RemoteCounter extends Handle {
 
   /** Adds a safe integer, positive or negative. The result has the new sum, unless the write was stored as a hint. */
   async add(amount = 1, options?: WriteOptions): Promise<Written & { readonly value: number | bigint }> {
-    // JSON cannot carry these values. The node rejects all other invalid amounts.
-    if (!Number.isFinite(amount)) {
-      const text = `Amount must be a safe integer, not ${typeof amount} ${String(amount)}.`;
-      throw new ClientError('InvalidAmount', text, { facts: { amount: String(amount) } });
-    }
+    checkFinite(amount);
     const answer = await this.write<Written & { value: Json }>('POST', options, { op: 'add', amount });
     return { ...answer, value: (answer.value && fromAnswer(answer.value)) as number | bigint };
   }
@@ -186,6 +183,54 @@ export class RemoteCounter extends Handle {
   /** Resets the counter to 0. Concurrent additions survive. */
   reset(options?: WriteOptions): Promise<Written> {
     return this.write('DELETE', options);
+  }
+}
+
+/** JSON cannot carry other values. The node rejects all other invalid amounts. */
+function checkFinite(amount: number): void {
+  if (Number.isFinite(amount)) return;
+  const text = `Amount must be a safe integer, not ${typeof amount} ${String(amount)}.`;
+  throw new ClientError('InvalidAmount', text, { facts: { amount: String(amount) } });
+}
+
+/** A counter that never falls below zero. A client holds no share: it takes from that of the node. */
+export class RemoteStock extends Handle {
+  /** Returns what is left, or 0 if the stock does not exist. */
+  async get(options?: ReadOptions): Promise<number> {
+    return Number(await this.value(options));
+  }
+
+  /** Returns the amount with its shares by holder, or undefined if the stock does not exist. */
+  async report({ r, timeoutMs, signal }: ReadOptions = {}): Promise<StockReport | undefined> {
+    const { key, fields } = this.address;
+    const options = { query: { field: fields, r, timeoutMs }, waitMs: timeoutMs, signal };
+    try {
+      return await this.requests.ask<StockReport>('GET', `/v1/stocks/${keySegment(key)}`, options);
+    } catch (error) {
+      if (error instanceof ClientError && error.code === 'NotFound') return undefined;
+      throw error;
+    }
+  }
+
+  /** Adds a whole number from 0. The result's `value` is what is left. */
+  add(amount: number, options?: WriteOptions): Promise<Written & { readonly value: number }> {
+    return this.#change('add', amount, options);
+  }
+
+  /** Takes all of `amount`, or throws `SoldOut` or `ShareUnreachable`. The result's `value` is what is left. */
+  take(amount = 1, options?: WriteOptions): Promise<Written & { readonly value: number }> {
+    return this.#change('take', amount, options);
+  }
+
+  /** Deletes the stock. A concurrent `add` keeps it. */
+  delete(options?: WriteOptions): Promise<Written> {
+    return this.write('DELETE', options);
+  }
+
+  async #change(op: string, amount: number, options?: WriteOptions): Promise<Written & { readonly value: number }> {
+    checkFinite(amount);
+    const answer = await this.write<Written & { value: Json }>('POST', options, { op, amount });
+    return { ...answer, value: Number(fromAnswer(answer.value)) };
   }
 }
 
@@ -331,6 +376,10 @@ export class RemotePlace {
 
   counter(): RemoteCounter {
     return new RemoteCounter(this.#requests, this.#address, 'counter');
+  }
+
+  stock(): RemoteStock {
+    return new RemoteStock(this.#requests, this.#address, 'stock');
   }
 
   flag({ wins }: BiasOption = {}): RemoteFlag {

@@ -11,6 +11,7 @@ import { checkApp } from './app.ts';
 import { backupsProblemOf, backupsText } from './backups.ts';
 import { bytesText, counted } from './text.ts';
 import { spacesProblemsOf } from './spaces.ts';
+import { stockProblemsOf } from './stock.ts';
 
 export interface Finding {
   /** What was checked, such as `node` or `clocks`. */
@@ -53,6 +54,7 @@ export function diagnose({ status, disk, openFilesMax }: NodeFacts, quote: Quote
     agreement: status === null ? [] : checkAgreement(status, quote),
     spaces: status === null ? [] : checkSpaces(status, quote),
     backups: status?.backups === undefined ? [] : [checkBackups(status.backups, quote)],
+    stock: status === null ? [] : stockProblemsOf(status, quote),
     'sign-in':
       status?.oidc === undefined
         ? []

@@ -14,8 +14,10 @@
  * it.
  */
 import { createHash } from 'node:crypto';
+import { HearsayError } from '../../../crdts/error.ts';
+import { Refusal } from '../../core/quorum/operations.ts';
 import type { Level } from '../../core/protocol/terms.ts';
-import type { ApiPlaces, ApiSession, Waiting } from '../types/api-store.ts';
+import type { ApiPlaces, ApiSession, ApiView, Waiting, Written } from '../types/api-store.ts';
 import type { Json } from './json.ts';
 import type { Parameters, Query } from './request.ts';
 import type { Answer, Call, Caller } from './route.ts';
@@ -105,14 +107,14 @@ type Asking = Pick<
 >;
 
 /** The work to run once the preconditions are met. Its result becomes the response's `json`. */
-type Work = (places: ApiPlaces) => ResponseBody | Promise<ResponseBody>;
+type Work<Places> = (places: Places) => ResponseBody | Promise<ResponseBody>;
 type ResponseBody = Json | object;
 
 /**
  * Waits for the session and the read quorum, then reads. Throws `InvalidSession`, `Timeout`, `QuorumNotReached`,
  * `QuorumImpossible`.
  */
-export async function reading(asking: Asking, key: string, read: Work): Promise<Answer> {
+export async function reading(asking: Asking, key: string, read: Work<ApiPlaces>): Promise<Answer> {
   const { store, query } = asking;
   const r = levelOf(query, 'r');
   return inSession(asking, async () => {
@@ -122,7 +124,7 @@ export async function reading(asking: Asking, key: string, read: Work): Promise<
 }
 
 /** Waits for the session, then writes. Throws `InvalidSession`, `Timeout`. */
-export async function writing(asking: Asking, write: Work): Promise<Answer> {
+export async function writing(asking: Asking, write: Work<ApiView>): Promise<Answer> {
   const { store, query, headers, caller } = asking;
   const w = levelOf(query, 'w');
   const operationId = operationOf(caller, headers[OPERATION_HEADER]?.toString());
@@ -135,6 +137,27 @@ export async function writing(asking: Asking, write: Work): Promise<Answer> {
     const isSloppy = asking.space !== undefined && query.flag('sloppy');
     return write(store.with({ w, operationId, ...options, scope, ...(isSloppy && { sloppy: true }) }));
   });
+}
+
+/**
+ * Waits for a write. If it fails with one of `codes`, an earlier attempt with the same idempotency key may be the cause.
+ * The result is then that attempt's.
+ */
+export async function orEarlierAttempt(
+  { headers }: Pick<Call, 'headers'>,
+  places: ApiPlaces,
+  codes: readonly string[],
+  write: () => PromiseLike<Written>,
+): Promise<Written> {
+  try {
+    return await write();
+  } catch (error) {
+    const mayBeRetry = headers[OPERATION_HEADER] !== undefined && error instanceof HearsayError;
+    if (!mayBeRetry || !codes.includes(error.code)) throw error;
+    const root = places.key('');
+    // ⚑ try-once: no record has this path, so a retry succeeds only if the clock has the whole first attempt.
+    return root['host'].write([new Refusal(root['prefix'], error)]);
+  }
 }
 
 async function inSession(asking: Asking, work: () => ResponseBody | Promise<ResponseBody>): Promise<Answer> {

@@ -61,6 +61,11 @@ export interface BatchingHost extends Host<Writes> {
   batch(compose: () => unknown, reliesOn?: readonly Path[]): Writes;
 }
 
+export interface ApiView extends ApiPlaces {
+  /** Writes one batch whose takes may ask other replicas for their shares. `compose` may run several times. */
+  withStock(compose: () => unknown): Writes;
+}
+
 export interface ApiSession {
   /** Throws `SessionTooLarge`. */
   token(): Promise<string>;
@@ -83,6 +88,8 @@ export interface ApiInspector {
   find(options: FindOptions & Slow): Promise<object>;
   verify(options: Slow & { readonly repair: boolean }): AsyncIterable<VerifyEvent>;
   size(options: Slow & { readonly prefixes: readonly string[] }): Promise<Size>;
+  stocks(options: PageOptions & Slow & { readonly prefix?: string | undefined }): Promise<object>;
+  stock(key: string, options: Pick<WholeOptions, 'fields'>): Promise<object | undefined>;
   list(options: ListOptions & Slow): Promise<ThingPage>;
   elements(key: string, options: ElementOptions & Slow): Promise<ElementPage>;
   things(
@@ -116,7 +123,11 @@ export interface ApiStore extends ApiPlaces {
       readonly operationId?: string | undefined;
       readonly sloppy?: boolean | undefined;
     },
-  ): ApiPlaces;
+  ): ApiView;
+  reclaimStock(
+    holder: string,
+    options: Omit<Waiting, 'scope'> & { readonly prefix?: string | undefined; readonly dryRun?: boolean | undefined },
+  ): Promise<object>;
   /** Pulls what `r` members have under the key into this store. */
   refresh(key: string, options: Waiting & { readonly r: Level }): Promise<unknown>;
   /** Resolves once this store has everything that the token's session has seen. */

@@ -55,7 +55,7 @@ function issuesOf(
   if (field === ORDER) return unless(typeof newValue === 'string' && isPosition(newValue), 'expected a position');
   const column = [...columns.values()].find((each) => each.storedName === field && each.type === type);
   if (column === undefined) {
-    const isOfOtherVersion = !field.startsWith('~') && ['register', 'counter', 'set'].includes(type);
+    const isOfOtherVersion = !field.startsWith('~') && ['register', 'counter', 'stock', 'set'].includes(type);
     if (isOfOtherVersion && !isStrict) return [];
     const expected = [...columns.values()].find((each) => each.storedName === field)?.type;
     const advice =

@@ -16,6 +16,7 @@ import type { Actor, Dot } from '../../../crdts/dot.ts';
 import { HearsayError } from '../../../crdts/error.ts';
 import { endOfPrefix, keysPrefix, nameAt, type Path, SYSTEM } from '../../../crdts/path.ts';
 import { EMPTY_RECORD, type Entry, type StoredRecord } from '../../../crdts/record.ts';
+import { isLedgerPath } from '../../../crdts/stock-path.ts';
 import { NODES, recordOf } from '../../core/cluster/node-record.ts';
 import { SLICE_RECORDS } from '../../core/replica/data/removals.ts';
 import { check, checkNames, isCount } from '../../platform/system/checks.ts';
@@ -24,6 +25,7 @@ import type { Write } from '../../runtime/node/write.ts';
 import type { AppStore } from '../../api/store/app-store.ts';
 import { isProvisional } from '../../api/store/space/provisional.ts';
 import { refusalsOf } from '../../api/store/space/refusals.ts';
+import { isShortage } from '../../api/store/space/taking.ts';
 import type { WritingHost } from '../../api/store/space/store-host.ts';
 import { lineageOf } from '../../api/store/space/undo-lineage.ts';
 import { documentsDeletedBy } from './deleted-documents.ts';
@@ -34,6 +36,7 @@ import { type FileChange, UndoFiles } from './undo-files.ts';
 import { Plan } from './undo-plan.ts';
 import { Stacks } from './undo-stacks.ts';
 import { type Batch, bytesOf, type Contents, hasEffect, isEffective, type Step, unrefused } from './undo-step.ts';
+import { stockChangesIn } from './undo-stocks.ts';
 import { isCounter, isSameDot, type TracedEntry } from './undo-trace.ts';
 import { isEditedFlag, unitsOf } from './undo-units.ts';
 import { isUnrecorded, unrecorded } from './unrecorded.ts';
@@ -79,6 +82,8 @@ export class UndoHistory {
   #groupEndMs = 0;
   /** Set while the write of an undo or redo is being made. `files` is what that does to files. */
   #reverting: { readonly step: Step; readonly plan: Plan; readonly files: readonly FileChange[] } | null = null;
+  /** In a follower tab: the takes that the leader may yet reject. */
+  readonly #undecided = new Set<Write>();
   #batchCount = 0;
   readonly #wakes = new Set<() => void>();
   readonly #stops: readonly (() => void)[];
@@ -112,7 +117,9 @@ export class UndoHistory {
       this.#source.onWrite((before, write) => whileOpen(() => this.#written(before, write))),
       this.#source.onStep((paths) => whileOpen(() => this.#changed(paths))),
       onRights(this.#source.store, ({ write }) => this.#keepWritable(write.map(keysPrefix))),
-      this.#files.follow((change) => this.#record(new Map(), { files: [change], documents: [] }, undefined)),
+      this.#files.follow((change) =>
+        this.#record(new Map(), { files: [change], documents: [], stocks: [] }, undefined),
+      ),
       refusals?.subscribe(() => whileOpen(() => this.#dropRefused())) ?? (() => {}),
     ];
   }
@@ -120,6 +127,7 @@ export class UndoHistory {
   /**
    * Reverts the latest step. A step that others have overwritten entirely is dropped, and the one before it is reverted
    * instead. Returns undefined if nothing is left to revert. Throws the errors of any write, and then keeps the step.
+   * That includes `SoldOut` and `ShareTooSmall`, if it has to take more from a stock than this replica's share.
    * The write rejects if a file cannot be brought back: with `FileUnavailable` if its contents are gone.
    */
   readonly undo = (): UndoWrite | undefined => this.#revert(this.#stacks.done);
@@ -147,6 +155,8 @@ export class UndoHistory {
   #revert(stack: readonly Step[]): UndoWrite | undefined {
     if (this.#source.isWriting)
       throw new HearsayError('InvalidOption', 'undo() and redo() cannot be called inside a batch.');
+    if (this.#undecided.size > 0)
+      throw new HearsayError('Overloaded', 'A take is not decided yet. Await it, and try again.');
     this.endGroup();
     try {
       // A follower tab may learn the dots of a write after their refusal.
@@ -168,7 +178,7 @@ export class UndoHistory {
   #revertStep(step: Step, skipped: Set<string>): Write | undefined {
     const plan = new Plan(this.#source, this.#stacks, step, this.#refused);
     const { edits, changes, start } = this.#files.plan(plan.files, plan.edits);
-    const reverted = new Set(pathsOf({ files: changes, documents: plan.documents }));
+    const reverted = new Set(pathsOf({ files: changes, documents: plan.documents, stocks: plan.stocks }));
     for (const { trace } of plan.skipped) skipped.add(nameAt(trace.path, 0));
     for (const path of unrefused(step).flatMap(pathsOf)) if (!reverted.has(path)) skipped.add(nameAt(path, 0));
     if (edits.length + changes.length === 0) {
@@ -202,12 +212,13 @@ export class UndoHistory {
     const isChanged = ([path, before]: [Path, readonly Entry[]]): boolean =>
       path[0] !== SYSTEM &&
       documentsAt(path) === null &&
+      !isLedgerPath(path) &&
       !isEditedFlag(this.#source, path) &&
       !isSameRecord(before, this.#host.entries(path));
     const records = new Map([...touched].filter(isChanged));
     const files = this.#reverting?.files ?? this.#files.changesIn(records);
     const documents = this.#reverting?.plan.documents ?? documentsDeletedBy(touched, this.#host);
-    this.#record(records, { files, documents }, write);
+    this.#record(records, { files, documents, stocks: stockChangesIn(touched, this.#host) }, write);
   }
 
   /** `records` are as they were before the write. */
@@ -227,10 +238,24 @@ export class UndoHistory {
       reverting.plan.carriedOut(reverting.step);
       this.#stacks.pop(reverting.step, batch);
     }
+    if (write && this.#host.stocks?.isRemote && contents.stocks.some(({ amount }) => amount < 0))
+      this.#awaitLeader(write);
     // An undo is one batch. If the step does not fit one, undo must not revert an older step in its place.
     if (!fitsOneBatch(batch)) return this.clear();
     this.#files.keep(contents.files);
     this.#wake();
+  }
+
+  /** Another tab may have taken the same items. The undo of a take that never happened would add them. */
+  #awaitLeader(write: Write): void {
+    this.#undecided.add(write);
+    const decided = (outcome: unknown): void => {
+      this.#undecided.delete(write);
+      if (!isShortage(outcome)) return;
+      this.#stacks.refuse((writer) => writer.write === write);
+      this.#wake();
+    };
+    write.then(decided, decided);
   }
 
   #batchOf(records: Records, contents: Contents, write: Write | undefined, isReversal: boolean): Batch {
@@ -316,8 +341,8 @@ export class UndoHistory {
 const isSameRecord = (a: readonly Entry[], b: readonly Entry[]): boolean =>
   a.length === b.length && a.every((entry, i) => isSameDot(entry, b[i] as Entry));
 
-const pathsOf = ({ files, documents }: Contents): Path[] => [
-  ...files.map(({ path }) => path),
+const pathsOf = ({ files, documents, stocks }: Contents): Path[] => [
+  ...[...files, ...stocks].map(({ path }) => path),
   ...documents.map(({ start }) => start),
 ];
 

@@ -10,6 +10,7 @@ import { HearsayError } from '../../../crdts/error.ts';
 import { type Path, parsePath, SYSTEM } from '../../../crdts/path.ts';
 import type { StoredRecord } from '../../../crdts/record.ts';
 import { widthOf } from '../../../crdts/records.ts';
+import { placeOfStock } from '../../../crdts/stock-path.ts';
 import type { Value } from '../../../crdts/value.ts';
 import { OPERATIONS } from '../cluster/grants.ts';
 import { NOTICES } from '../cluster/notices.ts';
@@ -26,6 +27,12 @@ export function placeOf(path: Path): RecordPlace {
   if (path.startsWith(SYSTEM)) return { key: null, type: 'system', about: aboutOf(path) };
   const { key, fields, type, element } = readStored(path, () => parsePath(path));
   return { key, ...(fields.length > 0 && { fields }), type, ...(element !== undefined && { element }) };
+}
+
+/** Describes the stock in the map at `map` as one value. */
+export function stockPlaceOf(map: Path): RecordPlace {
+  const { key, fields } = readStored(map, () => placeOfStock(map));
+  return { key, ...(fields.length > 0 && { fields }), type: 'stock' };
 }
 
 const ABOUT: readonly (readonly [prefix: Path, what: string])[] = [

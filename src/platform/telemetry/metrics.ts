@@ -17,6 +17,7 @@ import { API, NETWORK } from './metrics/network.ts';
 import { PEERS } from './metrics/peers.ts';
 import { SYNC } from './metrics/replication.ts';
 import { SPACES } from './metrics/spaces.ts';
+import { STOCK } from './metrics/stock.ts';
 import { IDENTITY, STORAGE, WRITES } from './metrics/store.ts';
 
 /** The sections of docs/reference/METRICS.md, in order. */
@@ -29,6 +30,7 @@ export const METRICS_BY_PART: ReadonlyMap<string, readonly Metric[]> = new Map([
   ['HTTP API', API],
   ['Storage', STORAGE],
   ['Backups (only if the member takes them by itself)', BACKUPS],
+  ['Stocks', STOCK],
   ['Agreement (only while it is on)', AGREEMENT],
   ['Spaces (only once they are enabled)', SPACES],
   ['Change feeds (only if there are any)', FEEDS],

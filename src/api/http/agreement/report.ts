@@ -5,6 +5,7 @@ import { spacesStatusOf } from '../routes/spaces.ts';
 import type { AgreementReport } from '../../../runtime/coordination/operator.ts';
 import { visibleFeeds } from '../feeds/access.ts';
 import type { Call } from '../route.ts';
+import { coversSpace } from '../server/callers.ts';
 import { BOOLEAN, COUNT, ID, list, object, oneOf, orNull, table, TEXT } from '../schema.ts';
 
 const JOB_COUNTS = { delayed: COUNT, ready: COUNT, claimed: COUNT, dead: COUNT };
@@ -54,9 +55,11 @@ export function statusOf(call: Call): Status {
   const isOperator = own.state === 'open' && call.caller.token?.user === undefined;
   const appServers = (isOperator && call.context.appServers?.()) || [];
   const backups = call.caller.token?.user === undefined ? runningNodeOf(call.store)?.backups?.status() : undefined;
+  const isCovered = (space: string): boolean => coversSpace(call.caller, space);
   const status = {
     ...own,
     ...spacesStatusOf(call, own.state),
+    ...(own.stock?.spaces && { stock: { ...own.stock, spaces: own.stock.spaces.filter(isCovered) } }),
     ...oidc,
     ...(appServers.length > 0 && { appServers }),
     ...(feeds.length > 0 && { feeds }),

@@ -15,7 +15,8 @@ import { BOOLEAN, list, object, oneOf, type Schema, TEXT } from '../schema.ts';
 import { checkKey } from '../server/callers.ts';
 import type { AskedType } from './kinds.ts';
 import { isBlindPut, putValue } from './put.ts';
-import { EDITS, editsOf, POSITIONS, rowWriteOf } from './row-writing.ts';
+import { EDITS, POSITIONS, rowWriteOf, writeRow } from './row-writing.ts';
+import { refuseLedger } from './stocks.ts';
 import { checkFields, isBlindOperation, OPERATION_BODY, operate, placeAt, PUT_BODY, remove, TYPES } from './values.ts';
 
 export const OPERATION: Schema = {
@@ -23,13 +24,13 @@ export const OPERATION: Schema = {
     {
       key: TEXT,
       'fields?': { ...list(TEXT), description: 'The path through nested maps under the key.' },
-      'type?': oneOf(...TYPES, 'list', 'document', 'row'),
+      'type?': oneOf(...TYPES, 'list', 'document', 'stock', 'row'),
       ...optional(OPERATION_BODY),
       ...optional(PUT_BODY),
       'merge?': BOOLEAN,
       'edits?': EDITS,
       'positions?': POSITIONS,
-      op: oneOf('set', 'delete', 'add', 'remove', 'insert', 'move', 'update'),
+      op: oneOf('set', 'delete', 'add', 'take', 'remove', 'insert', 'move', 'update'),
     },
     { title: 'Operation' },
   ),
@@ -52,6 +53,7 @@ export interface Step {
 export function stepOf(operation: Body, { caller, isHint = false }: Pick<Call, 'caller' | 'isHint'>): Step {
   const { key, fields = [], type, ...body } = operation as Operation;
   checkKey(caller, key, true);
+  refuseLedger(fields);
   const address = { key, fields };
   if (type === 'row') {
     if (fields.length > 0) throw invalidRequest("A row takes 'edits', not 'fields'.");
@@ -68,7 +70,7 @@ export function stepOf(operation: Body, { caller, isHint = false }: Pick<Call, '
       checkFields(body, ['op']);
       return { isBlind: false, apply: (places) => remove(placeAt(places, address), type) };
     default:
-      if (type === undefined) throw invalidRequest("This operation needs a 'type': counter, set, list or row.");
+      if (type === undefined) throw invalidRequest("This operation needs a 'type': counter, stock, set, list or row.");
       return {
         isBlind: isBlindOperation(type, body),
         apply: (places) => operate(placeAt(places, address), type, body),
@@ -88,9 +90,5 @@ function rowStep(key: string, body: Body, caller: Call['caller']): Step {
   checkFields(body, ['op', 'edits', 'positions']);
   if (!('edits' in body)) throw invalidRequest("An insert or update of a row needs 'edits'.");
   const write = rowWriteOf(key, body, caller);
-  const apply = (places: ApiPlaces): unknown => {
-    const host = places.key(key)['host'];
-    return host.write(editsOf(places, host, write));
-  };
-  return { isBlind: false, apply };
+  return { isBlind: false, apply: (places) => writeRow(places, write) };
 }

@@ -11,7 +11,11 @@ import {
   ID,
   ID_SUFFIX,
   isId,
+  isRecordEdit,
+  isStockEdit,
+  marksRow,
   ORDER_SUFFIX,
+  suffixOf,
 } from '../../../../crdts/row-layout.ts';
 import { setRegister } from '../../../../crdts/types/register.ts';
 import { turnOn } from '../../../../crdts/types/toggle.ts';
@@ -23,17 +27,18 @@ import { invalidRequest } from '../request.ts';
 import type { Body, Caller } from '../route.ts';
 import { BOOLEAN, list, object, oneOf, type Schema, TEXT } from '../schema.ts';
 import { checkKey } from '../server/callers.ts';
+import { hasStock } from './stocks.ts';
 import { VALUE } from './values.ts';
 
 const EDIT = object({
   field: TEXT,
-  type: oneOf('register', 'counter', 'set'),
-  op: oneOf('set', 'delete', 'add', 'remove'),
+  type: oneOf('register', 'counter', 'set', 'stock'),
+  op: oneOf('set', 'delete', 'add', 'remove', 'take'),
   'value?': VALUE,
   'isDefault?': { ...BOOLEAN, description: 'In an insert: any concurrent value of this register wins.' },
 });
 
-const OPS = { register: ['set', 'delete'], counter: ['add'], set: ['add', 'remove'] };
+const OPS = { register: ['set', 'delete'], counter: ['add'], set: ['add', 'remove'], stock: ['add', 'take'] };
 
 export const EDITS: Schema = list(EDIT);
 
@@ -75,18 +80,27 @@ function fieldEditOf(json: Body): FieldEdit {
   if (field === ID || field.startsWith('~')) throw invalidRequest("'id' and fields that start with ~ are reserved.");
   if (!OPS[type].includes(op)) throw invalidRequest(`The 'op' of a ${type} must be ${OPS[type].join(' or ')}.`);
   if ('value' in json === (op === 'delete')) throw invalidRequest("Every 'op' except delete needs a 'value'.");
-  if (type === 'counter' && typeof json['value'] !== 'number') throw invalidRequest('A counter takes a number.');
+  if ((type === 'counter' || type === 'stock') && typeof json['value'] !== 'number')
+    throw invalidRequest(`A ${type} takes a number.`);
   return (op === 'delete' ? json : { ...json, value: fromJson(json['value']) }) as unknown as FieldEdit;
 }
 
-/** Returns the batch that a store's collection writes, or one `Refusal`. */
+/** Writes the row, with its stocks. It must run inside a batch. */
+export function writeRow(places: ApiPlaces, request: RowWrite): void {
+  const row = places.key(`${request.collection}/${request.id}`);
+  row['host'].write(editsOf(places, row['host'], request));
+  for (const { field, op, value } of request.edits.filter(isStockEdit)) row.map().field(field).stock()[op](value);
+}
+
+/** Returns the batch that a store's collection writes, without the edits of stocks, or one `Refusal`. */
 export function editsOf(places: ApiPlaces, host: Host<Writes>, request: RowWrite): Edit[] {
   const { isInsert, collection, id, positions } = request;
   const mapOf = (each: string): Path => places.key(`${collection}/${each}`).map().path;
   const has = (path: Path): boolean => readRecord(host, path, (entries, nowMs) => isPresent(path, entries, nowMs));
   const map = mapOf(id);
-  const edits = request.edits.map((edit) => editOf(map, edit));
-  const changed = new Set(edits.length > 0 ? [map] : []);
+  const ofRecords = request.edits.filter(isRecordEdit);
+  const edits = ofRecords.map((edit) => editOf(map, edit));
+  const changed = new Set(request.edits.some(marksRow) ? [map] : []);
   for (const { id: other, position, isDefault } of positions) {
     if (other !== id && !has(mapOf(other) + ID_SUFFIX)) continue;
     const edit = setRegister(mapOf(other) + ORDER_SUFFIX, position, 0);
@@ -95,6 +109,14 @@ export function editsOf(places: ApiPlaces, host: Host<Writes>, request: RowWrite
   }
   if (!isInsert) {
     if (!has(map + ID_SUFFIX)) return [new Refusal(map + EDITED_SUFFIX, MISSING)];
+    // A field that also has the edit's type is being migrated, and that type may still be written.
+    const hidden = ofRecords.find(
+      ({ field, type, op }) =>
+        (op === 'set' || type === 'counter') &&
+        !has(map + suffixOf(field, type)) &&
+        hasStock(host, map + suffixOf(field, 'stock')),
+    );
+    if (hidden !== undefined) return [new Refusal(map + EDITED_SUFFIX, isStock(`${collection}/${id}`, hidden.field))];
     return edits.concat(Array.from(changed, (each) => turnOn(each + EDITED_SUFFIX, 0)));
   }
   // A map without an id is kept too, unless it is what an edit of a deleted row has left behind.
@@ -104,4 +126,9 @@ export function editsOf(places: ApiPlaces, host: Host<Writes>, request: RowWrite
     return [new Refusal(map + ID_SUFFIX, error)];
   }
   return overLeftovers(host, map, [setRegister(map + ID_SUFFIX, id, 0), ...edits]);
+}
+
+function isStock(key: string, field: string): HearsayError {
+  const text = `The field ${JSON.stringify(field)} of ${JSON.stringify(key)} is a stock. Use the type stock, with add or take.`;
+  return new HearsayError('TypeMismatch', text, { key, field });
 }

@@ -3,11 +3,11 @@
  * those of any write, and see the batch as a whole. data/batch-operations.ts has the operations.
  */
 import { HearsayError } from '../../../../crdts/error.ts';
-import { Refusal } from '../../../core/quorum/operations.ts';
-import type { ApiPlaces, BatchingHost, Writes } from '../../types/api-store.ts';
+import type { ApiView, BatchingHost, Written } from '../../types/api-store.ts';
 import { OPERATION, type Step, stepOf } from '../data/batch-operations.ts';
 import { withReadBudget } from '../data/read-budget.ts';
-import { OPERATION_HEADER, SESSION_ANSWER, WRITE_HEADERS, WRITE_PARAMETERS, writing } from '../demands.ts';
+import { SHORTAGE_CODES } from '../data/stocks.ts';
+import { orEarlierAttempt, SESSION_ANSWER, WRITE_HEADERS, WRITE_PARAMETERS, writing } from '../demands.ts';
 import { type Answer, type Body, type Call, json, type Route } from '../route.ts';
 import { BOOLEAN, ID, list, object, TEXT } from '../schema.ts';
 import { receiptOf, VALUE_CODES, WRITE_CODES } from './keys.ts';
@@ -40,7 +40,7 @@ export const BATCH_ROUTE: Route = {
     },
   ),
   answer: json(object({ dots: list(TEXT), 'acknowledged?': list(ID), 'isSloppy?': BOOLEAN }), SESSION_ANSWER),
-  codes: [...new Set([...WRITE_CODES, ...VALUE_CODES, ...STATE_CODES, 'InvalidAmount'])],
+  codes: [...new Set([...WRITE_CODES, ...VALUE_CODES, ...STATE_CODES, ...SHORTAGE_CODES, 'InvalidAmount'])],
   isBlind: (call) => stepsOf(call).every(({ isBlind }) => isBlind),
   handle: batch,
 };
@@ -53,18 +53,12 @@ function batch(call: Call): Promise<Answer> {
 const stepsOf = (call: Call): Step[] =>
   (call.body['operations'] as readonly Body[]).map((operation, at) => naming(at, () => stepOf(operation, call)));
 
-function applyOnce({ headers }: Call, places: ApiPlaces, steps: readonly Step[]): Writes {
-  const root = places.key('');
-  const host = root['host'] as BatchingHost;
-  const limited = withReadBudget(host);
-  try {
-    return host.batch(() => steps.forEach(({ apply }, at) => naming(at, () => apply(limited))));
-  } catch (error) {
-    const mayBeRetry = headers[OPERATION_HEADER] !== undefined && error instanceof HearsayError;
-    if (!mayBeRetry || !STATE_CODES.includes(error.code)) throw error;
-    // ⚑ try-once: no record has this path, so a retry succeeds only if the clock has the whole first attempt.
-    return host.write([new Refusal(root['prefix'], error)]);
-  }
+function applyOnce(call: Call, places: ApiView, steps: readonly Step[]): Promise<Written> {
+  const compose = (): void => {
+    const limited = withReadBudget(places.key('')['host'] as BatchingHost);
+    steps.forEach(({ apply }, at) => naming(at, () => apply(limited)));
+  };
+  return orEarlierAttempt(call, places, STATE_CODES, () => places.withStock(compose));
 }
 
 /** Adds the index of the operation to the errors of `run`. */

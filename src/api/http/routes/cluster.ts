@@ -148,6 +148,13 @@ const STATUS: Schema = object(
     'feeds?': list(FEED_STATUS),
     'appServers?': list(APP_SERVER),
     'backups?': BACKUPS_STATUS,
+    'stock?': object(
+      { overdrawn: COUNT, unpaid: COUNT, stranded: COUNT, 'spaces?': list(TEXT) },
+      {
+        description:
+          'Present on a member with something to report. It counts the stocks with an overdraft, with one that is not covered yet, and with a share of a replica that has left or was removed. `spaces` names up to 10 of the named spaces that it includes.',
+      },
+    ),
     'oidc?': PROVIDER_STATUS,
     'oidcProviders?': list(PROVIDER_STATUS),
     'leafCount?': {

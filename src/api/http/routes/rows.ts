@@ -2,14 +2,18 @@
  * The routes behind a client's collections. The node knows how a row is stored, but not its schema, which the client
  * applies. The test for the row's existence and the write are one synchronous step, and the write is one batch.
  */
+import { isStockEdit } from '../../../../crdts/row-layout.ts';
 import { Refusal } from '../../../core/quorum/operations.ts';
+import type { ApiView, Written } from '../../types/api-store.ts';
 import { CONTENT_PARAMETERS, PAGE_PARAMETERS } from '../data/listing.ts';
 import { listRows, readRow } from '../data/row-reading.ts';
-import { EDITS, editsOf, MISSING, POSITIONS, rowWriteOf } from '../data/row-writing.ts';
+import { EDITS, editsOf, MISSING, POSITIONS, type RowWrite, rowWriteOf, writeRow } from '../data/row-writing.ts';
+import { SHORTAGE_CODES } from '../data/stocks.ts';
 import { TYPE, VALUE } from '../data/values.ts';
 import {
   DEMAND_CODES,
   OPERATION_HEADER,
+  orEarlierAttempt,
   READ_HEADERS,
   READ_PARAMETERS,
   reading,
@@ -28,14 +32,23 @@ const FIELD = { field: { schema: list(TEXT), description: 'Only this field. Repe
 const ROW = object(
   {
     key: TEXT,
-    fields: list(object({ field: TEXT, type: TYPE, 'value?': VALUE, 'hasConflict?': BOOLEAN })),
+    fields: list(
+      object({ field: TEXT, type: TYPE, 'kinds?': list(oneOf('stock')), 'value?': VALUE, 'hasConflict?': BOOLEAN }),
+    ),
     'isTruncated?': BOOLEAN,
     'isDamaged?': BOOLEAN,
   },
-  { title: 'Row', description: 'A map, with one item per field and type. A value that is too large is left out.' },
+  {
+    title: 'Row',
+    description:
+      'A map, with one item per field and type. A stock is a `map` with `kinds`. A value that is too large is left out.',
+  },
 );
 
 const READ_CODES = [...DEMAND_CODES, 'InvalidValue', 'OutsideInterests', 'PathTooLong', 'RecordDamaged'];
+
+/** The errors that an earlier attempt of the same write can cause. */
+const STATE_CODES = ['NotFound', 'RowExists'];
 
 export const ROW_ROUTES: readonly Route[] = [
   {
@@ -83,8 +96,8 @@ export const ROW_ROUTES: readonly Route[] = [
      * - **`op: "insert"`** sets the field `id`, and fails with `RowExists` (409) if this node has the row.
      *   **`op: "update"`** writes nothing, and returns `isMissing`, if it does not. Delete a row with
      *   `DELETE /v1/keys/{key}?type=map`.
-     * - **An edit** is `{ field, type, op, value? }`: `set` or `delete` for a `register`, `add` for a `counter`, and
-     *   `add` or `remove` for a `set`.
+     * - **An edit** is `{ field, type, op, value? }`: `set` or `delete` for a `register`, `add` for a `counter`,
+     *   `add` or `take` for a `stock`, and `add` or `remove` for a `set`.
      * - **`positions`** lists `{ id, position }` for the manual order of this row and others of its collection.
      * - In an insert, **`isDefault: true`** on a register's `set` or on a position makes it lose against any concurrent
      *   value that was entered.
@@ -112,7 +125,7 @@ export const ROW_ROUTES: readonly Route[] = [
       }),
       SESSION_ANSWER,
     ),
-    codes: [...WRITE_CODES, ...VALUE_CODES, 'InvalidAmount', 'RowExists'],
+    codes: [...WRITE_CODES, ...VALUE_CODES, ...SHORTAGE_CODES, 'InvalidAmount', 'RowExists', 'TypeMismatch'],
     handle: write,
   },
 ];
@@ -121,15 +134,21 @@ function write(call: Call): Promise<Answer> {
   const request = rowWriteOf(call.part, call.body, call.caller);
   return writing(call, async (places) => {
     const key = call.part;
-    const host = places.key(key)['host'];
-    const edits = editsOf(places, host, request);
     try {
-      // An earlier attempt with this idempotency key may be the cause of the refusal, so the host looks it up first.
-      if (edits[0] instanceof Refusal && call.headers[OPERATION_HEADER] === undefined) throw edits[0].why;
-      return { key, ...receiptOf(call, await host.write(edits)) };
+      return { key, ...receiptOf(call, await apply(call, places, request)) };
     } catch (error) {
       if (error !== MISSING) throw error;
       return { key, ...receiptOf(call, { dots: [], acknowledged: [] }), isMissing: true };
     }
   });
+}
+
+function apply(call: Call, places: ApiView, request: RowWrite): PromiseLike<Written> {
+  if (request.edits.some(isStockEdit))
+    return orEarlierAttempt(call, places, STATE_CODES, () => places.withStock(() => writeRow(places, request)));
+  const host = places.key(call.part)['host'];
+  const edits = editsOf(places, host, request);
+  // An earlier attempt with this idempotency key may be the cause of the refusal, so the host looks it up first.
+  if (edits[0] instanceof Refusal && call.headers[OPERATION_HEADER] === undefined) throw edits[0].why;
+  return host.write(edits);
 }

@@ -40,6 +40,7 @@ import { checkWait } from '../../../platform/system/checks.ts';
 import type { Watch } from './watch.ts';
 import type { WatchOptions } from '../../types/data.ts';
 import { type Held, Watches } from './watches.ts';
+import type { Reclaimed, ReclaimOptions } from '../../types/stock.ts';
 
 export interface SpaceParts extends Pick<ReplicaOptions, 'founding' | 'space' | 'grant'> {
   readonly config: Config;
@@ -250,6 +251,12 @@ export class LocalSpace implements SpaceBackend {
     };
   }
 
+  async reclaimStock(holder: string, options: ReclaimOptions): Promise<Reclaimed> {
+    const { reclaim } = await import('./reclaiming.ts');
+    this.checkOpen();
+    return reclaim(this.node, this.host.stocks, holder, options);
+  }
+
   watch(prefix: string, options: WatchOptions): Watch {
     this.checkOpen();
     return this.#watches.begin(prefix, options);
@@ -324,6 +331,7 @@ export class LocalSpace implements SpaceBackend {
   /** Called after each turn of the event loop in which something happened. */
   #moved(): void {
     const isWatched = this.emitter.count('status') > 0;
+    this.host.stocks.moved();
     let isChanged = this.readiness.moved(isWatched);
     for (const feature of this.#features) if (feature.moved?.(isWatched)) isChanged = true;
     if (isChanged) this.emitStatus();
@@ -376,6 +384,7 @@ export class LocalSpace implements SpaceBackend {
     this.#owner.stopped?.();
     this.emitter.emitSafely('stopped');
     this.#watches.end(error);
+    this.host.stocks.end(error ?? storeClosed());
     this.readiness.end(error ?? storeClosed());
   }
 
@@ -388,7 +397,16 @@ export class LocalSpace implements SpaceBackend {
     this.emitter.emitSafely('closing');
   }
 
+  /** A leaf without a disk loses its shares of stocks when it closes. Returns undefined if it has none to return. */
+  returnShares(): Promise<unknown> | undefined {
+    if (this.config.storage !== 'memory' || this.config.role !== 'leaf') return undefined;
+    const returns = [this.host.stocks.returnAll(), ...this.#features.map((feature) => feature.returnShares?.())];
+    return returns.some(Boolean) ? Promise.all(returns.flatMap((each) => each ?? [])) : undefined;
+  }
+
   async #close(): Promise<void> {
+    const returning = this.returnShares();
+    if (returning) await returning;
     this.node.stopWriting();
     this.#stop(null);
     const closeSpace = async (): Promise<void> => {

@@ -43,6 +43,8 @@ export interface Observed {
   readonly agreement?: ObservedAgreement | undefined;
   /** Absent on a leaf, and until spaces are enabled. */
   readonly spaces?: ObservedSpaces | undefined;
+  /** Absent if there is nothing to report. */
+  readonly stock?: ReplicaStatus['stock'] | undefined;
   /** Absent on a leaf. */
   readonly feeds?: readonly ObservedFeed[] | undefined;
   readonly backups?: ObservedBackups | undefined;

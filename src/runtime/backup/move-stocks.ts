@@ -1,0 +1,163 @@
+/**
+ * Moves stocks for move.ts. A copy would leave the shares with their holders, who could go on selling. So the amount is
+ * first spent in the source, by giving it to a *carrier*: a holder that no replica is, named after the destination.
+ *
+ *     gather all shares here ─▶ give them to the carrier ─▶ wait for a quorum of the source
+ *       ─▶ add to the target, with a receipt ─▶ wait for a quorum of the target ─▶ the carrier takes all; close the stock
+ *
+ * The receipt is all that the carrier has ever delivered, so a repeated move adds only the rest. After an interruption,
+ * the source shows the amount as the carrier's share, which nobody can take.
+ */
+import { randomUUID } from 'node:crypto';
+import type { Edit } from '../../../crdts/engine.ts';
+import { HearsayError } from '../../../crdts/error.ts';
+import { removalsUnder } from '../../../crdts/handles.ts';
+import type { Host, StockKeeper } from '../../../crdts/host.ts';
+import { endOfPrefix, type Path } from '../../../crdts/path.ts';
+import { StockHandle } from '../../../crdts/stock.ts';
+import { Ledger } from '../../../crdts/stock-ledger.ts';
+import { linePath, type StockRecord, stockPrefix, stockRecordAt } from '../../../crdts/stock-path.ts';
+import { generationAt } from '../../../crdts/stock-records.ts';
+import { counterValue } from '../../../crdts/types/counter.ts';
+import { registerConflicts, removeRecord, setRegister } from '../../../crdts/types/register.ts';
+import { MOVE_NOTES } from '../../core/replica/data/expiry.ts';
+import type { Need } from '../../core/replica/stock/wants.ts';
+import { hashOf } from '../files/records.ts';
+import type { ConflictOptions, SourceRecord } from './move-plan.ts';
+
+/** The hosts of the two spaces, and the name of the target. */
+export interface StockHosts {
+  readonly source: Host<unknown>;
+  readonly target: Host<unknown> & { batch(compose: () => unknown): PromiseLike<unknown> };
+  readonly space: string;
+  /** That of the source. src/api/store/space/taking.ts has the contracts. */
+  readonly keeper: StockKeeper & {
+    fetch(
+      id: string,
+      needs: readonly Need[],
+      options: { sinceMs: number; isReserving: boolean; signal: AbortSignal | undefined },
+    ): Promise<unknown>;
+    done(id: string): void;
+  };
+}
+
+/** The move of one generation. `record` is its flag. Each method reads the spaces anew. */
+export class StockMove {
+  readonly record: SourceRecord;
+  readonly #hosts: StockHosts;
+  readonly #options: ConflictOptions;
+  readonly #stock: StockRecord;
+  readonly #targetMap: Path;
+  readonly #carrier: string;
+
+  constructor(record: SourceRecord, hosts: StockHosts, options: ConflictOptions) {
+    this.record = record;
+    this.#hosts = hosts;
+    this.#options = options;
+    this.#stock = stockRecordAt(record.path) as StockRecord;
+    this.#targetMap = (stockRecordAt(record.targetPath) as StockRecord).map;
+    this.#carrier = hashOf(JSON.stringify([hosts.space, this.#stock.map, this.#targetMap])).toString('hex', 0, 12);
+  }
+
+  /** The target has a stock of its own, and the options do not say what to do with it. */
+  get isConflict(): boolean {
+    return this.#meetsOther && this.#options.addsCounters !== true && this.#options.prefer === undefined;
+  }
+
+  /** What this member's share must be. */
+  get need(): Need {
+    const { map } = this.#stock;
+    const ledger = new Ledger(this.#hosts.source, map);
+    return { map, amount: Number(ledger.amount - ledger.shareOf(this.#carrier)) };
+  }
+
+  /** Returns the source's edits that give the amount to the carrier, or null if others hold a part of it. */
+  spend(): Edit[] | null {
+    const [ledger, { keeper }] = [this.#ledger, this.#hosts];
+    const holder = keeper.writer?.() ?? keeper.holder;
+    if (keeper.isFenced?.(this.#stock.map) === true) return null;
+    const rest = ledger.amount - ledger.shareOf(this.#carrier);
+    return ledger.exists && ledger.shareOf(holder) >= rest ? ledger.give(holder, Number(rest), this.#carrier) : null;
+  }
+
+  /** Writes to the target what the carrier has yet to deliver. Call it inside a batch of the target. */
+  deliver(): void {
+    const { source, target } = this.#hosts;
+    const { map, generation } = this.#stock;
+    const receipt = this.#receipts + generation;
+    const settled = counterValue(
+      source.entries(linePath(map, { generation, writer: this.#carrier, sign: '-', other: '' })),
+    );
+    const total = Number(settled + this.#ledger.shareOf(this.#carrier));
+    const receipts = registerConflicts(target.entries(receipt), 0) as number[];
+    const amount = Math.max(0, total - Math.max(Number(settled), ...receipts));
+    const winner = this.#meetsOther && this.#options.addsCounters !== true ? this.#options.prefer : undefined;
+    if (winner === 'source') target.write(removalsUnder(target, stockPrefix(this.#targetMap)));
+    if (winner !== 'target' && (amount > 0 || receipts.length === 0))
+      new StockHandle(target, this.#targetMap).add(amount);
+    // It is written again even if it is the same, so that the quorum of this batch covers it.
+    target.write([setRegister(receipt, Math.max(total, ...receipts), 0)]);
+  }
+
+  /** Returns the source's edits that end the move. `amount` is what the carrier had at the delivery. */
+  settle(amount: bigint): { edits: Edit[]; isClosed: boolean } {
+    const ledger = this.#ledger;
+    const taken = amount < this.carried ? amount : this.carried;
+    const isClosed = ledger.amount === taken;
+    const edits = ledger.take(this.#carrier, Number(taken));
+    return { edits: isClosed ? [...edits, removeRecord(this.record.path)] : edits, isClosed };
+  }
+
+  get carried(): bigint {
+    return this.#ledger.shareOf(this.#carrier);
+  }
+
+  get #ledger(): Ledger {
+    return generationAt(this.#hosts.source, this.record.path);
+  }
+
+  /** The prefix of the receipts, one per generation. */
+  get #receipts(): Path {
+    return `${MOVE_NOTES}s${this.#carrier}`;
+  }
+
+  get #meetsOther(): boolean {
+    const { target } = this.#hosts;
+    const [receipt] = target.scan(this.#receipts, endOfPrefix(this.#receipts));
+    return receipt === undefined && new Ledger(target, this.#targetMap).exists;
+  }
+}
+
+/** Fetches all shares, and calls `spend` in the turn in which they are here. Throws `ShareUnreachable`. */
+export async function withAllShares<Result>(
+  { keeper }: StockHosts,
+  moves: readonly StockMove[],
+  signal: AbortSignal | undefined,
+  spend: () => Result,
+): Promise<Result> {
+  const id = randomUUID();
+  const needs = new Map(moves.map(({ need }) => [need.map, need]));
+  try {
+    await keeper
+      .fetch(
+        id,
+        [...needs.values()].filter(({ amount }) => amount > 0),
+        { sinceMs: Date.now(), isReserving: false, signal },
+      )
+      .catch((error: HearsayError) => {
+        if (error.code === 'ShareUnreachable') throw unreachable(error);
+        // Otherwise a sale has lowered an amount meanwhile. A stock that is not whole is left for the next pass.
+        if (error.code !== 'SoldOut') throw error;
+      });
+    return spend();
+  } finally {
+    keeper.done(id);
+  }
+}
+
+function unreachable({ facts }: HearsayError): HearsayError {
+  const text =
+    `The stock in ${JSON.stringify(facts['key'])} cannot move, because unreachable replicas hold a part of it: ${String(facts['holders'])}. ` +
+    'Connect them, or reclaim their shares if they are lost. Then repeat the move.';
+  return new HearsayError('ShareUnreachable', text, facts);
+}
