@@ -19,6 +19,7 @@ import { bundle } from './apps/bundle.ts';
 import { catchup } from './sync/catchup.ts';
 import { copies } from './sync/copies.ts';
 import { counters } from './crdts/counters.ts';
+import { stock } from './crdts/stock.ts';
 import { documents } from './apps/documents.ts';
 import { fetch } from './sync/fetch.ts';
 import { files } from './apps/files.ts';
@@ -61,6 +62,7 @@ const GROUPS: readonly Group[] = [
   files,
   latency,
   counters,
+  stock,
   opening,
   scrape,
   actors,

@@ -34,6 +34,20 @@ export const DATA: readonly Feature[] = [
     },
   },
   {
+    name: 'Stock',
+    async check(scene) {
+      const { here, witness, p } = scene;
+      await witness.stock(p).add(4);
+      await bothRead(scene, (space) => space.stock(p).get(), 4);
+      await here.stock(p).take(3);
+      expect(await failureOf(() => here.stock(p).take(2))).toBe('SoldOut');
+      await here.stock(p).add(2);
+      await bothRead(scene, (space) => space.stock(p).get(), 3);
+      await witness.stock(p).take(3);
+      await bothRead(scene, (space) => space.stock(p).get(), 0);
+    },
+  },
+  {
     name: 'Sets',
     async check(scene) {
       const { here, witness, p } = scene;

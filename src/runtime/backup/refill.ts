@@ -11,6 +11,8 @@ import { decodeRemoval, PendingRemovals } from '../../core/replica/data/pending-
 import { ClockBases } from '../../core/sync/clock-bases.ts';
 import { scopeOf } from './pieces.ts';
 import type { Alive, BackupClocks, BackupEnd } from './format.ts';
+import { stockRecordAt } from '../../../crdts/stock-path.ts';
+import { StockIndex } from '../../core/replica/stock/stock-index.ts';
 
 export class Refill {
   dots = 0;
@@ -18,6 +20,7 @@ export class Refill {
   fingerprint = '';
   readonly engine: Engine;
   readonly #sum: Fingerprint;
+  #stocks: StockIndex | undefined;
 
   /** `store` must be empty. */
   constructor(store: OrderedStore, hash: (bytes: Uint8Array) => Uint8Array) {
@@ -32,6 +35,8 @@ export class Refill {
   #put(path: Path, row: StoredRecord): void {
     const before = this.engine.read(path);
     this.engine.restore(path, row);
+    const stock = stockRecordAt(path);
+    if (stock?.line) (this.#stocks ??= new StockIndex(this.engine.store)).add(stock.map);
     this.#sum.change(path, before, row);
     this.dots += row.entries.length - before.entries.length;
   }

@@ -17,6 +17,7 @@ import { QUORUM_TIMEOUT_MS } from '../../../runtime/node/limits.ts';
 import { type Receipt, Write } from '../../../runtime/node/write.ts';
 import { isComposing } from './drafting.ts';
 import type { Demand, WritingHost } from './store-host.ts';
+import { nextTurn } from '../../../runtime/node/turns.ts';
 
 export interface FetchOptions extends Omit<WantOptions, 'timeoutMs'>, WaitOptions {
   readonly operationId?: string | undefined;
@@ -73,11 +74,14 @@ async function retry(
       shortage = error;
     }
     const { map, amount } = needOf(host, shortage, isRejected);
+    const wasFetched = amount <= (needs.get(map) ?? 0);
     needs.set(map, amount);
     const leftMs = Math.ceil(endMs - performance.now());
     try {
       // Other takes have used each share that arrived.
-      if (leftMs <= 0 && outcome !== first) throw shortage;
+      const isSoldOut = wasFetched && shortage.code === 'SoldOut' && operationId === undefined;
+      if (isSoldOut || (leftMs <= 0 && outcome !== first)) throw shortage;
+      if (wasFetched) await nextTurn();
       const options = { sinceMs, timeoutMs: Math.max(1, leftMs), signal, operationId, isReserving: false };
       const all = Array.from(needs, ([each, needed]) => ({ map: each, amount: needed }));
       outcome = (await stocks.fetch(id, all, options)) ? host.write([], demand) : attempted(attempt);

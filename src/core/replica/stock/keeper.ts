@@ -154,13 +154,13 @@ export class Keeper {
     if (role === 'leaf' && line !== null && line.writer !== this.holder && line.other !== this.holder) return;
     // A leaf drops a record with a withheld write, and fetches it again.
     if (line !== null && after.entries.length === 0 && before.entries.some(({ kind }) => kind === 'live')) this.lost();
-    this.#changeCount++;
     this.#schedule(map);
     if (line === null || before.entries.length > 0 || !shares.index.add(map)) return;
     if (after.entries.some(({ actor }) => actor !== engine.actor) && this.#mayHaveForgotten()) shares.index.fence(map);
   }
 
   #schedule(map: Path): void {
+    this.#changeCount++;
     this.#reviews.schedule(map, this.#parts.now().monoMs);
   }
 

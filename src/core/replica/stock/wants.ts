@@ -134,7 +134,8 @@ export class Wants {
 
   /** Returns true once all shares are here, and keeps them until `end`. Returns the error if one cannot be had. */
   outcomeOf(id: string, { monoMs }: Now): boolean | HearsayError {
-    const wants = this.#own.get(id) ?? [];
+    const wants = this.#own.get(id);
+    if (wants === undefined) return new HearsayError('Timeout', 'The wait for a share of stock has timed out. Retry.');
     for (const { state } of wants) if (typeof state !== 'string') return state;
     if (wants.some(({ state }) => state === 'lacking')) return false;
     for (const want of wants) Object.assign(want, { state: 'held', deadlineMs: monoMs + HOLD_MS });
@@ -346,10 +347,11 @@ export class Wants {
   }
 
   #isCatchingUp(ledger: Ledger, nowMs: number): boolean {
-    const { holders, memberLinks } = this.#shares.core;
+    const { holders, memberLinks, role, space } = this.#shares.core;
     if (!holders.isBehind()) return false;
     if ([...memberLinks].some((link) => link.isReady)) return [...memberLinks].some(({ toCome }) => !toCome.isEmpty);
-    return memberLinks.size > 0 || (!ledger.exists && this.#isConnecting(nowMs));
+    const mayBeStale = !ledger.exists || (space !== undefined && role === 'member');
+    return memberLinks.size > 0 || (mayBeStale && this.#isConnecting(nowMs));
   }
 
   /** Whether a further link to a member is likely to come. An idle space opens its channels on demand. */

@@ -1,0 +1,62 @@
+/** The tabs of a page have one share of a stock, and the leader decides their takes. */
+import 'fake-indexeddb/auto';
+import { expect, test, vi } from 'vitest';
+import { open } from '../../../src/browser/open.ts';
+import type { Store } from '../../../src/index.ts';
+import { FakeLocks } from '../../support/locks.ts';
+import { openCluster, PATIENT } from '../../support/spaces.ts';
+import { afterEachTidy, codeOf, later } from '../../support/stores.ts';
+
+vi.stubGlobal('navigator', { locks: new FakeLocks() });
+afterEachTidy();
+
+let count = 0;
+
+async function openTabs(): Promise<[member: Store, leader: Store, ...followers: [Store, Store]]> {
+  const [member] = (await openCluster(1)) as [Store];
+  await member.stock('teapot').add(5);
+  const options = { name: `stock ${++count}`, join: [member.address as string], ...PATIENT };
+  const tabs = [await open(options), await open(options), await open(options)] as const;
+  for (const tab of tabs) later(() => tab.close());
+  for (const tab of tabs) await tab.synced();
+  return [member, ...tabs];
+}
+
+const sell = (tab: Store, id: string, timeoutMs = 5_000): Promise<unknown> =>
+  tab.withStock(() => [tab.stock('teapot').take(), tab.set('orders').add(id)], { timeoutMs }).then(() => 'sold', codeOf);
+
+test('tabs that count on the same share fetch more, until the stock is sold out', async () => {
+  const [member, ...tabs] = await openTabs();
+  await tabs[1].stock('teapot').reserve(2);
+  const results = await Promise.all([...tabs, ...tabs].map((tab, at) => sell(tab, `o${at}`)));
+  expect(results.toSorted().join()).toBe('SoldOut,sold,sold,sold,sold,sold');
+  await tabs[0].synced();
+  expect([member.stock('teapot').get(), [...member.set('orders').values()].length]).toEqual([0, 5]);
+});
+
+test('offline, the last item of the share is sold once, also if the leader closes meanwhile', async () => {
+  const [member, leader, ...followers] = await openTabs();
+  await leader.stock('teapot').reserve(1);
+  for (const tab of followers) await tab.synced();
+  await member.close();
+  const closed = leader.close();
+  const results = await Promise.all(followers.map((tab, at) => sell(tab, `o${at}`, 1_500)));
+  await closed;
+  expect(results.toSorted().join()).toMatch(/^Share(Unreachable|TooSmall),sold$/);
+});
+
+test("a follower's take with an operation id is not repeated", async () => {
+  const [, , follower, other] = await openTabs();
+  const takeAll = (tab: Store) => tab.with({ operationId: 'all' }).stock('teapot').take(5);
+  const { dots } = await takeAll(follower);
+  expect([(await takeAll(follower)).dots, (await takeAll(other)).dots]).toEqual([dots, dots]);
+});
+
+test.each([false, true])('signing out in a follower returns the shares of all spaces (forced: %s)', async (isForced) => {
+  const [member, , follower] = await openTabs();
+  const [there, here] = [await member.space('shop'), await follower.space('shop')];
+  await there.stock('teapot').add(5);
+  for (const place of [follower, here]) await place.synced().then(() => place.stock('teapot').reserve(2));
+  await follower.destroy({ isForced });
+  expect([member.stock('teapot').share, there.stock('teapot').share]).toEqual([5, 5]);
+});
