@@ -23,7 +23,9 @@ async function openTabs(): Promise<[member: Store, leader: Store, ...followers: 
 }
 
 const sell = (tab: Store, id: string, timeoutMs = 5_000): Promise<unknown> =>
-  tab.withStock(() => [tab.stock('teapot').take(), tab.set('orders').add(id)], { timeoutMs }).then(() => 'sold', codeOf);
+  tab
+    .withStock(() => [tab.stock('teapot').take(), tab.set('orders').add(id)], { timeoutMs })
+    .then(() => 'sold', codeOf);
 
 test('tabs that count on the same share fetch more, until the stock is sold out', async () => {
   const [member, ...tabs] = await openTabs();
@@ -52,11 +54,14 @@ test("a follower's take with an operation id is not repeated", async () => {
   expect([(await takeAll(follower)).dots, (await takeAll(other)).dots]).toEqual([dots, dots]);
 });
 
-test.each([false, true])('signing out in a follower returns the shares of all spaces (forced: %s)', async (isForced) => {
-  const [member, , follower] = await openTabs();
-  const [there, here] = [await member.space('shop'), await follower.space('shop')];
-  await there.stock('teapot').add(5);
-  for (const place of [follower, here]) await place.synced().then(() => place.stock('teapot').reserve(2));
-  await follower.destroy({ isForced });
-  expect([member.stock('teapot').share, there.stock('teapot').share]).toEqual([5, 5]);
-});
+test.each([false, true])(
+  'signing out in a follower returns the shares of all spaces (forced: %s)',
+  async (isForced) => {
+    const [member, , follower] = await openTabs();
+    const [there, here] = [await member.space('shop'), await follower.space('shop')];
+    await there.stock('teapot').add(5);
+    for (const place of [follower, here]) await place.synced().then(() => place.stock('teapot').reserve(2));
+    await follower.destroy({ isForced });
+    expect([member.stock('teapot').share, there.stock('teapot').share]).toEqual([5, 5]);
+  },
+);

@@ -121,11 +121,16 @@ class Model {
 
   step(): void {
     const random = this.#random;
-    const [holder, other, member] = [random.pick([...MEMBERS, LEAF]), random.pick([...MEMBERS, LEAF]), random.pick(MEMBERS)];
+    const [holder, other, member] = [
+      random.pick([...MEMBERS, LEAF]),
+      random.pick([...MEMBERS, LEAF]),
+      random.pick(MEMBERS),
+    ];
     const amount = 1 + random.int(3);
     const ledger = (): Ledger => ledgerOf(this.disk(holder));
     const actions = {
-      add: () => this.write(holder, ledger().add(holder, amount, holder === LEAF && random.chance(0.7) ? member : holder)),
+      add: () =>
+        this.write(holder, ledger().add(holder, amount, holder === LEAF && random.chance(0.7) ? member : holder)),
       take: () => this.#spendable(holder) >= amount && this.write(holder, ledger().take(holder, amount)),
       deliver: () => this.sent.length > 0 && this.#deliver(holder, random.pick(this.sent.slice(-12))),
       ask: () => {
@@ -138,15 +143,27 @@ class Model {
       refreshTab: () => (this.#tab = new Map(this.disk(LEAF))),
       takeInTab: () => this.#takeInTab(amount),
       crash: () => this.#crash(member, amount),
-      toggle: () => this.sent.push(this.#apply(this.disk(member), member, turnOn(openPath(MAP, 1), 0), random.pick([1, 1, -1]))),
+      toggle: () =>
+        this.sent.push(this.#apply(this.disk(member), member, turnOn(openPath(MAP, 1), 0), random.pick([1, 1, -1]))),
       undo: () => this.#undoAddition(member, amount),
       move: () => this.#move(member),
       catchUp: () => this.catchUp(holder),
       accident: () => this.#haveAccident(other),
     };
-    const weights = { add: 2, take: 8, deliver: 12, ask: 3, serve: 5, judge: 3, correct: 1, refreshTab: 1, takeInTab: 3 };
+    const weights = {
+      add: 2,
+      take: 8,
+      deliver: 12,
+      ask: 3,
+      serve: 5,
+      judge: 3,
+      correct: 1,
+      refreshTab: 1,
+      takeInTab: 3,
+    };
     actions[random.weighted({ ...weights, crash: 1, toggle: 0.5, undo: 1, move: 0.5, catchUp: 1, accident: 2 })]();
-    if (!this.#fault?.match(/rolled back|reclaimed/) && this.totals.taken > this.totals.added) throw new Error('oversold');
+    if (!this.#fault?.match(/rolled back|reclaimed/) && this.totals.taken > this.totals.added)
+      throw new Error('oversold');
   }
 
   #deliver(holder: string, version: Version): void {
@@ -163,11 +180,15 @@ class Model {
     const { giver, asker, total } = request;
     const ledger = ledgerOf(this.disk(giver));
     const isNaive = this.#fault === 'a request names an amount instead of a total';
-    const gift = Math.min(this.#spendable(giver), isNaive ? request.amount : Number(total - ledger.givenBy(giver, asker)));
+    const gift = Math.min(
+      this.#spendable(giver),
+      isNaive ? request.amount : Number(total - ledger.givenBy(giver, asker)),
+    );
     if (gift <= 0) return;
     this.write(giver, ledger.give(giver, gift, asker));
     // A refused or forgotten gift is made again.
-    if (giver !== LEAF && (isNaive || !this.#fault) && (request.given += gift) > request.amount) throw new Error('given twice');
+    if (giver !== LEAF && (isNaive || !this.#fault) && (request.given += gift) > request.amount)
+      throw new Error('given twice');
   }
 
   /** The member has what the leaf had seen, because it postpones the verdict until then. */
@@ -183,7 +204,8 @@ class Model {
     });
     const isAsked = edits.some(({ path }) => lineAt(path)?.sign !== '>');
     const isChecked = this.#fault !== 'a member does not check the share of a leaf';
-    if ((isBeyond && isChecked) || (isRefusedByRule && isAsked)) this.#corrections.push(...edits.filter(({ path }) => lineAt(path)));
+    if ((isBeyond && isChecked) || (isRefusedByRule && isAsked))
+      this.#corrections.push(...edits.filter(({ path }) => lineAt(path)));
     else this.#publish(this.#accepted, LEAF, edits);
     return true;
   }
@@ -277,22 +299,25 @@ test.each(MUTANTS)('the model catches it if %s', (mutant) => {
   }).toThrow(/^(oversold|overdrawn|lost|given twice|sold twice)/);
 });
 
-test.each(['a disk is rolled back', 'a live holder is reclaimed'] as const)('if %s, the overdraft is on record and is paid', (accident) => {
-  let overdrawnCount = 0;
-  for (const seed of SEEDS.slice(0, 40)) {
-    const { model, ledger: found, debt } = run(seed, accident);
-    overdrawnCount += Number(debt > 0);
-    expect(debt).toBeGreaterThanOrEqual(model.totals.taken - model.totals.added);
-    for (const payer of [...MEMBERS, LEAF])
-      for (const debtor of found.holders) {
-        if (payer === LEAF) model.write(LEAF, ledgerOf(model.disk(LEAF)).handOver(LEAF, 'a'));
-        model.heal();
-        const writer = payer === LEAF ? 'a' : payer;
-        model.write(writer, ledgerOf(model.disk(writer)).pay(writer, debtor));
-      }
-    const ledger = model.heal();
-    expect(sumOver(ledger, (holder) => ledger.debtOf(holder) + ledger.paidFor(holder))).toBe(debt);
-    expect(sumOver(ledger, (holder) => ledger.shareOf(holder))).toBe(Number(ledger.amount));
-  }
-  expect(overdrawnCount).toBeGreaterThan(0);
-});
+test.each(['a disk is rolled back', 'a live holder is reclaimed'] as const)(
+  'if %s, the overdraft is on record and is paid',
+  (accident) => {
+    let overdrawnCount = 0;
+    for (const seed of SEEDS.slice(0, 40)) {
+      const { model, ledger: found, debt } = run(seed, accident);
+      overdrawnCount += Number(debt > 0);
+      expect(debt).toBeGreaterThanOrEqual(model.totals.taken - model.totals.added);
+      for (const payer of [...MEMBERS, LEAF])
+        for (const debtor of found.holders) {
+          if (payer === LEAF) model.write(LEAF, ledgerOf(model.disk(LEAF)).handOver(LEAF, 'a'));
+          model.heal();
+          const writer = payer === LEAF ? 'a' : payer;
+          model.write(writer, ledgerOf(model.disk(writer)).pay(writer, debtor));
+        }
+      const ledger = model.heal();
+      expect(sumOver(ledger, (holder) => ledger.debtOf(holder) + ledger.paidFor(holder))).toBe(debt);
+      expect(sumOver(ledger, (holder) => ledger.shareOf(holder))).toBe(Number(ledger.amount));
+    }
+    expect(overdrawnCount).toBeGreaterThan(0);
+  },
+);

@@ -289,7 +289,8 @@ export class DeviceSpaces<Space extends Loaded> implements Device, DestroyedSpac
 
   async returnShares(): Promise<number> {
     let heldCount = 0;
-    for (const { name, mayHaveShares } of this.#present) if (mayHaveShares) heldCount += await this.#returnSharesIn(name);
+    for (const { name, mayHaveShares } of this.#present)
+      if (mayHaveShares) heldCount += await this.#returnSharesIn(name);
     return heldCount;
   }
 

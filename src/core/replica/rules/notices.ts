@@ -108,7 +108,10 @@ export class Notices {
     const user = userOf(token);
     if (leaf.keepsRefusals) {
       // The user has not asked for a share to be moved, and has lost nothing with it.
-      const records = recordsOf(changes.filter(({ path }) => !isTransferPath(path)), batchRefusal.atMs);
+      const records = recordsOf(
+        changes.filter(({ path }) => !isTransferPath(path)),
+        batchRefusal.atMs,
+      );
       const dots = clockOf(changes.flatMap(({ added }) => added));
       if (records.length > 0)
         this.#put(leaf.node, { ...batchRefusal, batchCount: 1, missingCount: 0, dots, records }, user);

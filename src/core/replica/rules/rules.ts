@@ -290,7 +290,8 @@ export class Rules {
   /** A batch that does not grow is always allowed, so that a user can make room. */
   #checkQuota(changes: readonly Change[], token: Grant, quota: number): Refusal | null {
     let growth = 0;
-    for (const { path, before, after } of changes.filter(isAsked)) growth += bytesOf(path, after) - bytesOf(path, before);
+    for (const { path, before, after } of changes.filter(isAsked))
+      growth += bytesOf(path, after) - bytesOf(path, before);
     if (growth <= 0 || this.#usage.of(token, quota) + growth <= quota) return null;
     const [{ path }] = changes as [Change];
     return { path, key: nameAt(path, 0), reason: `The quota of ${quota} bytes would be exceeded. Delete some data.` };

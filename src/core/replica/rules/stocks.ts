@@ -67,7 +67,13 @@ function byStock(changes: readonly Change[]): Map<Path, { change: Change; line: 
 }
 
 /** Yields one write for each stock that the batch adds to, takes from, creates or deletes, with one of its paths. */
-export function* stockWrites({ changes, reader, token, space, restoreOf }: ProposedBatch): Generator<[Path, ProposedWrite]> {
+export function* stockWrites({
+  changes,
+  reader,
+  token,
+  space,
+  restoreOf,
+}: ProposedBatch): Generator<[Path, ProposedWrite]> {
   for (const [map, ofStock] of byStock(changes)) {
     const [oldValue, newValue] = [reader, reader.after].map(({ records }) => {
       const ledger = new Ledger(records, map);

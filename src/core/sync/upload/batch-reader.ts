@@ -112,7 +112,7 @@ export class BatchReader {
       records.push(record);
     }
     for (const map of new Set([...byPath.keys()].flatMap((path) => stockRecordAt(path)?.map ?? [])))
-      records.push(...this.#giftsIn(map));
+      for (const gift of this.#giftsIn(map)) if (!byPath.has(gift.path)) records.push(gift);
     this.position = { actor, n: to + 1 };
     return { actor, from, to, isSplit, records };
   }
@@ -125,7 +125,7 @@ export class BatchReader {
       const line = stockRecordAt(path)?.line;
       if (line?.other !== identity.node || line.sign === '<' || line.writer === identity.node) continue;
       const record = entries.some((entry) => !this.#link.peer.has(entry.actor, entry.n)) && this.#recordOf(path, []);
-      if (record) yield record;
+      if (record && record.entries.some(({ kind }) => kind !== 'omitted')) yield record;
     }
   }
 
@@ -239,7 +239,13 @@ export class BatchReader {
       if (this.#history.dependencies.of({ actor, n: n + 1 }) !== undefined) return;
       const batch = this.#eventsFrom({ actor, n: n + 1 }) ?? [];
       count(batch);
-      if (batch.length === 0 || bytes > limit || batch.some(isOfLedger) || !batch.every((event) => this.#maySend(event))) return;
+      if (
+        batch.length === 0 ||
+        bytes > limit ||
+        batch.some(isOfLedger) ||
+        !batch.every((event) => this.#maySend(event))
+      )
+        return;
       for (const event of batch) events.push(event);
     }
   }

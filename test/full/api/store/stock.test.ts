@@ -35,7 +35,12 @@ test('an order is written with all its takes or not at all', async () => {
 
 test('concurrent takes of a leaf sell each item once', async () => {
   const leaf = await openLeaf(await stockedMember());
-  const takes = Array.from({ length: 8 }, () => leaf.stock('teapot').take().then(() => 'sold', codeOf));
+  const takes = Array.from({ length: 8 }, () =>
+    leaf
+      .stock('teapot')
+      .take()
+      .then(() => 'sold', codeOf),
+  );
   expect((await Promise.all(takes)).join()).toBe('sold,sold,sold,sold,sold,SoldOut,SoldOut,SoldOut');
 });
 
@@ -55,11 +60,16 @@ test('a take names an unreachable holder, and an operator reclaims its share', a
   await expect(member.reclaimStock(holder)).rejects.toMatchObject({ code: 'MemberAlive' });
   await leaf.close();
   await until(() => member.status().links.length === 0);
-  await expect(member.stock('teapot').take(4)).rejects.toMatchObject({ code: 'ShareUnreachable', facts: { holders: [holder] } });
+  await expect(member.stock('teapot').take(4)).rejects.toMatchObject({
+    code: 'ShareUnreachable',
+    facts: { holders: [holder] },
+  });
   const { items, next } = await member.inspect().stocks({ limit: 1 });
   const rest = await member.inspect().stocks({ after: next ?? '' });
   expect([items[0]?.key, rest.next]).toEqual(['cup', null]);
-  expect(rest.items[0]?.shares).toContainEqual(expect.objectContaining({ name: 'till', state: 'unreachable', share: 3 }));
+  expect(rest.items[0]?.shares).toContainEqual(
+    expect.objectContaining({ name: 'till', state: 'unreachable', share: 3 }),
+  );
   for (const dryRun of [true, false])
     expect(await member.reclaimStock(holder, { dryRun })).toMatchObject({ amount: 3, stocks: [{ key: 'teapot' }] });
   await member.stock('teapot').take(5);
@@ -87,7 +97,10 @@ test('a rule sees one write for a take, refuses it with its order, and is not as
   await expect(refused).rejects.toMatchObject({ code: 'WriteRefused' });
   await until(() => member.stock('teapot').share === 5);
   expect(member.has('order')).toBe(false);
-  expect(seen).toMatchObject([{ key: 'order' }, { key: 'teapot', fields: [], oldValue: 5, newValue: 3, added: 0, taken: 2 }]);
+  expect(seen).toMatchObject([
+    { key: 'order' },
+    { key: 'teapot', fields: [], oldValue: 5, newValue: 3, added: 0, taken: 2 },
+  ]);
 });
 
 test.each(['destroy', 'close'] as const)('a device returns its shares in all spaces at %s', async (end) => {
