@@ -1,12 +1,14 @@
 /** The tabs of a page have one share of a stock, and the leader decides their takes. */
 import 'fake-indexeddb/auto';
 import { expect, test, vi } from 'vitest';
+import { WebSocket } from 'ws';
 import { open } from '../../../src/browser/open.ts';
 import type { Store } from '../../../src/index.ts';
 import { FakeLocks } from '../../support/locks.ts';
 import { openCluster, PATIENT } from '../../support/spaces.ts';
 import { afterEachTidy, codeOf, later } from '../../support/stores.ts';
 
+Object.assign(globalThis, { WebSocket });
 vi.stubGlobal('navigator', { locks: new FakeLocks() });
 afterEachTidy();
 
