@@ -57,8 +57,13 @@ export interface StockKeeper {
   /** Whether the replica may lack its own earlier writes to this stock, and so must not use its share. */
   isFenced?(map: Path): boolean;
   /** See `StockHandle`. */
-  reserve?(map: Path, amount: number, options?: ReserveOptions): Promise<void>;
-  release?(map: Path): Promise<void>;
+  reserve?(map: Path, amount: number, options?: ReserveOptions): Completion;
+  release?(map: Path): Completion;
+}
+
+/** A promise of a store. This layer makes none of its own. */
+export interface Completion extends PromiseLike<void> {
+  catch<Lost = never>(onFailed: (error: unknown) => Lost | PromiseLike<Lost>): PromiseLike<void | Lost>;
 }
 
 export interface ReserveOptions {

@@ -1,6 +1,6 @@
 /** The handle of a stock: a counter that never falls below zero. stock-ledger.ts explains how. */
 import { HearsayError } from './error.ts';
-import type { Host, ReserveOptions, StockKeeper } from './host.ts';
+import type { Completion, Host, ReserveOptions, StockKeeper } from './host.ts';
 import type { Path } from './path.ts';
 import { checkedAmount, Ledger } from './stock-ledger.ts';
 import { isHolder } from './stock-path.ts';
@@ -81,12 +81,12 @@ export class StockHandle<W> {
    * Makes this replica's share at least `amount`, for takes without a network. The replica keeps that much, also across
    * restarts, until it takes or releases it, or until a take elsewhere finds no other share. Rejects like `take`.
    */
-  reserve(amount: number, options?: ReserveOptions): Promise<void> {
+  reserve(amount: number, options?: ReserveOptions): Completion {
     return this.#keeper.reserve?.(this.path, checkedAmount(amount), options) ?? needsStore();
   }
 
   /** Ends the reservation. A leaf returns its share, at once or when it next connects. */
-  release(): Promise<void> {
+  release(): Completion {
     return this.#keeper.release?.(this.path) ?? needsStore();
   }
 

@@ -52,7 +52,7 @@ export type {
   TtlOption,
 } from '../crdts/handles.ts';
 export type { StockHandle } from '../crdts/stock.ts';
-export type { ReserveOptions } from '../crdts/host.ts';
+export type { Completion, ReserveOptions } from '../crdts/host.ts';
 export type { Reclaimed, ReclaimOptions } from './api/types/stock.ts';
 export type { StockPage, StockReport, StockShare, StocksOptions } from './core/inspect/stocks.ts';
 export type { StockStatus } from './core/replica/stock/reviews.ts';

@@ -9,14 +9,13 @@ import type { Dot } from '../../../../crdts/dot.ts';
 import { type HearsayError, hasCode } from '../../../../crdts/error.ts';
 import type { StockKeeper } from '../../../../crdts/host.ts';
 import { type Path, typed } from '../../../../crdts/path.ts';
-import { Ledger } from '../../../../crdts/stock-ledger.ts';
+import { Ledger, type LedgerSource } from '../../../../crdts/stock-ledger.ts';
 import { prefixOf } from '../../../core/inspect/names.ts';
 import type { Need, WantOptions } from '../../../core/replica/stock/wants.ts';
 import type { WaitOptions } from '../../../platform/system/waiters.ts';
 import { QUORUM_TIMEOUT_MS } from '../../../runtime/node/limits.ts';
 import { type Receipt, Write } from '../../../runtime/node/write.ts';
 import { isComposing } from './drafting.ts';
-import type { Demand, WritingHost } from './store-host.ts';
 import { nextTurn } from '../../../runtime/node/turns.ts';
 
 export interface FetchOptions extends Omit<WantOptions, 'timeoutMs'>, WaitOptions {
@@ -24,9 +23,9 @@ export interface FetchOptions extends Omit<WantOptions, 'timeoutMs'>, WaitOption
 }
 
 /** The keeper of a space, wherever that is open. */
-export interface SpaceStocks
-  extends Required<Pick<StockKeeper, 'reserve' | 'release'>>,
-    Omit<StockKeeper, 'reserve' | 'release'> {
+export interface SpaceStocks extends StockKeeper {
+  reserve(map: Path, amount: number, options?: WaitOptions): Promise<void>;
+  release(map: Path): Promise<void>;
   /** True in a follower tab. */
   readonly isRemote?: boolean;
   /**
@@ -35,6 +34,14 @@ export interface SpaceStocks
    */
   fetch(id: string, needs: readonly Need[], options: FetchOptions): Promise<boolean>;
   done(id: string): void;
+}
+
+/** The parts of `Demand` and `WritingHost` (store-host.ts) that a take needs. */
+type Demand = Pick<FetchOptions, 'timeoutMs' | 'signal' | 'operationId'>;
+
+interface WritingHost extends LedgerSource {
+  readonly stocks?: SpaceStocks | undefined;
+  write(edits: [], demand?: Demand): Write;
 }
 
 export const isShortage = (error: unknown): error is HearsayError => hasCode(error, ['SoldOut', 'ShareTooSmall']);
