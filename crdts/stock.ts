@@ -19,6 +19,11 @@ export class StockHandle<W> {
     this.path = path;
   }
 
+  /** Internal. Like other handles, it leads `live` to its store. */
+  protected get host(): Host<W> {
+    return this.#host;
+  }
+
   /** Returns what is left in all shares, as far as this replica knows. Returns 0 if the stock does not exist. */
   get(): number {
     return Number(this.#ledger.amount);
