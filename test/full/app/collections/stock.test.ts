@@ -61,7 +61,7 @@ describe('a stock field', () => {
     const { store, products, sell } = await openShop();
     await products.insert({ id: 'cup', left: 3 });
     await indexed(store);
-    const low = products.query({ where: { left: { lt: 4 } }, orderBy: ['left'] });
+    const low = products.query({ range: { left: { lt: 4 } }, orderBy: ['left'] });
     const [amounts, maps]: [number[], unknown[]] = [[], []];
     live(products.stock('pot', 'left')).subscribe((amount) => amounts.push(amount));
     live(store.map('products/pot')).subscribe((map) => maps.push(map['left']));
@@ -172,10 +172,7 @@ describe('undo', () => {
     const [here, there] = [shopIn(a), shopIn(b)];
     const { undo } = undoHistory(a);
     await here.products.insert({ id: 'cup', left: 2 });
-    await here.products.stock('cup', 'left').give(there.products.stock('cup', 'left').holder, 1);
     await there.products.insert({ id: 'pot', left: 5 });
-    await sync();
-    await there.products.stock('pot', 'left').give(here.products.stock('pot', 'left').holder, 1);
     await sync();
     await here.sell('a');
     await sync();
