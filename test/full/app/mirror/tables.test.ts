@@ -49,7 +49,7 @@ describe.skipIf(!hasPostgres)('the tables of a mirror', () => {
     await copy({ collections: [products] });
     await collection(store, products).update('a', { left: { take: 2 } });
     await copy({ collections: [products] });
-    expect(await columnsOf(sql, 'products')).toMatchObject({ left: 'bigint' });
+    expect(await columnsOf(sql, 'products')).toMatchObject({ left: 'int8' });
     expect(await sql('SELECT "left"::int, _more FROM hearsay.products')).toEqual([{ left: 3, _more: null }]);
     expect(await sql('SELECT key, type, value FROM hearsay.other_keys')).toEqual([
       { key: 'pot', type: 'stock', value: 3 },
