@@ -278,13 +278,14 @@ test('retiring names whom it would lock out, and those devices lose nothing', as
   const lateNow = (await call<{ token: string }>(ann, 'token-exchange', {}, late)).token;
   for (const form of [late, lateNow].flatMap(formsOf)) expect(bytesIn(lateDir).includes(form)).toBe(false);
 
+  const invited = await call<{ token: string }>(ann, 'invitations/redeem', { code });
   await retire(ann, true);
   expect(await call(ann, 'status', undefined, script)).toMatchObject({ code: 'TokenRefused' });
   expect(await call(ann, 'status', undefined, exchanged)).toMatchObject({ name: 'ann' });
   const refused = await openLeaf(ann, awayDir, away);
   await until(() => refused.status().signIn?.reason === 'WrongKey');
   await refused.close();
-  await openLeaf(ann, awayDir, (await call<{ token: string }>(ann, 'invitations/redeem', { code })).token);
+  await openLeaf(ann, awayDir, invited.token);
   await until(() => ann.store.has('late') && ann.store.has('away'));
 });
 
