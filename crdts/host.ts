@@ -61,9 +61,10 @@ export interface StockKeeper {
   release?(map: Path): Completion;
 }
 
-/** A promise of a store. This layer makes none of its own. */
-export interface Completion extends PromiseLike<void> {
-  catch<Lost = never>(onFailed: (error: unknown) => Lost | PromiseLike<Lost>): PromiseLike<void | Lost>;
+/** What a store returns for `reserve` and `release`. Await it. This layer only passes it on. */
+export interface Completion {
+  then(onDone: () => unknown, onFailed?: (error: unknown) => unknown): unknown;
+  catch(onFailed: (error: unknown) => unknown): unknown;
 }
 
 export interface ReserveOptions {
