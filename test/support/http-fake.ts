@@ -16,7 +16,6 @@ import { type Api, type ApiOptions, createApi } from '../../src/api/http/api.ts'
 import type { WatchChange, WatchItem } from '../../src/api/types/data.ts';
 import type { StoreStatus } from '../../src/api/types/status.ts';
 import type {
-  ApiPlaces,
   ApiSession,
   ApiStore,
   ApiWatch,

@@ -3,7 +3,7 @@ import { HearsayError } from '../../../../crdts/error.ts';
 import { limitOf, PAGE_PARAMETERS } from '../data/listing.ts';
 import { DEMAND_CODES, READ_HEADERS, READ_PARAMETERS, reading, SESSION_ANSWER, TIMEOUT_PARAMETER } from '../demands.ts';
 import { type Answer, type Call, json, type Route } from '../route.ts';
-import { BOOLEAN, COUNT, list, NUMBER, object, oneOf, orNull, type Schema, TEXT } from '../schema.ts';
+import { BOOLEAN, COUNT, ID, list, NUMBER, object, oneOf, orNull, type Schema, TEXT } from '../schema.ts';
 import { PLACE_PARAMETERS, pageOf } from './keys.ts';
 
 const PREFIX = 'Only keys that begin with this prefix.';
@@ -72,11 +72,11 @@ export const STOCK_ROUTES: readonly Route[] = [
     query: TIMEOUT_PARAMETER,
     body: object(
       {
-        holder: HOLDER,
+        holder: ID,
         'prefix?': { ...TEXT, description: PREFIX },
         'dryRun?': { ...BOOLEAN, description: 'Report what would move, and change nothing.' },
       },
-      { examples: [{ holder: '5d1c', dryRun: true }] },
+      { examples: [{ holder: '5d1c'.repeat(8), dryRun: true }] },
     ),
     answer: json(
       object({ holder: HOLDER, amount: NUMBER, stockCount: COUNT, stocks: list(object(AMOUNT)), isDryRun: BOOLEAN }),

@@ -141,7 +141,7 @@ const REQUESTS: readonly (readonly [request: string, status: number, body?: obje
   ['GET /v1/stocks', 200],
   ['GET /v1/stocks/cup', 200],
   ['GET /v1/stocks/none', 404],
-  ['POST /v1/reclaim', 200, { holder: 'ab', dryRun: true }],
+  ['POST /v1/reclaim', 200, { holder: 'ab'.repeat(16), dryRun: true }],
   ['GET /v1/rows/t%2F1?field=a', 200],
   ['GET /v1/rows?prefix=t/&shallow', 200],
   ['POST /v1/digests', 200, {}],

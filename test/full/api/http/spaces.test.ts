@@ -54,7 +54,7 @@ const REQUESTS: readonly (readonly [request: string, status: number, body?: obje
   ['POST /batch', 200, { operations: [{ key: 'b', op: 'set', value: 2 }] }],
   ['GET /stocks', 200],
   ['GET /stocks/none', 404],
-  ['POST /reclaim', 200, { holder: 'ab', dryRun: true }],
+  ['POST /reclaim', 200, { holder: 'ab'.repeat(16), dryRun: true }],
   ['DELETE /keys/b', 200],
   ['GET /explain/a', 200],
   ['GET /pending', 200],
