@@ -1,6 +1,14 @@
 /** Definitions of `start`, `demo`, `simulate` and `completion`, which need no running node. */
 import { Argument, type Command, Option } from 'commander';
-import { parseCount, parseDuration, parseMdnsName, parseSize, parseWeight, parseSpace, PORT_DEFAULT } from '../arguments.ts';
+import {
+  parseCount,
+  parseDuration,
+  parseMdnsName,
+  parseSize,
+  parseWeight,
+  parseSpace,
+  PORT_DEFAULT,
+} from '../arguments.ts';
 import type { Shell } from '../commands/completion.ts';
 import type { DemoOptions } from '../commands/demo.ts';
 import type { SimulateOptions } from '../commands/simulate.ts';

@@ -15,13 +15,7 @@ import { HybridTime } from '../../crdts/timestamp.ts';
 import { type Api, type ApiOptions, createApi } from '../../src/api/http/api.ts';
 import type { WatchChange, WatchItem } from '../../src/api/types/data.ts';
 import type { StoreStatus } from '../../src/api/types/status.ts';
-import type {
-  ApiSession,
-  ApiStore,
-  ApiWatch,
-  ApiWatchOptions,
-  Writes,
-} from '../../src/api/types/api-store.ts';
+import type { ApiSession, ApiStore, ApiWatch, ApiWatchOptions, Writes } from '../../src/api/types/api-store.ts';
 import type { Subject } from '../../src/core/inspect/subject.ts';
 import { Inspector, type InspectorHost } from '../../src/api/store/space/inspector.ts';
 import { closeHttpServer, createHttpServer, listen } from '../../src/api/http/server/server.ts';

@@ -65,7 +65,8 @@ export interface Route {
 }
 
 /** Whether a data route changes data. The other POST routes only inspect it. */
-export const isWrite = ({ needs, path }: Route): boolean => needs === 'write' || /\/(import|move|reclaim|undelete)$/.test(path);
+export const isWrite = ({ needs, path }: Route): boolean =>
+  needs === 'write' || /\/(import|move|reclaim|undelete)$/.test(path);
 
 export type AnswerShape =
   | { readonly type: 'json'; readonly schema: Schema; readonly headers?: Parameters }

@@ -102,7 +102,8 @@ export class Invitations {
     if (!CODE.test(code)) return undefined;
     const bytes = Buffer.from(code.slice(PREFIX.length), 'base64url');
     const signed = bytes.subarray(0, SIGNED_BYTES);
-    if (!this.#keys().some((key) => timingSafeEqual(bytes.subarray(SIGNED_BYTES), macOf(key, signed)))) return undefined;
+    if (!this.#keys().some((key) => timingSafeEqual(bytes.subarray(SIGNED_BYTES), macOf(key, signed))))
+      return undefined;
     return { id: signed.toString('hex', EXPIRY_BYTES), expiresMs: signed.readUIntBE(0, EXPIRY_BYTES) };
   }
 
