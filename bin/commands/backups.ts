@@ -3,7 +3,7 @@ import type { BackupChanges, KeptBackup, KeyCount, Undeleted } from '../../src/a
 import { counted } from '../../src/api/diagnosis/text.ts';
 import { BACKUP_WAIT_MS, backupAt, backupsOf, backupText, secondText } from '../backup-at.ts';
 import { confirm } from '../confirm.ts';
-import { EXIT, Failure } from '../failure.ts';
+import { EXIT, Failure, usageFailure } from '../failure.ts';
 import { bytesText, exactCountText } from '../format.ts';
 import { note, oneLine, print, printJson, table } from '../output.ts';
 import { placeText, rowsText, valueText } from '../records.ts';
@@ -93,6 +93,9 @@ export async function undelete(prefix: string, flags: UndeleteOptions): Promise<
     throw new Failure(EXIT.failed, 'BackupMissing', 'The member has no backup yet.', { hint: 'See: hearsay status' });
   if (!json) for (const line of planLines(plan, parts === true)) await print(line);
   if (plan.restored.count === 0) warnOfWildcards(prefix, 'hearsay undelete');
+  const doubt = doubtOf(plan);
+  if (doubt !== undefined && yes && !dryRun) throw usageFailure(`${doubt[0]} Nothing was changed.`, doubt[1]);
+  if (doubt !== undefined) note(doubt.join(' '));
   let result = plan;
   if (!dryRun && plan.backup !== null) {
     if (!yes && plan.restored.count > 0) await confirm('An undelete', 'undelete');
@@ -104,11 +107,22 @@ export async function undelete(prefix: string, flags: UndeleteOptions): Promise<
   if (result.withoutContents.count > 0) process.exitCode = EXIT.failed;
 }
 
+/** A small, unrelated delete may have followed the mistake. */
+function doubtOf({ backup, restored, earlier }: Undeleted): readonly [what: string, todo: string] | undefined {
+  const [largest] = earlier.toSorted((a, b) => b.count - a.count);
+  if (backup === null || largest === undefined || largest.count <= restored.count || restored.count === 0)
+    return undefined;
+  return [
+    `An earlier delete, of ${counted(largest.count, 'key')}, is larger than the latest one.`,
+    `Choose it with --at ${largest.backup.id.slice(0, 8)}, or the latest one with --at ${backup.id.slice(0, 8)}.`,
+  ];
+}
+
 const restoredText = ({ restored, files }: Undeleted): string =>
   `${counted(restored.count, 'key')}${files > 0 ? `, including ${counted(files, 'file')}` : ''}`;
 
 function planLines(plan: Undeleted, withParts: boolean): string[] {
-  const { backup, restored, kept, withoutContents, earlier } = plan;
+  const { backup, restored, summed, kept, withoutContents, earlier } = plan;
   const section = (title: string, { count, keys }: KeyCount): string[] => [
     ...(count > 0 ? [title] : []),
     ...keys.map((key) => `  ${oneLine(key)}`),
@@ -122,6 +136,10 @@ function planLines(plan: Undeleted, withParts: boolean): string[] {
         ]
       : [`Backup: ${backupText(backup)}`, ...(restored.count === 0 ? ['Nothing to bring back.'] : [])]),
     ...section(`To bring back ${restoredText(plan)}:`, restored),
+    ...section(
+      `To add old amounts to new ones in ${counted(summed.count, 'key')}; an amount that you have entered again counts twice:`,
+      summed,
+    ),
     ...section(`To leave ${counted(kept.count, 'existing key')} with parts missing; --parts brings those back:`, kept),
     ...section(`The backup lacks the contents of ${counted(withoutContents.count, 'file')}:`, withoutContents),
     ...(earlier.length > 0 ? ['Earlier deletes, which stay unless you choose their backup:'] : []),

@@ -110,7 +110,7 @@ export async function get(key: string, options: GetOptions): Promise<void> {
     const query = { ...placeQuery(options, 'set'), element };
     const answer = await ask<{ value: boolean; ttlMs?: number }>(options, 'GET', key, query);
     await (options.json ? printJson(answer) : print(String(answer.value)));
-    if (!options.json) printTtl('element', answer.ttlMs);
+    if (!options.json) printTtl('element', answer.ttlMs, options);
     if (!answer.value) process.exitCode = EXIT.failed;
     return;
   }
@@ -140,7 +140,7 @@ export async function get(key: string, options: GetOptions): Promise<void> {
         await print(label('document') + valueText(documentText(document)));
     if (conflicts !== undefined)
       note(`This value won among ${conflicts.length} concurrent values. Use --json to see them all.`);
-    printTtl(values.length > 1 ? type : 'value', thing.ttlMs);
+    printTtl(values.length > 1 ? type : 'value', thing.ttlMs, options);
   }
 }
 
@@ -159,8 +159,10 @@ export async function printedAs(text: string, key: string, options: PlaceOptions
 }
 
 /** Prints to standard error, so that standard output has only the value. */
-function printTtl(what: string, ttlMs: number | undefined): void {
-  if (ttlMs !== undefined) note(`The ${what} expires in ${secondsText(Math.max(0.1, ttlMs / 1_000))}.`);
+function printTtl(what: string, ttlMs: number | undefined, { at }: NodeOptions): void {
+  if (ttlMs === undefined) return;
+  const left = secondsText(Math.max(0.1, ttlMs / 1_000));
+  note(at === undefined ? `The ${what} expires in ${left}.` : `The ${what} was to expire ${left} after that backup.`);
 }
 
 const isTooLarge = (error: unknown): boolean => error instanceof ClientError && error.code === 'AnswerTooLarge';

@@ -96,9 +96,10 @@ standard output.`,
     .addHelpText(
       'after',
       `
-Without --at, it uses the backup before the latest delete under the prefix. It
-shows its plan first, and is safe to repeat. The exit code is 1 if the backup
-lacks the contents of a file. See docs/lan/BACKUP.md.`,
+Without --at, it uses the backup before the latest delete under the prefix. If
+an earlier delete is larger, --yes needs --at. It shows its plan first, and is
+safe to repeat. The exit code is 1 if the backup lacks the contents of a file.
+See docs/lan/BACKUP.md.`,
     )
     .addHelpText(
       'after',

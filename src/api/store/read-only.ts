@@ -103,13 +103,18 @@ export class ReadOnlyStore extends Handles<never> {
   /** Undefined unless this is a leaf with named spaces. */
   readonly #device: ReadOnlyDevice<ReadOnlyStore> | undefined;
   readonly #inSpace: InSpace | undefined;
+  readonly #nowMs: () => number;
   readonly #api = createApi(this, { spaces: () => this.#spaces });
 
-  /** Internal: use `openReadOnly`. Takes ownership of `storage` unless it throws, or `inSpace` is given. */
-  constructor(dir: string, storage: Storage, inSpace?: InSpace) {
+  /**
+   * Internal: use `openReadOnly`. Takes ownership of `storage` unless it throws, or `inSpace` is given. Values expire by
+   * the clock `nowMs`.
+   */
+  constructor(dir: string, storage: Storage, inSpace?: InSpace, nowMs = (): number => Date.now()) {
     const snapshot = inSpace?.snapshot ?? named(storage.snapshot());
     const replica = replicaOver(dir, snapshot);
-    super(new ReadingHost(dir, replica));
+    super(new ReadingHost(dir, replica, nowMs));
+    this.#nowMs = nowMs;
     this.#dir = dir;
     this.#storage = storage;
     this.#snapshot = snapshot;
@@ -128,7 +133,7 @@ export class ReadOnlyStore extends Handles<never> {
       },
     });
     this.#inspector = new Inspector({
-      subject: () => ({ ...replica.subject(now()), advertised: null }),
+      subject: () => ({ ...replica.subject(now()), nowMs: nowMs(), advertised: null }),
       batchClosed: async (read) => read(),
       snapshot: async () => inSpace?.snapshot ?? storage.snapshot(),
       repair: () => {
@@ -180,7 +185,7 @@ export class ReadOnlyStore extends Handles<never> {
   async space(name: string): Promise<ReadOnlyStore> {
     if (this.#device !== undefined) return this.#device.space(name);
     const snapshot = this.#spaces.snapshotOf(name);
-    return new ReadOnlyStore(this.#dir, this.#storage, { name, snapshot, member: this.#snapshot });
+    return new ReadOnlyStore(this.#dir, this.#storage, { name, snapshot, member: this.#snapshot }, this.#nowMs);
   }
 
   /** Backs up the snapshot. See `Store.backup`. */
@@ -191,7 +196,7 @@ export class ReadOnlyStore extends Handles<never> {
 
   /** Exports the snapshot. See `Store.export`. */
   async *export(options: ExportOptions = {}): AsyncGenerator<ExportedItem, void> {
-    yield* exportedItems(this.#snapshot, options, contentItems);
+    yield* exportedItems(this.#snapshot, options, contentItems, this.#nowMs());
   }
 
   /**
@@ -309,8 +314,10 @@ class ReadingHost implements Host<never> {
   readonly #engine: Engine;
   readonly #removed: PendingRemovals;
   readonly lists: Lists;
+  readonly nowMs: () => number;
 
-  constructor(dir: string, { engine, removals }: Replica) {
+  constructor(dir: string, { engine, removals }: Replica, nowMs: () => number) {
+    this.nowMs = nowMs;
     this.#dir = dir;
     this.lists = engine.lists;
     this.#engine = engine;
@@ -328,13 +335,9 @@ class ReadingHost implements Host<never> {
   readonly check = checkHandleOptions;
 
   /** For the HTTP API. */
-  readonly storedFiles = storedFiles(this);
+  readonly storedFiles = storedFiles(this, () => this.nowMs());
 
   write(): never {
     throw refusal(this.#dir);
-  }
-
-  nowMs(): number {
-    return Date.now();
   }
 }

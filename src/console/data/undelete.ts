@@ -80,16 +80,17 @@ export function UndeleteDialog({ prefix, onClose }: { readonly prefix: string; r
 }
 
 function Plan({ plan }: { readonly plan: Undeleted }): VNode {
-  const { backup, restored, kept, withoutContents, earlier } = plan;
+  const { backup, restored, summed, kept, withoutContents, earlier } = plan;
   return html`<div class="stack" role="status">
     ${backup && html`<p class="muted">From the backup that ${backup.member} took on ${takenText(backup)}.</p>`}
     ${restored.count === 0 && html`<p>Nothing to bring back.</p>`}
     <${Keys} title="Keys to bring back" of=${restored} />
+    <${Keys} title="Keys whose old amounts are added to those entered since" of=${summed} />
     <${Keys} title="Keys that exist and stay without their removed parts" of=${kept} />
     <${Keys} title="Files whose contents the backup lacks" of=${withoutContents} />
     ${earlier.map(
-      (each) => html`<p class="muted small">
-        Earlier: ${plural(each.count, 'key')} deleted after the backup of ${takenText(each.backup)}.
+      (each) => html`<p class=${each.count > restored.count ? 'notice warn' : 'muted small'}>
+        Earlier: ${plural(each.count, 'key')} deleted after the backup of ${takenText(each.backup)}. To undo that, choose it above.
       </p>`,
     )}
   </div>`;

@@ -67,10 +67,10 @@ export async function* exportedItems(
   snapshot: Snapshot,
   { prefix = '', within, files = true, signal }: Selection,
   contentsOf?: FileExporter,
+  nowMs = Date.now(),
 ): AsyncGenerator<ExportedItem, void> {
   const engine = new Engine(snapshot);
   const removed = new PendingRemovals(engine);
-  const nowMs = Date.now();
   let count = 0;
   let bytes = 0;
   const corrupt: Path[] = [];

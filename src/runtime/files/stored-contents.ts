@@ -31,8 +31,13 @@ export const descriptionAt = (records: RecordReader, key: string): FileDescripti
   descriptionIn(registerValue(records.entries(descriptionPath(key)), Date.now()));
 
 /** Finds a file under `key`, also one that has lost to a concurrent value. */
-export const versionAt = (records: RecordReader, key: string, file: string): FileDescription | undefined =>
-  versionsIn(records.entries(descriptionPath(key))).find((version) => version.file === file);
+export const versionAt = (
+  records: RecordReader,
+  key: string,
+  file: string,
+  nowMs?: number,
+): FileDescription | undefined =>
+  versionsIn(records.entries(descriptionPath(key)), nowMs).find((version) => version.file === file);
 
 /**
  * Returns undefined if no committed blob matches the description. `chunk` returns only verified bytes. It throws
@@ -92,20 +97,20 @@ export interface StoredFiles {
   mayHaveFiles(prefix: string): Promise<boolean>;
 }
 
-export const storedFiles = (records: RecordReader): StoredFiles => ({
+export const storedFiles = (records: RecordReader, nowMs = (): number => Date.now()): StoredFiles => ({
   contentsOf: (key, description) => {
     const contents = storedContents(records, key, description);
     if (contents === undefined) throw contentsMissing(key);
     return contents;
   },
-  mayHaveFiles: (prefix) => mayHaveFiles(records, prefix),
+  mayHaveFiles: (prefix) => mayHaveFiles(records, prefix, nowMs()),
 });
 
 /** The headers that are read in one turn of the event loop. */
 const STEP = 500;
 
 /** Whether any key under `prefix` describes a file whose contents are here. True if corruption hides the answer. */
-async function mayHaveFiles(records: RecordReader, prefix: string): Promise<boolean> {
+async function mayHaveFiles(records: RecordReader, prefix: string, nowMs: number): Promise<boolean> {
   try {
     for (let from: Path | undefined = HEADERS; from !== undefined; await nextTurn()) {
       const rows = records.scan(from, endOfPrefix(HEADERS));
@@ -113,7 +118,8 @@ async function mayHaveFiles(records: RecordReader, prefix: string): Promise<bool
       from = undefined;
       for (const [blob, entries] of rows) {
         const header = headerIn(entries);
-        if (header?.key.startsWith(prefix) && versionAt(records, header.key, header.file) !== undefined) return true;
+        if (header?.key.startsWith(prefix) && versionAt(records, header.key, header.file, nowMs) !== undefined)
+          return true;
         if (++count < STEP) continue;
         from = `${blob}\0`;
         break;

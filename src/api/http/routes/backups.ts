@@ -101,6 +101,7 @@ export const HISTORY_ROUTES: readonly Route[] = [
         backup: orNull(BACKUP),
         restored: KEYS,
         files: COUNT,
+        summed: { ...KEYS, description: 'Keys whose old amounts are added to amounts entered after the delete.' },
         kept: { ...KEYS, description: 'Keys that exist, and lack parts that the backup has.' },
         withoutContents: { ...KEYS, description: 'Files whose contents the backup lacks.' },
         earlier: { ...list(object({ backup: BACKUP, count: COUNT })), description: 'Earlier deletes, newest first.' },

@@ -1,6 +1,7 @@
 /**
- * Makes backups readable: restores one into a temporary store beside the files, and opens that read-only. A copy stays
- * for a while after its last use, because a listing takes many requests.
+ * Makes backups readable: restores one into a temporary store beside the files, and opens that read-only, with its
+ * clock stopped at the time of the backup. A copy stays for a while after its last use, because a listing takes many
+ * requests.
  */
 import { statfsSync } from 'node:fs';
 import { Engine } from '../../../../crdts/engine.ts';
@@ -107,7 +108,7 @@ export class BackupCopies {
       await this.#restore(dir, files, signal);
       const header = await headerIn(last.path);
       const storage = await openLmdb({ dir, readOnly: true });
-      const store = new ReadOnlyStore(last.backup.file, storage);
+      const store = new ReadOnlyStore(last.backup.file, storage, undefined, () => last.backup.createdMs);
       const copy = { backup: last.backup, header, dir, store, snapshot: storage.snapshot(), userCount: 0 };
       this.#copies.set(id, copy);
       return copy;

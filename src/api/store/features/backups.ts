@@ -3,6 +3,8 @@ import { resolve } from 'node:path';
 import { keysPrefix } from '../../../../crdts/path.ts';
 import { changesBetween } from '../../../runtime/backup/history/changes.ts';
 import type { Undeleted } from '../../../runtime/backup/history/contract.ts';
+import { expiredSince } from '../../../runtime/backup/history/deletes.ts';
+import { recordsOf } from '../../../runtime/backup/history/missing.ts';
 import { Schedule } from '../../../runtime/backup/history/schedule.ts';
 import { chooseBackup, KeyTally, Undelete } from '../../../runtime/backup/history/undelete.ts';
 import type { BackupsConfig } from '../../../runtime/options/backups.ts';
@@ -38,10 +40,18 @@ export function memberBackups(local: LocalSpace, options: BackupsConfig): Member
     const chosen = asked.backup === undefined ? await schedule.inTurn(choose) : undefined;
     const [id, earlier] = [asked.backup ?? chosen?.backup?.id, chosen?.earlier ?? []];
     const none = new KeyTally();
-    if (id === undefined) return { backup: null, restored: none, files: 0, kept: none, withoutContents: none, earlier };
+    if (id === undefined)
+      return { backup: null, restored: none, files: 0, summed: none, kept: none, withoutContents: none, earlier };
     const { backup, engine: source, release } = await copies.open(id, space);
     try {
-      const done = await new Undelete({ backup, source, target, prefix, withParts, isDryRun, signal }).run();
+      const expired = await schedule.inTurn((closing) =>
+        expiredSince(schedule.shelf, id, recordsOf(source), {
+          start,
+          space,
+          signal: AbortSignal.any([signal, closing]),
+        }),
+      );
+      const done = await new Undelete({ backup, source, expired, target, prefix, withParts, isDryRun, signal }).run();
       if (!isDryRun) local.config.logger.info({ space, file: backup.file, keys: done.restored.count }, 'undeleted');
       return { ...done, earlier };
     } finally {
@@ -62,9 +72,9 @@ export function memberBackups(local: LocalSpace, options: BackupsConfig): Member
       take: () => schedule.take(),
       open: (id, space) => copies.open(id, space),
       changes: async (id, { space, target }, prefix, after) => {
-        const { engine, release } = await copies.open(id, space);
+        const { backup, engine, release } = await copies.open(id, space);
         try {
-          return changesBetween(engine, target.node.subject().engine, prefix, after);
+          return changesBetween(engine, backup.createdMs, target.node.subject().engine, prefix, after);
         } finally {
           release();
         }

@@ -5,9 +5,10 @@
 import type { Engine } from '../../../../crdts/engine.ts';
 import { HearsayError } from '../../../../crdts/error.ts';
 import { isPresent } from '../../../../crdts/host.ts';
-import { keyRange, type Path, parsePath, typeOf } from '../../../../crdts/path.ts';
+import { endOfPrefix, keyRange, type Path, parsePath, typeOf } from '../../../../crdts/path.ts';
 import { Ledger } from '../../../../crdts/stock-ledger.ts';
-import { stockRecordAt } from '../../../../crdts/stock-path.ts';
+import { stockPrefix, stockRecordAt } from '../../../../crdts/stock-path.ts';
+import { isStockFlag } from '../../../../crdts/stock-records.ts';
 import { counterValue } from '../../../../crdts/types/counter.ts';
 import { decodeValue, encodeValue, rivals } from '../../../../crdts/types/register.ts';
 import type { RecordReader } from '../../files/stored-contents.ts';
@@ -19,18 +20,26 @@ const PAGE_RECORDS = 1_000;
 const VALUE_BYTES_MAX = 1_024;
 
 /** Throws `InvalidCursor`. */
-export function changesBetween(backup: Engine, live: Engine, prefix: string, after: string | undefined): BackupChanges {
+export function changesBetween(
+  backup: Engine,
+  backupMs: number,
+  live: Engine,
+  prefix: string,
+  after: string | undefined,
+): BackupChanges {
   const { start, end } = keyRange(prefix);
   const from = after === undefined ? start : Buffer.from(after, 'base64url').toString('latin1');
   if (!from.startsWith(start)) throw new HearsayError('InvalidCursor', 'The cursor is not of this prefix.');
   const [old, current] = [recordsOf(backup), recordsOf(live)];
   const paths = [...new Set([...pathsIn(old, from, end), ...pathsIn(current, from, end)])].sort();
   const items = paths.slice(0, PAGE_RECORDS).flatMap((path): BackupChange[] => {
-    const [before, now] = [encoded(path, old), encoded(path, current)];
+    const stock = stockRecordAt(path);
+    // One flag stands for a whole stock, whichever generations are open.
+    if (stock !== null && (stock.line !== null || path !== firstFlagOf(stock.map, [old, current]))) return [];
+    const [before, now] = [encoded(path, old, backupMs), encoded(path, current, Date.now())];
     if (before === null ? now === null : now !== null && Buffer.compare(before, now) === 0) return [];
     const place = parsePath(path);
-    // A stock's flag stands for its amount.
-    const asStock = stockRecordAt(path) && { fields: place.fields.slice(0, -1), type: 'stock' };
+    const asStock = stock && { fields: place.fields.slice(0, -1), type: 'stock' };
     return [{ ...place, ...asStock, before: shown(before), now: shown(now) }];
   });
   const next = paths[PAGE_RECORDS];
@@ -43,16 +52,27 @@ function pathsIn(records: RecordReader, from: Path, end: Path): Path[] {
   return paths;
 }
 
-function encoded(path: Path, records: RecordReader): Uint8Array | null {
+function firstFlagOf(map: Path, sides: readonly RecordReader[]): Path | undefined {
+  const start = stockPrefix(map);
+  const rows = sides.flatMap((records) => [...records.scan(start, endOfPrefix(start))]);
+  return rows.flatMap(([path, entries]) => (isStockFlag(path) && isPresent(path, entries, 0) ? path : [])).sort()[0];
+}
+
+function encoded(path: Path, records: RecordReader, nowMs: number): Uint8Array | null {
+  const stock = stockRecordAt(path);
+  if (stock !== null) {
+    const { exists, amount } = new Ledger(records, stock.map);
+    return exists ? encodedTotal(amount) : null;
+  }
   const entries = records.entries(path);
-  if (!isPresent(path, entries, Date.now())) return null;
+  if (!isPresent(path, entries, nowMs)) return null;
   const type = typeOf(path);
   if (type === 'register') return Uint8Array.from(rivals(entries, 0)[0]?.body ?? []);
-  const stock = stockRecordAt(path);
-  if (type !== 'counter' && stock === null) return encodeValue(true);
-  const total = stock === null ? counterValue(entries) : new Ledger(records, stock.map).amount;
-  return encodeValue(Number.isSafeInteger(Number(total)) ? Number(total) : total);
+  return type === 'counter' ? encodedTotal(counterValue(entries)) : encodeValue(true);
 }
+
+const encodedTotal = (total: bigint): Uint8Array =>
+  encodeValue(Number.isSafeInteger(Number(total)) ? Number(total) : total);
 
 const shown = (body: Uint8Array | null): BackupChange['before'] =>
   body && (body.length > VALUE_BYTES_MAX ? { valueBytes: body.length } : { value: decodeValue(body) });

@@ -63,6 +63,8 @@ export interface Undeleted {
   readonly restored: KeyCount;
   /** How many of them are files. */
   readonly files: number;
+  /** Those of them with a counter or stock that was added to after the delete. Its old amount is added to the new one. */
+  readonly summed: KeyCount;
   /** The keys that exist and stay as they are, although they lack parts that the backup has. */
   readonly kept: KeyCount;
   /** The files that cannot come back, because the backup lacks their contents. */

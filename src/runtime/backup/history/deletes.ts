@@ -10,11 +10,13 @@ import { documentOf, isMarker } from '../../../../crdts/chunk-path.ts';
 import { HearsayError, hasCode } from '../../../../crdts/error.ts';
 import { isPresent } from '../../../../crdts/host.ts';
 import { PATH_BYTES_MAX, type Path, typeOf } from '../../../../crdts/path.ts';
-import { type Entry, ofKind } from '../../../../crdts/record.ts';
+import { type Entry, isExpired, ofKind } from '../../../../crdts/record.ts';
+import { isLedgerPath } from '../../../../crdts/stock-path.ts';
 import { encodeValue } from '../../../../crdts/types/register.ts';
 import { shardOf } from '../../../core/cluster/placement.ts';
 import { sha256 } from '../../../platform/system/hash.ts';
 import { nextTurn } from '../../node/turns.ts';
+import type { RecordReader } from '../../files/stored-contents.ts';
 import type { BackupHeader } from '../format.ts';
 import { SpaceSums } from '../space-sums.ts';
 import type { KeptBackup } from './contract.ts';
@@ -55,6 +57,7 @@ export async function* deletesIn(shelf: Shelf, search: Search): AsyncGenerator<D
   for (const chain of shelf.chains.toReversed()) {
     const deletes: Delete[] = [];
     const compare = async ({ backup, keys }: State, next: State | undefined): Promise<void> => {
+      if (keys === next?.keys) return;
       const lost: Traced[] = [];
       for (const [at, key] of keys.entries()) {
         if (at % TURN_RECORDS === 0) await nextTurn();
@@ -74,6 +77,38 @@ export async function* deletesIn(shelf: Shelf, search: Search): AsyncGenerator<D
   }
 }
 
+/**
+ * Returns the records of `source`, which is the backup `id`, that have since expired according to a later backup. Once
+ * they are swept, nothing else tells them from deleted ones.
+ */
+export async function expiredSince(
+  shelf: Shelf,
+  id: string,
+  source: RecordReader,
+  { start, space, signal }: Omit<Search, 'withParts'>,
+): Promise<Set<Path>> {
+  const [expired, files, nowMs] = [new Set<Path>(), shelf.chains.flat(), Date.now()];
+  for (const file of files.slice(files.findIndex(({ backup }) => backup.id === id) + 1)) {
+    let isInside = space === undefined;
+    try {
+      for await (const piece of piecesIn(file.path)) {
+        signal.throwIfAborted();
+        if (piece.type === 'space') isInside = piece.name === space;
+        if (!isInside || piece.type !== 'records') continue;
+        for (const { path, entries } of piece.records) {
+          if (!path.startsWith(start) || ofKind(entries, 'live').length === 0) continue;
+          if (!isExpired(entries, nowMs)) expired.delete(path);
+          else if (isPresent(path, source.entries(path), nowMs)) expired.add(path);
+        }
+      }
+    } catch (error) {
+      if (!hasCode(error, ['BackupBroken'])) throw error;
+      shelf.markBroken(file);
+    }
+  }
+  return expired;
+}
+
 /** False if the member did not hold the space, so that the backup may have only a part of it. */
 export const coversSpace = ({ spaces }: BackupHeader, space: string): boolean =>
   spaces !== undefined && !spaces.missingSlots.includes(shardOf(space, spaces.slots, sha256));
@@ -87,10 +122,14 @@ interface State {
 /** Skips the backups that lack the space, and those taken in the middle of a large delete. */
 async function* statesOf(shelf: Shelf, chain: Chain, search: Search): AsyncGenerator<State> {
   const replay = new Replay(search);
+  let contents: Omit<State, 'backup'> | undefined;
   for (const file of chain) {
     try {
       if (!(await replay.apply(file.path))) continue;
-      yield { backup: file.backup, records: new Map(replay.records), keys: await keysOf(replay.records, search) };
+      if (contents === undefined || replay.isChanged)
+        contents = { records: new Map(replay.records), keys: await keysOf(replay.records, search) };
+      replay.isChanged = false;
+      yield { backup: file.backup, ...contents };
     } catch (error) {
       if (!hasCode(error, ['BackupBroken'])) throw error;
       return shelf.markBroken(file);
@@ -100,6 +139,8 @@ async function* statesOf(shelf: Shelf, chain: Chain, search: Search): AsyncGener
 
 class Replay {
   readonly records = new Map<Path, readonly Entry[]>();
+  /** Set by every change to `records`. Most backups change nothing under a prefix, and need no comparison. */
+  isChanged = false;
   readonly #search: Search;
   #before: BackupHeader | undefined;
   #hasSpace = false;
@@ -145,11 +186,15 @@ class Replay {
 
   #begin(clocks: Pick<BackupHeader, 'removals'> | null, isWhole: boolean): void {
     if (isWhole) this.records.clear();
+    this.isChanged ||= isWhole;
     this.#hasSpace = clocks !== null;
     this.#isRemoving = clocks?.removals !== undefined;
   }
 
   #put(path: Path, entries: readonly Entry[]): void {
+    // A delete leaves the ledger of a stock as it is.
+    if (isLedgerPath(path)) return;
+    this.isChanged = true;
     // A counter needs its totals, a row its id and a toggle one byte. Other values would only take memory.
     const isCounter = typeOf(path) === 'counter';
     const bytesMax = isCounter ? Infinity : path === idPathOf(keyOf(path)) ? PATH_BYTES_MAX : 1;

@@ -15,6 +15,8 @@ import { endOfName, endOfPrefix, nameAt, type Path, TYPE_BYTES, typeOf } from '.
 import { type Entry, expiryOf, ofKind } from '../../../../crdts/record.ts';
 import { restoreCounter, restoreRival, restoreSpans, restoreValue } from '../../../../crdts/restore.ts';
 import { EDITED_SUFFIX, ID_SUFFIX } from '../../../../crdts/row-layout.ts';
+import { Ledger } from '../../../../crdts/stock-ledger.ts';
+import { stockRecordAt } from '../../../../crdts/stock-path.ts';
 import { replaceChunks } from '../../../../crdts/types/chunks.ts';
 import { type Span, spansOf } from '../../../../crdts/types/counter-links.ts';
 import { registerValue, rivals } from '../../../../crdts/types/register.ts';
@@ -51,6 +53,15 @@ export function survives(path: Path, before: readonly Entry[], now: readonly Ent
   if (before === now || typeOf(path) !== 'counter') return true;
   const { counted } = spansOf(before);
   return counted.length === 0 || counted.some(holderOf(now));
+}
+
+/** Whether the counter or stock that `before` belongs to has begun again, so that restoring it adds two amounts. */
+export function hasBegunAgain(path: Path, before: readonly Entry[], live: RecordReader): boolean {
+  const stock = stockRecordAt(path);
+  if (stock !== null) return new Ledger(live, stock.map).amount > 0n;
+  if (typeOf(path) !== 'counter') return false;
+  const now = live.entries(path);
+  return spansOf(now).counted.length > 0 && !survives(path, before, now);
 }
 
 /** Whether the key of the record at `path` has become one of another type. */

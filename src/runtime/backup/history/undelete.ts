@@ -22,7 +22,7 @@ import { nextTurn } from '../../node/turns.ts';
 import type { FileTransfer } from '../file-transfer.ts';
 import type { KeptBackup, Undeleted } from './contract.ts';
 import { type Delete, deletesIn, isLost, type Search } from './deletes.ts';
-import { editsFor, hasData, isRetyped, keyOf, kindOf, recordsOf, wasDeleted } from './missing.ts';
+import { editsFor, hasBegunAgain, hasData, isRetyped, keyOf, kindOf, recordsOf, wasDeleted } from './missing.ts';
 import type { Shelf } from './shelf.ts';
 
 /** A batch ends with the record that reaches one of these. A restored value takes two events. */
@@ -101,6 +101,8 @@ export interface UndeleteParts {
   readonly backup: KeptBackup;
   /** The space in that backup. */
   readonly source: Engine;
+  /** Its records that have expired since, and stay away. */
+  readonly expired: ReadonlySet<Path>;
   readonly target: FileTransfer;
   readonly prefix: string;
   readonly withParts: boolean;
@@ -121,6 +123,7 @@ export class Undelete {
   readonly #parts: UndeleteParts;
   readonly #source: RecordReader;
   readonly #restored = new KeyTally();
+  readonly #summed = new KeyTally();
   readonly #kept = new KeyTally();
   readonly #withoutContents = new KeyTally();
   #files = 0;
@@ -147,7 +150,7 @@ export class Undelete {
     await this.#write([note(true)]);
     if (!isDryRun && target.w !== undefined) await target.replicated({ copies: target.w, signal });
     const [restored, kept, withoutContents] = [this.#restored, this.#kept, this.#withoutContents];
-    return { backup, restored, files: this.#files, kept, withoutContents };
+    return { backup, restored, files: this.#files, summed: this.#summed, kept, withoutContents };
   }
 
   /** Returns the present records of one batch, and the path of the next record. */
@@ -157,7 +160,7 @@ export class Undelete {
     for (const [path, entries] of this.#source.scan(from, end)) {
       if (count >= BATCH_RECORDS || bytes >= BATCH_BYTES) return [rows, path];
       count += Math.max(1, entries.length);
-      if (!isPresent(path, entries, Date.now())) continue;
+      if (!isPresent(path, entries, Date.now()) || this.#parts.expired.has(path)) continue;
       // A store may reuse the memory of what it has returned.
       rows.push([path, entries.map((entry) => ({ ...entry, body: Uint8Array.from(entry.body) }))]);
       for (const { body } of entries) bytes += path.length + body.length;
@@ -193,6 +196,7 @@ export class Undelete {
         live = liveOf(target);
       } else {
         edits.push(...own);
+        if (hasBegunAgain(path, entries, live)) this.#summed.add(key);
         this.#restored.add(key);
       }
     }

@@ -44,5 +44,18 @@ test('an operator reads the past and undoes a delete', { timeout: 120_000 }, asy
   expect((await hearsay('undelete', 'p/', '--yes')).out).toContain('Brought back 1 key.');
   expect((await hearsay('undelete', 'p/', '--yes')).out).toContain('Nothing to bring back');
   expect(await new Client(node.url).register('p/tea').get()).toBe(3);
+
+  // A small delete after the mistake must not pass for it.
+  const again = new Client(node.url);
+  const take = async () =>
+    (await again.request<{ id: string }>('POST', '/v1/backups', { body: {} })).json.id.slice(0, 8);
+  for (const key of ['q/a', 'q/b', 'q/c']) await again.register(key).set(1);
+  const good = await take();
+  for (const key of ['q/a', 'q/b']) await again.register(key).delete();
+  await take();
+  await again.register('q/c').delete();
+  const doubtful = await hearsay('undelete', 'q/', '--yes');
+  expect(doubtful).toMatchObject({ code: 2, err: expect.stringContaining(`Choose it with --at ${good}`) });
+  expect((await hearsay('undelete', 'q/', '--yes', '--at', good)).out).toContain('Brought back 3 keys.');
   expect((await hearsay('status')).out).toMatch(/backups +the last good one is .* old; \d kept/);
 });

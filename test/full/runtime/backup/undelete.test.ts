@@ -2,9 +2,8 @@
 import { randomBytes } from 'node:crypto';
 import { describe, expect, test, vi } from 'vitest';
 import * as Y from 'yjs';
-import { Ledger } from '../../../../crdts/stock-ledger.ts';
 import { type BackupChanges, Client, type KeptBackup, type Undeleted } from '../../../../src/api/client/index.ts';
-import { collection, counter, defineCollection } from '../../../../src/app/collections/index.ts';
+import { collection, counter, defineCollection, stock } from '../../../../src/app/collections/index.ts';
 import { HearsayProvider } from '../../../../src/app/documents/yjs.ts';
 import { generateKey, type Space, type Store } from '../../../../src/index.ts';
 import { Node } from '../../../../src/runtime/node/node.ts';
@@ -30,11 +29,6 @@ async function deleteAll(data: Store | Space, prefix: string): Promise<void> {
   for (const key of [...data.keys(prefix)]) await data.key(key).delete();
 }
 
-async function changeStock(data: Store | Space, key: string, how: 'add' | 'take', amount: number): Promise<void> {
-  const host = data.key(key)['host'];
-  await host.write(new Ledger(host, data.stock(key).path)[how]('a', amount));
-}
-
 function textOf(data: Store | Space, key: string, typed?: string): Promise<string> {
   const doc = new Y.Doc();
   const provider = new HearsayProvider(data, key, doc);
@@ -45,7 +39,7 @@ function textOf(data: Store | Space, key: string, typed?: string): Promise<strin
 describe.each([undefined, 'shop'])('in the space %s', (space) => {
   async function shop() {
     const store = space === undefined ? await openMember(backedUp()) : ((await openCluster(1, backedUp()))[0] as Store);
-    return { data: space === undefined ? store : await store.space(space), ...operatorOf(store, space) };
+    return { store, data: space === undefined ? store : await store.space(space), ...operatorOf(store, space) };
   }
 
   test('every type comes back from before the delete, later changes stay, and a repeat changes nothing', async () => {
@@ -56,7 +50,7 @@ describe.each([undefined, 'shop'])('in the space %s', (space) => {
     await take();
     await data.register('p/old').delete();
     await data.counter('p/count').add(100);
-    await changeStock(data, 'p/stock', 'add', 10);
+    await data.stock('p/stock').add(10);
     await data.set('p/tags', { wins: 'off' }).add('tea');
     await data.list('p/list').push('a');
     await data.list('p/list').push('b');
@@ -65,7 +59,7 @@ describe.each([undefined, 'shop'])('in the space %s', (space) => {
     await textOf(data, 'p/note', 'Tea');
     await remote.files.put('p/photo', bytes);
     const good = await take();
-    await changeStock(data, 'p/stock', 'take', 4);
+    await data.stock('p/stock').take(4);
     await deleteAll(data, 'p/');
     await take();
     await data.register('p/price').set(4);
@@ -75,7 +69,7 @@ describe.each([undefined, 'shop'])('in the space %s', (space) => {
     later(() => vi.useRealTimers());
 
     const plan = await undelete('p/', { dryRun: true });
-    expect(plan).toMatchObject({ backup: good, files: 1, earlier: [{ count: 1 }] });
+    expect(plan).toMatchObject({ backup: good, files: 1, summed: { keys: ['p/count'] }, earlier: [{ count: 1 }] });
     expect(plan.restored.keys).toEqual(
       ['count', 'list', 'note', 'photo', 'stock', 'tags', 'token'].map((k) => `p/${k}`),
     );
@@ -117,13 +111,64 @@ describe.each([undefined, 'shop'])('in the space %s', (space) => {
     expect(data.map('products/edited').field('name').register().get()).toBe('edited');
   });
 
+  test('the stock of a row reopens with what was left, and one that was added to since is named', async () => {
+    const { data, remote, take, undelete } = await shop();
+    const rows = collection(data, defineCollection('products', { name: '', left: stock() }));
+    await rows.insert({ id: 'tea', name: 'Tea', left: 10 });
+    await data.stock('products/loose').add(5);
+    const query = { backup: (await take()).id };
+    await rows.stock('tea', 'left').take(3);
+    await rows.delete('tea');
+    await data.key('products/loose').delete();
+    await data.stock('products/loose').add(2);
+    await take();
+    const read = async (path: string, more: object = {}) =>
+      (await remote.request('GET', path, { query: { ...query, ...more } })).json;
+    expect(await read('/v1/keys/products%2Floose', { type: 'stock' })).toMatchObject({ value: 5 });
+    expect(await read('/v1/keys', { values: 'true' })).toMatchObject({
+      items: [{ value: 5 }, { value: { left: 10 } }],
+    });
+    expect(await read('/v1/backup-changes', { prefix: 'products/l' })).toEqual({
+      items: [{ key: 'products/loose', fields: [], type: 'stock', before: { value: 5 }, now: { value: 2 } }],
+      next: null,
+    });
+
+    expect(await undelete('products/')).toMatchObject({ restored: { count: 2 }, summed: { keys: ['products/loose'] } });
+    expect((await undelete('products/', { ...query, parts: true })).restored.count).toBe(0);
+    expect([rows.get('tea'), data.stock('products/loose').get()]).toMatchObject([{ name: 'Tea', left: 7 }, 7]);
+    await rows.stock('tea', 'left').take(7);
+    await expect(rows.stock('tea', 'left').take(1)).rejects.toMatchObject({ code: 'SoldOut' });
+  });
+
+  test('a backup shows what has expired since, and an undelete leaves it away', async () => {
+    const { store, data, remote, take, undelete } = await shop();
+    await data.register('brief').set(1, { ttlMs: 60_000 });
+    for (const key of ['gone', 'limited', 'renewed']) await data.register(key).set(2);
+    const query = { backup: (await take()).id };
+    for (const key of ['limited', 'renewed']) await data.register(key).set(2, { ttlMs: 60_000 });
+    await take();
+    await data.register('renewed').set(2);
+    await take();
+    // A sweep is an ordinary delete.
+    await deleteAll(data, '');
+    vi.setSystemTime(Date.now() + 120_000);
+    later(() => vi.useRealTimers());
+    const read = async (path: string) => (await remote.request('GET', path, { query })).json;
+    expect(await read('/v1/keys/brief')).toMatchObject({ values: [{ value: 1 }] });
+    for (const path of ['/v1/keys', '/v1/backup-changes'])
+      expect(await read(path)).toHaveProperty('items.0.key', 'brief');
+    const exported = await fetch(`${store.address}/v1${space ? `/spaces/${space}` : ''}/export?backup=${query.backup}`);
+    expect(await exported.text()).toContain('"brief"');
+    expect((await undelete('', query)).restored.keys).toEqual(['gone', 'renewed']);
+  });
+
   test('a backup can be read and compared', async () => {
     const { data, remote, take } = await shop();
     await data.register('a').set(1);
-    await changeStock(data, 's', 'add', 3);
+    await data.stock('s').add(3);
     const query = { backup: (await take()).id };
     await data.register('a').delete();
-    await changeStock(data, 's', 'take', 1);
+    await data.stock('s').take(1);
     expect((await remote.request('GET', '/v1/keys/a', { query })).json).toMatchObject({ values: [{ value: 1 }] });
     expect((await remote.request<BackupChanges>('GET', '/v1/backup-changes', { query })).json.items).toEqual([
       { key: 'a', fields: [], type: 'register', before: { value: 1 }, now: null },
