@@ -24,7 +24,7 @@ export async function change(op: 'add' | 'take', key: string, amount: number, op
 export async function shares(key: string, options: PlaceOptions): Promise<void> {
   await using source = await sourceOf(options);
   const stock = await source.ask<StockReport>('GET', `/v1/stocks/${keySegment(key)}`, { field: options.field });
-  if (options.json) return printJson(stock);
+  if (options.json) return await printJson(stock);
   for (const line of rowsText(SHARE_HEAD, stock.shares.map(shareRow))) await print(line);
   note(`${stock.amount} left.`);
 }
@@ -77,10 +77,10 @@ export async function reclaim(argument: string, options: ReclaimOptions): Promis
     if (plan.stockCount > rows.length) note(`And ${counted(plan.stockCount - rows.length, 'more stock')}.`);
     note(`${name} (${stateText(found)}) holds ${plan.amount} in ${counted(plan.stockCount, 'stock')}.`, RECLAIM_RISK);
   }
-  if (dryRun) return json ? printJson(plan) : undefined;
+  if (dryRun) return json ? await printJson(plan) : undefined;
   if (!yes) await confirm('Reclaiming', 'reclaim');
   const done = await source.data.reclaimStock(found.holder, { prefix, timeoutMs }).catch(withHint);
-  if (json) return printJson(done);
+  if (json) return await printJson(done);
   note(`Reclaimed ${done.amount} in ${counted(done.stockCount, 'stock')} from ${name}.`);
 }
 

@@ -33,7 +33,7 @@ test('tabs that count on the same share fetch more, until the stock is sold out'
   const [member, ...tabs] = await openTabs();
   await tabs[1].stock('teapot').reserve(2);
   const results = await Promise.all([...tabs, ...tabs].map((tab, at) => sell(tab, `o${at}`)));
-  expect(results.toSorted().join()).toBe('SoldOut,sold,sold,sold,sold,sold');
+  expect(results.map(String).toSorted().join()).toBe('SoldOut,sold,sold,sold,sold,sold');
   await tabs[0].synced();
   expect([member.stock('teapot').get(), [...member.set('orders').values()].length]).toEqual([0, 5]);
 });
@@ -46,7 +46,7 @@ test('offline, the last item of the share is sold once, also if the leader close
   const closed = leader.close();
   const results = await Promise.all(followers.map((tab, at) => sell(tab, `o${at}`, 1_500)));
   await closed;
-  expect(results.toSorted().join()).toMatch(/^Share(Unreachable|TooSmall),sold$/);
+  expect(results.map(String).toSorted().join()).toMatch(/^Share(Unreachable|TooSmall),sold$/);
 });
 
 test("a follower's take with an operation id is not repeated", async () => {

@@ -141,7 +141,7 @@ test('a retry is applied once by any member that has the first attempt, also thr
 test('a member that lacks the first attempt applies a retry again', async () => {
   const [a, b] = [await node(), await node()];
   for (const { client } of [a, b]) await client.batch([ADD], { idempotencyKey: 'sale' });
-  await b.store.join(a.store.address as string);
+  b.store.join(a.store.address as string);
   await until(() => a.store.counter('n').get() === 4);
 });
 

@@ -131,7 +131,7 @@ describe('takes', () => {
     const shop = new Shop().stocked(6);
     const takers = [...shop.members, shop.leaf(shop.at(0)), shop.leaf(shop.at(1))];
     const results = shop.finish(...takers.map((taker) => shop.want(taker, 6)));
-    expect(results.toSorted().join()).toBe('SoldOut,SoldOut,SoldOut,SoldOut,done');
+    expect(results.map(String).toSorted().join()).toBe('SoldOut,SoldOut,SoldOut,SoldOut,done');
   });
 
   test('a leaf with one link gets the shares of all members, and of the leaf of another', () => {
