@@ -186,3 +186,8 @@ export function parseMdnsName(text: string): string {
     'Expected a name such as shop.local: up to 63 letters (a–z), digits and hyphens before .local, without a scheme or port.',
   );
 }
+
+export function parseClusterId(text: string): string {
+  if (/^[\da-f]{32}$/i.test(text.trim())) return text.trim().toLowerCase();
+  throw new InvalidArgumentError('Expected the 32 hexadecimal digits that "hearsay invite" prints.');
+}

@@ -6,6 +6,7 @@ import {
   type Invitation,
   keyInUse,
   loadKey,
+  openReadOnly,
   saveKey,
   type SpaceRight,
 } from '../../src/index.ts';
@@ -95,7 +96,9 @@ export async function invite({ dir, json, ...options }: InviteOptions): Promise<
   }
   const addresses = outsideAddressesOf(status);
   const isOnLan = status === null || status.peers.discovery !== null;
-  const { start } = ownCommand();
+  const cluster = status === null ? await clusterIn(home as string) : status.cluster;
+  // Without the id, two new members that meet each other first would keep the one that they derive from the key.
+  const start = ownCommand().start + (cluster === null || cluster === key.foundingId ? '' : ` --cluster-id ${cluster}`);
   const lines = [
     ...(isOnLan ? [inviteLine(start, key, null)] : []),
     ...addresses.slice(0, 1).map((address) => inviteLine(start, key, address)),
@@ -141,6 +144,17 @@ async function statusAt(address: NodeAddress): Promise<Status> {
     if (!(error instanceof ClientError) || error.code !== 'Unreachable') throw error;
     const hint = "Pass the node's URL with --url or, if it is not running, its directory with --dir.";
     throw new Failure(EXIT.unreachable, 'Unreachable', error.message, { hint, cause: error });
+  }
+}
+
+/** Returns null if the store cannot be read. Its key is then still needed, to replace the member. */
+async function clusterIn(dir: string): Promise<string | null> {
+  try {
+    await using store = await openReadOnly({ dir });
+    return store.status().cluster;
+  } catch {
+    note('The store cannot be read, so the command lacks --cluster-id. Add new members one at a time.');
+    return null;
   }
 }
 

@@ -57,7 +57,10 @@ export async function doctor({ json, dir, lan, ...options }: DoctorOptions, vers
     ['packages', () => checkPackages()],
     ['open files', () => diagnosed('open files')],
     ['directory', () => [...checkDirectory(home), ...diagnosed('directory')]],
-    ['keys', async () => [...checkKeys(home), ...(status === null ? [] : await checkRotation(options))]],
+    [
+      'keys',
+      async () => [...checkKeys(home), ...(status === null ? [] : await checkRotation(options, diagnosed('keys')))],
+    ],
     ['node', async () => (status === null ? [await checkAbsence(refusal, options.url)] : diagnosed('node'))],
     ['clocks', () => diagnosed('clocks')],
     ['members', () => checkMembers(status, diagnosed('members'))],
@@ -216,10 +219,11 @@ function checkKeys(dir: string): Found[] {
   return found.length === 0 ? [skipped('No cluster key found. Without one, a node listens only on loopback.')] : found;
 }
 
-/** Reports an unfinished rotation. A node without a key, an earlier release and a token below `admin` tell nothing. */
-async function checkRotation(options: NodeOptions): Promise<Found[]> {
+/** Reports an unfinished rotation. Only `admin` may ask all members, so other tokens get the node's `own` findings. */
+async function checkRotation(options: NodeOptions, own: Found[]): Promise<Found[]> {
   const status = await keyStatusOf(connect(options)).catch(() => undefined);
-  if (status === undefined || status.phase === 'single') return [];
+  if (status === undefined) return own;
+  if (status.phase === 'single') return [];
   const { text, todo } = summaryOf(status);
   return [warning(text, todo ?? 'See: hearsay key status')];
 }

@@ -135,7 +135,9 @@ export async function retireKey({ json, yes, ...options }: RetireOptions): Promi
       hint,
     });
   }
-  await (json ? printJson(after) : print(summaryOf(after).text));
+  if (json) return printJson(after);
+  await print(summaryOf(after).text);
+  if (before.phase === 'switched') note('Unused invitations to an app from before the rotation have ended too.');
 }
 
 export interface ReplaceOptions extends NodeOptions {

@@ -36,6 +36,7 @@ export interface StartOptions extends OidcFlags {
   readonly lanPort?: number;
   readonly new?: boolean;
   readonly keyFile?: string;
+  readonly clusterId?: string;
   readonly askKey?: boolean;
   readonly tokenFile?: string;
   /** Leaves only: the prefixes to hold. */
@@ -208,6 +209,7 @@ function storeOptions(options: Settings, { key, token, isFounding }: Credentials
           },
     logger,
     pace,
+    cluster: options.clusterId,
     key,
     token,
     rejoin,

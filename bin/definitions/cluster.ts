@@ -108,7 +108,7 @@ one, so use "hearsay key replace" after a theft.`,
     .addHelpText('after', examples('hearsay key rotate', 'hearsay key rotate --timeout 5m'))
     .action(async (options: RotateOptions) => (await key()).rotateKey(options));
 
-  nodeCommand(keyCommands, 'retire', 'End the old key after a rotation, with its tokens and connections.')
+  nodeCommand(keyCommands, 'retire', 'End the old key after a rotation, with its tokens, invitations and connections.')
     .option('--yes', 'do not ask for confirmation if that locks out devices or clients')
     .addHelpText('after', examples('hearsay key retire', 'hearsay key retire --yes'))
     .action(async (options: RetireOptions) => (await key()).retireKey(options));

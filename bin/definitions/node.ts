@@ -1,6 +1,7 @@
 /** Definitions of `start`, `demo`, `simulate` and `completion`, which need no running node. */
 import { Argument, type Command, Option } from 'commander';
 import {
+  parseClusterId,
   parseCount,
   parseDuration,
   parseMdnsName,
@@ -30,6 +31,11 @@ export function defineNode(program: Command): void {
     .option('--host <address>', 'address to listen on; default: 127.0.0.1, or 0.0.0.0 with --lan or --serve')
     .option('--name <name>', 'node name, remembered across restarts; default: the host name')
     .option('--key-file <file>', 'file with the cluster key, or set HEARSAY_KEY; the key is saved to DIR/cluster.key')
+    .option(
+      '--cluster-id <id>',
+      'the cluster to join; "hearsay invite" adds it once the key has changed, so that new members do not found their own',
+      parseClusterId,
+    )
     .option('--ask-key', 'prompt for the cluster key')
     .option('--token-file <file>', "file with a leaf's token; or set HEARSAY_TOKEN")
     .addOption(

@@ -48,6 +48,7 @@ export function diagnose({ status, disk, openFilesMax }: NodeFacts, quote: Quote
   const checks = {
     'open files': [checkOpenFiles(openFilesMax)],
     directory: disk === null ? [] : [checkDisk(disk)],
+    keys: status?.keyRotation === undefined ? [] : [ROTATION[status.keyRotation]],
     node: status === null ? [] : checkNode(status, quote),
     clocks: [...checkOwnClock(status), checkClocks(status)],
     members: status === null ? [] : checkMemberVersions(status),
@@ -94,7 +95,19 @@ function checkBackups(backups: NonNullable<Status['backups']>, quote: Quote): Fo
   return problem === undefined ? good(`Backups: ${backupsText(backups)}.`) : bad(problem[0], quote(problem[1]));
 }
 
-// ---------------------------------------------------------------- sign-in
+// ---------------------------------------------------------------- keys and sign-in
+
+/** A node knows only its own keys. `hearsay key status` asks all members. */
+const ROTATION = {
+  spreading: warning(
+    'A key rotation has begun, and this member still uses the old key.',
+    'Resume it with "hearsay key rotate", which names the members that it waits for.',
+  ),
+  switched: warning(
+    'A key rotation is unfinished: the old key still works.',
+    'See "hearsay key status". When the devices have connected, end it with "hearsay key retire".',
+  ),
+};
 
 function checkProvider({ provider, keyCount, fetchedMs, error }: NonNullable<Status['oidc']>, quote: Quote): Found {
   const keys = `${counted(keyCount, 'key')} of ${quote(provider)}`;

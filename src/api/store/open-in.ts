@@ -5,10 +5,8 @@ import { HearsayError } from '../../../crdts/error.ts';
 import { LEAF_SPACE_KEY, savedName } from '../../core/cluster/identity.ts';
 import { isRevoked } from '../../core/cluster/revocations.ts';
 import { Retention } from '../../core/feed/retention.ts';
-import { hex } from '../../core/protocol/terms.ts';
 import { roleInNodeWith } from '../../core/replica/roles.ts';
 import { createToken } from '../../platform/auth/issuer.ts';
-import { derive } from '../../platform/auth/key.ts';
 import { nodePrimitives } from '../../platform/auth/node-primitives.ts';
 import type { Storage } from '../../platform/storage/contract.ts';
 import { eraseLmdb, finishErasure } from '../../platform/storage/lmdb/erase.ts';
@@ -240,7 +238,7 @@ export async function openIn(environment: Environment, options: OpenOptions): Pr
       config,
       storage,
       platform,
-      founding: keyring === null ? undefined : hex(derive(keyring.current.sealPsk, 'hearsay cluster 1', 16)),
+      founding: keyring?.current.foundingId,
       leafSpace:
         config.space !== undefined || isBound
           ? await (await environment.loadLeaf()).leafSpaceOf(config.space, storage)

@@ -141,6 +141,8 @@ export interface Status extends CommonStatus {
   readonly agreement?: AgreementReport;
   /** The members that serve a web app. Absent if there are none. */
   readonly appServers?: readonly AppServer[];
+  /** Present while this member accepts several cluster keys: `switched` once it uses the newest. */
+  readonly keyRotation?: 'spreading' | 'switched';
   /** Absent if the node has no sign-in provider. With a list of providers, the first. */
   readonly oidc?: ProviderStatus;
   /** Present with a list of providers. */

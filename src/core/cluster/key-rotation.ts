@@ -10,7 +10,8 @@
  * Invariant: every member holds every member's current key. Keys are totally ordered, a ring's current key only rises,
  * and `retire` drops only keys below one that all have used. A step that was right once is therefore harmless at any
  * later time. Steps may be lost, repeated or reordered, and a coordinator keeps no state. If two start at once, both keys
- * spread and the later one wins.
+ * spread and the later one wins. Only if more start than a ring holds does it drop an earlier one, which another member
+ * may use until the next step.
  *
  * The steps are those of Consul's keyring (install, use, remove). The order of the keys is ours.
  */
@@ -53,9 +54,12 @@ export function applyStep(ring: Ring, { type, key }: Step): Ring {
   const held = ring.keys.find(({ id }) => id === key.id);
   const current = ring.keys.find(({ id }) => id === ring.current) as RankedKey;
   if (type === 'add') {
-    const isWanted = held === undefined ? ring.keys.length < RING_KEYS_MAX : held.rank < key.rank;
-    if (!isWanted || compare(key, current) <= 0) return ring;
-    return { ...ring, keys: [...ring.keys.filter((each) => each !== held), key].toSorted(compare) };
+    if ((held !== undefined && held.rank >= key.rank) || compare(key, current) <= 0) return ring;
+    const keys = [...ring.keys.filter((each) => each !== held), key].toSorted(compare);
+    if (keys.length <= RING_KEYS_MAX) return { ...ring, keys };
+    // The newest key must fit, or the rotation could never finish. The first one has the devices' tokens.
+    const spare = keys.find((each, at) => at > 0 && each !== current);
+    return spare === key ? ring : { ...ring, keys: keys.filter((each) => each !== spare) };
   }
   if (held === undefined) return ring;
   if (type === 'use') return compare(held, current) > 0 ? { ...ring, current: held.id } : ring;

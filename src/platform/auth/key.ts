@@ -8,6 +8,7 @@
  *
  *     hearsay seal 1         the pre-shared key of the handshake (transport/seal.ts)
  *     hearsay discovery 1    8 bytes that identify the key, also in announcements; not secret
+ *     hearsay cluster 1      from the pre-shared key: the id of a cluster that is founded with this key
  *     hearsay token 1        the key from which token secrets are derived (token.ts)
  */
 import { HearsayError } from '../../../crdts/error.ts';
@@ -31,6 +32,8 @@ export class ClusterKey {
   readonly discoveryTag: Uint8Array;
   /** Names the key in `hearsay key status` and in logs: 16 hexadecimal digits. It is not secret. */
   readonly id: string;
+  /** Internal: the cluster id that a new member assumes until it meets one of another cluster. It is not secret. */
+  readonly foundingId: string;
 
   /** Copies `bytes`, which must have length `KEY_BYTES`. */
   constructor(bytes: Uint8Array) {
@@ -40,6 +43,7 @@ export class ClusterKey {
     this.tokenKey = derive(bytes, 'hearsay token 1', KEY_BYTES);
     this.discoveryTag = derive(bytes, 'hearsay discovery 1', DISCOVERY_TAG_BYTES);
     this.id = Buffer.from(this.discoveryTag).toString('hex');
+    this.foundingId = Buffer.from(derive(this.sealPsk, 'hearsay cluster 1', 16)).toString('hex');
     hide(this, 'ClusterKey');
   }
 

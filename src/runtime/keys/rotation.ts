@@ -4,6 +4,9 @@
  *
  * Requests travel on an open link, or on a connection that is dialled for them. A new key is therefore only as secret as
  * the old one was. After a theft, the operator supplies it instead (`replace`).
+ *
+ * Invariant: a replacement ends the calls in progress. They act on answers that came under the old key, and would
+ * otherwise spread a key of the thief's under the new one.
  */
 import { HearsayError } from '../../../crdts/error.ts';
 import { firstStep, newestOf, nextStep, type Phase, phaseOf, type Ring } from '../../core/cluster/key-rotation.ts';
@@ -71,6 +74,8 @@ export class KeyRotation {
   /** The open requests, by serial number. */
   readonly #asked = new Map<number, { connection: Connection; resolve: (answer?: KeyAnswer) => void }>();
   #serial = 0;
+  #replacedCount = 0;
+  #rotating: Promise<KeyStatus> | undefined;
 
   /** Answers other members from now on. `dial` opens a connection with this member's keys. */
   constructor(keyring: Keyring, node: Node, name: string, dial: DialOnce) {
@@ -78,6 +83,7 @@ export class KeyRotation {
     this.#node = node;
     this.#name = name;
     this.#dial = dial;
+    keyring.onChange((isReplaced) => void (this.#replacedCount += Number(isReplaced)));
     keyring.connections.onNotice = (connection, bytes) => this.#received(connection, bytes);
     keyring.connections.onEnd = (connection) => {
       for (const asked of this.#asked.values()) if (asked.connection === connection) asked.resolve();
@@ -89,7 +95,12 @@ export class KeyRotation {
   }
 
   /** Starts a rotation unless one is under way, and takes it as far as the switch. Throws `KeyChangeRefused`. */
-  async rotate(): Promise<KeyStatus> {
+  rotate(): Promise<KeyStatus> {
+    // Concurrent calls would each add a key.
+    return (this.#rotating ??= this.#rotate().finally(() => (this.#rotating = undefined)));
+  }
+
+  async #rotate(): Promise<KeyStatus> {
     this.#checkSaved();
     let replies = await this.#askAll({});
     if (phaseOf(ringsOf(replies)) === 'single') {
@@ -213,22 +224,29 @@ export class KeyRotation {
   }
 
   async #askOn(open: SealedConnection | undefined, member: Asked, ask: KeyRequest): Promise<Reply> {
+    const replacedCount = this.#replacedCount;
+    const checkNotReplaced = (): void => {
+      if (this.#replacedCount === replacedCount) return;
+      throw new HearsayError('KeyChangeRefused', 'The key was replaced during the request. See "hearsay key status".');
+    };
     const connection = open ?? (await this.#connect(member));
-    if (typeof connection === 'string') return { member, problem: connection };
     const serial = ++this.#serial;
     let timer: NodeJS.Timeout | undefined;
     try {
+      checkNotReplaced();
+      if (typeof connection === 'string') return { member, problem: connection };
       if (!connection.session.hasNotices) return { member, problem: 'runs an earlier release; upgrade it' };
       const answer = await new Promise<KeyAnswer | undefined>((resolve) => {
         timer = setTimeout(() => resolve(undefined), ANSWER_MS).unref();
         this.#asked.set(serial, { connection, resolve });
         connection.sendNotice(encodeMessage({ serial, ask }));
       });
+      checkNotReplaced();
       return answer === undefined ? { member, problem: SILENT } : { member, answer };
     } finally {
       clearTimeout(timer);
       this.#asked.delete(serial);
-      if (open === undefined) connection.close('Closing', 'the request is answered');
+      if (open === undefined && typeof connection !== 'string') connection.close('Closing', 'the request is answered');
     }
   }
 

@@ -1,4 +1,5 @@
 /** The status of agreement as a caller may see it. */
+import { phaseOf } from '../../../core/cluster/key-rotation.ts';
 import { runningNodeOf } from '../../types/running-node.ts';
 import type { Status } from '../../types/responses.ts';
 import { spacesStatusOf } from '../routes/spaces.ts';
@@ -55,6 +56,8 @@ export function statusOf(call: Call): Status {
   const isOperator = own.state === 'open' && call.caller.token?.user === undefined;
   const appServers = (isOperator && call.context.appServers?.()) || [];
   const backups = call.caller.token?.user === undefined ? runningNodeOf(call.store)?.backups?.status() : undefined;
+  const ring = isOperator ? runningNodeOf(call.store)?.keys?.keyring.ring : undefined;
+  const keyRotation = ring === undefined ? 'single' : phaseOf([ring]);
   const isCovered = (space: string): boolean => coversSpace(call.caller, space);
   const status = {
     ...own,
@@ -62,6 +65,7 @@ export function statusOf(call: Call): Status {
     ...(own.stock?.spaces && { stock: { ...own.stock, spaces: own.stock.spaces.filter(isCovered) } }),
     ...oidc,
     ...(appServers.length > 0 && { appServers }),
+    ...(keyRotation !== 'single' && { keyRotation }),
     ...(feeds.length > 0 && { feeds }),
     ...(backups && { backups }),
   };

@@ -155,6 +155,10 @@ const STATUS: Schema = object(
           'Present on a member with something to report. It counts the stocks with an overdraft, with one that is not covered yet, and with a share of a replica that has left or was removed. `spaces` names up to 10 of the named spaces that it includes.',
       },
     ),
+    'keyRotation?': {
+      ...oneOf('spreading', 'switched'),
+      description: 'Present while this member accepts several cluster keys. User tokens do not see it.',
+    },
     'oidc?': PROVIDER_STATUS,
     'oidcProviders?': list(PROVIDER_STATUS),
     'leafCount?': {

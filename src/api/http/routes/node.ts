@@ -43,9 +43,9 @@ export const NODE_ROUTES: readonly Route[] = [
     method: 'GET',
     path: '/v1/doctor',
     /**
-     * It runs the checks `open files`, `directory` (free space), `node`, `clocks`, `members` (versions), `app` and `LAN`.
-     * It can be polled. `state` is `good`, `warning`, `bad` or `skipped`, and `todo` is the suggested fix. Each check
-     * lists at most 50 findings, and `omitted` counts the rest.
+     * It runs the checks `open files`, `directory` (free space), `keys` (an unfinished rotation), `node`, `clocks`,
+     * `members` (versions), `app` and `LAN`. It can be polled. `state` is `good`, `warning`, `bad` or `skipped`, and
+     * `todo` is the suggested fix. Each check lists at most 50 findings, and `omitted` counts the rest.
      */
     summary: "List the node's problems and suggested fixes; this sends no packets and reads no stored data",
     needs: 'read',

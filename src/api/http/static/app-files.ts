@@ -9,6 +9,7 @@ import { createHash } from 'node:crypto';
 import { opendir, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { Build } from '../../../platform/builds.ts';
+import { isOfApi } from '../routes.ts';
 import { etagOf, findEntry } from './disk.ts';
 import { embeddedAt } from './embedded.ts';
 import { type CachedFile, FILE_BYTES_MAX, serviceWorker, WORKER } from './service-worker.ts';
@@ -68,9 +69,9 @@ export class AppFiles {
       ...library.map((file) => ({ ...file, path: `hearsay/${file.path}` })),
       ...app,
     ];
-    // An app's own file takes the place of the library's.
+    // An app's own file takes the place of the library's. One at a path of the API never loads, and would block updates.
     const files = [...new Map(all.map((file) => [file.path, file])).values()]
-      .filter(({ isLarge }) => !isLarge)
+      .filter(({ path, isLarge }) => !isLarge && !isOfApi(path.split('/')))
       .map(
         ({ path, hash }): CachedFile => ({
           url: `./${path.replace(/[%#?]/g, encodeURIComponent)}`,

@@ -14,6 +14,7 @@
  * Status 200 does not prove that a response is the file: hosts answer unknown paths with index.html, and portals answer
  * everything. A different hash does not prove the opposite, because hosts minify files and inject scripts. So a response
  * with another hash is rejected if it is HTML in place of another type, or a page that lacks its `marks`.
+ * A node's own worker takes only the exact file, because another member under the same name may still have the old one.
  *
  * Known limits:
  * - A file without a hash in its name, such as one from `public`, is updated one page load later.
@@ -144,7 +145,7 @@ async function isFile({ hash, marks }, { ok, headers }, body) {
   const digest = new Uint8Array(await crypto.subtle.digest('SHA-256', await body.arrayBuffer()));
   // The status does not matter here: hosts serve 404.html with status 404.
   if (Array.from(digest, (byte) => byte.toString(16).padStart(2, '0')).join('') === hash) return true;
-  if (!ok || body.size === 0) return false;
+  if (IS_CACHE_FIRST || !ok || body.size === 0) return false;
   if (marks === undefined) return !/^text\\/html/i.test(headers.get('content-type') ?? '');
   const text = await body.text();
   return marks.every((mark) => text.includes(mark));

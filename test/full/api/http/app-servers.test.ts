@@ -1,6 +1,7 @@
 /** What members tell each other about their web app, and the service worker that they make for it. */
 import { mkdirSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { runInNewContext } from 'node:vm';
 import { expect, test } from 'vitest';
 import type { Status } from '../../../../src/api/types/responses.ts';
 import { generateKey, type ListenOptions, open, type Store } from '../../../../src/index.ts';
@@ -43,7 +44,7 @@ test('a member without an app sees who serves one, until that member restarts wi
 });
 
 test('members with equal files make the same worker, which lists only what is served', async () => {
-  const files = { 'index.html': 'app', 'a #1.js': '', '.env': 'secret' };
+  const files = { 'index.html': 'app', 'a #1.js': '', '.env': 'secret', metrics: '' };
   const [one, two] = [appWith(files), appWith(files)];
   symlinkSync(appWith({ 'outside.txt': '' }), join(one, 'link'));
   const [ann, bob] = [await member({ serve: one }), await member({ serve: two })];
@@ -51,12 +52,24 @@ test('members with equal files make the same worker, which lists only what is se
   const worker = await workerOf(ann);
   expect(await workerOf(bob)).toBe(worker);
   for (const url of ['./a %231.js', './hearsay/collections.js', './hearsay/offline.js']) expect(worker).toContain(url);
-  expect(worker).not.toMatch(/\.env|outside|\.map"/);
+  expect(worker).not.toMatch(/\.env|outside|\.\/metrics|\.map"/);
   mkdirSync(join(two, 'more'));
   writeFileSync(join(two, 'more/new.css'), '');
   expect(await workerOf(bob)).toContain('./more/new.css');
   writeFileSync(join(two, 'hearsay-sw.js'), 'its own');
   expect(await workerOf(bob)).toBe('its own');
+});
+
+test('the worker does not take an older file from another member for its own', async () => {
+  const ann = await member({ serve: appWith({ 'app.js': 'new' }) });
+  const bob = await member({ serve: appWith({ 'app.js': 'old' }) });
+  const source = `${await (await get(ann, '/hearsay-sw.js')).text()}; download(target, FILES.at(-1))`;
+  const downloadFrom = ({ port }: Store): Promise<object> => {
+    const scope = { registration: { scope: '/' }, addEventListener: () => {}, fetch, crypto, Response };
+    return runInNewContext(source, { ...scope, target: `http://127.0.0.1:${port}/app.js` });
+  };
+  expect(await downloadFrom(ann)).toHaveProperty('copy');
+  expect(await downloadFrom(bob)).not.toHaveProperty('copy');
 });
 
 test.each([

@@ -1,10 +1,15 @@
 /** `hearsay key` with real processes, whose supervisor keeps passing the first key. */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { expect, test } from 'vitest';
+import { expect, test, vi } from 'vitest';
+import type { Status } from '../../../../src/api/types/responses.ts';
 import { generateKey } from '../../../../src/index.ts';
 import { run, type StartedNode, startNode } from '../../../support/cli-process.ts';
+import { LanMember } from '../../../support/lan-member.ts';
+import { Lan, lanProblem } from '../../../support/lan.ts';
+import { mkcert } from '../../../support/mkcert.ts';
 import { afterEachTidy, later, temporaryDir } from '../../../support/stores.ts';
+import { hasTool, needs } from '../../../support/tools.ts';
 
 afterEachTidy();
 
@@ -50,3 +55,34 @@ test('a rotation survives killed members, and a replacement needs no restart', a
   expect((await at(bob, 'set', 'x', '1', '--w', '2')).code).toBe(0);
   expect([keyOf('ann'), keyOf('bob')]).toEqual(Array(2).fill(readFileSync(file, 'utf8').trim()));
 });
+
+test.skipIf(!needs('an isolated LAN', lanProblem() === null) || !['mkcert', 'curl'].every(hasTool))(
+  'after a rotation, two new members that meet each other first find their cluster on the LAN',
+  { timeout: 180_000 },
+  async () => {
+    const home = temporaryDir();
+    const names = ['ann', 'bob', 'cem'];
+    const lan = await Lan.start(names);
+    later(() => lan.stop());
+    const certificates = mkcert(home, ['localhost', ...names.map((name) => lan.addressOf(name))]);
+    const memberOf = (name: string): LanMember => new LanMember(lan, name, { dir: join(home, name), certificates });
+    const [ann, bob, cem] = [memberOf('ann'), memberOf('bob'), memberOf('cem')];
+    const knows = (member: LanMember, count: number): Promise<void> =>
+      vi.waitFor(async () => expect((await member.get<Status>('/v1/status')).members).toHaveLength(count), {
+        timeout: 90_000,
+        interval: 500,
+      });
+    await ann.start(['--new']);
+    await ann.run('key', 'rotate');
+    await ann.run('key', 'retire');
+    const invitation = await ann.run('invite', '--dir', join(home, 'ann'));
+    const [, key, flags = ''] = /^HEARSAY_KEY=(\S+) .* start (.*) --lan\n/.exec(invitation) ?? [];
+    expect(await ann.run('invite')).toContain(invitation);
+
+    await lan.plug('ann', false);
+    await Promise.all([bob, cem].map((member) => member.start(flags.split(' '), key)));
+    await knows(bob, 2);
+    await lan.plug('ann', true);
+    await Promise.all([ann, bob, cem].map((member) => knows(member, 3)));
+  },
+);

@@ -6,8 +6,10 @@ import { type IncomingMessage, request } from 'node:http';
 import { join } from 'node:path';
 import { expect, test, vi } from 'vitest';
 import { WebSocket } from 'ws';
+import type { Finding } from '../../../../src/api/diagnosis/diagnosis.ts';
 import { documentOf } from '../../../../src/api/http/openapi.ts';
 import { ROUTES } from '../../../../src/api/http/routes.ts';
+import { type RunningNode, runningNodeOf } from '../../../../src/api/types/running-node.ts';
 import { filesOf } from '../../../../src/app/files/index.ts';
 import { open as openPage } from '../../../../src/browser/open.ts';
 import {
@@ -364,6 +366,48 @@ test('a replacement ends the streams, unfinished requests, tickets and invitatio
   await watch.text();
   expect(await call(ann, 'invitations/redeem', { code })).toMatchObject({ code: 'InvitationRefused' });
   expect(await call(ann, `backup-download?ticket=${ticket}`)).toMatchObject({ code: 'TokenRefused' });
+});
+
+test('a replacement ends a rotation that is waiting for a slow member', async () => {
+  const [ann, bob, cem] = await startCluster();
+  const keysOf = ({ store }: Member) => runningNodeOf(store)?.keys as NonNullable<RunningNode['keys']>;
+  // Only bob has the key of an interrupted rotation, so ann must fetch it. cem does not answer that request.
+  const leaked = generateKey();
+  keysOf(bob).keyring.apply({ type: 'add', key: { id: leaked.id, rank: 1 } }, leaked);
+  const { connections } = keysOf(cem).keyring;
+  const { onNotice } = connections;
+  let isWaiting = false;
+  connections.onNotice = (connection, bytes) => {
+    if (Buffer.from(bytes).includes('wanted')) isWaiting = true;
+    else onNotice(connection, bytes);
+  };
+  const rotating = rotate(ann);
+  await until(() => isWaiting);
+  // The answer of bob precedes this one on their link.
+  await call(ann, 'cluster-key');
+  const key = generateKey();
+  await replace(ann, key);
+  const answer = await rotating;
+  expect(keysOf(ann).keyring.ring.keys.map(({ id }) => id)).toEqual([key.id]);
+  expect(answer).toMatchObject({ code: 'KeyChangeRefused' });
+});
+
+test('concurrent calls start one rotation, and doctor shows it until the old key is retired', async () => {
+  const [ann, bob, cem] = await startCluster();
+  const findings = async (): Promise<string[]> =>
+    (await call<{ items: Finding[] }>(bob, 'doctor')).items.flatMap(({ check, text }) =>
+      check === 'keys' ? text : [],
+    );
+  await cem.store.close();
+  const all = await Promise.all([1, 2, 3].map(() => runningNodeOf(ann.store)?.keys?.rotation.rotate()));
+  expect(all.map((status) => status?.members[0]?.accepted.length)).toEqual([2, 2, 2]);
+  expect(await findings()).toEqual([expect.stringContaining('still uses the old key')]);
+  await cem.start();
+  await eventually(async () => expect(await rotate(ann)).toMatchObject({ phase: 'switched' }));
+  expect(await findings()).toEqual([expect.stringContaining('the old key still works')]);
+  expect(await call(bob, 'status')).toMatchObject({ keyRotation: 'switched' });
+  await eventually(async () => expect(await retire(ann)).toMatchObject({ phase: 'single' }));
+  expect(await findings()).toEqual([]);
 });
 
 test('a corrupt keyring stops the start, with an error that does not quote it', async () => {

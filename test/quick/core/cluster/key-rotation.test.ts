@@ -75,3 +75,14 @@ test.each(['use', 'retire'])('the model notices a step %s that does not wait for
     nextStep(rings, isComplete || nextStep(rings, true)?.type === type);
   expect(seeds.some((seed) => play(seed, hasty) === undefined)).toBe(true);
 });
+
+test('more concurrent starts than a ring holds still end with one key', () => {
+  const starts = Array.from({ length: 2 * RING_KEYS_MAX }, (_, i) => firstStep([ringOf('first')], `key${i}`, i + 1));
+  let rings = [starts, starts.toReversed()].map((steps) => steps.reduce(applyStep, ringOf('first')));
+  for (const { keys } of rings) expect([keys.length, keys[0]?.id]).toEqual([RING_KEYS_MAX, 'first']);
+  for (let count = 0; count < 3; count++) {
+    const step = nextStep(rings, true);
+    if (step !== undefined) rings = rings.map((ring) => applyStep(ring, step));
+  }
+  expect(phaseOf(rings)).toBe('single');
+});
