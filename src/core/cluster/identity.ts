@@ -107,6 +107,8 @@ export class Identity {
   hasRestoredSpaces = false;
   /** Set by the platform once the cluster key has changed. A new member then derives another id, and must not impose it. */
   isRekeyed?: boolean;
+  /** Set by the platform when the cluster key changes, in place of the option `founding`. */
+  founding?: string;
   /** Set by the platform when the user names a node to join (replica/links/founding.ts). */
   isJoining?: boolean;
   readonly #engine: Engine;
@@ -218,7 +220,7 @@ export class Identity {
    * `isFounder`, so that all nodes that join it agree.
    */
   introduce(isFounder: boolean): ClusterClaim {
-    const { founding } = this.#options;
+    const founding = this.founding ?? this.#options.founding;
     if (this.#cluster === null && (isFounder || founding !== undefined)) this.#belongTo(founding ?? this.#node);
     return { cluster: this.#cluster, isLone: this.isLone };
   }

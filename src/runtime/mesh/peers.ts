@@ -122,6 +122,7 @@ export class Peers implements Network {
 
   #keysChanged(keyring: Keyring, isReplaced: boolean): void {
     this.#keepCluster();
+    this.#node.subject().identity.founding = keyring.current.foundingId;
     this.#swarm?.setSecrets(keyring.all().map(({ sealPsk }) => sealPsk));
     // The members that have the supplied key already have been refusing this one, and are dialled rarely.
     if (isReplaced && !this.#isStopped) this.#addressesChanged();

@@ -61,28 +61,31 @@ test.skipIf(!needs('an isolated LAN', lanProblem() === null) || !['mkcert', 'cur
   { timeout: 180_000 },
   async () => {
     const home = temporaryDir();
-    const names = ['ann', 'bob', 'cem'];
+    const names = ['ann', 'bob', 'cem', 'dan'];
     const lan = await Lan.start(names);
     later(() => lan.stop());
     const certificates = mkcert(home, ['localhost', ...names.map((name) => lan.addressOf(name))]);
     const memberOf = (name: string): LanMember => new LanMember(lan, name, { dir: join(home, name), certificates });
-    const [ann, bob, cem] = [memberOf('ann'), memberOf('bob'), memberOf('cem')];
+    const [ann, bob, cem, dan] = [memberOf('ann'), memberOf('bob'), memberOf('cem'), memberOf('dan')];
     const knows = (member: LanMember, count: number): Promise<void> =>
       vi.waitFor(async () => expect((await member.get<Status>('/v1/status')).members).toHaveLength(count), {
         timeout: 90_000,
         interval: 500,
       });
-    await ann.start(['--new']);
+    const first = generateKey().text();
+    await Promise.all([ann.start(['--new'], first), dan.start([], first)]);
+    await knows(ann, 2);
     await ann.run('key', 'rotate');
     await ann.run('key', 'retire');
     const invitation = await ann.run('invite', '--dir', join(home, 'ann'));
     const [, key, flags = ''] = /^HEARSAY_KEY=(\S+) .* start (.*) --lan\n/.exec(invitation) ?? [];
-    expect(await ann.run('invite')).toContain(invitation);
+    expect(flags).toBe(`--cluster-id ${(await ann.get<Status>('/v1/status')).cluster}`);
 
+    await dan.stop();
     await lan.plug('ann', false);
     await Promise.all([bob, cem].map((member) => member.start(flags.split(' '), key)));
     await knows(bob, 2);
     await lan.plug('ann', true);
-    await Promise.all([ann, bob, cem].map((member) => knows(member, 3)));
+    await Promise.all([ann, bob, cem].map((member) => knows(member, 4)));
   },
 );

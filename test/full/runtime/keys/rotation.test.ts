@@ -199,6 +199,14 @@ test('a sole member keeps its cluster id when another joins with the new key', a
   }
 });
 
+test('a member that has met nobody before a rotation founds the cluster of the new key', async () => {
+  const ann = await startMember('ann');
+  await rotate(ann);
+  const leaf = await openLeaf(ann, temporaryDir(), await ann.store.createToken({ name: 'till', mode: 'write' }));
+  await leaf.synced();
+  expect(leaf.status().cluster).toBe(keyInUse(ann.dir, first).foundingId);
+});
+
 test('a member that cannot save the key holds the rotation up, and says why', async () => {
   const [ann, bob] = await startCluster();
   const obstacle = join(bob.dir, 'cluster.keyring');
