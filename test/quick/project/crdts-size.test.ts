@@ -9,8 +9,8 @@ import { type BuildResult, build } from 'esbuild';
 import { beforeAll, describe, expect, test } from 'vitest';
 import { AS_SHIPPED } from '../../../bench/apps/bundle.ts';
 
-/** Our own budget, of which lists take about 6 kB. Raising it is a decision. */
-const gzipBytesMax = 19_000;
+/** Our own budget, of which lists take about 6 kB and stocks 2 kB. Raising it is a decision. */
+const gzipBytesMax = 22_000;
 
 type Bundle = BuildResult<{ write: false; metafile: true }>;
 
