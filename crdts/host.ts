@@ -61,10 +61,11 @@ export interface StockKeeper {
   release?(map: Path): Completion;
 }
 
-/** What a store returns for `reserve` and `release`. Await it. This layer only passes it on. */
+/** The promise that a store returns for `reserve` and `release`. This layer only passes it on. */
 export interface Completion {
-  then(onDone: () => unknown, onFailed?: (error: unknown) => unknown): unknown;
-  catch(onFailed: (error: unknown) => unknown): unknown;
+  then(onDone: () => unknown, onFailed?: (error: unknown) => unknown): Completion;
+  catch(onFailed: (error: unknown) => unknown): Completion;
+  finally(onSettled: () => void): Completion;
 }
 
 export interface ReserveOptions {

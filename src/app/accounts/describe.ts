@@ -24,9 +24,13 @@ export interface UnsavedDocument {
   readonly kind: 'edit' | 'delete';
 }
 
-/** A change to one register, counter, flag or set element. */
-export interface UnsavedWrite extends Pick<Notice, 'key' | 'fields' | 'type' | 'element' | 'isTooLarge'> {
-  /** A register's value, the amount added to a counter, or true for a flag or element that was turned on. Undefined for a delete. */
+/** A change to one register, counter, stock, flag or set element. */
+export interface UnsavedWrite extends Pick<Notice, 'key' | 'fields' | 'element' | 'isTooLarge'> {
+  readonly type: Notice['type'] | 'stock';
+  /**
+   * A register's value, the amount added to a counter or stock, or true for a flag or element that was turned on. It is
+   * negative for a take, and undefined for a delete.
+   */
   readonly value: Value | undefined;
 }
 
@@ -65,8 +69,25 @@ export function describe(records: readonly UnsavedWrite[], definitions: readonly
   return {
     rows: Array.from(rows.values(), finished),
     documents: [...documents.values()],
-    writes: writes.filter(isKept),
+    writes: withStocks(writes.filter(isKept)),
   };
+}
+
+/** Describes a record of a stock as a change of its amount. The record that makes the stock exist adds 0. */
+export function inStockTerms(write: UnsavedWrite): UnsavedWrite {
+  const { fields, value } = write;
+  const name = fields.at(-1) ?? '';
+  if (!isStockField(name)) return write;
+  const amount = typeof value === 'number' ? (name.endsWith('-') ? -value : value) : value && 0;
+  return { ...write, fields: fields.slice(0, -1), type: 'stock', value: amount };
+}
+
+/** An addition also writes the record that makes its stock exist. That one is listed only if it stands alone. */
+function withStocks(records: readonly UnsavedWrite[]): UnsavedWrite[] {
+  const writes = records.map(inStockTerms);
+  const nameOf = ({ key, fields }: UnsavedWrite): string => JSON.stringify([key, fields]);
+  const changed = new Set(writes.filter(({ type, value }) => type === 'stock' && value).map(nameOf));
+  return writes.filter((write) => write.type !== 'stock' || write.value !== 0 || !changed.has(nameOf(write)));
 }
 
 /** The longest name wins, so a definition that was made by `under` is preferred. */

@@ -11,7 +11,7 @@ import { check } from '../../platform/system/checks.ts';
 import type { Write } from '../../runtime/node/write.ts';
 import type { AppStore } from '../../api/store/app-store.ts';
 import { type Refusals, refusalsOf, type StoredRefusal } from '../../api/store/space/refusals.ts';
-import { describe, type Unsaved, type UnsavedWrite } from './describe.ts';
+import { describe, inStockTerms, type Unsaved, type UnsavedWrite } from './describe.ts';
 
 /** One batch that a member refused, or several that continue each other. */
 export interface RefusedAction extends Unsaved {
@@ -26,11 +26,12 @@ export interface RefusedAction extends Unsaved {
 }
 
 /** One record of a batch that a member refused. */
-export interface RefusedWrite extends Omit<Notice, 'value'> {
+export interface RefusedWrite extends Omit<Notice, 'type' | 'value'> {
   readonly id: string;
+  readonly type: UnsavedWrite['type'];
   /**
-   * A register's value, the amount added to a counter, or true for a flag or element that was turned on. Undefined for
-   * a delete and for a document.
+   * A register's value, the amount added to a counter or stock, or true for a flag or element that was turned on. It is
+   * negative for a take, and undefined for a delete and for a document.
    */
   readonly value: Value | undefined;
   /** Present if this many further records were refused, and were dropped at a limit. */
@@ -168,5 +169,5 @@ const writeOf = ({ key, fields, type, element, value, isDropped }: StoredRefusal
 
 function refusedWriteOf(stored: StoredRefusal): RefusedWrite {
   const { id, reason, atMs, batchSize, missingCount } = stored;
-  return { id, ...writeOf(stored), reason, atMs, batchSize, ...(missingCount > 0 && { missingCount }) };
+  return { id, ...inStockTerms(writeOf(stored)), reason, atMs, batchSize, ...(missingCount > 0 && { missingCount }) };
 }

@@ -12,7 +12,7 @@ import { ClockBases } from '../../core/sync/clock-bases.ts';
 import { scopeOf } from './pieces.ts';
 import type { Alive, BackupClocks, BackupEnd } from './format.ts';
 import { stockRecordAt } from '../../../crdts/stock-path.ts';
-import { StockIndex } from '../../core/replica/stock/stock-index.ts';
+import { EVERY_STOCK, StockIndex } from '../../core/replica/stock/stock-index.ts';
 
 export class Refill {
   dots = 0;
@@ -30,6 +30,11 @@ export class Refill {
 
   add(records: readonly SentRecord[]): void {
     for (const { path, entries, causalContext } of records) this.#put(path, { entries, causalContext });
+  }
+
+  /** ⚑ stock-fence: the node may have spent its shares since the backup. */
+  fenceStocks(): void {
+    this.#stocks?.fence(EVERY_STOCK);
   }
 
   #put(path: Path, row: StoredRecord): void {

@@ -377,6 +377,7 @@ export class Building {
     this.#refill.finish(header);
     // Only a member is marked as returning. A leaf vouches only for its own events anyway.
     saveIdentity(this.#store, { node, cluster, interests, role, disowned }, role === 'member');
+    if (role === 'leaf' && node === header.node) this.#refill.fenceStocks();
     for (const [i, key] of HOLDING_KEYS.entries())
       if (holding[i]) this.#store.put(key, Buffer.from(holding[i], 'base64url'));
     unpackView(header.agreement ?? '', this.#store);

@@ -71,6 +71,7 @@ export class SpacesBuilding {
     if (piece.type !== 'end') throw misplaced(file, name);
     refill.check(file, piece.end, true);
     refill.finish(clocks);
+    refill.fenceStocks();
     this.#directory.put(rowOfStored(name, copy, refill.engine, this.#spaces.hash), undefined);
     this.#open = null;
     this.count++;

@@ -263,6 +263,7 @@ export class DeviceSpaces<Space extends Loaded> implements Device, DestroyedSpac
     this.#home.checkOpen();
     const slot = this.#slots.get(name);
     const busyCount = (): number => Number(this.#busyInTabs.includes(name));
+    if (isForced !== true && slot?.isUncounted === true) await this.#count(slot);
     const heldCount = slot?.mayHaveShares === true ? await this.#returnSharesIn(name) : 0;
     if (isForced !== true) {
       checkReturned(heldCount);
@@ -289,8 +290,10 @@ export class DeviceSpaces<Space extends Loaded> implements Device, DestroyedSpac
 
   async returnShares(): Promise<number> {
     let heldCount = 0;
-    for (const { name, mayHaveShares } of this.#present)
-      if (mayHaveShares) heldCount += await this.#returnSharesIn(name);
+    for (const slot of this.#present) {
+      if (slot.isUncounted) await this.#count(slot);
+      if (slot.mayHaveShares) heldCount += await this.#returnSharesIn(slot.name);
+    }
     return heldCount;
   }
 
@@ -310,13 +313,12 @@ export class DeviceSpaces<Space extends Loaded> implements Device, DestroyedSpac
 
   /** Resolves when every space that can be read has a tally, and those that are closing have closed. */
   async count(): Promise<void> {
-    for (const slot of this.#present) {
-      if (slot.tally !== undefined && (!slot.isBusy || slot.loaded?.stall !== undefined)) continue;
-      const counted = slot.run(async () => {
-        if (slot.isPresent && slot.tally === undefined && slot.failure === undefined) await slot.load();
-      });
-      await counted.catch(() => {});
-    }
+    for (const slot of this.#present)
+      if (slot.tally === undefined || (slot.isBusy && slot.loaded?.stall === undefined)) await this.#count(slot);
+  }
+
+  async #count(slot: Slot<Space>): Promise<void> {
+    await slot.run(async () => slot.isUncounted && slot.load()).catch(() => {});
   }
 
   unsavedCount(): number {

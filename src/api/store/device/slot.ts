@@ -69,6 +69,11 @@ export class Slot<Space extends Loaded> {
     return this.#stepCount > 0;
   }
 
+  /** Whether only loading it can tell its writes and shares, as after a crash. */
+  get isUncounted(): boolean {
+    return this.isPresent && this.tally === undefined && this.failure === undefined;
+  }
+
   /** Whether the device may have a share of a stock in it. */
   get mayHaveShares(): boolean {
     if (this.loaded !== undefined) return (this.loaded.stocks?.heldCount ?? 0) > 0;

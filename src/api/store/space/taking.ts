@@ -60,6 +60,28 @@ export function withShares(host: WritingHost, demand: Demand | undefined, attemp
   return new WaitingWrite(first, (made) => retry(host, demand, first, () => made(attempt())));
 }
 
+/**
+ * Makes a batch that does not wait for shares. If it is repeated, its first attempt may have taken the last items. Only the
+ * leader knows the operation ids, so a follower tab asks it before it reports a shortage.
+ */
+export function unlessRepeated(host: WritingHost, demand: Demand, attempt: () => Write): Write {
+  try {
+    return attempt();
+  } catch (error) {
+    const { operationId, signal } = demand;
+    if (!isShortage(error) || isComposing || operationId === undefined || host.stocks?.isRemote !== true) throw error;
+    const { stocks } = host;
+    return new WaitingWrite(error, async (made) => {
+      const id = Math.random().toString(36);
+      const options = { sinceMs: Date.now(), isReserving: false, operationId, signal };
+      // The writes of this turn go to the leader first.
+      await nextTurn();
+      if (!(await stocks.fetch(id, [], options).finally(() => stocks.done(id)))) throw error;
+      return made(host.write([], demand));
+    });
+  }
+}
+
 async function retry(
   host: WritingHost,
   demand: Demand | undefined,

@@ -14,7 +14,7 @@ import { checkScope, type Scope } from '../../../runtime/node/scope.ts';
 import type { Demand, WritingHost } from './store-host.ts';
 import type { SpaceContext } from './context.ts';
 import { positions } from './positions.ts';
-import { withShares } from './taking.ts';
+import { unlessRepeated, withShares } from './taking.ts';
 
 /** What a write requires beyond local durability. */
 export interface WriteOptions {
@@ -74,12 +74,16 @@ export class View extends Handles<Write> {
 
   /** Like `Store.batch`, with this view's write options. */
   batch(compose: (view: this) => unknown): Write {
-    return this.#store.batch(() => compose(this), this.#demand);
+    return unlessRepeated(this.#store, this.#demand, () => this.#batch(compose));
   }
 
   /** Like `Store.withStock`, with this view's write options. */
   withStock(compose: (view: this) => unknown): Write {
-    return withShares(this.#store, this.#demand, () => this.batch(compose));
+    return withShares(this.#store, this.#demand, () => this.#batch(compose));
+  }
+
+  #batch(compose: (view: this) => unknown): Write {
+    return this.#store.batch(() => compose(this), this.#demand);
   }
 }
 

@@ -5,8 +5,8 @@
  *     reviews.ts    evens out, returns and hands over shares in the background
  *     reclaims.ts   takes over the shares of a lost holder
  *
- * ⚑ stock-fence: a replica spends nothing while it may lack lines that it has written itself. That is so after a repair or
- * a rollback, and for a stock that a leaf or a copy of a space sees for the first time, because it may have evicted or
+ * ⚑ stock-fence: a replica spends nothing while it may lack lines that it has written itself. That is so after a repair,
+ * a restore or a rollback, and for a stock that a leaf or a copy of a space sees for the first time, because it may have evicted or
  * erased it. The fence is stored, and ends when the replica has caught up with a member.
  *
  * Known limit: a rolled-back or cloned disk cannot know that before it meets a peer.
@@ -41,6 +41,8 @@ export class Keeper {
   /** The members with which this replica has caught up since it started or last forgot anything. */
   readonly #caughtUp = new Set<string>();
   #fallCount = 0;
+  /** The lost events may include whole stocks, which are fenced when they come back. */
+  #hasLost = false;
   #changeCount = 0;
   /** `#changeCount` when the link to each member closed. */
   readonly #unlinkedAt = new Map<string, number>();
@@ -101,13 +103,13 @@ export class Keeper {
 
   // ---------------------------------------------------------------- returning shares
 
-  /** The stocks in which this replica has a share that it could return. */
+  /** The stocks in which this replica has a share that it could return, at once or when it has caught up. */
   held(): Path[] {
     const shares = this.#shares;
     const all = shares.index.isUsed ? shares.index.page('', Number.MAX_SAFE_INTEGER) : [];
     return all.filter((map) => {
       try {
-        return shares.mayWrite(map) && shares.ledgerOf(map).isHeldBy(this.holder);
+        return (shares.mayWrite(map) || shares.index.isFenced(map)) && shares.ledgerOf(map).isHeldBy(this.holder);
       } catch (error) {
         if (isCorruptionError(error)) return false;
         throw error;
@@ -166,7 +168,7 @@ export class Keeper {
 
   #mayHaveForgotten(): boolean {
     const { holders, role, space } = this.#core;
-    return (role === 'leaf' || (space !== undefined && holders.isBehind())) && !this.#isWhole();
+    return (role === 'leaf' || this.#hasLost || (space !== undefined && holders.isBehind())) && !this.#isWhole();
   }
 
   /** Whether this replica has all of its own events that any member has. */
@@ -187,6 +189,7 @@ export class Keeper {
 
   /** Call when this replica finds that it has lost events. */
   lost(): void {
+    this.#hasLost = true;
     this.#caughtUp.clear();
     this.#shares.forget();
     this.#shares.index.fence(EVERY_STOCK);
@@ -209,7 +212,8 @@ export class Keeper {
   closed(link: Link): void {
     if (link.info?.role !== 'member') return;
     this.wants.unlinked(this.#parts.now().monoMs);
-    if (link.isAsked && this.#reviews.isIdle) this.#unlinkedAt.set(nodeOf(link), this.#changeCount);
+    if (link.isAsked && link.info.keepsStocks && this.#reviews.isIdle)
+      this.#unlinkedAt.set(nodeOf(link), this.#changeCount);
     else this.#unlinkedAt.delete(nodeOf(link));
   }
 

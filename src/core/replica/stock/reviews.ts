@@ -46,7 +46,7 @@ export class Reviews {
   /** The last stock that the pass over all of them has reviewed. Null if there is no pass. */
   #position: Path | null = null;
   readonly #found = { overdrawn: new Set<Path>(), unpaid: new Set<Path>(), stranded: new Set<Path>() };
-  /** The stocks whose shares could not be returned for lack of a member. */
+  /** The stocks whose shares could not be returned for lack of a member, or because of a fence. */
   readonly #owed = new Set<Path>();
 
   /** A stock for which `isWanted` is true keeps its share. */
@@ -131,6 +131,8 @@ export class Reviews {
       this.#postponed.add(map);
       this.#postponedDueMs = Math.min(this.#postponedDueMs, now.monoMs + RETRY_MS);
     }
+    const isGuest = shares.core.role === 'member' && !shares.isResident;
+    if (isGuest && shares.index.isFenced(map) && shares.ledgerOf(map).isHeldBy(shares.holder)) this.#owed.add(map);
     if (!shares.mayWrite(map) || this.#isWanted(map)) return;
     if (shares.isResident) return this.#evenOut(map, receivers);
     const ledger = shares.ledgerOf(map);

@@ -1,6 +1,9 @@
 /** Stocks on running stores: waiting takes, rules, the end of a device, and named spaces that move. */
+import { cp, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import type { OpenOptions, ProposedWrite, Store } from '../../../../src/index.ts';
+import { refusedActions, refusedWrites } from '../../../../src/app/accounts/index.ts';
+import { type OpenOptions, type ProposedWrite, restore, type Store } from '../../../../src/index.ts';
 import { allSettled, holdersOf, openCluster, openMember, PATIENT } from '../../../support/spaces.ts';
 import { afterEachTidy, codeOf, codeThrown, openStore, temporaryDir, until } from '../../../support/stores.ts';
 
@@ -101,6 +104,14 @@ test('a rule sees one write for a take, refuses it with its order, and is not as
     { key: 'order' },
     { key: 'teapot', fields: [], oldValue: 5, newValue: 3, added: 0, taken: 2 },
   ]);
+  await expect(leaf.with({ w: 'one' }).stock('cup').add(4)).rejects.toMatchObject({ code: 'WriteRefused' });
+  await until(() => refusedActions(leaf).get().length === 2);
+  const [take, addition] = [
+    { key: 'teapot', value: -2 },
+    { key: 'cup', value: 4 },
+  ].map((each) => ({ ...each, fields: [], type: 'stock' }));
+  expect(refusedActions(leaf).get()).toMatchObject([{ writes: [{ key: 'order' }, take] }, { writes: [addition] }]);
+  expect(refusedWrites(leaf).get()[1]).toMatchObject(take as object);
 });
 
 test.each(['destroy', 'close'] as const)('a device returns its shares in all spaces at %s', async (end) => {
@@ -108,7 +119,8 @@ test.each(['destroy', 'close'] as const)('a device returns its shares in all spa
   const leaf = await openLeaf(member, end === 'close' ? { storage: 'memory' } : { dir: temporaryDir() });
   const [there, here] = [await member.space('shop'), await leaf.space('shop')];
   for (const place of [member, there]) await place.stock('teapot').add(5);
-  for (const place of [leaf, here]) await place.synced().then(() => place.stock('teapot').reserve(2));
+  for (const place of [leaf, here]) await until(() => place.stock('teapot').get() === 5);
+  for (const place of [leaf, here]) await place.stock('teapot').reserve(2);
   if (end === 'destroy') await here.close();
   await leaf[end]();
   expect([member.stock('teapot').share, there.stock('teapot').share]).toEqual([5, 5]);
@@ -145,4 +157,64 @@ test('a member that does not hold a space takes from it, and one that leaves han
   await last.synced();
   expect(last.stock('teapot').shares()).not.toHaveProperty(id);
   await last.stock('teapot').take(8);
+});
+
+async function reservedInSpace(dir: string): Promise<[member: Store, leaf: Store]> {
+  const [member] = (await openCluster(1)) as [Store];
+  const leaf = await openLeaf(member, { dir });
+  const [there, here] = [await member.space('shop'), await leaf.space('shop')];
+  await there.stock('teapot').add(5);
+  await until(() => here.stock('teapot').get() === 5);
+  await here.stock('teapot').reserve(2);
+  await here.synced();
+  await leaf.flush();
+  return [member, leaf];
+}
+
+test('a device returns its share before it drops a space', async () => {
+  const [member, leaf] = await reservedInSpace(temporaryDir());
+  await leaf.device.drop('shop');
+  expect((await member.space('shop')).stock('teapot').share).toBe(5);
+});
+
+test.each(['destroy', 'drop'])('after a crash, %s does not discard the share in a space', async (end) => {
+  const [dir, crashed] = [temporaryDir(), temporaryDir()];
+  const [member] = await reservedInSpace(dir);
+  await member.close();
+  await cp(dir, crashed, { recursive: true, filter: (path) => !/lock|sock/.test(path.slice(dir.length)) });
+  const leaf = await openStore({ role: 'leaf', dir: crashed });
+  const ended = end === 'drop' ? leaf.device.drop('shop') : leaf.destroy();
+  await expect(ended).rejects.toMatchObject({ code: 'WritesUnsent', facts: { stocks: 1 } });
+});
+
+test('a device that is restored with its id does not sell again what it sold after the backup', async () => {
+  const member = await stockedMember();
+  const [file, dir] = [join(temporaryDir(), 'backup'), temporaryDir()];
+  const leaf = await openLeaf(member, { dir: temporaryDir() });
+  await leaf.stock('teapot').reserve(3);
+  await writeFile(file, leaf.backup());
+  await leaf.with({ w: 'one' }).stock('teapot').take(2);
+  await leaf.close();
+  await restore({ dir, files: [file], keepId: true });
+  const offline = await openStore({ role: 'leaf', dir });
+  expect(await offline.stock('teapot').reserve(3, { timeoutMs: 1 }).catch(codeOf)).toBe('ShareUnreachable');
+  expect(offline.stock('teapot').share).toBe(0);
+  await offline.close();
+  const online = await openLeaf(member, { dir });
+  await online.stock('teapot').take(3);
+  expect(await online.stock('teapot').take().catch(codeOf)).toBe('SoldOut');
+});
+
+test('a member that is restored with its id sells from its spaces', async () => {
+  const limits = { slotCount: 1024 };
+  const [file, dir] = [join(temporaryDir(), 'backup'), temporaryDir()];
+  const [member] = (await openCluster(1, { limits })) as [Store];
+  await (await member.space('shop')).stock('teapot').add(5);
+  await writeFile(file, member.backup());
+  await member.close();
+  await restore({ dir, files: [file], keepId: true });
+  const [again] = (await openCluster(1, { dir, limits })) as [Store];
+  const teapot = (await again.space('shop')).stock('teapot');
+  await teapot.take(2);
+  expect(teapot.share).toBe(3);
 });

@@ -235,6 +235,46 @@ describe('in the background', () => {
     ]);
   });
 
+  test('a member that was rolled back to before a stock spends nothing of it until it has caught up', () => {
+    const shop = new Shop();
+    const backup = copyOf(shop.at(2));
+    shop.stocked(9);
+    // So catching up takes several messages.
+    for (const { data, name } of shop.members)
+      for (let at = 0; at < 8; at++) data.register(name + at).set('x'.repeat(50_000));
+    stockOf(shop.at(2)).take(3);
+    shop.settle();
+    shop.isolate(shop.at(2));
+    shop.nodes.pop();
+    const member = (shop.members[2] = shop.node('m2', { store: backup }));
+    const fenced: boolean[] = [];
+    shop.tap = ({ bytes, to }) => {
+      if (to === 'm2') fenced.push(member.replica.stocks.isFenced(TEAPOT));
+      return bytes;
+    };
+    shop.mesh();
+    shop.run(5_000);
+    expect([fenced.includes(true), member.replica.stocks.isFenced(TEAPOT)]).toEqual([true, false]);
+  });
+
+  test('a member whose line of takes is repaired spends nothing until it has that line again', () => {
+    const shop = new Shop().stocked(9);
+    const { store, replica } = shop.at(2);
+    stockOf(shop.at(2)).take(2);
+    shop.run(2_000);
+    const line = linePath(TEAPOT, { generation: 1, writer: replica.node, sign: '-', other: '' });
+    for (const [key] of [...store.range('', '\u0100')]) if (key.endsWith(line)) store.delete(key);
+    const member = (shop.members[2] = shop.node('m2', { store }));
+    shop.mesh();
+    shop.settle();
+    member.replica.repair(shop.now());
+    shop.isolate(member);
+    expect(shop.finish(shop.want(member, 3))).toEqual(['ShareUnreachable']);
+    shop.mesh();
+    shop.run(5_000);
+    expect([stockOf(member).get(), stockOf(member).share]).toEqual([7, 1]);
+  });
+
   test('the overdraft of a disk that was rolled back is reported and paid', () => {
     const shop = new Shop().stocked(9);
     const backup = copyOf(shop.at(2));
