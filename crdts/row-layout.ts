@@ -2,6 +2,7 @@
  * The internal fields of a row, and the changes to its other fields as plain data. A store's collection and the HTTP
  * API both write through `editOf`, so they store the same records. src/app/collections/definition.ts describes a row.
  */
+import { HearsayError } from './error.ts';
 import { elementPath, fieldPrefix, type Path, typed, type TypeName } from './path.ts';
 import type { Edit } from './records.ts';
 import { addToCounter } from './types/counter.ts';
@@ -57,4 +58,12 @@ export function editOf(map: Path, { field, type, op, value, isDefault }: RecordE
   if (type === 'register') return op === 'set' ? setRegister(path, value, 0) : removeRecord(path);
   const element = elementPath(path, value);
   return op === 'add' ? turnOn(element, 0) : turnOff(element);
+}
+
+/** Call for an update of a row that does not exist. A take must not pass for done, so this throws `SoldOut` if there is one. */
+export function refuseTakes(collection: string, id: string, edits: readonly FieldEdit[]): void {
+  const take = edits.filter(isStockEdit).find(({ op }) => op === 'take');
+  if (take === undefined) return;
+  const facts = { key: `${collection}/${id}`, fields: [take.field], wanted: take.value, left: 0, share: 0 };
+  throw new HearsayError('SoldOut', `Cannot take ${take.value}: ${collection} has no row ${id}.`, facts);
 }

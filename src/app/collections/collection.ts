@@ -12,6 +12,7 @@ import {
   isRecordEdit,
   isStockEdit,
   marksRow,
+  refuseTakes,
   type StockEdit,
   suffixOf,
 } from '../../../crdts/row-layout.ts';
@@ -317,7 +318,7 @@ export class Collection<F extends Fields> {
     }
     const compose = (): void => {
       this.#noteSkipped(target, given, edits);
-      if (!this.#table.exists(id)) return this.#refuseTakes(id, stocks);
+      if (!this.#table.exists(id)) return refuseTakes(this.definition.name, id, stocks);
       this.#changeStocks(map, stocks);
       if (fields.some(marksRow)) void this.#host.write([...edits, turnOn(map + EDITED_SUFFIX, 0)]);
     };
@@ -327,15 +328,6 @@ export class Collection<F extends Fields> {
 
   #changeStocks(map: Path, edits: readonly StockEdit[]): void {
     for (const { field, op, value } of edits) void this.#stockAt(map, field)[op](value);
-  }
-
-  /** Otherwise a batch would write an order for a product that is gone. */
-  #refuseTakes(id: string, edits: readonly StockEdit[]): void {
-    const take = edits.find(({ op }) => op === 'take');
-    if (take === undefined) return;
-    const { name } = this.definition;
-    const facts = { key: `${name}/${id}`, fields: [take.field], wanted: take.value, left: 0, share: 0 };
-    throw new HearsayError('SoldOut', `Cannot take ${take.value}: ${name} has no row ${id}.`, facts);
   }
 
   /** The write's quorum must also cover the given values that are already stored. Of a set, that may be any element. */

@@ -10,7 +10,7 @@
  */
 import { HearsayError } from '../../../crdts/error.ts';
 import { Positions } from '../../../crdts/positions.ts';
-import { editOf, type FieldEdit, ID, isId, isRecordEdit } from '../../../crdts/row-layout.ts';
+import { editOf, type FieldEdit, ID, isId, isRecordEdit, refuseTakes } from '../../../crdts/row-layout.ts';
 import type { RowOperation } from '../../api/client/batch.ts';
 import type { ReadOptions, WriteOptions } from '../../api/client/places.ts';
 import type { RemoteRows, RowWritten } from '../../api/client/rows.ts';
@@ -140,14 +140,20 @@ export class RemoteCollection<F extends Fields> {
     return { id, key: this.#table.keyOf(id), type: 'row', op: 'delete' };
   };
 
-  /** Changes the given fields in one batch, as `Collection.update` does. The result has `isMissing` if there is no such row. */
+  /**
+   * Changes the given fields in one batch, as `Collection.update` does. If there is no such row, the result has `isMissing`,
+   * but a take throws `SoldOut`.
+   */
   readonly update = async (id: string, changes: Patch<F>, options: WriteOptions = {}): Promise<RowWritten> => {
     const rows = this.#rows.inSession();
     const target = await this.#table.target(rows, id, waitOf(options));
     const edits = this.#checked(id, updateEdits(this.definition, target, changes));
     // An earlier attempt may have left nothing to do. The node has its result.
     const mayBeRetry = options.idempotencyKey !== undefined && isId(id);
-    if (!mayBeRetry && !target.exists) return MISSING;
+    if (!mayBeRetry && !target.exists) {
+      refuseTakes(this.definition.name, id, edits);
+      return MISSING;
+    }
     if (!mayBeRetry && edits.length === 0) return { dots: [] };
     return rows.update(this.#table.keyOf(id), edits, options);
   };

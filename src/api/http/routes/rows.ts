@@ -2,7 +2,7 @@
  * The routes behind a client's collections. The node knows how a row is stored, but not its schema, which the client
  * applies. The test for the row's existence and the write are one synchronous step, and the write is one batch.
  */
-import { isStockEdit } from '../../../../crdts/row-layout.ts';
+import { isStockEdit, refuseTakes } from '../../../../crdts/row-layout.ts';
 import { Refusal } from '../../../core/quorum/operations.ts';
 import type { ApiView, Written } from '../../types/api-store.ts';
 import { CONTENT_PARAMETERS, PAGE_PARAMETERS } from '../data/listing.ts';
@@ -94,8 +94,8 @@ export const ROW_ROUTES: readonly Route[] = [
     path: '/v1/rows/{key}',
     /**
      * - **`op: "insert"`** sets the field `id`, and fails with `RowExists` (409) if this node has the row.
-     *   **`op: "update"`** writes nothing, and returns `isMissing`, if it does not. Delete a row with
-     *   `DELETE /v1/keys/{key}?type=map`.
+     *   **`op: "update"`** writes nothing, and returns `isMissing`, if it does not. A `take` then fails with
+     *   `SoldOut`. Delete a row with `DELETE /v1/keys/{key}?type=map`.
      * - **An edit** is `{ field, type, op, value? }`: `set` or `delete` for a `register`, `add` for a `counter`,
      *   `add` or `take` for a `stock`, and `add` or `remove` for a `set`.
      * - **`positions`** lists `{ id, position }` for the manual order of this row and others of its collection.
@@ -138,6 +138,7 @@ function write(call: Call): Promise<Answer> {
       return { key, ...receiptOf(call, await apply(call, places, request)) };
     } catch (error) {
       if (error !== MISSING) throw error;
+      refuseTakes(request.collection, request.id, request.edits);
       return { key, ...receiptOf(call, { dots: [], acknowledged: [] }), isMissing: true };
     }
   });

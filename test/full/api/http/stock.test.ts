@@ -31,6 +31,8 @@ test('a take is all or nothing, and its retry succeeds although it took the last
   await expect(teapot.take(4)).rejects.toMatchObject({ code: 'SoldOut', status: 409, facts: { wanted: 4, left: 3 } });
   for (const amount of [-1, 0.5, Number.NaN])
     await expect(teapot.take(amount)).rejects.toMatchObject({ code: 'InvalidAmount' });
+  const takeTwo = { key: 'teapot', type: 'stock', op: 'take', amount: 2 } as const;
+  await expect(client.batch([takeTwo, takeTwo])).rejects.toMatchObject({ code: 'SoldOut' });
   const first = await teapot.take(3, { idempotencyKey: 'sale' });
   expect(await teapot.take(3, { idempotencyKey: 'sale' })).toEqual(first);
   await expect(teapot.take(1, { idempotencyKey: 'next' })).rejects.toMatchObject({ code: 'SoldOut' });

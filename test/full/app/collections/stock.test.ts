@@ -1,11 +1,14 @@
 /** Stocks in rows, live values, undo and rules. */
 import { createCollection } from '@tanstack/db';
+import { createElement } from 'react';
+import { renderToString } from 'react-dom/server';
 import { describe, expect, expectTypeOf, test } from 'vitest';
 import { Client } from '../../../../src/api/client/index.ts';
 import { refusedActions, refusedWrites } from '../../../../src/app/accounts/index.ts';
 import { collection, defineCollection, rowRules, schemaRule, stock } from '../../../../src/app/collections/index.ts';
 import { hearsayCollectionOptions } from '../../../../src/app/collections/tanstack.ts';
 import { live, undoHistory } from '../../../../src/app/live/index.ts';
+import { useValue } from '../../../../src/app/react/index.ts';
 import { generateKey, issueToken, type OpenOptions, type Store } from '../../../../src/index.ts';
 import { eventually } from '../../../support/eventually.ts';
 import { indexed } from '../../../support/indexes.ts';
@@ -79,6 +82,15 @@ describe('a stock field', () => {
     ]);
   });
 
+  test('is a number in React, also before it exists', async () => {
+    const { products, sell } = await openShop();
+    const Left = ({ id }: { id: string }): string => JSON.stringify(useValue(products.stock(id, 'left')));
+    const shown = () => ['pot', 'none'].map((id) => renderToString(createElement(Left, { id })));
+    expect(shown()).toEqual(['5', '0']);
+    await sell('a', 2);
+    expect(shown()).toEqual(['3', '0']);
+  });
+
   test.each(['update', 'handle'])('starts anew, although an addition by %s has met the delete', async (way) => {
     const { a, b, sync } = await openPair();
     const [here, there] = [shopIn(a), shopIn(b)];
@@ -115,6 +127,11 @@ describe('a stock field', () => {
     await remote.update('pot', { left: { take: 1 } });
     await remote.insert({ id: 'cup', left: 7 });
     await expect(remote.update('pot', { left: { take: 3 } })).rejects.toMatchObject({ code: 'SoldOut' });
+    for (const options of [{}, { idempotencyKey: 'sale' }])
+      await expect(remote.update('gone', { left: { take: 1 } }, options)).rejects.toMatchObject({ code: 'SoldOut' });
+    expect(await remote.update('gone', { left: { add: 1 } }, { idempotencyKey: 'in' })).toMatchObject({
+      isMissing: true,
+    });
     expect([left(), (await remote.query()).map((row) => row.left)]).toEqual([2, [7, 2]]);
   });
 });
