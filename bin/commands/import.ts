@@ -23,6 +23,7 @@ import {
   ROWS_SHOWN,
   SHOWN_COLUMNS,
 } from '../import/load.ts';
+import { type Item, Ledgers, mayBeOfStock } from '../import/ledgers.ts';
 import { Skipped } from '../import/skipped.ts';
 import { count } from '../import/table.ts';
 import { cutLine, note, print, printJson } from '../output.ts';
@@ -32,12 +33,6 @@ import { unreadable } from '../text-file.ts';
 
 export interface ImportOptions extends LoadOptions {
   readonly skip?: number;
-}
-
-/** A parsed line and its line number. */
-interface Item {
-  readonly at: number;
-  readonly json: object;
 }
 
 /** HTTP statuses for a request that is invalid or too large. */
@@ -135,6 +130,7 @@ async function importExport(
   if (total !== null) await checkLines(file, skip);
   const all: Imported = { written: 0, unchanged: 0, expired: 0 };
   const skipped = new Skipped();
+  const ledgers = new Ledgers();
   let lineCount = 0;
   let doneCount = skip;
   let bytes = 0;
@@ -153,7 +149,7 @@ async function importExport(
       const result = await source.ask<ImportResult>('POST', '/v1/import', {}, body);
       for (const name of ['written', 'unchanged', 'expired'] as const) all[name] += result[name];
       skipped.add(result);
-      doneCount = some.at(-1)?.at ?? doneCount;
+      doneCount = Math.max(doneCount, some.at(-1)?.at ?? 0);
     } catch (error) {
       if (!REFUSALS.has((error as { status?: unknown }).status)) throw error;
       if (some.length === 1) throw refusalOf(some[0] as Item, error);
@@ -185,6 +181,11 @@ async function importExport(
         lineCount++;
         bytes += Buffer.byteLength(line) + 1;
         openCount += nestingOf(line);
+        // An interrupted import has not written these stocks, and a part of a ledger would give a wrong amount.
+        if (lineCount <= skip && mayBeOfStock(line)) {
+          const item = itemOf(line, lineCount);
+          if (!(item instanceof Failure)) ledgers.take(item);
+        }
         if (lineCount <= skip || isBlank(line)) continue;
         if (fault !== undefined) throw fault;
         const item = itemOf(line, lineCount);
@@ -200,6 +201,7 @@ async function importExport(
         if (kind === 'end') isWhole = skip > 0 || (item.json as { end: unknown }).end === itemCount;
         if (kind !== 'item') continue;
         itemCount++;
+        if (ledgers.take(item)) continue;
         items.push(item);
         chars += line.length;
         if (items.length >= ITEMS_A_REQUEST || chars >= CHARS_A_REQUEST) await sendAll();
@@ -208,6 +210,8 @@ async function importExport(
     if (items.length > 0) await sendAll();
     if (fault !== undefined) throw isCut ? cutOff(lineCount, fault) : fault;
     if (openCount > 0) throw truncated(lineCount);
+    for (const item of ledgers.items()) if (items.push(item) >= ITEMS_A_REQUEST) await sendAll();
+    if (items.length > 0) await sendAll();
   } catch (error) {
     printSummary();
     throw error;

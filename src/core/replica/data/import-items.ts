@@ -140,9 +140,13 @@ export function additionsOf(sum: bigint): number[] {
 function pathOf(item: ExportedItem, type: ParsedPath['type']): Path {
   const { key, fields = [], element } = item;
   if (!Object.hasOwn(TYPE_BYTES, type) || (type as string) === 'map') throw invalid(item, 'unknown type');
-  // An earlier release exports a ledger as counters. They would give shares to replicas of another cluster.
+  // An earlier release exports a ledger as counters. They would give shares to replicas of another cluster, and one
+  // call may have only a part of them. The command reads the whole file (bin/import/ledgers.ts).
   if (fields.some(isStockField))
-    throw invalid(item, 'it is a record of a stock. Export it again from a node that knows stocks');
+    throw invalid(
+      item,
+      'it is a record of a stock. Import the file with "hearsay import", or export it again from a node that knows stocks',
+    );
   const path = typed(prefixOf(key, fields), type);
   if (type !== 'set' && type !== 'set-remove-wins') return path;
   if (element === undefined) throw invalid(item, 'a set item needs an element');
