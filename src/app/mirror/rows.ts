@@ -36,7 +36,7 @@ export function rowsOf(change: KeyChange, collections: Collections, tables: Tabl
       : [];
   let row: KeyRows['row'];
   if (collection !== undefined) {
-    const map = values[0]?.[0] === 'map' && !isStock(values[0]) ? values.shift()?.[1] : undefined;
+    const map = values[0]?.[0] === 'map' ? values.shift()?.[1] : undefined;
     const keyCells = collection.pattern === undefined ? [escaped(id)] : [escaped(name), escaped(id)];
     const cells = map === undefined ? undefined : cellsOfMap(collection, id, change as KeySet, tables, reasons);
     row = { table: tables.of(collection), keyCells, cells };
@@ -45,14 +45,11 @@ export function rowsOf(change: KeyChange, collections: Collections, tables: Tabl
   if (first === undefined) return { row, other: undefined, reasons };
   const other: Cells = [];
   const { otherKeys } = tables;
-  other[indexOf(otherKeys, 'type')] = isStock(first) ? 'stock' : first[0];
+  other[indexOf(otherKeys, 'type')] = first[0];
   other[indexOf(otherKeys, 'value')] = jsonText(first[1]) ?? misfit('value', 'jsonb', reasons);
   if (others.length > 0) other[indexOf(otherKeys, 'other_values')] = jsonText(Object.fromEntries(others));
   return { row, other, reasons };
 }
-
-/** A feed delivers a stock as a map whose value is the amount. */
-const isStock = ([type, value]: readonly [string, unknown]): boolean => type === 'map' && typeof value !== 'object';
 
 /** Returns undefined if the app shows no row. */
 function cellsOfMap(

@@ -21,12 +21,12 @@ interface AtKey {
 
 export interface KeySet extends AtKey {
   readonly type: 'set';
-  readonly valueType: TypeName;
-  /** The whole value. A map is an object, and a set or a list is an array. A stock is a `map` whose value is its amount. */
+  readonly valueType: TypeName | 'stock';
+  /** The whole value. A map is an object, a set or a list is an array, and a stock is its amount. */
   readonly value: Value;
   /**
    * For a map: the types of each field that holds anything but one register. `value` has the first under the field's
-   * name, and each other under `name (type)`.
+   * name, and each other under `name (type)`. A list or a stock in a field has the type `map`.
    */
   readonly fieldTypes?: Readonly<Record<string, readonly TypeName[]>>;
   /** Present if the key holds several types. A map comes first, and the others are here. */

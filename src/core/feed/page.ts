@@ -143,7 +143,8 @@ class PageBuilder {
     this.#bytes += bytes;
     // A map that is only a list has no fields to name.
     const types = fieldTypes !== undefined && !Array.isArray(first.value) && { fieldTypes };
-    const change = { type: 'set', space, key, valueType: first.type, value: first.value, ...types, writer } as const;
+    const valueType = first.type === 'map' && typeof first.value !== 'object' ? 'stock' : first.type;
+    const change = { type: 'set', space, key, valueType, value: first.value, ...types, writer } as const;
     if (things.length === 1) return void this.changes.push(change);
     const others = things.filter((thing) => thing !== first).map(({ type, value }) => [type, value]);
     this.changes.push({ ...change, otherValues: Object.fromEntries(others) });

@@ -407,7 +407,7 @@ function fieldTypesIn(map: Path, present: readonly Path[]): WholeKey['fieldTypes
   let field = '';
   let types: TypeName[] = [];
   for (const path of present) {
-    if (!path.startsWith(map)) continue;
+    if (!path.startsWith(map) || stockRecordAt(path)?.map === map) continue;
     if (field === '' || !path.startsWith(field)) [field, types] = [path.slice(0, endOfName(path, map.length)), []];
     const type = typeNameOf(path.charCodeAt(field.length));
     if (types.at(-1) === type) continue;
