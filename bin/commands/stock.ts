@@ -1,6 +1,6 @@
 /** `hearsay stock`: adds to a stock and takes from it, shows its shares, and reclaims those of a lost replica. */
 import { keySegment, type StockReport, type StockShare } from '../../src/api/client/index.ts';
-import { holderName, isOutOfReach, RECLAIM_RISK, stateText } from '../../src/api/diagnosis/stock.ts';
+import { holderName, isOutOfReach, MOVE_UNFINISHED, RECLAIM_RISK, stateText } from '../../src/api/diagnosis/stock.ts';
 import { counted } from '../../src/api/diagnosis/text.ts';
 import { confirm } from '../confirm.ts';
 import { EXIT, Failure, usageFailure } from '../failure.ts';
@@ -69,6 +69,8 @@ export async function reclaim(argument: string, options: ReclaimOptions): Promis
   const { json, prefix, dryRun, yes, timeout: timeoutMs } = options;
   await using source = await sourceOf(options);
   const found = await holderOf(source, argument, prefix);
+  if (found.state === 'moving')
+    throw new Failure(EXIT.failed, 'NotPermitted', MOVE_UNFINISHED, { hint: 'See: hearsay spaces move --help' });
   const name = oneLine(holderName(found));
   const plan = await source.data.reclaimStock(found.holder, { prefix, dryRun: true });
   if (!json) {

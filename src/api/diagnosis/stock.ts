@@ -7,15 +7,19 @@ import { counted } from './text.ts';
 export const RECLAIM_RISK =
   'Reclaim only if the holder is gone for good. What it has sold unseen, or sells later, is sold twice and becomes an overdraft.';
 
+export const MOVE_UNFINISHED =
+  'A move into another space holds this share, and that space may have it already. If the move was interrupted, repeat it.';
+
 export const holderName = ({ name, holder }: Pick<StockShare, 'name' | 'holder'>): string => name ?? holder.slice(0, 8);
 
 export const mayBeLost = ({ state, share }: StockShare): boolean =>
-  share > 0 && state !== 'self' && state !== 'reachable';
+  share > 0 && state !== 'self' && state !== 'reachable' && state !== 'moving';
 
 /** A node cannot tell whether such a device is offline or connected to another member. */
 const isElsewhere = ({ state, role }: StockShare): boolean => state === 'unreachable' && role === 'leaf';
 
-export const isOutOfReach = (each: StockShare): boolean => mayBeLost(each) && !isElsewhere(each);
+export const isOutOfReach = (each: StockShare): boolean =>
+  (each.state === 'moving' && each.share > 0) || (mayBeLost(each) && !isElsewhere(each));
 
 export const stateText = (each: StockShare): string => (isElsewhere(each) ? 'not connected here' : each.state);
 

@@ -7,6 +7,7 @@ import {
   holderName,
   isOutOfReach,
   mayBeLost,
+  MOVE_UNFINISHED,
   RECLAIM_RISK,
   stateText,
 } from '../../api/diagnosis/stock.ts';
@@ -33,6 +34,7 @@ const TONES: Readonly<Record<StockShare['state'], string>> = {
   unreachable: 'warn',
   left: 'bad',
   removed: 'bad',
+  moving: 'warn',
 };
 
 const remotePlace = (space: RemoteSpace, { key, fields }: Place): RemotePlace =>
@@ -88,6 +90,7 @@ export function StockView({ place, isWritable, on }: ViewProps): VNode {
         <button>Add</button><button type="button" onClick=${change('take')}>Take</button>
       </form>`
     }
+    ${shares.some(({ state }) => state === 'moving') && html`<p class="notice warn">${MOVE_UNFINISHED}</p>`}
     ${data === null && html`<p class="muted">There is no stock here. Adding creates it.</p>`}
     ${
       shares.length > 0 &&

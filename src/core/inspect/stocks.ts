@@ -1,7 +1,7 @@
 /** Lists stocks with their shares, for `inspect().stocks()`. It reads all records under the prefix to find them. */
 import { endOfPrefix, keyRange, type Path } from '../../../crdts/path.ts';
 import { Ledger } from '../../../crdts/stock-ledger.ts';
-import { placeOfStock, stockPrefix, stockRecordAt } from '../../../crdts/stock-path.ts';
+import { isCarrier, placeOfStock, stockPrefix, stockRecordAt } from '../../../crdts/stock-path.ts';
 import type { Role } from '../protocol/terms.ts';
 import { LIMIT_DEFAULT, pathOfToken, pathToken } from './place.ts';
 import type { Page, PageOptions } from './reports.ts';
@@ -16,8 +16,11 @@ export interface StockShare {
   /** Both are null if this replica does not know the node. A leaf knows no other leaves. */
   readonly name: string | null;
   readonly role: Role | null;
-  /** As seen from this replica. A leaf that is connected to another member counts as `unreachable`. */
-  readonly state: 'self' | 'reachable' | 'unreachable' | 'left' | 'removed';
+  /**
+   * As seen from this replica. A leaf that is connected to another member counts as `unreachable`. A share that is `moving`
+   * belongs to no replica, but to a move into another space that has not finished.
+   */
+  readonly state: 'self' | 'reachable' | 'unreachable' | 'left' | 'removed' | 'moving';
   readonly share: number;
   /** How much more the holder has taken than it had. During a sync, it can appear for a moment without a cause. */
   readonly overdraft: number;
@@ -87,6 +90,7 @@ export function holderOf(
   { identity, advertised }: Subject,
   holder: string,
 ): Pick<StockShare, 'name' | 'role' | 'state'> {
+  if (isCarrier(holder)) return { name: null, role: null, state: 'moving' };
   if (holder === identity.node) return { name: identity.self.name, role: identity.self.role, state: 'self' };
   const {
     name = null,

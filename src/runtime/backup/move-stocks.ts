@@ -6,7 +6,7 @@
  *       ─▶ add to the target, with a receipt ─▶ wait for a quorum of the target ─▶ the carrier takes all; close the stock
  *
  * The receipt is all that the carrier has ever delivered, so a repeated move adds only the rest. After an interruption,
- * the source shows the amount as the carrier's share, which nobody can take.
+ * the source shows the amount as the carrier's share, which nobody can take or reclaim: the target may have it already.
  */
 import { randomUUID } from 'node:crypto';
 import type { Edit } from '../../../crdts/engine.ts';
@@ -16,7 +16,14 @@ import type { Host, StockKeeper } from '../../../crdts/host.ts';
 import { endOfPrefix, type Path } from '../../../crdts/path.ts';
 import { StockHandle } from '../../../crdts/stock.ts';
 import { Ledger } from '../../../crdts/stock-ledger.ts';
-import { linePath, type StockRecord, stockPrefix, stockRecordAt } from '../../../crdts/stock-path.ts';
+import {
+  CARRIER_DIGITS,
+  isCarrier,
+  linePath,
+  type StockRecord,
+  stockPrefix,
+  stockRecordAt,
+} from '../../../crdts/stock-path.ts';
 import { generationAt } from '../../../crdts/stock-records.ts';
 import { counterValue } from '../../../crdts/types/counter.ts';
 import { registerConflicts, removeRecord, setRegister } from '../../../crdts/types/register.ts';
@@ -56,7 +63,8 @@ export class StockMove {
     this.#options = options;
     this.#stock = stockRecordAt(record.path) as StockRecord;
     this.#targetMap = (stockRecordAt(record.targetPath) as StockRecord).map;
-    this.#carrier = hashOf(JSON.stringify([hosts.space, this.#stock.map, this.#targetMap])).toString('hex', 0, 12);
+    const route = JSON.stringify([hosts.space, this.#stock.map, this.#targetMap]);
+    this.#carrier = hashOf(route).toString('hex', 0, CARRIER_DIGITS / 2);
   }
 
   /** The target has a stock of its own, and the options do not say what to do with it. */
@@ -156,8 +164,10 @@ export async function withAllShares<Result>(
 }
 
 function unreachable({ facts }: HearsayError): HearsayError {
-  const text =
-    `The stock in ${JSON.stringify(facts['key'])} cannot move, because unreachable replicas hold a part of it: ${String(facts['holders'])}. ` +
-    'Connect them, or reclaim their shares if they are lost. Then repeat the move.';
+  const holders = facts['holders'] as readonly string[];
+  const why = holders.some(isCarrier)
+    ? 'its move to another space or key was interrupted. Repeat that move first.'
+    : `unreachable replicas hold a part of it: ${String(holders)}. Connect them, or reclaim their shares if they are lost. Then repeat the move.`;
+  const text = `The stock in ${JSON.stringify(facts['key'])} cannot move, because ${why}`;
   return new HearsayError('ShareUnreachable', text, facts);
 }

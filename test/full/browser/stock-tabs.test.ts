@@ -2,11 +2,12 @@
 import 'fake-indexeddb/auto';
 import { expect, test, vi } from 'vitest';
 import { WebSocket } from 'ws';
+import { undoHistory } from '../../../src/app/live/index.ts';
 import { open } from '../../../src/browser/open.ts';
 import type { Store } from '../../../src/index.ts';
 import { FakeLocks } from '../../support/locks.ts';
 import { openCluster, PATIENT } from '../../support/spaces.ts';
-import { afterEachTidy, codeOf, later } from '../../support/stores.ts';
+import { afterEachTidy, codeOf, codeThrown, later } from '../../support/stores.ts';
 
 Object.assign(globalThis, { WebSocket });
 vi.stubGlobal('navigator', { locks: new FakeLocks() });
@@ -54,6 +55,30 @@ test("a follower's take with an operation id is not repeated", async () => {
   const takeAll = (tab: Store) => tab.with({ operationId: 'all' }).stock('teapot').take(5);
   const { dots } = await takeAll(follower);
   expect([(await takeAll(follower)).dots, (await takeAll(other)).dots]).toEqual([dots, dots]);
+});
+
+test('a follower undoes and redoes a sale, but not one that the leader has rejected', async () => {
+  const [member, leader, follower] = await openTabs();
+  const { undo, redo, canUndo } = undoHistory(follower);
+  const state = async (): Promise<number[]> => {
+    await follower.synced();
+    return [member.stock('teapot').get(), member.set('orders').size];
+  };
+  await follower.stock('teapot').reserve(2);
+  expect(await sell(follower, 'a')).toBe('sold');
+  await undo();
+  expect(await state()).toEqual([5, 0]);
+  await follower.stock('teapot').reserve(1);
+  await redo();
+  expect(await state()).toEqual([4, 1]);
+  await undo();
+
+  await follower.stock('teapot').reserve(5);
+  await follower.synced();
+  const [all, late] = [leader.stock('teapot').take(5), sell(follower, 'b')];
+  expect(codeThrown(undo)).toBe('Overloaded');
+  await all;
+  expect([await late, canUndo.get(), undo(), await state()]).toEqual(['SoldOut', false, undefined, [0, 0]]);
 });
 
 test.each([false, true])(

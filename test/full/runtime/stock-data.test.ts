@@ -101,6 +101,7 @@ describe('a move', () => {
 
   test('can be repeated after it fails before any one of its writes, while the target sells', async () => {
     const store = await openOne();
+    let movingCount = 0;
     for (let failAt = 1; ; failAt++) {
       await store.stock('t/pot').add(5);
       const [to, space] = [`t${failAt}`, await store.space(`t${failAt}`)];
@@ -120,10 +121,18 @@ describe('a move', () => {
       for (const spy of spies) spy.mockRestore();
       const sold = space.stock('pot').get();
       expect(store.stock('t/pot').share + sold, `write ${failAt}`).toBeLessThanOrEqual(5);
+      for (const { holder, state } of (await store.inspect().stock('t/pot'))?.shares ?? []) {
+        if (state === 'self') continue;
+        // The target may have this share already, so reclaiming it would double the amount.
+        expect(state).toBe('moving');
+        await expect(store.reclaimStock(holder)).rejects.toMatchObject({ code: 'InvalidOption' });
+        await expect(clientOf(store).reclaimStock(holder)).rejects.toMatchObject({ status: 400 });
+        if (movingCount++ === 0) await expect(move(store, { to: 'other' })).rejects.toThrow('Repeat that move first');
+      }
       await space.stock('pot').take(sold);
       expect(await move(store, { to })).toMatchObject({ leftCount: 0 });
       expect([sold + space.stock('pot').get(), [...store.keys('t/')]], `write ${failAt}`).toEqual([5, []]);
-      if (isDone) return expect(failAt).toBeGreaterThan(4);
+      if (isDone) return expect([failAt > 4, movingCount > 1]).toEqual([true, true]);
     }
   });
 
@@ -150,7 +159,9 @@ test('a feed follows takes, but not transfers', async () => {
   await drain(feed);
   await products.stock('a', 'left').give(AWAY, 1);
   await store.stock('pot').add(3);
-  expect(await drain(feed)).toMatchObject([{ key: 'pot', value: 3 }]);
+  expect(await drain(feed)).toEqual([
+    { type: 'set', space: null, key: 'pot', valueType: 'stock', value: 3, writer: expect.anything() },
+  ]);
   await products.update('a', { left: { take: 2 } });
   const [change] = await drain(feed);
   expect(PRODUCTS.fromFeed('products/a', change as never)?.row).toEqual({ id: 'a', left: 3 });

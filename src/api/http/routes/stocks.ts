@@ -14,7 +14,10 @@ const SHARE = object({
   holder: HOLDER,
   name: orNull(TEXT),
   role: orNull(oneOf('member', 'leaf')),
-  state: oneOf('self', 'reachable', 'unreachable', 'left', 'removed'),
+  state: {
+    ...oneOf('self', 'reachable', 'unreachable', 'left', 'removed', 'moving'),
+    description: '`moving`: an unfinished move into another space holds the share. It cannot be reclaimed.',
+  },
   share: NUMBER,
   overdraft: { ...NUMBER, description: 'What it has spent beyond its share.' },
   unpaid: { ...NUMBER, description: 'The part of `overdraft` that other shares have not covered yet.' },

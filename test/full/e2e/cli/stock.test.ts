@@ -2,6 +2,7 @@
 import { expect, test } from 'vitest';
 import type { Store } from '../../../../src/index.ts';
 import { run } from '../../../support/cli-process.ts';
+import { collect } from '../../../support/collect.ts';
 import { openMember } from '../../../support/spaces.ts';
 import { sellUnseen, shopWithLostMember } from '../../../support/stock-cluster.ts';
 import { afterEachTidy, until } from '../../../support/stores.ts';
@@ -33,6 +34,51 @@ test('the commands treat a stock as one value', async () => {
   const { out } = await hearsay(`diff ${till.port} ${other.port}`);
   expect(out).toMatch(/^cup\tstock\ttill\tthis writer has taken 2 in all\t/m);
   expect(out).not.toContain('~stock');
+}, 60_000);
+
+test('import loads columns as stocks and counters, and does not offer sold items again', async () => {
+  const till = await openMember();
+  const load = () =>
+    commandOn(till)('import - --format csv --prefix p/ --stock left --counter sold --json', 'id,left,sold\ncup,3,1\n');
+  expect(await load()).toMatchObject({ code: 0 });
+  const cup = till.map('p/cup');
+  await cup.field('left').stock().take(2);
+  expect(JSON.parse((await load()).out)).toMatchObject({ written: 0, keptStocks: 1 });
+  expect([cup.field('left').stock().get(), cup.field('sold').counter().get()]).toEqual([1, 1]);
+}, 60_000);
+
+test("import gives the stocks in an earlier release's export their amounts, also when it is resumed", async () => {
+  const till = await openMember();
+  const recordsOf = (key: string, fields: string[], records: Record<string, number | undefined>) =>
+    Object.entries(records).map(([name, value]) => ({
+      key,
+      fields: [...fields, `~stock:${name}`],
+      type: value === undefined ? 'flag' : 'counter',
+      value,
+    }));
+  const items = [
+    ...recordsOf('cup', [], { '1:a+': 9, '2': undefined, '2:a+': 5, '2:a>b': 3, '2:b-': 2, '2:c+a': 1 }),
+    ...recordsOf('deleted', [], { '1:a+': 4 }),
+    ...recordsOf('row', ['left'], { '1': undefined, '1:a+': 1, '1:a-': 2 }),
+  ];
+  const text = [{ export: 1, createdMs: 1 }, ...items, { end: items.length }].map((each) => JSON.stringify(each));
+  const hearsay = commandOn(till);
+  expect(await hearsay('import -', text.slice(0, 4).join('\n'))).toMatchObject({ code: 1 });
+  expect([...till.keys()]).toEqual([]);
+  expect(await hearsay('import - --skip 4', text.join('\n'))).toMatchObject({ code: 0 });
+  expect(await collect(till.export())).toEqual([
+    { key: 'cup', type: 'stock', value: 4 },
+    { key: 'row', fields: ['left'], type: 'stock', value: 0 },
+  ]);
+}, 60_000);
+
+test('the share of an unfinished move is listed as a problem, and cannot be reclaimed', async () => {
+  const till = await openMember({ name: 'till' });
+  await till.stock('cup').add(3);
+  await till.stock('cup').give('ca'.repeat(12), 3);
+  const { out, err } = await commandOn(till)('shell', 'stock ls --problems\nstock reclaim cacacaca --yes');
+  expect([out, err]).toEqual(['cup\t3\tcacacaca 3 (moving)\n', expect.stringContaining('repeat it')]);
+  expect(till.stock('cup').share).toBe(0);
 }, 60_000);
 
 test('an operator finds the share of a lost member, reclaims it, and learns of the overdraft', async () => {
