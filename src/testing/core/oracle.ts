@@ -15,6 +15,7 @@ import { numberOfKey } from '../../../crdts/engine.ts';
 import { isPresent } from '../../../crdts/handles.ts';
 import { type Path, parsePath, SYSTEM } from '../../../crdts/path.ts';
 import { type Entry, expiryOf, type StoredRecord } from '../../../crdts/record.ts';
+import { isTransferPath } from '../../../crdts/stock-path.ts';
 import { counterValue } from '../../../crdts/types/counter.ts';
 import { NODES } from '../../core/cluster/node-record.ts';
 import type { SimulatedDisk } from './disk.ts';
@@ -230,11 +231,11 @@ export class Oracle {
   }
 
   /**
-   * Checks an event that no operation of the schedule requested. It may only write a system record or delete an expired
-   * one. `wallMs` is the latest time that the node may assume.
+   * Checks an event that no operation of the schedule requested. It may only write a system record, move a share of a
+   * stock, or delete an expired record. `wallMs` is the latest time that the node may assume.
    */
   checkOwnWork(event: SimulatedEvent, disk: SimulatedDisk, wallMs: number): void {
-    if (event.path.startsWith(SYSTEM)) return;
+    if (event.path.startsWith(SYSTEM) || isTransferPath(event.path)) return;
     const expires = expiryOf(rowOf(disk.before(ROWS + event.path)).entries);
     if (event.entry.kind === 'ghost' && expires !== 0 && expires + this.#expiryGraceMs <= wallMs) return;
     failure(

@@ -72,7 +72,7 @@ class BatchingHost implements Host<void> {
     this.#isOver = true;
     this.context.showEmpty();
     // A collection has queued microtasks, which run only after the whole test. They must not keep each cluster alive.
-    this.#host = { entries: () => [], scan: () => [], write() {}, nowMs: Date.now, stocks: this.#host.stocks };
+    this.#host = { entries: () => [], scan: () => [], write() {}, nowMs: Date.now, stocks: { holder: '0' } };
     this.#apply = () => [];
   }
 

@@ -73,7 +73,8 @@ export class Writes {
         return (node.core as Replica | null)?.engine.lists;
       },
       get stocks() {
-        return { holder: node.id };
+        const keeper = (node.core as Replica | null)?.stocks;
+        return { holder: keeper?.holder ?? node.id, isFenced: (map: Path) => keeper?.isFenced(map) === true };
       },
       entries: (path) => engine.read(path).entries,
       *scan(start, end, reverse) {

@@ -1,6 +1,6 @@
 /** `testConvergence` as an app's author uses it: with the app's own functions, and with useful failure reports. */
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
-import { collection, counter, defineCollection, set } from '../../../src/app/collections/index.ts';
+import { collection, counter, defineCollection, set, stock } from '../../../src/app/collections/index.ts';
 import { type AppStore, open } from '../../../src/index.ts';
 import { type ConvergenceOptions, type Random, testConvergence, type TestStore } from '../../../src/testing/index.ts';
 import { type ProfileName, PROFILES } from '../../../src/testing/core/profiles.ts';
@@ -118,6 +118,34 @@ describe('a shop that gets deliveries of 5', () => {
       runs: runs(30),
     });
     expect(idleActions).toEqual([]);
+  });
+
+  test('sells from the shares that members have evened out', () => {
+    const products = defineCollection('products', { left: stock() });
+    const sellers = new Set<string>();
+    let mostSellers = 0;
+    testConvergence({
+      setup(store) {
+        sellers.clear();
+        void collection(store, products).insert({ id: 'pot', left: 9 });
+      },
+      actions: {
+        sell(store) {
+          const { share, holder } = collection(store, products).stock('pot', 'left');
+          if (share === 0) return;
+          mostSellers = Math.max(mostSellers, sellers.add(holder).size);
+          store.batch(() => [
+            collection(store, products).update('pot', { left: { take: 1 } }),
+            store.counter('sold').add(1),
+          ]);
+        },
+      },
+      read: (store) => store.counter('sold').get() + (collection(store, products).get('pot')?.left ?? 0),
+      invariant: (total) => total === 9,
+      seed: SEED,
+      runs: runs(10),
+    });
+    expect(mostSellers).toBeGreaterThan(1);
   });
 });
 
