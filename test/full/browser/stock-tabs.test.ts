@@ -7,7 +7,7 @@ import { open } from '../../../src/browser/open.ts';
 import type { Store } from '../../../src/index.ts';
 import { FakeLocks } from '../../support/locks.ts';
 import { openCluster, PATIENT } from '../../support/spaces.ts';
-import { afterEachTidy, codeOf, codeThrown, later } from '../../support/stores.ts';
+import { afterEachTidy, codeOf, codeThrown, later, until } from '../../support/stores.ts';
 
 Object.assign(globalThis, { WebSocket });
 vi.stubGlobal('navigator', { locks: new FakeLocks() });
@@ -57,6 +57,18 @@ test("a follower's take with an operation id is not repeated", async () => {
   expect([(await takeAll(follower)).dots, (await takeAll(other)).dots]).toEqual([dots, dots]);
 });
 
+test("a follower's batch with an operation id is not repeated, also if it took the last items", async () => {
+  const [, , follower, other] = await openTabs();
+  await follower.stock('teapot').reserve(5);
+  await until(() => follower.stock('teapot').share === 5);
+  const takeAll = (tab: Store, operationId = 'all') =>
+    tab.with({ operationId }).batch((view) => view.stock('teapot').take(5));
+  const [first, atOnce] = await Promise.all([takeAll(follower), takeAll(follower)]);
+  const later = [await takeAll(follower), await takeAll(other)];
+  expect([atOnce, ...later].map(({ dots }) => dots)).toEqual([first.dots, first.dots, first.dots]);
+  await expect(takeAll(follower, 'another')).rejects.toMatchObject({ code: 'SoldOut' });
+});
+
 test('a follower undoes and redoes a sale, but not one that the leader has rejected', async () => {
   const [member, leader, follower] = await openTabs();
   const { undo, redo, canUndo } = undoHistory(follower);
@@ -87,7 +99,8 @@ test.each([false, true])(
     const [member, , follower] = await openTabs();
     const [there, here] = [await member.space('shop'), await follower.space('shop')];
     await there.stock('teapot').add(5);
-    for (const place of [follower, here]) await place.synced().then(() => place.stock('teapot').reserve(2));
+    for (const place of [follower, here]) await until(() => place.stock('teapot').get() === 5);
+    for (const place of [follower, here]) await place.stock('teapot').reserve(2);
     await follower.destroy({ isForced });
     expect([member.stock('teapot').share, there.stock('teapot').share]).toEqual([5, 5]);
   },
