@@ -29,6 +29,7 @@ const browser = defineConfig({
     collections: 'src/app/collections/index.ts',
     live: 'src/app/live/index.ts',
     files: 'src/app/files/index.ts',
+    accounts: 'src/app/accounts/index.ts',
   },
   platform: 'browser',
   transform: { target: 'es2022' },

@@ -25,7 +25,11 @@ type Files = ReadonlyMap<string, string | Buffer>;
 const NAME_LENGTH_MAX = 64;
 
 /** npm leaves .gitignore out of packages, so it cannot come from the example. */
-const GITIGNORE = 'node_modules/\ndist/\n.hearsay*/\n';
+const GITIGNORE = 'node_modules/\ndist/\n.hearsay*/\n*.key\n';
+
+/** Returns the file that opens the store, and the command that starts the app. Only the shop has no bundler. */
+const layoutOf = (template: string): { readonly main: string; readonly start: string } =>
+  template === 'shop' ? { main: 'app/main.js', start: 'npm start' } : { main: 'src/main.tsx', start: 'npm run dev' };
 
 export async function newApp(argument: string, { template, json }: NewOptions): Promise<void> {
   // An empty value usually comes from an unset shell variable and must not mean the current directory.
@@ -37,7 +41,7 @@ export async function newApp(argument: string, { template, json }: NewOptions): 
   if (json) return printJson({ dir, name, template });
   const cd = dir === process.cwd() ? [] : [`cd ${oneLine(quotePath(argument))}`];
   await print(`Created ${name} in ${oneLine(dir)}. To start it:\n`);
-  for (const command of [...cd, 'npm install', 'npm run dev']) await print(`  ${command}`);
+  for (const command of [...cd, 'npm install', layoutOf(template).start]) await print(`  ${command}`);
 }
 
 function checkEmpty(dir: string): void {
@@ -66,14 +70,15 @@ function filesOf(template: string, name: string): Files {
   const own = require('hearsay/package.json') as { version: string; files: string[] };
   const example = join(root, 'examples', template);
   const textOf = (path: string): string => readFileSync(join(example, path), 'utf8');
+  const { main } = layoutOf(template);
   const tarball = `vendor/hearsay-${own.version}.tgz`;
   const manifest = JSON.parse(textOf('package.json')) as { dependencies: object };
   const dependencies = { ...manifest.dependencies, hearsay: `file:${tarball}` };
   return new Map<string, string | Buffer>([
     ...filesIn(example).map((path) => [path, readFileSync(join(example, path))] as const),
     ['package.json', `${JSON.stringify({ ...manifest, name, dependencies }, null, 2)}\n`],
-    // Apps take turns on Vite's port, and so share an origin. Each needs a store of its own there.
-    ['src/main.tsx', textOf('src/main.tsx').replace(`name: '${template}'`, `name: '${name}'`)],
+    // Apps take turns on one port, and so share an origin. Each needs a store of its own there.
+    [main, textOf(main).replace(`name: '${template}'`, `name: '${name}'`)],
     ['.gitignore', GITIGNORE],
     [tarball, tarballOf(root, own)],
   ]);

@@ -6,11 +6,14 @@ import { examples } from './common.ts';
 export function defineApp(program: Command): void {
   program
     .command('new')
-    .description('Create a web app with Vite, React and TypeScript.')
+    .description('Create a web app from a template.')
     .argument('<directory>', 'a new or empty directory; the app is named after it')
     .addOption(
-      new Option('--template <name>', 'todo: a shared list; notes: rich text with cursors; team: sign-in and teams')
-        .choices(['todo', 'notes', 'team'])
+      new Option(
+        '--template <name>',
+        'todo: a shared list; notes: rich text with cursors; team: sign-in and teams; shop: a till',
+      )
+        .choices(['todo', 'notes', 'team', 'shop'])
         .default('todo'),
     )
     .option('--json', 'print the result as one line of JSON')
@@ -20,6 +23,8 @@ export function defineApp(program: Command): void {
 The directory must be new or empty; otherwise the command fails with
 OutputFailed and changes nothing. The package and its store are named after the
 directory, in lower-case ASCII: Café Plan becomes cafe-plan.
+
+The shop is plain JavaScript. The others use Vite, React and TypeScript.
 
 The command downloads nothing. It packs the running hearsay into the app's
 vendor/ directory, and the app depends on that file.`,

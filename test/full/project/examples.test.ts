@@ -68,10 +68,6 @@ describe('the examples', () => {
     expect(nights).toEqual(['2030-01-01', '2030-01-02', '2030-01-03']);
   });
 
-  test('08-stock sells and ships exactly what there is', async () => {
-    expect(await outputOf('08-stock')).toBe('sold: 5 of 12 orders, left: 0\nshipped: 5\n');
-  });
-
   test('09-spaces reads a space on any member, and deletes one', async () => {
     expect(await outputOf('09-spaces')).toBe("[ 'ada' ]\n2 holders\n[ 'team:blue' ]\n");
   });

@@ -12,7 +12,7 @@ import { afterEachTidy, later, openStore, temporaryDir } from '../../../support/
 
 afterEachTidy();
 
-const APP = fileURLToPath(new URL('../../../../examples/shopping/', import.meta.url));
+const APP = fileURLToPath(new URL('../../../../examples/shop/app/', import.meta.url));
 
 /** The path at the node for a path at the proxy; undefined: 404. */
 type Route = (path: string) => string | undefined;
