@@ -15,6 +15,8 @@ export interface LanMemberOptions {
   readonly key?: string;
   /** They must cover `localhost`, which the commands use. */
   readonly certificates: Certificates;
+  /** The directory in which commands run. */
+  readonly cwd?: string;
 }
 
 export class LanMember {
@@ -34,7 +36,8 @@ export class LanMember {
 
   #words(args: readonly string[], variables: readonly string[] = []): string[] {
     const trust = `NODE_EXTRA_CA_CERTS=${this.#options.certificates.authority}`;
-    return ['env', trust, 'HEARSAY_URL=https://localhost:7717', ...variables, process.execPath, PROGRAM, ...args];
+    const env = ['env', `--chdir=${this.#options.cwd ?? '.'}`, trust, 'HEARSAY_URL=https://localhost:7717'];
+    return [...env, ...variables, process.execPath, PROGRAM, ...args];
   }
 
   /** Runs `hearsay start --lan` with further flags. Resolves to its first line of JSON, once it listens. */

@@ -44,6 +44,7 @@ function addToBasket(product) {
   basket.set(product.id, { product: product.id, name, cents, count });
   show('notice', '', '');
   draw();
+  element('basket').children[[...basket.keys()].indexOf(product.id)].scrollIntoView({ block: 'nearest' });
 }
 
 function removeFromBasket(line) {
@@ -95,7 +96,7 @@ function editStock(product) {
     const actions = {
       add: [() => products.update(id, { left: { add: count } }), `${name}: ${count} delivered.`],
       take: [() => products.update(id, { left: { take: count } }), `${name}: ${count} written off.`],
-      reserve: [() => products.stock(id, 'left').reserve(count), `${name}: ${count} reserved for this till.`],
+      reserve: [() => products.stock(id, 'left').reserve(count), `${name}: this till holds at least ${count}.`],
     };
     void act(...actions[submitter.value]);
   };
@@ -146,11 +147,12 @@ const describeLine = (line) => ({
 /** Members refuse a sale from a reservation that was reclaimed. The till withholds one if it has lost its rights. */
 function unsavedWork() {
   const work = refused.get().map(({ id, reason, rows }) => ({ id, reason, rows, dismiss: () => refused.dismiss(id) }));
-  const items = withheld.get().filter(({ isFinal }) => isFinal);
+  const items = withheld.get();
   if (items.length === 0) return work;
   const { rows } = describeWithheld(items, [PRODUCTS, ORDERS]);
+  const reason = `This till has lost the right to write.${items.every(({ isFinal }) => isFinal) ? '' : ' A machine may still have it.'}`;
   const dismiss = () => Promise.all(items.map(({ id }) => withheld.dismiss(id)));
-  return [...work, { id: 'withheld', reason: 'This till has lost the right to write.', rows, dismiss }];
+  return [...work, { id: 'withheld', reason, rows, dismiss }];
 }
 
 const describeUnsaved = ({ reason, rows, dismiss }) => ({
