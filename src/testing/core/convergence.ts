@@ -29,7 +29,7 @@ import type { AppStore } from '../../api/store/app-store.ts';
 import { toJson } from '../../api/http/json.ts';
 import type { Cluster } from './cluster.ts';
 import { failure, SimulationFailure } from '../kit/failure.ts';
-import { rest } from './invariants.ts';
+import { spread } from './invariants.ts';
 import { type ProfileName, PROFILES } from './profiles.ts';
 import { randomSchedule } from './random-schedule.ts';
 import { Random } from '../kit/random.ts';
@@ -290,7 +290,7 @@ function setUp(cluster: Cluster, setup: Action, seed: number): void {
     store.end();
     cluster.tell?.(`${node.name} runs the set-up, and all replicas receive it.`);
   }
-  rest(cluster);
+  spread(cluster);
 }
 
 function act<T extends Storable<T>>(

@@ -87,8 +87,16 @@ export function settle(cluster: Cluster): void {
   if (cluster.membership.repeatRemovals()) rest(cluster);
 }
 
+/** Runs until all nodes have the same events durably. Unlike `rest`, it works on slow links, which are never empty. */
+export function spread(cluster: Cluster): void {
+  const endMs = cluster.nowMs + SETTLE_MS_MAX;
+  const isDurable = (node: SimulatedNode): boolean => isBatchClosed(node) && node.syncs.length === 0;
+  while (connectAll(cluster) || !cluster.nodes.every(isDurable) || !isSettled(cluster))
+    if (cluster.nowMs > endMs || !cluster.runToNext()) failure('NotSettled', describeUnsettled(cluster));
+}
+
 /** Runs until the cluster is in sync. */
-export function rest(cluster: Cluster): void {
+function rest(cluster: Cluster): void {
   const endMs = cluster.nowMs + SETTLE_MS_MAX;
   let checked = -1;
   for (let dials = 0; ; ) {

@@ -159,6 +159,10 @@ describe('testConvergence', () => {
     expect(report).toEqual({ runs: 20, seed: SEED, idleActions: [] });
   });
 
+  test('finishes the set-up on links so slow that a message is always under way', () => {
+    expect(testConvergence({ ...shop, profile: 'slow', seed: 12, runs: 1 })).toMatchObject({ runs: 1 });
+  });
+
   test('repeats a failure with the same generated ids', () => {
     const fail = (): unknown => testConvergence({ ...shop, invariant: (rows) => rows.length < 3, seed: 1 });
     const message = messageOf(fail);
